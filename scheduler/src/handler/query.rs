@@ -88,6 +88,12 @@ fn came(record: &Record) -> u64 {
     record.resolve().submitted.map_or(0, |submitted| submitted.wall_ms)
 }
 
+fn newest_first(found: &BTreeMap<TaskId, Record>) -> Vec<TaskId> {
+    let mut tasks: Vec<_> = found.keys().copied().collect();
+    tasks.sort_by_cached_key(|task| Reverse((came(&found[task]), *task)));
+    tasks
+}
+
 fn short(record: &Record) -> Record {
     Record::from_facts(record.facts().map(without_long_parts))
 }
@@ -201,10 +207,13 @@ impl Queries {
         pending.answered.insert(from);
         pending.more |= reply.more;
         for (task, fact) in &reply.facts {
-            if pending.found.len() < TASKS_MAX || pending.found.contains_key(task) {
-                // A fact with its long parts and the same one without are not a conflict.
-                let _: Merged = pending.found.entry(*task).or_default().merge(fact.clone());
-            }
+            // A fact with its long parts and the same one without are not a conflict.
+            let _: Merged = pending.found.entry(*task).or_default().merge(fact.clone());
+        }
+        if pending.found.len() > 2 * TASKS_MAX {
+            // The oldest make room, because the last device to answer may have the newest.
+            newest_first(&pending.found).iter().skip(TASKS_MAX).for_each(|task| _ = pending.found.remove(task));
+            pending.more = true;
         }
         Some(&pending.purpose)
     }
@@ -435,9 +444,8 @@ impl Scheduler {
             },
             Purpose::Many(limit) => {
                 let more = pending.more || pending.found.len() > limit;
-                let mut newest: Vec<_> = pending.found.iter().collect();
-                newest.sort_by_cached_key(|(task, record)| Reverse((came(record), **task)));
-                let tasks = newest.into_iter().take(limit).map(|(task, record)| found(*task, record));
+                let newest = newest_first(&pending.found).into_iter().take(limit);
+                let tasks = newest.map(|task| found(task, &pending.found[&task]));
                 Reply::Tasks { tasks: tasks.collect(), silent, more }
             }
         };

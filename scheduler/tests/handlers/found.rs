@@ -1,6 +1,38 @@
-//! Tests that a running task is reported as running also by devices that have no replica of it (rule 17).
+//! Tests what a device reports of tasks that it has no replica of (rule 17).
 
 use super::*;
+
+/// The tasks with which `asker` answers a command, after it has asked `peer`.
+fn ask(asker: &mut Core, peer: &mut Core, command: Command) -> Vec<Found> {
+    let asks = asker.effects(Input::Command { id: 7, command });
+    let query = asks.into_iter().find_map(|effect| match effect {
+        Effect::Send { message: message @ Message::Query(_), .. } => Some(message),
+        _ => None,
+    });
+    let answers = peer.effects(Input::Message { from: device(PEER), message: query.expect("a question") });
+    let told = answers.into_iter().filter_map(|effect| match effect {
+        Effect::Send { message, .. } => Some(asker.effects(Input::Message { from: device(PEER), message })),
+        _ => None,
+    });
+    let found = told.flatten().find_map(|effect| match effect {
+        Effect::Reply { reply: Reply::Found(found), .. } => Some(vec![found]),
+        Effect::Reply { reply: Reply::Tasks { tasks, .. }, .. } => Some(tasks),
+        _ => None,
+    });
+    found.expect("an answer")
+}
+
+#[test]
+fn a_full_list_has_room_for_newer_tasks_of_other_devices() {
+    let (mut asker, mut peer) = (Core::of(3), Core::with_peer());
+    asker.meets_peer();
+    let tasks = vec![NewTask::new(echo(), b"{}".as_slice().into()); 1_000];
+    asker.effects(Input::Command { id: 1, command: Command::Submit { tasks, disks: None } });
+    peer.now.wall_ms += 1;
+    peer.submit(echo());
+    let listed = ask(&mut asker, &mut peer, Command::List { limit: 1_000, which: Vec::new() });
+    assert_eq!((listed.len(), listed[0].task), (1_000, peer.task()));
+}
 
 #[test]
 fn a_device_without_a_replica_learns_the_progress_from_the_holder() {
@@ -18,22 +50,7 @@ fn a_device_without_a_replica_learns_the_progress_from_the_holder() {
     for command in [Command::Read(task), Command::List { limit: 9, which: Vec::new() }] {
         let mut asker = Core::of(3);
         asker.meets_peer();
-        let asks = asker.effects(Input::Command { id: 7, command });
-        let mut sent = asks.into_iter().filter_map(|effect| match effect {
-            Effect::Send { message: message @ Message::Query(_), .. } => Some(message),
-            _ => None,
-        });
-        let query = sent.next().expect("a question");
-        let answers = holder.effects(Input::Message { from: device(PEER), message: query });
-        let told = answers.into_iter().filter_map(|effect| match effect {
-            Effect::Send { message, .. } => Some(asker.effects(Input::Message { from: device(PEER), message })),
-            _ => None,
-        });
-        let found = told.flatten().find_map(|effect| match effect {
-            Effect::Reply { reply: Reply::Found(found), .. } => Some(found),
-            Effect::Reply { reply: Reply::Tasks { mut tasks, .. }, .. } => tasks.pop(),
-            _ => None,
-        });
+        let found = ask(&mut asker, &mut holder, command).pop();
         let live = found.and_then(|found| found.live).expect("what its holder said");
         assert_eq!((live.epoch, live.percent, live.text.as_str()), (epoch, Some(40), "half"));
         assert!(live.started_wall_ms.is_some());
