@@ -197,7 +197,7 @@ impl Scheduler {
         match message {
             Message::Hello(hello) if from != self.env.me() => return self.handle_hello(from, hello),
             Message::Members(members) => {
-                members.into_iter().for_each(|member| self.learn_member(member));
+                members.into_iter().for_each(|member| self.learn_member(from, member));
                 return;
             }
             _ => {}

@@ -3,7 +3,7 @@
 
 mod records;
 
-pub(crate) use records::{Devices, GOSSIP_MAX};
+pub(crate) use records::{Devices, GOSSIP_MAX, GOSSIP_MIN};
 
 use crate::id::{DeviceId, Incarnation};
 use crate::task::Role;

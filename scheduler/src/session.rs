@@ -32,6 +32,8 @@ pub(crate) struct Peers {
     members: Members,
     /// When the members last changed; long ago if that was before this start.
     members_changed: Mono,
+    /// When a lost device last came back.
+    returned: Option<Mono>,
     by_id: BTreeMap<DeviceId, Peer>,
     terms: Terms,
     sync: Sync,
@@ -46,6 +48,7 @@ impl Peers {
             me,
             members: Members::default(),
             members_changed: Mono(0),
+            returned: None,
             by_id: BTreeMap::new(),
             terms: Terms::default(),
             sync: Sync::default(),
@@ -67,6 +70,11 @@ impl Peers {
     /// When the members last changed; long ago if that was before this start.
     pub(crate) const fn members_changed(&self) -> Mono {
         self.members_changed
+    }
+
+    /// When a lost device last came back.
+    pub(crate) const fn returned(&self) -> Option<Mono> {
+        self.returned
     }
 
     /// All peers.

@@ -246,8 +246,12 @@ impl Case<'_> {
     /// Since when, plus one beat, no other device can be about to write the first lease; zero if none ever could.
     fn undisputed_since(&self) -> Mono {
         if self.entry.spec().idempotency_key.is_some() {
+            // A split ends link by link: the device for which this one stands in may have been sent the task, too.
+            let is_healing = self.peers.returned().is_some_and(|at| self.env.now() < at + self.env.config().patience);
+            let stands_in = self.entry.replica_set().first() != Some(&self.env.me());
+            let arrived = if is_healing && stands_in { self.entry.seen().record() } else { Mono(0) };
             match self.peers.members().present().nth(1) {
-                Some(_) => self.peers.members_changed().max(self.peers.heard_of()),
+                Some(_) => self.peers.members_changed().max(self.peers.heard_of()).max(arrived),
                 None => Mono(0),
             }
         } else if self.entry.acceptors().any(|by| by == self.env.me()) {

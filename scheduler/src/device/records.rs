@@ -11,7 +11,7 @@ use core::iter;
 use core::mem;
 
 /// Shortest interval between gossip of changes in load.
-const GOSSIP_MIN: Span = Span::from_secs(1);
+pub(crate) const GOSSIP_MIN: Span = Span::from_secs(1);
 /// A record is gossiped again after this long even if nothing changed, for devices that missed it; later in a large
 /// cluster.
 pub(crate) const GOSSIP_MAX: Span = Span::from_secs(60);
@@ -25,6 +25,8 @@ pub(crate) struct Devices {
     others: BTreeMap<DeviceId, DeviceRecord>,
     /// When the own record was last gossiped, if it was, and with what.
     gossiped: (Mono, Gossiped),
+    /// The record that last went to all devices, and when.
+    told_all: Option<(Mono, DeviceRecord)>,
 }
 
 /// The parts of this device's record that decide whether it is gossiped again: the sequence covers the capacity, the
@@ -56,7 +58,7 @@ impl Devices {
             start,
             ..DeviceRecord::default()
         };
-        Self { own, others: BTreeMap::new(), gossiped: (Mono(0), Gossiped::default()) }
+        Self { own, others: BTreeMap::new(), gossiped: (Mono(0), Gossiped::default()), told_all: None }
     }
 
     /// This device's record.
@@ -141,23 +143,46 @@ impl Devices {
         self.gossiped.0 + GOSSIP_MIN
     }
 
-    /// When this device's record is to be gossiped, as it is now; `again` if nothing has changed.
-    pub(crate) fn gossip_due(&self, again: Span) -> Mono {
+    /// When this device's record is to be gossiped, as it is now: `again` after the last time if nothing has changed,
+    /// and `load_pause` after all devices last got it if only some have the latest.
+    pub(crate) fn gossip_due(&self, again: Span, load_pause: Span) -> Mono {
         let (last, told) = self.gossiped;
         match last {
             Mono(0) => last,
             _ if told != Gossiped::of(&self.own) => last + GOSSIP_MIN,
-            _ => last + again,
+            _ => match self.told_all {
+                Some((at, _)) if at < last => (at + load_pause).max(last + GOSSIP_MIN),
+                _ => last + again,
+            },
         }
     }
 
-    /// The record to gossip now, with the median round trip to the peers.
-    pub(crate) fn gossip(&mut self, now: Mono, latency_us: u32) -> &DeviceRecord {
+    /// The record to gossip now, with the median round trip to the peers, and whether it is for all devices. It is
+    /// not, if they got one less than `load_pause` ago that differs only in its load (rule 19b).
+    pub(crate) fn gossip(&mut self, now: Mono, latency_us: u32, load_pause: Span) -> (DeviceRecord, bool) {
         self.own.sequence += 1;
         self.own.latency_us = Some(latency_us);
         self.gossiped = (now, Gossiped::of(&self.own));
-        &self.own
+        let is_news = |(at, told): &(Mono, _)| now >= *at + load_pause || without_load(told) != without_load(&self.own);
+        let is_for_all = self.told_all.as_ref().is_none_or(is_news);
+        if is_for_all {
+            self.told_all = Some((now, self.own.clone()));
+        }
+        (self.own.clone(), is_for_all)
     }
+}
+
+/// The parts of a record that do not change with every task.
+fn without_load(record: &DeviceRecord) -> (Incarnation, bool, Capacity) {
+    let capacity = Capacity {
+        cpu_usage_ppm: None,
+        load_milli: None,
+        memory_available_bytes: None,
+        storage_available_bytes: None,
+        temperature_milli_c: None,
+        ..record.capacity.clone()
+    };
+    (record.incarnation, record.asks_internet, capacity)
 }
 
 #[cfg(test)]
@@ -195,10 +220,24 @@ mod tests {
     #[test]
     fn a_change_is_gossiped_within_a_second_and_an_old_record_within_a_minute() {
         let (mut devices, now) = (Devices::new(DeviceId([1; 16]), INC, 0), Mono(7));
-        assert_eq!(devices.gossip_due(GOSSIP_MAX), Mono(0), "at once after a start");
-        devices.gossip(now, 1);
-        assert_eq!(devices.gossip_due(GOSSIP_MAX), now + GOSSIP_MAX);
+        assert_eq!(devices.gossip_due(GOSSIP_MAX, GOSSIP_MIN), Mono(0), "at once after a start");
+        devices.gossip(now, 1, GOSSIP_MIN);
+        assert_eq!(devices.gossip_due(GOSSIP_MAX, GOSSIP_MIN), now + GOSSIP_MAX);
         devices.set_load(1, 0, false);
-        assert_eq!(devices.gossip_due(GOSSIP_MAX), now + GOSSIP_MIN);
+        assert_eq!(devices.gossip_due(GOSSIP_MAX, GOSSIP_MIN), now + GOSSIP_MIN);
+    }
+
+    #[test]
+    fn all_devices_learn_of_load_after_a_pause_and_of_other_changes_at_once() {
+        let (mut devices, pause) = (Devices::new(DeviceId([1; 16]), INC, 0), Span::from_secs(12));
+        let at = |seconds| Mono(7) + Span::from_secs(seconds);
+        assert!(devices.gossip(at(0), 1, pause).1);
+        devices.set_load(1, 0, false);
+        assert!(!devices.gossip(at(1), 1, pause).1);
+        assert_eq!(devices.gossip_due(GOSSIP_MAX, pause), at(12));
+        assert!(devices.gossip(at(12), 1, pause).1);
+        assert_eq!(devices.gossip_due(GOSSIP_MAX, pause), at(12) + GOSSIP_MAX);
+        devices.set_capacity(Capacity { max_concurrent_tasks: 3, ..Capacity::default() });
+        assert!(devices.gossip(at(13), 1, pause).1);
     }
 }

@@ -2,9 +2,10 @@
 
 use crate::coordinator::watch_waiting;
 use crate::core::Scheduler;
-use crate::device::{Blocked, Capacity, DeviceRecord, GOSSIP_MAX};
+use crate::device::{Blocked, Capacity, DeviceRecord, GOSSIP_MAX, GOSSIP_MIN};
 use crate::effect::{Effect, Event};
 use crate::id::DeviceId;
+use crate::message::Message;
 use crate::session::{Peer, Peers};
 use crate::timers::Timer;
 use alloc::boxed::Box;
@@ -107,18 +108,24 @@ impl Scheduler {
         if now < earliest && self.agenda.deadline(Timer::Gossip).is_some_and(|at| at <= earliest) {
             return;
         }
-        let again = self.peers.stretched(GOSSIP_MAX);
-        let due = self.devices.gossip_due(again);
+        let (again, load_pause) = (self.peers.stretched(GOSSIP_MAX), self.peers.stretched(GOSSIP_MIN));
+        let due = self.devices.gossip_due(again, load_pause);
         if now < due {
             self.agenda.set_earlier(Timer::Gossip, due);
             return;
         }
         // Not computed with every input, as there may be many peers.
         let latency_us = self.peers.median_round_trip_us();
-        let record = self.devices.gossip(now, latency_us);
-        self.agenda.set(Timer::Gossip, now + again);
-        if self.peers.all().values().any(Peer::is_linked) {
-            self.agenda.emit(Effect::Gossip(Box::new(record.clone())));
+        let (record, is_for_all) = self.devices.gossip(now, latency_us, load_pause);
+        self.agenda.set(Timer::Gossip, self.devices.gossip_due(again, load_pause));
+        if !is_for_all {
+            for device in self.peers.in_session() {
+                if self.holder.runs().count_of(device) > 0 {
+                    self.agenda.send(device, Message::Record(Box::new(record.clone())));
+                }
+            }
+        } else if self.peers.all().values().any(Peer::is_linked) {
+            self.agenda.emit(Effect::Gossip(Box::new(record)));
         }
     }
 }

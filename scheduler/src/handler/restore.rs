@@ -127,7 +127,7 @@ impl Restore {
         let me = core.env.me();
         core.env.start_at(now);
         core.peers.restore_incarnations(&seen);
-        core.learn_member(Member { device: me, version: 0, hosts_replicas: true, retired: false, revoked: false });
+        core.learn_member(me, Member { device: me, version: 0, hosts_replicas: true, retired: false, revoked: false });
         core.start_sync();
         core.drop_covered();
         plan_purge(&core.env, &mut core.agenda);

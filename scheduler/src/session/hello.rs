@@ -60,7 +60,10 @@ impl Scheduler {
             self.env.remember_incarnation(declared_dead);
             self.wake();
         }
-        self.learn_member(Member { device: from, version: 0, hosts_replicas: true, retired: false, revoked: false });
+        self.learn_member(
+            from,
+            Member { device: from, version: 0, hosts_replicas: true, retired: false, revoked: false },
+        );
         if self.peers.members.is_refused(from) {
             return;
         }
@@ -124,6 +127,7 @@ impl Scheduler {
         self.replicator().begin_compare(from);
         self.replicator().begin_strays(from);
         if returns {
+            self.peers.returned = Some(now);
             // It may have acted while this device took it for dead, also on tasks accepted here.
             self.store.forget_accepted_here();
             self.find_neighbours();

@@ -16,6 +16,18 @@ impl Peers {
         agenda.send(to, Message::Members(self.members.iter().copied().collect()));
     }
 
+    /// The peers to which this device passes on news of a member. In a large cluster, news from another device goes
+    /// only to the nearest ids on both sides: otherwise every device would tell every other one (rule 19b).
+    fn to_tell(&self, env: &Environment, from: DeviceId) -> Vec<DeviceId> {
+        let (mut all, reach) = (self.in_session().collect::<Vec<_>>(), env.config().neighbours);
+        if from != self.me && all.len() > env.config().all_beat_up_to.max(2 * reach) {
+            let below = all.partition_point(|device| *device < self.me);
+            all.rotate_left(below);
+            all.drain(reach..all.len() - reach);
+        }
+        all
+    }
+
     /// Adds all members from disk as peers.
     pub(crate) fn restore_peers(&mut self, env: &Environment, replication: &mut Replication) {
         let others = self.members.iter().map(|member| member.device).filter(|device| *device != self.me);
@@ -38,13 +50,13 @@ impl Peers {
 }
 
 impl Scheduler {
-    /// Learns of a member.
-    pub(crate) fn learn_member(&mut self, member: Member) {
+    /// Learns of a member from a device, which may be this one.
+    pub(crate) fn learn_member(&mut self, from: DeviceId, member: Member) {
         let Some(merged) = self.peers.members.merge(member) else { return };
         self.peers.members_changed = self.env.now();
         self.disk.stage(DiskEntry::Member(merged));
         // Replica sets are computed from the members, so no peer should learn of a change late.
-        for device in self.peers.in_session() {
+        for device in self.peers.to_tell(&self.env, from) {
             self.agenda.send(device, Message::Members(Vec::from([merged])));
         }
         if self.peers.members.is_refused(merged.device) && merged.device != self.env.me() {

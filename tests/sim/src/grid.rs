@@ -111,14 +111,19 @@ pub struct Grid {
 }
 
 impl Grid {
-    /// A number of devices that know each other but are not linked.
+    /// A number of devices that are not linked. The last one is new; the others know each other.
     pub(crate) fn new(devices: usize) -> Self {
         let mut rng = Rng::new(17);
-        Self::of((0..devices).map(|device| Machine::any(device, &mut rng)).collect())
+        Self::with_members((0..devices).map(|device| Machine::any(device, &mut rng)).collect(), devices - 1)
     }
 
     /// These devices, which know each other but are not linked.
     pub fn of(machines: Vec<Machine>) -> Self {
+        let members = machines.len();
+        Self::with_members(machines, members)
+    }
+
+    fn with_members(machines: Vec<Machine>, members: usize) -> Self {
         let mut rng = Rng::new(7);
         let devices = machines.len();
         let ids: Vec<DeviceId> = (0..devices).map(|_| DeviceId(rng.bytes())).collect();
@@ -129,7 +134,7 @@ impl Grid {
             retired: false,
             revoked: false,
         };
-        let members: Vec<_> = ids.iter().map(member).collect();
+        let members: Vec<_> = ids.iter().take(members).map(member).collect();
         let mut grid = Self {
             now: SECOND,
             ended: 0,

@@ -32,6 +32,7 @@ pub mod every_task_has_ended_when_the_scene_says;
 pub mod finished_work_is_not_repeated;
 pub mod idle_traffic_is_constant;
 pub mod lists_show_the_latest_state;
+pub mod news_does_not_go_from_all_to_all;
 pub mod no_acked_task_is_lost_while_a_disk_that_stored_it_lives;
 pub mod no_due_time_is_forgotten;
 pub mod no_due_time_runs_twice_without_a_split;
@@ -55,7 +56,7 @@ use self::batch_reports_are_true::Asked;
 use crate::clock::Micros;
 use crate::oracle::{Set, Started};
 use crate::world::World;
-use rc_scheduler::{Epoch, Fact, Found, Record, Reply, Settled, Start, Status, StopReason, TaskId};
+use rc_scheduler::{Effect, Epoch, Fact, Found, Record, Reply, Settled, Start, Status, StopReason, TaskId};
 
 /// The result of a check; the error describes the broken promise.
 pub type Broken = Result<(), String>;
@@ -88,6 +89,11 @@ pub(crate) fn before_start(world: &mut World, start: &Start, started: Started) {
     if let Err(text) = an_overloaded_device_starts_nothing::starts(world, start, started) {
         world.fail("an_overloaded_device_starts_nothing", text);
     }
+}
+
+/// Checks an effect before it is carried out.
+pub(crate) fn effect(world: &mut World, device: usize, effect: &Effect) {
+    require!(world, news_does_not_go_from_all_to_all, device, effect);
 }
 
 /// Checks an attempt that is told to stop.

@@ -173,6 +173,10 @@ pub struct Copied {
 pub struct Oracle {
     /// Accepted tasks.
     pub accepted: BTreeMap<TaskId, Accepted>,
+    /// How many peers a device has told news of a member.
+    pub member_news: BTreeMap<(usize, rc_scheduler::DeviceId), usize>,
+    /// The record that a device gossiped last, and when.
+    pub gossiped: BTreeMap<usize, (Micros, Box<rc_scheduler::DeviceRecord>)>,
     /// Scripts whose submit was refused for lack of space.
     pub refused: BTreeSet<usize>,
     /// Reported ends by task and round, in the order of the replies.

@@ -47,6 +47,8 @@ pub struct Cost {
     pub credit_at_once: f64,
     /// Messages sent by each device when another one goes offline, without heartbeats.
     pub loss: f64,
+    /// The same when a new device joins.
+    pub join: f64,
 }
 
 /// Measures the message costs of a cluster of this size.
@@ -61,6 +63,7 @@ pub fn cost(devices: usize) -> Result<Cost, String> {
         credit: row.work.credit.messages as f64 / tasks,
         credit_at_once: row.burst.credit.messages as f64 / devices,
         loss: (row.loss.talk.messages + row.loss.facts.messages) as f64 / devices,
+        join: (row.meet.talk.messages + row.meet.facts.messages) as f64 / devices,
     })
 }
 

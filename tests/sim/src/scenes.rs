@@ -209,6 +209,11 @@ pub const ALL: &[Scene] = &[
         draw: losses::reconnected_through_one,
     },
     Scene {
+        name: "a-split-ends-link-by-link",
+        about: "tasks with keys are submitted while two devices still take each other for dead",
+        draw: losses::a_split_ends_link_by_link,
+    },
+    Scene {
         name: "a-silent-loss-among-many",
         about: "in a large cluster, the holder of a task loses power, and no link shows it",
         draw: large::a_silent_loss,
@@ -218,6 +223,7 @@ pub const ALL: &[Scene] = &[
         about: "in a large cluster, the acceptor and the holder of a task lose each other",
         draw: large::a_cut_pair,
     },
+    Scene { name: "news-among-many", about: "in a large cluster, a load and a member change", draw: large::news },
     Scene {
         name: "a-device-is-reclaimed",
         about: "an owner reclaims, for good, a device that runs tasks and has accepted some",

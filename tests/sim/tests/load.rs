@@ -112,3 +112,10 @@ fn a_task_costs_a_bounded_number_of_facts_writes_and_bytes() {
         assert!(per_task(stats.leases) <= 1.2 + a_fault * 400.0, "leases: {}", per_task(stats.leases));
     }
 }
+
+#[test]
+fn three_times_as_many_devices_need_hardly_more_messages_for_a_task_a_loss_or_a_newcomer() {
+    let [few, many] = [20, 60].map(|devices| rc_sim::scale::cost(devices).expect("it settles"));
+    let counts = |cost: rc_sim::scale::Cost| [cost.facts + cost.credit, cost.credit_at_once, cost.loss, cost.join];
+    assert!(counts(few).into_iter().zip(counts(many)).all(|(few, many)| many < 1.5 * few), "{few:?} {many:?}");
+}

@@ -5,6 +5,10 @@ use super::mutations;
 use crate::class::Class::{Leave, PairCut};
 
 mutations! {
+    "a stand-in leases a keyed task at once while a split ends" breaks "23" in Scene("a-split-ends-link-by-link") => {
+        "coordinator/duty.rs": "if is_healing && stands_in {" => "if is_healing && stands_in && !MUTANT {";
+    }
+
     "a device that overslept begins no new incarnation" breaks "1" in Scene("long-work-suspend") => {
         "core.rs": "if overslept && self.peers" => "if overslept && !MUTANT && self.peers";
     }
@@ -55,7 +59,7 @@ mutations! {
 
     "differing member lists are not exchanged" breaks "13" in Class(Leave) => {
         "session/hello.rs": "        if hello.members_hash != self.peers.members.hash() {" => "        if hello.members_hash != self.peers.members.hash() && !MUTANT {";
-        "session/members.rs": "for device in self.peers.in_session() {" => "for device in self.peers.in_session().filter(|_| !MUTANT) {";
+        "session/members.rs": "for device in self.peers.to_tell(&self.env, from) {" => "for device in self.peers.to_tell(&self.env, from).into_iter().filter(|_| !MUTANT) {";
         "replication/digest.rs": "            self.peers.send_members(from, self.agenda);
             return;" => "            if !MUTANT {
                 self.peers.send_members(from, self.agenda);

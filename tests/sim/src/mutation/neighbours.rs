@@ -4,6 +4,14 @@ use super::Place::Scene;
 use super::mutations;
 
 mutations! {
+    "every device tells every other one of a member" breaks "19b" in Scene("news-among-many") => {
+        "session/members.rs": "if from != self.me &&" => "if !MUTANT && from != self.me &&";
+    }
+
+    "every change of load goes to all devices" breaks "19b" in Scene("news-among-many") => {
+        "handler/capacity.rs": "if !is_for_all {" => "if !is_for_all && !MUTANT {";
+    }
+
     "a device vouches for one that it does not listen to" breaks "19a" in Scene("a-silent-loss-among-many") => {
         "session/neighbours.rs": "if self.peers.ring.is_small || now.since(peer.echoed) < isolated {" => "if MUTANT || self.peers.ring.is_small || now.since(peer.echoed) < isolated {";
     }

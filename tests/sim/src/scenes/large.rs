@@ -55,3 +55,11 @@ pub(super) fn a_cut_pair(seed: u64) -> Scenario {
     scenario.told_by = Some(CALM_BEFORE + 27 * SECOND);
     scenario
 }
+
+/// A task begins and ends, which changes the load of its holder twice. Then a device stops storing tasks of others.
+pub(super) fn news(seed: u64) -> Scenario {
+    let (mut scenario, [at, _, of], _) = one_task(seed, Class::None, 2 * SECOND);
+    let change = Fault::Member { at, of, hosts_replicas: false, retired: false, revoked: false };
+    put(&mut scenario, CALM_BEFORE + 20 * SECOND, change);
+    scenario
+}

@@ -249,3 +249,23 @@ pub(super) fn reconnected_through_one(seed: u64) -> Scenario {
     }
     scenario
 }
+
+/// Two pairs of devices are split, and meet again except for one link. Then short tasks with keys are submitted at the
+/// devices that reach all others.
+pub(super) fn a_split_ends_link_by_link(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = stage(seed, Class::Partition, 4, 60);
+    let back = CALM_BEFORE + 12 * SECOND;
+    for (left, right, later) in [(0, 2, 0), (1, 2, 0), (1, 3, 0), (0, 3, 9 * SECOND)] {
+        for (from, to) in [(left, right), (right, left)] {
+            put(&mut scenario, CALM_BEFORE, Fault::Cut(from, to));
+            put(&mut scenario, back + later, Fault::Mend(from, to));
+        }
+    }
+    for (index, script) in &mut scenario.scripts {
+        brief(script, 1 + rng.index(2), &mut rng);
+        (script.at, script.length) = (back + rng.between(2 * SECOND, 6 * SECOND), rng.between(MS, 10 * MS));
+        (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
+        script.spec.idempotency_key = Some(format!("key-{index}"));
+    }
+    scenario
+}

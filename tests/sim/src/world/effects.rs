@@ -20,6 +20,7 @@ pub(crate) const SETTLED_CONTACT: Micros = 18 * SECOND;
 
 impl World {
     pub(crate) fn carry_out(&mut self, device: usize, effect: Effect) {
+        invariants::effect(self, device, &effect);
         match effect {
             Effect::Persist { upto, entries } => {
                 self.stats.persists += 1;
