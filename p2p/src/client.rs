@@ -240,7 +240,10 @@ impl Client {
     /// Opens an invitation: a device that knows these words can ask this one for a ticket. Ends the invitation before.
     #[must_use]
     pub fn invite(&self, words: String) -> Guests {
-        self.membership.invite(words)
+        let guests = self.membership.invite(words);
+        // If the queue is full, another command wakes the network task.
+        let _ = self.command(Command::Invited);
+        guests
     }
 
     /// The peers that are linked now.

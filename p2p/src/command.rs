@@ -17,5 +17,7 @@ pub(crate) enum Command {
     Reset(PeerId),
     Revoke(PeerId),
     Allow(PeerId),
+    /// An invitation was opened.
+    Invited,
     Shutdown(oneshot::Sender<()>),
 }

@@ -13,8 +13,10 @@ use libp2p::{PeerId, kad::QueryId};
 pub(crate) mod addresses;
 mod heard;
 pub(crate) mod protocols;
+mod stand_ins;
 
 pub use heard::Multicast;
+pub(crate) use stand_ins::StandIns;
 
 /// After a new link, members have this long to exchange addresses before a lookup starts.
 const SETTLE_TIME: Duration = Duration::from_millis(300);
@@ -53,7 +55,9 @@ impl Lookups {
             return false;
         }
         let again = SECOND_LOOKUP_PAUSE.max(Self::pause(members));
-        let pause = if std::mem::take(&mut self.second_lookup) { again } else { self.interval };
+        // Newcomers look for the others themselves, and a large cluster has many members that look.
+        let regular = self.interval.saturating_mul((members / MEMBERS_PER_STEP).max(1) as u32);
+        let pause = if std::mem::take(&mut self.second_lookup) { again } else { regular };
         (self.due, self.last) = (Some(now + pause), Some(now));
         self.running.len() < QUERIES_MAX
     }

@@ -22,7 +22,7 @@ use crate::{
     client::Shared,
     command::Command,
     config::{Config, Limits},
-    discovery::{Lookups, addresses},
+    discovery::{Lookups, StandIns, addresses},
     event::Event,
     exchange, gossip,
     inbox::Inbox,
@@ -78,6 +78,8 @@ pub(crate) struct EventLoop {
     bootstrap: Bootstrap,
     dials: HashMap<ConnectionId, Dial>,
     lookups: Lookups,
+    /// `None` if the caller wants no multicast DNS.
+    stand_ins: Option<StandIns>,
     listeners: Listeners,
     gossip: gossip::Waiting,
     openings: exchange::Openings,
@@ -153,6 +155,7 @@ impl EventLoop {
             bootstrap,
             dials: HashMap::new(),
             lookups: Lookups::new(config.limits.lookup_interval),
+            stand_ins: config.mdns.then(StandIns::default),
             listeners,
             gossip: gossip::Waiting::default(),
             openings: exchange::Openings::default(),
@@ -233,6 +236,7 @@ impl EventLoop {
         self.listen(now);
         self.dial(now);
         self.look_up(now);
+        self.switch_mdns();
         self.publish(now);
     }
 

@@ -55,6 +55,8 @@ pub(crate) fn build(prefix: &str, gossip_bytes_max: usize) -> Result<Behaviour, 
         .mesh_n_high(6)
         .mesh_outbound_min(1)
         .gossip_lazy(3)
+        // By default, a quarter of all members would be told of every message again.
+        .gossip_factor(0.0)
         .build()
         .map_err(|error| error.to_string())?;
     let mut behaviour = Behaviour::new(MessageAuthenticity::Anonymous, config).map_err(str::to_owned)?;

@@ -135,3 +135,21 @@ fn an_interface_may_go_away_and_come_back_with_another_address() {
     let id = lan.devices[0].submit(&["echo", "--payload", "2", "--only-devices", NAMES[2]]);
     assert_eq!(lan.devices[1].result(&id, PATIENCE)["result"], 2);
 }
+
+#[test]
+fn the_ninth_device_leaves_mdns_to_the_others_until_it_invites() {
+    let Some(mut lan) = Lan::new(10, Family::Both) else { return };
+    let nine: Vec<_> = (0..9).collect();
+    lan.join(&nine);
+    nine.iter().for_each(|host| lan.start(&[*host]));
+    let rests = |host: &&usize| lan.devices[**host].get("/v1/checkup").is_ok_and(|seen| seen["multicast"] == false);
+    let (resting, _) =
+        until("one device rests", PATIENCE, || match nine.iter().filter(rests).collect::<Vec<_>>()[..] {
+            [one] => Ok(*one),
+            ref others => Err(format!("{others:?} rest")),
+        });
+    let invitation = lan.api(resting).call("POST", "/v1/invitations", "{}", PATIENCE).expect("an answer").json();
+    lan.devices[9].join(invitation["words"].as_str().expect("three words"));
+    lan.start(&[9]);
+    lan.all_see_all();
+}

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// The devices' names, in order.
-pub const NAMES: [&str; 6] = ["attic", "barn", "cellar", "den", "eaves", "foyer"];
+pub const NAMES: [&str; 10] = ["attic", "barn", "cellar", "den", "eaves", "foyer", "garage", "hall", "inn", "jetty"];
 
 /// Devices and their network. The order of the fields matters: nodes are dropped before their namespaces.
 pub struct Lan {

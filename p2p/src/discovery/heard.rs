@@ -12,7 +12,7 @@ const ADDRESSES_MAX: usize = 32;
 /// The state of multicast DNS on this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Multicast {
-    /// Whether the caller wants it.
+    /// Whether the caller wants it, and no other members of a large cluster stand in for this node.
     pub is_on: bool,
     /// The system's error, if it does not work.
     pub problem: Option<String>,

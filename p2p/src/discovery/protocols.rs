@@ -12,8 +12,8 @@ use libp2p::{
 
 use crate::config::Limits;
 
-/// Changed addresses are pushed; this interval only covers a lost push.
-const IDENTIFY_INTERVAL: Duration = Duration::from_secs(900);
+/// Changed addresses are pushed; this interval only covers a lost push. It is long, because it applies to each link.
+const IDENTIFY_INTERVAL: Duration = Duration::from_hours(24);
 
 /// Identify: members tell each other the addresses they listen on, and again when those change.
 pub(crate) fn identify(keypair: &Keypair, prefix: &str) -> identify::Behaviour {

@@ -51,6 +51,7 @@ impl EventLoop {
                 self.membership.allow(&peer);
                 self.reachability.retry(&peer, now);
             }
+            Command::Invited => self.switch_mdns(),
             // The event loop handles this command itself.
             Command::Shutdown(_) => {}
         }

@@ -4,15 +4,18 @@
 use std::{sync::PoisonError, time::Instant};
 
 use libp2p::{
-    Multiaddr, PeerId, identify,
+    Multiaddr, PeerId,
+    core::transport::ListenerId,
+    identify,
     kad::{self, GetClosestPeersError, GetClosestPeersOk, QueryResult},
     mdns,
+    swarm::{FromSwarm, NetworkBehaviour, NewListenAddr},
 };
 
 use super::EventLoop;
 use crate::{
     behaviour::BehaviourEvent,
-    discovery::{self, addresses},
+    discovery::{self, Multicast, addresses, protocols},
     event::Event,
     reachability::Source,
     relay,
@@ -98,6 +101,29 @@ impl EventLoop {
                 self.reachability.learn(peer, address, Source::Sighting, now);
             }
         }
+    }
+
+    /// Stops multicast DNS while other members stand in for this node, and starts it again. A node that invites takes
+    /// part in any case, because the guest has to find this very node.
+    pub(super) fn switch_mdns(&mut self) {
+        let Some(stand_ins) = &mut self.stand_ins else { return };
+        let mut multicast = self.shared.multicast.write().unwrap_or_else(PoisonError::into_inner);
+        let me = self.membership.me();
+        let may_rest = stand_ins.update(me, multicast.heard.keys().copied(), |peer| self.running.contains_key(peer));
+        let is_on = !may_rest || self.membership.is_inviting();
+        if is_on == multicast.is_on {
+            return;
+        }
+        let mut mdns = protocols::mdns(me, is_on, &self.limits);
+        // The swarm reports each address only once.
+        for addr in self.swarm.listeners() {
+            let event = FromSwarm::NewListenAddr(NewListenAddr { listener_id: ListenerId::next(), addr });
+            mdns.ipv4.on_swarm_event(event);
+            mdns.ipv6.on_swarm_event(event);
+        }
+        *multicast = Multicast { is_on, problem: mdns.problem.map(|error| error.to_string()), ..Multicast::default() };
+        let behaviour = self.swarm.behaviour_mut();
+        (behaviour.mdns_ipv4, behaviour.mdns_ipv6) = (mdns.ipv4, mdns.ipv6);
     }
 
     /// Asks the connected members which other members they know.

@@ -148,6 +148,11 @@ impl Invitation {
 }
 
 impl Membership {
+    /// Whether an invitation is open.
+    pub(crate) fn is_inviting(&self) -> bool {
+        self.invitation().as_ref().is_some_and(|invitation| !invitation.guests.is_closed())
+    }
+
     /// The words that count now, and where their guests go. Random bytes, which nobody can guess, if there are none.
     fn password(&self) -> Result<(Vec<u8>, Option<mpsc::Sender<Guest>>), AdmissionError> {
         let mut open = self.invitation();

@@ -126,7 +126,7 @@ impl World {
     pub fn tick(&mut self, now: Instant) {
         let is_over = |until: &Option<Instant>| until.is_some_and(|until| until <= now);
         let mut changed = false;
-        for (host, name) in NAMES.iter().enumerate() {
+        for (host, name) in NAMES[..HOSTS].iter().enumerate() {
             if is_over(&self.down[host]) {
                 self.down[host] = None;
                 self.lan.devices[host].spawn();
