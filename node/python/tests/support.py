@@ -8,7 +8,9 @@ import subprocess
 import sys
 import sysconfig
 import tempfile
+import time
 import unittest
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import rc_node
@@ -16,6 +18,8 @@ import rc_node
 SOURCES = Path(__file__).parents[1]
 # On a busy machine everything takes long; a test that waits for something ends as soon as it has happened.
 PATIENCE = 60.0
+# Options of Chromium, so that nothing is asked of the Internet.
+QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run"]
 
 
 def environment(home):
@@ -95,6 +99,21 @@ class Node:
 
     def aio(self, **options):
         return rc_node.AsyncClient(data_dir=self.data, start=False, patience=PATIENCE, **options)
+
+
+@contextmanager
+def cluster(count, *options):
+    """Yields nodes of which the first one sees all."""
+    with tempfile.TemporaryDirectory(prefix="rc-py-") as home, ExitStack() as stack:
+        nodes = [Node(home, *options)]
+        stack.callback(lambda: [node.kill() for node in nodes])
+        client = stack.enter_context(nodes[0].client())
+        ticket = client.get("/v1/invite")["ticket"]
+        for number in range(1, count):
+            nodes.append(Node(home, *options, name=f"node-{number}", ticket=ticket))
+        while sum(device["state"] == "idle" and bool(device["task_types"]) for device in client.devices()) < count:
+            time.sleep(0.1)
+        yield nodes
 
 
 class NodeCase(unittest.TestCase):

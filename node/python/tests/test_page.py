@@ -8,7 +8,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from support import PATIENCE, Node, environment, needs
+from support import PATIENCE, QUIET, Node, environment, needs
 
 needs("chromium", "playwright", "axe_playwright_python")
 
@@ -19,8 +19,6 @@ MARKUP = "<img src=x onerror=alert(1)>"
 # A picture of one pixel.
 DOT = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg=="
 VIEWS = ("overview", "tasks", "batches", "schedules", "devices", "submit", "browsers")
-# So that nothing is asked of the Internet.
-QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run"]
 
 
 class PageTest(unittest.TestCase):
@@ -161,6 +159,29 @@ class PageTest(unittest.TestCase):
         expect(page.get_by_role("link", name="completed")).to_be_visible()
         page.get_by_role("button", name="Pause: nightly").click()
         expect(page.get_by_role("button", name="Resume: nightly")).to_be_visible()
+        page.get_by_role("searchbox").fill("weekly")
+        expect(page.get_by_role("heading", name="nightly")).to_have_count(0)
+
+    def test_a_search_for_batches_stands_in_the_address(self):
+        for name in ("holiday films", "tax papers"):
+            self.client.submit_batch([{"task_type": "echo"}], name=name)
+        page = self.browser()
+        self.go(page, "batches")
+        page.get_by_role("searchbox").fill("Films holi")
+        page.reload()
+        expect(page.get_by_role("rowheader").get_by_role("link")).to_have_text(["holiday films"])
+
+    def test_a_device_that_is_gone_is_removed(self):
+        page = self.browser()
+        self.go(page, "devices")
+        gone = self.start("four", self.client.get("/v1/invite")["ticket"])
+        card = page.locator(".device").filter(has_text="four")
+        expect(card.get_by_role("button", name="Pause: four")).to_be_visible()
+        gone.kill()
+        card.locator("summary").click()
+        card.get_by_role("button", name="Remove for good: four").click()
+        expect(card).to_have_count(0)
+        self.assertNotIn("four", [device["name"] for device in self.client.devices()])
 
     def test_a_hundred_devices_are_drawn_once(self):
         page = self.browser()

@@ -14,15 +14,18 @@ import { language, setLanguage, t } from "./words.js"
 const VIEWS = { overview, tasks, batches, schedules, devices, submit, browsers, task, batch }
 const MENU = { overview: "Overview", tasks: "Tasks", batches: "Batches", schedules: "Schedules", devices: "Devices", submit: "Submit", browsers: "Browsers" }
 const PARENTS = { task: "tasks", batch: "batches" }
-// Between two updates, however much happens, unless the view has a pace of its own.
-const UPDATE_MS = 1000
 // Without news, for what changes by itself.
 const IDLE_MS = 15000
 
 const NEWS = ["on_submit", "on_schedule", "on_start", "on_progress", "on_complete", "on_error", "attempt.over", "peer.up", "peer.lost", "gap"]
 
+// Milliseconds between two updates, however much happens. For a list, the node asks every device for so many rows: the
+// pause keeps a viewer's cost below 1 % of a core (`benchmarks/page.py` of the Python package measures it).
+const pause = (rows = 0) => Math.max(1000, 20 * rows, online * (50 + 3 * rows))
+
 const main = document.getElementById("main")
 let device = "rc-node"
+let online = 1
 let view, news, timer, last = 0, shown, isBusy, isDue
 
 function menu(name) {
@@ -78,7 +81,7 @@ async function update() {
 
 function plan() {
   clearTimeout(timer)
-  if (shown && !document.hidden && !isBusy) timer = setTimeout(update, isDue ? Math.max(50, last + (view.pace ?? UPDATE_MS) - Date.now()) : IDLE_MS)
+  if (shown && !document.hidden && !isBusy) timer = setTimeout(update, Math.max(isDue ? 50 : IDLE_MS, last + pause(view.rows?.()) - Date.now()))
 }
 
 function soon() {
@@ -118,6 +121,7 @@ async function begin() {
   const status = await get("/v1/cluster").catch((error) => (error.status === 401 ? undefined : Promise.reject(error)))
   if (!status) return
   shown = true
+  online = status.peers_up
   device = status.distinct_name ?? status.name
   open()
 }
@@ -139,7 +143,11 @@ function signedOut() {
 }
 
 document.addEventListener("signed-out", signedOut)
-document.addEventListener("changed", soon)
+document.addEventListener("changed", () => {
+  // The effect of a button shows at once.
+  last = 0
+  soon()
+})
 document.addEventListener("visibilitychange", look)
 addEventListener("popstate", () => open())
 addEventListener("hashchange", begin)

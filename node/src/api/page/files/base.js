@@ -84,6 +84,17 @@ export function place(values) {
 
 export const link = (values, ...children) => el("a", { href: place(values), "data-key": place(values) }, ...children)
 
+// A search field whose words stand in the address, and a function that tells whether an object has all of them.
+export function search(query, changed) {
+  const oninput = () => {
+    history.replaceState(null, "", place({ ...query, q: field.value }))
+    changed()
+  }
+  const field = el("input", { type: "search", value: query.q ?? "", "aria-label": t("Search"), placeholder: t("Search"), oninput })
+  const has = (text) => field.value.toLowerCase().split(/\s+/).every((word) => text.includes(word))
+  return [field, (item) => has(Object.values(item).flat(2).filter((value) => typeof value === "string").join(" ").toLowerCase())]
+}
+
 export function notice(text) {
   const node = document.getElementById("notice")
   node.textContent = text

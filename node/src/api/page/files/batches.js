@@ -1,11 +1,12 @@
 // Batches and flows: their progress, and a flow as a graph that fills in.
 
-import { ago, ask, button, el, fill, get, link, part, seconds, state, svg } from "./base.js"
+import { ago, ask, button, el, fill, get, link, part, search, seconds, state, svg } from "./base.js"
 import { t } from "./words.js"
 
 const BOX = { width: 150, height: 44, x: 190, y: 62 }
 // A graph of more boxes says less than the list below it.
 const BOXES_MAX = 200
+const ROWS_MAX = 500
 
 function progress(batch) {
   const share = Math.round(batch.progress * 100)
@@ -16,17 +17,22 @@ const counts = (batch) => Object.entries(batch.by_status).filter(([, count]) => 
 
 export function batches(body, query, signal) {
   const rows = el("div")
-  body.append(el("h1", {}, t("Batches and flows")), rows)
+  let found = []
+  const [filter, fits] = search(query, () => show())
+  body.append(el("h1", {}, t("Batches and flows")), filter, rows)
   const row = (batch) => el("tr", {},
     el("th", { scope: "row" }, link({ view: "batch", id: batch.batch_id }, batch.name ?? batch.batch_id.slice(0, 10)), el("small", {}, t(batch.kind))),
     el("td", { "data-label": t("Progress") }, progress(batch)), el("td", { "data-label": t("Tasks") }, batch.total),
     el("td", { "data-label": t("Failed") }, batch.failed), el("td", { "data-label": t("Submitted") }, ago(batch.submitted_at)))
-  const update = async () => {
-    const found = await get("/v1/batches?limit=100", signal)
+  const show = () => {
     const head = ["Name", "Progress", "Tasks", "Failed", "Submitted"].map((label) => el("th", { scope: "col" }, t(label)))
-    fill(rows, found.length ? el("table", {}, el("thead", {}, el("tr", {}, head)), el("tbody", {}, found.map(row))) : el("p", {}, t("There are no batches yet.")))
+    fill(rows, found.length ? el("table", {}, el("thead", {}, el("tr", {}, head)), el("tbody", {}, found.filter(fits).map(row))) : el("p", {}, t("There are no batches yet.")))
   }
-  return { title: t("Batches and flows"), update }
+  const update = async () => {
+    found = await get("/v1/batches?limit=100", signal)
+    show()
+  }
+  return { title: t("Batches and flows"), update, rows: () => 10 * found.length }
 }
 
 // Each task stands one column to the right of the last one that it waits for.
@@ -74,10 +80,12 @@ export function batch(body, query, signal) {
     el("th", { scope: "row" }, task.task_id ? link({ view: "task", id: task.task_id }, task.name ?? task.input ?? String(task.index ?? task.task_id.slice(0, 10))) : task.name ?? ""),
     el("td", { "data-label": t("State") }, state(task.status)), el("td", { "data-label": t("Device") }, task.device ?? "–"),
     el("td", { "data-label": t("Error") }, task.error?.message ?? ""))
+  const limit = Math.min(ROWS_MAX, Number(query.limit) || 30)
+  let tasks = []
   const update = async () => {
-    const found = await get(`/v1/batches/${id}?tasks=all&limit=500`, signal)
+    const found = await get(`/v1/batches/${id}?tasks=all&limit=${limit}`, signal)
     const isFlow = found.kind === "flow"
-    const tasks = isFlow ? (await get(`/v1/flows/${id}`, signal)).tasks : found.tasks
+    tasks = isFlow ? (await get(`/v1/flows/${id}`, signal)).tasks : found.tasks
     const isOver = found.completed + found.failed + found.cancelled >= found.total
     fill(head, el("h1", {}, found.name ?? t(found.kind)), el("p", {}, progress(found), " ", counts(found)),
       found.description && el("p", {}, found.description),
@@ -87,7 +95,8 @@ export function batch(body, query, signal) {
         !isOver && button(t("Cancel"), () => ask("DELETE", `/v1/batches/${id}`), { class: "danger" })))
     const labels = ["Task", "State", "Device", "Error"].map((label) => el("th", { scope: "col" }, t(label)))
     fill(content, isFlow && tasks.length <= BOXES_MAX && graph(tasks),
-      el("table", {}, el("thead", {}, el("tr", {}, labels)), el("tbody", {}, tasks.map(row))), found.more && el("p", {}, t("Only the first {0} are shown.", tasks.length)))
+      el("table", {}, el("thead", {}, el("tr", {}, labels)), el("tbody", {}, tasks.map(row))),
+      found.more && !isFlow && el("p", {}, t("Only the first {0} are shown.", tasks.length), " ", limit < ROWS_MAX && link({ ...query, limit: ROWS_MAX }, t("Show more"))))
   }
-  return { title: t("Batch"), update }
+  return { title: t("Batch"), update, rows: () => 2 * tasks.length }
 }

@@ -1,6 +1,6 @@
 // The devices as cards, with their load and what their owners may order.
 
-import { ask, button, el, figures, fill, get, keep, part, place, state } from "./base.js"
+import { ask, button, el, figures, fill, get, keep, part, search, state } from "./base.js"
 import { chart } from "./charts.js"
 import { t } from "./words.js"
 
@@ -34,10 +34,10 @@ export const card = (device, ...more) => el("li", { class: "card device" },
 export function devices(body, query, signal) {
   const cards = el("ul", { class: "cards large" })
   const rules = el("section", { class: "card" })
-  const filter = el("input", { type: "search", value: query.q ?? "", "aria-label": t("Search"), placeholder: t("Search") })
+  const [filter, fits] = search(query, () => linesOf && show(linesOf))
   body.append(el("h1", {}, t("Devices")), filter, cards, rules)
   let peers = []
-  let lines, linesOf
+  let lines, linesOf, removing
   // The lines of a device are drawn once for each set of figures.
   const draw = (id, series) => {
     if (linesOf !== series) [lines, linesOf] = [new Map(), series]
@@ -47,26 +47,24 @@ export function devices(body, query, signal) {
     return lines.get(id)
   }
   const show = (series) => {
-    const words = filter.value.toLowerCase().split(/\s+/).filter(Boolean)
-    const fits = (device) => words.every((word) => Object.values(device).flat(2).join(" ").toLowerCase().includes(word))
     keep(cards, peers.map(shown).filter(fits).map((device) => ({ ...device, to: series.to })), (device) => {
       const own = (label, word) => button(t(label), () => ask("POST", `/v1/peers/${part(device.id)}/${word}`),
         { "data-key": `${word}${device.id}`, "aria-label": `${t(label)}: ${device.name}` })
       const is = (word) => device.blocked.includes(word) || device.state === word
+      // Two steps, because it cannot be undone.
+      const removal = el("details", { open: removing === device.id, ontoggle: ({ target }) => (removing = target.open && device.id) },
+        el("summary", { "data-key": `remove${device.id}` }, t("Remove")),
+        el("p", { class: "small" }, t("For a device that never comes back. Tasks that only it has are lost.")), own("Remove for good", "forget"))
       return card(device, draw(device.id, series), el("p", { class: "small" }, t("runs: {0}", device.types.join(", ") || "–")),
-        device.state !== "dead" && el("p", { class: "buttons" },
+        device.state === "dead" ? removal : el("p", { class: "buttons" },
           is("paused") ? own("Resume", "resume") : own("Pause", "pause"),
           is("draining") ? own("Take work again", "undrain") : own("Drain", "drain")))
     })
   }
-  filter.addEventListener("input", () => {
-    history.replaceState(null, "", place({ ...query, q: filter.value }))
-    if (linesOf) show(linesOf)
-  })
   const update = async () => {
     const [found, series, policy] = await Promise.all([get("/v1/peers", signal), figures("1h", signal), get("/v1/policy", signal).catch(() => undefined)])
     peers = found
-    filter.hidden = peers.length < 8
+    filter.hidden = peers.length < 8 && !filter.value
     show(series)
     // Nobody loses what they are typing.
     if (policy && !(document.activeElement.tagName === "INPUT" && rules.contains(document.activeElement))) fill(rules, el("h2", {}, t("Owner's limits of this device")), limits(policy))

@@ -10,6 +10,7 @@ import { t } from "./words.js"
 const FIRST = ["cpu", "memory", "response", "errors"]
 const GROUPS = { application: "Tasks", network: "Network", storage: "Storage", device: "This device" }
 const DEVICES_MAX = 12
+const TASKS_MAX = 8
 // What somebody may want to do something about comes first. Devices that only begin or end work keep their places.
 const RANKS = { suspect: 1, paused: 1, draining: 1, dead: 3 }
 
@@ -44,7 +45,7 @@ export function overview(body, query, signal) {
     }), !series.to && el("p", {}, t("The first figures come half a minute after the node's start.")))
   }
   const update = async () => {
-    const [series, peers, tasks] = await Promise.all([figures(period, signal), get("/v1/peers", signal), get("/v1/tasks?limit=8", signal)])
+    const [series, peers, tasks] = await Promise.all([figures(period, signal), get("/v1/peers", signal), get(`/v1/tasks?limit=${TASKS_MAX}`, signal)])
     draw(series)
     const rank = (peer) => (peer.me ? 0 : RANKS[peer.state] ?? 2)
     keep(devices, peers.toSorted((a, b) => rank(a) - rank(b)).slice(0, DEVICES_MAX).map(shown), (device) => card(device))
@@ -53,5 +54,5 @@ export function overview(body, query, signal) {
     table.hidden = !tasks.length
     none.hidden = tasks.length > 0
   }
-  return { title: t("Overview"), update }
+  return { title: t("Overview"), update, rows: () => TASKS_MAX }
 }

@@ -1,6 +1,6 @@
 // The schedules: when each is due next, and how its latest run went.
 
-import { ago, ask, button, el, fill, get, keep, link, part, state } from "./base.js"
+import { ago, ask, button, el, fill, get, keep, link, part, search, state } from "./base.js"
 import { t } from "./words.js"
 
 const SHOWN = 5
@@ -8,7 +8,10 @@ const SHOWN = 5
 export function schedules(body, query, signal) {
   const cards = el("ul", { class: "cards large" })
   const none = el("p")
-  body.append(el("h1", {}, t("Schedules")), cards, none)
+  let found = []
+  const show = () => keep(cards, found.filter(fits), card)
+  const [filter, fits] = search(query, show)
+  body.append(el("h1", {}, t("Schedules")), filter, cards, none)
   const time = (at) => el("time", { datetime: at }, new Date(at).toLocaleString([], { dateStyle: "medium", timeStyle: "short" }))
   const run = ({ status, task_id: task, batch_id: batch, at, detail }) => [
     task || batch ? link(task ? { view: "task", id: task } : { view: "batch", id: batch }, state(status)) : state(status), " ", ago(at), detail && el("small", {}, ` ${detail}`)]
@@ -22,9 +25,9 @@ export function schedules(body, query, signal) {
       el("p", { class: "buttons" }, order("Run now", "POST", "/run"), schedule.paused ? order("Resume", "POST", "/resume") : order("Pause", "POST", "/pause"), order("Remove", "DELETE")))
   }
   const update = async () => {
-    const found = await get("/v1/schedules", signal)
-    keep(cards, found, card)
+    found = await get("/v1/schedules", signal)
+    show()
     fill(none, !found.length && t("`rc-node schedule add` makes one."))
   }
-  return { title: t("Schedules"), update }
+  return { title: t("Schedules"), update, rows: () => 10 * found.length }
 }

@@ -25,7 +25,7 @@ export function list() {
 
 export function tasks(body, query, signal) {
   const result = el("div", { role: "region", "aria-live": "off", "aria-label": t("Tasks") })
-  const limit = Math.min(MOST, Number(query.limit) || 100)
+  const limit = Math.min(MOST, Number(query.limit) || 30)
   const choose = (name, label, values) => el("label", {}, t(label),
     el("select", { name, "data-key": name }, el("option", { value: "" }, t("all")),
       values.map((value) => el("option", { value, selected: value === query[name] }, t(value)))))
@@ -43,11 +43,14 @@ export function tasks(body, query, signal) {
   result.append(table, rest)
   body.append(el("h1", {}, t("Tasks")), form, result)
   const words = (query.q ?? "").toLowerCase().split(/\s+/).filter(Boolean)
+  let rows = 0
   const update = async () => {
     // The words are compared here, with as many tasks as there are.
     const asked = new URLSearchParams({ limit: words.length ? MOST : limit })
     for (const name of ["status", "type", "device"]) if (query[name]) asked.set(name, query[name])
     const found = await get(`/v1/tasks?${asked}`, signal)
+    // Filters other than by an end are applied to the newest thousand, too.
+    rows = query.type || query.device || ["pending", "running"].includes(query.status) ? MOST : found.length
     const text = (task) => [task.task_id, task.name, task.command, task.task_type, task.device, task.submitter].join(" ").toLowerCase()
     const fit = found.filter((task) => words.every((word) => text(task).includes(word)))
     table.hidden = !fit.length
@@ -56,6 +59,5 @@ export function tasks(body, query, signal) {
     fill(rest, !fit.length && t("No task fits."), more && link({ ...query, limit: Math.min(MOST, limit * 3) }, t("Show more")),
       words.length > 0 && found.length === MOST && ` ${t("The newest {0} tasks were searched.", MOST)}`)
   }
-  // The node reads each task from its disk: a long list is brought up to date less often.
-  return { title: t("Tasks"), update, pace: 20 * (words.length ? MOST : limit) }
+  return { title: t("Tasks"), update, rows: () => rows }
 }

@@ -24,6 +24,7 @@ const ZH = {
   "There are no batches yet.": "还没有批次。", "this browser": "本浏览器", "This browser is not signed in": "此浏览器尚未登录", "this device": "本设备", "This device": "本设备",
   "timed out": "超时", "timeout": "超时", "Took": "用时", "Type": "类型", "unknown": "未知", "urgent": "紧急", "value": "值", "Views": "页面", "waiting": "等待中", "working": "工作中", "yes": "是",
   "`rc-node open --phone` signs in another one.": "用 `rc-node open --phone` 登录另一个浏览器。", "`rc-node template add` stores a flow here, as a form.": "`rc-node template add` 可将流程保存为这里的表单。",
+  "Remove for good": "永久移除", "For a device that never comes back. Tasks that only it has are lost.": "用于不再回来的设备。仅保存在该设备上的任务将丢失。",
   "Schedules": "计划", "Next": "下次", "Latest run": "最近一次运行", "Run now": "立即运行", "Remove": "删除", "`rc-node schedule add` makes one.": "用 `rc-node schedule add` 创建。",
   "All {0} devices": "全部 {0} 台设备", "At most, in seconds": "时间上限（秒）", "Files to send along; drop them here": "随任务发送的文件（可拖放到此处）", "Manual": "手册", "More": "更多",
   "the best one": "最合适的设备", "The newest {0} tasks were searched.": "已搜索最新的 {0} 个任务。", "No device can run it now.": "目前没有设备能运行它。", "Only {0} can run it now.": "目前只有 {0} 能运行它。",
