@@ -5,6 +5,8 @@ use crate::device::{Device, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
 use std::fs;
+use std::io::{self, Write};
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 
 const MIB: usize = 1 << 20;
@@ -174,4 +176,15 @@ fn a_full_blob_store_refuses_data_with_a_reason_and_other_tasks_run() {
     node.start();
     assert_eq!(blobs(&node), (1, 0));
     assert_eq!(node.result(&id, PATIENCE)["result"], 1);
+}
+
+#[test]
+fn a_broken_upload_is_not_blamed_on_the_disk() {
+    let trio = Trio::alone();
+    let mut stream = UnixStream::connect(trio.nodes[0].api().socket).expect("it listens");
+    let head = "POST /v1/blobs HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n";
+    stream.write_all(format!("{head}2\r\nhi\r\nno length\r\n").as_bytes()).expect("it reads");
+    let answer = io::read_to_string(stream).expect("an answer");
+    assert!(answer.starts_with("HTTP/1.1 400") && answer.contains("the body ends early"), "{answer}");
+    assert_eq!(blobs(&trio.nodes[0]), (0, 0));
 }

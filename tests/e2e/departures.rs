@@ -57,9 +57,12 @@ fn nobody_waits_for_a_device_that_was_forgotten() {
         seen => Err(format!("{seen:?}")),
     });
     assert!(trio.nodes[0].say(&["ps"]).err.contains("cellar"), "the list may lack its tasks");
+    assert_eq!(trio.nodes[0].say(&["submit", "echo", "--only-devices", "cellar"]).code, 7);
     let said = trio.nodes[0].say(&["peers", "forget", "cellar"]);
     assert_eq!(said.code, 0, "{said:?}");
     assert_eq!(trio.nodes[0].say(&["ps"]).err, "");
+    let why = trio.nodes[0].say(&["explain", "last"]);
+    assert!(why.out.contains("has left the cluster"), "{why:?}");
     for node in &trio.nodes[..2] {
         until("all have forgotten it", PATIENCE, || match names(&node.get("/v1/peers")?) {
             two if two.len() == 2 => Ok(()),

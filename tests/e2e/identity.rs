@@ -32,4 +32,8 @@ fn two_hosts_with_one_key_are_reported_and_one_that_restarts_is_not() {
     let said = trio.nodes[0].say(&["peers"]);
     assert!(said.err.contains("duplicate identity"), "{said:?}");
     assert!(trio.nodes[0].log().contains("peer.twins"), "the log says so, too");
+    until("one of the two hears of it", PATIENCE, || {
+        let said = [&copy, &trio.nodes[2]].map(|node| node.say(&["doctor"]).out).concat();
+        if said.contains("this device has a duplicate identity") { Ok(()) } else { Err(said) }
+    });
 }

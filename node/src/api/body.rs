@@ -29,8 +29,7 @@ pub(super) async fn read(headers: &HeaderMap, mut body: Body, payload_bytes_max:
     }
     let mut bytes = Vec::with_capacity(announced.unwrap_or(0).min(START_BYTES_MAX));
     while let Some(frame) = body.frame().await {
-        let frame =
-            frame.map_err(|error| Problem::new(Code::InvalidRequest, format!("the body ends early: {error}")))?;
+        let frame = frame.map_err(|error| ends_early(&error))?;
         if let Some(data) = frame.data_ref() {
             bytes.extend_from_slice(data);
         }
@@ -42,6 +41,11 @@ pub(super) async fn read(headers: &HeaderMap, mut body: Body, payload_bytes_max:
         }
     }
     decoded(bytes)
+}
+
+/// The client has not sent all of the body.
+pub(super) fn ends_early(error: &axum::Error) -> Problem {
+    Problem::new(Code::InvalidRequest, format!("the body ends early: {error}"))
 }
 
 /// The body as UTF-8 without a byte-order mark, as the JSON parsers need it.
@@ -88,6 +92,12 @@ pub(super) async fn discard(rest: &mut BodyDataStream) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_compressed_body_is_called_compressed() {
+        let refused = decoded(vec![0x1f, 0x8b, 8, 0]).unwrap_err();
+        assert_eq!(&*refused.detail, "`body`: this is compressed with gzip, not text");
+    }
 
     #[tokio::test]
     async fn a_batch_that_is_too_large_is_split_and_a_task_becomes_a_blob() {

@@ -5,6 +5,8 @@
 const UTF8: &[u8] = &[0xef, 0xbb, 0xbf];
 const UTF16_LITTLE: &[u8] = &[0xff, 0xfe];
 const UTF16_BIG: &[u8] = &[0xfe, 0xff];
+/// The first bytes of gzip (RFC 1952).
+const GZIP: &[u8] = &[0x1f, 0x8b];
 
 /// Text in an encoding that is not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -20,6 +22,9 @@ pub(crate) enum NotText {
     /// Most likely not text at all, but a picture, an archive or an office document.
     #[error("this is a binary file, not text")]
     Binary,
+    /// A compressed file, or a request with `Content-Encoding: gzip`.
+    #[error("this is compressed with gzip, not text")]
+    Gzip,
     /// A NUL character, which no text has.
     #[error("line {line} has a NUL character, as in UTF-16 without a byte-order mark")]
     Nul {
@@ -39,6 +44,7 @@ impl NotText {
     pub(crate) const fn hint(self) -> &'static str {
         match self {
             Self::Binary => "name a text file; export a spreadsheet as CSV, and unpack an archive first",
+            Self::Gzip => "unpack it first, e.g. with `gunzip`",
             Self::Byte { .. } => "save it as UTF-8, e.g. with an editor or `iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW`",
             Self::Nul { .. } => "save it as UTF-8, e.g. with an editor or `iconv -f UTF-16LE -t UTF-8 OLD > NEW`",
             Self::Half { .. } => "save it again as UTF-8, e.g. with an editor",
@@ -55,6 +61,8 @@ pub(crate) fn decode(mut bytes: Vec<u8>) -> Result<String, NotText> {
         utf16(rest, u16::from_le_bytes)?
     } else if let Some(rest) = bytes.strip_prefix(UTF16_BIG) {
         utf16(rest, u16::from_be_bytes)?
+    } else if bytes.starts_with(GZIP) {
+        return Err(NotText::Gzip);
     } else if is_binary(&bytes) {
         return Err(NotText::Binary);
     } else {

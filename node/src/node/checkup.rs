@@ -5,6 +5,7 @@
 //! has a length and an [`Answer`] in JSON. Older versions close the stream. The asked device connects only to the host
 //! that asks, so that no device can make another one connect to a third.
 
+use super::driver::weak_handle::WeakHandle;
 use crate::base::clock;
 use crate::base::network::{device_id, read_json, write_json};
 use futures_util::future::join_all;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -63,6 +65,7 @@ struct Answer {
     /// Whether it hears the announcements of the asking device; `None` if it does not listen for any.
     hears: Option<bool>,
     ports: BTreeMap<u16, Reached>,
+    twins: bool,
 }
 
 /// The answer of another device.
@@ -78,6 +81,8 @@ pub struct Checked {
     pub hears: Option<bool>,
     /// Whether it could connect to the ports of this device.
     pub ports: BTreeMap<u16, Reached>,
+    /// Whether it sees two hosts with the identity of this device, which neither of them can.
+    pub twins: bool,
 }
 
 /// The result of a check-up.
@@ -104,6 +109,7 @@ pub struct Report {
 pub struct Checkup {
     client: Client,
     listening: watch::Receiver<Vec<Multiaddr>>,
+    driver: Arc<OnceLock<WeakHandle>>,
 }
 
 impl std::fmt::Debug for Checkup {
@@ -114,7 +120,12 @@ impl std::fmt::Debug for Checkup {
 
 impl Checkup {
     pub(super) fn new(client: Client, listening: watch::Receiver<Vec<Multiaddr>>) -> Self {
-        Self { client, listening }
+        Self { client, listening, driver: Arc::default() }
+    }
+
+    /// Connects the driver, which is built later.
+    pub(super) fn set_driver(&self, driver: WeakHandle) {
+        self.driver.get_or_init(|| driver);
     }
 
     /// Asks all connected devices at the same time; takes some seconds if one of them cannot connect to this one.
@@ -153,7 +164,7 @@ impl Checkup {
             read_json::<Answer, _>(&mut stream).await
         };
         match timeout(TIME_MAX, exchange).await {
-            Ok(Ok(Answer { version, wall_ms, hears, ports })) => {
+            Ok(Ok(Answer { version, wall_ms, hears, ports, twins })) => {
                 let ahead = |ms: u64| i64::try_from(ms).ok()?.checked_sub_unsigned(clock::system_ms());
                 Some(Checked {
                     device: device_id(&peer),
@@ -161,6 +172,7 @@ impl Checkup {
                     clock_ahead_ms: wall_ms.and_then(ahead),
                     hears,
                     ports,
+                    twins,
                 })
             }
             Ok(Err(error)) => {
@@ -194,6 +206,10 @@ impl Checkup {
             wall_ms: clock::known_ms(),
             hears: (multicast.is_on && multicast.problem.is_none()).then(|| multicast.heard.contains_key(&peer)),
             ports: ports.into_iter().collect(),
+            twins: match self.driver.get() {
+                Some(driver) => driver.is_duplicate(device_id(&peer)).await == Some(true),
+                None => false,
+            },
         }
     }
 }

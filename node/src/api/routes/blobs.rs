@@ -1,7 +1,7 @@
 //! `/v1/blobs`: stores and serves large data as streams. A blob is removed with the tasks that use it, or after a while
 //! if none does; `DELETE` only says that nobody waits for that.
 
-use crate::api::body::discard;
+use crate::api::body::{discard, ends_early};
 use crate::api::large::chunks;
 use crate::api::model::{BlobView, BlobsView};
 use crate::api::node::NodeApi;
@@ -34,12 +34,14 @@ pub(super) async fn put<N: NodeApi>(
     let blobs = of(&app)?;
     let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     let mut rest = body.into_data_stream();
-    let source = StreamReader::new((&mut rest).map_err(io::Error::other));
+    let mut broken = None;
+    let source = (&mut rest).inspect_err(|error| broken = Some(ends_early(error)));
+    let source = StreamReader::new(source.map_err(io::Error::other));
     match blobs.put(source, length, blobs.bytes_max()).await {
         Ok(blob) => Ok((StatusCode::CREATED, Json(blob.into()))),
         Err(error) => {
             discard(&mut rest).await;
-            Err(error.into())
+            Err(broken.unwrap_or_else(|| error.into()))
         }
     }
 }

@@ -53,6 +53,8 @@ pub(crate) struct CheckedView {
     pub(crate) hears: Option<bool>,
     /// For each port of this device, whether that device could connect to it.
     pub(crate) ports: BTreeMap<u16, Reached>,
+    /// Whether it sees two hosts with the identity of this device.
+    pub(crate) twins: bool,
 }
 
 pub(super) async fn show<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<CheckupView>, Problem> {
@@ -65,11 +67,12 @@ pub(super) async fn show<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<C
         relayed: relayed.contains(&device),
         ..CheckedView::default()
     };
-    let answered = |Checked { device: id, version, clock_ahead_ms, hears, ports }: Checked| CheckedView {
+    let answered = |Checked { device: id, version, clock_ahead_ms, hears, ports, twins }: Checked| CheckedView {
         version: Some(version),
         clock_ahead_seconds: clock_ahead_ms.map(|ms| ms as f64 / 1_000.0),
         hears,
         ports,
+        twins,
         ..device(id)
     };
     let heard = heard.into_iter().map(|(id, addresses)| HeardView { device_id: id.to_string(), addresses });

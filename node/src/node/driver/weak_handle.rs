@@ -10,7 +10,16 @@ use tokio::sync::{mpsc, oneshot};
 
 /// A [`Handle`](super::Handle) that does not keep the node running.
 #[derive(Clone, Debug)]
-pub(super) struct WeakHandle(pub(super) mpsc::WeakSender<Request>);
+pub(in crate::node) struct WeakHandle(pub(super) mpsc::WeakSender<Request>);
+
+impl WeakHandle {
+    /// Whether two hosts use the identity of a device; `None` if the node is stopping.
+    pub(in crate::node) async fn is_duplicate(&self, device: DeviceId) -> Option<bool> {
+        let (answer, answered) = oneshot::channel();
+        self.0.upgrade()?.send(Request::Peers { answer }).await.ok()?;
+        Some(answered.await.ok()?.ok()?.iter().any(|peer| peer.id == device && peer.twins))
+    }
+}
 
 #[async_trait]
 impl Leases for WeakHandle {

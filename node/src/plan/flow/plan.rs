@@ -1,17 +1,17 @@
 //! Fills in a flow's variables and puts its tasks in order. Finds all remaining errors before anything is submitted.
 
 mod value;
+mod variables;
 
 use super::definition::{Definition, EACH_VARIABLES, Named, Task};
 use super::order::order;
 use super::spelling::{is_word, keep_message, to_words};
 use super::tree::{Field, Kind, Node, Place, Refused};
 use crate::base::near::suggestion;
-use crate::running::placeholder::{Part, escaped, parts};
 use rc_scheduler::TaskId;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use value::{GAP, as_text, collect_results, escape_all, gap, has_gap, no_variable, size_in_memory};
+use value::{GAP, collect_results, gap, has_gap, no_variable};
 pub use value::{set_of, set_of_table, without};
 
 /// Most tasks of a flow.
@@ -20,8 +20,6 @@ pub const TASKS_MAX: usize = 10_000;
 pub const AFTER_MAX: usize = 1_024;
 /// Most tasks whose results one task can use.
 pub const USES_MAX: usize = 15;
-/// Most memory for all tasks with their variables filled in, bytes. A short file can expand to a very large flow.
-const FILLED_BYTES_MAX: usize = 64 << 20;
 
 /// A flow that is ready to be submitted.
 #[derive(Clone, Debug)]
@@ -351,98 +349,6 @@ impl<'a> Planner<'a> {
         let mut request = Node { place: task.place, kind: Kind::Map(fields) };
         keep_message(&mut request);
         Ok(Filled { task, name, request, uses })
-    }
-
-    fn node(&mut self, node: &Node, own: &BTreeMap<String, Node>) -> Result<Node, Refused> {
-        self.value(node, own, false, false)
-    }
-
-    /// Fills the variables into a value. `escape`: the strings are searched for placeholders again where the task runs.
-    /// `results`: placeholders for results are allowed and remain.
-    fn value(
-        &mut self,
-        node: &Node,
-        own: &BTreeMap<String, Node>,
-        escape: bool,
-        results: bool,
-    ) -> Result<Node, Refused> {
-        self.spend(node.place, size_of::<Node>())?;
-        let kind = match &node.kind {
-            scalar @ (Kind::Scalar(_) | Kind::Written(..)) => scalar.clone(),
-            Kind::List(items) => {
-                Kind::List(items.iter().map(|item| self.value(item, own, escape, results)).collect::<Result<_, _>>()?)
-            }
-            Kind::Map(fields) => {
-                let mut filled = Vec::with_capacity(fields.len());
-                for field in fields {
-                    self.spend(field.place, field.name.len())?;
-                    let value = self.value(&field.value, own, escape, results)?;
-                    filled.push(Field { place: field.place, name: field.name.clone(), value });
-                }
-                Kind::Map(filled)
-            }
-            Kind::Text(text) => return self.text(node.place, text, own, escape, results),
-        };
-        Ok(Node { place: node.place, kind })
-    }
-
-    fn text(
-        &mut self,
-        place: Place,
-        text: &str,
-        own: &BTreeMap<String, Node>,
-        escape: bool,
-        results: bool,
-    ) -> Result<Node, Refused> {
-        let parts = parts(text).map_err(|error| Refused::new(place, error.to_string()))?;
-        if let [Part::Variable(name)] = &parts[..] {
-            let value = self.variable(name, place, own)?;
-            self.spend(place, size_in_memory(&value))?;
-            let value = if escape { escape_all(value) } else { value };
-            return Ok(Node { place, ..value });
-        }
-        let (mut whole, mut paid) = (String::new(), 0);
-        for part in parts {
-            self.spend(place, whole.len() - std::mem::replace(&mut paid, whole.len()))?;
-            match part {
-                Part::Text(text) if escape => whole.push_str(&escaped(&text)),
-                Part::Text(text) => whole.push_str(&text),
-                Part::Variable(name) => {
-                    let text = as_text(&self.variable(&name, place, own)?);
-                    whole.push_str(&if escape { escaped(&text) } else { text });
-                }
-                Part::Result(reference) if results => whole.push_str(&format!("{{{{{reference}}}}}")),
-                Part::Result(reference) => {
-                    let message = format!("`{{{{{reference}}}}}`: results can only be used in a task's `payload`");
-                    return Err(Refused::new(place, message));
-                }
-            }
-        }
-        self.spend(place, whole.len() - paid)?;
-        Ok(Node { place, kind: Kind::Text(whole) })
-    }
-
-    /// Counts memory, and fails if the flow grows too large.
-    fn spend(&mut self, place: Place, bytes: usize) -> Result<(), Refused> {
-        self.bytes = self.bytes.saturating_add(bytes);
-        if self.bytes > FILLED_BYTES_MAX {
-            let most = FILLED_BYTES_MAX >> 20;
-            let message = format!("with its variables filled in, the flow is larger than {most} MiB");
-            return Err(Refused::new(place, message));
-        }
-        Ok(())
-    }
-
-    fn variable(&mut self, name: &str, place: Place, own: &BTreeMap<String, Node>) -> Result<Node, Refused> {
-        if let Some(node) = own.get(name) {
-            return Ok(node.clone());
-        }
-        self.used.insert(name.to_owned());
-        let value = self.variables.get(name).cloned().or_else(|| self.allows_gaps.then(|| gap(place)));
-        value.ok_or_else(|| {
-            let message = format!("the variable `{name}` has no value; give it one with --set {name}=VALUE");
-            Refused { is_open: true, ..Refused::new(place, message) }
-        })
     }
 }
 

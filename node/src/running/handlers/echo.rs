@@ -35,4 +35,11 @@ mod tests {
             assert_eq!(Echo.execute(TaskContext::detached("t"), payload.clone()).await, Ok(payload));
         }
     }
+
+    #[tokio::test]
+    async fn every_digit_of_a_double_comes_back() {
+        let sent = json!((1..1_000).map(|n| f64::from(n).sqrt() / 7.0).collect::<Vec<_>>()).to_string();
+        let back = Echo.execute(TaskContext::detached("t"), serde_json::from_str(&sent).unwrap()).await;
+        assert_eq!(back.unwrap().to_string(), sent);
+    }
 }

@@ -136,7 +136,8 @@ fn versions(facts: &Facts) -> Option<Finding> {
 }
 
 fn twins(facts: &Facts) -> impl Iterator<Item = Finding> {
-    facts.peers.iter().filter(|peer| peer.twins).map(|peer| {
+    let is_told = facts.answers().any(|device| device.twins);
+    facts.peers.iter().filter(move |peer| peer.twins || (peer.me && is_told)).map(|peer| {
         let who = if peer.me { "this device" } else { peer.shown_name() };
         Finding::problem("identity", format!("{who} has {DUPLICATE}"), ONE_EACH)
     })

@@ -20,9 +20,8 @@ pub(crate) fn explain(view: View<'_>, task: TaskId, record: &Record, live: Optio
     let not_before = not_before(task, &state, &spec);
     // Without a clock it is unknown whether the pause is over, so the time of its end is reported instead.
     let pause = || None;
-    let is_offline = |device| status_now::is_offline(view, device);
     let rows = |_: &TaskSpec| explained.rows.clone();
-    let mut status_now = status_now::by_facts(record, live.as_ref(), Some(&spec), pause, is_offline, rows);
+    let mut status_now = status_now::by_facts(view, record, live.as_ref(), Some(&spec), pause, rows);
     if not_before.is_some() && status_now.reason == Some(Reason::Resources) {
         (status_now.reason, status_now.detail) = (Some(Reason::BackoffUntil), None);
     }

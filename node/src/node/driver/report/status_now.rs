@@ -35,11 +35,11 @@ pub(super) fn of(
 ) -> StatusNow {
     let state = record.resolve();
     let pause = || backoff(id, &state, spec, now);
-    by_facts(record, live, spec, pause, |device| is_offline(view, device), |spec| view.rows(id, spec, record))
+    by_facts(view, record, live, spec, pause, |spec| view.rows(id, spec, record))
 }
 
 /// Whether this device has declared another one dead.
-pub(super) fn is_offline(view: View<'_>, device: DeviceId) -> bool {
+fn is_offline(view: View<'_>, device: DeviceId) -> bool {
     view.peers().any(|peer| peer.device == device && peer.liveness == Liveness::Offline)
 }
 
@@ -48,24 +48,25 @@ pub(super) fn is_current(state: &State<'_>, live: &LiveState) -> bool {
     [state.lease, state.copy].into_iter().flatten().any(|lease| lease.epoch == live.epoch)
 }
 
-/// The same without a clock. `pause` tells whether the task waits after a failed attempt, and `is_offline` whether the
-/// device that has the task is gone; `rows` is only called if the task waits for a device.
+/// The same without a clock. `pause` tells whether the task waits after a failed attempt; `rows` is only called if
+/// the task waits for a device.
 pub(super) fn by_facts(
+    view: View<'_>,
     record: &Record,
     live: Option<&LiveState>,
     spec: Option<&TaskSpec>,
     pause: impl FnOnce() -> Option<StatusNow>,
-    is_offline: impl FnOnce(DeviceId) -> bool,
     rows: impl FnOnce(&TaskSpec) -> Vec<Row>,
 ) -> StatusNow {
     let state = record.resolve();
     let status = state.status();
     let gone = state.lease.map(|lease| lease.to).filter(|_| status == Status::Assigned && state.copy.is_none());
-    let gone = gone.filter(|device| is_offline(*device));
+    let gone = gone.filter(|device| is_offline(view, *device));
     let for_a_device = || {
         let Some(spec) = spec else { return StatusNow::plain(status) };
         let rows = rows(spec);
-        gone.map_or_else(|| waits(status, &rows), |device| went_offline(device, &rows))
+        all_left(view, spec, &rows)
+            .unwrap_or_else(|| gone.map_or_else(|| waits(status, &rows), |device| went_offline(device, &rows)))
     };
     match status {
         Status::Pending | Status::Queued => dependencies(record, spec).unwrap_or_else(for_a_device),
@@ -105,6 +106,16 @@ pub(super) fn waits(status: Status, rows: &[Row]) -> StatusNow {
         Some((reason, detail)) => StatusNow::waits(word(Status::Pending), reason, detail),
         None => StatusNow::plain(status),
     }
+}
+
+/// The status of a task that may only run on devices that have left. It waits, because one that was forgotten may come
+/// back, and then has a row.
+fn all_left(view: View<'_>, spec: &TaskSpec, rows: &[Row]) -> Option<StatusNow> {
+    const DETAIL: &str = "every device that it may run on has left the cluster; cancel it, and submit it again";
+    let only = &spec.requirements.only_devices;
+    let has_left = |device: &DeviceId| view.members().has_left(*device) && rows.iter().all(|row| row.device != *device);
+    (!only.is_empty() && only.iter().all(has_left))
+        .then(|| StatusNow::waits(Status::Pending, Reason::NoEligibleDevice, DETAIL.to_owned()))
 }
 
 /// The status of a task whose device went offline before it reported an end.

@@ -300,3 +300,11 @@ fn pictures() {
     let mermaid = draw(&plan, Picture::Mermaid);
     assert!(mermaid.starts_with("graph LR\n") && mermaid.contains("  t0 --> t3\n  t1 -.-> t3\n"), "{mermaid}");
 }
+
+#[test]
+fn variables_are_filled_into_the_names_of_fields() {
+    let flow = r#"{"tasks": {"a": {"task_type": "echo", "payload": {"v{{n}}": 1, "v2": 2, "{{.Name}}": 3}}}}"#;
+    let payload = |n| plan_with(flow, &[("n", n)]).map(|plan| plan.tasks[0].request()["payload"].take());
+    assert_eq!(payload("3.10").unwrap(), json!({"v3.10": 1, "v2": 2, "{{.Name}}": 3}));
+    assert_eq!(payload("2").unwrap_err().message, "with its variables filled in, the table has `v2` twice");
+}
