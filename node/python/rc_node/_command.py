@@ -78,7 +78,8 @@ def check_device(task_id: str) -> Steps:
         if status.status != "pending" or status.raw.get("reason") in (None, "WaitingDependency"):
             return
         if time.monotonic() > end:
-            raise NoDevice(f"no device can run this now: {status.raw.get('detail') or status.raw.get('reason')}")
+            why = status.raw.get("detail") or status.raw.get("reason")
+            raise NoDevice(f"no device can run this now: {why}", task_id)
 
 
 def _fetch(result: Result, directory: Path) -> Steps:

@@ -69,8 +69,8 @@ class TaskFailed(Error):
 class NoDevice(Error):
     """No device of the cluster can run the task now."""
 
-    def __init__(self, message: str) -> None:
-        hint = "see `rc-node peers -o wide`; only nodes that were started with `--allow command` run commands"
+    def __init__(self, message: str, task_id: str = "last") -> None:
+        hint = f"`rc-node explain {task_id} -o wide` says for each device what it lacks"
         super().__init__(message, code="no_device", hint=hint)
 
 

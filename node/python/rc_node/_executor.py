@@ -315,7 +315,9 @@ class Executor(BaseExecutor):
                 self._client._take(_command.check_device(task_id))
             except NoDevice:
                 self._client._cancel_quietly(task_id)
-                raise self._nowhere() from None
+                if self._unfit:
+                    raise self._nowhere() from None
+                raise
         left = self._settle(task, self._client.wait(task_id))
         for call in left:
             call.task = None
@@ -392,8 +394,6 @@ class Executor(BaseExecutor):
         return [call for call in task.calls if not call.cancelled()]
 
     def _nowhere(self) -> Error:
-        if not self._unfit:
-            return NoDevice("no device can run Python functions now")
         return RemoteError(
             "no device can run this: " + "; ".join(why for why, _ in self._unfit.values()), code="unsupported_operation"
         )

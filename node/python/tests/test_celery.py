@@ -78,10 +78,12 @@ class Application(NodeCase):
             self.get(never)
 
     def running(self):
-        """The task on the cluster that runs `nap`."""
-        while not (found := [task for task in self.client.tasks("running") if task["name"] == "warehouse.nap"]):
+        """The task on the cluster that runs `nap`. An earlier one may only find out which modules are missing."""
+        while True:
+            for task in self.client.tasks("running"):
+                if any(b"asleep" in line.data for line in self.client.logs(task["task_id"], follow=False)):
+                    return task["task_id"]
             time.sleep(0.05)
-        return found[0]["task_id"]
 
     def test_a_revoked_task_ends(self):
         sent = self.warehouse.nap.delay(600)

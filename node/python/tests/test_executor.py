@@ -1,13 +1,16 @@
 """`Executor`, with two real nodes."""
 
 import concurrent.futures
+import io
 import sys
 import unittest
+from contextlib import redirect_stderr
+from unittest import mock
 
 import calls
 import rc_node
 from rc_node import _parcel
-from support import PATIENCE, Node, NodeCase
+from support import PATIENCE, Node, NodeCase, needs
 
 SCRIPT = """
 import rc_node
@@ -102,7 +105,29 @@ class Functions(NodeCase):
         self.assertIn("no-such-python", str(error))
 
     def test_a_script_may_define_the_functions(self):
-        self.assertEqual(self.script(SCRIPT), "[11, 22]\n")
+        for first in ("", "import sys; sys.modules['cloudpickle'] = None"):
+            self.assertEqual(self.script(first + SCRIPT), "[11, 22]\n", first)
+
+    def test_a_lambda_needs_the_same_version_of_python(self):
+        needs("cloudpickle")
+        self.assertEqual(self.executor().submit(lambda: 42).result(PATIENCE), 42)
+        with mock.patch.object(_parcel, "sys", mock.Mock(modules=sys.modules, version_info=(3, 0))):
+            error = self.executor().submit(lambda: 42).exception(PATIENCE)
+        self.assertIn("one has Python 3.", str(error))
+
+    def test_what_the_devices_lack_is_named(self):
+        with mock.patch.object(_parcel, "own_source", return_value=None):
+            error = self.executor().submit(calls.square, 1).exception(PATIENCE)
+        self.assertIn("one has no module 'calls'", str(error))
+        error = self.executor(requirements={"required_tags": ["fast"]}).submit(abs, 1).exception(PATIENCE)
+        self.assertIn("fast", str(error))
+        self.assertNotIn("--allow", str(error))
+
+    def test_progress_is_shown(self):
+        needs("tqdm")
+        with redirect_stderr(io.StringIO()) as shown, self.executor(progress=True) as executor:
+            list(executor.map(calls.square, range(7)))
+        self.assertIn("7/7", shown.getvalue())
 
 
 class Scripts(unittest.TestCase):

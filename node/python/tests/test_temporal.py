@@ -4,10 +4,14 @@ import asyncio
 import base64
 import dataclasses
 import json
+import os
 import re
 import shutil
+import socket
+import subprocess
 import sys
 import unittest
+from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 from unittest import mock
@@ -16,9 +20,9 @@ from support import PATIENCE, NodeCase, needs
 
 if needs("temporalio"):
     from temporalio import activity
-    from temporalio.client import WorkflowHistory
+    from temporalio.client import Client, WorkflowHistory
     from temporalio.exceptions import ApplicationError
-    from temporalio.testing import ActivityEnvironment, WorkflowEnvironment
+    from temporalio.testing import ActivityEnvironment
     from temporalio.worker import Replayer, Worker
 
     from rc_node.temporal import Activities
@@ -27,6 +31,7 @@ if needs("temporalio"):
 
 SERVER = shutil.which("temporal")
 MANUAL = Path(__file__).parents[2] / "docs/temporal.md"
+EXAMPLE = re.search(r"```python\n(.*?)```", MANUAL.read_text(), re.DOTALL).group(1)
 
 
 def history(workflow, args, activity):
@@ -130,8 +135,7 @@ class Temporal(NodeCase):
         self.run_with_client(work)
 
     def test_workflows_can_be_loaded_and_start_the_activity(self):
-        code = re.search(r"```python\n(.*?)```", MANUAL.read_text(), re.DOTALL).group(1)
-        (self.home / "manual_workflow.py").write_text(code)
+        (self.home / "manual_workflow.py").write_text(EXAMPLE)
         with mock.patch.object(sys, "path", [str(self.home), *sys.path]):
             from manual_workflow import Kernel
 
@@ -144,14 +148,32 @@ class Temporal(NodeCase):
 
     @unittest.skipUnless(SERVER, "the program `temporal` is not installed")
     def test_a_workflow_on_a_server(self):
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            port = free.getsockname()[1]
+        address = f"127.0.0.1:{port}"
+        # The SDK could start it, but waits only five seconds for it.
+        self.start([SERVER, "server", "start-dev", "--headless", "--ip", "127.0.0.1", "--port", str(port)])
+
         async def work(client, run):
-            async with await WorkflowEnvironment.start_local(dev_server_existing_path=SERVER) as server:
-                activities = [activity_for(client)]
-                async with Worker(server.client, task_queue=RUN, workflows=[RunTask], activities=activities):
-                    start = server.client.execute_workflow
-                    self.assertEqual(await start(RUN, args=["echo", {"n": 1}], id="one", task_queue=RUN), {"n": 1})
+            server = None
+            while server is None:
+                with suppress(RuntimeError):
+                    server = await Client.connect(address)
+                await asyncio.sleep(0.1)
+            start = server.execute_workflow
+            async with Worker(server, task_queue=RUN, workflows=[RunTask], activities=[activity_for(client)]):
+                self.assertEqual(await start(RUN, args=["echo", {"n": 1}], id="one", task_queue=RUN), {"n": 1})
+            script = self.home / "worker.py"
+            script.write_text(EXAMPLE.replace("localhost:7233", address))
+            self.start([sys.executable, script], env={**os.environ, "RC_NODE_DATA_DIR": str(self.node.data)})
+            self.assertIn(os.uname().release, (await start("Kernel", id="two", task_queue="devices"))["stdout"])
 
         self.run_with_client(work)
+
+    def start(self, command, **options):
+        process = subprocess.Popen(command, stdout=subprocess.DEVNULL, **options)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
 
 
 if __name__ == "__main__":

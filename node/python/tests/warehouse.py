@@ -53,6 +53,7 @@ def restock(self):
 @app.task(bind=True, acks_late=True)
 def nap(self, seconds):
     try:
+        print("asleep", flush=True)
         time.sleep(seconds)
     except SoftTimeLimitExceeded:
         return "woken"
