@@ -7,7 +7,7 @@
 
 use super::cost::{Cost, rss_mb};
 use super::nodes::{Cluster, run_one};
-use super::{Args, Result, figure, ms};
+use super::{Args, Result, figure, ms, peers, shell};
 use hyper::Method;
 use rc_node::client::Client;
 use serde_json::{Value, json};
@@ -56,6 +56,7 @@ fn options(mut args: Args) -> Result<Options> {
 
 async fn bench(options: &Options) -> Result<()> {
     let mut cluster = Cluster::new(&options.dir, "bench")?;
+    cluster.flags = vec!["--allow=command".to_owned()];
     let started = Instant::now();
     let (mut first, ticket) = cluster.start_first().await?;
     for _ in 1..NODES {
@@ -74,7 +75,8 @@ async fn bench(options: &Options) -> Result<()> {
     let before = cost(&cluster, &mut clients).await?;
     let took = run_batch(&mut first, options.tasks).await?;
     let spent = cost(&cluster, &mut clients).await? - before;
-    figure("batch_tasks_per_s", (options.tasks as f64 / took.as_secs_f64()).round());
+    let tasks_per_s = options.tasks as f64 / took.as_secs_f64();
+    figure("batch_tasks_per_s", tasks_per_s.round());
     per_task("batch", spent, options.tasks);
 
     // Measured before and after the tasks; a large difference means that the machine was busy.
@@ -98,6 +100,8 @@ async fn bench(options: &Options) -> Result<()> {
     figure("sequential_p50_above_two_disks_ms", p50 - 2.0 * floor.fsync_ms - floor.round_trip_ms);
     per_task("sequential", spent, options.sequential);
 
+    shell::measure(&cluster, options.sequential / 10)?;
+
     // Waits for follow-up traffic (gossip, digests) to end.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let before = Cost::of(&cluster.pids())?;
@@ -112,7 +116,7 @@ async fn bench(options: &Options) -> Result<()> {
     let (mut alone, _) = fresh.start_first().await?;
     run_one(&mut alone).await?;
     figure("rss_fresh_mb", rss_mb(fresh.pids()[0])?);
-    Ok(())
+    peers::compare((options.tasks, tasks_per_s), (options.sequential, p50))
 }
 
 /// The current totals of all nodes.
@@ -226,7 +230,7 @@ fn round_trip_p50_ms() -> Result<f64> {
 }
 
 /// The 50th and 99th percentile, in milliseconds.
-fn percentiles(times: &mut [Duration]) -> (f64, f64) {
+pub(crate) fn percentiles(times: &mut [Duration]) -> (f64, f64) {
     times.sort_unstable();
     let at = |percent: usize| ms(times[(times.len() - 1) * percent / 100]);
     (at(50), at(99))

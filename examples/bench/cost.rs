@@ -21,9 +21,9 @@ pub(crate) struct Cost {
     pub(crate) frames: f64,
     /// Bytes of these frames, before encryption and headers.
     pub(crate) frame_bytes: f64,
-    /// All bytes on the loopback interface of this network namespace, with headers (`/proc/net/dev`).
+    /// All bytes that the processes of this network namespace receive from each other, with headers (`/proc/net/dev`).
     pub(crate) wire_bytes: f64,
-    /// All packets on the loopback interface.
+    /// The number of these packets.
     pub(crate) packets: f64,
 }
 
@@ -45,9 +45,13 @@ impl Cost {
             cost.disk_bytes += number(&io, "write_bytes:").ok_or("no write_bytes")?;
         }
         let net = fs::read_to_string("/proc/net/dev")?;
-        let lo = net.lines().find_map(|line| line.trim().strip_prefix("lo:")).ok_or("no loopback")?;
-        let lo: Vec<f64> = lo.split_whitespace().filter_map(|field| field.parse().ok()).collect();
-        (cost.wire_bytes, cost.packets) = (lo[0], lo[1]);
+        // Multicast leaves through the interface of the idle benchmark, and every node receives it.
+        for (interface, receivers) in [("lo:", 1.0), ("rc-air:", pids.len() as f64)] {
+            let Some(row) = net.lines().find_map(|line| line.trim().strip_prefix(interface)) else { continue };
+            let sent: Vec<f64> = row.split_whitespace().skip(8).filter_map(|field| field.parse().ok()).collect();
+            cost.wire_bytes += sent[0] * receivers;
+            cost.packets += sent[1] * receivers;
+        }
         Ok(cost)
     }
 

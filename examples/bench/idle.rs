@@ -5,7 +5,7 @@
 //! bare networks runs first: the same libp2p protocols with every process linked to every other, but without messages
 //! from rc-node. Their cost is close to zero, because idle links need no timers. The figures are only printed if all
 //! bare networks still have all links at the end. If the system allows it, everything runs in a separate network
-//! namespace, so that no other traffic is counted.
+//! namespace, so that no other traffic is counted; there, all nodes also use multicast DNS.
 
 use super::cost::{Cost, rss_mb};
 use super::nodes::{Cluster, alive};
@@ -20,8 +20,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// Time for start-up traffic (look-ups, first gossip) to end before measuring.
+/// Time for start-up traffic (look-ups, first gossip) to end before measuring, and more for each node.
 const SETTLE: Duration = Duration::from_secs(12);
+const SETTLE_EACH: Duration = Duration::from_secs(1);
 /// Time in which all bare networks must find each other, and more for each: every two connect, on one machine.
 const LINK_TIME_MAX: Duration = Duration::from_secs(30);
 const LINK_TIME_EACH: Duration = Duration::from_secs(2);
@@ -29,6 +30,10 @@ const LINK_TIME_EACH: Duration = Duration::from_secs(2);
 pub(crate) const BARE: &str = "__bare";
 /// Environment variable that is set inside the network namespace.
 const APART: &str = "RC_BENCH_APART";
+/// Gives the namespace a network on which multicast works, with the address [`LAN`].
+const NETWORK: &str = "ip link set lo up && ip link add rc-air type veth peer name rc-end && ip link set rc-air up \
+    && ip link set rc-end addrgenmode none && ip link set rc-end up && ip address add 192.0.2.1/24 dev rc-air";
+const LAN: &str = "192.0.2.1";
 
 struct Options {
     time: Duration,
@@ -40,7 +45,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let options = options(args)?;
     if std::env::var_os(APART).is_none() && can_be_apart() {
         let mut again = Command::new("unshare");
-        again.args(["--net", "--", "sh", "-c", "ip link set lo up && exec \"$0\" \"$@\""]);
+        again.args(["--net", "--", "sh", "-c", &format!("{NETWORK} && exec \"$0\" \"$@\"")]);
         return Err(again.arg(std::env::current_exe()?).args(std::env::args().skip(1)).env(APART, "1").exec().into());
     }
     runtime()?.block_on(bench(&options))
@@ -72,7 +77,7 @@ fn options(mut words: Args) -> Result<Options> {
 /// Whether this process may create a network namespace.
 fn can_be_apart() -> bool {
     let mut try_it = Command::new("unshare");
-    try_it.args(["--net", "--", "ip", "link", "set", "lo", "up"]).stderr(Stdio::null());
+    try_it.args(["--net", "--", "sh", "-c", NETWORK]).stderr(Stdio::null());
     try_it.status().is_ok_and(|status| status.success())
 }
 
@@ -82,6 +87,7 @@ async fn bench(options: &Options) -> Result<()> {
     let bare = {
         let mut networks = Bare::start(options.nodes)?;
         networks.wait_for_all().await?;
+        settle(options.nodes).await;
         let spent = measure(&networks.pids(), time).await?;
         networks.check()?;
         spent
@@ -89,6 +95,8 @@ async fn bench(options: &Options) -> Result<()> {
     tell("libp2p_alone", bare, time, options.nodes);
 
     let mut cluster = Cluster::new(&options.dir, "idle")?;
+    cluster.lan = std::env::var_os(APART).map(|_| LAN);
+    let begun = Instant::now();
     let (mut first, ticket) = cluster.start_first().await?;
     for _ in 1..options.nodes {
         cluster.start_next(&ticket)?;
@@ -99,12 +107,13 @@ async fn bench(options: &Options) -> Result<()> {
         cluster.wait_for_all(&mut client).await?;
         clients.push(client);
     }
+    figure("all_know_each_other_s", begun.elapsed().as_secs_f64());
     let mut told = [Cost::default(), Cost::default()];
-    tokio::time::sleep(SETTLE).await;
+    settle(options.nodes).await;
     for client in &mut clients {
         told[0].add_told(&client.get("/v1/cluster").await?);
     }
-    let spent = measure_now(&cluster.pids(), options.time).await?;
+    let spent = measure(&cluster.pids(), options.time).await?;
     for client in &mut clients {
         told[1].add_told(&client.get("/v1/cluster").await?);
     }
@@ -130,12 +139,11 @@ async fn bench(options: &Options) -> Result<()> {
     if deaths > 0 { Err("a running device was declared lost".into()) } else { Ok(()) }
 }
 
-async fn measure(pids: &[u32], time: Duration) -> Result<Cost> {
-    tokio::time::sleep(SETTLE).await;
-    measure_now(pids, time).await
+async fn settle(nodes: usize) {
+    tokio::time::sleep(SETTLE + SETTLE_EACH * nodes as u32).await;
 }
 
-async fn measure_now(pids: &[u32], time: Duration) -> Result<Cost> {
+async fn measure(pids: &[u32], time: Duration) -> Result<Cost> {
     let before = Cost::of(pids)?;
     tokio::time::sleep(time).await;
     Ok(Cost::of(pids)? - before)
@@ -221,7 +229,7 @@ impl Bare {
 }
 
 /// Runs a bare network: prints its address, joins the network at the given address, and prints its number of links
-/// whenever that changes. The first one searches the local network, as the first node does.
+/// whenever that changes.
 pub(crate) fn bare(peers: Args) -> Result<()> {
     runtime()?.block_on(stay(&peers.collect::<Vec<_>>()))
 }
@@ -230,7 +238,7 @@ async fn stay(peers: &[String]) -> Result<()> {
     let listen: Multiaddr = "/ip4/127.0.0.1/tcp/0".parse()?;
     let mut config = Config::new(Keypair::generate_ed25519(), Secret::from([7; 32]));
     config.listen = vec![listen];
-    config.mdns = peers.is_empty();
+    config.mdns = false;
     config.peers = peers.iter().map(|peer| peer.parse()).collect::<std::result::Result<_, _>>()?;
     let (client, mut events) = rc_p2p::start(config).await?;
     while let Some(event) = events.next().await {

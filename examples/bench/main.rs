@@ -11,7 +11,9 @@ mod idle;
 mod load;
 mod map;
 mod nodes;
+mod peers;
 mod sandbox;
+mod shell;
 mod state;
 mod workers;
 

@@ -22,6 +22,8 @@ pub(crate) struct Cluster {
     pub(crate) children: Vec<Child>,
     /// Additional flags for each node.
     pub(crate) flags: Vec<String>,
+    /// The address of a network of their own, on which all nodes use multicast DNS; otherwise they stay on loopback.
+    pub(crate) lan: Option<&'static str>,
 }
 
 impl Drop for Cluster {
@@ -40,12 +42,12 @@ impl Cluster {
     pub(crate) fn new(parent: &Path, name: &str) -> Result<Self> {
         let dir = parent.join(format!("rc-{name}-{}", std::process::id()));
         fs::create_dir_all(&dir)?;
-        Ok(Self { dir, children: Vec::new(), flags: Vec::new() })
+        Ok(Self { dir, children: Vec::new(), flags: Vec::new(), lan: None })
     }
 
     /// Starts the first node and returns the ticket for the others.
     pub(crate) async fn start_first(&mut self) -> Result<(Client, String)> {
-        self.start(0, None)?;
+        self.start(0)?;
         let mut first = self.client(0).await?;
         let ticket = first.get::<Value>("/v1/invite").await?["ticket"].as_str().ok_or("no ticket")?.to_owned();
         Ok((first, ticket))
@@ -58,16 +60,17 @@ impl Cluster {
         if !output.status.success() {
             return Err(String::from_utf8_lossy(&output.stderr).into());
         }
-        self.start(index, Some(ticket))
+        self.start(index)
     }
 
-    fn start(&mut self, index: usize, ticket: Option<&str>) -> Result<()> {
+    fn start(&mut self, index: usize) -> Result<()> {
+        let listen = format!("{}:0", self.lan.unwrap_or("127.0.0.1"));
         let log = File::create(self.log(index))?;
         let mut command = rc_node(&self.data_dir(index))?;
-        command.args(["run", "--name", &format!("bench-{index}"), "--listen", "127.0.0.1:0", "--http", "off"]);
+        command.args(["run", "--name", &format!("bench-{index}"), "--listen", &listen, "--http", "off"]);
         command.args(&self.flags);
-        // The ticket contains the first node's address, so there is no need to wait for multicast discovery.
-        command.args(ticket.map(|_| "--no-mdns")).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        command.args(self.lan.is_none().then_some("--no-mdns"));
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         self.children.push(command.spawn()?);
         Ok(())
     }

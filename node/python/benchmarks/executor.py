@@ -10,7 +10,7 @@ import tempfile
 import time
 
 import rc_node
-from support import Node
+from support import cluster
 
 NODES, SLOTS = 3, 2
 
@@ -44,21 +44,9 @@ def measure(name, run):
 
 
 def ours():
-    with tempfile.TemporaryDirectory(prefix="rc-bench-") as home:
-        options = ["--allow", "command", "--max-concurrent-tasks", str(SLOTS)]
-        nodes = [Node(home, *options)]
-        try:
-            with nodes[0].client() as client:
-                ticket = client.get("/v1/invite")["ticket"]
-                for number in range(1, NODES):
-                    nodes.append(Node(home, *options, name=f"node-{number}", ticket=ticket))
-                while len([device for device in client.devices() if "command" in device["task_types"]]) < NODES:
-                    time.sleep(0.1)
-                with rc_node.Executor(client) as executor:
-                    measure("rc-node", lambda function, numbers: list(executor.map(function, numbers)))
-        finally:
-            for node in nodes:
-                node.stop()
+    options = ["--allow", "command", "--max-concurrent-tasks", str(SLOTS)]
+    with cluster(NODES, *options) as nodes, nodes[0].client() as client, rc_node.Executor(client) as executor:
+        measure("rc-node", lambda function, numbers: list(executor.map(function, numbers)))
 
 
 def dask():
@@ -75,8 +63,9 @@ def parsl():
     from parsl.executors import HighThroughputExecutor
 
     with tempfile.TemporaryDirectory(prefix="rc-bench-") as home:
-        workers = HighThroughputExecutor(address="127.0.0.1", max_workers_per_node=NODES * SLOTS)
-        with load(Config([workers], run_dir=home)):
+        # By default it has no more workers than cores, and writes a log that slows it down.
+        workers = HighThroughputExecutor(address="127.0.0.1", max_workers_per_node=NODES * SLOTS, cores_per_worker=0.1)
+        with load(Config([workers], run_dir=home, initialize_logging=False)):
 
             def run(function, numbers):
                 app = python_app(function)
