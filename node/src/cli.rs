@@ -27,7 +27,7 @@ pub use engine::EngineError;
 pub use error::{CliError, Exit};
 
 use clap::error::ErrorKind;
-use clap::{Arg, Command, CommandFactory, FromArgMatches};
+use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -51,6 +51,9 @@ pub fn main() -> ExitCode {
 
 /// Reads the command line. Prints help and mistakes, and ends the program after them.
 fn parse() -> Result<args::Cli, CliError> {
+    if let Ok(frequent) = args::Frequent::try_parse() {
+        return Ok(frequent.into());
+    }
     let parsed = manual::with_topics(grammar()).try_get_matches();
     match parsed.and_then(|matches| args::Cli::from_arg_matches(&matches)) {
         Ok(cli) => Ok(cli),

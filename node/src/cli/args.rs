@@ -64,6 +64,32 @@ pub(super) struct Cli {
     pub(super) verb: Option<Verb>,
 }
 
+/// The verbs that scripts call in loops. Defining the flags of all others would be half of such a call's work.
+#[derive(Parser)]
+#[command(name = "rc-node")]
+pub(super) struct Frequent {
+    #[command(flatten)]
+    global: Global,
+    #[command(subcommand)]
+    verb: FrequentVerb,
+}
+
+#[derive(Subcommand)]
+enum FrequentVerb {
+    Submit(Box<SubmitArgs>),
+    Exec(Box<ExecArgs>),
+}
+
+impl From<Frequent> for Cli {
+    fn from(Frequent { global, verb }: Frequent) -> Self {
+        let verb = match verb {
+            FrequentVerb::Submit(args) => Verb::Submit(args),
+            FrequentVerb::Exec(args) => Verb::Exec(args),
+        };
+        Self { global, run: Layer::default(), verb: Some(verb) }
+    }
+}
+
 /// In the help, options of every command stand after the command's own.
 const LAST: usize = 900;
 

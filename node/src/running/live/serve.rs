@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Time for a request to arrive.
 const ASK_TIME_MAX: Duration = Duration::from_secs(10);
@@ -18,7 +18,7 @@ const ASK_TIME_MAX: Duration = Duration::from_secs(10);
 const SEND_TIME_MAX: Duration = Duration::from_secs(30);
 /// Time to wait for an attempt that a follower asked for before it began here.
 const BEGIN_TIME_MAX: Duration = Duration::from_millis(500);
-/// Output written within this time is sent together, unless it exceeds [`GATHER_BYTES`].
+/// Output written within this time is sent together, unless it exceeds [`GATHER_BYTES`] or the attempt ends.
 const BATCH_TIME: Duration = Duration::from_millis(20);
 const GATHER_BYTES: u64 = 16 * 1024;
 /// A device that sends copies is considered gone after this silence; normally it closes its stream long before.
@@ -132,11 +132,12 @@ async fn follow(live: &Live, key: Key, mut from: u64, stay: bool, stream: &mut B
             // The follower sends nothing more, so a result means that it has disconnected.
             _ = stream.read_u8() => return Ok(()),
             // An error means that the attempt has ended, which the next read shows.
-            changed = signal.changed() => {
+            _ = signal.changed() => {
                 let little = |reading: Reading| !reading.ended && reading.end.saturating_sub(from) < GATHER_BYTES;
-                if changed.is_ok() && live.read(key, from, 0).is_some_and(little) {
-                    sleep(BATCH_TIME).await;
-                }
+                let gather = async {
+                    while live.read(key, from, 0).is_some_and(little) && signal.changed().await.is_ok() {}
+                };
+                drop(timeout(BATCH_TIME, gather).await);
             }
         }
     }

@@ -164,3 +164,17 @@ async fn a_copy_survives_its_source_and_is_accepted_only_from_the_lease_holder()
     assert!(timeout(PATIENCE, Frame::read(&mut intruder)).await.unwrap().is_err());
     assert_eq!(read_all(follow(&b, B, 0, false).await).await.1, Frame::Open(13));
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_last_output_does_not_wait_for_more() {
+    let a = device(A, &Arc::default());
+    let writer = a.begin(TASK, EPOCH);
+    let mut stream = follow(&a, A, 0, true).await;
+    Frame::read(&mut stream).await.unwrap();
+    writer.output(Stream::Stdout, b"hi");
+    tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+    a.end(TASK, EPOCH);
+    let ended = tokio::time::Instant::now();
+    assert_eq!(read_all(stream).await.0, "hi");
+    assert!(ended.elapsed().is_zero());
+}
