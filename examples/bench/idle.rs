@@ -98,11 +98,10 @@ async fn bench(options: &Options) -> Result<()> {
     cluster.lan = std::env::var_os(APART).map(|_| LAN);
     let begun = Instant::now();
     let (mut first, ticket) = cluster.start_first().await?;
-    for _ in 1..options.nodes {
+    let mut clients = vec![cluster.client(0).await?];
+    // One by one: on one machine, the handshakes of many would delay the heartbeats of the others.
+    for index in 1..options.nodes {
         cluster.start_next(&ticket)?;
-    }
-    let mut clients = vec![];
-    for index in 0..options.nodes {
         let mut client = cluster.client(index).await?;
         cluster.wait_for_all(&mut client).await?;
         clients.push(client);

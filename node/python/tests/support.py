@@ -103,7 +103,7 @@ class Node:
 
 @contextmanager
 def cluster(count, *options):
-    """Yields nodes of which the first one sees all."""
+    """Yields nodes that see each other. They join one by one: many handshakes at once would overload one machine."""
     with tempfile.TemporaryDirectory(prefix="rc-py-") as home, ExitStack() as stack:
         nodes = [Node(home, *options)]
         stack.callback(lambda: [node.kill() for node in nodes])
@@ -111,8 +111,9 @@ def cluster(count, *options):
         ticket = client.get("/v1/invite")["ticket"]
         for number in range(1, count):
             nodes.append(Node(home, *options, name=f"node-{number}", ticket=ticket))
-        while sum(device["state"] == "idle" and bool(device["task_types"]) for device in client.devices()) < count:
-            time.sleep(0.1)
+            with nodes[-1].client() as newest:
+                while sum(bool(device["task_types"]) for device in newest.devices()) <= number:
+                    time.sleep(0.1)
         yield nodes
 
 
