@@ -1,7 +1,9 @@
 //! Reads tasks: one without a record here is looked up on all peers; "not found" is answered only if every member has
 //! replied (rule 17).
 
-use super::batch::{bit, bits, known_of_batches, stands};
+mod known;
+
+use super::batch::{bits, known_of_batches};
 use super::{Commands, patience};
 use crate::core::{Agenda, Scheduler};
 use crate::effect::{Found, Reply};
@@ -9,22 +11,19 @@ use crate::holder::Holder;
 use crate::id::{DeviceId, TaskId};
 use crate::input::CommandId;
 use crate::message::{About, Live, Message, Query, QueryReply};
-use crate::record::{Close, Closed, Fact, Merged, Record};
+use crate::record::{Merged, Record};
 use crate::replication::Reader;
-use crate::store::{LiveState, StatusByte, Store};
+use crate::store::LiveState;
 use crate::task::Status;
 use crate::time::Mono;
 use crate::timers::Timer;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
+use known::{Known, matching, newest_first, short};
 
 /// Most tasks in one answer.
 const TASKS_MAX: usize = 1_000;
-/// Longest payload or result that a list includes, in bytes: enough for long command lines, by which people recognise a
-/// task. All tasks of a list must fit into one frame.
-const LISTED_BYTES_MAX: usize = 1_024;
 /// Most tasks that a search by prefix returns.
 pub const FOUND_MAX: usize = 16;
 /// Most queries in progress; further ones are answered with what is known here.
@@ -72,98 +71,6 @@ pub(crate) struct Queries {
     next: u64,
     pending: BTreeMap<u64, Pending>,
     served: BTreeMap<(DeviceId, u64), Served>,
-}
-
-/// This device's own answer to a query.
-#[derive(Clone, Debug, Default)]
-struct Known {
-    found: BTreeMap<TaskId, Record>,
-    /// Records on disk only, to be read.
-    resting: BTreeSet<TaskId>,
-    more: bool,
-}
-
-/// When a task was accepted by its acceptor's clock, milliseconds since 1970.
-fn came(record: &Record) -> u64 {
-    record.resolve().submitted.map_or(0, |submitted| submitted.wall_ms)
-}
-
-fn newest_first(found: &BTreeMap<TaskId, Record>) -> Vec<TaskId> {
-    let mut tasks: Vec<_> = found.keys().copied().collect();
-    tasks.sort_by_cached_key(|task| Reverse((came(&found[task]), *task)));
-    tasks
-}
-
-fn short(record: &Record) -> Record {
-    Record::from_facts(record.facts().map(without_long_parts))
-}
-
-fn without_long_parts(fact: &Fact) -> Fact {
-    let mut short = fact.clone();
-    match &mut short {
-        Fact::Submitted(submitted) if submitted.payload.len() > LISTED_BYTES_MAX => {
-            submitted.payload = crate::bytes::Bytes::default();
-        }
-        Fact::Closed(Closed { close: Close::Finished(outcome), .. }) if outcome.body.len() > LISTED_BYTES_MAX => {
-            *outcome = outcome.without_body();
-        }
-        _ => {}
-    }
-    short
-}
-
-/// The tasks of this device that a query is about. Lists by status leave out those that are `outdated`.
-fn matching(store: &Store, holder: &Holder, about: &About, outdated: impl Fn(TaskId) -> bool) -> Known {
-    let mut known = Known::default();
-    let tasks: Vec<TaskId> = match about {
-        About::Task(task) => Vec::from([*task]),
-        About::Prefix(prefix) => {
-            let Some((first, last)) = TaskId::with_prefix(prefix) else { return known };
-            let resting = store.cold().range(first..=last).filter(|(_, cold)| !cold.is_tombstone).map(|(task, _)| task);
-            store
-                .entries()
-                .range(first..=last)
-                .map(|(task, _)| *task)
-                .take(FOUND_MAX)
-                .chain(resting.take(FOUND_MAX))
-                .collect()
-        }
-        About::OpenOf(task_type) => {
-            let spec = |task: &TaskId| store.get(*task).map(|entry| entry.spec());
-            let is_of = |task: &&TaskId| spec(task).is_some_and(|spec| spec.task_type == *task_type);
-            let mut some: Vec<_> = store.open().iter().filter(is_of).take(TASKS_MAX + 1).copied().collect();
-            known.more = some.len() > TASKS_MAX;
-            some.truncate(TASKS_MAX);
-            some
-        }
-        // Answered from the index of batches.
-        About::Batch(..) | About::Batches(_) => Vec::new(),
-        About::List(limit, which) => {
-            let limit = usize::from(*limit).min(TASKS_MAX);
-            let is_wanted = |status_byte: StatusByte| *which == 0 || which & bit(status_byte.status()) != 0;
-            let resting =
-                store.cold().iter().rev().filter(|(_, cold)| !cold.is_tombstone && is_wanted(cold.status_byte));
-            let is_current = |task| stands(store, holder, task).is_some_and(is_wanted) && !outdated(task);
-            let here = |task: &&TaskId| *which == 0 || is_current(**task);
-            // The id of a keyed task does not contain its time, so those in memory are examined first.
-            let keyed = store.entries().range(..TaskId::FIRST_TIMED).map(|(task, _)| task).filter(here).take(TASKS_MAX);
-            let accepted_ms = |task: TaskId| store.get(task).map_or(0, |entry| came(entry.record()));
-            let timed = store.entries().keys().rev().filter(here).take(limit + 1);
-            let mut newest: BTreeSet<_> = keyed.chain(timed).map(|task| (accepted_ms(*task), *task)).collect();
-            newest.extend(resting.take(limit + 1).map(|(task, _)| (task.wall_ms(), task)));
-            known.more = newest.len() > limit;
-            newest.into_iter().rev().take(limit).map(|(_, task)| task).collect()
-        }
-    };
-    let whole = matches!(about, About::Task(_));
-    for task in tasks {
-        if let Some(entry) = store.get(task) {
-            known.found.insert(task, if whole { entry.record().clone() } else { short(entry.record()) });
-        } else if store.cold().has(task) {
-            known.resting.insert(task);
-        }
-    }
-    known
 }
 
 impl Queries {
