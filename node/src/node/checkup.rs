@@ -5,7 +5,6 @@
 //! has a length and an [`Answer`] in JSON. Older versions close the stream. The asked device connects only to the host
 //! that asks, so that no device can make another one connect to a third.
 
-use super::driver::weak_handle::WeakHandle;
 use crate::base::clock;
 use crate::base::network::{device_id, read_json, write_json};
 use futures_util::future::join_all;
@@ -104,12 +103,19 @@ pub struct Report {
     pub checked: Vec<Checked>,
 }
 
+/// The scheduler's view of the identities of other devices.
+#[async_trait::async_trait]
+pub(super) trait Identities: Send + Sync {
+    /// Whether two hosts use the identity of a device; `None` if the node is stopping.
+    async fn is_duplicate(&self, device: DeviceId) -> Option<bool>;
+}
+
 /// Asks the connected devices.
 #[derive(Clone)]
 pub struct Checkup {
     client: Client,
     listening: watch::Receiver<Vec<Multiaddr>>,
-    driver: Arc<OnceLock<WeakHandle>>,
+    driver: Arc<OnceLock<Box<dyn Identities>>>,
 }
 
 impl std::fmt::Debug for Checkup {
@@ -124,7 +130,7 @@ impl Checkup {
     }
 
     /// Connects the driver, which is built later.
-    pub(super) fn set_driver(&self, driver: WeakHandle) {
+    pub(super) fn set_driver(&self, driver: Box<dyn Identities>) {
         self.driver.get_or_init(|| driver);
     }
 

@@ -42,7 +42,7 @@ mod submit;
 mod users;
 mod waiters;
 mod watch;
-pub(super) mod weak_handle;
+mod weak_handle;
 
 pub use attempts::ResultBody;
 pub(crate) use attempts::with_blobs;

@@ -172,7 +172,7 @@ impl Driver {
         };
         parts.live.ask(Arc::new(handle.downgrade()));
         handle.counter.ask(Arc::new(handle.downgrade()));
-        handle.checkup.set_driver(handle.downgrade());
+        handle.checkup.set_driver(Box::new(handle.downgrade()));
         let (large, large_events) = Large::new(parts.blobs);
         let ran_unsaved = Span(parts.ran_least.0.saturating_sub(parts.core.view().ran().0));
         let driver = Self {

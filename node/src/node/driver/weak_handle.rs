@@ -2,6 +2,7 @@
 
 use super::handle::DriverError;
 use super::request::Request;
+use crate::node::checkup::Identities;
 use crate::observe::stats::{EndedPart, EndedTasks};
 use crate::running::live::Leases;
 use async_trait::async_trait;
@@ -10,11 +11,11 @@ use tokio::sync::{mpsc, oneshot};
 
 /// A [`Handle`](super::Handle) that does not keep the node running.
 #[derive(Clone, Debug)]
-pub(in crate::node) struct WeakHandle(pub(super) mpsc::WeakSender<Request>);
+pub(super) struct WeakHandle(pub(super) mpsc::WeakSender<Request>);
 
-impl WeakHandle {
-    /// Whether two hosts use the identity of a device; `None` if the node is stopping.
-    pub(in crate::node) async fn is_duplicate(&self, device: DeviceId) -> Option<bool> {
+#[async_trait]
+impl Identities for WeakHandle {
+    async fn is_duplicate(&self, device: DeviceId) -> Option<bool> {
         let (answer, answered) = oneshot::channel();
         self.0.upgrade()?.send(Request::Peers { answer }).await.ok()?;
         Some(answered.await.ok()?.ok()?.iter().any(|peer| peer.id == device && peer.twins))
