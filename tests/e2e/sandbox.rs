@@ -163,7 +163,7 @@ fn control_groups_of_a_killed_node_are_removed_at_its_next_start() {
 fn exec_below(prefix: &[&str], line: &str) -> Option<Said> {
     let probe = Command::new(prefix[0]).args(&prefix[1..]).arg("true").status();
     if !probe.is_ok_and(|status| status.success()) {
-        eprintln!("SKIPPED: this system lets nobody make a user namespace");
+        eprintln!("SKIPPED: this system cannot start programs with {prefix:?}");
         return None;
     }
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -189,5 +189,12 @@ fn a_command_runs_where_namespaces_are_refused() {
     let without = ["unshare", "--user", "--map-root-user", "sh", "-c", refuse, "sh"];
     if let Some(said) = exec_below(&without, "echo hi >file && cat file") {
         assert_eq!((said.code, said.out.as_str()), (0, "hi\n"), "{said:?}");
+    }
+}
+
+#[test]
+fn a_command_has_its_exit_code_where_the_parent_of_the_node_ignores_children() {
+    if let Some(said) = exec_below(&["env", "--ignore-signal=CHLD"], "echo hi; exit 3") {
+        assert_eq!((said.code, said.out.as_str()), (3, "hi\n"), "{said:?}");
     }
 }

@@ -1,6 +1,6 @@
 //! `rc-node service` with programs that stand in for the service managers and write down how they are called.
 
-use crate::device::{Said, finish};
+use crate::device::{Device, Said, finish};
 use crate::wait::{PATIENCE, until};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -174,4 +174,19 @@ fn on_a_phone_the_node_starts_at_once_and_ends_with_the_service() {
         let calls = fs::read_to_string(user.dir.path().join("calls")).unwrap_or_default();
         if calls.contains("termux-wake-unlock") { Ok(()) } else { Err(calls) }
     });
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_ticket_stays_out_of_the_journal() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let as_systemd = r#"export JOURNAL_STREAM=$(stat -Lc %d:%i /proc/$$/fd/1); exec "$@""#;
+    let mut node = Device::new(dir.path(), "attic", &["sh", "-c", as_systemd, "sh"]);
+    node.flags = ["--no-mdns", "--listen=127.0.0.1:0", "--http=off"].map(String::from).into();
+    node.start();
+    let (log, _) = until("it has greeted", PATIENCE, || match node.log() {
+        log if log.contains("to add a device") => Ok(log),
+        log => Err(log),
+    });
+    assert!(!log.contains("rc-node join"), "{log}");
 }

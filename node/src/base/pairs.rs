@@ -43,6 +43,7 @@ pub(crate) fn in_one_line(json: &str) -> String {
 
 /// A field of a payload as it was written; `None` if it is absent or `null`.
 #[must_use]
+#[cfg(any(test, feature = "http"))]
 pub(crate) fn written_field(payload: &str, name: &str) -> Option<String> {
     let Pairs(fields) = serde_json::from_str(payload).ok()?;
     let (_, value) = fields.into_iter().rfind(|(field, _)| field == name)?;

@@ -92,6 +92,8 @@ use std::time::Duration;
 pub use groups::{Group, GroupLimits, Groups, MemoryKills};
 #[cfg(unix)]
 pub use memory::give_back as give_back_memory;
+#[cfg(target_os = "linux")]
+pub(crate) use memory::keep_pages_small;
 #[cfg(unix)]
 pub use plain::PlainLauncher;
 #[cfg(unix)]
@@ -238,11 +240,14 @@ pub fn own_executable() -> std::io::Result<PathBuf> {
     if link.exists() { Ok(link) } else { std::env::current_exe() }
 }
 
-/// Prepares this process for systems that end a program for an unknown system call, as Android does to apps.
+/// Prepares this process for systems that end a program for an unknown system call, as Android does to apps, and for
+/// parents that ignore SIGCHLD: that is inherited, and no exit code of a child could be read.
 #[cfg(unix)]
 pub(crate) fn survive_refusals() {
     // Without it the program works on all other systems.
     let _ = platform::survive();
+    // SAFETY: installs no handler, and runs before anything here has installed one.
+    unsafe { libc::signal(libc::SIGCHLD, libc::SIG_DFL) };
 }
 
 /// Runs the process that starts programs for a node. Serves requests on standard input, a socket, until the node closes

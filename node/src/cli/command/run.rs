@@ -59,6 +59,8 @@ async fn serve(place: &Place, settings: &Settings) -> Result<u8, CliError> {
     // Handle signals before anything starts, so that none can interrupt the start half-way.
     let mut interrupt = Interrupt::arm()?;
     let mut daemon = Daemon::start(settings, place.socket.clone()).await?;
+    #[cfg(target_os = "linux")]
+    crate::running::sandbox::keep_pages_small();
     match settings.log_format {
         LogFormat::Text => {
             if let Err(error) = greet(&daemon, settings).await {
@@ -80,6 +82,15 @@ async fn serve(place: &Place, settings: &Settings) -> Result<u8, CliError> {
         () = daemon.stop() => Ok(Exit::Ok.code()),
         () = interrupt.hit() => Ok(Exit::Interrupted.code()),
     }
+}
+
+/// Whether standard output is systemd's journal, whose device and inode stand in `JOURNAL_STREAM`.
+fn prints_to_journal() -> bool {
+    #[cfg(target_os = "linux")]
+    if let (Ok(journal), Ok(out)) = (std::env::var("JOURNAL_STREAM"), rustix::fs::fstat(std::io::stdout())) {
+        return journal == format!("{}:{}", out.st_dev, out.st_ino);
+    }
+    false
 }
 
 async fn log_start(daemon: &Daemon) {
@@ -108,6 +119,9 @@ async fn greet(daemon: &Daemon, settings: &Settings) -> Result<(), CliError> {
         text.push_str(
             "to add a device, run `rc-node invite` on a device whose CLUSTER ROLE in `rc-node peers` is member\n",
         );
+    } else if prints_to_journal() {
+        // Other users may read the journal.
+        text.push_str("to add a device, run `rc-node invite`\n");
     } else if let Ok(ticket) = daemon.handle.invite().await {
         text.push_str(&format!("to add a device, run this on it (the ticket is a secret):\n  rc-node join {ticket}\n"));
     }

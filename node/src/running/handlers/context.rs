@@ -325,6 +325,7 @@ impl TaskContext {
 
     /// Marks output of which a worker kept as much as this context does, and says so to those who read it live.
     #[cfg(unix)]
+    #[cfg(any(feature = "python", feature = "wasm"))]
     pub(super) fn output_cut(&self, stream: Stream) {
         // One more byte than is kept.
         self.output(stream, b"\n");

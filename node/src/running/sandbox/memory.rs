@@ -18,17 +18,31 @@ pub fn give_back() {
     }
 }
 
+/// Keeps Linux from backing the heap with pages of 2 MB. The start leaves it mostly untouched, so they would add 4 MB.
+#[cfg(target_os = "linux")]
+pub(crate) fn keep_pages_small() {
+    let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
+    for (heap, _) in maps.lines().filter_map(mapping).filter(|(_, rest)| rest.ends_with("[heap]")) {
+        // SAFETY: this advice changes no content.
+        unsafe { libc::madvise(heap.start as *mut libc::c_void, heap.len(), libc::MADV_NOHUGEPAGE) };
+    }
+}
+
 /// Address range of the program's code, from the list of memory mappings.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 fn code(maps: &str) -> Option<std::ops::Range<usize>> {
     let here = give_back as *const () as usize;
-    maps.lines().find_map(|line| {
-        let (range, rest) = line.split_once(' ')?;
-        let (start, end) = range.split_once('-')?;
-        let address = |text| usize::from_str_radix(text, 16).ok();
-        let range = address(start)?..address(end)?;
-        (range.contains(&here) && rest.starts_with("r-xp")).then_some(range)
-    })
+    let mut all = maps.lines().filter_map(mapping);
+    all.find_map(|(range, rest)| (range.contains(&here) && rest.starts_with("r-xp")).then_some(range))
+}
+
+/// The address range in a line of that list, and the rest of the line.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+fn mapping(line: &str) -> Option<(std::ops::Range<usize>, &str)> {
+    let (range, rest) = line.split_once(' ')?;
+    let (start, end) = range.split_once('-')?;
+    let address = |text| usize::from_str_radix(text, 16).ok();
+    Some((address(start)?..address(end)?, rest))
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -52,6 +66,15 @@ mod tests {
         let after = resident();
         assert!(after < before, "{before} KiB, then {after} KiB");
         assert_eq!(some_code(), text);
+    }
+
+    #[test]
+    fn the_heap_gets_no_huge_pages() {
+        keep_pages_small();
+        let text = std::fs::read_to_string("/proc/self/smaps").expect("a list");
+        let mut lines = text.lines().skip_while(|line| !line.ends_with("[heap]"));
+        let flags = lines.find(|line| line.starts_with("VmFlags:")).expect("a heap");
+        assert_eq!(flags.contains(" nh"), std::path::Path::new("/sys/kernel/mm/transparent_hugepage").exists());
     }
 
     /// Runs through code that nothing else here has touched.
