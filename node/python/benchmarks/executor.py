@@ -6,9 +6,11 @@
 All run on this machine, one after the other. Prints seconds: the first call, and then the best of three rounds.
 """
 
+import math
 import tempfile
 import time
 
+import calls
 import rc_node
 from support import cluster
 
@@ -19,12 +21,12 @@ def small(number):
     return number + 1
 
 
-def nap(number):
+def nap(seconds):
     # Parsl sends the function without what is around it.
     import time
 
-    time.sleep(0.1)
-    return number
+    time.sleep(seconds)
+    return seconds
 
 
 def measure(name, run):
@@ -32,15 +34,17 @@ def measure(name, run):
     start = time.perf_counter()
     assert run(small, range(1)) == [1]
     times = [time.perf_counter() - start]
-    for function, count in ((small, 2000), (nap, 200)):
+    for function, numbers in ((small, range(2000)), (nap, [0.1] * 200), (calls.nap, [0.1] * 200)):
         rounds = []
         for _ in range(3):
             start = time.perf_counter()
-            assert len(run(function, range(count))) == count
+            assert len(run(function, numbers)) == len(numbers)
             rounds.append(time.perf_counter() - start)
         times.append(min(rounds))
-    ideal = 200 * 0.1 / (NODES * SLOTS)
-    print(f"{name:8}  first {times[0]:5.2f}  2000 small {times[1]:5.2f}  200 naps {times[2]:5.2f} ({ideal:.2f} ideal)")
+    # A call cannot be split between slots.
+    ideal = math.ceil(200 / (NODES * SLOTS)) * 0.1
+    row = "{:8}  first {:5.2f}  2000 small {:5.2f}  200 naps of this script {:.2f}, of a module {:.2f} ({:.2f} ideal)"
+    print(row.format(name, *times, ideal))
 
 
 def ours():

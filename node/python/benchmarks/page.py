@@ -45,9 +45,10 @@ def main(devices: int, seconds: int) -> None:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=QUIET)
         # All devices connect to each other meanwhile.
         time.sleep(devices / 2)
-        client.submit_batch([{"task_type": "echo"}] * 5000)
-        while client.get("/v1/batches/last")["completed"] < 5000:
-            time.sleep(1)
+        # Few at a time: with all of them busy, a hundred nodes on one machine would miss their heartbeats.
+        for _ in range(99):
+            list(client.as_completed(client.submit_all([{"task_type": "echo"}] * 50)))
+        client.submit_batch([{"task_type": "echo"}] * 50)
         percent()
         alone = percent()
         print(f"no viewer      {alone:.2f} % of a core")
