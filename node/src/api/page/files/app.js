@@ -1,8 +1,17 @@
 // Shows the view that the address names, keeps it up to date while somebody looks, and signs the browser in.
 
 import { ask, el, fill, get, notice, place, tick } from "./base.js"
+import { batch, batches } from "./batches.js"
+import { browsers } from "./browsers.js"
+import { devices } from "./devices.js"
+import { overview } from "./overview.js"
+import { schedules } from "./schedules.js"
+import { submit } from "./submit.js"
+import { task } from "./task.js"
+import { tasks } from "./tasks.js"
 import { language, setLanguage, t } from "./words.js"
 
+const VIEWS = { overview, tasks, batches, schedules, devices, submit, browsers, task, batch }
 const MENU = { overview: "Overview", tasks: "Tasks", batches: "Batches", schedules: "Schedules", devices: "Devices", submit: "Submit", browsers: "Browsers" }
 const PARENTS = { task: "tasks", batch: "batches" }
 // Without news, for what changes by itself.
@@ -34,20 +43,16 @@ function menu(name) {
 }
 
 // Opens the view of the address.
-async function open(isNew = true) {
+function open(isNew = true) {
   const query = Object.fromEntries(new URLSearchParams(location.search))
-  const name = Object.hasOwn({ ...MENU, ...PARENTS }, query.view) ? query.view : "overview"
+  const name = query.view in VIEWS ? query.view : "overview"
   view?.abort.abort()
   const abort = new AbortController()
   document.documentElement.lang = language()
   menu(name)
   const body = el("div", { class: `view ${name}` })
   fill(main, body)
-  view = { abort }
-  // A view is loaded when it is first shown, so that the first one comes sooner.
-  const file = await import(`./${name === "batch" ? "batches" : name}.js`).catch(() => notice(t("The node does not answer")))
-  if (!file || abort.signal.aborted) return
-  const made = file[name](body, query, abort.signal)
+  const made = VIEWS[name](body, query, abort.signal)
   view = { ...made, abort }
   document.title = `${made.title} – rc-node`
   if (isNew) main.focus({ preventScroll: false })
