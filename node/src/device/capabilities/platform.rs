@@ -23,11 +23,17 @@ pub(super) fn platform(roots: &Roots) -> &'static str {
 /// The processor architecture, as tasks name it in their requirements.
 pub(super) fn arch() -> &'static str {
     match std::env::consts::ARCH {
-        "arm" if cfg!(target_feature = "v7") => "armv7",
-        "arm" => "armv6",
+        #[cfg(unix)]
+        "arm" => arm(rustix::system::uname().machine().to_bytes()),
         "x86" => "i686",
         arch => arch,
     }
+}
+
+/// The generation of a 32-bit ARM processor by the kernel's name for it. A stable compiler does not tell it.
+#[cfg(any(unix, test))]
+fn arm(machine: &[u8]) -> &'static str {
+    if machine.starts_with(b"armv6") { "armv6" } else { "armv7" }
 }
 
 /// The host name on Linux.
@@ -131,5 +137,11 @@ mod tests {
         assert_eq!(helper(&fixture.roots(), "echo", &["yes"]), None, "the system's program is not used");
         fixture.program("echo", "{\"recorded\": true}");
         assert_eq!(helper(&fixture.roots(), "echo", &["yes"]).as_deref(), Some("{\"recorded\": true}\n"));
+    }
+
+    #[test]
+    fn only_the_first_boards_are_armv6() {
+        let named = ["armv6l", "armv7l", "armv8l", "aarch64"].map(|machine| arm(machine.as_bytes()));
+        assert_eq!(named, ["armv6", "armv7", "armv7", "armv7"]);
     }
 }
