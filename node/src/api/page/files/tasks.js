@@ -49,8 +49,8 @@ export function tasks(body, query, signal) {
     const asked = new URLSearchParams({ limit: words.length ? MOST : limit })
     for (const name of ["status", "type", "device"]) if (query[name]) asked.set(name, query[name])
     const found = await get(`/v1/tasks?${asked}`, signal)
-    // Filters other than by an end are applied to the newest thousand, too.
-    rows = query.type || query.device || ["pending", "running"].includes(query.status) ? MOST : found.length
+    // The node reads more than it returns: the newest thousand for a type or a device, all open ones for such a state.
+    rows = query.type || query.device ? MOST : found.length + (query.status ? 100 : 0)
     const text = (task) => [task.task_id, task.name, task.command, task.task_type, task.device, task.submitter].join(" ").toLowerCase()
     const fit = found.filter((task) => words.every((word) => text(task).includes(word)))
     table.hidden = !fit.length
