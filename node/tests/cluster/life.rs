@@ -60,8 +60,13 @@ async fn as_many_run_at_once_as_there_are_slots() {
     let accepted = handle.submit(tasks, None).await.unwrap();
     until_status(&handle, "all of them run", |status| status.running == 1_024).await;
     for id in accepted.tasks {
-        let report = handle.task(id).await.unwrap();
-        assert_eq!((report.status, report.attempts.len()), (Status::Running, 1), "{report:#?}");
+        // An attempt takes its slot before the executor reports its start.
+        let look = async || {
+            let report = handle.task(id).await.unwrap();
+            if report.status == Status::Running { Ok(report) } else { Err(report) }
+        };
+        let report = eventually("it has started", look).await;
+        assert_eq!(report.attempts.len(), 1, "{report:#?}");
     }
     stop(vec![node]).await;
 }
