@@ -3,10 +3,13 @@
 use crate::device::{Device, finish};
 use crate::trio::{PATIENCE, device};
 use crate::wait::until;
+use rustix::process::{Pid, Signal, kill_process};
 use std::ffi::OsStr;
 use std::fs;
+use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::process::Stdio;
+use std::time::Duration;
 
 fn start(dir: &tempfile::TempDir) -> Device {
     let mut node = device(dir, "attic", &["--allow", "command"]);
@@ -14,12 +17,16 @@ fn start(dir: &tempfile::TempDir) -> Device {
     node
 }
 
+/// The output of `seq`.
+fn numbers(last: u32) -> String {
+    (1..=last).map(|n| format!("{n}\n")).collect()
+}
+
 #[test]
 fn output_that_is_longer_than_a_result_arrives_as_a_whole() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = start(&dir);
-    let all = |n: u32| (1..=n).map(|n| format!("{n}\n")).collect::<String>();
-    let (out, err) = (all(100_000), all(20_000));
+    let (out, err) = (numbers(100_000), numbers(20_000));
     let payload = r#"{"command": "seq 100000; seq 20000 >&2; exit 0", "shell": true}"#;
     let said = node.say(&["submit", "command", "--payload", payload, "--wait"]);
     assert!(said.code == 0 && said.out == out && said.err.contains(&err), "{}: {} bytes", said.code, said.out.len());
@@ -63,8 +70,38 @@ fn a_reader_that_pauses_loses_nothing() {
         if shown["status"] == "completed" { Ok(()) } else { Err(format!("{shown:#}")) }
     });
     let said = exec.wait_with_output().expect("it ends");
-    let all: String = (1..=500_000).map(|n| format!("{n}\n")).collect();
-    assert!(said.status.success() && said.stdout == all.as_bytes(), "{} bytes", said.stdout.len());
+    assert!(said.status.success() && said.stdout == numbers(500_000).as_bytes(), "{} bytes", said.stdout.len());
+}
+
+#[test]
+fn a_command_waits_for_an_exec_that_stands_still() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let node = start(&dir);
+    let mut exec = node.command(&["exec", "--", "sh", "-c", "echo; sleep 1; seq 500000"]);
+    let mut exec = exec.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
+    exec.stdout.as_mut().expect("a pipe").read_exact(&mut [0]).expect("the command has begun");
+    // The pause is the fault: longer than the wait for any other follower.
+    kill_process(Pid::from_child(&exec), Signal::STOP).expect("it stops");
+    std::thread::sleep(Duration::from_secs(5));
+    kill_process(Pid::from_child(&exec), Signal::CONT).expect("it goes on");
+    let said = exec.wait_with_output().expect("it ends");
+    assert!(said.status.success() && said.stdout == numbers(500_000).as_bytes(), "{} bytes", said.stdout.len());
+}
+
+#[test]
+fn a_command_on_all_devices_fails_if_output_is_missing() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let node = start(&dir);
+    // With a key, the command waits only briefly for its reader. It writes more than a result stores.
+    let mut exec = node.command(&["exec", "--all", "--idempotency-key", "k", "--", "seq", "1400000"]);
+    let exec = exec.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
+    until("it has run", PATIENCE, || match node.json(&["ps", "--status", "completed"]) {
+        rows if rows[0].is_object() => Ok(()),
+        rows => Err(format!("{rows:#}")),
+    });
+    let said = exec.wait_with_output().expect("it ends");
+    let err = String::from_utf8_lossy(&said.stderr);
+    assert!(!said.status.success() && err.contains("part of the output is missing: attic"), "{err}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from typing import Any, Callable, Generic, TypeVar
 from urllib.parse import quote, urlencode
@@ -119,6 +119,12 @@ def task(task_type: str, payload: Any = None, **fields: Any) -> Json:
 
 def submit(task: Mapping[str, Any]) -> Call[Json]:
     return _post("/v1/tasks", task, dict, key=task.get("idempotency_key"))
+
+
+def submit_to_follow(task: Mapping[str, Any]) -> Call[Json]:
+    """The command's output waits for this client."""
+    call = submit(task)
+    return replace(call, headers={**call.headers, "Prefer": "follow"})
 
 
 def submit_and_wait(task: Mapping[str, Any]) -> Call[Result]:

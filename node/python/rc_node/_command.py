@@ -50,7 +50,7 @@ def run(
         listed.append({"path": name, "blob": (yield step("put_blob", source)), "executable": can_run})
     if listed:
         payload["in"] = listed
-    accepted = yield step("_call", _calls.submit(_calls.task("command", payload, **fields)))
+    accepted = yield step("_call", _calls.submit_to_follow(_calls.task("command", payload, **fields)))
     task_id = str(accepted["task_id"])
     gathered = Gathered(on_log)
     try:

@@ -138,9 +138,10 @@ class Commands(NodeCase):
         with self.assertRaises(rc_node.TaskFailed):
             done.check()
 
-    def test_long_output_is_whole_or_says_that_it_is_not(self):
-        done = self.client.run("head -c 400000 /dev/zero")
-        self.assertTrue(done.truncated or done.stdout == bytes(400000))
+    def test_long_output_is_whole_though_its_reader_is_late(self):
+        pauses = iter([3])
+        done = self.client.run("seq 500000", on_log=lambda _: time.sleep(next(pauses, 0)))
+        self.assertEqual((done.truncated, done.stdout.count(b"\n")), (False, 500000))
         lines = []
         self.client.run("echo a; echo b", on_log=lambda line: lines.append(line.data))
         self.assertEqual(b"".join(lines), b"a\nb\n")

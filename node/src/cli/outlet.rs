@@ -1,4 +1,4 @@
-//! Writes the output of tasks in a thread of its own. The device that runs a task waits only briefly for its readers,
+//! Writes the output of tasks in a thread of its own. The device that runs a task waits at most 30 s for its readers,
 //! so a pager that pauses must not keep this program from reading.
 
 use super::error::CliError;

@@ -65,18 +65,24 @@ pub struct Client {
     socket: PathBuf,
     sender: Option<SendRequest<Full<Bytes>>>,
     trace: Option<Traceparent>,
+    follows: bool,
 }
 
 impl Client {
     /// Creates a client for the node that listens on `socket`; connects with the first request.
     #[must_use]
     pub fn new(socket: &Path) -> Self {
-        Self { socket: socket.to_owned(), sender: None, trace: None }
+        Self { socket: socket.to_owned(), sender: None, trace: None, follows: false }
     }
 
     /// Sets the trace that all further requests belong to.
     pub fn set_trace(&mut self, trace: Option<Traceparent>) {
         self.trace = trace;
+    }
+
+    /// Announces with all further requests that this client follows the output of the tasks that it submits.
+    pub(crate) const fn set_follows(&mut self, follows: bool) {
+        self.follows = follows;
     }
 
     /// The socket of the node.
@@ -124,7 +130,7 @@ impl Client {
         key: Option<&str>,
     ) -> Result<Response<Incoming>, ClientError> {
         let body = Bytes::from(body.unwrap_or_default());
-        let trace = self.trace;
+        let (trace, follows) = (self.trace, self.follows);
         let request = || {
             let mut request = Request::builder();
             if let Some(key) = key {
@@ -132,6 +138,9 @@ impl Client {
             }
             if let Some(trace) = trace {
                 request = request.header("traceparent", trace.to_string());
+            }
+            if follows {
+                request = request.header("prefer", "follow");
             }
             request
                 .method(&method)

@@ -97,6 +97,9 @@ pub struct TaskRequest {
     /// See [`start_before`](crate::running::conventions::start_before).
     #[serde(skip)]
     pub(crate) start_before: Option<u64>,
+    /// See [`is_followed`](crate::running::conventions::is_followed).
+    #[serde(skip)]
+    pub(crate) followed: bool,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -132,6 +135,8 @@ struct Extra {
     keep_files: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     start_before: Option<u64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    followed: bool,
     /// The names in the payload of the tasks whose results it uses, in the order of `TaskSpec::uses`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     uses: Vec<String>,
@@ -247,6 +252,8 @@ impl TaskRequest {
             batch: self.head,
             keep_files,
             start_before: self.start_before,
+            // The same key must give the same task, whether or not somebody follows it.
+            followed: self.followed && key.is_none(),
             uses: self.links.names,
         };
         let extra = encode(&extra)?;

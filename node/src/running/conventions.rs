@@ -64,6 +64,7 @@ pub const NO_TIMEOUT: Span = Span::from_secs(SECONDS_MAX as u64);
 #[serde(default)]
 struct Extra {
     keep_files: Option<bool>,
+    followed: bool,
     start_before: Option<u64>,
 }
 
@@ -72,6 +73,13 @@ struct Extra {
 #[must_use]
 pub fn keeps_files(spec: &TaskSpec) -> bool {
     serde_json::from_slice::<Extra>(&spec.extra).ok().and_then(|extra| extra.keep_files).unwrap_or(true)
+}
+
+/// Whether the submitter of a task has announced that it follows the output.
+#[must_use]
+pub(crate) fn is_followed(spec: &TaskSpec) -> bool {
+    mentions(&spec.extra, b"\"followed\"")
+        && serde_json::from_slice::<Extra>(&spec.extra).is_ok_and(|extra| extra.followed)
 }
 
 /// The time after which the task must not start any more, in milliseconds since 1970.
@@ -84,8 +92,11 @@ pub fn start_before(spec: &TaskSpec) -> Option<u64> {
 /// Whether a specification, or the part with that time, may have one. Almost none has, and reading each would take time.
 #[must_use]
 pub fn may_have_start_before(encoded: &[u8]) -> bool {
-    const FIELD: &[u8] = b"\"start_before\"";
-    encoded.windows(FIELD.len()).any(|part| part == FIELD)
+    mentions(encoded, b"\"start_before\"")
+}
+
+fn mentions(encoded: &[u8], field: &[u8]) -> bool {
+    encoded.windows(field.len()).any(|part| part == field)
 }
 
 #[cfg(test)]

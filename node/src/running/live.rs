@@ -3,14 +3,15 @@
 //! that accepted the task, so that whatever they received survives the loss of the first device. Anyone in the cluster
 //! can follow it.
 //!
-//! [`journal`] keeps the output of one attempt, [`book`] all journals within their limits, [`wire`] is the protocol
-//! between devices, [`serve`] answers requests, and [`copy`] sends copies. The driver, which knows where a task runs,
-//! finds the device to read from. Nothing here wakes up while nothing is written.
+//! [`journal`] keeps the output of one attempt, [`readers`] knows who reads it, [`book`] keeps all journals within their
+//! limits, [`wire`] is the protocol between devices, [`serve`] answers requests, and [`copy`] sends copies. The driver,
+//! which knows where a task runs, finds the device to read from. Nothing here wakes up while nothing is written.
 
 mod book;
 mod copy;
 mod journal;
 mod log_event;
+mod readers;
 mod serve;
 mod wire;
 
@@ -33,6 +34,7 @@ use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -40,6 +42,8 @@ use tokio::sync::{Notify, Semaphore, watch};
 /// The first byte of a stream that carries live data; streams for blobs start with another.
 pub(crate) const SERVICE: u8 = 2;
 
+/// Longest wait for a follower that does not read.
+pub(crate) const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(30);
 /// Followers served at once.
 const FOLLOWERS_MAX: usize = 64;
 /// Devices that may send copies to this one at once.
@@ -118,10 +122,11 @@ impl Live {
         let _ = self.0.leases.set(leases);
     }
 
-    /// An attempt begins on this device. The returned sink receives its output.
-    pub(crate) fn begin(&self, task: TaskId, epoch: Epoch) -> Arc<dyn TaskSink> {
+    /// An attempt begins on this device. The returned sink receives its output. With `patience`, a follower was
+    /// announced, and the output waits that long for it.
+    pub(crate) fn begin(&self, task: TaskId, epoch: Epoch, patience: Option<Duration>) -> Arc<dyn TaskSink> {
         let key = (task, epoch);
-        locked(&self.0.book).begin(key);
+        locked(&self.0.book).begin(key, patience);
         self.0.begun.notify_waiters();
         Arc::new(Writer { live: self.clone(), key })
     }

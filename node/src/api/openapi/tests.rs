@@ -108,6 +108,7 @@ fn headers(method: &str, path: &str) -> Vec<Value> {
     let all = [
         ("Idempotency-Key", "the same key returns what the first request submitted", submits),
         ("traceparent", "the trace that the tasks belong to", submits),
+        ("Prefer", "`follow`: commands wait for a client that follows their output", submits),
         ("Last-Event-ID", "continue after this event", success(method, path).1 == LINES),
         ("Range", "a part of the bytes, as `bytes=0-99`", (method, path) == ("get", "/v1/blobs/{hash}")),
     ];

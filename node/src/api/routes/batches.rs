@@ -82,6 +82,7 @@ pub(super) async fn accept_batch<N: NodeApi>(
             request.set_key(&format!("{key}/{index}")).map_err(|error| of(error, index))?;
         }
     }
+    submit::note_follower(headers, &mut requests);
     requests[0].set_head(head.clone());
     let names = requests.iter().filter(|_| head.flow).map(|request| request.name.clone().unwrap_or_default());
     let names = names.collect();

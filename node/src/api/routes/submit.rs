@@ -76,6 +76,7 @@ pub(super) async fn tasks<N: NodeApi>(
             request.set_key(&own).map_err(|error| if many { error.at(index) } else { error })?;
         }
     }
+    note_follower(&headers, &mut requests);
     // Frees the buffer of the connection, which a long wait would otherwise keep in memory.
     drop(headers);
     let mut tasks = convert(&app, requests, &|error, index| if many { error.at(index) } else { error }).await?;
@@ -101,6 +102,15 @@ pub(super) fn context(headers: &HeaderMap) -> Option<Traceparent> {
     let mut values = headers.get_all("traceparent").iter();
     let value = values.next()?.to_str().ok()?.trim().parse().ok()?;
     values.next().is_none().then_some(value)
+}
+
+/// Marks the tasks as followed if the client has sent `Prefer: follow` (RFC 7240). Older versions ignore the header, but
+/// would refuse a field.
+pub(super) fn note_follower(headers: &HeaderMap, requests: &mut [TaskRequest]) {
+    let values = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
+    if values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case("follow")) {
+        requests.iter_mut().for_each(|request| request.followed = true);
+    }
 }
 
 /// Converts requests for the scheduler, resolving names of devices and modules. `at` adds the task's place to an error.

@@ -25,7 +25,6 @@ use rc_scheduler::{ErrorClass, Status};
 use serde_json::json;
 use std::io::IsTerminal;
 use std::path::Path;
-use std::time::Duration;
 
 /// Errors to retry unless flags say otherwise. Timeouts are not among them: a user who waits for a command wants its
 /// first result.
@@ -35,9 +34,6 @@ pub(super) const RETRY_ON: [&str; 4] = [
     ErrorClass::DeviceLost.word(),
     ErrorClass::Preempted.word(),
 ];
-
-/// Time limit for the rest of the output after the command has ended.
-const LAST_WORDS: Duration = Duration::from_secs(10);
 
 pub(super) async fn exec(place: &Place, args: ExecArgs) -> Result<u8, CliError> {
     if args.terminal {
@@ -54,6 +50,7 @@ pub(super) async fn exec(place: &Place, args: ExecArgs) -> Result<u8, CliError> 
     };
     let mut session = session.map_err(ours)?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
+    session.client.set_follows(!args.detach);
     let done = async {
         files.upload(place).await?;
         let mut task = task(&args, &files)?;
@@ -169,7 +166,7 @@ pub(super) async fn see_through(
     let mut progress = Progress::terminal_only();
     let mut client = session.client.another();
     let (left, seen) = attend(session, &mut client, watched, &mut interrupt, &mut progress).await?;
-    let broken = seen.as_ref().and_then(|seen| seen.broken.clone());
+    let broken = seen.broken.clone();
     let own = args.is_some();
     match left {
         Left::Unread => {
@@ -184,7 +181,7 @@ pub(super) async fn see_through(
             }
         }
         Left::Ended(Ended::Settled(view)) => {
-            let finished = finish(&session.client, &view, seen.as_ref()).await;
+            let finished = finish(&session.client, &view, &seen).await;
             if let Some(args) = args.filter(|_| view.status != Status::Completed.word()) {
                 let code = finished.as_ref().ok().copied();
                 if let Some(hint) = hints::shell(&args.argv, code).or_else(|| hints::missing_file(args, code)) {
@@ -261,32 +258,30 @@ async fn until_end(
     }
 }
 
-/// Waits for the command's end and prints its output meanwhile. Returns no `Seen` if the output could not be followed.
+/// Waits for the command's end and prints its output meanwhile.
 async fn attend(
     session: &mut Session,
     client: &mut Client,
     watched: &Watched<'_>,
     interrupt: &mut Interrupt,
     progress: &mut Progress,
-) -> Result<(Left, Option<Seen>), CliError> {
+) -> Result<(Left, Seen), CliError> {
     let mut seen = Seen::for_command();
-    let (left, logged_all) = {
+    let left = {
         let logged = logs::print(client, watched.id, true, false, &mut seen, progress.share());
-        let ended = until_end(&mut session.client, watched, interrupt, progress);
-        tokio::pin!(logged, ended);
-        let first = tokio::select! {
-            left = &mut ended => Ok(left?),
-            logged_all = &mut logged => Err(logged_all.is_ok()),
+        tokio::pin!(logged);
+        let left = tokio::select! {
+            left = until_end(&mut session.client, watched, interrupt, progress) => Some(left?),
+            // The log ended or broke before the result was reported, or the reader of the output is gone.
+            _ = &mut logged => None,
         };
-        match first {
-            Ok(left @ Left::Ended(Ended::Settled(_))) => {
-                let logged_all = tokio::time::timeout(LAST_WORDS, logged).await;
-                (Some(left), matches!(logged_all, Ok(Ok(()))))
-            }
-            Ok(left) => (Some(left), true),
-            // The log ended before the result was reported, or the reader of the output is gone.
-            Err(true) => (None, true),
-            Err(false) => (Some(ended.await?), false),
+        match left {
+            // The rest of the output takes as long as the network and its reader need.
+            Some(Left::Ended(Ended::Settled(_))) => tokio::select! {
+                _ = logged => left,
+                () = interrupt.hit() => Some(Left::Ended(Ended::Interrupted)),
+            },
+            left => left,
         }
     };
     if !matches!(left, Some(Left::Ended(Ended::Interrupted) | Left::Detached)) {
@@ -297,7 +292,7 @@ async fn attend(
         None => until_end(&mut session.client, watched, interrupt, progress).await?,
         Some(left) => left,
     };
-    Ok((left, logged_all.then_some(seen)))
+    Ok((left, seen))
 }
 
 /// Cancels the task, because nothing waits for it any more.
@@ -308,18 +303,19 @@ async fn cancel(session: &Session, id: &str) {
 }
 
 /// Prints output that was not printed yet, and returns the exit code.
-async fn finish(client: &Client, view: &ResultView, seen: Option<&Seen>) -> Result<u8, CliError> {
+async fn finish(client: &Client, view: &ResultView, seen: &Seen) -> Result<u8, CliError> {
     let left = command_output(view);
     let code = left.as_ref().and_then(|left| left.return_code);
-    let missing = match (left, seen) {
-        (Some(left), None) => {
+    let is_broken_off = seen.status.is_none() && seen.broken.is_none();
+    let missing = match left {
+        Some(left) if is_broken_off && !seen.output => {
             let left = left.complete(client).await;
             print_streams(&mut Output::stdout(Format::Table), &left)?;
             left.missing(&view.task_id)
         }
-        (_, Some(seen)) if seen.truncated => {
-            let why = "a running command keeps only the last 256 KiB for those who come later or do not read for two \
-                       seconds, or its device was lost";
+        _ if seen.truncated || (is_broken_off && seen.output) => {
+            let why = "a running command keeps only the last 256 KiB for readers that come later or pause for long, or \
+                       the connection to its device was lost";
             let hint = format!(
                 "rc-node result {} prints all of it, unless standard output or error was longer than 8 MiB",
                 view.task_id

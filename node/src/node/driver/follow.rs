@@ -251,9 +251,7 @@ impl Follower {
                     continue;
                 }
             };
-            if !stay {
-                until = Some(Instant::now() + ANSWER_TIME_MAX);
-            }
+            until = until.map(|_| Instant::now() + ANSWER_TIME_MAX);
             match frame {
                 Some(Frame::Output(piece)) if !may_skip && piece.at > self.reported.at => return Ok(Progress::Nothing),
                 Some(Frame::Output(piece)) => self.output(from, piece).await?,

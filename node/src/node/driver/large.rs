@@ -8,8 +8,10 @@ use super::run::Driver;
 use crate::base::boxed;
 use crate::base::clock;
 use crate::data::blobs::{BlobError, Blobs, BodyBlobs};
+use crate::running::conventions::is_followed;
 use crate::running::conventions::keeps_files;
 use crate::running::executor::Listener;
+use crate::running::live::FOLLOWER_WAIT_MAX;
 use rc_scheduler::{
     AttemptEvent, BlobRef, DeviceFault, DeviceId, Epoch, ErrorClass, Input, Outcome, PAYLOAD_BYTES_MAX, Span, Start,
     TaskId,
@@ -175,7 +177,9 @@ impl Driver {
             return;
         }
         let mut assignment = attempts::assignment(start, payload, over);
-        assignment.listener = Listener(Some(self.live.begin(task, epoch)));
+        // A follower that never comes must not use up the attempt's time.
+        let patience = is_followed(&start.spec).then(|| FOLLOWER_WAIT_MAX.min(assignment.timeout / 4));
+        assignment.listener = Listener(Some(self.live.begin(task, epoch, patience)));
         if !self.executor.start(assignment) {
             tracing::error!(%task, %epoch, trace_id = %self.trace_id(task), "the same attempt was started twice");
         }

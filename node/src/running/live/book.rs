@@ -2,6 +2,7 @@
 //! bytes: copies and journals of ended attempts are dropped first, then the oldest output of the largest journals.
 
 use super::journal::{Journal, Piece};
+use super::readers::Readers;
 use crate::base::usage::ResourceUsage;
 use crate::running::handlers::Stream;
 use rc_scheduler::{DeviceId, Epoch, TaskId};
@@ -9,13 +10,13 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 /// Identifies an attempt.
 pub(super) type Key = (TaskId, Epoch);
 
-/// A reader that has read nothing for this long no longer slows down the output.
-const STALLED_AFTER: Duration = Duration::from_secs(2);
+/// While a reader is behind, a journal may be this many times as large: when a command ends, its pipes are emptied
+/// without waiting, and each holds 16 pages of memory.
+const BEHIND_FACTOR: usize = 4;
 
 /// Limits of a book.
 #[derive(Debug, Clone, Copy)]
@@ -63,13 +64,17 @@ struct Attempt {
     copies: Option<Vec<(DeviceId, u64)>>,
     /// The devices for `copies` are being determined.
     asked: bool,
-    /// Current readers: each one's position, and the time it was reached.
-    readers: HashMap<u64, (u64, Instant)>,
+    readers: Readers,
 }
 
 impl Attempt {
     fn copied_to(&self) -> Vec<DeviceId> {
         self.copies.iter().flatten().map(|(device, _)| *device).collect()
+    }
+
+    /// Whether the output that a reader lacks fills less than half of a journal of this size.
+    fn keeps_up(&self, journal_bytes: usize) -> bool {
+        self.readers.slowest().is_none_or(|place| self.journal.cost_from(place) < journal_bytes as u64 / 2)
     }
 
     fn ring(&self) {
@@ -100,10 +105,11 @@ pub(super) struct Book {
 }
 
 impl Book {
-    /// An attempt begins on this device.
-    pub(super) fn begin(&mut self, key: Key) {
+    /// An attempt begins on this device. With `patience`, it waits that long for a reader that was announced.
+    pub(super) fn begin(&mut self, key: Key, patience: Option<Duration>) {
         self.make_room();
-        self.attempts.insert(key, Attempt { own: true, ..Attempt::default() });
+        let readers = patience.map(Readers::announced).unwrap_or_default();
+        self.attempts.insert(key, Attempt { own: true, readers, ..Attempt::default() });
     }
 
     /// An attempt wrote output. Returns the devices that get a copy, and whether the caller must determine those
@@ -113,6 +119,7 @@ impl Book {
             return (Vec::new(), false);
         };
         let before = attempt.journal.cost();
+        attempt.readers.written_at(attempt.journal.end());
         attempt.journal.write(stream, chunk);
         let copies = attempt.copied_to();
         let ask = !std::mem::replace(&mut attempt.asked, true);
@@ -163,7 +170,8 @@ impl Book {
         self.touches += 1;
         let Some(attempt) = self.attempts.get_mut(&key) else { return };
         attempt.touched = self.touches;
-        attempt.journal.trim(self.bounds.attempt_bytes);
+        let bytes = self.bounds.attempt_bytes;
+        attempt.journal.trim(if attempt.keeps_up(bytes) { bytes } else { BEHIND_FACTOR * bytes });
         self.cost = self.cost + attempt.journal.cost() - cost_before;
         attempt.ring();
         while self.cost > self.bounds.bytes {
@@ -243,24 +251,20 @@ impl Book {
     /// Records the position of a reader, identified by its own id.
     pub(super) fn reader_at(&mut self, key: Key, reader: u64, place: u64) {
         if let Some(attempt) = self.attempts.get_mut(&key) {
-            attempt.readers.insert(reader, (place, Instant::now()));
+            attempt.readers.at(reader, place);
         }
     }
 
     /// Removes a reader.
     pub(super) fn reader_left(&mut self, key: Key, reader: u64) {
         if let Some(attempt) = self.attempts.get_mut(&key) {
-            attempt.readers.remove(&reader);
+            attempt.readers.remove(reader);
         }
     }
 
     /// Returns whether all readers keep up. A stalled reader is ignored.
     pub(super) fn keeps_up(&self, key: Key) -> bool {
-        let Some(attempt) = self.attempts.get(&key) else { return true };
-        let (end, half) = (attempt.journal.end(), self.bounds.attempt_bytes as u64 / 2);
-        let near =
-            |(place, since): &(u64, Instant)| end.saturating_sub(*place) < half || since.elapsed() > STALLED_AFTER;
-        attempt.readers.values().all(near)
+        self.attempts.get(&key).is_none_or(|attempt| attempt.keeps_up(self.bounds.attempt_bytes))
     }
 
     fn make_room(&mut self) {
@@ -286,99 +290,4 @@ impl LiveState {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn key(n: u64) -> Key {
-        (TaskId(u128::from(n).to_be_bytes()), Epoch(1))
-    }
-
-    fn book(attempt_bytes: usize, bytes: usize, attempts: usize) -> Book {
-        Book { bounds: Bounds { attempt_bytes, bytes, attempts }, ..Book::default() }
-    }
-
-    #[test]
-    fn copies_and_ended_attempts_are_dropped_before_running_ones() {
-        let mut book = book(1 << 20, 64 << 10, 100);
-        for n in 0..4 {
-            book.begin(key(n));
-            assert_eq!(book.write(key(n), Stream::Stdout, &[b'x'; 5 << 10]), (vec![], true));
-            book.copy_to(key(n), &[DeviceId([9; 16])]);
-            assert_eq!(book.write(key(n), Stream::Stdout, &[b'x'; 5 << 10]), (vec![DeviceId([9; 16])], false));
-        }
-        book.end(key(1), true);
-        book.take(key(7), Piece { at: 0, stream: Stream::Stdout, offset: 0, bytes: vec![1; 8 << 10] });
-        // Exceeds the limit: first the ended attempt is dropped, then the copy, then half of the largest journal.
-        book.write(key(0), Stream::Stdout, &[b'y'; 16 << 10]);
-        assert!(book.read(key(1), 0, 1).is_none() && book.read(key(7), 0, 1).is_some());
-        book.write(key(0), Stream::Stdout, &[b'y'; 10 << 10]);
-        assert!(book.read(key(7), 0, 1).is_none());
-        book.write(key(0), Stream::Stdout, &[b'y'; 16 << 10]);
-        assert!(book.cost <= 64 << 10);
-        let read = book.read(key(0), 0, usize::MAX).unwrap();
-        assert!(read.pieces[0].at > 0 && read.end == 52 << 10, "{}", read.pieces[0].at);
-        assert_eq!(book.read(key(2), 0, usize::MAX).unwrap().pieces[0].at, 0);
-        assert_eq!(book.attempts.values().map(|attempt| attempt.journal.cost()).sum::<usize>(), book.cost);
-    }
-
-    #[test]
-    fn a_device_that_was_out_of_reach_gets_everything_again() {
-        let (lost, other) = (DeviceId([8; 16]), DeviceId([9; 16]));
-        let mut book = Book::default();
-        book.begin(key(0));
-        book.copy_to(key(0), &[lost, other]);
-        book.set_sent(key(0), lost, 5);
-        book.set_sent(key(0), other, 6);
-        book.forget_sent(lost);
-        assert_eq!((book.sent(key(0), lost), book.sent(key(0), other)), (Some(0), Some(6)));
-    }
-
-    #[test]
-    fn each_attempt_and_their_number_are_bounded() {
-        let mut book = book(4 << 10, 1 << 20, 8);
-        book.begin(key(0));
-        for _ in 0..100 {
-            book.write(key(0), Stream::Stderr, &[b'x'; 1000]);
-        }
-        assert!(book.cost <= 4 << 10);
-        for n in 1..100 {
-            book.take(key(n), Piece { at: 0, stream: Stream::Stdout, offset: 0, bytes: vec![1] });
-        }
-        assert_eq!(book.attempts.len(), 8);
-        assert!(book.read(key(0), 0, 1).is_some() && book.read(key(99), 0, 1).is_some());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_slow_reader_slows_the_output_down_unless_it_stalls() {
-        let mut book = book(4 << 10, 1 << 20, 8);
-        book.begin(key(0));
-        book.reader_at(key(0), 1, 0);
-        book.write(key(0), Stream::Stdout, &[b'x'; 1 << 10]);
-        assert!(book.keeps_up(key(0)));
-        book.write(key(0), Stream::Stdout, &[b'x'; 1 << 10]);
-        assert!(!book.keeps_up(key(0)));
-        book.reader_at(key(0), 1, 100);
-        assert!(book.keeps_up(key(0)));
-        book.write(key(0), Stream::Stdout, &[b'x'; 1 << 10]);
-        assert!(!book.keeps_up(key(0)));
-        tokio::time::advance(STALLED_AFTER + Duration::from_millis(1)).await;
-        assert!(book.keeps_up(key(0)));
-        book.reader_at(key(0), 1, 200);
-        assert!(!book.keeps_up(key(0)));
-        book.reader_left(key(0), 1);
-        assert!(book.keeps_up(key(0)));
-    }
-
-    #[test]
-    fn an_attempt_without_output_leaves_nothing_and_notifies_its_followers() {
-        let mut book = Book::default();
-        book.begin(key(0));
-        let signal = book.signal(key(0)).unwrap();
-        assert!(book.end(key(0), true).is_empty());
-        assert!(signal.has_changed().is_err() && book.attempts.is_empty());
-        // This device cannot write into the journal of another device's attempt.
-        book.take(key(1), Piece { at: 0, stream: Stream::Stdout, offset: 0, bytes: vec![1] });
-        assert_eq!(book.write(key(1), Stream::Stdout, b"mine"), (vec![], false));
-        assert_eq!(book.read(key(1), 0, 10).unwrap().end, 1);
-    }
-}
+mod tests;

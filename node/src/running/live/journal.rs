@@ -60,6 +60,12 @@ impl Journal {
         self.cost
     }
 
+    /// The memory that the output from a position on needs, in bytes.
+    pub(crate) fn cost_from(&self, place: u64) -> u64 {
+        let pieces = self.pieces.len() - self.pieces.partition_point(|piece| piece.end() <= place);
+        self.end.saturating_sub(place) + (pieces * PIECE_COST) as u64
+    }
+
     /// The position after the last byte.
     pub(crate) const fn end(&self) -> u64 {
         self.end

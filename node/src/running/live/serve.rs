@@ -2,7 +2,7 @@
 
 use super::book::{Key, Reading};
 use super::wire::{Frame, Request};
-use super::{Live, locked};
+use super::{FOLLOWER_WAIT_MAX, Live, locked};
 use crate::base::network::Stream;
 use rc_scheduler::DeviceId;
 use std::io;
@@ -14,8 +14,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 /// Time for a request to arrive.
 const ASK_TIME_MAX: Duration = Duration::from_secs(10);
-/// Time for a follower to accept a part.
-const SEND_TIME_MAX: Duration = Duration::from_secs(30);
 /// Time to wait for an attempt that a follower asked for before it began here.
 const BEGIN_TIME_MAX: Duration = Duration::from_millis(500);
 /// Output written within this time is sent together, unless it exceeds [`GATHER_BYTES`] or the attempt ends.
@@ -50,7 +48,7 @@ async fn send(stream: &mut Box<dyn Stream>, frames: &[Frame]) -> io::Result<()> 
         stream.write_all(&out).await?;
         stream.flush().await
     };
-    in_time(SEND_TIME_MAX, put).await
+    in_time(FOLLOWER_WAIT_MAX, put).await
 }
 
 /// The signal of an attempt. If the follower wants to stay, waits a moment for an attempt that is about to begin.

@@ -78,7 +78,7 @@ async fn followers_get_all_output_whenever_they_start() {
     let (a, b) = (device(A, &lan), device(B, &lan));
     // Requested before the attempt begins.
     let early = follow(&b, A, 0, true).await;
-    let writer = a.begin(TASK, EPOCH);
+    let writer = a.begin(TASK, EPOCH, None);
     let here = follow(&a, A, 0, true).await;
     let early = tokio::spawn(read_all(early));
     let here = tokio::spawn(read_all(here));
@@ -107,7 +107,7 @@ async fn an_attempt_without_output_ends_and_an_unknown_one_is_absent() {
     let lan = Arc::default();
     let (a, b) = (device(A, &lan), device(B, &lan));
     a.ask(Arc::new(Held(B)));
-    let writer = a.begin(TASK, EPOCH);
+    let writer = a.begin(TASK, EPOCH, None);
     writer.usage(ResourceUsage { cpu_micros: Some(7), memory_bytes_max: None });
     writer.progress(40, "half");
     let mut state = follow(&b, A, u64::MAX, false).await;
@@ -138,7 +138,7 @@ async fn a_copy_survives_its_source_and_is_accepted_only_from_the_lease_holder()
     let (a, b) = (device(A, &lan), device(B, &lan));
     b.ask(Arc::new(Held(A)));
     a.ask(Arc::new(Held(B)));
-    let writer = a.begin(TASK, EPOCH);
+    let writer = a.begin(TASK, EPOCH, None);
     writer.output(Stream::Stdout, b"one ");
     until_copied(&b, 4).await;
     // Nothing arrives while the device is away; once it is back, everything does.
@@ -168,11 +168,11 @@ async fn a_copy_survives_its_source_and_is_accepted_only_from_the_lease_holder()
 #[tokio::test(start_paused = true)]
 async fn the_last_output_does_not_wait_for_more() {
     let a = device(A, &Arc::default());
-    let writer = a.begin(TASK, EPOCH);
+    let writer = a.begin(TASK, EPOCH, None);
     let mut stream = follow(&a, A, 0, true).await;
     Frame::read(&mut stream).await.unwrap();
     writer.output(Stream::Stdout, b"hi");
-    tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+    tokio::time::sleep(Duration::from_millis(1)).await;
     a.end(TASK, EPOCH);
     let ended = tokio::time::Instant::now();
     assert_eq!(read_all(stream).await.0, "hi");

@@ -43,7 +43,8 @@ pub(super) fn apply(task: &mut Object, args: &ExecArgs) -> Result<(), CliError> 
 
 /// A device's end of the command.
 enum End {
-    Ended(Box<ResultView>),
+    /// The result, and whether all of the output was printed.
+    Ended(Box<ResultView>, bool),
     /// The device went offline before the command started.
     Gone,
 }
@@ -101,32 +102,36 @@ async fn follow(client: &mut Client, task: &str, out: &mut Labelled<'_>) -> Resu
             }
         }
     };
-    let mut has_output = false;
+    let (mut has_output, mut is_whole) = (false, false);
     let ended = async {
         let call = LOGS.of(task).query(&LogsQuery { follow: true });
         let logged = client.get_lines(&call.uri, |line| {
-            if let Ok(view @ LogView::Output { .. }) = serde_json::from_slice::<LogView>(line) {
-                let is_error = matches!(&view, LogView::Output { stream, .. } if stream != "stdout");
-                has_output = true;
-                out.write(is_error, &view.bytes());
+            match &serde_json::from_slice(line) {
+                Ok(view @ LogView::Output { stream, .. }) => {
+                    has_output = true;
+                    out.write(stream != "stdout", &view.bytes());
+                }
+                Ok(LogView::Ended { truncated, .. }) => is_whole = !truncated,
+                _ => {}
             }
             out.broken.borrow().is_none()
         });
-        let is_complete = logged.await.is_ok();
+        // A log that breaks has no end, so it is not whole.
+        drop(logged.await);
         let view = end_of(client, task).await?;
         // The output that could not be followed, and the error of a program that never started.
-        if (!is_complete || !has_output)
-            && let Some(left) = command_output(&view)
-        {
-            let (stdout, stderr) = left.complete(client).await.into_streams();
+        if !has_output && let Some(left) = command_output(&view) {
+            let left = left.complete(client).await;
+            is_whole = left.missing(task).is_none();
+            let (stdout, stderr) = left.into_streams();
             out.write(false, &stdout);
             out.write(true, &stderr);
         }
         [false, true].into_iter().for_each(|is_error| out.end_line(is_error));
-        Ok::<_, CliError>(view)
+        Ok(End::Ended(Box::new(view), is_whole))
     };
     tokio::select! {
-        ended = ended => Ok(End::Ended(Box::new(ended?))),
+        ended = ended => ended,
         gone = gone => gone.map(|()| End::Gone),
     }
 }
@@ -177,7 +182,10 @@ pub(super) async fn run(place: &Place, session: &mut Session, task: &Object, arg
                 session.client.call(CANCEL.of(task)).await?;
                 summary.offline.push(share.device.clone());
             }
-            End::Ended(view) => {
+            End::Ended(view, is_whole) => {
+                if !is_whole {
+                    summary.cut.push(share.device.clone());
+                }
                 if !outs.is_empty() {
                     let files = OutputFiles::of(view.result.as_deref());
                     files.save(place, &directory(&share.device), Some(&outs)).await?;
@@ -204,6 +212,8 @@ fn directory(device: &str) -> PathBuf {
 struct Summary {
     done: usize,
     failed: Vec<String>,
+    /// Part of the output is missing.
+    cut: Vec<String>,
     offline: Vec<String>,
     later: Vec<String>,
     refused: Vec<String>,
@@ -240,6 +250,7 @@ impl Summary {
         let later = format!("when they return, within {later} (rc-node batch show {})", accepted.batch_id);
         for (what, devices) in [
             ("failed", &self.failed),
+            ("part of the output is missing", &self.cut),
             ("not tried after that", &self.untried),
             ("offline", &self.offline),
             ("left out", &self.refused),
@@ -253,7 +264,7 @@ impl Summary {
 
     /// As for a batch. Devices that are offline or left out do not count.
     const fn code(&self) -> u8 {
-        match (self.done, self.failed.is_empty()) {
+        match (self.done, self.failed.is_empty() && self.cut.is_empty()) {
             (_, true) => Exit::Ok.code(),
             (0, _) => Exit::Failed.code(),
             _ => Exit::SomeFailed.code(),
