@@ -5,6 +5,7 @@ import http.server
 import os
 import socket
 import threading
+import time
 import unittest
 from pathlib import Path
 from unittest import mock
