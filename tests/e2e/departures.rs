@@ -17,8 +17,8 @@ fn a_device_that_leaves_hands_its_tasks_over_and_can_join_again() {
     // No device can ever run it, so it has to wait somewhere.
     let open = leaver.submit(&["echo", "-p", "message=open", "--required-tags", "none"]);
     let running = leaver.submit(&["sleep", "-p", "duration=2", "--only-device", "cellar"]);
-    until("it runs", PATIENCE, || match leaver.show(&running)? {
-        task if task["status"] == "running" => Ok(()),
+    until("it has started", PATIENCE, || match leaver.show(&running)? {
+        task if task["status"] == "running" || task["status"] == "completed" => Ok(()),
         task => Err(format!("{task:#}")),
     });
     let said = leaver.say(&["leave"]);

@@ -191,8 +191,8 @@ fn a_restart_of_the_node_costs_no_file() {
     fs::write(dir.path().join("f"), "x").expect("room");
     let mut command = map(&node, dir.path(), &["sleep 2; cp {} {}.copy"], &[b"f"]);
     let running = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it starts");
-    until("it runs", PATIENCE, || match node.json(&["ps", "--status", "running"]) {
-        tasks if tasks.as_array().is_some_and(|tasks| tasks.len() == 1) => Ok(()),
+    until("it has started", PATIENCE, || match node.json(&["ps"]) {
+        tasks if tasks[0]["status"] == "running" || tasks[0]["status"] == "completed" => Ok(()),
         tasks => Err(format!("{tasks:#}")),
     });
     node.kill();

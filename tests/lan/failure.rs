@@ -5,7 +5,16 @@ use crate::failover::KILLED_TIME_MAX;
 use crate::lan::{Lan, NAMES, PATIENCE, note};
 use crate::wait::until;
 use serde_json::{Value, json};
+use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
+
+/// Submits a task at the first device that runs until the file `gate` exists, however slow the test is.
+fn submit_until(lan: &Lan, gate: &Path, more: &[&str]) -> String {
+    let script = format!("until [ -e {} ]; do sleep 0.1; done; echo done", gate.display());
+    let payload = json!({ "command": script, "shell": true }).to_string();
+    lan.devices[0].submit(&[&["command", "--payload", &payload, "--allow-filesystem", "--idempotent"], more].concat())
+}
 
 /// The attempts of a task, from what a device shows.
 pub fn attempts(shown: &Value) -> &[Value] {
@@ -34,11 +43,12 @@ pub fn leases_in_history(asked: &Device, id: &str) -> Vec<String> {
 
 #[test]
 fn a_task_whose_device_is_killed_is_leased_again_within_half_a_second_and_completes() {
-    let Some(mut lan) = Lan::cluster(4, &[]) else { return };
+    let Some((mut lan, place)) = Lan::with_commands(4) else { return };
     // Two ways to say that another device than the acceptor must run it.
     for where_to in ["--exclude-devices", "--only-devices"] {
         let others = if where_to == "--only-devices" { "barn,cellar,den" } else { NAMES[0] };
-        let id = lan.devices[0].submit(&["sleep", "-p", "duration=3", where_to, others]);
+        let gate = place.path().join("all").join(where_to);
+        let id = submit_until(&lan, &gate, &[where_to, others]);
         let victim = lan.runner(0, &id);
         assert_ne!(victim, 0);
         let pace = lan.pace();
@@ -48,6 +58,7 @@ fn a_task_whose_device_is_killed_is_leased_again_within_half_a_second_and_comple
         let (took, allowed) = (began.elapsed(), pace.allows(KILLED_TIME_MAX));
         note(&format!("kill -9 of the holder: leased again after {took:?}, at most {allowed:?}"));
         assert_ne!(second, victim);
+        fs::write(gate, "").expect("room");
         let asked = (1..4).find(|host| *host != victim).expect("one of two");
         let result = lan.devices[asked].result(&id, PATIENCE);
         assert_eq!((&result["status"], &result["device"]), (&"completed".into(), &NAMES[second].into()), "{result:#}");
@@ -63,11 +74,13 @@ fn a_task_whose_device_is_killed_is_leased_again_within_half_a_second_and_comple
 
 #[test]
 fn a_task_runs_again_when_acceptor_and_holder_are_killed_together() {
-    let Some(mut lan) = Lan::cluster(4, &[]) else { return };
-    let id = lan.devices[0].submit(&["sleep", "-p", "duration=4", "--exclude-devices", NAMES[0], "--ack", "3"]);
+    let Some((mut lan, place)) = Lan::with_commands(4) else { return };
+    let gate = place.path().join("all/go");
+    let id = submit_until(&lan, &gate, &["--exclude-devices", NAMES[0], "--ack", "3"]);
     let holder = lan.runner(0, &id);
     lan.devices[0].kill();
     lan.devices[holder].kill();
+    fs::write(gate, "").expect("room");
     let left: Vec<_> = (1..4).filter(|host| *host != holder).collect();
     let results: Vec<_> = left.iter().map(|host| lan.devices[*host].result(&id, PATIENCE)).collect();
     assert_eq!(
@@ -80,14 +93,17 @@ fn a_task_runs_again_when_acceptor_and_holder_are_killed_together() {
 
 #[test]
 fn the_result_is_there_when_the_device_that_accepted_the_task_was_killed() {
-    let Some(mut lan) = Lan::cluster(3, &[]) else { return };
-    let id = lan.devices[0].submit(&["sleep", "-p", "duration=3", "--exclude-devices", NAMES[0]]);
+    let Some((mut lan, place)) = Lan::with_commands(3) else { return };
+    let gate = place.path().join("all/go");
+    let id = submit_until(&lan, &gate, &["--exclude-devices", NAMES[0]]);
     let holder = lan.runner(0, &id);
     lan.devices[0].kill();
+    lan.see_each_other(&[1, 2], PATIENCE);
+    fs::write(gate, "").expect("room");
     let results = [1, 2].map(|host| lan.devices[host].result(&id, PATIENCE));
     for result in &results {
         assert_eq!(result["status"], "completed", "{result:#}");
-        assert_eq!(result["result"]["slept_for"], 3, "{result:#}");
+        assert_eq!(result["stdout"], "done\n", "{result:#}");
     }
     assert_eq!(results[0]["epoch"], results[1]["epoch"]);
     // Its holder was alive all the time, so there was no reason to run it twice.
