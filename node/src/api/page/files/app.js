@@ -55,8 +55,9 @@ function open(isNew = true) {
   const made = VIEWS[name](body, query, abort.signal)
   view = { ...made, abort }
   document.title = `${made.title} – rc-node`
-  if (isNew) main.focus({ preventScroll: false })
+  // The requests leave first: the focus makes the browser lay the page out.
   update()
+  if (isNew) main.focus({ preventScroll: false })
 }
 
 // Asks for everything that the view shows. News from now on belong to the next update.
@@ -118,8 +119,13 @@ async function begin() {
     history.replaceState(null, "", location.pathname + location.search)
     await ask("POST", "/v1/session", { code }).catch((error) => notice(error.message))
   }
-  const status = await get("/v1/cluster").catch((error) => (error.status === 401 ? undefined : Promise.reject(error)))
+  const listening = news ?? listen()
+  const status = await get("/v1/cluster").catch((error) => {
+    deaf()
+    if (error.status !== 401) throw error
+  })
   if (!status) return
+  await listening
   shown = true
   online = status.peers_up
   device = status.distinct_name ?? status.name

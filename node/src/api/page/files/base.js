@@ -141,7 +141,9 @@ export const between = (from, to) => (from ? (Date.parse(to ?? new Date()) - Dat
 
 // A time that goes on while it is shown.
 function clock(time, say) {
-  const node = el("time", { datetime: time, title: new Date(time).toLocaleString() }, say())
+  // On demand, because a browser needs long for its first local date.
+  const onpointerenter = () => (node.title = new Date(time).toLocaleString())
+  const node = el("time", { datetime: time, onpointerenter }, say())
   node.say = say
   return node
 }
