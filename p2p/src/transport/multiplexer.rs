@@ -3,6 +3,9 @@
 //! Yamux closes the whole connection when a stream exceeds the limit of either side. Therefore each node opens fewer
 //! streams than its peer accepts; a request for one more waits until another has ended. Older versions accept few
 //! streams, so both sides agree on the larger number by a protocol name of its own.
+//!
+//! Yamux does not tell its streams when this node closes the connection, so their readers and writers would wait for
+//! ever. Here they get an error.
 
 use std::{
     io::{self, IoSlice, IoSliceMut},
@@ -15,8 +18,9 @@ use std::{
 };
 
 use futures::{
-    AsyncRead, AsyncWrite,
-    future::{Ready, ready as at_once},
+    AsyncRead, AsyncWrite, FutureExt,
+    channel::oneshot,
+    future::{FusedFuture, Ready, Shared, ready as at_once},
     task::AtomicWaker,
 };
 use libp2p::{
@@ -115,17 +119,21 @@ pub(super) struct Bounded<M> {
     inner: M,
     many: bool,
     open: Arc<Open>,
+    gone: Gone,
+    /// Completes `gone` when it is dropped.
+    _alive: oneshot::Sender<()>,
 }
 
 impl<M> Bounded<M> {
     fn new(inner: M, many: bool) -> Self {
-        Self { inner, many, open: Arc::default() }
+        let (alive, gone) = oneshot::channel();
+        Self { inner, many, open: Arc::default(), gone: Gone(gone.shared()), _alive: alive }
     }
 
     fn count<S>(&self, stream: S, is_ours: bool) -> Counted<S> {
         let open = Arc::clone(&self.open);
         open.of(is_ours).fetch_add(1, SeqCst);
-        Counted { stream, _place: Place { open, is_ours } }
+        Counted { stream, reader: self.gone.clone(), writer: self.gone.clone(), _place: Place { open, is_ours } }
     }
 }
 
@@ -162,9 +170,25 @@ where
     }
 }
 
+/// Wakes one task when the connection is gone.
+#[derive(Clone)]
+struct Gone(Shared<oneshot::Receiver<()>>);
+
+impl Gone {
+    /// Turns a wait on a connection that is gone into an error.
+    fn end_wait<T>(&mut self, polled: Poll<io::Result<T>>, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
+        if polled.is_pending() && (self.0.is_terminated() || self.0.poll_unpin(cx).is_ready()) {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+        polled
+    }
+}
+
 /// A stream that counts as open until it is dropped.
 pub(super) struct Counted<S> {
     stream: S,
+    reader: Gone,
+    writer: Gone,
     // Declared last, so that the stream is dropped before its place is free.
     _place: Place,
 }
@@ -183,7 +207,8 @@ impl Drop for Place {
 
 impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        let polled = Pin::new(&mut self.stream).poll_read(cx, buffer);
+        self.reader.end_wait(polled, cx)
     }
 
     fn poll_read_vectored(
@@ -191,13 +216,15 @@ impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
         cx: &mut Context<'_>,
         buffers: &mut [IoSliceMut<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_read_vectored(cx, buffers)
+        let polled = Pin::new(&mut self.stream).poll_read_vectored(cx, buffers);
+        self.reader.end_wait(polled, cx)
     }
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
+        let polled = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.writer.end_wait(polled, cx)
     }
 
     fn poll_write_vectored(
@@ -205,7 +232,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
+        let polled = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        self.writer.end_wait(polled, cx)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -220,7 +248,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::{io::Cursor, task::noop_waker};
+    use futures::{AsyncReadExt, TryStreamExt, io::Cursor, task::noop_waker};
 
     /// Streams that an older version allows on a connection, opened by either side.
     const OLD_ACCEPTED_MAX: usize = 64;
@@ -265,6 +293,19 @@ mod tests {
         assert!(streams.len() * 2 < ACCEPTED_MAX);
         streams.truncate(streams.len() - 3);
         assert_eq!(open_all(&mut muxer).len(), 3, "as many as have ended");
+    }
+
+    #[tokio::test]
+    async fn a_reader_is_woken_when_the_connection_is_gone() {
+        let muxer = Bounded::new(Endless, true);
+        let mut stream = muxer.count(futures::stream::pending::<io::Result<Vec<u8>>>().into_async_read(), true);
+        let reader = tokio::spawn(async move { [stream.read(&mut [0]).await, stream.read(&mut [0]).await] });
+        tokio::task::yield_now().await;
+        assert!(!reader.is_finished());
+        drop(muxer);
+        tokio::task::yield_now().await;
+        assert!(reader.is_finished());
+        assert!(reader.await.unwrap().iter().all(Result::is_err));
     }
 
     #[test]
