@@ -44,6 +44,26 @@ fn a_client_gets_all_output_of_a_device_that_was_out_of_reach() {
     assert_eq!((status.code(), read()), (Some(0), (1..=100).map(|n| format!("tick {n}\n")).collect()));
 }
 
+#[test]
+fn a_fast_command_waits_for_its_client_while_the_link_is_down() {
+    let Some((lan, place)) = Lan::with_commands(3) else { return };
+    let (go, out) = (place.path().join("all/go"), place.path().join("out"));
+    let script = format!("echo 0; until [ -e {} ]; do sleep 0.1; done; seq 500000", go.display());
+    let exec = ["exec", "--only-devices", NAMES[1], "--allow-filesystem", "--", "sh", "-c", &script];
+    let mut command = lan.devices[0].command(&exec);
+    command.stdin(Stdio::null()).stdout(File::create(&out).expect("a file"));
+    let mut client = command.spawn().expect("it starts");
+    let lines = || fs::read_to_string(&out).expect("a file").lines().count();
+    until("the client sees output", PATIENCE, || (lines() > 0).then_some(()).ok_or_else(String::new));
+    lan.net.link_down(1);
+    fs::write(go, "").expect("room");
+    // Long enough that the devices replace their connection.
+    std::thread::sleep(Duration::from_secs(4));
+    lan.net.link_up(1);
+    let ended = || client.try_wait().expect("a child").ok_or_else(|| format!("{} lines", lines()));
+    assert_eq!((until("the client ends", PATIENCE, ended).0.code(), lines()), (Some(0), 500_001));
+}
+
 /// Follows the output on a third device while the device that runs the task is lost.
 fn outlives(how: &str, lose: impl Fn(&mut Lan, usize)) {
     let Some((mut lan, place)) = Lan::with_commands(4) else { return };

@@ -14,9 +14,9 @@ use tokio::sync::watch;
 /// Identifies an attempt.
 pub(super) type Key = (TaskId, Epoch);
 
-/// While a reader is behind, a journal may be this many times as large: when a command ends, its pipes are emptied
-/// without waiting, and each holds 16 pages of memory.
-const BEHIND_FACTOR: usize = 4;
+/// A journal may be this many times as large while a reader is behind, because the pipes of a command that has ended are
+/// emptied without waiting; and for an announced reader, who asks again for what was lost with its connection.
+const READER_FACTOR: usize = 4;
 
 /// Limits of a book.
 #[derive(Debug, Clone, Copy)]
@@ -137,6 +137,7 @@ impl Book {
         let Some(mut attempt) = self.attempts.remove(&self.name(began)) else { return Vec::new() };
         // Followers of the earlier name notice that its signal is gone.
         attempt.signal = None;
+        attempt.readers.remove_all();
         attempt.copies.iter_mut().flatten().for_each(|(_, sent)| *sent = 0);
         let copies = attempt.copied_to();
         self.attempts.insert(later, attempt);
@@ -171,7 +172,8 @@ impl Book {
         let Some(attempt) = self.attempts.get_mut(&key) else { return };
         attempt.touched = self.touches;
         let bytes = self.bounds.attempt_bytes;
-        attempt.journal.trim(if attempt.keeps_up(bytes) { bytes } else { BEHIND_FACTOR * bytes });
+        let is_needed = attempt.readers.is_announced() || !attempt.keeps_up(bytes);
+        attempt.journal.trim(if is_needed { READER_FACTOR * bytes } else { bytes });
         self.cost = self.cost + attempt.journal.cost() - cost_before;
         attempt.ring();
         while self.cost > self.bounds.bytes {
@@ -271,9 +273,12 @@ impl Book {
         while self.attempts.len() >= self.bounds.attempts && self.drop_one(None) {}
     }
 
-    /// Drops the least recently written attempt that has ended or is a copy.
+    /// Drops the least recently written attempt that has ended or is a copy, and that no reader needs.
     fn drop_one(&mut self, but: Option<Key>) -> bool {
-        let may = |(key, attempt): &(&Key, &Attempt)| (attempt.ended || !attempt.own) && Some(**key) != but;
+        let may = |(key, attempt): &(&Key, &Attempt)| {
+            let is_read = attempt.readers.slowest().is_none_or(|place| place >= attempt.journal.end());
+            (attempt.ended || !attempt.own) && is_read && Some(**key) != but
+        };
         let oldest = self.attempts.iter().filter(may).min_by_key(|(_, attempt)| attempt.touched).map(|(key, _)| *key);
         let Some(gone) = oldest.and_then(|key| self.attempts.remove(&key)) else { return false };
         self.cost -= gone.journal.cost();

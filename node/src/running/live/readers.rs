@@ -6,27 +6,26 @@ use tokio::time::Instant;
 
 /// A reader that has read nothing for this long no longer slows down the output.
 const STALLED_AFTER: Duration = Duration::from_secs(2);
-/// The id of a reader that was announced and has not connected yet.
+/// The id of a reader that was announced and is not connected.
 const ANNOUNCED: u64 = u64::MAX;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Readers {
     /// Each reader's position, and since when output has been waiting there.
     places: HashMap<u64, (u64, Instant)>,
-    patience: Duration,
-}
-
-impl Default for Readers {
-    fn default() -> Self {
-        Self { places: HashMap::new(), patience: STALLED_AFTER }
-    }
+    /// The time after which a reader has stalled, if one was announced.
+    patience: Option<Duration>,
 }
 
 impl Readers {
     /// A reader will connect and needs all output. The attempt waits for `patience` until it connects, and whenever it
-    /// pauses.
+    /// pauses or loses its connection.
     pub(super) fn announced(patience: Duration) -> Self {
-        Self { places: [(ANNOUNCED, (0, Instant::now()))].into(), patience: patience.max(STALLED_AFTER) }
+        Self { places: [(ANNOUNCED, (0, Instant::now()))].into(), patience: Some(patience.max(STALLED_AFTER)) }
+    }
+
+    pub(super) const fn is_announced(&self) -> bool {
+        self.patience.is_some()
     }
 
     /// Records the position of a reader, identified by its own id.
@@ -35,8 +34,16 @@ impl Readers {
         self.places.insert(reader, (place, Instant::now()));
     }
 
+    /// A reader has disconnected. One that was announced is expected back.
     pub(super) fn remove(&mut self, reader: u64) {
-        self.places.remove(&reader);
+        if let Some(place) = self.places.remove(&reader).filter(|_| self.is_announced()) {
+            self.places.insert(ANNOUNCED, place);
+        }
+    }
+
+    /// All readers have disconnected.
+    pub(super) fn remove_all(&mut self) {
+        self.places.keys().copied().collect::<Vec<_>>().into_iter().for_each(|reader| self.remove(reader));
     }
 
     /// Output is added at `end`. A reader that had nothing to read until now has not stalled.
@@ -48,6 +55,7 @@ impl Readers {
 
     /// The position of the slowest reader that has not stalled.
     pub(super) fn slowest(&self) -> Option<u64> {
-        self.places.values().filter(|(_, since)| since.elapsed() <= self.patience).map(|(place, _)| *place).min()
+        let patience = self.patience.unwrap_or(STALLED_AFTER);
+        self.places.values().filter(|(_, since)| since.elapsed() <= patience).map(|(place, _)| *place).min()
     }
 }

@@ -110,6 +110,23 @@ async fn output_waits_for_an_announced_reader_but_not_for_ever() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_announced_reader_is_expected_back_also_under_a_later_lease() {
+    let mut book = book(4 << 10, 1 << 20, 8);
+    book.begin(key(0), Some(Duration::from_secs(30)));
+    book.write(key(0), Stream::Stdout, &[b'x'; 9 << 10]);
+    book.reader_at(key(0), 1, 9 << 10);
+    book.write(key(0), Stream::Stdout, &[b'x'; 3 << 10]);
+    book.reader_left(key(0), 1);
+    assert!(!book.keeps_up(key(0)));
+    assert_eq!(book.read(key(0), 0, 1).unwrap().pieces[0].at, 0, "what was sent may not have arrived");
+    book.reader_at(key(0), 2, 0);
+    book.rename(key(0), key(1));
+    assert!(!book.keeps_up(key(1)));
+    book.reader_at(key(1), 3, 12 << 10);
+    assert!(book.keeps_up(key(1)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn short_writes_to_both_streams_wait_before_any_is_dropped() {
     let mut book = book(4 << 10, 1 << 20, 8);
     book.begin(key(0), None);
