@@ -22,22 +22,23 @@ macro_rules! assets {
     };
 }
 
+// A script stands after those that it imports.
 assets! {
     "index.html" "text/html; charset=utf-8",
     "style.css" "text/css; charset=utf-8",
     "icon.svg" "image/svg+xml",
-    "app.js" "text/javascript; charset=utf-8",
-    "base.js" "text/javascript; charset=utf-8",
     "words.js" "text/javascript; charset=utf-8",
+    "base.js" "text/javascript; charset=utf-8",
     "charts.js" "text/javascript; charset=utf-8",
-    "overview.js" "text/javascript; charset=utf-8",
     "devices.js" "text/javascript; charset=utf-8",
     "tasks.js" "text/javascript; charset=utf-8",
+    "overview.js" "text/javascript; charset=utf-8",
     "task.js" "text/javascript; charset=utf-8",
     "batches.js" "text/javascript; charset=utf-8",
     "schedules.js" "text/javascript; charset=utf-8",
     "submit.js" "text/javascript; charset=utf-8",
     "browsers.js" "text/javascript; charset=utf-8",
+    "app.js" "text/javascript; charset=utf-8",
     "docs.html" "text/html; charset=utf-8",
     "docs.js" "text/javascript; charset=utf-8",
 }
@@ -51,6 +52,29 @@ static VERSION: LazyLock<String> = LazyLock::new(|| {
     format!("\"{}\"", &hasher.finalize().to_hex()[..16])
 });
 
+/// `app.js` with all that it imports: each request delays the first view, and a browser sends only six at a time.
+static APP: LazyLock<String> = LazyLock::new(|| {
+    let scripts = ASSETS.iter().filter(|asset| asset.name.ends_with(".js") && asset.name != "docs.js");
+    format!("const modules = {{}}\n{}", scripts.map(as_block).collect::<String>())
+});
+
+/// A module as a block that takes its imports from `modules` and leaves its exports there.
+fn as_block(module: &Asset) -> String {
+    let (mut block, mut exports) = (String::from("{\n"), Vec::new());
+    for line in module.text.lines() {
+        if let Some((names, file)) = line.strip_prefix("import ").and_then(|rest| rest.split_once(" from ")) {
+            block += &format!("const {names} = modules[{file}]");
+        } else if let Some(item) = line.strip_prefix("export ") {
+            exports.extend(item.trim_start_matches("async ").split([' ', '(']).nth(1));
+            block += item;
+        } else {
+            block += line;
+        }
+        block.push('\n');
+    }
+    format!("{block}modules[\"./{}\"] = {{ {} }}\n}}\n", module.name, exports.join(", "))
+}
+
 /// A file of the page, if there is one of this name.
 pub(in crate::api) fn answer(name: &str, asked: &HeaderMap) -> Option<Response> {
     let asset = ASSETS.iter().find(|asset| asset.name == name)?;
@@ -58,7 +82,8 @@ pub(in crate::api) fn answer(name: &str, asked: &HeaderMap) -> Option<Response> 
     let mut response = if is_known {
         StatusCode::NOT_MODIFIED.into_response()
     } else {
-        Body::from(Bytes::from_static(asset.text.as_bytes())).into_response()
+        let text = if name == "app.js" { APP.as_str() } else { asset.text };
+        Body::from(Bytes::from_static(text.as_bytes())).into_response()
     };
     let headers = response.headers_mut();
     for (name, value) in [
@@ -84,14 +109,24 @@ mod tests {
     const BYTES_MAX: usize = 150 * 1024;
 
     #[test]
+    fn a_module_becomes_a_block() {
+        let text = "import { a, b } from \"./x.js\"\nexport async function f() {}\nconst own = 1\nexport const c = a";
+        assert_eq!(
+            as_block(&Asset { name: "y.js", kind: "", text }),
+            "{\nconst { a, b } = modules[\"./x.js\"]\nasync function f() {}\nconst own = 1\nconst c = a\n\
+             modules[\"./y.js\"] = { f, c }\n}\n"
+        );
+        assert!(!APP.lines().any(|line| line.starts_with("import")), "the first view needs a single script");
+    }
+
+    #[test]
     fn the_page_is_small_and_names_only_its_own_files() {
         let all: usize = ASSETS.iter().map(|asset| asset.text.len()).sum();
         assert!(all < BYTES_MAX, "{all} bytes");
-        let imports = ASSETS.iter().flat_map(|asset| asset.text.split("from \"./").skip(1));
-        for name in imports.filter_map(|rest| rest.split('"').next()) {
-            assert!(ASSETS.iter().any(|asset| asset.name == name), "{name} is not served");
-        }
-        for asset in ASSETS {
+        for (at, asset) in ASSETS.iter().enumerate() {
+            for name in asset.text.split("from \"./").skip(1).filter_map(|rest| rest.split('"').next()) {
+                assert!(ASSETS[..at].iter().any(|asset| asset.name == name), "{name} must come before {}", asset.name);
+            }
             assert!(!asset.text.contains("innerHTML"), "{}: texts of users would become markup", asset.name);
         }
     }
