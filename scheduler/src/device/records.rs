@@ -138,6 +138,14 @@ impl Devices {
         self.own.asks_internet = asks_internet;
     }
 
+    /// Whether this device's tasks differ from those that all devices last learned of.
+    pub(crate) fn has_other_tasks(&self) -> bool {
+        let tasks = |record: &DeviceRecord| (record.active_tasks, record.queued_tasks);
+        self.told_all
+            .as_ref()
+            .is_none_or(|(_, told)| tasks(told) != tasks(&self.own) || told.affinity != self.own.affinity)
+    }
+
     /// Before this time, this device's record is not gossiped again, whatever changes.
     pub(crate) fn gossip_earliest(&self) -> Mono {
         self.gossiped.0 + GOSSIP_MIN

@@ -108,7 +108,12 @@ impl Scheduler {
         if now < earliest && self.agenda.deadline(Timer::Gossip).is_some_and(|at| at <= earliest) {
             return;
         }
-        let (again, load_pause) = (self.peers.stretched(GOSSIP_MAX), self.peers.stretched(GOSSIP_MIN));
+        let again = self.peers.rarely(GOSSIP_MAX);
+        let load_pause = if self.devices.has_other_tasks() {
+            self.peers.stretched(GOSSIP_MIN)
+        } else {
+            self.peers.rarely(GOSSIP_MIN)
+        };
         let due = self.devices.gossip_due(again, load_pause);
         if now < due {
             self.agenda.set_earlier(Timer::Gossip, due);

@@ -77,7 +77,7 @@ impl Replicator<'_> {
     pub(crate) fn digest_due(&mut self, to: DeviceId) {
         if self.peers.is_in_session(to) {
             self.send_digest(to, false);
-            self.agenda.set(Timer::Digest(to), self.env.now() + self.peers.stretched(self.env.config().digest_period));
+            self.agenda.set(Timer::Digest(to), self.env.now() + self.peers.rarely(self.env.config().digest_period));
         }
     }
 

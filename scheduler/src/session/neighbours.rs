@@ -16,6 +16,8 @@ use core::mem;
 
 /// How long a device that another one asks about has time for an echo.
 const PROBE: Span = Span::from_ms(200);
+/// The largest factor between a rare period and a stretched one.
+const RARER_MAX: u64 = 8;
 
 /// Derived from the number of devices that are not lost.
 #[derive(Clone, Debug)]
@@ -44,6 +46,12 @@ impl Peers {
     /// device has the same to do.
     pub(crate) const fn stretched(&self, period: Span) -> Span {
         Span(period.0 * self.ring.stretch)
+    }
+
+    /// The period of something that even idle devices do with or for every other one. Each such message wakes a resting
+    /// link, which costs as much as a second of heartbeats, so in a large cluster a device gets one per period.
+    pub(crate) fn rarely(&self, period: Span) -> Span {
+        Span(self.stretched(period).0 * self.ring.stretch.min(RARER_MAX))
     }
 
     /// An answer of long ago says nothing about now.

@@ -6,7 +6,7 @@ use crate::class::Class;
 use crate::clock::SECOND;
 use crate::fault::CALM_BEFORE;
 use crate::world::World;
-use rc_scheduler::{Effect, Message};
+use rc_scheduler::{Capacity, DeviceRecord, Effect, Message};
 
 /// Checks an effect of a device, after all devices have met.
 pub fn check(world: &mut World, device: usize, effect: &Effect) -> Broken {
@@ -24,10 +24,14 @@ pub fn check(world: &mut World, device: usize, effect: &Effect) -> Broken {
         }
         Effect::Gossip(record) => {
             // Half of the rule's pause leaves room for clocks that drift.
-            let pause = ((world.n() - 1) / config.all_beat_up_to) as u64 * SECOND / 2;
-            if let Some((at, last)) = world.oracle.gossiped.insert(device, (world.now, record.clone()))
-                && (&last.capacity, last.asks_internet) == (&record.capacity, record.asks_internet)
-                && world.now - at < pause
+            let stretch = ((world.n() - 1) / config.all_beat_up_to) as u64;
+            let Some((at, last)) = world.oracle.gossiped.insert(device, (world.now, record.clone())) else {
+                return Ok(());
+            };
+            let tasks = |record: &DeviceRecord| (record.active_tasks, record.queued_tasks, record.affinity.clone());
+            let pause = stretch * if tasks(&last) == tasks(record) { stretch.min(8) } else { 1 } * SECOND / 2;
+            let but_for_cpu = Capacity { cpu_usage_ppm: record.capacity.cpu_usage_ppm, ..last.capacity };
+            if (&but_for_cpu, last.asks_internet) == (&record.capacity, record.asks_internet) && world.now - at < pause
             {
                 return Err(format!("d{device} tells all devices of its load again after {} µs", world.now - at));
             }

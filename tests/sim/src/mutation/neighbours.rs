@@ -12,6 +12,10 @@ mutations! {
         "handler/capacity.rs": "if !is_for_all {" => "if !is_for_all && !MUTANT {";
     }
 
+    "readings of sensors go to all devices as often as changes of tasks" breaks "19b" in Scene("news-among-many") => {
+        "handler/capacity.rs": "if self.devices.has_other_tasks() {" => "if MUTANT || self.devices.has_other_tasks() {";
+    }
+
     "a device vouches for one that it does not listen to" breaks "19a" in Scene("a-silent-loss-among-many") => {
         "session/neighbours.rs": "if self.peers.ring.is_small || now.since(peer.echoed) < isolated {" => "if MUTANT || self.peers.ring.is_small || now.since(peer.echoed) < isolated {";
     }

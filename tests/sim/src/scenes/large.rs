@@ -56,7 +56,8 @@ pub(super) fn a_cut_pair(seed: u64) -> Scenario {
     scenario
 }
 
-/// A task begins and ends, which changes the load of its holder twice. Then a device stops storing tasks of others.
+/// A task begins and ends, which changes the load of its holder twice; that of all processors changes by itself. Then a
+/// device stops storing tasks of others.
 pub(super) fn news(seed: u64) -> Scenario {
     let (mut scenario, [at, _, of], _) = one_task(seed, Class::None, 2 * SECOND);
     let change = Fault::Member { at, of, hosts_replicas: false, retired: false, revoked: false };
