@@ -12,6 +12,9 @@ use serde::ser::{Serialize, Serializer};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct DeviceId(pub [u8; 16]);
 
+/// A list of devices that is usually too short to need the heap.
+pub(crate) type FewDevices = smallvec::SmallVec<[DeviceId; 4]>;
+
 /// A task's id: 48 bits of wall-clock milliseconds, for people only, and 80 bits of a hash of the request.
 ///
 /// The first 48 bits are zero for a task with an idempotency key, so that the same key and specification give the same
@@ -146,7 +149,7 @@ fn read_base32(text: &str) -> Result<[u8; 16], ParseIdError> {
     }
     let mut value = 0u128;
     for (place, byte) in text.bytes().enumerate() {
-        let digit = ALPHABET.iter().position(|c| *c == byte.to_ascii_lowercase()).ok_or(ParseIdError)?;
+        let digit = ALPHABET.binary_search(&byte.to_ascii_lowercase()).map_err(|_| ParseIdError)?;
         if place == 0 && digit > 7 {
             return Err(ParseIdError);
         }

@@ -28,6 +28,9 @@ pub type Slots = u64;
 /// Number of slots in a record. The normal form uses far fewer.
 pub const SLOTS_MAX: usize = 64;
 
+/// Facts of a task that succeeds in its first attempt.
+const FACTS_USUAL: usize = 5;
+
 /// How many facts of each kind the normal form keeps.
 mod keep {
     /// Leases: the highest epochs.
@@ -115,8 +118,23 @@ impl Record {
 
     /// The occupied slots.
     #[must_use]
-    pub fn all(&self) -> Slots {
-        self.slots().fold(0, |mask, (slot, _)| mask | 1 << slot)
+    pub const fn all(&self) -> Slots {
+        self.resolved.all
+    }
+
+    /// The slots of all `Submitted` facts.
+    pub(crate) const fn submitted_slots(&self) -> Slots {
+        self.resolved.all_submitted
+    }
+
+    /// The facts in these slots, with their slots.
+    pub(crate) fn facts_in(&self, mut slots: Slots) -> impl Iterator<Item = (usize, &Fact)> {
+        let each = core::iter::from_fn(move || {
+            let slot = (slots != 0).then_some(slots.trailing_zeros() as usize)?;
+            slots &= slots - 1;
+            Some(slot)
+        });
+        each.filter_map(|slot| Some((slot, self.get(slot)?)))
     }
 
     /// XOR of the hashes of the facts, equal for equal sets.
@@ -158,6 +176,9 @@ impl Record {
         let slot = match self.slots.iter().position(Option::is_none) {
             Some(free) => free,
             None if self.slots.len() < SLOTS_MAX => {
+                if self.slots.is_empty() {
+                    self.slots.reserve_exact(FACTS_USUAL);
+                }
                 self.slots.push(None);
                 self.slots.len() - 1
             }
@@ -191,9 +212,14 @@ impl Record {
     }
 
     /// Normalises the record (rule 9) and returns the dropped facts with their former slots.
+    #[inline]
     pub fn normalise(&mut self) -> Vec<(usize, FactKey)> {
-        // A record of the first round with this few facts of each kind is its own normal form. Most records are, and
-        // stop here.
+        if self.resolved.is_plain { Vec::new() } else { self.drop_surplus() }
+    }
+
+    /// Drops the facts that the normal form does not keep.
+    fn drop_surplus(&mut self) -> Vec<(usize, FactKey)> {
+        // A record of the first round with this few facts of each kind is its own normal form.
         let mut counts = [0usize; FactKey::KINDS];
         self.facts().for_each(|fact| counts[fact.kind()] += 1);
         let more = self.facts().any(|fact| match fact {

@@ -132,9 +132,7 @@ impl Store {
     /// Creates the entry of a task that is new here.
     pub(crate) fn add(&mut self, task: TaskId, spec: Arc<TaskSpec>, now: Mono) {
         self.index(task, &spec);
-        if !self.entries.contains_key(&task) {
-            self.entries.insert(task, Entry::new(spec, now));
-        }
+        self.entries.add(task, || Entry::new(spec, now));
     }
 
     fn index(&mut self, task: TaskId, spec: &TaskSpec) {
@@ -150,6 +148,7 @@ impl Store {
         self.add(task, spec, now);
         if let Some(entry) = self.entries.get_mut(&task) {
             entry.set_accepted_here(only_here);
+            *entry.is_listed_open_mut() = None;
         }
         self.open.insert(task);
     }
@@ -169,6 +168,10 @@ impl Store {
     pub(crate) fn update_end(&mut self, task: TaskId, ran_s: u32) -> Option<EndChange> {
         let entry = self.entries.get_mut(&task)?;
         let change = entry.update_end(ran_s);
+        let is_open = !entry.has_ended();
+        if entry.is_listed_open_mut().replace(is_open) == Some(is_open) {
+            return change;
+        }
         if entry.has_ended() {
             self.open.remove(&task);
             self.needs_internet.remove(&task);

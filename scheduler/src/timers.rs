@@ -51,13 +51,21 @@ pub(crate) enum Timer {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Timers {
     by_time: BTreeSet<(Mono, Timer)>,
-    by_timer: BTreeMap<Timer, Mono>,
+    /// Timers of tasks have a table of their own: each evaluation of a task looks for one, and most devices have none.
+    by_timer: [BTreeMap<Timer, Mono>; 2],
+}
+
+impl Timer {
+    /// Its table in `by_timer`.
+    const fn table(self) -> usize {
+        matches!(self, Self::Task(_)) as usize
+    }
 }
 
 impl Timers {
     /// Sets a deadline, replacing an earlier one.
     pub(crate) fn set(&mut self, timer: Timer, at: Mono) {
-        match self.by_timer.insert(timer, at) {
+        match self.by_timer[timer.table()].insert(timer, at) {
             Some(old) if old == at => return,
             Some(old) => _ = self.by_time.remove(&(old, timer)),
             None => {}
@@ -67,19 +75,19 @@ impl Timers {
 
     /// Sets a deadline unless an earlier one is set.
     pub(crate) fn set_earlier(&mut self, timer: Timer, at: Mono) {
-        if self.by_timer.get(&timer).is_none_or(|old| at < *old) {
+        if self.by_timer[timer.table()].get(&timer).is_none_or(|old| at < *old) {
             self.set(timer, at);
         }
     }
 
     /// The deadline, if one is set.
     pub(crate) fn at(&self, timer: Timer) -> Option<Mono> {
-        self.by_timer.get(&timer).copied()
+        self.by_timer[timer.table()].get(&timer).copied()
     }
 
     /// Clears a deadline.
     pub(crate) fn clear(&mut self, timer: Timer) {
-        if let Some(at) = self.by_timer.remove(&timer) {
+        if let Some(at) = self.by_timer[timer.table()].remove(&timer) {
             self.by_time.remove(&(at, timer));
         }
     }
@@ -91,7 +99,7 @@ impl Timers {
             return None;
         }
         self.by_time.remove(&(at, timer));
-        self.by_timer.remove(&timer);
+        self.by_timer[timer.table()].remove(&timer);
         Some(timer)
     }
 

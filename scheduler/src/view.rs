@@ -210,7 +210,8 @@ impl<'a> View<'a> {
     /// The replica set of a task, regardless of which devices are online (rule 13).
     #[must_use]
     pub fn replica_set(&self, task: TaskId) -> Vec<DeviceId> {
-        crate::replication::first(self.0.peers.members().replica_hosts(), task, self.0.env.config().replica_set_size)
+        let size = self.0.env.config().replica_set_size;
+        crate::replication::first(self.0.peers.members().replica_hosts(), task, size).into_vec()
     }
 
     /// The progress of a running attempt, if this device holds or granted it.

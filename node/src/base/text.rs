@@ -137,6 +137,12 @@ fn line_of(before: &[u8]) -> usize {
     1 + before.iter().filter(|byte| **byte == b'\n').count()
 }
 
+/// Whether encoded data contain a word: much cheaper than decoding them to find that a rare field is missing.
+pub(crate) fn mentions(encoded: &[u8], word: &[u8]) -> bool {
+    // `memmem` would prepare for longer than it takes to search the usual few dozen bytes.
+    memchr::memchr_iter(word[0], encoded).any(|at| encoded[at..].starts_with(word))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,6 +3,7 @@
 //! kept for long.
 
 use super::handlers::BUILT_IN;
+use crate::base::text::mentions;
 use rc_scheduler::{Span, TaskSpec};
 use serde::Deserialize;
 
@@ -93,10 +94,6 @@ pub fn start_before(spec: &TaskSpec) -> Option<u64> {
 #[must_use]
 pub fn may_have_start_before(encoded: &[u8]) -> bool {
     mentions(encoded, b"\"start_before\"")
-}
-
-fn mentions(encoded: &[u8], field: &[u8]) -> bool {
-    encoded.windows(field.len()).any(|part| part == field)
 }
 
 #[cfg(test)]

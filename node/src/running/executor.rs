@@ -13,7 +13,8 @@ mod tests;
 pub use outcome::{Outcome, StopReason};
 
 use crate::base::boxed;
-use std::collections::HashMap;
+use crate::running::conventions::PURE_TASK_TYPES;
+use foldhash::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -240,9 +241,14 @@ impl Executor {
             inner.wake.notify_one();
         }
         let inline = handler.runs_inline();
-        // Adds the task and trace to everything that the attempt logs.
-        let trace_id = run.trace_id().unwrap_or_default();
-        let span = tracing::info_span!("attempt", task = &*assignment.task, epoch = assignment.epoch, trace_id);
+        // Adds the task and trace to everything that the attempt logs. The pure types log nothing, and may be over sooner
+        // than a span is formatted.
+        let span = if PURE_TASK_TYPES.contains(&assignment.task_type.as_str()) {
+            tracing::Span::none()
+        } else {
+            let trace_id = run.trace_id().unwrap_or_default();
+            tracing::info_span!("attempt", task = &*assignment.task, epoch = assignment.epoch, trace_id)
+        };
         let attempt = run::drive(inner, run, handler, assignment.payload).instrument(span);
         if inline {
             boxed::spawn_on(&self.runtime, attempt);

@@ -8,9 +8,13 @@ use crate::input::CommandId;
 use crate::message::Message;
 use crate::time::Mono;
 use crate::timers::{Timer, Timers};
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::{BTreeSet, BinaryHeap, VecDeque};
 #[cfg(test)]
 use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+/// Room for tasks that is kept between two inputs.
+const TASKS_KEPT: usize = 1024;
 
 /// The effects, deadlines and tasks that inputs leave behind.
 #[derive(Clone, Debug, Default)]
@@ -19,8 +23,8 @@ pub(crate) struct Agenda {
     timers: Timers,
     /// Peers that were sent more than heartbeats.
     talked_to: BTreeSet<DeviceId>,
-    /// Tasks to evaluate again before this input is finished.
-    tasks: BTreeSet<TaskId>,
+    /// Tasks to evaluate again before this input is finished, as often as they were marked.
+    tasks: BinaryHeap<Reverse<TaskId>>,
     counters: Counters,
     /// When the driver was asked to call again.
     planned: Option<Mono>,
@@ -72,23 +76,20 @@ impl Agenda {
 
     /// Marks a task to be evaluated again.
     pub(crate) fn recheck(&mut self, task: TaskId) {
-        self.tasks.insert(task);
+        // The facts of a task come in a row.
+        if self.tasks.as_slice().last() != Some(&Reverse(task)) {
+            self.tasks.push(Reverse(task));
+        }
     }
 
     /// Marks several tasks.
     pub(crate) fn recheck_all(&mut self, tasks: impl IntoIterator<Item = TaskId>) {
-        self.tasks.extend(tasks);
+        self.tasks.extend(tasks.into_iter().map(Reverse));
     }
 
     /// Whether a task will be evaluated again.
     pub(crate) fn is_due(&self, task: TaskId) -> bool {
-        self.tasks.contains(&task)
-    }
-
-    /// Forgets a task whose record was dropped.
-    pub(crate) fn forget(&mut self, task: TaskId) {
-        self.tasks.remove(&task);
-        self.timers.clear(Timer::Task(task));
+        self.tasks.as_slice().contains(&Reverse(task))
     }
 
     /// Counts an invalid input.
@@ -121,9 +122,16 @@ impl Agenda {
         core::mem::take(&mut self.talked_to)
     }
 
-    /// The next task to evaluate.
+    /// The next task to evaluate, in the order of the ids.
     pub(super) fn next_task(&mut self) -> Option<TaskId> {
-        self.tasks.pop_first()
+        let Some(next) = self.tasks.pop() else {
+            self.tasks.shrink_to(TASKS_KEPT);
+            return None;
+        };
+        while self.tasks.peek() == Some(&next) {
+            self.tasks.pop();
+        }
+        Some(next.0)
     }
 
     /// Removes and returns the earliest deadline that is due.

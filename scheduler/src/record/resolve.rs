@@ -1,6 +1,6 @@
 //! Derives a task's state from its facts alone: never from which devices are online, never from a clock.
 
-use super::{Close, Closed, Committed, Fact, Leased, Outcome, Record, Settled, Submitted, Verdict};
+use super::{Close, Closed, Committed, Fact, FactKey, Leased, Outcome, Record, Settled, Slots, Submitted, Verdict};
 use crate::id::{DeviceId, Epoch, Incarnation, Term};
 use crate::task::{ErrorClass, Status};
 
@@ -39,6 +39,10 @@ pub struct State<'a> {
 /// determined at each change.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ResolvedSlots {
+    pub(super) all: Slots,
+    pub(super) all_submitted: Slots,
+    /// No kind of fact occurs twice, and the task was not retried: such a record is in normal form.
+    pub(super) is_plain: bool,
     round: u32,
     floor: Epoch,
     fence: Option<u8>,
@@ -57,6 +61,8 @@ pub(super) struct ResolvedSlots {
 impl Record {
     /// The task's state; rules 10 to 12.
     #[must_use]
+    // Most callers read one or two fields, and then only these facts are fetched from memory.
+    #[inline(always)]
     pub fn resolve(&self) -> State<'_> {
         let found = &self.resolved;
         let at = |slot: Option<u8>| slot.and_then(|slot| self.get(slot.into()));
@@ -91,9 +97,14 @@ impl Record {
             round: state.round,
             floor: state.floor,
             cancel_asked: state.cancel_asked,
+            is_plain: true,
             ..ResolvedSlots::default()
         };
+        let mut kinds = [false; FactKey::KINDS];
         for (slot, fact) in self.slots() {
+            found.all |= 1 << slot;
+            found.all_submitted |= Slots::from(matches!(fact, Fact::Submitted(_))) << slot;
+            found.is_plain &= !core::mem::replace(&mut kinds[fact.kind()], true) && !matches!(fact, Fact::Reopened(_));
             let slot = Some(slot as u8);
             match fact {
                 Fact::Submitted(f) if is(state.submitted, f) => found.submitted = slot,
@@ -238,6 +249,7 @@ impl Record {
 impl<'a> State<'a> {
     /// Whether the decision is known with its outcome and may be reported.
     #[must_use]
+    #[inline]
     pub fn is_reportable(&self) -> bool {
         self.committed.is_some() && self.is_complete()
     }

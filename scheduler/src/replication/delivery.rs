@@ -263,7 +263,7 @@ impl Deliveries {
             let Some(task) = delivery.outbox.pop_first() else { break };
             let Some(entry) = store.get_mut(task) else { continue };
             let missing = entry.missing_at(to);
-            for (slot, fact) in entry.record().slots().filter(|(slot, _)| missing & 1 << slot != 0) {
+            for (slot, fact) in entry.record().facts_in(missing) {
                 bytes += size(fact);
                 placed.push(Placed { task, slot: slot as u8, key: fact.key().hash() });
                 facts.push((task, fact.clone()));

@@ -48,11 +48,12 @@ impl Scheduler {
 
     /// Adds a fact of another device. `from` has it on disk; without `from`, it is merely known somewhere.
     pub(crate) fn learn(&mut self, from: Option<DeviceId>, task: TaskId, fact: Fact) {
-        if self.store.cold().has(task) {
+        let is_in_memory = self.store.entries().contains_key(&task);
+        if !is_in_memory && self.store.cold().has(task) {
             self.replication.loads.add_fact(task, from, fact);
             return;
         }
-        if self.purger().is_over(from, task, &fact) {
+        if !is_in_memory && self.purger().is_over(from, task, &fact) {
             return;
         }
         let spec = match &fact {
@@ -62,10 +63,7 @@ impl Scheduler {
             _ => None,
         };
         let is_submitted = matches!(fact, Fact::Submitted(_));
-        if is_absurd(&self.peers, &fact)
-            || (is_submitted && spec.is_none())
-            || (!is_submitted && !self.store.entries().contains_key(&task))
-        {
+        if is_absurd(&self.peers, &fact) || (is_submitted && spec.is_none()) || (!is_submitted && !is_in_memory) {
             self.agenda.count_refused(1);
             return;
         }

@@ -4,14 +4,14 @@
 use super::{Replication, Replicator, push_targets};
 use crate::core::{Agenda, Scheduler};
 use crate::disk::Disk;
-use crate::id::{DeviceId, TaskId};
+use crate::id::{DeviceId, FewDevices, TaskId};
 use crate::message::{Announce, Facts, Message, Resend, Stored};
 use crate::record::{Fact, Leased, Slots};
 use crate::session::Peers;
 use crate::store::Entry;
 use crate::time::{Mono, Span};
 use crate::timers::Timer;
-use alloc::vec::Vec;
+use core::cell::OnceCell;
 
 /// When missing facts are sent to a device (rule 14).
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,17 +30,19 @@ impl Replicator<'_> {
         let (now, quiet, gather) = (self.env.now(), self.env.config().digest_quiet, self.env.config().gather.0);
         let Some(entry) = self.store.get(task) else { return };
         let targets = push_targets(self.env, self.peers, task, entry);
-        let mut first = None;
+        let first = OnceCell::new();
         for target in targets.iter().copied() {
             let Some(entry) = self.store.get(task) else { return };
             let missing = entry.missing_at(target);
             if missing == 0 {
                 // Another device was faster.
-                self.stop_gathering(target, task);
+                if entry.replicas().is_batched(target) {
+                    self.stop_gathering(target, task);
+                }
                 continue;
             }
-            let first = first.get_or_insert_with(|| self.first_to_have(entry, &targets));
-            let when = self.when(entry, missing, target, first);
+            let first = || first.get_or_init(|| self.first_to_have(entry, &targets));
+            let when = self.when(entry, missing, target, || first().contains(&target));
             let (is_recent, comes) = (entry.seen().is_recent(now, quiet), missing & entry.submitted_slots() != 0);
             if when == When::Now {
                 self.stop_gathering(target, task);
@@ -81,15 +83,15 @@ impl Replicator<'_> {
 
     /// The devices that get this device's facts at once: those that coordinate or run the task, and as many others as
     /// an unanswered submit waits for, the fastest first. The remaining replicas get a frame now and then.
-    fn first_to_have(&self, entry: &Entry, targets: &[DeviceId]) -> Vec<DeviceId> {
+    fn first_to_have(&self, entry: &Entry, targets: &[DeviceId]) -> FewDevices {
         let up = |device: &&DeviceId| self.peers.is_up(**device);
         let state = entry.record().resolve();
-        let mut first = Vec::new();
+        let mut first = FewDevices::new();
         // The end and decision of a holder are safe with its coordinator.
         let is_granted = |lease: &Leased| lease.to == self.env.me() && lease.by != self.env.me() && up(&&lease.by);
         if !state.is_decided_by_holder() && !state.lease.is_some_and(is_granted) {
             first.extend(targets.iter().filter(up).copied());
-            first.sort_by_cached_key(|device| self.replication.deliveries.slowness(*device, self.env.now()));
+            first.sort_by_key(|device| self.replication.deliveries.slowness(*device, self.env.now()));
             first.truncate(self.submits.disks_awaited(self.env) - 1);
         }
         first.extend(entry.acceptors());
@@ -97,13 +99,13 @@ impl Replicator<'_> {
             first.extend([lease.to, lease.by]);
             first.extend(state.copy.map(|copy| copy.to));
         } else if entry.spec().idempotency_key.is_some() {
-            first.extend(entry.replica_set());
+            first.extend_from_slice(entry.replica_set());
         }
         first
     }
 
     /// When the missing facts of a task are sent to a device. Nothing is delayed while a peer asks what is known.
-    fn when(&self, entry: &Entry, missing: Slots, target: DeviceId, first: &[DeviceId]) -> When {
+    fn when(&self, entry: &Entry, missing: Slots, target: DeviceId, is_first: impl Fn() -> bool) -> When {
         if self.peers.is_awaited() {
             return When::Now;
         }
@@ -111,7 +113,7 @@ impl Replicator<'_> {
         let state = entry.record().resolve();
         // A holder's decision is spread by the device that commits it.
         let marker = state.marker().filter(|_| state.is_decided_by_holder()).map(|(marker, _)| marker);
-        for (_, fact) in entry.record().slots().filter(|(slot, _)| missing & 1 << slot != 0) {
+        for (_, fact) in entry.record().facts_in(missing) {
             let is_end = matches!(fact, Fact::Closed(_) | Fact::Settled(_) | Fact::Committed(_));
             let sender = marker.filter(|marker| is_end && *marker != target).or(fact.writer());
             if sender.and_then(|sender| self.peers.get(sender)).is_some_and(|sender| sender.is_up()) {
@@ -120,7 +122,7 @@ impl Replicator<'_> {
             let may_wait = match fact {
                 Fact::Committed(_) => !entry.acceptors().any(|by| by == target),
                 Fact::Submitted(_) | Fact::DepDone(_) | Fact::Leased(_) | Fact::Closed(_) | Fact::Settled(_) => {
-                    sender == Some(self.env.me()) && !first.contains(&target)
+                    sender == Some(self.env.me()) && !is_first()
                 }
                 Fact::CancelAsked(_) | Fact::Reopened(_) | Fact::Unknown { .. } => false,
             };

@@ -329,7 +329,7 @@ impl Scheduler {
         self.holder.drop_run(&mut self.agenda, task);
         self.coordinator.forget(&self.env, &mut self.store, task);
         self.replicator().summing().remove(task);
-        self.agenda.forget(task);
+        self.agenda.clear(Timer::Task(task));
         self.disk.forget(task);
         self.purger().drop_task(task);
     }

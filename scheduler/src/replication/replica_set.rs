@@ -3,11 +3,12 @@
 
 use super::Replicator;
 use crate::core::Environment;
-use crate::id::{DeviceId, TaskId};
+use crate::id::{DeviceId, FewDevices, TaskId};
 use crate::member::Members;
 use crate::session::{Peer, Peers};
 use crate::store::Entry;
 use alloc::vec::Vec;
+use smallvec::SmallVec;
 
 /// A device's rank for a task in rendezvous (highest random weight) hashing; the highest comes first.
 #[must_use]
@@ -23,9 +24,9 @@ pub(crate) fn rendezvous(device: DeviceId, task: TaskId) -> (u64, DeviceId) {
 }
 
 /// The first `size` of `devices` in rendezvous order.
-pub(crate) fn first(devices: impl Iterator<Item = DeviceId>, task: TaskId, size: usize) -> Vec<DeviceId> {
+pub(crate) fn first(devices: impl Iterator<Item = DeviceId>, task: TaskId, size: usize) -> FewDevices {
     // Selecting three of a thousand devices is cheaper than sorting all of them.
-    let mut best: Vec<_> = Vec::with_capacity(size + 1);
+    let mut best = SmallVec::<[_; 4]>::new();
     for ranked in devices.map(|device| rendezvous(device, task)) {
         if best.len() < size || best.last().is_some_and(|last| ranked > *last) {
             let at = best.partition_point(|other| *other > ranked);
@@ -44,12 +45,8 @@ pub(super) fn sharers(
     acceptors: impl Iterator<Item = DeviceId>,
 ) -> Vec<DeviceId> {
     let mut sharers = first(members.replica_hosts(), task, env.config().replica_set_size);
-    for device in acceptors {
-        if !sharers.contains(&device) {
-            sharers.push(device);
-        }
-    }
-    sharers
+    acceptors.for_each(|device| add(&mut sharers, device));
+    sharers.into_vec()
 }
 
 impl Replicator<'_> {
@@ -67,36 +64,41 @@ impl Replicator<'_> {
 }
 
 /// The other devices to which this one pushes facts of a task that they have not stored (rule 14).
-pub(crate) fn push_targets(env: &Environment, peers: &Peers, task: TaskId, entry: &Entry) -> Vec<DeviceId> {
-    let mut targets = entry.replica_set().to_vec();
-    let mut add = |device: DeviceId| {
-        if !targets.contains(&device) {
-            targets.push(device);
-        }
-    };
-    entry.acceptors().for_each(&mut add);
+pub(crate) fn push_targets(env: &Environment, peers: &Peers, task: TaskId, entry: &Entry) -> FewDevices {
+    let mut targets = FewDevices::from_slice(entry.replica_set());
+    entry.acceptors().for_each(|device| add(&mut targets, device));
     // Any device with a replica may come to coordinate the task, and must then know what is known here.
-    entry.replicas().expected().for_each(&mut add);
+    entry.replicas().expected().for_each(|device| add(&mut targets, device));
     let state = entry.record().resolve();
     for lease in state.lease.into_iter().chain(state.copy) {
-        add(lease.to);
-        add(lease.by);
+        add(&mut targets, lease.to);
+        add(&mut targets, lease.by);
     }
+    if !targets.iter().all(|device| is_here(env, peers, *device)) {
+        add_stand_ins(env, peers, task, entry, &mut targets);
+    }
+    targets.retain(|device| *device != env.me());
+    targets
+}
+
+/// Adds replicas in reserve and relays for the targets that are not here.
+fn add_stand_ins(env: &Environment, peers: &Peers, task: TaskId, entry: &Entry, targets: &mut FewDevices) {
+    let state = entry.record().resolve();
     // While no other online device has a replica, even a short absence is too long.
     let single = !entry.replicas().devices().any(|device| is_here(env, peers, device));
     let there = |device: DeviceId| if single { is_here(env, peers, device) } else { in_reserve(env, peers, device) };
     if state.committed.is_none() && !entry.replica_set().iter().all(|device| there(*device)) {
         let live = peers.members().replica_hosts().filter(|device| there(*device));
-        first(live, task, 2).into_iter().for_each(&mut add);
+        first(live, task, 2).into_iter().for_each(|device| add(targets, device));
     }
-    let relays: Vec<_> = targets.iter().filter_map(|device| peers.relay_to(*device)).collect();
-    for relay in relays {
-        if !targets.contains(&relay) {
-            targets.push(relay);
-        }
+    let relays: FewDevices = targets.iter().filter_map(|device| peers.relay_to(*device)).collect();
+    relays.into_iter().for_each(|relay| add(targets, relay));
+}
+
+fn add(devices: &mut FewDevices, device: DeviceId) {
+    if !devices.contains(&device) {
+        devices.push(device);
     }
-    targets.retain(|device| *device != env.me());
-    targets
 }
 
 /// Whether a device can store a record now.

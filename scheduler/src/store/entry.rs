@@ -2,7 +2,7 @@
 
 use super::{Replicas, Seen};
 use crate::coordinator::Coordinated;
-use crate::id::{DeviceId, Epoch};
+use crate::id::{DeviceId, Epoch, FewDevices};
 use crate::invariant::{Violation, check};
 use crate::message::Live;
 use crate::record::{Fact, FactKey, Merged, Record, Settled, Slots};
@@ -23,7 +23,7 @@ pub(crate) struct Entry {
     /// The devices that have the facts.
     replicas: Replicas,
     /// The hash of the members that the replica set was computed from, and the replica set.
-    replica_set: (u64, Vec<DeviceId>),
+    replica_set: (u64, FewDevices),
     seen: Seen,
     /// Accepted here in this incarnation: no other device can have acted on it without contact with this one.
     accepted_here: bool,
@@ -31,6 +31,8 @@ pub(crate) struct Entry {
     live: Option<LiveState>,
     /// Its end was reported to watchers.
     end_reported: bool,
+    /// Whether the store's indexes count it as open; `None` until they have been updated.
+    is_listed_open: Option<bool>,
     /// This device's running time in seconds when its end became known here.
     ended: u32,
     coordinated: Coordinated,
@@ -72,11 +74,12 @@ impl Entry {
             record: Record::default(),
             spec,
             replicas: Replicas::default(),
-            replica_set: (0, Vec::new()),
+            replica_set: (0, FewDevices::new()),
             seen: Seen::new(now),
             accepted_here: false,
             live: None,
             end_reported: false,
+            is_listed_open: None,
             ended: 0,
             coordinated: Coordinated::default(),
             digested: Digested::default(),
@@ -148,7 +151,7 @@ impl Entry {
     }
 
     /// Computes the replica set again if the members have changed.
-    pub(crate) fn refresh_replica_set(&mut self, members_hash: u64, compute: impl FnOnce() -> Vec<DeviceId>) {
+    pub(crate) fn refresh_replica_set(&mut self, members_hash: u64, compute: impl FnOnce() -> FewDevices) {
         if self.replica_set.0 != members_hash || self.replica_set.1.is_empty() {
             self.replica_set = (members_hash, compute());
         }
@@ -208,6 +211,11 @@ impl Entry {
             (true, false) => Some(EndChange::Reopened),
             _ => None,
         }
+    }
+
+    /// Whether the store's indexes count it as open, for the store.
+    pub(super) const fn is_listed_open_mut(&mut self) -> &mut Option<bool> {
+        &mut self.is_listed_open
     }
 
     /// Adds a fact. The record must not be full.
@@ -304,11 +312,12 @@ impl Entry {
 
     /// Normalises the record and frees the slots of dropped facts; returns their keys.
     pub(crate) fn normalise(&mut self) -> Vec<FactKey> {
-        let out = self.record.normalise();
-        for (slot, _) in &out {
-            self.replicas.clear(*slot);
+        let mut keys = Vec::new();
+        for (slot, key) in self.record.normalise() {
+            self.replicas.clear(slot);
+            keys.push(key);
         }
-        out.into_iter().map(|(_, key)| key).collect()
+        keys
     }
 
     /// Withdraws leases and settlements of `me` that are not on disk yet, and so have never left this device; returns
@@ -331,7 +340,7 @@ impl Entry {
 
     /// The devices that accepted it.
     pub(crate) fn acceptors(&self) -> impl Iterator<Item = DeviceId> + '_ {
-        self.record.facts().filter_map(|fact| match fact {
+        self.record.facts_in(self.submitted_slots()).filter_map(|(_, fact)| match fact {
             Fact::Submitted(submitted) => Some(submitted.by),
             _ => None,
         })
@@ -352,11 +361,8 @@ impl Entry {
     }
 
     /// The slots of all `Submitted` facts: a device that has one of them has the task.
-    pub(crate) fn submitted_slots(&self) -> Slots {
-        self.record
-            .slots()
-            .filter(|(_, fact)| matches!(fact, Fact::Submitted(_)))
-            .fold(0, |mask, (slot, _)| mask | 1 << slot)
+    pub(crate) const fn submitted_slots(&self) -> Slots {
+        self.record.submitted_slots()
     }
 
     /// Checks that the replicas match the facts.

@@ -4,14 +4,14 @@ use crate::id::DeviceId;
 use crate::invariant::{Violation, check};
 use crate::record::Slots;
 use alloc::format;
-use alloc::vec::Vec;
+use smallvec::SmallVec;
 
 /// The replicas of a record, as the slots whose facts each device has.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replicas {
     /// The slots on this device's disk.
     here: Slots,
-    others: Vec<Replica>,
+    others: SmallVec<[Replica; 2]>,
 }
 
 /// The parts of a record that another device has.
@@ -146,6 +146,11 @@ impl Replicas {
     /// Notes that the task may be batched for a device.
     pub(crate) fn note_batched(&mut self, device: DeviceId) {
         self.at(device).waits = true;
+    }
+
+    /// Whether the task may be batched for a device.
+    pub(crate) fn is_batched(&self, device: DeviceId) -> bool {
+        self.get(device).is_some_and(|other| other.waits)
     }
 
     /// Notes that the task is not batched for a device any more; returns whether it may have been.

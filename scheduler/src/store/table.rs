@@ -1,9 +1,9 @@
-//! A map by task id that remembers where it found the last entry, because one input looks up the same few tasks many
-//! times.
+//! A map by task id that remembers where it found its entries, because each task is looked up about a hundred times.
 
 use crate::id::TaskId;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::vec;
 use alloc::vec::Vec;
 use core::cell::Cell;
 use core::ops::{Index, RangeBounds};
@@ -15,25 +15,42 @@ pub(crate) struct Table<T> {
     /// The entries without gaps, in no order. Boxed, because they are large and would be moved whenever others come and
     /// go.
     rows: Vec<Box<(TaskId, T)>>,
-    /// The position of the last entry found.
-    last: Cell<usize>,
+    /// By the last bytes of an id, which are a hash: the position of the last entry found that ends so. Only a guess, so
+    /// ids that end alike cost no more than a search. Its length is a power of two.
+    hints: Vec<Cell<u32>>,
 }
 
 impl<T> Default for Table<T> {
     fn default() -> Self {
-        Self { places: BTreeMap::new(), rows: Vec::new(), last: Cell::new(0) }
+        Self { places: BTreeMap::new(), rows: Vec::new(), hints: vec![Cell::new(0)] }
     }
 }
 
 impl<T> Table<T> {
+    fn hint(&self, task: &TaskId) -> &Cell<u32> {
+        &self.hints[u128::from_be_bytes(task.0) as usize & (self.hints.len() - 1)]
+    }
+
+    #[inline]
     fn place(&self, task: &TaskId) -> Option<usize> {
-        let last = self.last.get();
-        if self.rows.get(last).is_some_and(|row| row.0 == *task) {
-            return Some(last);
-        }
+        let guess = self.hint(task).get() as usize;
+        if self.rows.get(guess).is_some_and(|row| row.0 == *task) { Some(guess) } else { self.search(task) }
+    }
+
+    #[inline(never)]
+    fn search(&self, task: &TaskId) -> Option<usize> {
         let place = *self.places.get(task)?;
-        self.last.set(place);
+        self.hint(task).set(place as u32);
         Some(place)
+    }
+
+    /// Keeps about four hints for each row that there is room for.
+    fn resize_hints(&mut self) {
+        let length = (4 * self.rows.capacity()).next_power_of_two();
+        if length != self.hints.len() {
+            self.hints = vec![Cell::new(0); length];
+            self.places.iter().for_each(|(task, place)| self.hint(task).set(*place as u32));
+        }
     }
 
     pub(crate) fn get(&self, task: &TaskId) -> Option<&T> {
@@ -50,12 +67,20 @@ impl<T> Table<T> {
 
     /// Inserts a value, replacing an earlier one.
     pub(crate) fn insert(&mut self, task: TaskId, value: T) {
-        if let Some(old) = self.get_mut(&task) {
-            *old = value;
-            return;
+        match self.get_mut(&task) {
+            Some(old) => *old = value,
+            None => self.add(task, || value),
         }
-        self.places.insert(task, self.rows.len());
-        self.rows.push(Box::new((task, value)));
+    }
+
+    /// Inserts a value unless there is one.
+    pub(crate) fn add(&mut self, task: TaskId, value: impl FnOnce() -> T) {
+        let next = self.rows.len();
+        if *self.places.entry(task).or_insert(next) == next {
+            self.hint(&task).set(next as u32);
+            self.rows.push(Box::new((task, value())));
+            self.resize_hints();
+        }
     }
 
     /// Removes a value; returns whether there was one.
@@ -67,6 +92,7 @@ impl<T> Table<T> {
         }
         if self.rows.len() < self.rows.capacity() / 4 {
             self.rows.shrink_to(2 * self.rows.len());
+            self.resize_hints();
         }
         true
     }
@@ -103,7 +129,7 @@ impl<T> Index<&TaskId> for Table<T> {
 
     /// Panics if the task is missing, as a map does.
     fn index(&self, task: &TaskId) -> &T {
-        &self.rows[self.places[task]].1
+        self.get(task).expect("a task of the table")
     }
 }
 
@@ -137,6 +163,6 @@ mod tests {
                 table.all_mut().for_each(|(task, value)| assert_eq!(Some(value), map.get_mut(&task)));
             }
         }
-        assert!(table.rows.capacity() < 400);
+        assert!(table.rows.capacity() < 400 && table.hints.len() <= 2_048);
     }
 }

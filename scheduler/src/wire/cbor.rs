@@ -8,6 +8,8 @@ const BYTES: u8 = 2;
 const TEXT: u8 = 3;
 const ARRAY: u8 = 4;
 const MAP: u8 = 5;
+const FALSE: u8 = 0xf4;
+const TRUE: u8 = 0xf5;
 const NULL: u8 = 0xf6;
 
 /// Writes items in sequence. The caller of `array` or `map` has to write as many items as announced.
@@ -69,6 +71,11 @@ impl Writer<'_> {
     }
 
     /// Writes null.
+    pub(super) fn bool(&mut self, is: bool) -> &mut Self {
+        self.0.push(if is { TRUE } else { FALSE });
+        self
+    }
+
     pub(super) fn null(&mut self) -> &mut Self {
         self.0.push(NULL);
         self
@@ -144,6 +151,14 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads null.
+    pub(super) fn bool(&mut self) -> Option<bool> {
+        match self.take(1)? {
+            [FALSE] => Some(false),
+            [TRUE] => Some(true),
+            _ => None,
+        }
+    }
+
     pub(super) fn null(&mut self) -> Option<()> {
         (self.take(1)? == [NULL]).then_some(())
     }

@@ -111,6 +111,33 @@ fn framed<T: serde::Serialize>(kind: u8, body: &T) -> Vec<u8> {
     bytes
 }
 
+/// As the general writer would encode it, several times as fast: each task is announced about as often as it is sent.
+fn announcement(Announce { entries, reply }: &Announce) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(8 + 27 * entries.len());
+    bytes.push(ANNOUNCE);
+    let mut writer = Writer(&mut bytes);
+    writer.array(2).array(entries.len());
+    for (task, hash) in entries {
+        writer.array(2).bytes(&task.0).uint(*hash);
+    }
+    writer.bool(*reply);
+    bytes
+}
+
+/// Reads what [`announcement`] writes; `None` for any other form.
+fn read_announcement(body: &[u8]) -> Option<(Vec<(TaskId, u64)>, bool)> {
+    let mut reader = Reader(body);
+    reader.array(2)?;
+    let count = reader.items().filter(|count| *count <= SUMMARY_MAX)?;
+    let mut entries = Vec::with_capacity(count);
+    for _ in 0..count {
+        reader.array(2)?;
+        entries.push((TaskId(reader.id()?), reader.uint()?));
+    }
+    let reply = reader.bool()?;
+    reader.0.is_empty().then_some((entries, reply))
+}
+
 /// Encodes a message.
 #[must_use]
 pub fn encode(message: &Message) -> Vec<u8> {
@@ -130,7 +157,7 @@ pub fn encode(message: &Message) -> Vec<u8> {
         Message::Want(m) => framed(WANT, &(m.count, m.priority)),
         Message::Grant(m) => framed(GRANT, &(m.limit,)),
         Message::Move(m) => framed(MOVE, &(m.count, m.to)),
-        Message::Announce(m) => framed(ANNOUNCE, &(&m.entries, m.reply)),
+        Message::Announce(m) => announcement(m),
         Message::Digest(m) => framed(DIGEST, &(m.members_hash, &m.buckets, m.reply)),
         Message::Summary(m) => framed(SUMMARY, &(Bytes::from(m.buckets.clone()), m.from, m.upto, &m.entries)),
         Message::Lack(m) => framed(LACK, &(&m.tasks,)),
@@ -219,7 +246,7 @@ pub fn decode(bytes: &[u8]) -> Result<Message, WireError> {
             Message::Move(Move { count, to })
         }
         ANNOUNCE => {
-            let (entries, reply): (Vec<_>, _) = from_cbor(body)?;
+            let (entries, reply) = read_announcement(body).map_or_else(|| from_cbor(body), Ok)?;
             bounded(entries.len(), SUMMARY_MAX)?;
             Message::Announce(Announce { entries, reply })
         }
@@ -338,4 +365,20 @@ pub fn encode_record(record: &DeviceRecord) -> Vec<u8> {
 pub fn decode_record(bytes: &[u8]) -> Result<DeviceRecord, WireError> {
     let record: DeviceRecord = from_cbor(bytes)?;
     if record.is_bounded() { Ok(record) } else { Err(WireError::TooLarge) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_announcement_is_what_the_general_writer_and_reader_make_of_it() {
+        for (count, reply) in [(0, true), (1, false), (24, true), (300, false), (SUMMARY_MAX, true)] {
+            let entries: Vec<_> = (0..count).map(|n| (TaskId([n as u8; 16]), u64::MAX >> (n % 64))).collect();
+            let general = framed(ANNOUNCE, &(&entries, reply));
+            assert_eq!(read_announcement(&general[1..]), Some((entries.clone(), reply)));
+            assert_eq!(announcement(&Announce { entries, reply }), general);
+            assert_eq!(decode(&general[..general.len() - 1]), Err(WireError::Malformed));
+        }
+    }
 }

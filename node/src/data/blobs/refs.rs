@@ -1,6 +1,7 @@
 //! Records which tasks name which blobs: a blob is kept while a record on this disk names it. Held in memory and
 //! rebuilt at every start.
 
+use crate::base::text::mentions;
 use rc_scheduler::{BlobHash, BlobRef, Close, Fact, TaskId, wire};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -40,7 +41,7 @@ impl BodyBlobs {
 pub(crate) fn named_by(fact: &Fact) -> Vec<BlobRef> {
     match fact {
         Fact::Submitted(submitted) => {
-            let names_some = submitted.spec.windows(SPEC_MARK.len()).any(|part| part == SPEC_MARK);
+            let names_some = mentions(&submitted.spec, SPEC_MARK);
             let spec = names_some.then(|| wire::decode_spec(&submitted.spec).ok()).flatten();
             spec.map(|spec| spec.all_blobs().collect()).unwrap_or_default()
         }

@@ -111,14 +111,14 @@ fn crc(salt: u32, offset: u32, bytes: &[u8]) -> u32 {
 /// Appends one frame that will start at `offset`. Lengths were checked when the batch was built.
 pub(super) fn encode(out: &mut Vec<u8>, salt: u32, offset: u32, content: &Content<'_>, prev: Pos) {
     let start = out.len();
-    out.extend_from_slice(&[0; 4]);
-    out.push(content.kind as u8);
-    out.push(content.key.len() as u8);
-    out.extend_from_slice(&(content.value.len() as u32).to_le_bytes());
-    out.extend_from_slice(&crc(salt, offset, content.value).to_le_bytes());
-    out.extend_from_slice(&prev.segment.to_le_bytes());
-    out.extend_from_slice(&prev.offset.to_le_bytes());
-    out.extend_from_slice(&content.task);
+    let mut head = [0; HEAD_LEN];
+    (head[4], head[5]) = (content.kind as u8, content.key.len() as u8);
+    head[6..10].copy_from_slice(&(content.value.len() as u32).to_le_bytes());
+    head[10..14].copy_from_slice(&crc(salt, offset, content.value).to_le_bytes());
+    head[14..18].copy_from_slice(&prev.segment.to_le_bytes());
+    head[18..22].copy_from_slice(&prev.offset.to_le_bytes());
+    head[22..].copy_from_slice(&content.task);
+    out.extend_from_slice(&head);
     out.extend_from_slice(content.key);
     seal_head(&mut out[start..], salt, offset);
     out.extend_from_slice(content.value);

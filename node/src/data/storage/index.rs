@@ -3,7 +3,8 @@
 //! Knows no files. The `prev` of each frame links a task's frames into a chain, newest first, and the index holds only
 //! the head of that chain: 33 bytes per slot. Listing the positions of all entries would take three times as much.
 
-use std::collections::{BTreeMap, HashMap};
+use foldhash::HashMap;
+use std::collections::BTreeMap;
 
 use super::{
     batch::TaskKey,
@@ -88,7 +89,6 @@ impl Index {
     /// Updates the index for a task's frame at `pos`.
     pub(super) fn apply(&mut self, kind: Kind, task: TaskKey, pos: Pos, prev: Pos, bytes: usize) {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let old = self.tasks.get(&task).copied();
         if kind == Kind::Remove {
             self.forget(&task);
             return;
@@ -99,17 +99,16 @@ impl Index {
             self.tasks.insert(task, Chain { head: pos, bytes, frames: 1 });
             return;
         }
-        let mut chain = old.unwrap_or(Chain { head: Pos::NONE, bytes: 0, frames: 0 });
+        let chain = self.tasks.entry(task).or_insert(Chain { head: Pos::NONE, bytes: 0, frames: 0 });
         if chain.head != prev {
             self.bridges.insert(pos, chain.head);
         }
         self.live_bytes -= u64::from(chain.bytes);
-        chain = Chain { head: pos, bytes: chain.bytes.saturating_add(bytes), frames: chain.frames.saturating_add(1) };
+        *chain = Chain { head: pos, bytes: chain.bytes.saturating_add(bytes), frames: chain.frames.saturating_add(1) };
         self.live_bytes += u64::from(chain.bytes);
         if chain.frames >= CHAIN_CHECKED_FROM && chain.frames.is_power_of_two() {
             self.long.push(task);
         }
-        self.tasks.insert(task, chain);
     }
 
     pub(super) fn put_cell(&mut self, name: String, value: Vec<u8>, at: Pos, bytes: usize) {

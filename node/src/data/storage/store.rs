@@ -2,8 +2,9 @@
 //!
 //! One thread owns it (see [`Writer`](super::Writer)). Keys and values are opaque.
 
+use foldhash::{HashMap, HashMapExt};
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
 };
@@ -204,7 +205,7 @@ impl Storage {
     /// to be written.
     fn encode(&mut self, contents: &[Content<'_>], chained: Chained) -> Vec<Option<(Pos, Pos)>> {
         let Active { number: segment, salt, end, .. } = self.active;
-        let mut heads: HashMap<TaskKey, Option<Pos>> = HashMap::new();
+        let mut heads: HashMap<TaskKey, Option<Pos>> = HashMap::with_capacity(contents.len() / 2);
         let mut last = 0;
         self.buffer.clear();
         let mut places = Vec::with_capacity(contents.len());

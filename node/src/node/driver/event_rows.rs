@@ -13,8 +13,7 @@ pub(super) const TWINS: &str = "two devices use its data directory, or an older 
 impl Driver {
     /// Sends the event to the listeners, if there are any.
     pub(super) fn publish_event(&self, event: &Event) {
-        let now = clock::now();
-        self.log.offer(now.mono, || self.row(event, now.wall_ms));
+        self.log.offer(self.fed_at.mono, || self.row(event, self.fed_at.wall_ms));
     }
 
     /// `None` if another event reports the same.

@@ -153,7 +153,8 @@ impl Driver {
     /// Starts an attempt, after fetching its data if necessary.
     pub(super) fn start(&mut self, start: Start) {
         tracing::debug!(task = %start.task, epoch = %start.epoch, trace_id = %self.trace_id(start.task), "starting");
-        self.attempts.insert((start.task, start.epoch), clock::now().mono);
+        self.attempts.insert((start.task, start.epoch), self.fed_at.mono);
+        self.has_started = true;
         if start.spec.all_blobs().next().is_some() || !start.inputs.is_empty() {
             self.large.fetch(start);
         } else {

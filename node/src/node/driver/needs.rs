@@ -1,6 +1,7 @@
 //! Reads from tasks what they need of a device and the scheduler cannot see: the program that a command runs, and the
 //! files that it uses. Mistakes do no harm, because the device that runs a task decides by itself.
 
+use crate::base::text::mentions;
 use crate::running::handlers::{Names, SandboxAsk, built_in};
 use rc_scheduler::{Needs, TaskSpec};
 use serde::Deserialize;
@@ -22,7 +23,7 @@ struct Payload<'a> {
 
 /// The needs of a task; see [`rc_scheduler::Config::read_needs`].
 pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> Needs {
-    let names_paths = spec.extra.windows(PATHS_MARK.len()).any(|part| part == PATHS_MARK);
+    let names_paths = mentions(&spec.extra, PATHS_MARK);
     let asked = if names_paths { SandboxAsk::of(&spec.extra).allowed_paths } else { Vec::new() };
     let mut paths: Vec<_> = asked.iter().filter_map(|path| path.to_str().map(str::to_owned)).collect();
     let names = built_in(&spec.task_type).map_or(Names::Nothing, |known| known.names);

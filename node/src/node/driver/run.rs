@@ -32,10 +32,11 @@ use crate::observe::trace::TraceIds;
 use crate::running::executor::{Executor, ExecutorEvent};
 use crate::running::live::Live;
 use crate::running::sandbox::SandboxReport;
+use foldhash::HashMap;
 use rc_p2p::statements::Statements;
 use rc_p2p::{Client, Events, Multiaddr, PeerId};
-use rc_scheduler::{Capacity, CommandId, Epoch, Event, Input, Mono, Output, Scheduler, Span, TaskId};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use rc_scheduler::{Capacity, CommandId, Epoch, Event, Input, Mono, Now, Output, Scheduler, Span, TaskId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::{broadcast, mpsc, watch};
@@ -145,6 +146,10 @@ pub(crate) struct Driver {
     pub(super) certified: Saved,
     statement_changes: watch::Receiver<u64>,
     wake: Option<Mono>,
+    /// The time of the scheduler's last input.
+    pub(super) fed_at: Now,
+    /// An attempt has started since the last turn.
+    pub(super) has_started: bool,
 }
 
 impl Driver {
@@ -202,7 +207,7 @@ impl Driver {
             pending: BTreeMap::new(),
             next_command: 1,
             waiters: Waiters::default(),
-            attempts: HashMap::new(),
+            attempts: HashMap::default(),
             long_runs: LongRuns::default(),
             overdue: Overdue::default(),
             news,
@@ -225,6 +230,8 @@ impl Driver {
             statement_changes: parts.client.statement_changes(),
             client: parts.client,
             wake: None,
+            fed_at: clock::now(),
+            has_started: false,
         };
         (driver, handle)
     }
@@ -269,6 +276,11 @@ impl Driver {
                 () = alarm.ring() => {}
             }
             self.take_turns();
+            if std::mem::take(&mut self.has_started) && !self.core.view().is_streaming() {
+                // Lets the attempt run first: if it ends at once, its end shares a sync with its lease.
+                tokio::task::yield_now().await;
+                self.take_turns();
+            }
             let now = clock::now().mono;
             self.disk.retry(now);
             if self.wake.is_some_and(|wake| wake <= now) {
@@ -317,7 +329,8 @@ impl Driver {
 
     /// Gives the scheduler an input and carries out all resulting effects.
     pub(super) fn feed(&mut self, input: Input) {
-        self.core.handle(clock::now(), input);
+        self.fed_at = clock::now();
+        self.core.handle(self.fed_at, input);
         self.drain();
     }
 

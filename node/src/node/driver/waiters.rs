@@ -2,8 +2,8 @@
 
 use super::handle::{DriverError, TaskReport};
 use super::request::Answer;
+use foldhash::HashMap;
 use rc_scheduler::TaskId;
-use std::collections::HashMap;
 use tokio::sync::mpsc;
 
 /// The result for one of several tasks.
@@ -46,7 +46,7 @@ pub(super) struct Waiters {
 
 impl Default for Waiters {
     fn default() -> Self {
-        Self { by_task: HashMap::new(), sweep_at: SWEEP_MIN }
+        Self { by_task: HashMap::default(), sweep_at: SWEEP_MIN }
     }
 }
 

@@ -216,3 +216,25 @@ fn writes_that_nobody_waits_for_are_delayed_and_joined() {
     disk.flush(start + BATCH_TIME + Span(3), false);
     assert_eq!((jobs(&disk), disk.wake()), (4, None), "no more writes are expected");
 }
+
+#[test]
+fn a_commit_shares_its_sync_with_the_next_write() {
+    let mut disk = Disk::new(Fake::default());
+    let start = Mono(1_000_000);
+    let commit = |n| {
+        let committed = Committed { round: 0, term: 1, by: DeviceId([1; 16]), disks: 2 };
+        vec![Entry::Ended(TaskId([n; 16]), Fact::Committed(committed), 0)]
+    };
+    disk.persist(1, lease(1));
+    disk.flush(start, false);
+    disk.persist(2, commit(1));
+    disk.flush(start + Span(1), false);
+    assert_eq!((disk.writer.jobs.get(), disk.wake()), (1, Some(start + BATCH_TIME)));
+    disk.persist(3, lease(2));
+    disk.flush(start + Span(2), false);
+    assert_eq!((disk.writer.jobs.get(), disk.writer.got.borrow().len()), (2, 3));
+
+    disk.persist(4, commit(2));
+    disk.flush(start + Span(2) + BATCH_TIME, false);
+    assert_eq!((disk.writer.jobs.get(), disk.wake()), (3, None), "or has its own after a moment");
+}
