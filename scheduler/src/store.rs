@@ -172,7 +172,7 @@ impl Store {
         if entry.is_listed_open_mut().replace(is_open) == Some(is_open) {
             return change;
         }
-        if entry.has_ended() {
+        if !is_open {
             self.open.remove(&task);
             self.needs_internet.remove(&task);
         } else {

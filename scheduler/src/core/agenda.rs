@@ -13,7 +13,7 @@ use alloc::collections::{BTreeSet, BinaryHeap, VecDeque};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-/// Room for tasks that is kept between two inputs.
+/// Between two inputs, the queue of tasks keeps memory for this many.
 const TASKS_KEPT: usize = 1024;
 
 /// The effects, deadlines and tasks that inputs leave behind.
@@ -76,7 +76,7 @@ impl Agenda {
 
     /// Marks a task to be evaluated again.
     pub(crate) fn recheck(&mut self, task: TaskId) {
-        // The facts of a task come in a row.
+        // Saves most duplicates, because the facts of a task come in a row; `next_task` skips the rest.
         if self.tasks.as_slice().last() != Some(&Reverse(task)) {
             self.tasks.push(Reverse(task));
         }

@@ -48,8 +48,8 @@ impl Peers {
         Span(period.0 * self.ring.stretch)
     }
 
-    /// The period of something that even idle devices do with or for every other one. Each such message wakes a resting
-    /// link, which costs as much as a second of heartbeats, so in a large cluster a device gets one per period.
+    /// A period times the rare factor (rule 19a), for messages that even idle devices send to all others. In a large
+    /// cluster, a device then receives about one of them in each `period`.
     pub(crate) fn rarely(&self, period: Span) -> Span {
         Span(self.stretched(period).0 * self.ring.stretch.min(RARER_MAX))
     }

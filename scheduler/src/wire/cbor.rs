@@ -70,12 +70,13 @@ impl Writer<'_> {
         self.head(MAP, entries as u64)
     }
 
-    /// Writes null.
+    /// Writes true or false.
     pub(super) fn bool(&mut self, is: bool) -> &mut Self {
         self.0.push(if is { TRUE } else { FALSE });
         self
     }
 
+    /// Writes null.
     pub(super) fn null(&mut self) -> &mut Self {
         self.0.push(NULL);
         self
@@ -150,7 +151,7 @@ impl<'a> Reader<'a> {
         self.word(name)
     }
 
-    /// Reads null.
+    /// Reads true or false.
     pub(super) fn bool(&mut self) -> Option<bool> {
         match self.take(1)? {
             [FALSE] => Some(false),
@@ -159,6 +160,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Reads null.
     pub(super) fn null(&mut self) -> Option<()> {
         (self.take(1)? == [NULL]).then_some(())
     }

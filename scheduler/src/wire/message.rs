@@ -111,7 +111,7 @@ fn framed<T: serde::Serialize>(kind: u8, body: &T) -> Vec<u8> {
     bytes
 }
 
-/// As the general writer would encode it, several times as fast: each task is announced about as often as it is sent.
+/// Encodes an announcement to the same bytes as the general writer, but faster: nearly every task is announced.
 fn announcement(Announce { entries, reply }: &Announce) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(8 + 27 * entries.len());
     bytes.push(ANNOUNCE);

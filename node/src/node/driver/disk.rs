@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, VecDeque};
 /// Pause before a full disk is tried again.
 const RETRY: Span = Span::from_secs(1);
 
-/// Commits, and while attempts end in quick succession all entries that nobody waits for, share a sync with those that
-/// follow within this time.
+/// How long a commit may wait to share a sync with later writes. While attempts end in quick succession, so may all
+/// entries that are not urgent.
 const BATCH_TIME: Span = Span::from_ms(5);
 
 /// A cell without a meaning, written to find out whether a full disk has room again.
@@ -73,8 +73,8 @@ pub(super) struct Disk<W = Writer> {
     dropped: BTreeMap<TaskKey, u64>,
     /// Someone may be waiting for a batch in `held`.
     urgent: bool,
-    /// `held` has more than commits, which were reported when they were decided.
-    is_awaited: bool,
+    /// `held` has entries other than commits. A commit alone can wait, because its end has been reported already.
+    holds_others: bool,
     /// When the writer last received batches.
     flushed: Mono,
     /// When the writer is to receive the batches in `held`.
@@ -115,7 +115,7 @@ impl<W: Submit> Disk<W> {
             mode: Mode::Working,
             dropped: BTreeMap::new(),
             urgent: false,
-            is_awaited: false,
+            holds_others: false,
             flushed: Mono(0),
             due: None,
             syncs: 0,
@@ -125,7 +125,7 @@ impl<W: Submit> Disk<W> {
     /// Writes entries of the scheduler with the next [`Self::flush`].
     pub(super) fn persist(&mut self, upto: u64, entries: Vec<Entry>) {
         self.urgent |= entries.iter().any(is_urgent);
-        self.is_awaited |= entries.iter().any(|entry| !matches!(entry, Entry::Ended(..)));
+        self.holds_others |= entries.iter().any(|entry| !matches!(entry, Entry::Ended(..)));
         if self.mode != Mode::Working {
             self.drop_now(&entries);
         }
@@ -296,7 +296,7 @@ impl<W: Submit> Disk<W> {
     }
 
     fn push(&mut self, batch: Batch, upto: Option<u64>) {
-        self.is_awaited |= upto.is_none();
+        self.holds_others |= upto.is_none();
         let place = self.next_place;
         self.next_place += 1;
         self.writes.push_back(Write { place, upto, safe: false });
@@ -308,12 +308,12 @@ impl<W: Submit> Disk<W> {
     pub(super) fn flush(&mut self, now: Mono, may_wait: bool) {
         self.due = None;
         if self.mode == Mode::Working && !self.held.is_empty() {
-            if (may_wait || !self.is_awaited) && !self.urgent && now < self.flushed + BATCH_TIME {
+            if (may_wait || !self.holds_others) && !self.urgent && now < self.flushed + BATCH_TIME {
                 self.due = Some(self.flushed + BATCH_TIME);
             } else {
                 self.urgent = false;
                 self.flushed = now;
-                self.is_awaited = !self.submit(self.held.len());
+                self.holds_others = !self.submit(self.held.len());
             }
         }
         while let Some(task) = self.loads.front()
