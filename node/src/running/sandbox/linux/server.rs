@@ -293,11 +293,11 @@ impl Spawner {
 fn send_signal(pid: libc::pid_t, namespaces: bool, signal: i32) {
     // SAFETY: plain integers. An error means that the process has ended.
     unsafe {
-        if !namespaces {
-            libc::kill(-pid, signal);
+        let reached_in_group = !namespaces && libc::kill(-pid, signal) == 0 && libc::getpgid(pid) == pid;
+        // A child may not lead its group yet, or may have left it.
+        if !reached_in_group {
+            libc::kill(pid, signal);
         }
-        // Also reaches a child that does not lead its group yet.
-        libc::kill(pid, signal);
     }
 }
 
@@ -328,4 +328,40 @@ fn candidates(program: &[u8], env: &[super::wire::Text]) -> io::Result<Vec<CStri
             text([dir, b"/", program].concat())
         })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Many programs take a second SIGTERM for an order to give up their cleanup.
+    #[test]
+    fn a_program_gets_a_signal_once() {
+        // Real-time signals are queued, so they can be counted; the one with the lower number arrives first.
+        let (counted, last) = (libc::SIGRTMIN(), libc::SIGRTMIN() + 1);
+        for leads_group in [true, false] {
+            let mut status = 0;
+            // SAFETY: plain data and integers; the child only makes system calls, and is collected here.
+            unsafe {
+                let mut both: libc::sigset_t = std::mem::zeroed();
+                libc::sigemptyset(&mut both);
+                libc::sigaddset(&mut both, counted);
+                libc::sigaddset(&mut both, last);
+                libc::pthread_sigmask(libc::SIG_BLOCK, &both, std::ptr::null_mut());
+                let pid = libc::fork();
+                if pid == 0 {
+                    let (mut count, mut signal) = (0, 0);
+                    while libc::sigwait(&both, &mut signal) == 0 && signal == counted {
+                        count += 1;
+                    }
+                    libc::_exit(count);
+                }
+                assert!(pid > 0 && (!leads_group || libc::setpgid(pid, pid) == 0));
+                send_signal(pid, false, counted);
+                libc::kill(pid, last);
+                libc::waitpid(pid, &mut status, 0);
+            }
+            assert_eq!(libc::WEXITSTATUS(status), 1, "leads its group: {leads_group}");
+        }
+    }
 }
