@@ -24,6 +24,7 @@ impl Scheduler {
             return;
         }
         self.peers.members_changed = self.env.now();
+        self.peers.ring.is_stale = true;
         let peers = self.peers.by_id.keys().copied();
         let out: Vec<_> = peers.filter(|device| self.peers.members.has_left(*device)).collect();
         out.into_iter().for_each(|device| self.throw_out(device));

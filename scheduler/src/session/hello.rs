@@ -105,12 +105,13 @@ impl Scheduler {
         }
         let peer = self.peer_mut(from);
         let returns = matches!(peer.life, Life::Lost { .. });
+        let was_lost = !matches!(peer.life, Life::Up | Life::Unknown);
         peer.session = true;
         peer.life = Life::Up;
         peer.hear(now);
         peer.synced = false;
         peer.probed = None;
-        self.peers.ring.is_stale = true;
+        self.peers.ring.is_stale |= was_lost;
         self.replication.restart(from);
         self.coordinator.restart(from);
         self.holder.forget_credits(from);

@@ -54,6 +54,7 @@ impl Scheduler {
     pub(crate) fn learn_member(&mut self, from: DeviceId, member: Member) {
         let Some(merged) = self.peers.members.merge(member) else { return };
         self.peers.members_changed = self.env.now();
+        self.peers.ring.is_stale = true;
         self.disk.stage(DiskEntry::Member(merged));
         // Replica sets are computed from the members, so no peer should learn of a change late.
         for device in self.peers.to_tell(&self.env, from) {
