@@ -95,6 +95,7 @@ impl Scheduler {
             Input::Attempt { task, epoch, event } => self.handle_attempt(task, epoch, event),
             Input::Capacity(capacity) => self.handle_capacity(*capacity),
             Input::OwnUsage { cpu_ppm } => self.handle_own_usage(cpu_ppm),
+            Input::Look => self.look(),
             Input::Reclaim => self.reclaim(),
             Input::Persisted { upto } => self.handle_persisted(upto),
             Input::Loaded { task, facts } => self.handle_loaded(task, facts),
@@ -184,6 +185,7 @@ impl Scheduler {
             Timer::Task(task) => agenda.recheck(task),
             Timer::Ack => commands.touch_late(env.now()),
             Timer::Gossip | Timer::Quiet | Timer::Recall | Timer::Probe(_) => {}
+            Timer::Readings => self.readings_due(),
             Timer::Copies => coordinator.recheck_copies(),
             Timer::Query => self.query_due(),
             Timer::Place => coordinator.recheck_all(),
@@ -218,7 +220,13 @@ impl Scheduler {
             Message::Stored(stored) => self.replicator().handle_stored(from, stored),
             Message::Ask(ask) => peers.handle_ask(env, disk, replication, from, ask),
             Message::Answer(answer) => self.handle_answer(from, answer),
-            Message::Want(want) => holder.handle_want(env, from, want),
+            Message::Want(want) => {
+                holder.handle_want(env, from, want);
+                if want.count > 0 {
+                    self.show_readings(from);
+                }
+            }
+            Message::Look => self.show_readings(from),
             Message::Grant(grant) => coordinator.handle_grant(env, agenda, from, grant),
             Message::Move(back) => self.handle_move(from, back),
             Message::Announce(announce) => {

@@ -1,6 +1,7 @@
 //! The record with which a device describes itself and the work it accepts. Records are gossiped and may be stale or
 //! lost, so nothing that must be correct depends on them.
 
+mod readings;
 mod records;
 
 pub(crate) use records::{Devices, GOSSIP_MAX, GOSSIP_MIN};

@@ -4,6 +4,7 @@ mod accepted;
 mod batch;
 mod capacity;
 mod query;
+mod readings;
 mod reopen;
 mod restore;
 mod submit;

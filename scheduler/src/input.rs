@@ -62,6 +62,8 @@ pub enum Input {
         /// Parts per million of all its cores.
         cpu_ppm: u32,
     },
+    /// Somebody looks at the records of all devices. In a large cluster, their readings are only then kept current.
+    Look,
     /// The owner reclaims this device: attempts are stopped and handed back, to continue elsewhere. `blocked` in
     /// [`Input::Capacity`] must have said before that the device accepts nothing new.
     Reclaim,

@@ -46,12 +46,14 @@ pub enum Message {
     Awaited(Awaited),
     BatchReply(BatchReply),
     Gone(Gone),
+    /// Asks for the receiver's record, if its readings have changed since the sender got it.
+    Look,
 }
 
 impl Message {
     /// Whether devices that exchange it also exchange heartbeats, in a large cluster too (rule 19a).
     pub(crate) const fn needs_beats(&self) -> bool {
-        !matches!(self, Self::Beat(_) | Self::Digest(_) | Self::Gone(_))
+        !matches!(self, Self::Beat(_) | Self::Digest(_) | Self::Gone(_) | Self::Look | Self::Record(_))
     }
 }
 

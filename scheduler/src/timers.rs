@@ -39,6 +39,8 @@ pub(crate) enum Timer {
     Copies,
     /// Gossip this device's record again.
     Gossip,
+    /// Send better readings to the peers that have worse ones.
+    Readings,
     /// Examine records that have not changed for a while.
     Quiet,
     /// Purge records whose retention is over.

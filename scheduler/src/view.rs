@@ -89,6 +89,13 @@ impl<'a> View<'a> {
         self.0.peers.is_synced()
     }
 
+    /// Whether the readings of sensors in the records of other devices are current. In a large cluster they are only
+    /// after an [`Input::Look`](crate::Input::Look), once the devices have answered.
+    #[must_use]
+    pub fn has_readings(&self) -> bool {
+        self.0.has_readings()
+    }
+
     /// Its own record.
     #[must_use]
     pub const fn own(&self) -> &'a DeviceRecord {

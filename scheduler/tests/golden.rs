@@ -285,6 +285,7 @@ fn messages() -> Vec<(&'static str, Message)> {
             }),
         ),
         ("gone", Message::Gone(Gone { devices: vec![(device(1), inc())], proven: true })),
+        ("look", Message::Look),
     ]
 }
 

@@ -13,6 +13,7 @@ mod found;
 mod full;
 mod kept_slot;
 mod lies;
+mod readings;
 mod requirements;
 mod rest;
 mod roles;

@@ -42,6 +42,14 @@ macro_rules! node_api {
             fn schedules(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
                 std::future::ready(Err(DriverError::Stopping))
             }
+            /// Whether the readings in [`Self::peers`] are current.
+            fn has_readings(&self) -> impl Future<Output = bool> + Send {
+                std::future::ready(true)
+            }
+            /// Makes them current, because somebody looks at them.
+            fn look(&self) -> impl Future<Output = ()> + Send {
+                std::future::ready(())
+            }
             /// Recent events; `None` if the node records none.
             fn events(&self) -> Option<&EventLog> {
                 None
@@ -87,6 +95,12 @@ macro_rules! node_api {
             }
             fn schedules(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
                 Handle::schedules(self)
+            }
+            fn has_readings(&self) -> impl Future<Output = bool> + Send {
+                Handle::has_readings(self)
+            }
+            fn look(&self) -> impl Future<Output = ()> + Send {
+                Handle::look(self)
             }
             fn events(&self) -> Option<&EventLog> {
                 Some(Handle::events(self))

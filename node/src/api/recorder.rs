@@ -20,7 +20,8 @@ impl<N: NodeApi> App<N> {
             if let Some(before) = &before {
                 let own = peers.iter().find(|peer| peer.me);
                 let minutes = at.elapsed().as_secs_f64().max(1.0) / 60.0;
-                self.series().add(&Step { now: &now, before, minutes, own }, &peers, clock::now().wall_ms);
+                let step = Step { now: &now, before, minutes, own, has_readings: self.node().has_readings().await };
+                self.series().add(&step, &peers, clock::now().wall_ms);
             }
             (before, at) = (Some(now), Instant::now());
         }

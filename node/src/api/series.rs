@@ -28,6 +28,8 @@ pub(super) struct Step<'a> {
     pub(super) before: &'a MetricsReport,
     pub(super) minutes: f64,
     pub(super) own: Option<&'a PeerReport>,
+    /// The readings of other devices are current.
+    pub(super) has_readings: bool,
 }
 
 struct Measure {
@@ -142,7 +144,7 @@ impl Series {
         let steps = rings.steps.len();
         for peer in peers.iter().take(DEVICES_MAX) {
             let ring = rings.devices.entry(peer.id).or_insert_with(|| vec![(UNKNOWN, UNKNOWN); steps - 1].into());
-            push(ring, load(peer), KEPT);
+            push(ring, if peer.me || step.has_readings { load(peer) } else { (UNKNOWN, UNKNOWN) }, KEPT);
         }
         rings.last_ms = Some(wall_ms);
     }

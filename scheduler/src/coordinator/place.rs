@@ -238,9 +238,11 @@ impl Chooser<'_> {
             }
         }
         // Many coordinators have the same view, and so the same best device. Once that one is full, the view of the
-        // others is just as old: the best of those with credits is good enough.
+        // others is just as old: the best of those with credits is good enough. So it is in a large cluster once many
+        // have answered: each device that was not asked yet may look better than it is (rule 19c).
         let full = offers.iter().filter(|offer| offer.room == Room::Full).count();
-        if full > 0
+        let usable = |offer: &&Offer<'_>| offer.room == Room::Yes && !offer.avoid && fits(spec, &offer.candidate);
+        if (full > 0 || self.peers.is_large() && offers.iter().filter(usable).count() >= ASK_MAX)
             && let Some(in_hand) = best_of(|room| room == Room::Yes)
         {
             return Next::Lease(in_hand);

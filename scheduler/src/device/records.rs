@@ -1,6 +1,7 @@
 //! The records of all devices: the own one, whose sequence grows with every change, and the latest of each other one.
 //! Knows neither which devices are online nor how records travel.
 
+use super::readings::Readings;
 use super::{Capacity, DeviceRecord};
 use crate::id::{DeviceId, Incarnation};
 use crate::message::PROTOCOL_VERSION;
@@ -27,6 +28,10 @@ pub(crate) struct Devices {
     gossiped: (Mono, Gossiped),
     /// The record that last went to all devices, and when.
     told_all: Option<(Mono, DeviceRecord)>,
+    /// The readings that single peers were sent since then.
+    shown: BTreeMap<DeviceId, Readings>,
+    /// When this device last asked all others for their readings.
+    looked: Option<Mono>,
 }
 
 /// The parts of this device's record that decide whether it is gossiped again: the sequence covers the capacity, the
@@ -58,7 +63,8 @@ impl Devices {
             start,
             ..DeviceRecord::default()
         };
-        Self { own, others: BTreeMap::new(), gossiped: (Mono(0), Gossiped::default()), told_all: None }
+        let gossiped = (Mono(0), Gossiped::default());
+        Self { own, others: BTreeMap::new(), gossiped, told_all: None, shown: BTreeMap::new(), looked: None }
     }
 
     /// This device's record.
@@ -146,6 +152,38 @@ impl Devices {
             .is_none_or(|(_, told)| tasks(told) != tasks(&self.own) || told.affinity != self.own.affinity)
     }
 
+    /// This device's record, to be sent to one peer.
+    pub(crate) fn show(&mut self, to: DeviceId) -> DeviceRecord {
+        self.shown.insert(to, Readings::of(&self.own.capacity));
+        self.own.clone()
+    }
+
+    /// The readings of this device that a peer was sent last.
+    fn readings_at(&self, peer: DeviceId) -> Readings {
+        let told_all = || self.told_all.as_ref().map(|(_, told)| Readings::of(&told.capacity));
+        self.shown.get(&peer).copied().or_else(told_all).unwrap_or_default()
+    }
+
+    /// Whether a peer has this device's current readings.
+    pub(crate) fn knows_readings(&self, peer: DeviceId) -> bool {
+        self.readings_at(peer) == Readings::of(&self.own.capacity)
+    }
+
+    /// Whether this device has clearly more of something than a peer knows.
+    pub(crate) fn is_underrated_by(&self, peer: DeviceId) -> bool {
+        self.readings_at(peer).underrate(&self.own.capacity)
+    }
+
+    /// Notes that this device asks all others for their readings.
+    pub(crate) const fn look(&mut self, now: Mono) {
+        self.looked = Some(now);
+    }
+
+    /// When it last did.
+    pub(crate) const fn looked(&self) -> Option<Mono> {
+        self.looked
+    }
+
     /// Before this time, this device's record is not gossiped again, whatever changes.
     pub(crate) fn gossip_earliest(&self) -> Mono {
         self.gossiped.0 + GOSSIP_MIN
@@ -175,6 +213,7 @@ impl Devices {
         let is_for_all = self.told_all.as_ref().is_none_or(is_news);
         if is_for_all {
             self.told_all = Some((now, self.own.clone()));
+            self.shown.clear();
         }
         (self.own.clone(), is_for_all)
     }
@@ -182,15 +221,7 @@ impl Devices {
 
 /// The parts of a record that do not change with every task.
 fn without_load(record: &DeviceRecord) -> (Incarnation, bool, Capacity) {
-    let capacity = Capacity {
-        cpu_usage_ppm: None,
-        load_milli: None,
-        memory_available_bytes: None,
-        storage_available_bytes: None,
-        temperature_milli_c: None,
-        ..record.capacity.clone()
-    };
-    (record.incarnation, record.asks_internet, capacity)
+    (record.incarnation, record.asks_internet, Readings::removed_from(&record.capacity))
 }
 
 #[cfg(test)]

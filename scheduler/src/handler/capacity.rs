@@ -5,10 +5,10 @@ use crate::core::Scheduler;
 use crate::device::{Blocked, Capacity, DeviceRecord, GOSSIP_MAX, GOSSIP_MIN};
 use crate::effect::{Effect, Event};
 use crate::id::DeviceId;
-use crate::message::Message;
 use crate::session::{Peer, Peers};
 use crate::timers::Timer;
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 impl Peers {
     /// Whether a record that a device has not sent itself may count: the device must not be able to say better.
@@ -20,7 +20,7 @@ impl Peers {
     /// The median round trip to the peers that are online, in microseconds.
     fn median_round_trip_us(&self) -> u32 {
         let up = self.all().values().filter(|peer| peer.is_up());
-        let mut rtts: alloc::vec::Vec<_> = up.filter_map(Peer::rtt).collect();
+        let mut rtts: Vec<_> = up.filter_map(Peer::rtt).collect();
         let middle = rtts.len() / 2;
         if rtts.is_empty() {
             return 0;
@@ -109,11 +109,8 @@ impl Scheduler {
             return;
         }
         let again = self.peers.rarely(GOSSIP_MAX);
-        let load_pause = if self.devices.has_other_tasks() {
-            self.peers.stretched(GOSSIP_MIN)
-        } else {
-            self.peers.rarely(GOSSIP_MIN)
-        };
+        let can_wait = self.peers.is_large() && !self.devices.has_other_tasks();
+        let load_pause = if can_wait { again } else { self.peers.stretched(GOSSIP_MIN) };
         let due = self.devices.gossip_due(again, load_pause);
         if now < due {
             self.agenda.set_earlier(Timer::Gossip, due);
@@ -124,11 +121,11 @@ impl Scheduler {
         let (record, is_for_all) = self.devices.gossip(now, latency_us, load_pause);
         self.agenda.set(Timer::Gossip, self.devices.gossip_due(again, load_pause));
         if !is_for_all {
-            for device in self.peers.in_session() {
-                if self.holder.runs().count_of(device) > 0 {
-                    self.agenda.send(device, Message::Record(Box::new(record.clone())));
-                }
-            }
+            let granters: Vec<_> =
+                self.peers.in_session().filter(|peer| self.holder.runs().count_of(*peer) > 0).collect();
+            granters.into_iter().for_each(|granter| self.send_record(granter));
+            // Meanwhile the readings may change again.
+            self.agenda.set_earlier(Timer::Readings, now + self.peers.rarely(GOSSIP_MIN));
         } else if self.peers.all().values().any(Peer::is_linked) {
             self.agenda.emit(Effect::Gossip(Box::new(record)));
         }

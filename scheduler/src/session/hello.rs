@@ -7,7 +7,6 @@ use crate::id::DeviceId;
 use crate::member::Member;
 use crate::message::{Hello, Message, PROTOCOL_VERSION};
 use crate::timers::Timer;
-use alloc::boxed::Box;
 
 /// An incarnation this far ahead of the current one is absurd: accepting it would soon leave no later ones.
 const LEAP_MAX: u32 = 1 << 20;
@@ -117,7 +116,7 @@ impl Scheduler {
         self.holder.forget_credits(from);
         self.replicator().unsend(from);
         self.view_changed();
-        self.agenda.send(from, Message::Record(Box::new(self.devices.own().clone())));
+        self.send_record(from);
         self.replication.tell_purged_numbers(&mut self.agenda, from);
         self.beat(from, false);
         self.agenda.set(Timer::Silence(from), now + self.env.config().isolated);

@@ -42,6 +42,11 @@ impl Peers {
         self.get(device).is_some_and(|peer| peer.beats)
     }
 
+    /// Whether there are so many devices that periods are stretched.
+    pub(crate) const fn is_large(&self) -> bool {
+        self.ring.stretch > 1
+    }
+
     /// The period of something that is done with or for every other device. It grows with their number, so that each
     /// device has the same to do.
     pub(crate) const fn stretched(&self, period: Span) -> Span {

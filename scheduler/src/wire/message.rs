@@ -46,6 +46,7 @@ const BATCH_REPLY: u8 = 24;
 const MOVE: u8 = 25;
 const ANNOUNCE: u8 = 26;
 const GONE: u8 = 27;
+const LOOK: u8 = 28;
 
 /// Most devices named in an ask or answer, and most buckets of a digest.
 const LIST_MAX: usize = 4_096;
@@ -188,6 +189,7 @@ pub fn encode(message: &Message) -> Vec<u8> {
         Message::Await(m) => framed(AWAIT, &(&m.tasks,)),
         Message::Awaited(m) => framed(AWAITED, &(&m.ended, &m.lacking)),
         Message::Gone(m) => framed(GONE, &(&m.devices, m.proven)),
+        Message::Look => Vec::from([LOOK]),
     }
 }
 
@@ -348,6 +350,7 @@ pub fn decode(bytes: &[u8]) -> Result<Message, WireError> {
             bounded(devices.len(), LIST_MAX)?;
             Message::Gone(Gone { devices, proven })
         }
+        LOOK => Message::Look,
         kind => return Err(WireError::UnknownMessage(kind)),
     })
 }

@@ -136,6 +136,7 @@ pub(crate) fn message(message: &Message) -> u64 {
             mix.word(m.epoch.0);
         }
         Message::Resend(_) => mix.word(14),
+        Message::Look => mix.word(28),
         Message::Summary(m) => {
             mix.word(16);
             for (task, hash) in &m.entries {

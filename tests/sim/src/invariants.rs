@@ -14,6 +14,7 @@ pub mod a_reported_end_never_changes_without_a_split;
 pub mod a_retry_waits_as_long_as_asked;
 pub mod a_revoked_device_stays_out;
 pub mod a_short_silence_costs_no_work;
+pub mod a_task_is_placed_by_current_readings;
 pub mod a_task_reported_cancelled_does_not_run;
 pub mod a_task_reported_cancelled_never_starts;
 pub mod a_task_starts_after_its_dependencies;
@@ -79,6 +80,7 @@ pub(crate) fn before_start(world: &mut World, start: &Start, started: Started) {
     require!(world, a_retry_waits_as_long_as_asked, start, started);
     require!(world, a_free_slot_goes_to_the_urgent_task, start, started);
     require!(world, at_most_one_copy_runs_beside_an_attempt, start, started);
+    require!(world, a_task_is_placed_by_current_readings, start, started);
     if let Err(text) = a_copy_never_runs_on_battery::starts(world, start, started) {
         world.fail("a_copy_never_runs_on_battery", text);
     }

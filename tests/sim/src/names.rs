@@ -192,6 +192,7 @@ impl Names {
                 let lacking: Vec<_> = m.lacking.iter().map(|t| self.t(*t)).collect();
                 format!("Awaited [{}], lacks [{}]", ended.join(" "), lacking.join(" "))
             }
+            Message::Look => "Look".to_owned(),
             Message::Gone(m) => {
                 let all: Vec<_> = m.devices.iter().map(|(device, _)| self.d(*device)).collect();
                 format!("Gone [{}]{}", all.join(" "), if m.proven { " proven" } else { "" })
@@ -256,6 +257,7 @@ impl Names {
                 format!("Capacity slots {} cpu {:?} blocked {:?}", c.max_concurrent_tasks, c.cpu_usage_ppm, c.blocked)
             }
             Input::OwnUsage { cpu_ppm } => format!("OwnUsage cpu {cpu_ppm}"),
+            Input::Look => "Look".to_owned(),
             Input::Reclaim => "Reclaim".to_owned(),
             Input::Loaded { task, facts } => {
                 format!(

@@ -175,6 +175,10 @@ pub struct Oracle {
     pub accepted: BTreeMap<TaskId, Accepted>,
     /// How many peers a device has told news of a member.
     pub member_news: BTreeMap<(usize, rc_scheduler::DeviceId), usize>,
+    /// The devices that each one has asked for room.
+    pub asked_for_room: BTreeMap<usize, std::collections::BTreeSet<rc_scheduler::DeviceId>>,
+    /// The processor load that a device has last sent to a single peer.
+    pub shown_load: BTreeMap<(usize, rc_scheduler::DeviceId), Option<u32>>,
     /// The record that a device gossiped last, and when.
     pub gossiped: BTreeMap<usize, (Micros, Box<rc_scheduler::DeviceRecord>)>,
     /// Scripts whose submit was refused for lack of space.

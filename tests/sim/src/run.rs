@@ -187,7 +187,12 @@ fn advance(world: &mut World, until: Micros) {
 }
 
 /// Measures a cluster without work.
-fn idle(world: &mut World, from: u64) {
+fn idle(world: &mut World, mut from: u64) {
+    if world.plan.large {
+        // Better readings come at no fixed pace (rule 19c), so the sensors stand still and the last ones are waited for.
+        world.devices.iter_mut().for_each(|device| device.load = device.capacity.cpu_usage_ppm);
+        from += 8 * world.n() as u64 * SECOND;
+    }
     world.run_until(from + 60 * SECOND);
     let first = world.stats;
     world.run_until(from + 120 * SECOND);

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(super) async fn peers<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<Vec<PeerView>>, Problem> {
+    app.node().look().await;
     let peers = app.node().peers().await?;
     let mut views = PeerView::all(&peers);
     let roles = app.node().registrar().map(Registrar::roles).unwrap_or_default();

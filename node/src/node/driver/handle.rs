@@ -30,6 +30,8 @@ use tokio::task::JoinSet;
 const ELSEWHERE_PAUSE: Duration = Duration::from_millis(300);
 /// Number of such queries at once for one caller.
 const ELSEWHERE_MAX: usize = 32;
+/// Time for the devices of a large cluster to send their readings; a phone's radio may take this long to wake.
+const READINGS_TIME: Duration = Duration::from_millis(250);
 
 /// Batches, each with the number of its tasks, and the members that did not answer.
 pub type BatchList = (Vec<(BatchId, u32)>, Vec<DeviceId>);
@@ -240,6 +242,20 @@ impl Handle {
     /// The members of the cluster, starting with this device.
     pub async fn peers(&self) -> Result<Vec<PeerReport>, DriverError> {
         self.ask(|answer| Request::Peers { answer }).await
+    }
+
+    /// Whether processor, memory and other readings of the other devices are current: in a large cluster, only while
+    /// somebody looks.
+    pub(crate) async fn has_readings(&self) -> bool {
+        self.ask(|answer| Request::Readings { look: false, answer }).await.unwrap_or(false)
+    }
+
+    /// Keeps the readings of the other devices current for a while. If they were not, gives the devices time to send
+    /// them.
+    pub(crate) async fn look(&self) {
+        if matches!(self.ask(|answer| Request::Readings { look: true, answer }).await, Ok(false)) {
+            tokio::time::sleep(READINGS_TIME).await;
+        }
     }
 
     /// The state of this node.

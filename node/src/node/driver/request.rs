@@ -70,6 +70,11 @@ pub(super) enum Request {
         limit: u32,
         answer: Answer<BatchList>,
     },
+    /// Whether the readings of other devices were current; `look` asks for them.
+    Readings {
+        look: bool,
+        answer: Answer<bool>,
+    },
     Peers {
         answer: Answer<Vec<PeerReport>>,
     },

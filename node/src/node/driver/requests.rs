@@ -60,6 +60,12 @@ impl Driver {
                 self.command(Command::Batch { batch, which }, Pending::Batch(answer));
             }
             Request::Batches { limit, answer } => self.command(Command::Batches { limit }, Pending::Batches(answer)),
+            Request::Readings { look, answer: to } => {
+                answer(to, Ok(self.core.view().has_readings()));
+                if look {
+                    self.feed(Input::Look);
+                }
+            }
             Request::Peers { answer: to } => {
                 let address = |device| self.peers.address(device).map(ToString::to_string);
                 let waits = |device| self.certified.waits(device);

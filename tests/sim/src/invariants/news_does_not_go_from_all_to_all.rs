@@ -1,5 +1,6 @@
-//! In a large cluster without failures, a device passes news of another member on to a few peers only, and tells all
-//! devices of its load less often the more there are.
+//! In a large cluster without failures, a device passes news of another member on to a few peers only, tells all
+//! devices of its load less often the more there are, and sends worse readings only when asked. A single task makes its
+//! coordinator ask a few devices, however wrong it is about all.
 
 use super::Broken;
 use crate::class::Class;
@@ -7,6 +8,9 @@ use crate::clock::SECOND;
 use crate::fault::CALM_BEFORE;
 use crate::world::World;
 use rc_scheduler::{Capacity, DeviceRecord, Effect, Message};
+
+/// Most devices that are asked for room for a single task.
+const ASKED_MAX: usize = 12;
 
 /// Checks an effect of a device, after all devices have met.
 pub fn check(world: &mut World, device: usize, effect: &Effect) -> Broken {
@@ -22,14 +26,29 @@ pub fn check(world: &mut World, device: usize, effect: &Effect) -> Broken {
                 return Err(format!("d{device} has passed news of one member on to {sent} peers"));
             }
         }
+        Effect::Send { to, message: Message::Want(_) } => {
+            let asked = world.oracle.asked_for_room.entry(device).or_default();
+            asked.insert(*to);
+            if asked.len() > ASKED_MAX && world.scripts.len() == 1 {
+                return Err(format!("d{device} has asked {} devices for room for one task", asked.len()));
+            }
+        }
+        Effect::Send { to, message: Message::Record(record) } => {
+            let load = record.capacity.cpu_usage_ppm;
+            let is_worse = world.oracle.shown_load.insert((device, *to), load).is_some_and(|last| load >= last);
+            if is_worse && !world.oracle.asked_for_room.values().any(|asked| asked.contains(&record.device)) {
+                return Err(format!("d{device} tells {to} that it is no less busy, and nobody has asked"));
+            }
+        }
         Effect::Gossip(record) => {
+            world.oracle.shown_load.retain(|(of, _), _| *of != device);
             // Half of the rule's pause leaves room for clocks that drift.
             let stretch = ((world.n() - 1) / config.all_beat_up_to) as u64;
             let Some((at, last)) = world.oracle.gossiped.insert(device, (world.now, record.clone())) else {
                 return Ok(());
             };
             let tasks = |record: &DeviceRecord| (record.active_tasks, record.queued_tasks, record.affinity.clone());
-            let pause = stretch * if tasks(&last) == tasks(record) { stretch.min(8) } else { 1 } * SECOND / 2;
+            let pause = stretch * if tasks(&last) == tasks(record) { stretch.min(8) * 60 } else { 1 } * SECOND / 2;
             let but_for_cpu = Capacity { cpu_usage_ppm: record.capacity.cpu_usage_ppm, ..last.capacity };
             if (&but_for_cpu, last.asks_internet) == (&record.capacity, record.asks_internet) && world.now - at < pause
             {

@@ -12,8 +12,24 @@ mutations! {
         "handler/capacity.rs": "if !is_for_all {" => "if !is_for_all && !MUTANT {";
     }
 
-    "readings of sensors go to all devices as often as changes of tasks" breaks "19b" in Scene("news-among-many") => {
-        "handler/capacity.rs": "if self.devices.has_other_tasks() {" => "if MUTANT || self.devices.has_other_tasks() {";
+    "readings of sensors go to all devices as often as changes of tasks" breaks "19c" in Scene("news-among-many") => {
+        "handler/capacity.rs": "if can_wait {" => "if can_wait && !MUTANT {";
+    }
+
+    "worse readings go to devices that have not asked" breaks "19c" in Scene("news-among-many") => {
+        "handler/readings.rs": "self.devices.is_underrated_by(*peer)" => "MUTANT || self.devices.is_underrated_by(*peer)";
+    }
+
+    "better readings go to nobody" breaks "19c" in Scene("readings-among-many") => {
+        "core.rs": "Timer::Readings => self.readings_due()," => "Timer::Readings => if !MUTANT { self.readings_due() },";
+    }
+
+    "a device grants room without its readings" breaks "19c" in Scene("readings-among-many") => {
+        "core.rs": "if want.count > 0 {" => "if want.count > 0 && !MUTANT {";
+    }
+
+    "a coordinator asks every device that looks better" breaks "19c" in Scene("all-look-idle") => {
+        "coordinator/place.rs": "self.peers.is_large() &&" => "!MUTANT && self.peers.is_large() &&";
     }
 
     "a device vouches for one that it does not listen to" breaks "19a" in Scene("a-silent-loss-among-many") => {
