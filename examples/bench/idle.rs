@@ -23,6 +23,10 @@ use std::time::{Duration, Instant};
 /// Time for start-up traffic (look-ups, first gossip) to end before measuring, and more for each node.
 const SETTLE: Duration = Duration::from_secs(12);
 const SETTLE_EACH: Duration = Duration::from_secs(1);
+/// More time for each node of a large cluster. Joining kept the shared processor busy, and it takes two pauses of rule
+/// 19c until all nodes have told each other that it is idle.
+const READINGS_EACH: Duration = Duration::from_secs(2);
+const LARGE: usize = 17;
 /// Time in which all bare networks must find each other, and more for each: every two connect, on one machine.
 const LINK_TIME_MAX: Duration = Duration::from_secs(30);
 const LINK_TIME_EACH: Duration = Duration::from_secs(2);
@@ -109,6 +113,9 @@ async fn bench(options: &Options) -> Result<()> {
     figure("all_know_each_other_s", begun.elapsed().as_secs_f64());
     let mut told = [Cost::default(), Cost::default()];
     settle(options.nodes).await;
+    if options.nodes >= LARGE {
+        tokio::time::sleep(READINGS_EACH * options.nodes as u32).await;
+    }
     for client in &mut clients {
         told[0].add_told(&client.get("/v1/cluster").await?);
     }

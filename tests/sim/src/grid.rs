@@ -54,6 +54,8 @@ pub(crate) struct Count {
     pub(crate) talk: Sum,
     /// Gossiped records, counted per receiver.
     pub(crate) gossip: Sum,
+    /// Milliseconds in which a device had anything to handle.
+    pub(crate) wakes: u64,
 }
 
 /// An attempt.
@@ -101,6 +103,8 @@ pub struct Grid {
     pub notices: Vec<(Micros, usize, Event)>,
     /// The last wake time of each core, and the stamp of the tick for it.
     ticks: Vec<(Option<Mono>, u64)>,
+    /// The millisecond in which each device last had anything to handle.
+    woken: Vec<u64>,
     gone: Vec<bool>,
     queue: BinaryHeap<Due>,
     next: u64,
@@ -151,6 +155,7 @@ impl Grid {
             notices: Vec::new(),
             machines,
             ticks: vec![(None, 0); devices],
+            woken: vec![0; devices],
             gone: vec![false; devices],
             queue: BinaryHeap::new(),
             next: 0,
@@ -360,6 +365,7 @@ impl Grid {
     }
 
     fn feed(&mut self, device: usize, input: Input) {
+        self.count.wakes += u64::from(std::mem::replace(&mut self.woken[device], self.now / MS) != self.now / MS);
         let now = self.clock();
         self.cores[device].handle(now, input);
         self.drain(device);

@@ -15,6 +15,10 @@ const TASKS: usize = 100;
 const TASK_EVERY: Micros = 20 * MS;
 /// Number of placements measured for each figure.
 const PICKS: usize = 200;
+/// Shortest time for which idle devices are watched, seconds.
+const IDLE_S_MIN: u64 = 60;
+/// Time between two changes of the processor use of an idle device, seconds.
+const READING_EVERY_S: u64 = 10;
 
 /// The costs measured at one cluster size.
 #[derive(Debug, Default)]
@@ -22,7 +26,7 @@ struct Row {
     devices: usize,
     meet_ms: u64,
     meet: Count,
-    idle_s: f64,
+    idle_s: u64,
     idle: Count,
     work: Count,
     task_ms: f64,
@@ -56,7 +60,7 @@ pub struct Cost {
 /// # Errors
 /// The cluster did not settle.
 pub fn cost(devices: usize) -> Result<Cost, String> {
-    let row = measure(devices)?;
+    let row = measure(devices, false)?;
     let (tasks, devices) = (TASKS as f64, devices as f64);
     Ok(Cost {
         facts: row.work.facts.messages as f64 / tasks,
@@ -80,13 +84,13 @@ pub fn print(sizes: Option<&str>) -> Result<(), String> {
     let mut rows = Vec::new();
     for devices in sizes {
         eprintln!("{devices} devices …");
-        rows.push(measure(devices)?);
+        rows.push(measure(devices, true)?);
     }
     table(&rows);
     Ok(())
 }
 
-fn measure(devices: usize) -> Result<Row, String> {
+fn measure(devices: usize, with_idle: bool) -> Result<Row, String> {
     let mut row = Row { devices, ..Row::default() };
     let mut grid = Grid::new(devices);
     (0..devices - 1).for_each(|device| grid.come(device));
@@ -100,10 +104,15 @@ fn measure(devices: usize) -> Result<Row, String> {
 
     // Wait until the first gossip and the first comparison of records are over.
     grid.run_to(grid.now + 3 * SECOND);
-    grid.take();
-    let idle = if devices > 300 { 2 } else { 10 };
-    grid.run_to(grid.now + idle * SECOND);
-    (row.idle, row.idle_s) = (grid.take(), idle as f64);
+    if with_idle {
+        // Every device sends better readings at most once in this time (rule 19c).
+        let stretch = (devices as u64 - 1) / 8;
+        row.idle_s = (stretch * stretch.min(8)).max(IDLE_S_MIN);
+        idle(&mut grid, devices, row.idle_s);
+        grid.take();
+        idle(&mut grid, devices, row.idle_s);
+    }
+    row.idle = grid.take();
 
     for task in 0..TASKS {
         grid.submit(task * devices / TASKS % devices);
@@ -138,6 +147,17 @@ fn measure(devices: usize) -> Result<Row, String> {
     let equal: Vec<_> = equal.collect();
     row.pick_equal_us = time_picks(&equal);
     Ok(row)
+}
+
+/// Lets time pass without tasks. Other programs use 0, 10, 20 or 30 % of each processor, drawn anew now and then.
+fn idle(grid: &mut Grid, devices: usize, seconds: u64) {
+    let (mut rng, begun) = (Rng::new(grid.now), grid.now);
+    let changes = devices as u64 * seconds / READING_EVERY_S;
+    for change in 0..changes {
+        let usage = rng.index(4) as u32 * 100_000;
+        grid.change(change as usize % devices, |capacity| capacity.cpu_usage_ppm = Some(usage));
+        grid.run_to(begun + seconds * SECOND * (change + 1) / changes);
+    }
 }
 
 /// Mean time from a submit to the end of its task, in milliseconds.
@@ -189,12 +209,14 @@ fn table(rows: &[Row]) {
     line("to accept and place a task, µs of processor time", &|row| format!("{:.0}", row.submit_us));
     line("choosing one of all devices, all different, µs", &|row| format!("{:.1}", row.pick_us));
     line("choosing one of all devices, all equal, µs", &|row| format!("{:.1}", row.pick_equal_us));
-    let per_second = |row: &Row, count: u64| format!("{:.1}", count as f64 / row.idle_s / row.devices as f64);
+    let per_second = |row: &Row, count: u64| format!("{:.1}", count as f64 / (row.idle_s as f64 * row.devices as f64));
+    line("idle: wake-ups per device and second", &|row| per_second(row, row.idle.wakes));
     line("idle: heartbeats sent per device and second", &|row| per_second(row, row.idle.beats.messages));
     line("idle: bytes of heartbeats per device and second", &|row| per_second(row, row.idle.beats.bytes));
-    line("idle: bytes of other messages per device and second", &|row| {
-        per_second(row, row.idle.facts.bytes + row.idle.talk.bytes + row.idle.gossip.bytes)
+    line("idle: other messages per device and second", &|row| {
+        per_second(row, row.idle.facts.messages + row.idle.talk.messages + row.idle.gossip.messages)
     });
+    line("bytes of them", &|row| per_second(row, row.idle.facts.bytes + row.idle.talk.bytes + row.idle.gossip.bytes));
     line("one more device joins: until it and all others know each other, ms", &|row| row.meet_ms.to_string());
     line("messages per device for that, without heartbeats", &|row| {
         per_device(row, row.meet.talk.messages + row.meet.facts.messages)
