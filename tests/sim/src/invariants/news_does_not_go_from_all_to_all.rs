@@ -9,8 +9,8 @@ use crate::fault::CALM_BEFORE;
 use crate::world::World;
 use rc_scheduler::{Capacity, DeviceRecord, Effect, Message};
 
-/// Most devices that are asked for room for a single task.
-const ASKED_MAX: usize = 12;
+/// Most devices that are asked for room for a single task: two at first, and two after each of eight answers.
+const ASKED_MAX: usize = 18;
 
 /// Checks an effect of a device, after all devices have met.
 pub fn check(world: &mut World, device: usize, effect: &Effect) -> Broken {

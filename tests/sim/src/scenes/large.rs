@@ -89,7 +89,7 @@ pub(super) fn readings(seed: u64) -> Scenario {
 
 /// All devices have become busy, so each one that the coordinator has not asked looks better than those that it has.
 pub(super) fn all_look_idle(seed: u64) -> Scenario {
-    let (mut scenario, _, _) = one_task(seed, 16, Class::None, SECOND);
+    let (mut scenario, _, _) = one_task(seed, 22, Class::None, SECOND);
     (0..scenario.devices.len()).for_each(|device| load_changes(&mut scenario, device, [IDLE, BUSY]));
     scenario.scripts.values_mut().for_each(|script| script.spec.requirements.only_devices.clear());
     scenario
