@@ -16,7 +16,7 @@ mutations! {
         "handler/capacity.rs": "if can_wait {" => "if can_wait && !MUTANT {";
     }
 
-    "worse readings go to devices that have not asked" breaks "19c" in Scene("news-among-many") => {
+    "worse readings go to devices that have not asked" breaks "19c" in Scene("readings-among-many") => {
         "handler/readings.rs": "self.devices.is_underrated_by(*peer)" => "MUTANT || self.devices.is_underrated_by(*peer)";
     }
 
