@@ -2,6 +2,7 @@
 
 use crate::api::Api;
 use crate::device::Device;
+use crate::host::Host;
 use crate::net::{self, Family, Net};
 use crate::pace::Pace;
 pub use crate::wait::PATIENCE;
@@ -10,16 +11,18 @@ use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
 
 /// The devices' names, in order.
 pub const NAMES: [&str; 10] = ["attic", "barn", "cellar", "den", "eaves", "foyer", "garage", "hall", "inn", "jetty"];
 
-/// Devices and their network. The order of the fields matters: nodes are dropped before their namespaces.
+/// Devices, their hosts and their network. The order of the fields matters: nodes are dropped before their namespaces.
 pub struct Lan {
     pub devices: Vec<Device>,
+    pub hosts: Vec<Host>,
     pub net: Net,
     pub dir: TempDir,
 }
@@ -41,45 +44,64 @@ impl Lan {
         }
         let net = Net::new(count, family);
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let device = |host: usize| Device::new(dir.path(), NAMES[host], &["ip", "netns", "exec", &net.host(host)]);
-        let devices = (0..count).map(device).collect();
-        Some(Self { devices, net, dir })
+        let mut lan = Self { devices: Vec::new(), hosts: Vec::new(), net, dir };
+        fs::create_dir(lan.shared()).expect("it is new");
+        fs::set_permissions(lan.shared(), fs::Permissions::from_mode(0o777)).expect("it is ours");
+        for (number, name) in NAMES[..count].iter().enumerate() {
+            let files = lan.dir.path().join(name).with_extension("files");
+            let host = Host::new(name, &lan.net.host(number), &files, &lan.shared());
+            let login = host.login();
+            let mut device = Device::new(lan.dir.path(), name, &login.iter().map(String::as_str).collect::<Vec<_>>());
+            device.program = "rc-node".into();
+            // The node uses the default data directory of its user. The test reaches it through this link.
+            symlink(host.path(".local/share/rc-node"), &device.dir).expect("it is new");
+            lan.devices.push(device);
+            lan.hosts.push(host);
+        }
+        Some(lan)
+    }
+
+    /// The only directory that the test and all hosts have in common.
+    pub fn shared(&self) -> PathBuf {
+        self.dir.path().join("shared")
     }
 
     /// A cluster of `count` devices that are started and see each other.
     pub fn cluster(count: usize, flags: &[&str]) -> Option<Self> {
-        Self::cluster_of(count, |_| flags.iter().map(ToString::to_string).collect())
-    }
-
-    fn cluster_of(count: usize, flags: impl Fn(&str) -> Vec<String>) -> Option<Self> {
         let mut lan = Self::new(count, Family::Both)?;
-        let all: Vec<_> = (0..count).collect();
-        lan.join(&all);
-        for device in &mut lan.devices {
-            device.flags = flags(&device.name);
-        }
-        lan.start(&all);
-        lan.all_see_all();
+        lan.start_cluster(|_| flags.iter().map(ToString::to_string).collect());
         Some(lan)
     }
 
-    /// The same with commands allowed. They may read and write two directories below the returned one: `all`, which the
+    /// Joins all devices, starts each with the flags for its name, and waits until they see each other.
+    pub fn start_cluster(&mut self, flags: impl Fn(&str) -> Vec<String>) {
+        let all: Vec<_> = (0..self.devices.len()).collect();
+        self.join(&all);
+        for device in &mut self.devices {
+            device.flags = flags(&device.name);
+        }
+        self.start(&all);
+        self.all_see_all();
+    }
+
+    /// A cluster with commands allowed. They may read and write two directories below the returned one: `all`, which the
     /// hosts share, and one with the name of the host.
     pub fn with_commands(count: usize) -> Option<(Self, TempDir)> {
-        let place = tempfile::tempdir().expect("room");
+        let mut lan = Self::new(count, Family::Both)?;
+        let place = tempfile::tempdir_in(lan.shared()).expect("room");
         for name in NAMES.iter().chain(&["all"]) {
             let path = place.path().join(name);
             fs::create_dir(&path).expect("it is new");
             // Commands run as an unprivileged user.
             fs::set_permissions(&path, fs::Permissions::from_mode(0o777)).expect("it is ours");
         }
-        fs::set_permissions(place.path(), fs::Permissions::from_mode(0o755)).expect("it is ours");
+        fs::set_permissions(place.path(), fs::Permissions::from_mode(0o777)).expect("it is ours");
         let path = |name: &str| place.path().join(name).to_str().expect("a path of ours").to_owned();
-        let lan = Self::cluster_of(count, |name| {
+        lan.start_cluster(|name| {
             let (all, own) = (path("all"), path(name));
             let flags = ["--allow", "command,read_files,write_files", "--allowed-path", &all, "--allowed-path", &own];
             flags.map(str::to_owned).to_vec()
-        })?;
+        });
         Some((lan, place))
     }
 

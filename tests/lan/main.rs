@@ -1,5 +1,6 @@
-//! Scenarios on a LAN: the real binary on hosts made of network namespaces. They need root, `ip` and `nft`. Without
-//! these they say so and pass, except in CI. They use only the command line and the API, no code of the project.
+//! Scenarios on a LAN: the real binary on hosts made of namespaces, each with its own files, programs and link. They
+//! need root and the programs in `net::PROGRAMS`. Without these they say so and pass, except in CI. They use only the
+//! command line and the API, no code of the project.
 
 mod acceptor;
 #[path = "../rig/api.rs"]
@@ -12,6 +13,8 @@ mod discovery;
 mod failover;
 mod failure;
 mod flow;
+mod host;
+mod hosts;
 mod lan;
 mod logs;
 mod net;

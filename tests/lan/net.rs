@@ -3,14 +3,28 @@
 //!
 //! Knows addresses, links and packet filters, but not what runs on the hosts.
 
+use crate::wait::{PATIENCE, until};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
+use std::collections::HashMap;
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
+use tempfile::TempDir;
+
+/// The programs that a LAN needs, each with its Debian package.
+const PROGRAMS: [(&str, &str); 7] = [
+    ("ip", "iproute2"),
+    ("tc", "iproute2"),
+    ("nft", "nftables"),
+    ("nsenter", "util-linux"),
+    ("ping", "iputils-ping"),
+    ("vde_switch", "vde-switch"),
+    ("wirefilter", "vde-wirefilter"),
+];
 
 /// Tells the LANs of one process apart.
 static COUNT: AtomicU32 = AtomicU32::new(0);
@@ -24,11 +38,39 @@ pub enum Family {
     V6,
 }
 
+/// The quality of a host's link, the same in each direction. The default is a perfect link.
+#[derive(Clone, Copy, Default)]
+pub struct Link {
+    pub delay_ms: u32,
+    /// The delay varies by this much, up and down. Packets stay in order.
+    pub jitter_ms: u32,
+    pub loss_percent: u32,
+    /// The bandwidth in Mbit/s, with a queue for 100 ms.
+    pub mbit: Option<u32>,
+}
+
+/// The processes that delay and drop the packets of one link, because many kernels lack `netem`.
+struct Wire {
+    processes: Vec<Child>,
+    sockets: TempDir,
+}
+
+impl Drop for Wire {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            // It may have ended already.
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
 /// The namespaces. They are deleted when this is dropped.
 pub struct Net {
     tag: String,
     hosts: usize,
     family: Family,
+    wires: HashMap<usize, Wire>,
 }
 
 /// Why this machine cannot make a LAN; `None` if it can.
@@ -39,10 +81,10 @@ pub fn missing() -> Option<String> {
     if fs::metadata("/proc/self").map_or(1, |meta| meta.uid()) != 0 {
         return Some("needs root".to_owned());
     }
-    for (program, argument) in [("ip", "-Version"), ("nft", "--version")] {
-        let ran = Command::new(program).arg(argument).stdout(Stdio::null()).stderr(Stdio::null()).status();
-        if !ran.is_ok_and(|status| status.success()) {
-            return Some(format!("needs the program `{program}`"));
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    for (program, package) in PROGRAMS {
+        if !std::env::split_paths(&path).any(|dir| dir.join(program).exists()) {
+            return Some(format!("needs the program `{program}` (Debian: {package})"));
         }
     }
     let count = COUNT.fetch_add(1, Ordering::Relaxed);
@@ -109,7 +151,7 @@ impl Net {
         sweep();
         let count = COUNT.fetch_add(1, Ordering::Relaxed);
         // Created first, so that dropping it removes whatever was made if a later step fails.
-        let net = Self { tag: format!("rc{}-{count}", std::process::id()), hosts, family };
+        let net = Self { tag: format!("rc{}-{count}", std::process::id()), hosts, family, wires: HashMap::new() };
         let switch = net.switch();
         ip(&format!("netns add {switch}"));
         ip(&format!("-n {switch} link add br0 type bridge mcast_snooping 0"));
@@ -167,6 +209,57 @@ impl Net {
     /// Plugs the cable in again.
     pub fn link_up(&self, host: usize) {
         ip(&format!("-n {} link set p{host} up", self.switch()));
+    }
+
+    /// Sets the quality of a host's link. Packets that are under way may be lost.
+    pub fn shape(&mut self, host: usize, link: Link) {
+        let switch = self.switch();
+        for (namespace, interface) in [(self.host(host), "eth0".to_owned()), (switch.clone(), format!("p{host}"))] {
+            let queue =
+                link.mbit.map_or("pfifo".to_owned(), |mbit| format!("tbf rate {mbit}mbit burst 16kb latency 100ms"));
+            ip(&format!("netns exec {namespace} tc qdisc replace dev {interface} root {queue}"));
+        }
+        if self.wires.remove(&host).is_some() {
+            ip(&format!("-n {switch} link set p{host} master br0"));
+            for part in ["near", "far", "own"] {
+                ip(&format!("-n {switch} link delete {part}{host}"));
+            }
+        }
+        if link.delay_ms + link.jitter_ms + link.loss_percent > 0 {
+            self.wires.insert(host, self.insert_wire(host, link));
+        }
+    }
+
+    /// Leads a host's packets over a bridge of its own, a tap, `wirefilter` and another tap to the common bridge.
+    fn insert_wire(&self, host: usize, link: Link) -> Wire {
+        let (switch, near, far) = (self.switch(), format!("near{host}"), format!("far{host}"));
+        ip(&format!("-n {switch} link add own{host} up type bridge mcast_snooping 0"));
+        for (tap, bridge) in [(&near, format!("own{host}")), (&far, "br0".to_owned())] {
+            ip(&format!("-n {switch} tuntap add {tap} mode tap"));
+            ip(&format!("-n {switch} link set {tap} master {bridge} up"));
+        }
+        let mut wire = Wire { processes: Vec::new(), sockets: tempfile::tempdir().expect("room") };
+        let hub = wire.sockets.path().join("hub");
+        let mut start = |line: String| {
+            let mut command = Command::new("ip");
+            // Both programs end when their input does.
+            command.args(["netns", "exec", &switch]).args(line.split(' ')).stdin(Stdio::piped()).stdout(Stdio::null());
+            wire.processes.push(command.spawn().expect("it starts"));
+        };
+        // Only the second end of `wirefilter` can be a tap.
+        start(format!("vde_switch --hub --tap {near} --sock {}", hub.display()));
+        until("vde_switch listens", PATIENCE, || fs::metadata(hub.join("ctl")).map_err(|error| error.to_string()));
+        let Link { delay_ms, jitter_ms, loss_percent, .. } = link;
+        start(format!("wirefilter -v {}:tap://{far} -d {delay_ms}+{jitter_ms} -l {loss_percent}", hub.display()));
+        for tap in [&near, &far] {
+            until("the bridge forwards to the tap", PATIENCE, || {
+                let shown = Command::new("ip").args(["-n", &switch, "-d", "link", "show", tap]).output();
+                let shown = String::from_utf8_lossy(&shown.expect("it ran before").stdout).into_owned();
+                if shown.contains("LOWER_UP") && shown.contains("state forwarding") { Ok(()) } else { Err(shown) }
+            });
+        }
+        ip(&format!("-n {switch} link set p{host} master own{host}"));
+        wire
     }
 
     /// Drops what a host receives from some others, IPv4 and IPv6. They still receive what it sends.

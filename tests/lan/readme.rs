@@ -1,12 +1,11 @@
-//! Tests the commands of README.md: reads them from the file and runs them, in order, on three fresh devices.
+//! Tests the commands of README.md: reads them from the file and runs them, in order, as the users of three fresh hosts.
 
-use crate::device::{Said, finish};
 use crate::lan::{Lan, NAMES};
 use crate::net::Family;
 use crate::wait::until;
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 const HOSTS: usize = 3;
@@ -22,34 +21,6 @@ fn blocks(heading: &str) -> Vec<Vec<String>> {
     let fenced = section.split("```").skip(1).step_by(2);
     let shell = fenced.filter_map(|block| block.strip_prefix("sh\n"));
     shell.map(|block| block.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect()).collect()
-}
-
-/// A line in a shell of a device where rc-node was installed a moment ago.
-fn shell(lan: &Lan, host: usize, line: &str) -> Command {
-    let mut shell = Command::new("ip");
-    shell.args(["netns", "exec", &lan.net.host(host), "sh", "-c", line]);
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("RC_") || text.starts_with("XDG_") {
-            shell.env_remove(&name);
-        }
-    }
-    let binary = Path::new(env!("CARGO_BIN_EXE_rc-node")).parent().expect("it lies in a directory");
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let path = [binary.to_owned()].into_iter().chain(std::env::split_paths(&path));
-    shell.env("PATH", std::env::join_paths(path).expect("a path"));
-    let home = lan.dir.path().join(NAMES[host]);
-    fs::create_dir_all(&home).expect("room");
-    // The hosts are one machine: they share its name, and its battery, which may be low.
-    shell.current_dir(&home).env("HOME", &home).env("RC_NODE_NAME", NAMES[host]);
-    shell.env("RC_NODE_POLICY", "battery.min=off; charge_only=off; temp.max=off");
-    shell
-}
-
-fn works(lan: &Lan, host: usize, line: &str) -> Said {
-    let said = finish(shell(lan, host, line), b"");
-    assert_eq!(said.code, 0, "on {}: {line}\n{}{}", NAMES[host], said.out, said.err);
-    said
 }
 
 /// A node in a terminal of its own, closed at the end.
@@ -69,7 +40,7 @@ impl Terminal {
         let path = lan.dir.path().join(NAMES[host]).with_extension("log");
         let log = File::create(&path).expect("room");
         // Without the shell between, killing the child kills the node.
-        let mut command = shell(lan, host, &format!("exec {line}"));
+        let mut command = lan.hosts[host].shell(&format!("exec {line}"));
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("a file")).stderr(log);
         let mut terminal = Self(command.spawn().expect("it starts"));
         let (ticket, _) = until("the node prints a ticket", PATIENCE, || {
@@ -104,14 +75,14 @@ fn a_newcomer_types_what_the_readme_says_and_it_works() {
                 terminals.push(terminal);
                 ticket.get_or_insert(printed);
             } else {
-                works(&lan, host, &line);
+                lan.hosts[host].run(&line);
             }
         }
     }
     assert_eq!(terminals.len(), HOSTS, "each device runs a node");
     for host in 0..HOSTS {
         until("it sees all devices", PATIENCE, || {
-            let peers = works(&lan, host, "rc-node peers -o json").json();
+            let peers = lan.hosts[host].say("rc-node peers -o json").json();
             let up = |peer: &&serde_json::Value| !matches!(peer["state"].as_str(), Some("suspect" | "dead") | None);
             let seen = peers.as_array().into_iter().flatten().filter(up).count();
             if seen == HOSTS { Ok(()) } else { Err(format!("{peers:#}")) }
@@ -119,8 +90,7 @@ fn a_newcomer_types_what_the_readme_says_and_it_works() {
     }
     for host in 0..HOSTS {
         for line in using.iter().flatten() {
-            let said = works(&lan, host, line);
-            assert!(!said.out.trim().is_empty(), "{line} prints nothing: {said:?}");
+            assert!(!lan.hosts[host].run(line).trim().is_empty(), "{line} prints nothing");
         }
     }
 }
