@@ -4,6 +4,7 @@ pub(crate) mod archive;
 pub(crate) mod boxed;
 pub mod clock;
 pub(crate) mod disk_space;
+pub(crate) mod file_details;
 pub(crate) mod local;
 pub(crate) mod manual;
 pub(crate) mod near;
@@ -12,6 +13,7 @@ pub(crate) mod outgoing;
 pub(crate) mod pairs;
 #[cfg(unix)]
 pub(crate) mod processes;
+pub(crate) mod shell;
 pub(crate) mod text;
 pub(crate) mod timestamp;
 pub mod units;

@@ -12,6 +12,7 @@ mod files;
 mod interrupt;
 mod logs;
 mod manual;
+mod notices;
 mod outlet;
 mod output;
 mod progress;

@@ -29,6 +29,7 @@ pub const ALL: &[(&str, Parser)] = &[
     ("configuration", configuration),
     ("flow_file", flow_file),
     ("holes", placeholders),
+    ("shell_line", shell_line),
 ];
 
 /// Size limit for blobs in this target.
@@ -118,7 +119,15 @@ fn placeholders(bytes: &[u8]) {
     if let Ok(filled) = fill(payload, &left, 1 << 20) {
         let is = serde_json::from_str::<&serde_json::value::RawValue>(&filled).is_ok();
         assert!(is || !was, "{payload:?} became {filled:?}");
+        drop(crate::running::passed_files::with_passed_files("command", payload, filled, &left));
     }
+}
+
+/// A line for the shell. The placeholders in it must be where they are reported.
+fn shell_line(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    let line = crate::base::shell::ShellLine::read(&text, |at, _| text[at..].starts_with("{}").then_some(((), 2)));
+    assert!(line.placeholders.iter().all(|found| &text[found.range.clone()] == "{}"), "{text:?}");
 }
 
 fn units(bytes: &[u8]) {

@@ -6,6 +6,7 @@ pub mod executor;
 pub mod fill;
 pub mod handlers;
 pub mod live;
+pub(crate) mod passed_files;
 pub mod placeholder;
 pub mod sandbox;
 pub(crate) mod spelling;

@@ -202,9 +202,9 @@ fn files_go_with_each_command_and_come_back() {
     let to = here.path().join("again");
     let said = trio.nodes[2].say(&["batch", "files", "last", to.to_str().expect("UTF-8")]);
     assert!(said.code == 0 && said.err.contains("3 files") && to.join("up/one").exists(), "{said:?}");
-    let script = "touch {}.left same; [ {} = a ]";
+    let script = "touch {}.left; echo {} >same; [ {} = a ]";
     let said = run(&["--out", "*.left", "--out", "same", "--wait=120s", "--", "sh", "-c", script], b"a\nb\n");
-    assert!(said.code == 1 && said.err.contains("the name of one that was just written: 1"), "{said:?}");
+    assert!(said.code == 1 && said.err.contains("same is already the result of another task"), "{said:?}");
     assert!(["a.left", "b.left", "same"].iter().all(|name| here.path().join(name).exists()), "of the failed one, too");
     let said = run(&["--in", "{}", "--", "cat", "{}"], b"in/one\nin/missing\n");
     assert!(said.code == 2 && said.err.contains("in/missing"), "{said:?}");

@@ -28,6 +28,7 @@ mod gate;
 mod identity;
 mod input;
 mod invitation;
+mod kept_files;
 mod logs;
 mod long_output;
 mod map;

@@ -91,15 +91,17 @@ fn failures_are_counted_and_named_and_only_the_rest_is_done_again() {
     });
     first.kill().expect("it can be killed");
     first.wait().expect("a child");
-    fs::remove_file(here.path().join("a.done")).expect("it was written");
+    write("a.done", "edited");
     write("c", "true");
     let said = finish(run(&["--resume"]), b"");
     assert_eq!(said.code, 2, "two files failed: {said:?}");
     assert!(said.err.contains("b failed: the command exited with code 3") && said.err.contains("\n  no\n"), "{said:?}");
     assert!(said.err.contains("missing failed: no such file") && said.err.contains("1 done before"), "{said:?}");
-    assert_eq!(["a", "b", "c", "d"].map(|name| is_there(&format!("{name}.done"))), [false, false, true, true]);
+    assert_eq!(["a", "b", "c", "d"].map(|name| is_there(&format!("{name}.done"))), [true, false, true, true]);
+    let read = |name: &str| fs::read_to_string(here.path().join(name)).expect("it was written");
+    assert_eq!(read("a.done"), "edited");
     let said = finish(run(&[]), b"");
-    assert!(said.code == 2 && is_there("a.done") && said.err.contains("--resume skips"), "{said:?}");
+    assert!(said.code == 2 && read("a.done") == "true" && said.err.contains("--resume skips"), "{said:?}");
 }
 
 #[test]
@@ -154,9 +156,9 @@ fn new_files_of_a_directory_are_done_once_also_after_a_crash() {
     // The journal has a line for each file that is not new any more.
     let noted = |files: usize| {
         until("the files are noted", PATIENCE, || {
-            let journal = fs::read_dir(trio.nodes[0].dir.join("map")).ok().and_then(|mut all| all.next()?.ok());
+            let journal = fs::read_dir(trio.nodes[0].dir.join("watch")).ok().and_then(|mut all| all.next()?.ok());
             let text = journal.and_then(|file| fs::read_to_string(file.path()).ok()).unwrap_or_default();
-            let lines = text.lines().filter(|line| line.len() == 32).count();
+            let lines = text.lines().filter(|line| !line.is_empty()).count();
             if lines == files { Ok(()) } else { Err(format!("{lines} lines")) }
         });
     };
@@ -164,23 +166,22 @@ fn new_files_of_a_directory_are_done_once_also_after_a_crash() {
     let mut first = watch();
     noted(1);
     fs::write(path("in/it's one"), "one").expect("room");
-    // The file, and its copy in the same directory.
-    noted(3);
+    noted(2);
     assert_eq!(read("it's one"), "ONE");
     first.kill().expect("it can be killed");
     first.wait().expect("a child");
     fs::remove_file(path("out/it's one")).expect("it was written");
     fs::write(path("in/two"), "two").expect("room");
     let mut second = watch();
-    noted(5);
+    noted(3);
     fs::write(path("in/three"), "three").expect("room");
-    noted(7);
+    noted(4);
     assert_eq!((read("two"), read("three")), ("TWO".to_owned(), "THREE".to_owned()));
     second.kill().expect("it can be killed");
     second.wait().expect("a child");
     assert!(!path("out/before").exists() && !path("out/it's one").exists(), "neither is done again");
     let tasks = trio.nodes[0].json(&["ps"]);
-    assert_eq!(tasks.as_array().map(Vec::len), Some(3), "{tasks:#}");
+    assert_eq!(tasks.as_array().map(Vec::len), Some(3), "the copies are no new files: {tasks:#}");
 }
 
 #[test]
@@ -212,6 +213,8 @@ fn mistakes_are_named_before_anything_runs() {
     for (args, code, why) in [
         (&["sh -c 'cat {}'"][..], 2, "already"),
         (&[" "], 2, "empty"),
+        (&["cat", ":::"], 2, "put the command in quotes"),
+        (&["--out", "{%}.txt", "cat"], 2, "GNU parallel"),
         (&["--in", "nothing", "cat"], 2, "nothing"),
         (&["--idempotency-key", "k", "cat"], 2, "for a single task"),
         (&["cat"], 125, "no device can run this command"),
@@ -229,13 +232,18 @@ pub fn session(node: &Device, here: &Path, page: &str, heading: &str) -> Said {
     let (_, rest) = text.split_once(&format!("# {heading}\n")).unwrap_or_else(|| panic!("no section {heading:?}"));
     let section = rest.split("\n#").next().unwrap_or_default();
     let block = section.split("```sh\n").last().and_then(|rest| rest.split("```").next()).expect("a block");
+    finish(shell(node, here, block), b"")
+}
+
+/// A shell in which `rc-node` is that of a device.
+pub fn shell(node: &Device, here: &Path, script: &str) -> Command {
     let binary = Path::new(env!("CARGO_BIN_EXE_rc-node")).parent().expect("it lies in a directory");
     let path = std::env::var_os("PATH").unwrap_or_default();
     let path = std::env::join_paths([binary.to_owned()].into_iter().chain(std::env::split_paths(&path)));
     let mut shell = Command::new("sh");
-    shell.args(["-ec", block]).current_dir(here).env("PATH", path.expect("a path"));
+    shell.args(["-ec", script]).current_dir(here).env("PATH", path.expect("a path"));
     shell.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &node.dir);
-    finish(shell, b"")
+    shell
 }
 
 #[test]

@@ -26,5 +26,6 @@ mod relay;
 mod silence;
 mod soak;
 mod split;
+mod user_files;
 #[path = "../rig/wait.rs"]
 mod wait;

@@ -11,6 +11,10 @@ const BLOCK_BYTES: usize = 512;
 const NAME_BYTES: usize = 100;
 /// Longest name that is read.
 const NAME_BYTES_MAX: u64 = 64 * 1024;
+/// The end of a header, which tar leaves unused, holds the fraction of a date. Older versions refuse the extended
+/// headers in which tar would store it.
+const NANOSECONDS: std::ops::Range<usize> = 500..512;
+const SECOND_NS: u64 = 1_000_000_000;
 /// The first size in bytes that does not fit into eleven octal digits.
 #[cfg(any(unix, test))]
 const OCTAL_END: u64 = 1 << 33;
@@ -22,10 +26,10 @@ pub(crate) struct Entry {
     pub(crate) path: Vec<u8>,
     /// Length of the content.
     pub(crate) bytes: u64,
-    /// Whether it is a program.
-    pub(crate) executable: bool,
-    /// Last change, seconds since 1970.
-    pub(crate) modified: u64,
+    /// Its permissions.
+    pub(crate) mode: u32,
+    /// Last change, nanoseconds since 1970. An earlier date is stored as 0.
+    pub(crate) modified_ns: i64,
 }
 
 impl Entry {
@@ -43,8 +47,7 @@ impl Entry {
             out.write_all(padding(name.len() as u64)).await?;
         }
         let name = &self.path[..self.path.len().min(NAME_BYTES)];
-        let mode = if self.executable { 0o755 } else { 0o644 };
-        out.write_all(&block(name, b'0', mode, self.bytes, self.modified)).await?;
+        out.write_all(&block(name, b'0', self.mode, self.bytes, self.modified_ns)).await?;
         if tokio::io::copy(&mut content.take(self.bytes), out).await? != self.bytes {
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "a file became shorter while it was read"));
         }
@@ -74,9 +77,10 @@ impl Entry {
                 b'0' => {
                     let mut path = long.take().unwrap_or_else(|| block[..NAME_BYTES].to_vec());
                     path.truncate(path.iter().position(|byte| *byte == 0).unwrap_or(path.len()));
-                    let executable = number(&block[100..108]).ok_or_else(damaged)? & 0o100 != 0;
-                    let modified = number(&block[136..148]).unwrap_or(0);
-                    return Ok(Some(Self { path, bytes, executable, modified }));
+                    let mode = number(&block[100..108]).and_then(|mode| mode.try_into().ok()).ok_or_else(damaged)?;
+                    let [seconds, rest] = [136..148, NANOSECONDS].map(|field| number(&block[field]).unwrap_or(0));
+                    let modified_ns = seconds.saturating_mul(SECOND_NS).saturating_add(rest).try_into();
+                    return Ok(Some(Self { path, bytes, mode, modified_ns: modified_ns.unwrap_or(i64::MAX) }));
                 }
                 _ => return Err(damaged()),
             }
@@ -108,10 +112,10 @@ fn padding(bytes: u64) -> &'static [u8] {
 }
 
 #[cfg(any(unix, test))]
-fn block(name: &[u8], kind: u8, mode: u64, bytes: u64, modified: u64) -> [u8; BLOCK_BYTES] {
+fn block(name: &[u8], kind: u8, mode: u32, bytes: u64, modified_ns: i64) -> [u8; BLOCK_BYTES] {
     let mut block = [0; BLOCK_BYTES];
     block[..name.len()].copy_from_slice(name);
-    octal(&mut block[100..108], mode);
+    octal(&mut block[100..108], mode.into());
     // The owner and the group.
     octal(&mut block[108..116], 0);
     octal(&mut block[116..124], 0);
@@ -121,7 +125,9 @@ fn block(name: &[u8], kind: u8, mode: u64, bytes: u64, modified: u64) -> [u8; BL
         block[124] = 0x80;
         block[128..136].copy_from_slice(&bytes.to_be_bytes());
     }
-    octal(&mut block[136..148], modified.min(OCTAL_END - 1));
+    let modified_ns = u64::try_from(modified_ns).unwrap_or(0);
+    octal(&mut block[136..148], (modified_ns / SECOND_NS).min(OCTAL_END - 1));
+    octal(&mut block[NANOSECONDS], modified_ns % SECOND_NS);
     block[156] = kind;
     block[257..265].copy_from_slice(b"ustar  \0");
     let sum = sum(&block);
@@ -155,16 +161,16 @@ fn number(field: &[u8]) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn entry(path: &[u8], bytes: u64, executable: bool) -> Entry {
-        Entry { path: path.to_vec(), bytes, executable, modified: 1_700_000_000 }
+    fn entry(path: &[u8], bytes: u64, mode: u32) -> Entry {
+        Entry { path: path.to_vec(), bytes, mode, modified_ns: 1_700_000_000_999_999_999 }
     }
 
     #[tokio::test]
     async fn files_come_out_as_they_went_in() {
         let files = [
-            (entry(b"one.txt", 5, false), vec![b'a'; 5]),
-            (entry(b"sub/caf\xe9", 0, true), Vec::new()),
-            (entry(&[b'x'; 300], 1024, false), vec![b'b'; 1024]),
+            (entry(b"one.txt", 5, 0o644), vec![b'a'; 5]),
+            (entry(b"sub/caf\xe9", 0, 0o750), Vec::new()),
+            (entry(&[b'x'; 300], 1024, 0o644), vec![b'b'; 1024]),
         ];
         let mut archive = Vec::new();
         for (entry, content) in &files {
@@ -185,8 +191,8 @@ mod tests {
     #[tokio::test]
     async fn sizes_of_films_fit() {
         for bytes in [OCTAL_END - 1, OCTAL_END, 50_000_000_000] {
-            let film = entry(b"film.mkv", bytes, false);
-            let written = block(&film.path, b'0', 0o644, bytes, film.modified);
+            let film = entry(b"film.mkv", bytes, 0o644);
+            let written = block(&film.path, b'0', 0o644, bytes, film.modified_ns);
             assert_eq!(Entry::read(&mut &written[..]).await.unwrap(), Some(film));
         }
     }
@@ -194,8 +200,8 @@ mod tests {
     #[tokio::test]
     async fn damaged_archives_are_refused() {
         let mut archive = Vec::new();
-        entry(b"one.txt", 5, false).write(&b"aaaaa"[..], &mut archive).await.unwrap();
-        assert!(entry(b"short", 5, false).write(&b"aaaa"[..], &mut Vec::new()).await.is_err());
+        entry(b"one.txt", 5, 0o644).write(&b"aaaaa"[..], &mut archive).await.unwrap();
+        assert!(entry(b"short", 5, 0o644).write(&b"aaaa"[..], &mut Vec::new()).await.is_err());
         let cut = &archive[..100];
         assert!(Entry::read(&mut &cut[..]).await.is_err());
         archive[3] ^= 1;

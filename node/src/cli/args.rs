@@ -17,13 +17,13 @@ pub(super) use batch::{BatchArgs, BatchSubmitArgs, BatchVerb, Listed, Submission
 pub(super) use blob::{BlobArgs, BlobVerb};
 pub(super) use events::{EventsArgs, StatsArgs};
 pub(super) use flow::{FlowArgs, FlowVerb, RunFlags, SetFlags, TemplateArgs, TemplateVerb};
-pub(super) use map::{MapArgs, WatchArgs};
+pub(super) use map::{EachFileFlags, MapArgs, WatchArgs};
 #[cfg(feature = "mcp")]
 pub(super) use mcp::McpArgs;
 pub(super) use owner::{ChangeArgs, DeviceArgs, PeersVerb, PolicyArgs, PolicyVerb};
 pub(super) use schedule::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb};
 pub(super) use service::{InstallArgs, ServiceArgs, ServiceVerb, Whose};
-pub(super) use task::{CommandFlags, TaskFlags};
+pub(super) use task::{BackupFlag, CommandFlags, TaskFlags};
 pub(super) use verbs::{
     AttachArgs, CancelArgs, DemoArgs, DoctorArgs, ExecArgs, IdArgs, InviteArgs, JoinArgs, LeaveArgs, LogsArgs,
     NameArgs, OpenArgs, PeersArgs, PsArgs, ResultArgs, SchedArgs, SchedVerb, SimulateArgs, StatusArgs, SubmitArgs,
@@ -216,8 +216,9 @@ Examples:
   find . -name '*.wav' -print0 | rc-node map -0 'flac {}'
 In the command, {} stands for a file, {.} for the same without its extension, {/} for its name, {//} \
 for its directory, {/.} for its name without extension, and {#} for its number.
-Each file goes to the device that works on it, and what the command writes comes back to the place where it would be \
-if the command had run here.
+Each file goes to the device that works on it, with the other files that the command names, and what the command writes \
+comes back to the place where it would be if the command had run here. With --out, only the files that match come back, \
+also from a command that failed.
 Exits with the number of files that failed, 101 if more than 100 did, 125 if rc-node failed.")]
     Map(Box<MapArgs>),
     /// Run a command for each new file in a directory

@@ -9,7 +9,7 @@ use files::STDIN;
 use super::args::{BatchSubmitArgs, CommandFlags, TaskFlags};
 use super::error::{CliError, Exit};
 use super::progress::Progress;
-use super::replacement::{is_in, replaced};
+use super::replacement::{is_in, left_in, replaced};
 use super::request::{self, Object};
 use crate::api::model::{BatchHead, Invalid, TASKS_PER_REQUEST_MAX, parse_batch, unseen_device, without_place};
 use crate::base::text::{list_of, place_of};
@@ -60,6 +60,10 @@ pub(super) fn request(
     if let Some(one) = args.array.as_deref().and_then(|array| array.parse::<u64>().ok()).filter(|one| *one > 1) {
         let notice = format!("--array {one} is a single task with the number {one}; for {one} tasks: --array 1-{one}");
         Progress::stderr().notice(&notice);
+    }
+    // It is called again once the files are stored.
+    if files.is_empty() {
+        check_strings(args)?;
     }
     let reads_lines = args.array.is_none() && args.file.as_deref().is_none_or(|file| file == STDIN);
     if reads_lines && args.files.stdin.as_deref().is_some_and(|stdin| stdin == STDIN) {
@@ -218,6 +222,22 @@ impl Lines<'_> {
         self.at = begin.max(self.at);
         self.line
     }
+}
+
+/// Refuses or names the replacement strings of GNU parallel that would stay as they are.
+fn check_strings(args: &BatchSubmitArgs) -> Result<(), CliError> {
+    for word in args.argv.iter().chain(&args.files.outs) {
+        let why = match left_in(word) {
+            Some(left) if left.is_certain && args.files.is_given() => return Err(left.refusal()),
+            Some(left) => left.notice(),
+            None if !args.files.is_given() && is_in(&word.replace(PLACEHOLDER, "")) => {
+                format!("{word}: without --in or --out, only {{}} is replaced")
+            }
+            None => continue,
+        };
+        Progress::stderr().notice(&format!("rc-node: {why}"));
+    }
+    Ok(())
 }
 
 /// Builds a command task for each value. Commands with files have all replacement strings, others only the first.

@@ -117,6 +117,12 @@ impl CliError {
         }
     }
 
+    /// The error as part of another message.
+    pub(super) fn in_one_line(&self) -> String {
+        let parts = [self.what.as_str(), &self.why, &self.hint];
+        parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
+    }
+
     /// The same error with another exit code.
     #[must_use]
     pub fn with_exit(self, exit: Exit) -> Self {

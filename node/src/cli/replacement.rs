@@ -1,5 +1,7 @@
 //! The replacement strings of GNU parallel: parts of a file's name that a command can use. Knows nothing of shells.
 
+use super::error::CliError;
+
 /// A part of a file's name, or the file's number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Part {
@@ -25,6 +27,24 @@ const ALL: [(&str, Part); 6] = [
     ("{/.}", Part::NameStem),
     ("{#}", Part::Number),
 ];
+
+/// The insides of the other strings that GNU parallel has, most of them with `--plus`.
+const OTHERS: [&str; 12] = ["%", "##", "..", "...", "/..", "/...", "+/", "+.", "+..", "+...", "choose_k", "uniq"];
+/// Further ones, which may also be fields of a format.
+const OTHER_WORDS: [&str; 5] = ["slot", "host", "sshlogin", "hgrp", "agrp"];
+/// Longest string that is recognised, in bytes, except for those with Perl code.
+const STRING_BYTES_MAX: usize = 64;
+
+/// The number and the rest inside the braces that a text begins with, and their length: `2` and `/.` of `{2/.}`.
+fn braces_at(text: &str) -> Option<(&str, &str, usize)> {
+    let rest = text.strip_prefix('{')?;
+    let end = rest.bytes().take(STRING_BYTES_MAX).position(|byte| b"{} \t\n".contains(&byte))?;
+    let inner = Some(&rest[..end]).filter(|_| rest[end..].starts_with('}'))?;
+    let unsigned = inner.strip_prefix('-').unwrap_or(inner);
+    let after = unsigned.trim_start_matches(|c: char| c.is_ascii_digit());
+    let (position, inner) = inner.split_at(if after.len() == unsigned.len() { 0 } else { inner.len() - after.len() });
+    Some((position, inner, end + 2))
+}
 
 fn last_slash(name: &[u8]) -> Option<usize> {
     name.iter().rposition(|byte| *byte == b'/')
@@ -56,9 +76,12 @@ fn dir(name: &[u8]) -> &[u8] {
 }
 
 impl Part {
-    /// The replacement string that a text begins with, and its length.
+    /// The replacement string that a text begins with, and its length. There is one input, so `{1.}` and `{-1.}` are
+    /// `{.}`. `{1}` is none of them, because other programs use it, too.
     pub(super) fn at(text: &str) -> Option<(Self, usize)> {
-        ALL.iter().find(|(string, _)| text.starts_with(string)).map(|(string, part)| (*part, string.len()))
+        let (position, inner, length) = braces_at(text)?;
+        let part = ALL.iter().find(|(string, _)| string.get(1..string.len() - 1) == Some(inner))?.1;
+        (position.is_empty() || position == "-1" || (position == "1" && part != Self::Whole)).then_some((part, length))
     }
 
     /// The part's value for the file with this name and number.
@@ -81,23 +104,67 @@ pub(super) fn is_in(text: &str) -> bool {
 }
 
 /// A text with the parts of a name in place of its replacement strings.
-pub(super) fn replaced(text: &str, name: &str, number: u64) -> String {
-    let (mut whole, mut rest) = (String::new(), text);
+pub(super) fn replaced_bytes(text: &str, name: &[u8], number: u64) -> Vec<u8> {
+    let (mut whole, mut rest) = (Vec::new(), text);
     while let Some(c) = rest.chars().next() {
-        let length = match Part::at(rest) {
-            Some((part, length)) => {
-                // A part of a text ends at an ASCII character, so it is text, too.
-                whole.push_str(&String::from_utf8_lossy(&part.of(name.as_bytes(), number)));
-                length
-            }
-            None => {
-                whole.push(c);
-                c.len_utf8()
-            }
+        let (value, length) = match Part::at(rest) {
+            Some((part, length)) => (part.of(name, number), length),
+            None => (c.to_string().into_bytes(), c.len_utf8()),
         };
+        whole.extend(value);
         rest = &rest[length..];
     }
     whole
+}
+
+/// As [`replaced_bytes`]. A part of a text ends at an ASCII character, so it is text, too.
+pub(super) fn replaced(text: &str, name: &str, number: u64) -> String {
+    String::from_utf8_lossy(&replaced_bytes(text, name.as_bytes(), number)).into_owned()
+}
+
+/// A replacement string of GNU parallel that is not filled in here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct UnknownString<'a> {
+    pub(super) text: &'a str,
+    /// It can hardly be meant for another program, as `{3}` is in a regular expression.
+    pub(super) is_certain: bool,
+}
+
+impl<'a> UnknownString<'a> {
+    /// The one that begins at a byte of a text.
+    pub(super) fn at(text: &'a str, at: usize) -> Option<Self> {
+        let (before, rest) = text.split_at(at);
+        // A variable of the shell, or a repetition in a regular expression.
+        if !rest.starts_with('{') || before.ends_with(['$', ']', ')']) || Part::at(rest).is_some() {
+            return None;
+        }
+        if let Some(end) = rest.strip_prefix("{=").and_then(|perl| perl.find("=}")) {
+            return Some(Self { text: &rest[..end + 4], is_certain: true });
+        }
+        let (position, inner, length) = braces_at(rest)?;
+        let is_certain =
+            OTHERS.contains(&inner) || (!position.is_empty() && ["#", ".", "/", "//", "/."].contains(&inner));
+        let is_possible =
+            inner.is_empty() || inner.starts_with(['%', '#', '/', ':', '^']) || OTHER_WORDS.contains(&inner);
+        (is_certain || is_possible).then_some(Self { text: &rest[..length], is_certain })
+    }
+
+    pub(super) fn refusal(self) -> CliError {
+        let hint = "use {}, {.}, {/}, {//}, {/.} and {#}, or variables of the shell: f={}; echo \"${f%%.*}\"";
+        CliError::usage(
+            format!("{} is a replacement string of GNU parallel that rc-node does not have", self.text),
+            hint,
+        )
+    }
+
+    pub(super) fn notice(self) -> String {
+        format!("{} stays as it is; GNU parallel would replace it", self.text)
+    }
+}
+
+/// The first [`UnknownString`] in a text.
+pub(super) fn left_in(text: &str) -> Option<UnknownString<'_>> {
+    text.match_indices('{').find_map(|(at, _)| UnknownString::at(text, at))
 }
 
 #[cfg(test)]
@@ -108,6 +175,21 @@ mod tests {
     fn parts_are_put_into_a_text() {
         let text = replaced("{//}/ü{/.}.png:{}{ }{#}{", "in/a b.jpg", 7);
         assert_eq!(text, "in/üa b.png:in/a b.jpg{ }7{");
+    }
+
+    #[test]
+    fn other_strings_of_gnu_parallel_are_recognised() {
+        assert_eq!(replaced("{1.} {-1/} {-1} {1}", "d/a.b", 1), "d/a a.b d/a.b {1}");
+        let left = |text| left_in(text).map(|left| (left.text, left.is_certain));
+        for text in ["{%}", "{2.}", "{0#}", "{##}", "{..}", "{1/..}", "{+/}", "{= s/a/{b}/ =}"] {
+            assert_eq!(left(text), Some((text, true)));
+        }
+        for text in ["{1}", "{2}", "{%.gz}", "{/a/b}", "{:2:3}", "{host}"] {
+            assert_eq!(left(text), Some((text, false)));
+        }
+        for text in ["{} {1.}", "${1} ${#x}", "[0-9]{4}", "{1..5} {1,3} {a}", "{print $1}", "{-} {", "{=x}"] {
+            assert_eq!(left(text), None, "{text}");
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::observe::trace::Traceparent;
 use crate::running::handlers::built_in;
 use data_encoding::BASE64;
 use rc_scheduler::shell_word;
-use serde::de::Error as _;
+use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
@@ -60,6 +60,11 @@ impl Object {
         let raw = to_raw_value(&value).map_err(|error| CliError::usage(format!("{key}: {error}"), String::new()))?;
         self.0.insert(key.to_owned(), raw);
         Ok(())
+    }
+
+    /// A field, as `null` if it is missing; `None` if it has another type.
+    pub(super) fn get<T: DeserializeOwned>(&self, key: &str) -> Option<T> {
+        serde_json::from_str(self.0.get(key).map_or("null", |raw| raw.get())).ok()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -255,7 +260,7 @@ pub(super) fn of_submit(args: &SubmitArgs, files: &Files) -> Result<Body, CliErr
                 ));
             }
             let mut object = task.take("payload")?;
-            files.apply(&mut object)?;
+            files.apply(&mut object, args.task.idempotency_key.is_some() || task.0.contains_key("idempotency_key"))?;
             task.set("payload", &object.0)?;
         }
         task.apply(&args.task)?;

@@ -1,7 +1,17 @@
 //! Calls to the operating system that differ between Unix and Windows.
 
+#[cfg(unix)]
+mod unix_files;
+#[cfg(windows)]
+mod windows_files;
+
+#[cfg(unix)]
+pub(super) use unix_files::*;
+#[cfg(windows)]
+pub(super) use windows_files::*;
+
 use std::ffi::{OsStr, OsString};
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::io;
 use std::path::Path;
 
@@ -33,32 +43,6 @@ pub(super) fn split_name(text: &OsStr) -> Option<(&OsStr, &OsStr)> {
 pub(super) fn split_name(text: &OsStr) -> Option<(&OsStr, &OsStr)> {
     let (file, name) = text.to_str()?.rsplit_once(':').filter(|(file, _)| file.len() > 1)?;
     Some((file.as_ref(), name.as_ref()))
-}
-
-/// Whether a file is a program.
-#[cfg(unix)]
-pub(super) fn is_executable(file: &Metadata) -> bool {
-    use std::os::unix::fs::PermissionsExt;
-    file.permissions().mode() & 0o100 != 0
-}
-
-/// Windows does not mark programs. The mark harms no other file, and without it no program could be sent from here.
-#[cfg(windows)]
-pub(super) const fn is_executable(_: &Metadata) -> bool {
-    true
-}
-
-/// Lets everybody run the file who may read it.
-#[cfg(unix)]
-pub(super) fn make_executable(path: &Path) -> io::Result<()> {
-    use std::os::unix::fs::PermissionsExt;
-    let mode = std::fs::metadata(path)?.permissions().mode();
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode | ((mode & 0o444) >> 2)))
-}
-
-#[cfg(windows)]
-pub(super) const fn make_executable(_: &Path) -> io::Result<()> {
-    Ok(())
 }
 
 /// A file's name from an archive.
@@ -95,4 +79,17 @@ pub(super) fn host_name() -> Option<String> {
 #[cfg(windows)]
 pub(super) fn host_name() -> Option<String> {
     std::env::var("COMPUTERNAME").ok()
+}
+
+/// Whether no process has this id.
+#[cfg(unix)]
+pub(super) fn has_ended(process: i32) -> bool {
+    let process = Some(process).filter(|process| *process > 0).and_then(rustix::process::Pid::from_raw);
+    process.is_some_and(|process| rustix::process::test_kill_process(process) == Err(rustix::io::Errno::SRCH))
+}
+
+/// The standard library does not tell.
+#[cfg(windows)]
+pub(super) const fn has_ended(_: i32) -> bool {
+    false
 }

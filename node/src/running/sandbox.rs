@@ -216,6 +216,10 @@ pub enum LaunchError {
     Gone,
 }
 
+/// The umask of programs, unless their files go back to a user who expects another one.
+#[cfg(unix)]
+pub(crate) const PRIVATE_UMASK: u32 = 0o077;
+
 /// How long to wait for pipes that a process outside the task's group keeps open.
 pub const PIPE_GRACE: Duration = Duration::from_millis(500);
 

@@ -239,8 +239,10 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             texts(&[
                 r#"{"a": "{{tasks.a.result.a[1]}} {{{{", "b": ["{{tasks.a.stdout}}", 1.50]}"#,
                 r#"["{{ tasks.a.result }}"]---{"result": "a\u007b\"", "stderr": [[]]}"#,
+                r#"{"in": "{{tasks.a.result.files}}"}---{"result": {"files": [{"blob": "1"}], "files_archive": {}}}"#,
             ])
         },
+        "shell_line" => || texts(&["A=1 x \"$(y '{}' `z`)\" ${v%.*} $((1<<2)) {a,b} ~/* 2>&1 >>{} <<E &\n{}\nE\n"]),
         "http_answer" => || {
             texts(&[
                 "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nX: a\r\n\r\nok",

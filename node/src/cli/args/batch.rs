@@ -1,7 +1,7 @@
 //! The flags of `batch`.
 
 use super::verbs::{OutputArgs, duration, id};
-use super::{CommandFlags, TaskFlags};
+use super::{BackupFlag, CommandFlags, TaskFlags};
 use crate::api::routes::submit::SubmitQuery;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
@@ -84,6 +84,8 @@ With a shell, write {} after the script; inside it, the shell could run parts of
         /// Where to save them
         #[arg(value_name = "DIR", default_value = ".")]
         dir: PathBuf,
+        #[command(flatten)]
+        backup: BackupFlag,
     },
     /// Cancel a batch's tasks that have not ended
     #[command(after_help = "Example:\n  rc-node batch cancel last")]
@@ -168,6 +170,8 @@ pub(in crate::cli) struct BatchSubmitArgs {
     pub(in crate::cli) description: Option<String>,
     #[command(flatten)]
     pub(in crate::cli) files: CommandFlags,
+    #[command(flatten)]
+    pub(in crate::cli) backup: BackupFlag,
     #[command(flatten)]
     pub(in crate::cli) task: TaskFlags,
     #[command(flatten)]

@@ -1,15 +1,29 @@
 //! The flags of `map` and `watch`.
 
 use super::verbs::duration;
-use super::{CommandFlags, TaskFlags};
+use super::{BackupFlag, CommandFlags, TaskFlags};
 use clap::Args;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The flags that both have.
+#[derive(Args, Debug)]
+pub(in crate::cli) struct EachFileFlags {
+    /// Remove a file here, too, if the command has removed or moved it
+    #[arg(long)]
+    pub(in crate::cli) delete: bool,
+    #[command(flatten)]
+    pub(in crate::cli) files: CommandFlags,
+    #[command(flatten)]
+    pub(in crate::cli) backup: BackupFlag,
+    #[command(flatten)]
+    pub(in crate::cli) task: TaskFlags,
+}
+
 #[derive(Args, Debug)]
 pub(in crate::cli) struct MapArgs {
-    /// Skip the files that earlier runs of this command in this directory have done, unless they have changed
+    /// Skip the files that earlier runs of this command in this directory have done, unless they, --in or --env have changed or a result is gone
     #[arg(long)]
     pub(in crate::cli) resume: bool,
     /// Work on at most N files at once [default: two for each task slot of the devices]
@@ -22,9 +36,7 @@ pub(in crate::cli) struct MapArgs {
     #[arg(short = '0', long)]
     pub(in crate::cli) null: bool,
     #[command(flatten)]
-    pub(in crate::cli) files: CommandFlags,
-    #[command(flatten)]
-    pub(in crate::cli) task: TaskFlags,
+    pub(in crate::cli) each: EachFileFlags,
     /// The shell command, in which {} stands for the file
     #[arg(value_name = "CMD")]
     pub(in crate::cli) command: String,
@@ -38,7 +50,7 @@ pub(in crate::cli) struct WatchArgs {
     /// The directory
     #[arg(value_name = "DIR")]
     pub(in crate::cli) dir: PathBuf,
-    /// Also process the files that are already there when `watch` starts for the first time
+    /// Also process the files that were there when `watch` started for the first time, and those that were done with another --in or --env
     #[arg(long)]
     pub(in crate::cli) existing: bool,
     /// A file is complete when it has not changed for this long
@@ -48,9 +60,7 @@ pub(in crate::cli) struct WatchArgs {
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     pub(in crate::cli) jobs: Option<u16>,
     #[command(flatten)]
-    pub(in crate::cli) files: CommandFlags,
-    #[command(flatten)]
-    pub(in crate::cli) task: TaskFlags,
+    pub(in crate::cli) each: EachFileFlags,
     /// The command and its arguments, in which {} stands for the file
     #[arg(value_name = "CMD", required = true, last = true)]
     pub(in crate::cli) argv: Vec<String>,

@@ -1,6 +1,6 @@
 //! The flags of each verb.
 
-use super::{CommandFlags, PeersVerb, TaskFlags};
+use super::{BackupFlag, CommandFlags, PeersVerb, TaskFlags};
 use crate::base::units;
 use crate::cli::output::Format;
 use crate::node::membership::Membership;
@@ -210,6 +210,8 @@ pub(in crate::cli) struct ResultArgs {
     pub(in crate::cli) out: Option<PathBuf>,
     #[command(flatten)]
     pub(in crate::cli) task: IdArgs,
+    #[command(flatten)]
+    pub(in crate::cli) backup: BackupFlag,
 }
 
 #[derive(Args, Debug)]
@@ -310,6 +312,8 @@ pub(in crate::cli) struct ExecArgs {
     pub(in crate::cli) terminal: bool,
     #[command(flatten)]
     pub(in crate::cli) files: CommandFlags,
+    #[command(flatten)]
+    pub(in crate::cli) backup: BackupFlag,
     /// The command and its arguments; options of rc-node stand before it
     #[arg(value_name = "CMD", required = true, trailing_var_arg = true)]
     pub(in crate::cli) argv: Vec<String>,

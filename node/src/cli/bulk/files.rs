@@ -1,17 +1,17 @@
 //! Files, input and variables that go with the commands of a batch. The flags may contain replacement strings, so that
 //! each command gets its own.
 
+use crate::base::file_details::{BytePath, FileDetails, glob_escaped};
 use crate::cli::args::CommandFlags;
 use crate::cli::error::CliError;
-use crate::cli::files::{is_below, patterns, variable};
+use crate::cli::files::{NO_HASH, SentFile, is_below, patterns, set_files, variable};
 use crate::cli::replacement::replaced;
 use crate::cli::request::{Object, texts};
 use crate::cli::session::Place;
 use crate::cli::stored::store;
-use crate::cli::system::{is_executable, path_bytes, split_name};
+use crate::cli::system::{path_bytes, split_name};
 use crate::client::upload;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use serde_json::json;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -22,12 +22,15 @@ use std::path::{Path, PathBuf};
 const UPLOADS: usize = 8;
 /// Stands for the standard input of this program.
 pub(super) const STDIN: &str = "-";
-/// Placeholder for a blob's hash until the file is stored.
-const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
-/// The files of all commands, each with the hash of its blob once it is stored.
+/// The files of all commands.
 #[derive(Debug, Default)]
-pub(in crate::cli) struct BatchFiles(BTreeMap<PathBuf, Option<String>>);
+pub(in crate::cli) struct BatchFiles {
+    /// Each with the hash of its blob once it is stored.
+    blobs: BTreeMap<PathBuf, Option<String>>,
+    /// The batch has an idempotency key.
+    is_keyed: bool,
+}
 
 /// The file that a flag means, and its name for the command: the path if that leads down from the current directory, so
 /// that the command can use the same one.
@@ -47,6 +50,10 @@ fn file_and_name(text: &str) -> Result<(PathBuf, String), CliError> {
 }
 
 impl BatchFiles {
+    pub(in crate::cli) const fn new(is_keyed: bool) -> Self {
+        Self { blobs: BTreeMap::new(), is_keyed }
+    }
+
     /// Adds what the flags mean for one value to the payload of its command.
     pub(super) fn apply(
         &mut self,
@@ -56,39 +63,35 @@ impl BatchFiles {
         payload: &mut Object,
     ) -> Result<(), CliError> {
         let text = |flag: &OsStr| replaced(&flag.to_string_lossy(), value, number);
-        if !flags.ins.is_empty() {
-            let mut ins = Vec::new();
-            for flag in &flags.ins {
-                let (path, name) = file_and_name(&text(flag))?;
-                let (blob, executable) = self.blob(&path)?;
-                ins.push(json!({ "path": name, "blob": blob, "executable": executable }));
-            }
-            payload.set("in", ins)?;
-        }
         if let Some(flag) = &flags.stdin {
-            let (blob, _) = self.blob(Path::new(&text(flag)))?;
-            payload.set("stdin_blob", blob)?;
-        }
-        if !flags.outs.is_empty() {
-            // No part of a name is a pattern.
-            let escape = |c: char| if "\\*?[]{}!".contains(c) { format!("\\{c}") } else { c.to_string() };
-            let value: String = value.chars().map(escape).collect();
-            let outs: Vec<_> = flags.outs.iter().map(|out| replaced(out, &value, number)).collect();
-            payload.set("out", patterns(&outs))?;
+            payload.set("stdin_blob", self.sent(Path::new(&text(flag)), String::new())?.blob)?;
         }
         if !flags.env.is_empty() {
             let env: Vec<_> = flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?;
             let env: Vec<_> = env.iter().map(|text| replaced(text, value, number)).collect();
             payload.set("env", texts("--env", &env)?)?;
         }
-        Ok(())
+        let mut ins = Vec::new();
+        for flag in &flags.ins {
+            let (path, name) = file_and_name(&text(flag))?;
+            ins.push(self.sent(&path, name)?);
+        }
+        // No part of a name is a pattern.
+        let escaped = String::from_utf8_lossy(&glob_escaped(value.as_bytes())).into_owned();
+        let outs: Vec<_> = flags.outs.iter().map(|out| replaced(out, &escaped, number)).collect();
+        set_files(payload, &ins, &patterns(&outs), self.is_keyed)
     }
 
     /// The hash of a file's blob, or a placeholder before it is stored.
-    fn blob(&mut self, path: &Path) -> Result<(String, bool), CliError> {
+    fn blob(&mut self, path: &Path) -> String {
+        self.blobs.entry(path.to_owned()).or_default().clone().unwrap_or_else(|| NO_HASH.to_owned())
+    }
+
+    /// A file that goes with a command under this name.
+    fn sent(&mut self, path: &Path, name: String) -> Result<SentFile, CliError> {
         if path == Path::new(STDIN) {
-            let blob = self.0.entry(path.to_owned()).or_default();
-            return Ok((blob.clone().unwrap_or_else(|| NO_HASH.to_owned()), false));
+            let (name, details) = (BytePath(name.into_bytes()), FileDetails::default());
+            return Ok(SentFile { name, blob: self.blob(path), executable: false, details });
         }
         let unread = |error: &io::Error| CliError::file("read", path.display(), error);
         let about = fs::metadata(path).map_err(|error| unread(&error))?;
@@ -96,18 +99,17 @@ impl BatchFiles {
             let what = format!("{} is not a regular file", path.display());
             return Err(CliError::usage(what, "to send a directory, pack it first, e.g. with tar"));
         }
-        let blob = self.0.entry(path.to_owned()).or_default();
-        Ok((blob.clone().unwrap_or_else(|| NO_HASH.to_owned()), is_executable(&about)))
+        Ok(SentFile { blob: self.blob(path), ..SentFile::new(name.into_bytes(), path, &about) })
     }
 
     /// Whether there is none.
     pub(in crate::cli) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.blobs.is_empty()
     }
 
     /// Stores all files, each once.
     pub(in crate::cli) async fn upload(&mut self, place: &Place) -> Result<(), CliError> {
-        let store = self.0.iter_mut().map(|(path, blob)| async move {
+        let store = self.blobs.iter_mut().map(|(path, blob)| async move {
             let unread = |error: &io::Error| CliError::file("read", path.display(), error);
             let view = if path == Path::new(STDIN) {
                 upload(&place.socket, tokio::io::stdin(), None).await

@@ -15,6 +15,6 @@ pub(super) async fn attach(place: &Place, args: AttachArgs) -> Result<u8, CliErr
         let hint = format!("rc-node logs -f {}", task.task_id);
         return Err(CliError::new(Exit::Usage, "the task is not a command", "it has no exit code", hint));
     }
-    let watched = Watched { id: &task.task_id, outs: &[], args: None, asks: true };
+    let watched = Watched { id: &task.task_id, own: None, asks: true };
     see_through(place, &mut session, &watched, Interrupt::arm()?).await.map_err(ours)
 }

@@ -7,10 +7,10 @@ use crate::api::routes::batches::{ListQuery, RetryQuery, ShowQuery};
 use crate::api::routes::submit::SubmitQuery;
 use crate::api::routes::tasks::NOT_LIVE;
 use crate::api::routes::{BATCH, BATCHES, CANCEL_BATCH, RESULT, RETRY_BATCH, SUBMIT_BATCH, TASK};
-use crate::cli::args::{BatchArgs, BatchSubmitArgs, BatchVerb, Listed, SubmissionFlags};
+use crate::cli::args::{BackupFlag, BatchArgs, BatchSubmitArgs, BatchVerb, Listed, SubmissionFlags};
 use crate::cli::bulk::{self, BatchFiles};
 use crate::cli::error::{CliError, Exit};
-use crate::cli::files::OutputFiles;
+use crate::cli::files::Saver;
 use crate::cli::interrupt::{Interrupt, fetched};
 use crate::cli::output::{Done, Format, Output, bar, plain};
 use crate::cli::progress::Progress;
@@ -20,8 +20,6 @@ use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, WAITS_FOR_TASKS};
 use crate::observe::trace::Traceparent;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_scheduler::Status;
-use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -89,9 +87,9 @@ pub(super) async fn batch(place: &Place, args: BatchArgs) -> Result<u8, CliError
                 }
             }
         }
-        BatchVerb::Files { id, dir } => {
+        BatchVerb::Files { id, dir, backup } => {
             let mut session = Session::daemon(place).await?;
-            fetched(fetch(place, &mut session, &id, &dir)).await?;
+            fetched(fetch(place, &mut session, &id, &dir, backup)).await?;
             Ok(Exit::Ok.code())
         }
         BatchVerb::Cancel { id, output } => {
@@ -105,7 +103,7 @@ pub(super) async fn batch(place: &Place, args: BatchArgs) -> Result<u8, CliError
 async fn submit(place: &Place, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
-    let (text, mut files) = (bulk::read(&args)?, BatchFiles::default());
+    let (text, mut files) = (bulk::read(&args)?, BatchFiles::new(key.is_some()));
     let (mut body, places) = bulk::request(&args, &text, &mut files)?;
     let mut session = Session::daemon(place).await?;
     if !files.is_empty() {
@@ -128,7 +126,7 @@ async fn submit(place: &Place, mut args: BatchSubmitArgs) -> Result<u8, CliError
             })?;
             let is_over = [Exit::Ok, Exit::Failed, Exit::SomeFailed].iter().any(|exit| exit.code() == code);
             if is_over && !args.files.outs.is_empty() {
-                fetch(place, &mut session, id, Path::new(".")).await?;
+                fetched(fetch(place, &mut session, id, Path::new("."), args.backup)).await?;
             }
             Ok(code)
         }
@@ -354,27 +352,21 @@ pub(super) async fn wait_over(
     Ok(Waited::Over(Box::new(view)))
 }
 
-/// Writes the files of all tasks that have ended to a directory. If several left one with the same name, only one of
-/// these is written, which is an error.
-async fn fetch(place: &Place, session: &mut Session, id: &str, dir: &Path) -> Result<(), CliError> {
+/// Writes the files of all tasks that have ended to a directory. It is an error if several left different ones with
+/// the same name.
+async fn fetch(place: &Place, session: &mut Session, id: &str, dir: &Path, backup: BackupFlag) -> Result<(), CliError> {
     let view = look(session, id, Listed::All, FETCHED).await?;
     let is_over = |word: &str| Status::from_word(word).is_some_and(Status::is_terminal);
     let has_files = |word: &str| is_over(word) && word != Status::Cancelled.word();
     let over = view.tasks.iter().filter(|task| has_files(&task.status));
-    let (written, left) = (RefCell::new(BTreeSet::new()), RefCell::new(Vec::new()));
+    let saver = Saver::new(place, !backup.no_backup);
     let fetch = async |task: &str| {
-        let view = session.client.another().call(RESULT.of(task)).await?;
-        let once = |name: &Path, _: Option<&str>| {
-            let is_first = written.borrow_mut().insert(name.to_owned());
-            if !is_first {
-                left.borrow_mut().push(format!("{} of task {task}", name.display()));
-            }
-            Ok(is_first.then(|| dir.join(name)))
-        };
-        OutputFiles::of(view.result.as_deref()).save_each(place, &once).await?.told()
+        let mut client = session.client.another();
+        let view = client.call(RESULT.of(task)).await?;
+        saver.save(client, &view, dir).await
     };
-    let saved = stream::iter(over.map(|task| fetch(&task.task_id))).buffer_unordered(AT_ONCE);
-    let files = saved.try_fold(0, |files, more| async move { Ok(files + more) }).await?;
+    stream::iter(over.map(|task| fetch(&task.task_id))).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+    let files = saver.end()?;
     let what = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
     Progress::stderr().notice(&format!("{what} written to {}", dir.display()));
     let open = view.tasks.iter().filter(|task| !is_over(&task.status)).count();
@@ -382,11 +374,7 @@ async fn fetch(place: &Place, session: &mut Session, id: &str, dir: &Path) -> Re
         Progress::stderr()
             .notice(&format!("tasks that have not ended yet: {open}; for their files, run this again later"));
     }
-    let left = left.into_inner();
-    let Some(first) = left.first() else { return Ok(()) };
-    let what = format!("files with the name of one that was just written: {}, e.g. {first}", left.len());
-    let hint = "`rc-node result ID --out DIR` writes the files of one task";
-    Err(CliError::new(Exit::Failed, "some files were not written", what, hint))
+    Ok(())
 }
 
 fn print_done<W: std::io::Write>(output: &mut Output<W>, done: &BatchDone, word: &'static str) -> Result<u8, CliError> {

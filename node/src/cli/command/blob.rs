@@ -5,7 +5,7 @@ use crate::api::routes::BLOBS;
 use crate::base::units::show_size;
 use crate::cli::args::{BlobArgs, BlobVerb};
 use crate::cli::error::{CliError, Exit};
-use crate::cli::files::draft_beside;
+use crate::cli::files::{Attributes, Draft, WriteMethod, is_stream};
 use crate::cli::interrupt::fetched;
 use crate::cli::output::{Format, Output};
 use crate::cli::session::{Place, Session};
@@ -13,8 +13,7 @@ use crate::cli::stored::store;
 use crate::client::{download, upload};
 use std::io;
 use std::path::{Path, PathBuf};
-use tokio::fs::{self, File};
-use tokio::io::{AsyncWriteExt, BufWriter};
+use tokio::fs::File;
 
 pub(super) async fn blob(place: &Place, args: BlobArgs) -> Result<u8, CliError> {
     match args.verb {
@@ -92,24 +91,25 @@ async fn get(place: &Place, hash: &str, file: Option<PathBuf>) -> Result<(), Cli
         let done = download(&place.socket, hash, &mut tokio::io::stdout()).await;
         return done.map_err(|error| CliError::transfer(error, unwritten));
     };
-    // A device or a pipe is written to, and not replaced.
-    let is_special = fs::metadata(&path).await.is_ok_and(|meta| !meta.is_file() && !meta.is_dir());
-    let part = if is_special { path.clone() } else { draft_beside(&path) };
-    let cannot_write = |path: &Path, error: io::Error| CliError::file("write", path.display(), &error);
-    let written = async {
-        let mut file = BufWriter::new(File::create(&part).await.map_err(|error| cannot_write(&path, error))?);
-        let done = download(&place.socket, hash, &mut file).await;
-        done.map_err(|error| CliError::transfer(error, |error| CliError::file("write", path.display(), error)))?;
-        file.shutdown().await.map_err(|error| cannot_write(&path, error))?;
-        if is_special {
-            return Ok(());
+    let unwritten = |error: &io::Error| CliError::file("write", path.display(), error);
+    fetched(async {
+        if is_stream(&path) {
+            // Without a temporary copy, which may not fit anywhere.
+            let mut file = File::options()
+                .append(path.is_file())
+                .write(true)
+                .open(&path)
+                .await
+                .map_err(|error| unwritten(&error))?;
+            return download(&place.socket, hash, &mut file)
+                .await
+                .map_err(|error| CliError::transfer(error, unwritten));
         }
-        fs::rename(&part, &path).await.map_err(|error| cannot_write(&path, error))
-    };
-    let written = fetched(written).await;
-    if written.is_err() && !is_special {
-        // The file may not exist.
-        let _ = fs::remove_file(&part).await;
-    }
-    written
+        if path.parent().is_some_and(|dir| !dir.as_os_str().is_empty() && !dir.exists()) {
+            return Err(unwritten(&io::ErrorKind::NotFound.into()));
+        }
+        let draft = Draft::fetch(&path, async |sink| download(&place.socket, hash, sink).await).await?;
+        draft.place(&path, WriteMethod::Overwrite, Attributes::default()).map_err(|error| unwritten(&error))
+    })
+    .await
 }

@@ -11,20 +11,22 @@ use crate::api::model::{AcceptedView, ResultView};
 use crate::api::routes::CANCEL;
 use crate::cli::args::ExecArgs;
 use crate::cli::error::{CliError, Exit};
-use crate::cli::files::{Files, OutputFiles, patterns};
+use crate::cli::files::{Files, OutputFiles, Saver, patterns};
 use crate::cli::interrupt::Interrupt;
 use crate::cli::logs::{self, Seen};
 use crate::cli::output::{Format, Output};
 use crate::cli::progress::Progress;
 use crate::cli::request::{self, Body, Object};
 use crate::cli::session::{Place, Session};
+use crate::cli::system;
 use crate::cli::watch::{self, Ended, Limits, NO_FIT_AFTER, fits_nowhere};
 use crate::client::Client;
 use choice::{Choice, ask};
 use rc_scheduler::{ErrorClass, Status};
 use serde_json::json;
 use std::io::IsTerminal;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 /// Errors to retry unless flags say otherwise. Timeouts are not among them: a user who waits for a command wants its
 /// first result.
@@ -40,6 +42,7 @@ pub(super) async fn exec(place: &Place, args: ExecArgs) -> Result<u8, CliError> 
         let hint = "leave out -t; -i passes standard input to the command";
         return Err(CliError::usage("a command runs without a terminal, possibly on another device", hint));
     }
+    let began = SystemTime::now();
     let mut files = Files::open(&args.files, args.input)?;
     // Check the request before starting or uploading anything.
     request::of_object(&task(&args, &files)?)?;
@@ -57,9 +60,17 @@ pub(super) async fn exec(place: &Place, args: ExecArgs) -> Result<u8, CliError> 
         if args.all {
             // It covers the command on all devices.
             task.unset("idempotency_key");
-            return each::run(place, &mut session, &task, &args).await;
+            return each::run(place, &mut session, &task, &args, began).await;
         }
-        run(place, &mut session, request::of_object(&task)?, &args).await
+        let unsent = files.unsent(&task.get("payload").unwrap_or_default());
+        let code = run(place, &mut session, request::of_object(&task)?, &args, began).await?;
+        // A command that fails says what it lacks, and a file that has changed was a result.
+        let is_unchanged = |path: &&PathBuf| path.metadata().is_ok_and(|about| system::changed_at(&about) < began);
+        for path in unsent.iter().filter(is_unchanged).filter(|_| code == 0) {
+            let notice = format!("rc-node: the command names {}, which does not go along without --in", path.display());
+            Progress::stderr().notice(&notice);
+        }
+        Ok(code)
     };
     let done = done.await.map_err(ours);
     session.close();
@@ -80,7 +91,7 @@ fn task(args: &ExecArgs, files: &Files) -> Result<Object, CliError> {
     if let Some(cwd) = &args.cwd {
         payload.set("cwd", cwd)?;
     }
-    files.apply(&mut payload)?;
+    files.apply(&mut payload, args.task.idempotency_key.is_some())?;
     let mut task = Object::default();
     task.set("task_type", "command")?;
     task.set("payload", &payload)?;
@@ -99,7 +110,13 @@ fn task(args: &ExecArgs, files: &Files) -> Result<Object, CliError> {
     Ok(task)
 }
 
-async fn run(place: &Place, session: &mut Session, body: Body, args: &ExecArgs) -> Result<u8, CliError> {
+async fn run(
+    place: &Place,
+    session: &mut Session,
+    body: Body,
+    args: &ExecArgs,
+    began: SystemTime,
+) -> Result<u8, CliError> {
     let interrupt = Interrupt::arm()?;
     let accepted = send(session, body, None).await?;
     let Some(accepted) = accepted.first() else {
@@ -111,8 +128,7 @@ async fn run(place: &Place, session: &mut Session, body: Body, args: &ExecArgs) 
     let reads_terminal = args.input || args.files.stdin.as_ref().is_some_and(|file| file == "-");
     let watched = Watched {
         id: &accepted.task_id,
-        outs: &patterns(&args.files.outs),
-        args: Some(args),
+        own: Some((args, began)),
         // A node in this process ends with it.
         asks: !reads_terminal && !session.is_embedded(),
     };
@@ -138,10 +154,8 @@ fn detached(accepted: &AcceptedView) -> Result<u8, CliError> {
 /// A command that is watched.
 pub(super) struct Watched<'a> {
     pub(super) id: &'a str,
-    /// The files to fetch.
-    pub(super) outs: &'a [String],
-    /// How it was started, if this process did that. Then it also ends with this process.
-    pub(super) args: Option<&'a ExecArgs>,
+    /// How and when it was started, if this process did that. Then it also ends with this process.
+    pub(super) own: Option<(&'a ExecArgs, SystemTime)>,
     /// Ctrl-C on a terminal asks what to do.
     pub(super) asks: bool,
 }
@@ -162,7 +176,7 @@ pub(super) async fn see_through(
     watched: &Watched<'_>,
     mut interrupt: Interrupt,
 ) -> Result<u8, CliError> {
-    let Watched { id, outs, args, .. } = *watched;
+    let (id, args) = (watched.id, watched.own.map(|(args, _)| args));
     let mut progress = Progress::terminal_only();
     let mut client = session.client.another();
     let (left, seen) = attend(session, &mut client, watched, &mut interrupt, &mut progress).await?;
@@ -189,14 +203,19 @@ pub(super) async fn see_through(
                 }
             }
             let code = finished?;
-            if !outs.is_empty() {
-                let left = OutputFiles::of(view.result.as_deref());
+            if let Some((args, began)) = watched.own {
+                let outs = patterns(&args.files.outs);
+                let saver = Saver::new(place, !args.backup.no_backup).of_own(&outs, began);
                 // An error of ours must not look like the command's own exit code.
                 let ours = |error: CliError| error.with_exit(Exit::ExecOurs);
-                let why = left.why_none();
-                if left.save(place, Path::new("."), Some(outs)).await.map_err(ours)? == 0 {
-                    progress.notice(&format!("rc-node: {}: {why}", outs.join(", ")));
+                tokio::select! {
+                    saved = saver.save(session.client.another(), &view, Path::new(".")) => saved.map_err(ours)?,
+                    () = interrupt.hit() => {
+                        progress.notice(&format!("rc-node: stopped; to fetch the files: rc-node result {id} --out ."));
+                        return Ok(interrupt.code());
+                    }
                 }
+                saver.end().map_err(ours)?;
             } else if OutputFiles::of(view.result.as_deref()).blobs().next().is_some() {
                 let notice = format!("rc-node: the command left files; to fetch them: rc-node result {id} --out DIR");
                 Progress::stderr().notice(&notice);
@@ -244,7 +263,7 @@ async fn until_end(
     interrupt: &mut Interrupt,
     progress: &mut Progress,
 ) -> Result<Left, CliError> {
-    let limits = Limits { timeout: None, no_fit_after: watched.args.map(|_| NO_FIT_AFTER) };
+    let limits = Limits { timeout: None, no_fit_after: watched.own.map(|_| NO_FIT_AFTER) };
     loop {
         let ended = watch::one(client, watched.id, limits, interrupt, progress).await?;
         if !matches!(ended, Ended::Interrupted) || !watched.asks || !is_asked(interrupt) {

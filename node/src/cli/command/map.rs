@@ -1,22 +1,27 @@
 //! `map`: runs a shell command for each of many files, on all devices, as if it ran here. At any time only some files are
 //! under way, so neither memory nor the room for blobs limits their number.
 
+mod commit;
 mod job;
 mod journal;
 mod layout;
 mod names;
 mod report;
+mod resume;
 mod template;
+mod turns;
+mod uploads;
 mod watch;
+mod work;
 
-use super::exec::hints;
 use super::explain::advice;
 use crate::api::model::PeerView;
 use crate::api::routes::tasks::NOT_LIVE;
 use crate::api::routes::{BLOBS, CANCEL, PEERS, TASK};
-use crate::cli::args::{CommandFlags, MapArgs};
+use crate::cli::args::MapArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::interrupt::Interrupt;
+use crate::cli::notices::NoticeKind;
 use crate::cli::output::plain;
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
@@ -25,16 +30,15 @@ use crate::client::Client;
 use crate::observe::states::DeviceState;
 use crate::observe::trace::Traceparent;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use job::{Chosen, Failure, Finished, Work};
-use journal::{Journal, key};
+use journal::Journal;
 use names::Names;
 use report::Report;
-use std::ffi::OsStr;
-use std::path::Path;
+use resume::FilePlan;
+use std::ffi::{OsStr, OsString};
 use std::time::Duration;
-use template::Template;
 use tokio::time::{Instant, MissedTickBehavior};
 pub(super) use watch::watch;
+use work::{FileCommand, Work};
 
 /// Pause between two looks at the devices.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -54,45 +58,44 @@ fn ours(error: CliError) -> CliError {
 }
 
 pub(super) async fn map(place: &Place, args: MapArgs) -> Result<u8, CliError> {
-    let mut work = Work::new(place, Template::read(&args.command)?, &args.files, args.task)?;
+    let mut command = FileCommand::new(&args.command, args.each, false)?;
     let names = Names::open(args.names, args.null)?;
-    let words = keys(&work.here, &args.command, &args.files);
     let mut session = Session::daemon_or_embedded(place, true).await.map_err(ours)?;
     let done = async {
-        let journal = Journal::open(&place.data_dir, &words, args.resume)?;
-        work.files.upload(place).await?;
-        let mut run = Run {
-            trace: request::trace_of(work.flags.traceparent),
-            work,
-            names,
-            journal,
-            report: Report::new(args.keep_order),
-            jobs: args.jobs.map(usize::from),
-        };
-        run.all(&mut session).await
+        command.input.upload(place).await?;
+        let mut journal = Journal::of_map(&place.data_dir, &command.identity, &command.here, command.settings())?;
+        let mut report = Report::new(args.keep_order);
+        command.differences.drain(..).for_each(|notice| report.notice(notice));
+        if !args.resume {
+            if let earlier @ 1.. = journal.earlier() {
+                let text = format!(
+                    "this command has done {earlier} files here before; --resume skips those that have not changed"
+                );
+                report.notice((NoticeKind::Resumed, text));
+            }
+            journal.begin_anew();
+        } else if journal.is_empty() {
+            report
+                .notice((NoticeKind::Resumed, "no earlier run of this command in this directory is known".to_owned()));
+        }
+        let trace = request::trace_of(command.task_flags.traceparent);
+        let (work, jobs) = (Work::new(place, command, journal), args.jobs.map(usize::from));
+        Run { work, names, report, trace, jobs, resumes: args.resume }.all(&mut session).await
     };
     let done = done.await.map_err(ours);
     session.close();
     done
 }
 
-/// The parts that make two runs the same: directory, command, and the flags that change what it does.
-fn keys(here: &Path, command: &str, files: &CommandFlags) -> Vec<Vec<u8>> {
-    let ins = files.ins.iter().chain(&files.stdin).map(|name| name.as_encoded_bytes());
-    let texts = files.outs.iter().chain(&files.env).map(String::as_bytes);
-    let all = [here.as_os_str().as_encoded_bytes(), command.as_bytes()].into_iter().chain(ins).chain(texts);
-    all.map(<[u8]>::to_vec).collect()
-}
-
 /// One run over all files.
 struct Run {
     work: Work,
     names: Names,
-    journal: Journal,
     report: Report,
     trace: Option<Traceparent>,
     /// Most files under way, if the user has set it.
     jobs: Option<usize>,
+    resumes: bool,
 }
 
 /// The limits on files under way.
@@ -118,19 +121,12 @@ struct Stuck {
 impl Run {
     async fn all(&mut self, session: &mut Session) -> Result<u8, CliError> {
         let mut interrupt = Interrupt::arm()?;
-        if self.journal.earlier() > 0 && !self.journal.is_resumed() {
-            let notice = format!(
-                "rc-node: this command has done {} files here before; --resume skips those that have not changed",
-                self.journal.earlier()
-            );
-            self.report.progress.notice(&notice);
-        }
         let ended = self.run(session, &mut interrupt).await;
         match ended {
-            Ok(true) => Ok(self.end()),
+            Ok(true) => Ok(self.report.end()),
             Ok(false) => {
                 self.cancel(session).await;
-                self.end();
+                self.report.end();
                 self.report.progress.notice("rc-node: stopped; the same command with --resume does the rest");
                 Ok(interrupt.code())
             }
@@ -142,61 +138,47 @@ impl Run {
             Err(error) => {
                 self.cancel(session).await;
                 if self.report.ended() > 0 {
-                    self.end();
+                    self.report.end();
                 }
                 Err(error)
             }
         }
     }
 
-    fn end(&mut self) -> u8 {
-        let code = self.report.end();
-        if self.report.failed() > 0
-            && let Some(hint) = hints::missing_input(&self.work.template.texts(), &self.work.files.names())
-        {
-            self.report.progress.notice(&hint);
-        }
-        code
-    }
-
     /// Works on all files. Returns `false` if a signal ended that.
     async fn run(&mut self, session: &mut Session, interrupt: &mut Interrupt) -> Result<bool, CliError> {
         // The jobs share this, while the rest changes.
-        let Self { work, names, journal, report, trace, jobs } = self;
+        let Self { work, names, report, trace, jobs, resumes } = self;
         let work = &*work;
         let mut room = Room { jobs: jobs.unwrap_or(JOBS_MIN), bytes: 0, bytes_max: room_for_files(session).await? };
         let mut running = FuturesUnordered::new();
         let mut clients: Vec<Client> = Vec::new();
-        let (mut next, mut has_more, mut number) = (None::<Chosen>, true, 0);
+        let (mut next, mut has_more, mut number) = (None::<(OsString, u64)>, true, 0);
         let mut stuck = Stuck { since: Instant::now(), said: false };
         let mut tick = tokio::time::interval(LOOK_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while has_more || next.is_some() || !running.is_empty() {
-            if let Some(chosen) = next.take_if(|chosen| room.has(running.len(), chosen.about.len())) {
-                room.bytes += chosen.about.len();
+            if let Some((name, bytes)) = next.take_if(|(_, bytes)| room.has(running.len(), *bytes)) {
+                room.bytes += bytes;
                 let mut client = clients.pop().unwrap_or_else(|| {
                     let mut client = session.client.another();
                     client.set_trace(*trace);
                     client
                 });
                 running.push(async move {
-                    let (number, name) = (chosen.number, chosen.name.clone());
-                    let (key, bytes) = (key(&name, &chosen.about), chosen.about.len());
-                    let finished = work.run(&mut client, chosen, None).await;
-                    (number, name, key, bytes, finished, client)
+                    let finished = work.run(&mut client, number, &name).await;
+                    (number, name, bytes, finished, client)
                 });
             }
+            let mut printed = Vec::new();
             tokio::select! {
                 biased;
                 () = interrupt.hit() => return Ok(false),
-                Some((number, name, key, bytes, finished, client)) = running.next(), if !running.is_empty() => {
+                Some((number, name, bytes, finished, client)) = running.next(), if !running.is_empty() => {
                     room.bytes -= bytes;
                     clients.push(client);
-                    let finished = finished?;
-                    let done = Some(key).filter(|_| finished.failure.is_none() && !finished.is_unmatched);
                     stuck = Stuck { since: Instant::now(), said: false };
-                    // A file is done when its output is written.
-                    journal.add_all(report.add(&mut session.client, number, &shown(&name), finished, done).await?)?;
+                    printed = report.add(&mut session.client, number, &shown(&name), finished?).await?;
                     report.tell(names.total());
                 }
                 name = names.next(), if has_more && next.is_none() => {
@@ -205,16 +187,11 @@ impl Run {
                         continue;
                     };
                     number += 1;
-                    match Chosen::open(number, name) {
-                        Ok(chosen) if journal.has(&key(&chosen.name, &chosen.about)) => {
-                            journal.add_all(report.skip(&mut session.client, number).await?)?;
-                        }
-                        Ok(chosen) => next = Some(chosen),
-                        Err((name, why)) => {
-                            let failure = Some(Failure { why, lines: String::new() });
-                            let finished = Finished { failure, ..Finished::default() };
-                            journal.add_all(report.add(&mut session.client, number, &shown(&name), finished, None).await?)?;
-                        }
+                    let client = &mut session.client;
+                    match resume::plan(work, client, report, &name, *resumes).await {
+                        FilePlan::Run { bytes } => next = Some((name, bytes)),
+                        FilePlan::Skip(finished) => printed = report.skip(client, number, finished).await?,
+                        FilePlan::Fail(finished) => printed = report.add(client, number, &shown(&name), finished).await?,
                     }
                 }
                 _ = tick.tick() => {
@@ -233,6 +210,7 @@ impl Run {
                     report.tell(names.total());
                 }
             }
+            printed.into_iter().try_for_each(|entry| work.journal.borrow_mut().add(entry, 0))?;
         }
         Ok(true)
     }

@@ -4,7 +4,7 @@ use crate::api::model::ResultView;
 use crate::api::routes::RESULT;
 use crate::cli::args::ResultArgs;
 use crate::cli::error::{CliError, Exit};
-use crate::cli::files::OutputFiles;
+use crate::cli::files::{OutputFiles, Saver, why_none};
 use crate::cli::interrupt::fetched;
 use crate::cli::output::{Format, Output, plain, result_card};
 use crate::cli::progress::Progress;
@@ -22,10 +22,10 @@ pub(super) async fn result(place: &Place, args: ResultArgs) -> Result<u8, CliErr
     let mut output = Output::stdout(args.task.output.output);
     let code = print(&session.client, &mut output, &view).await?;
     if let Some(dir) = &args.out {
-        let left = OutputFiles::of(view.result.as_deref());
-        let why = left.why_none();
-        let notice = match fetched(left.save(place, dir, None)).await? {
-            0 => why.to_owned(),
+        let saver = Saver::new(place, !args.backup.no_backup);
+        fetched(saver.save(session.client.another(), &view, dir)).await?;
+        let notice = match saver.end()? {
+            0 => why_none(&OutputFiles::of(view.result.as_deref())).to_owned(),
             1 => format!("wrote 1 file to {}", dir.display()),
             count => format!("wrote {count} files to {}", dir.display()),
         };

@@ -1,11 +1,13 @@
 //! Reads from tasks what they need of a device and the scheduler cannot see: the program that a command runs, and the
 //! files that it uses. Mistakes do no harm, because the device that runs a task decides by itself.
 
+use crate::base::shell::{ShellLine, line_of};
 use crate::base::text::mentions;
 use crate::running::handlers::{Names, SandboxAsk, built_in};
 use rc_scheduler::{Needs, TaskSpec};
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use std::collections::BTreeSet;
 
 /// Part of every encoded sandbox that names paths.
 const PATHS_MARK: &[u8] = b"\"allowed_paths\"";
@@ -16,9 +18,20 @@ const PATHS_MARK: &[u8] = b"\"allowed_paths\"";
 struct Payload<'a> {
     #[serde(borrow)]
     argv: Vec<&'a RawValue>,
+    command: Option<String>,
     url: Option<String>,
     path: Option<String>,
     destination: Option<String>,
+}
+
+/// The program of a command, or all programs of its line for the shell.
+fn programs(payload: &Payload<'_>) -> String {
+    let words: Vec<String> =
+        payload.argv.iter().take(3).map_while(|word| serde_json::from_str(word.get()).ok()).collect();
+    match payload.command.as_deref().or_else(|| line_of(&words)) {
+        Some(line) => Vec::from_iter(BTreeSet::from_iter(ShellLine::plain(line).programs())).join(" "),
+        None => payload.argv.first().map(|program| program.get().to_owned()).unwrap_or_default(),
+    }
 }
 
 /// The needs of a task; see [`rc_scheduler::Config::read_needs`].
@@ -30,7 +43,7 @@ pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> Needs {
     let read = || serde_json::from_slice::<Payload<'_>>(payload).unwrap_or_default();
     let program = match names {
         Names::Nothing => None,
-        Names::Program => read().argv.first().map(|program| program.get().to_owned()),
+        Names::Program => Some(programs(&read())),
         Names::Host => read().url.map(|url| url.split('/').take(3).collect::<Vec<_>>().join("/")),
         Names::Files => {
             let payload = read();
@@ -57,7 +70,8 @@ mod tests {
         let is = |program: &str, paths: &str| (program.to_owned(), paths.to_owned());
         let sandbox = r#"{"sandbox":{"allowed_paths":["/srv","/data"]}}"#;
         assert_eq!(read("command", "", r#"{"argv":["ffmpeg",1],"stdin":"x"}"#), is("\"ffmpeg\"", ""));
-        assert_eq!(read("command", sandbox, r#"{"command":"ls","shell":true}"#), is("", "/srv /data"));
+        assert_eq!(read("command", sandbox, r#"{"command":"ls","shell":true}"#), is("ls", "/srv /data"));
+        assert_eq!(read("command", "", r#"{"argv":["bash","-c","f='a b'; wc \"$f\" | sort"]}"#), is("sort wc", ""));
         assert_eq!(read("http_request", "", r#"{"url":"https://a.example:8/b/c"}"#), is("https://a.example:8", ""));
         let copy = r#"{"operation":"copy","path":"/srv/a","destination":"b"}"#;
         assert_eq!(read("file_operation", "", copy), is("", "/srv/a"));

@@ -4,6 +4,7 @@
 
 use crate::data::blobs::{BlobError, Blobs, BodyBlobs};
 use crate::running::fill::{FillError, fill, used_names};
+use crate::running::passed_files::with_passed_files;
 use crate::running::spelling::keep_spelling;
 use rc_scheduler::Start;
 use std::collections::BTreeMap;
@@ -39,5 +40,7 @@ pub(super) async fn filled(blobs: &Blobs, start: &Start, payload: Vec<u8>) -> Re
     let text = String::from_utf8(payload).map_err(|error| PayloadError::Fill(FillError::Json(error.to_string())))?;
     let bytes_max = usize::try_from(blobs.payload_bytes_max()).unwrap_or(usize::MAX);
     let filled = fill(&text, &left, bytes_max).map_err(PayloadError::Fill)?;
-    Ok(keep_spelling(&start.spec.task_type, &filled).unwrap_or(filled).into_bytes())
+    let task_type = &start.spec.task_type;
+    let filled = keep_spelling(task_type, &filled).unwrap_or(filled);
+    Ok(with_passed_files(task_type, &text, filled, &left).map_err(PayloadError::Fill)?.into_bytes())
 }

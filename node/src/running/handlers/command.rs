@@ -13,10 +13,13 @@
 //! becomes U+FFFD. Output that is too long for the result is stored [as a whole](whole).
 
 mod files;
+mod missing;
 mod output;
 mod outputs;
 mod payload;
+mod search;
 mod software;
+mod supervise;
 mod watch;
 mod whole;
 mod workdir;
@@ -33,27 +36,29 @@ use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{DeviceFault, ErrorClass, Permission, ResourceUsage, TaskContext, TaskError, TaskHandler, ask};
+use super::{DeviceFault, ErrorClass, Permission, TaskContext, TaskError, TaskHandler, ask};
 use crate::base::text::without_number;
 use crate::base::units::show_duration;
 use crate::running::sandbox::{
-    Exit, Group, GroupLimits, Hold, LaunchError, Process, ProcessLimits, Program, Shelter, Tier,
+    Group, GroupLimits, Hold, LaunchError, PRIVATE_UMASK, ProcessLimits, Program, Shelter, Tier,
 };
-use files::Copied;
-use output::{Feed, Pumps};
+use files::Inputs;
+use output::Feed;
 use payload::{CommandPayload, Input};
 use software::Software;
 pub(crate) use software::is_closed;
-use watch::{Bounds, Peak, over_file_size, over_memory, watch};
-use whole::Whole;
+use supervise::{Why, supervise};
+use watch::{Bounds, over_file_size, over_memory};
 use workdir::WorkDir;
 pub use workdir::sweep_work_root;
+
+/// The umask of a command whose files go back to a submitter who has not sent one.
+const USUAL_UMASK: u32 = 0o022;
 
 /// Permissions that the owner of the device grants to commands, if a task asks for them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -204,13 +209,17 @@ impl TaskHandler for Command {
     }
 
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
-        let payload = CommandPayload::read(&payload)?;
+        let mut payload = CommandPayload::read(&payload)?;
+        software::choose_shell(&mut payload.argv, &self.path);
+        // Files in the owner's directories are private unless the submitter's shell would make them otherwise.
+        let is_private = payload.output_globs.is_empty() || ctx.limits().sandbox.writes;
+        let umask = payload.umask.map_or(if is_private { PRIVATE_UMASK } else { USUAL_UMASK }, |umask| umask & 0o077);
         let user = self.shelter.other_user();
         // Until the program runs, only this device can be at fault.
         ctx.set_device_fault(Some(DeviceFault::Unable));
         let dir = WorkDir::create(&self.work_root, user).await?;
-        let done = match files::copy_inputs(&ctx, dir.path(), &payload.input_files, user).await {
-            Ok(copied) => self.run(&ctx, payload, dir.path(), &copied).await,
+        let done = match files::copy_inputs(&ctx, dir.path(), &payload, user, umask).await {
+            Ok(inputs) => self.run(&ctx, payload, inputs).await,
             Err(error) => Err(error),
         };
         dir.remove().await;
@@ -219,13 +228,8 @@ impl TaskHandler for Command {
 }
 
 impl Command {
-    async fn run(
-        &self,
-        ctx: &TaskContext,
-        payload: CommandPayload,
-        dir: &Path,
-        copied: &[Copied],
-    ) -> Result<Value, TaskError> {
+    async fn run(&self, ctx: &TaskContext, payload: CommandPayload, inputs: Inputs) -> Result<Value, TaskError> {
+        let dir = &inputs.work;
         let mut hold = self.hold(ctx, dir)?;
         let group = self.group(ctx)?;
         if let Some(group) = &group {
@@ -233,7 +237,7 @@ impl Command {
         }
         let grouped = group.as_ref().is_some_and(Group::limits_memory);
         let program = self.program(ctx, &payload, dir, grouped);
-        let process = self.shelter.launch(program, &hold).await;
+        let process = self.shelter.launch_with_umask(program, &hold, inputs.umask).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.kind() == ErrorKind::ArgumentListTooLong)
         {
             ctx.set_device_fault(None);
@@ -278,8 +282,8 @@ impl Command {
             ended.whole.store(&mut result).await;
         }
         if matches!(ended.why, Why::Exited)
-            && !payload.output_globs.is_empty()
-            && let Err(error) = outputs::store_outputs(ctx, dir, payload.output_globs, copied, &mut result).await
+            && (!payload.output_globs.is_empty() || payload.umask.is_some())
+            && let Err(error) = outputs::store_outputs(ctx, inputs, payload.output_globs, &mut result).await
         {
             if error.class == ErrorClass::ResourceExhausted && !ctx.is_over_own_limit() {
                 // This device has no room for the files.
@@ -288,7 +292,6 @@ impl Command {
             return Err(error.with_result(result));
         }
         let error = match ended.why {
-            Why::Exited if code == 0 => return Ok(result),
             Why::Exited => match ended.exit.signal() {
                 Some(signal) => {
                     // A program that fails ends itself by other signals; these come from its system or its owner.
@@ -297,10 +300,10 @@ impl Command {
                     }
                     TaskError::task(format!("the command was killed by signal {signal}"))
                 }
-                None => {
-                    ctx.set_device_fault(software::fault_behind(code, &stderr.bytes));
-                    TaskError::task(format!("the command exited with code {code}"))
-                }
+                None => match exit_error(ctx, &payload.argv, code, &stderr.text()) {
+                    Some(error) => error,
+                    None => return Ok(result),
+                },
             },
             Why::Stopped => TaskError::stopped(),
             Why::OverLimit(what) => {
@@ -323,99 +326,27 @@ impl Command {
     }
 }
 
-/// How the command's main process ended.
-struct Ended {
-    exit: Exit,
-    why: Why,
-    whole: Whole,
-}
-
-enum Why {
-    Exited,
-    Stopped,
-    TimedOut(Duration),
-    OverLimit(String),
-}
-
-/// Runs a process to its end: feeds its stdin, collects its output, stops it when needed and kills all its descendants.
-async fn supervise(
-    ctx: &TaskContext,
-    mut process: Process,
-    stdin: Option<Feed>,
-    timeout: Option<Duration>,
-    bounds: Bounds,
-) -> Result<Ended, TaskError> {
-    let marks = marks(ctx);
-    let mut peak = Peak::default();
-    let measure = process.looker();
-    let report = |peak: &Peak| {
-        let (cpu_micros, memory_bytes_max) =
-            (Some(peak.cpu_micros), Some(peak.memory_bytes).filter(|bytes| *bytes > 0));
-        ctx.seen_usage(ResourceUsage { cpu_micros, memory_bytes_max });
-    };
-    let suspensions = ctx.suspension().follow(process.suspender());
-    let pumps = Pumps::start(ctx, &mut process, stdin);
-    let time_up = async {
-        match timeout {
-            Some(timeout) => tokio::time::sleep(timeout).await,
-            None => std::future::pending().await,
+/// The error of a command that has exited with this code, if any. Notes whether the device is at fault.
+fn exit_error(ctx: &TaskContext, argv: &[String], code: i32, stderr: &str) -> Option<TaskError> {
+    let mut message = format!("the command exited with code {code}");
+    match missing::lacked(argv, code, stderr) {
+        None if code == 0 => return None,
+        // A shell reports in this way that a program below it was killed, as systems do to free memory.
+        _ if code == 128 + libc::SIGKILL => ctx.set_device_fault(Some(DeviceFault::Killed)),
+        None => {}
+        Some(program) => {
+            ctx.set_device_fault(Some(DeviceFault::Unable));
+            if let Some(program) = program {
+                let program: String = program.chars().take(64).collect();
+                message = format!("the shell cannot find `{program}` ({})", software::hint(&program));
+            }
         }
-    };
-    let why = tokio::select! {
-        biased;
-        exit = process.wait() => exit.map(|_| Why::Exited),
-        () = ctx.cancelled() => Ok(Why::Stopped),
-        () = time_up => Ok(Why::TimedOut(timeout.unwrap_or_default())),
-        what = watch(|| Box::new(measure.clone()), bounds, &mut peak, report) => Ok(Why::OverLimit(what)),
-        () = suspensions => Ok(Why::Stopped),
-    };
-    let why = match why {
-        Ok(why) => why,
-        Err(error) => {
-            process.kill_tree(marks).await;
-            return Err(wait_failed(error));
-        }
-    };
-    let whole = if matches!(why, Why::Exited) {
-        let (closed, whole) = pumps.finish().await;
-        if !closed || process.tier() == Tier::Limits {
-            // A process that left the group still holds a pipe, or may have closed it: search for it.
-            process.kill_tree(marks).await;
-        }
-        whole
-    } else {
-        // A process over its limits gets no grace time in which it could use even more, and a suspended one could not
-        // use it.
-        if !matches!(why, Why::OverLimit(_)) && !ctx.suspension().is_wanted() {
-            process.signal_group(Signal::TERM);
-            // Whether it ended or not, all remaining processes are killed next.
-            let _ = tokio::time::timeout(ctx.stop_grace(), process.wait()).await;
-        }
-        process.kill_tree(marks).await;
-        pumps.finish().await.1
-    };
-    let exit = process.wait().await.map_err(wait_failed)?;
-    // The kernel reports the largest single process, sampling the largest total of all processes.
-    let most = |exact: Option<u64>, seen: u64| Some(exact.unwrap_or(0).max(seen)).filter(|most| *most > 0);
-    ctx.add_usage(ResourceUsage {
-        cpu_micros: most(exit.usage.cpu_micros, peak.cpu_micros),
-        memory_bytes_max: most(exit.usage.memory_bytes_max, peak.memory_bytes),
-    });
-    Ok(Ended { exit, why, whole })
-}
-
-/// Environment variables that identify the processes of this attempt.
-fn marks(ctx: &TaskContext) -> Vec<String> {
-    let own = |(name, _): &&(String, String)| name == "RC_TASK_ID" || name == "RC_TASK_EPOCH";
-    ctx.env().iter().filter(own).map(|(name, value)| format!("{name}={value}")).collect()
+    }
+    Some(TaskError::task(message))
 }
 
 fn group_failed(error: std::io::Error) -> TaskError {
     TaskError::new(ErrorClass::ResourceExhausted, format!("cannot create a control group for the command: {error}"))
-}
-
-fn wait_failed(error: std::io::Error) -> TaskError {
-    TaskError::new(ErrorClass::ResourceExhausted, format!("cannot wait for the command: {error}"))
 }
 
 /// A missing program will be missing next time too; a device that lacks room for one more process may have it later.

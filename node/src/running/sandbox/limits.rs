@@ -16,6 +16,7 @@ pub(super) fn confine(
     limits: &ProcessLimits,
     user: Option<TaskUser>,
     tag: Option<u32>,
+    umask: u32,
     parent: libc::pid_t,
 ) -> io::Result<()> {
     // Comes first, because a change of user resets the tie to the parent.
@@ -29,7 +30,7 @@ pub(super) fn confine(
     // Without the tag, processes left behind are harder to find, but the program can run.
     let _ = tag.map(set_tag);
     // SAFETY: umask cannot fail and touches nothing but this process.
-    unsafe { libc::umask(0o077) };
+    unsafe { libc::umask(umask as libc::mode_t) };
     Ok(())
 }
 

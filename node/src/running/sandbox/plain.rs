@@ -19,7 +19,7 @@ use super::limits::confine;
 use super::process::{Process, wait4};
 use super::survivors::{self, Tags};
 use super::user::TaskUser;
-use super::{LaunchError, Launcher, Program};
+use super::{LaunchError, Launcher, PRIVATE_UMASK, Program};
 
 /// Pause between two checks for killed children that still need collecting.
 const REAP_INTERVAL: Duration = Duration::from_millis(20);
@@ -40,6 +40,7 @@ pub(super) struct Launch {
     user: Option<TaskUser>,
     /// The tag that its descendants inherit.
     tag: Option<u32>,
+    umask: u32,
     reply: oneshot::Sender<io::Result<Process>>,
     /// Lets the process ask to be collected.
     requests: mpsc::Sender<Request>,
@@ -82,15 +83,26 @@ impl PlainLauncher {
 impl PlainLauncher {
     /// Starts an untrusted program: as `user` if this process is root, and with a tag that finds the processes it
     /// leaves behind.
-    pub(super) async fn launch_as(&self, program: Program, user: Option<TaskUser>) -> Result<Process, LaunchError> {
-        self.start(program, user, self.tags.as_ref().map(Tags::next)).await
+    pub(super) async fn launch_as(
+        &self,
+        program: Program,
+        user: Option<TaskUser>,
+        umask: u32,
+    ) -> Result<Process, LaunchError> {
+        self.start(program, user, self.tags.as_ref().map(Tags::next), umask).await
     }
 
-    async fn start(&self, program: Program, user: Option<TaskUser>, tag: Option<u32>) -> Result<Process, LaunchError> {
+    async fn start(
+        &self,
+        program: Program,
+        user: Option<TaskUser>,
+        tag: Option<u32>,
+        umask: u32,
+    ) -> Result<Process, LaunchError> {
         let name = program.program.to_string_lossy().into_owned();
         let (reply, answer) = oneshot::channel();
         let (requests, runtime) = (self.requests.clone(), tokio::runtime::Handle::current());
-        let launch = Launch { program, user, tag, reply, requests, runtime };
+        let launch = Launch { program, user, tag, umask, reply, requests, runtime };
         let request = Request::Launch(Box::new(launch));
         self.requests.send(request).map_err(|_| LaunchError::Gone)?;
         let spawned = answer.await.map_err(|_| LaunchError::Gone)?;
@@ -101,7 +113,7 @@ impl PlainLauncher {
 #[async_trait]
 impl Launcher for PlainLauncher {
     async fn launch(&self, program: Program) -> Result<Process, LaunchError> {
-        self.start(program, None, None).await
+        self.start(program, None, None, PRIVATE_UMASK).await
     }
 }
 
@@ -117,9 +129,9 @@ fn serve(queue: &mpsc::Receiver<Request>) {
         };
         match request {
             Ok(Request::Launch(launch)) => {
-                let Launch { program, user, tag, reply, requests, runtime } = *launch;
+                let Launch { program, user, tag, umask, reply, requests, runtime } = *launch;
                 let _entered = runtime.enter();
-                let process = spawn(program, user, tag).and_then(|child| Process::new(child, tag, requests));
+                let process = spawn(program, user, tag, umask).and_then(|child| Process::new(child, tag, requests));
                 // If the caller has given up, the process is dropped, which kills it.
                 let _ = reply.send(process);
             }
@@ -137,7 +149,7 @@ fn serve(queue: &mpsc::Receiver<Request>) {
     }
 }
 
-fn spawn(program: Program, user: Option<TaskUser>, tag: Option<u32>) -> io::Result<std::process::Child> {
+fn spawn(program: Program, user: Option<TaskUser>, tag: Option<u32>, umask: u32) -> io::Result<std::process::Child> {
     let parent = rustix::process::getpid().as_raw_nonzero().get();
     let mut command = Command::new(&program.program);
     command
@@ -151,6 +163,6 @@ fn spawn(program: Program, user: Option<TaskUser>, tag: Option<u32>) -> io::Resu
         .process_group(0);
     let limits = program.limits;
     // SAFETY: `confine` only makes system calls and does not allocate, whether it succeeds or fails.
-    unsafe { command.pre_exec(move || confine(&limits, user, tag, parent)) };
+    unsafe { command.pre_exec(move || confine(&limits, user, tag, umask, parent)) };
     command.spawn()
 }

@@ -13,7 +13,7 @@ use super::platform::{Spawner, guards_signals};
 use super::report::{SandboxReport, advice};
 use super::tree;
 use super::user::{TaskUser, task_user};
-use super::{Hold, LaunchError, PlainLauncher, Process, ProcessLimits, Program, Tier};
+use super::{Hold, LaunchError, PRIVATE_UMASK, PlainLauncher, Process, ProcessLimits, Program, Tier};
 
 /// Time limit for testing a tier.
 const TRIAL_TIME_MAX: Duration = Duration::from_secs(10);
@@ -235,22 +235,32 @@ impl Shelter {
     /// # Errors
     /// The program could not be started or isolated. Nothing of it is left running.
     pub async fn launch(&self, program: Program, hold: &Hold) -> Result<Process, LaunchError> {
+        self.launch_with_umask(program, hold, PRIVATE_UMASK).await
+    }
+
+    /// As [`launch`](Self::launch), with the umask for the program.
+    pub(crate) async fn launch_with_umask(
+        &self,
+        program: Program,
+        hold: &Hold,
+        umask: u32,
+    ) -> Result<Process, LaunchError> {
         if self.tier == Tier::Limits {
             let program = Program { cwd: hold.work.join(&program.cwd), ..program };
             if !program.cwd.is_dir() {
                 return Err(LaunchError::Directory(io::ErrorKind::NotFound.into()));
             }
-            return self.plain.launch_as(program, self.other_user()).await;
+            return self.plain.launch_as(program, self.other_user(), umask).await;
         }
         let processes = self.processes_max(hold).await;
         let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;
-        match spawner.launch(program.clone(), hold, self.tier, processes).await {
+        match spawner.launch(program.clone(), hold, self.tier, processes, umask).await {
             Err(LaunchError::Gone) => {
                 // The spawner was killed, perhaps because memory ran out, and its programs with it. This program had
                 // not started, so it is safe to try again.
                 self.forget(&spawner);
                 let spawner = self.spawner(hold.network).await.map_err(|_| LaunchError::Gone)?;
-                spawner.launch(program, hold, self.tier, processes).await
+                spawner.launch(program, hold, self.tier, processes, umask).await
             }
             launched => launched,
         }
@@ -350,8 +360,10 @@ fn trial_hold(work: PathBuf) -> Hold {
 
 async fn trial(spawner: &Spawner, tier: Tier, work: PathBuf) -> Result<(), String> {
     let hold = trial_hold(work);
-    let mut process =
-        spawner.launch(trial_program(TRIAL), &hold, tier, u64::MAX).await.map_err(|error| error.to_string())?;
+    let mut process = spawner
+        .launch(trial_program(TRIAL), &hold, tier, u64::MAX, PRIVATE_UMASK)
+        .await
+        .map_err(|error| error.to_string())?;
     let (stdout, stderr) = (process.stdout.take(), process.stderr.take());
     let read = |pipe: Option<_>| async move {
         let mut text = String::new();

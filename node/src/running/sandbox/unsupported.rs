@@ -21,7 +21,7 @@ impl Spawner {
         match *self {}
     }
 
-    pub(super) async fn launch(&self, _: Program, _: &Hold, _: Tier, _: u64) -> Result<Process, LaunchError> {
+    pub(super) async fn launch(&self, _: Program, _: &Hold, _: Tier, _: u64, _: u32) -> Result<Process, LaunchError> {
         match *self {}
     }
 }

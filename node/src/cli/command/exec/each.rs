@@ -10,7 +10,7 @@ use crate::cli::args::ExecArgs;
 use crate::cli::command::batch::send_batch;
 use crate::cli::command::result::command_output;
 use crate::cli::error::{CliError, Exit};
-use crate::cli::files::{OutputFiles, patterns};
+use crate::cli::files::{Saver, patterns};
 use crate::cli::interrupt::Interrupt;
 use crate::cli::output::{Format, Output, plain};
 use crate::cli::progress::Progress;
@@ -136,7 +136,13 @@ async fn follow(client: &mut Client, task: &str, out: &mut Labelled<'_>) -> Resu
     }
 }
 
-pub(super) async fn run(place: &Place, session: &mut Session, task: &Object, args: &ExecArgs) -> Result<u8, CliError> {
+pub(super) async fn run(
+    place: &Place,
+    session: &mut Session,
+    task: &Object,
+    args: &ExecArgs,
+    began: std::time::SystemTime,
+) -> Result<u8, CliError> {
     #[derive(Serialize)]
     struct Batch<'a> {
         tasks: [&'a Object; 1],
@@ -175,6 +181,7 @@ pub(super) async fn run(place: &Place, session: &mut Session, task: &Object, arg
     }
     let mut summary = Summary::default();
     let outs = patterns(&args.files.outs);
+    let saver = Saver::new(place, !args.backup.no_backup).of_own(&outs, began);
     for (share, end) in ends {
         match end? {
             End::Gone => {
@@ -187,8 +194,7 @@ pub(super) async fn run(place: &Place, session: &mut Session, task: &Object, arg
                     summary.cut.push(share.device.clone());
                 }
                 if !outs.is_empty() {
-                    let files = OutputFiles::of(view.result.as_deref());
-                    files.save(place, &directory(&share.device), Some(&outs)).await?;
+                    saver.save(session.client.another(), &view, &directory(&share.device)).await?;
                 }
                 summary.add(&share.device, &view);
             }
@@ -196,6 +202,7 @@ pub(super) async fn run(place: &Place, session: &mut Session, task: &Object, arg
     }
     summary.left_out(&accepted);
     summary.print(args, &accepted);
+    saver.end()?;
     Ok(summary.code())
 }
 

@@ -42,15 +42,6 @@ pub(super) fn missing_file(args: &ExecArgs, code: Option<u8>) -> Option<String> 
     Some(format!("rc-node: the command runs in a directory of its own; to copy {word} into it, {flag}"))
 }
 
-/// Suggests `--in` for a file that the command names for each of many files, and that only this device has. `words` are
-/// the words that are always the same; `ins` are the names of the files that go along.
-pub(in crate::cli::command) fn missing_input(words: &[&str], ins: &[&str]) -> Option<String> {
-    let is_missing = |word: &&&str| Path::new(word).is_relative() && Path::new(word).is_file() && !ins.contains(*word);
-    let word = words.iter().find(is_missing)?;
-    let name = if word.contains('/') { format!("{word}:{word}") } else { (*word).to_owned() };
-    Some(format!("rc-node: the other devices do not have {word}; to copy it to them, add --in {}", shell_word(&name)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -77,6 +68,7 @@ mod tests {
                 rolling: None,
                 detach: false,
                 files,
+                backup: crate::cli::args::BackupFlag::default(),
                 argv,
             };
             missing_file(&args, code)

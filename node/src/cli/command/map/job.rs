@@ -1,53 +1,40 @@
-//! Runs the command for one file: sends the file, waits for the task's end, and puts the results into their places.
+//! Runs the command for one file: sends the files that it names, waits for the task's end, and has the results written.
 
-use super::layout::{Layout, ROOT};
-use super::template::Template;
-use crate::api::model::{GB_BYTES, ResultView};
+use super::commit::{Commit, Committed, GivenFile};
+use super::journal::{Digest, Entry, FileState};
+use super::layout::{Layout, NamedFile};
+use super::template::Access;
+use super::turns::Turn;
+use super::work::Work;
+use crate::api::model::ResultView;
+use crate::api::routes::SUBMIT;
 use crate::api::routes::submit::SubmitQuery;
-use crate::api::routes::{RELEASE_BLOB, SUBMIT};
-use crate::cli::args::{CommandFlags, TaskFlags};
-use crate::cli::command::exec::RETRY_ON;
+use crate::base::file_details::SINGLE_FILES_MAX;
+use crate::base::text::without_number;
 use crate::cli::command::result::{CommandOutput, command_output};
 use crate::cli::error::{CliError, Exit};
-use crate::cli::files::{Files, OutputFiles, not_requested, patterns};
+use crate::cli::files::{OutputFiles, SentFile};
+use crate::cli::notices::{Notice, NoticeKind};
 use crate::cli::output::plain;
 use crate::cli::progress::Progress;
-use crate::cli::request::{self, Body, Object};
-use crate::cli::session::Place;
-use crate::cli::stored::store;
-use crate::cli::system::is_executable;
+use crate::cli::system::{has_other_names, path_bytes};
 use crate::cli::watch::end_of;
 use crate::client::{Client, TransferError};
 use rc_scheduler::Status;
-use serde_json::{Value, json};
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap};
-use std::ffi::OsString;
-use std::fs::{File, Metadata};
+use std::collections::HashSet;
+use std::ffi::OsStr;
+use std::fs::{self, File, Metadata};
 use std::io::{self, Seek};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// How often the command runs again because its results were lost with their device.
+/// How often the command runs again, because its results were lost with their device or build on an older file.
 const AGAIN_MAX: u32 = 3;
 /// Lines of a failed command's standard error that are shown.
 const LINES: usize = 8;
-/// From this length on, a file goes only to devices with room for it.
-const LARGE_BYTES: u64 = 64 << 20;
 /// Time for the node on this device to be started again, and the pause between two looks.
 const BACK_TIME_MAX: Duration = Duration::from_secs(60);
 const BACK_PAUSE: Duration = Duration::from_millis(500);
-/// Longest name of a task in characters.
-const NAME_CHARS_MAX: usize = 60;
-
-/// A file to work on.
-#[derive(Debug)]
-pub(super) struct Chosen {
-    pub(super) number: u64,
-    pub(super) name: OsString,
-    pub(super) file: File,
-    pub(super) about: Metadata,
-}
 
 /// Why the command did not succeed for a file.
 #[derive(Debug)]
@@ -57,22 +44,11 @@ pub(super) struct Failure {
     pub(super) lines: String,
 }
 
-/// The outcome for a file.
-#[derive(Debug, Default)]
-pub(super) struct Finished {
-    /// The id of its task.
-    pub(super) task: String,
-    pub(super) output: Option<CommandOutput>,
-    pub(super) failure: Option<Failure>,
-    /// Notices about results that were left out.
-    pub(super) notices: Vec<String>,
-    /// The results, by their paths here.
-    pub(super) written: Vec<PathBuf>,
-    /// `--out` matched no result, so a later run may do the file again.
-    pub(super) is_unmatched: bool,
-}
-
 impl Failure {
+    pub(super) const fn new(why: String) -> Self {
+        Self { why, lines: String::new() }
+    }
+
     /// The failure as text; `name` is the file.
     pub(super) fn of(&self, name: &str) -> String {
         let lines = self.lines.lines().map(|line| format!("\n  {line}")).collect::<String>();
@@ -80,171 +56,90 @@ impl Failure {
     }
 }
 
-/// The parts that all files have in common.
-pub(super) struct Work {
-    pub(super) place: Place,
-    /// The current directory, without links.
-    pub(super) here: PathBuf,
-    pub(super) template: Template,
-    pub(super) flags: TaskFlags,
-    /// Files that go with each one.
-    pub(super) files: Files,
-    pub(super) outs: Vec<String>,
-    /// The cluster keeps the files with the task, so that it ends without this program.
-    pub(super) keeps: bool,
-    /// The tasks that have not ended, by the number of their file.
-    pub(super) tasks: RefCell<BTreeMap<u64, String>>,
-    /// The node is gone, and the user knows.
-    pub(super) waits: Cell<bool>,
-    /// The results so far by their paths here, each with its file's number and its blob.
-    pub(super) results: RefCell<HashMap<PathBuf, (u64, Option<String>)>>,
-    /// The blobs of the files under way, with the number of files. Two files may have the same content.
-    pub(super) blobs: RefCell<HashMap<String, usize>>,
+/// The outcome for a file.
+#[derive(Debug, Default)]
+pub(super) struct Finished {
+    /// The id of its task.
+    pub(super) task: String,
+    pub(super) output: Option<CommandOutput>,
+    pub(super) failure: Option<Failure>,
+    pub(super) notices: Vec<Notice>,
+    /// The entry for the journal once the output is printed.
+    pub(super) when_printed: Option<Entry>,
 }
 
-fn failed(why: impl Into<String>) -> Finished {
-    Finished { failure: Some(Failure { why: why.into(), lines: String::new() }), ..Finished::default() }
+impl Finished {
+    pub(super) fn failed(why: String) -> Self {
+        Self { failure: Some(Failure::new(why)), ..Self::default() }
+    }
 }
 
-fn explained(error: &CliError) -> String {
-    [error.what.as_str(), &error.why, &error.hint]
-        .into_iter()
-        .filter(|part| !part.is_empty())
-        .collect::<Vec<_>>()
-        .join("; ")
+/// The file at `path`, which must be a regular one.
+pub(super) fn regular_file(path: &Path) -> Result<Metadata, String> {
+    match fs::metadata(path) {
+        Ok(about) if about.is_file() => Ok(about),
+        Ok(_) => Err("not a regular file".to_owned()),
+        Err(error) => Err(reason(&error)),
+    }
+}
+
+fn reason(error: &io::Error) -> String {
+    if error.kind() == io::ErrorKind::NotFound {
+        "no such file".to_owned()
+    } else {
+        without_number(error).to_lowercase()
+    }
+}
+
+/// The end of one run of the command.
+enum RunEnd {
+    Finished(Box<Finished>),
+    /// It has to run again; if it may not, this is the reason for the failure.
+    Again(String),
+}
+
+/// The work on one file.
+struct Job<'a> {
+    work: &'a Work,
+    client: &'a mut Client,
+    number: u64,
+    /// The file as it was typed.
+    name: String,
+    layout: Layout,
+    turn: Turn<'a>,
+    given: Vec<GivenFile>,
+    notices: Vec<Notice>,
 }
 
 impl Work {
-    /// Opens the files that go with each one; nothing is sent yet.
-    pub(super) fn new(
-        place: &Place,
-        template: Template,
-        files: &CommandFlags,
-        flags: TaskFlags,
-    ) -> Result<Self, CliError> {
-        if flags.idempotency_key.is_some() {
-            let hint = "`map --resume` and `watch` skip the files that they have done";
-            return Err(CliError::usage("--idempotency-key is for a single task", hint));
-        }
-        let here = std::env::current_dir().and_then(|here| here.canonicalize());
-        let work = Self {
-            place: place.clone(),
-            here: here.map_err(|error| CliError::file("read", "the current directory", &error))?,
-            template,
-            flags,
-            files: Files::open(files, false)?,
-            outs: patterns(&files.outs),
-            keeps: false,
-            tasks: RefCell::new(BTreeMap::new()),
-            waits: Cell::new(false),
-            results: RefCell::new(HashMap::new()),
-            blobs: RefCell::new(HashMap::new()),
-        };
-        // Checks the request for some file, before anything is sent or started.
-        let layout = Layout::new(&work.here, "file".as_ref(), &work.template, 1);
-        let layout = layout.map_err(|error| CliError::file("read", "the current directory", &error))?;
-        let input = json!({ "path": layout.input(), "blob": "0".repeat(64), "executable": false });
-        work.request(&layout, 1, "file", &input, 0, None)?;
-        Ok(work)
-    }
-
-    /// The request for one file, whose content is this blob.
-    pub(super) fn request(
-        &self,
-        layout: &Layout,
-        number: u64,
-        name: &str,
-        input: &Value,
-        bytes: u64,
-        key: Option<&str>,
-    ) -> Result<Body, CliError> {
-        let mut payload = Object::default();
-        self.files.apply(&mut payload)?;
-        payload.set("command", layout.script(&self.template, number))?;
-        payload.set("shell", true)?;
-        payload.set("cwd", ROOT)?;
-        let mut ins = self.files.entries(|name| layout.beside(name));
-        ins.retain(|other| other["path"] != input["path"]);
-        ins.push(input.clone());
-        payload.set("in", ins)?;
-        payload.set("out", layout.patterns(&self.outs))?;
-        let mut task = Object::default();
-        task.set("task_type", "command")?;
-        task.set("payload", &payload)?;
-        let name: String = name.chars().filter(|c| !c.is_control()).take(NAME_CHARS_MAX).collect();
-        if !name.trim().is_empty() {
-            task.set("name", name.trim())?;
-        }
-        task.set("retry", json!({ "retry_on": RETRY_ON }))?;
-        if !self.keeps {
-            // This program has the file, and fetches the results at once.
-            task.set("keep_files", false)?;
-        }
-        if let Some(key) = key {
-            task.set("idempotency_key", key)?;
-        }
-        if bytes >= LARGE_BYTES {
-            // It is there twice, as a blob and in the work directory, and the results need room, too.
-            task.set("requirements", json!({ "min_storage_gb": 3.0 * bytes as f64 / GB_BYTES }))?;
-        }
-        task.apply(&self.flags)?;
-        request::of_object(&task)
-    }
-
-    /// Runs the command for a file. With a `key`, it has run before if a task has the same one. An error concerns all
-    /// files.
-    pub(super) async fn run(
-        &self,
-        client: &mut Client,
-        chosen: Chosen,
-        key: Option<&str>,
-    ) -> Result<Finished, CliError> {
-        let Chosen { number, name, file, about } = chosen;
-        let layout = match Layout::new(&self.here, &name, &self.template, number) {
+    /// Runs the command for a file. Poll these futures first in the order of their numbers. An error concerns all files.
+    pub(super) async fn run(&self, client: &mut Client, number: u64, typed: &OsStr) -> Result<Finished, CliError> {
+        let command = &self.command;
+        let layout = match Layout::new(&command.here, typed, number, &command.template, &command.file_flags) {
             Ok(layout) => layout,
-            Err(error) => return Ok(failed(error.to_string())),
+            Err(error) => return Ok(Finished::failed(reason(&error))),
         };
-        let unread = |error: io::Error| Ok(failed(explained(&CliError::file("read", "it", &error))));
-        let blob = loop {
-            if let Err(error) = (&file).rewind() {
-                return unread(error);
-            }
-            match store(&self.place, &file, &about).await {
-                Ok(view) => break view.blob,
-                Err(TransferError::Local(error)) => return unread(error),
-                Err(TransferError::Node(error)) => match CliError::from(error) {
-                    error if error.exit == Exit::NoDaemon => self.wait_for_node(client, error).await?,
-                    // The node has no room for this one.
-                    error => return Ok(failed(explained(&error))),
-                },
-            }
-        };
-        *self.blobs.borrow_mut().entry(blob.clone()).or_default() += 1;
-        let input = json!({ "path": layout.input(), "blob": blob, "executable": is_executable(&about) });
-        let body = self.request(&layout, number, &name.to_string_lossy(), &input, about.len(), key)?;
+        // Lines can be appended in any order.
+        let ordered = layout.named.iter().filter(|named| named.access != Access::Appends);
+        let turn = self.turns.enter(number, ordered.map(|named| named.path.clone()).collect());
+        let (name, given, notices) = (typed.to_string_lossy().into_owned(), Vec::new(), Vec::new());
+        let mut job = Job { work: self, client, number, name, layout, turn, given, notices };
+        job.note_differences(typed);
         let mut again = 0;
-        let finished = loop {
-            let finished = self.attempt(client, &layout, number, body.bytes.clone(), &input).await;
+        let mut finished = loop {
+            job.turn.wait_to_start(job.layout.file()).await;
+            let end = job.run_once().await;
             self.tasks.borrow_mut().remove(&number);
-            match finished {
-                Err(error) if error.exit != Exit::NotFound => return Err(error),
-                // A repeated key would only name the same task.
-                Err(error) if again == AGAIN_MAX || key.is_some() => break failed(explained(&error)),
-                Err(_) => again += 1,
-                Ok(finished) => break finished,
+            for sent in job.given.drain(..).filter_map(|given| given.sent) {
+                self.uploads.put_back(job.client, &sent.blob).await;
+            }
+            match end? {
+                RunEnd::Finished(finished) => break *finished,
+                RunEnd::Again(why) if again == AGAIN_MAX => break Finished::failed(why),
+                RunEnd::Again(_) => again += 1,
             }
         };
-        let is_last = {
-            let mut blobs = self.blobs.borrow_mut();
-            let count = blobs.remove(&blob).unwrap_or(1) - 1;
-            if count > 0 {
-                blobs.insert(blob.clone(), count);
-            }
-            count == 0
-        };
-        if is_last {
-            release(client, &blob).await;
-        }
+        finished.notices.splice(..0, job.notices);
         Ok(finished)
     }
 
@@ -263,117 +158,183 @@ impl Work {
         }
         Err(error)
     }
+}
 
-    /// Runs the command once. The error is [`Exit::NotFound`] if its results are lost.
-    async fn attempt(
-        &self,
-        client: &mut Client,
-        layout: &Layout,
-        number: u64,
-        body: Vec<u8>,
-        input: &Value,
-    ) -> Result<Finished, CliError> {
-        // If this device fails, so does this program: more copies of a task that only it waits for would help nobody.
-        let query = SubmitQuery { disks: (!self.keeps).then_some(1), wait: None };
-        let task = client.call(SUBMIT.call().query(&query).body(body)).await?.task_id;
-        self.tasks.borrow_mut().insert(number, task.clone());
-        let view = loop {
-            match end_of(client, &task).await {
-                Err(error) if error.exit == Exit::NoDaemon => self.wait_for_node(client, error).await?,
-                view => break view?,
+impl Job<'_> {
+    /// Notes what looks different to the command than it does here.
+    fn note_differences(&mut self, typed: &OsStr) {
+        let (layout, flags) = (&self.layout, &self.work.command.task_flags);
+        let mut all = Vec::new();
+        if layout.word != path_bytes(Path::new(typed)) {
+            all.push(
+                "the command gets each file by its path from the current directory, not as it was typed".to_owned(),
+            );
+        }
+        if layout.word.starts_with(b"-") {
+            all.push("the command gets ./ before a name that begins with -".to_owned());
+        }
+        if layout.file().is_symlink() || layout.file().metadata().is_ok_and(|about| has_other_names(&about)) {
+            all.push(format!("{} is a link; the command sees a plain file", self.name));
+        }
+        for dir in layout.incomplete_directories() {
+            all.push(format!(
+                "in the directory {}, the command sees only files that it names",
+                layout.shown(dir).display()
+            ));
+        }
+        if flags.allowed_paths.is_empty() && flags.allow_filesystem != Some(true) {
+            let absolute = layout.absolute.iter().map(|path| path.display());
+            all.extend(absolute.map(|path| format!("{path} is a place on the device that runs the command, not here")));
+        }
+        self.notices.extend(all.into_iter().map(|text| (NoticeKind::Differs, text)));
+    }
+
+    /// Stores a file that the command names, if it has to go along. The inner error concerns only this file.
+    async fn give(&mut self, named: NamedFile) -> Result<Result<u64, String>, CliError> {
+        let work = self.work;
+        let source = named.source.clone().unwrap_or_else(|| named.path.clone());
+        let (is_needed, goes) = (named.source.is_some(), named.access == Access::Any);
+        let before = work.snapshot(&source);
+        let mut given = GivenFile { named, before, sent: None };
+        let is_full = self.given.iter().filter(|given| given.sent.is_some()).count() >= SINGLE_FILES_MAX;
+        // Opening a pipe would wait for its writer.
+        let open = || {
+            regular_file(&source).and_then(|about| Ok((File::open(&source).map_err(|error| reason(&error))?, about)))
+        };
+        let shown = self.layout.shown(&source);
+        let unread =
+            |why: String| if self.given.is_empty() { why } else { format!("cannot read {}: {why}", shown.display()) };
+        let (file, about) = match (goes && (is_needed || before.0.is_some())).then(open) {
+            Some(Ok(opened)) if is_needed || !is_full => opened,
+            Some(Err(why)) if is_needed => return Ok(Err(unread(why))),
+            unsent => {
+                let too_many = || format!("at most {SINGLE_FILES_MAX} files do");
+                let why = unsent.map(|opened| opened.err().unwrap_or_else(too_many));
+                self.notices.extend(
+                    why.map(|why| (NoticeKind::Differs, format!("{} does not go along: {why}", shown.display()))),
+                );
+                self.given.push(given);
+                return Ok(Ok(0));
             }
         };
-        let mut output = match command_output(&view) {
-            Some(output) => Some(output.complete(client).await),
+        given.before.0 = Some(Digest::stamp(&about));
+        let blob = loop {
+            let stored = match (&file).rewind() {
+                Err(error) => Err(TransferError::Local(error)),
+                Ok(()) if given.named.is_common => {
+                    work.uploads.store_common((&work.place, self.client), (&source, given.before), &file, &about).await
+                }
+                Ok(()) => work.uploads.store(&work.place, &file, &about).await,
+            };
+            match stored {
+                Ok(blob) => break blob,
+                Err(TransferError::Local(error)) => {
+                    return Ok(Err(format!("cannot read {}: {}", shown.display(), reason(&error))));
+                }
+                Err(TransferError::Node(error)) => match CliError::from(error) {
+                    error if error.exit == Exit::NoDaemon => work.wait_for_node(self.client, error).await?,
+                    // The node has no room for this one.
+                    error => return Ok(Err(error.in_one_line())),
+                },
+            }
+        };
+        given.sent = Some(SentFile { blob, ..SentFile::new(self.layout.there(&given.named.path), &source, &about) });
+        self.given.push(given);
+        Ok(Ok(about.len()))
+    }
+
+    async fn run_once(&mut self) -> Result<RunEnd, CliError> {
+        let failed = |why| Ok(RunEnd::Finished(Box::new(Finished::failed(why))));
+        let mut bytes = 0;
+        for named in self.layout.named.clone() {
+            match self.give(named).await? {
+                Ok(more) => bytes += more,
+                Err(why) => return failed(why),
+            }
+        }
+        let sent: Vec<_> = self.given.iter().filter_map(|given| given.sent.clone()).collect();
+        let body = match self.work.command.request(&self.layout, self.number, &self.name, &sent, bytes) {
+            Ok(body) => body.bytes,
+            Err(error) => return failed(error.in_one_line()),
+        };
+        let (work, watches) = (self.work, self.work.command.watches);
+        // If this device fails, so does `map`: more copies of a task that only it waits for would help nobody.
+        let query = SubmitQuery { disks: (!watches).then_some(1), wait: None };
+        let task = self.client.call(SUBMIT.call().query(&query).body(body)).await?.task_id;
+        work.tasks.borrow_mut().insert(self.number, task.clone());
+        let ended = loop {
+            let ended = match end_of(self.client, &task).await {
+                Ok(view) => self.finish(&view).await,
+                Err(error) => Err(error),
+            };
+            match ended {
+                Err(error) if error.exit == Exit::NoDaemon => work.wait_for_node(self.client, error).await?,
+                ended => break ended,
+            }
+        };
+        match ended {
+            // The results are lost. With its key, `watch` would only get the same task again.
+            Err(error) if error.exit == Exit::NotFound && watches => failed(error.in_one_line()),
+            Err(error) if error.exit == Exit::NotFound => Ok(RunEnd::Again(error.in_one_line())),
+            ended => ended,
+        }
+    }
+
+    /// Fetches and writes the results of a task that has ended.
+    async fn finish(&mut self, view: &ResultView) -> Result<RunEnd, CliError> {
+        let (work, task) = (self.work, view.task_id.clone());
+        let mut output = match command_output(view) {
+            Some(output) => Some(output.complete(self.client).await),
             None => None,
         };
-        let left = OutputFiles::of(view.result.as_deref());
-        let mut finished = if view.status == Status::Completed.word() {
-            self.fetch(layout, number, &left, input).await?
-        } else {
+        let mut failure = (view.status != Status::Completed.word()).then(|| {
             let lines = output.as_mut().map_or_else(String::new, |output| output.take_last_lines(LINES));
-            Finished { failure: Some(Failure { why: why(&view), lines }), ..Finished::default() }
-        };
-        if let Some(missing) = output.as_ref().and_then(|output| output.missing(&task)) {
-            finished.failure.get_or_insert_with(|| Failure { why: explained(&missing), lines: String::new() });
+            Failure { why: why(view), lines }
+        });
+        let left = OutputFiles::of(view.result.as_deref());
+        self.notices.extend(left.older_device(view.device.as_deref()));
+        let mut commit = Commit::new(work, (self.number, &self.name), &self.layout, &self.given, failure.is_none());
+        let fetched = commit.fetch(&left).await;
+        if let Some(error) =
+            fetched.as_ref().err().filter(|error| matches!(error.exit, Exit::NotFound | Exit::NoDaemon))
+        {
+            return Err(error.clone());
         }
         for blob in left.blobs() {
-            // It may also be the input of a file.
-            if !self.blobs.borrow().contains_key(blob) {
-                release(client, blob).await;
-            }
+            work.uploads.release(self.client, blob).await;
         }
-        Ok(Finished { task, output, ..finished })
-    }
-
-    /// Writes the results to where the command would have written them here.
-    async fn fetch(
-        &self,
-        layout: &Layout,
-        number: u64,
-        left: &OutputFiles,
-        input: &Value,
-    ) -> Result<Finished, CliError> {
-        let sent = self.files.entries(|name| layout.beside(name));
-        let (notices, written) = (RefCell::new(Vec::new()), RefCell::new(Vec::new()));
-        let (taken, matches) = (RefCell::new(None), Cell::new(false));
-        let to = |path: &Path, blob: Option<&str>| {
-            if !path.starts_with(ROOT) {
-                return Err(not_requested(path));
-            }
-            let Some(place) = layout.place(path, &self.outs) else {
-                if self.outs.is_empty() {
-                    let name = path.strip_prefix(ROOT).unwrap_or(path).display();
-                    notices
-                        .borrow_mut()
-                        .push(format!("not fetched: {name} (--out fetches it when the command runs again)"));
-                }
-                return Ok(None);
-            };
-            matches.set(true);
-            let is_same =
-                |sent: &Value| Some(path) == sent["path"].as_str().map(Path::new) && blob == sent["blob"].as_str();
-            let is_input = layout.is_input(&place) && blob.is_some() && blob == input["blob"].as_str();
-            if is_input || sent.iter().any(is_same) {
-                return Ok(None);
-            }
-            if !self.may_write(&place, number, blob) {
-                taken.borrow_mut().get_or_insert_with(|| place.display().to_string());
-                return Ok(None);
-            }
-            written.borrow_mut().push(place.clone());
-            Ok(Some(place))
-        };
-        let saved = match left.save_each(&self.place, &to).await {
-            Ok(saved) => saved,
-            // The caller runs the command again.
-            Err(error) if matches!(error.exit, Exit::NotFound | Exit::NoDaemon) => return Err(error),
+        let arrivals = match fetched {
+            Ok(arrivals) => arrivals,
             Err(error) => {
-                return Ok(failed(explained(&error)));
+                return Ok(RunEnd::Finished(Box::new(Finished {
+                    task,
+                    output,
+                    ..Finished::failed(error.in_one_line())
+                })));
             }
         };
-        let mut notices = notices.into_inner();
-        notices.extend(saved.skipped.iter().map(|why| format!("not fetched: {why}")));
-        let why = |limit: String| format!("fetched only {} of the files: {limit}", saved.files);
-        let taken = taken.into_inner().map(|path| format!("{path} is already the result of another file"));
-        let failure = saved.limit.map(why).or(taken).map(|why| Failure { why, lines: String::new() });
-        let written = written.into_inner();
-        let is_unmatched = !self.outs.is_empty() && !matches.get() && failure.is_none();
-        if is_unmatched {
-            notices.push("no result matches --out".to_owned());
-        }
-        Ok(Finished { failure, notices, written, is_unmatched, ..Finished::default() })
-    }
-
-    /// Whether a result may be written: not over a different one of another file.
-    fn may_write(&self, place: &Path, number: u64, blob: Option<&str>) -> bool {
-        if self.keeps {
-            // A directory that is watched gets the newest results.
-            return true;
-        }
-        let mut results = self.results.borrow_mut();
-        let (owner, of) = results.entry(place.to_owned()).or_insert_with(|| (number, blob.map(str::to_owned)));
-        *owner == number || (blob.is_some() && of.as_deref() == blob)
+        let written: HashSet<_> = arrivals.iter().map(|arrival| arrival.path.as_path()).collect();
+        self.turn.wait_for(|path| written.contains(path)).await;
+        let has_output = output.as_ref().is_some_and(|output| output.bytes() > 0) && !work.command.watches;
+        // Nothing is awaited from here on, so neither a signal nor another file comes between results and journal.
+        let notices = match commit.write(arrivals, &left, has_output.then(|| task.clone()))? {
+            Committed::Stale(path) => {
+                work.turns.contend(&path);
+                let path = self.layout.shown(&path);
+                let text = format!("several commands change {}, so they run one after the other", path.display());
+                self.notices.push((NoticeKind::Differs, text));
+                return Ok(RunEnd::Again(format!("other commands kept changing {}", path.display())));
+            }
+            Committed::Ended { notices, problem } => {
+                failure = failure.or(problem.map(Failure::new));
+                notices
+            }
+        };
+        let missing = output.as_ref().and_then(|output| output.missing(&task));
+        let failure = failure.or(missing.map(|missing| Failure::new(missing.in_one_line())));
+        let printed = Entry::new(self.layout.file(), None, FileState::Printed);
+        let when_printed = (has_output && failure.is_none()).then_some(printed);
+        Ok(RunEnd::Finished(Box::new(Finished { task, output, failure, notices, when_printed })))
     }
 }
 
@@ -382,30 +343,4 @@ fn why(view: &ResultView) -> String {
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
     let why = view.error.as_ref().map_or_else(|| view.status.clone(), |error| plain(&error.message));
     format!("{why}{on}")
-}
-
-/// Tells the node that a blob is not needed any more. It goes by itself, only later, if that fails.
-async fn release(client: &mut Client, blob: &str) {
-    let call = RELEASE_BLOB.of(blob);
-    drop(client.request(call.method, &call.uri, None).await);
-}
-
-impl Chosen {
-    /// Opens a file, which must be a regular one.
-    pub(super) fn open(number: u64, name: OsString) -> Result<Self, (OsString, String)> {
-        // Opening a pipe would wait for its writer.
-        let about = std::fs::metadata(&name);
-        let opened = about.and_then(|about| Ok((about.is_file().then(|| File::open(&name)).transpose()?, about)));
-        match opened {
-            Ok((Some(file), about)) => Ok(Self { number, name, file, about }),
-            Ok((None, _)) => Err((name, "not a regular file".to_owned())),
-            Err(error) => {
-                let why = match error.kind() {
-                    io::ErrorKind::NotFound => "no such file".to_owned(),
-                    _ => crate::base::text::without_number(&error).to_lowercase(),
-                };
-                Err((name, why))
-            }
-        }
-    }
 }

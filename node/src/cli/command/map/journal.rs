@@ -1,178 +1,295 @@
-//! Remembers which files a command is done with, so that a later run can skip them. Each run of the same command in the
-//! same directory continues one journal below the data directory; what it wrote survives a crash of this program.
+//! Remembers what a command has done to which files, so that a later run can skip them and leaves their results alone.
+//! Each run of the same command in the same directory continues one journal below the data directory, with a line of
+//! JSON for each file. What it wrote survives a crash of this program.
 
-use crate::cli::error::CliError;
-use std::collections::HashSet;
+mod entry;
+
+pub(super) use entry::{Digest, Entry, FileState, FileVersion};
+
+use crate::cli::error::{CliError, Exit};
+use crate::cli::files::hash_of;
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsStr;
-use std::fs::{self, File, Metadata, OpenOptions};
+use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-/// Journals that nobody has continued for so long are deleted.
-const KEPT: Duration = Duration::from_secs(30 * 86_400);
-/// The line before the first file of a run that began anew.
-const ANEW: &str = "-";
+/// Journals of `map` that nobody has continued for so long are deleted. Those of `watch` stay.
+const KEPT: Duration = Duration::from_secs(365 * 86_400);
+/// Older versions write this line before the first file of a run that began anew, and a digest for each file.
+const OLD_ANEW: &[u8] = b"-";
 
-/// A file in a certain state: a hash of its name, length and time.
-pub(super) type Key = [u8; 16];
+/// The journal's verdict on a file that is as it was left.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Done,
+    /// The results are here, but the output of this task was not printed.
+    Unprinted(String),
+    Failed,
+    /// `watch` found it at its first start.
+    Found,
+    /// It was done, but no longer counts, for this reason.
+    Outdated(String),
+}
 
-/// The files that are done.
+/// A file that the journal has.
+#[derive(Clone, Debug)]
+pub(super) struct KnownFile {
+    stamp: Option<Digest>,
+    pub(super) verdict: Verdict,
+    /// The command has changed or removed it, so doing it again would give another result.
+    pub(super) is_changed: bool,
+}
+
+/// The last writer of a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ResultOwner {
+    /// The file that it is a result of, and its number; 0 in an earlier run.
+    pub(super) file: Digest,
+    pub(super) number: u64,
+    pub(super) stamp: Digest,
+    pub(super) content: Digest,
+}
+
+/// The files that a command has worked on.
 #[derive(Debug)]
 pub(super) struct Journal {
     path: PathBuf,
-    done: HashSet<Key>,
-    file: Option<File>,
-    /// This run skips what earlier runs have done.
-    resumed: bool,
-    earlier: usize,
-}
-
-/// The state in which a file is worked on.
-pub(super) fn key(name: &OsStr, about: &Metadata) -> Key {
-    let modified = about.modified().ok().and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(&about.len().to_le_bytes());
-    hasher.update(&modified.unwrap_or_default().as_nanos().to_le_bytes());
-    hasher.update(name.as_encoded_bytes());
-    let hash = hasher.finalize();
-    std::array::from_fn(|at| hash.as_bytes()[at])
+    /// The directory that its paths start from.
+    here: PathBuf,
+    /// The variables and the input of this run, by their names for people.
+    pub(super) settings: BTreeMap<String, Digest>,
+    files: HashMap<Digest, KnownFile>,
+    results: HashMap<Digest, ResultOwner>,
+    /// The files that an older version has done, by [`Digest::old_key`].
+    old: HashSet<Digest>,
+    writer: Option<File>,
+    /// The first entry ends the earlier runs.
+    is_anew: bool,
 }
 
 impl Journal {
-    /// Opens the journal of a command, which `words` describe. Without `resume`, what earlier runs have done does not
-    /// count.
-    pub(super) fn open(data_dir: &Path, words: &[Vec<u8>], resume: bool) -> Result<Self, CliError> {
-        let dir = data_dir.join("map");
+    fn at(dir: &Path, words: &[Vec<u8>], here: &Path, settings: BTreeMap<String, Digest>) -> Result<Self, CliError> {
+        fs::create_dir_all(dir).map_err(|error| CliError::file("create", dir.display(), &error))?;
         let mut hasher = blake3::Hasher::new();
         for word in words {
             hasher.update(&word.len().to_le_bytes()).update(word);
         }
-        let path = dir.join(hasher.finalize().to_hex().as_str());
-        let unreadable = |error: io::Error| CliError::file("read", path.display(), &error);
-        fs::create_dir_all(&dir).map_err(unreadable)?;
-        sweep(&dir);
-        let done = match File::open(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => HashSet::new(),
-            file => read(BufReader::new(file.map_err(unreadable)?)).map_err(unreadable)?,
+        let (path, here) = (dir.join(hasher.finalize().to_hex().as_str()), here.to_owned());
+        let (files, results, old) = Default::default();
+        Ok(Self { path, here, settings, files, results, old, writer: None, is_anew: false })
+    }
+
+    /// Opens the journal of `map` with a command that `words` describe.
+    pub(super) fn of_map(
+        data_dir: &Path,
+        words: &[Vec<u8>],
+        here: &Path,
+        settings: BTreeMap<String, Digest>,
+    ) -> Result<Self, CliError> {
+        let mut journal = Self::at(&data_dir.join("map"), words, here, settings)?;
+        journal.load(true)?;
+        for file in fs::read_dir(data_dir.join("map")).into_iter().flatten().flatten() {
+            let age = file.metadata().and_then(|about| about.modified()).ok().and_then(|time| time.elapsed().ok());
+            if file.path() != journal.path && age.is_some_and(|age| age > KEPT) {
+                // It is tried again next time.
+                drop(fs::remove_file(file.path()));
+            }
+        }
+        Ok(journal)
+    }
+
+    /// Opens the journal of `watch` in `dir`, which has no links. At the first start, `found` lists the files there by
+    /// their names as typed and their paths: they are not new.
+    pub(super) fn of_watch(
+        data_dir: &Path,
+        (words, dir): (&[Vec<u8>], &Path),
+        here: &Path,
+        settings: BTreeMap<String, Digest>,
+        found: impl Iterator<Item = (PathBuf, PathBuf, Metadata)>,
+    ) -> Result<Self, CliError> {
+        let own = [words, &[dir.as_os_str().as_encoded_bytes().to_vec()]].concat();
+        let mut journal = Self::at(&data_dir.join("watch"), &own, here, settings)?;
+        if !journal.path.exists() {
+            // Older versions keep it with those of `map`.
+            let mut older = Self::at(&data_dir.join("map"), words, here, BTreeMap::new())?;
+            older.load(false)?;
+            let continues = older.path.exists() && older.files.is_empty();
+            let mut lines = Vec::new();
+            for (typed, path, about) in found {
+                if !continues || older.was_done_by_older(typed.as_os_str(), &about) {
+                    let state = if continues { FileState::Done } else { FileState::Found };
+                    lines.extend(Entry::new(&path, Some(Digest::stamp(&about)), state).line());
+                }
+            }
+            // With only some of them, the others would be new.
+            let draft = journal.path.with_extension("new");
+            fs::write(&draft, lines).and_then(|()| fs::rename(&draft, &journal.path)).map_err(journal.unwritten())?;
+        }
+        if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
+            let why = "both would write the results of each file";
+            return Err(CliError::new(Exit::Usage, "this command watches this directory already", why, ""));
+        }
+        journal.load(false)?;
+        Ok(journal)
+    }
+
+    fn unwritten(&self) -> impl Fn(io::Error) -> CliError + use<> {
+        let path = self.path.clone();
+        move |error| CliError::file("write", path.display(), &error)
+    }
+
+    /// Calls `each` for each line.
+    fn read(path: &Path, mut each: impl FnMut(&[u8])) -> Result<(), CliError> {
+        let read = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            file => file
+                .and_then(|file| BufReader::new(file).split(b'\n').try_for_each(|line| line.map(|line| each(&line)))),
         };
-        let earlier = done.len();
-        let done = if resume { done } else { HashSet::new() };
-        Ok(Self { path, done, file: None, resumed: resume, earlier })
+        read.map_err(|error| CliError::file("read", path.display(), &error))
     }
 
-    /// Begins the journal. Returns whether no run has done that before.
-    pub(super) fn begin(&self) -> Result<bool, CliError> {
-        match OpenOptions::new().create_new(true).append(true).open(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
-            begun => begun.map(|_| true).map_err(|error| CliError::file("write", self.path.display(), &error)),
-        }
-    }
-
-    /// An idempotency key for the command and a file.
-    pub(super) fn task_key(&self, file: &Key) -> String {
-        const NAME_CHARS: usize = 16;
-        let name = self.path.file_name().unwrap_or_default().to_string_lossy();
-        format!("{}-{}", &name[..name.len().min(NAME_CHARS)], data_encoding::HEXLOWER.encode(file))
-    }
-
-    /// Files that earlier runs have done.
-    pub(super) const fn earlier(&self) -> usize {
-        self.earlier
-    }
-
-    /// Whether this run skips those files.
-    pub(super) const fn is_resumed(&self) -> bool {
-        self.resumed
-    }
-
-    /// Whether a file can be skipped.
-    pub(super) fn has(&self, key: &Key) -> bool {
-        self.done.contains(key)
-    }
-
-    /// Notes that some files are done.
-    pub(super) fn add_all(&mut self, keys: Vec<Key>) -> Result<(), CliError> {
-        keys.into_iter().try_for_each(|key| self.add(key))
-    }
-
-    /// Notes that a file is done.
-    pub(super) fn add(&mut self, key: Key) -> Result<(), CliError> {
-        let unwritten = |error: io::Error| CliError::file("write", self.path.display(), &error);
-        let mut line = format!("{}\n", data_encoding::HEXLOWER.encode(&key));
-        if self.file.is_none() {
-            self.file = Some(OpenOptions::new().create(true).append(true).open(&self.path).map_err(unwritten)?);
-            // Only now: a run that is interrupted before its first file leaves the earlier ones as they are.
-            let anew = if self.resumed { "" } else { ANEW };
-            // The last line may be incomplete.
-            line = format!("\n{anew}\n{line}");
-        }
-        self.done.insert(key);
-        // One call for each line, so that runs at the same time do not mix theirs.
-        self.file.as_mut().map_or(Ok(()), |file| file.write_all(line.as_bytes())).map_err(unwritten)
-    }
-}
-
-/// The files of the latest run, and of those that it continued.
-fn read(journal: impl BufRead) -> io::Result<HashSet<Key>> {
-    let mut done = HashSet::new();
-    for line in journal.split(b'\n') {
-        let line = line?;
-        if line == ANEW.as_bytes() {
-            done.clear();
-        }
+    /// Reads the journal. With `needs_results`, a file whose result is gone is not done.
+    fn load(&mut self, needs_results: bool) -> Result<(), CliError> {
+        let path = self.path.clone();
         // A crash may have cut the last line.
-        let key: Option<Key> = data_encoding::HEXLOWER.decode(&line).ok().and_then(|key| key.try_into().ok());
-        done.extend(key);
+        Self::read(&path, |line| match Entry::of_line(line) {
+            Some(entry) => self.note_results(&entry, 0),
+            None if line == OLD_ANEW => self.old.clear(),
+            None => self.old.extend(Digest::of_hex(line)),
+        })?;
+        // Only now is it known which files are results.
+        let mut hashes = HashMap::new();
+        Self::read(&path, |line| {
+            let Some(entry) = Entry::of_line(line) else { return };
+            let outdated =
+                matches!(entry.state, FileState::Done).then(|| self.why_outdated(&entry, needs_results, &mut hashes));
+            self.note_file(entry, outdated.flatten());
+        })
     }
-    Ok(done)
-}
 
-/// Deletes old journals.
-fn sweep(dir: &Path) {
-    for file in fs::read_dir(dir).into_iter().flatten().flatten() {
-        let age = file.metadata().and_then(|about| about.modified()).ok().and_then(|time| time.elapsed().ok());
-        if age.is_some_and(|age| age > KEPT) {
-            // It is tried again next time.
-            drop(fs::remove_file(file.path()));
+    fn why_outdated(
+        &self,
+        entry: &Entry,
+        needs_results: bool,
+        hashes: &mut HashMap<PathBuf, Option<Digest>>,
+    ) -> Option<String> {
+        if let Some((name, _)) = entry.settings.iter().find(|(name, value)| self.settings.get(*name) != Some(value)) {
+            return Some(format!("{name} has changed"));
         }
+        let has_changed = |file: &&FileVersion| {
+            let path = file.path_from(&self.here);
+            let hash = |path: &PathBuf| hash_of(path).ok().map(|hash| Digest::of_blob(&hash));
+            // The command itself changes files that it writes for several others.
+            Digest::stamp_at(&path) != Some(file.stamp)
+                && self.owner(Digest::of_path(&path)).is_none()
+                && *hashes.entry(path).or_insert_with_key(hash) != Some(file.content)
+        };
+        if let Some(file) = entry.read.iter().find(has_changed) {
+            return Some(format!("{} has changed", file.path));
+        }
+        let gone = entry.wrote.iter().find(|file| needs_results && !file.path_from(&self.here).exists());
+        gone.map(|file| format!("{} is gone", file.path))
+    }
+
+    fn note_results(&mut self, entry: &Entry, number: u64) {
+        for result in &entry.wrote {
+            let owner = ResultOwner { file: entry.file, number, stamp: result.stamp, content: result.content };
+            self.results.insert(Digest::of_path(&result.path_from(&self.here)), owner);
+        }
+    }
+
+    fn note_file(&mut self, entry: Entry, outdated: Option<String>) {
+        let verdict = match entry.state {
+            FileState::Printed => {
+                let known =
+                    self.files.get_mut(&entry.file).filter(|known| matches!(known.verdict, Verdict::Unprinted(_)));
+                return known.into_iter().for_each(|known| known.verdict = Verdict::Done);
+            }
+            FileState::Done => match (outdated, entry.unprinted) {
+                (Some(why), _) => Verdict::Outdated(why),
+                // Doing it again does no harm, and does not depend on the task being kept.
+                (None, Some(_)) if entry.wrote.is_empty() && !entry.is_changed => Verdict::Failed,
+                (None, Some(task)) => Verdict::Unprinted(task),
+                (None, None) => Verdict::Done,
+            },
+            FileState::Superseded => Verdict::Outdated("a later run has begun anew".to_owned()),
+            FileState::Failed => Verdict::Failed,
+            FileState::Found => Verdict::Found,
+        };
+        self.files.insert(entry.file, KnownFile { stamp: entry.stamp, verdict, is_changed: entry.is_changed });
+    }
+
+    /// The number of files that earlier runs have done.
+    pub(super) fn earlier(&self) -> usize {
+        self.files.values().filter(|known| known.verdict == Verdict::Done).count() + self.old.len()
+    }
+
+    /// Whether it has no file at all.
+    pub(super) fn is_empty(&self) -> bool {
+        self.files.is_empty() && self.old.is_empty()
+    }
+
+    /// From the next entry on, earlier runs do not count. A run that ends before that leaves them as they are.
+    pub(super) fn begin_anew(&mut self) {
+        self.results.clear();
+        self.is_anew = true;
+    }
+
+    /// The file with this path, if it still has the stamp that it was left with; `None` is the stamp of a missing one.
+    pub(super) fn known(&self, path: Digest, stamp: Option<Digest>) -> Option<&KnownFile> {
+        self.files.get(&path).filter(|known| known.stamp == stamp)
+    }
+
+    /// Whether an older version has done a file.
+    pub(super) fn was_done_by_older(&self, typed: &OsStr, about: &Metadata) -> bool {
+        self.old.contains(&Digest::old_key(typed, about))
+    }
+
+    /// The last writer of the result with this path.
+    pub(super) fn owner(&self, path: Digest) -> Option<ResultOwner> {
+        self.results.get(&path).copied()
+    }
+
+    fn writer(&mut self) -> Result<&mut File, CliError> {
+        let file = match self.writer.take() {
+            Some(file) => file,
+            None => {
+                let mut file =
+                    File::options().create(true).append(true).read(true).open(&self.path).map_err(self.unwritten())?;
+                // The last line may be incomplete.
+                file.write_all(b"\n").map_err(self.unwritten())?;
+                file
+            }
+        };
+        Ok(self.writer.insert(file))
+    }
+
+    /// Notes an entry of the file with this number for this run only.
+    pub(super) fn remember(&mut self, entry: Entry, number: u64) {
+        self.note_results(&entry, number);
+        self.note_file(Entry { unprinted: None, ..entry }, None);
+    }
+
+    /// Notes an entry of the file with this number.
+    pub(super) fn add(&mut self, entry: Entry, number: u64) -> Result<(), CliError> {
+        let (mut lines, unwritten) = (Vec::new(), self.unwritten());
+        if std::mem::take(&mut self.is_anew) {
+            // `--resume` must never change a file twice, whatever has run in between.
+            for (file, known) in self.files.drain().filter(|(_, known)| known.is_changed) {
+                let state = FileState::Superseded;
+                lines.extend(Entry { file, stamp: known.stamp, state, is_changed: true, ..Entry::default() }.line());
+            }
+            // Windows does not shorten a file that is open for appending.
+            fs::write(&self.path, std::mem::take(&mut lines)).map_err(&unwritten)?;
+        }
+        // One call for each line, so that runs at the same time do not mix theirs.
+        self.writer()?.write_all(&entry.line()).map_err(unwritten)?;
+        self.remember(entry, number);
+        Ok(())
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_run_skips_what_those_have_done_that_it_continues() {
-        let dir = tempfile::tempdir().unwrap();
-        let open = |resume| Journal::open(dir.path(), &[b"wc".to_vec(), b"{}".to_vec()], resume).unwrap();
-        let [one, two, three] = [1, 2, 3].map(|n| [n; 16]);
-        let has = |journal: &Journal| [one, two, three].map(|key| journal.has(&key));
-        open(true).add(one).unwrap();
-        let mut second = open(true);
-        assert_eq!(has(&second), [true, false, false]);
-        second.add(two).unwrap();
-        let mut anew = open(false);
-        assert_eq!((has(&anew), anew.earlier()), ([false; 3], 2));
-        assert_eq!(has(&open(true)), [true, true, false], "nothing was done since");
-        anew.add(three).unwrap();
-        // As after a crash in the middle of a line.
-        fs::write(&anew.path, [fs::read(&anew.path).unwrap(), b"0202".to_vec()].concat()).unwrap();
-        assert_eq!(has(&open(true)), [false, false, true]);
-        let other = Journal::open(dir.path(), &[b"wc{}".to_vec()], true).unwrap();
-        assert_eq!(has(&other), [false; 3], "another command");
-    }
-
-    #[test]
-    fn a_changed_file_is_another_one() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let name = file.path().as_os_str();
-        let now = || key(name, &fs::metadata(name).unwrap());
-        let first = now();
-        assert_eq!(now(), first);
-        fs::write(name, "more").unwrap();
-        assert_ne!(now(), first);
-        assert_ne!(key("other".as_ref(), &fs::metadata(name).unwrap()), now());
-    }
-}
+mod tests;

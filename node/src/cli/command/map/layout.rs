@@ -1,34 +1,64 @@
-//! Places a file, the current directory and the directories for results in a command's work directory, so that the
+//! Places a file, the current directory and all that the command names in the command's work directory, so that the
 //! same paths lead from one to the other there as here. Says where a result belongs here.
 
-use super::template::{Template, assignment, quoted};
-use crate::cli::system::{file_name, path_bytes};
+use super::template::{Access, Mention, Template, assignment, quoted};
+use crate::base::file_details::{BytePath, FileDetails, MODE_BITS, glob_escaped, out_matches};
+use crate::cli::files::{SentFile, stand_in};
+use crate::cli::replacement::replaced_bytes;
+use crate::cli::system::{self, file_name, path_bytes};
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
+use std::fs::DirEntry;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
 /// The directory in the command's work directory that has all of this. What programs leave in their home directory, the
 /// work directory itself, does not come back.
 pub(super) const ROOT: &str = "files";
-/// Where a file arrives whose path the payload cannot hold, because it is no text or too long.
-const ARRIVAL: &str = "rc-input";
-/// Longest path in a payload, in bytes.
-const PATH_BYTES_MAX: usize = 1_000;
 /// Longest pattern for results in a payload, in bytes.
 const PATTERN_BYTES_MAX: usize = 256;
+/// Directories that every device has for itself.
+const SYSTEM_DIRS: [&str; 10] = ["/dev", "/proc", "/sys", "/etc", "/usr", "/bin", "/sbin", "/lib", "/lib64", "/opt"];
 
-/// The directories that belong to one file. All paths are those of this device.
-#[derive(Debug, PartialEq, Eq)]
+/// A file that the command names. It need not exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct NamedFile {
+    pub(super) path: PathBuf,
+    /// The file that `--in` puts there.
+    pub(super) source: Option<PathBuf>,
+    pub(super) access: Access,
+    /// The command names it for every file.
+    pub(super) is_common: bool,
+}
+
+/// The files and directories that belong to one file. All paths are those of this device.
+#[derive(Debug)]
 pub(super) struct Layout {
     /// The directory that [`ROOT`] stands for.
     base: PathBuf,
     /// The current directory.
     here: PathBuf,
-    file: PathBuf,
-    /// Existing directories that the command names.
-    named: Vec<PathBuf>,
+    /// The file itself comes first.
+    pub(super) named: Vec<NamedFile>,
+    /// Existing directories that the command names, those of named files, and the current one.
+    dirs: BTreeSet<PathBuf>,
+    /// The directories whose files the command may look at.
+    listed: Vec<PathBuf>,
+    /// Absolute paths in the command that mean something here.
+    pub(super) absolute: Vec<PathBuf>,
     /// The file's name for the command.
-    word: Vec<u8>,
+    pub(super) word: Vec<u8>,
+    /// The patterns of `--out`, from `base`.
+    pub(super) outs: Vec<Vec<u8>>,
+}
+
+/// The flags that name files, with their replacement strings.
+#[derive(Debug, Default)]
+pub(super) struct FileFlags {
+    /// `--in` without replacement strings: the file, and its name for the command.
+    pub(super) common_ins: Vec<(PathBuf, String)>,
+    pub(super) own_ins: Vec<String>,
+    pub(super) outs: Vec<String>,
 }
 
 /// The path between two absolute ones.
@@ -56,187 +86,191 @@ fn real(here: &Path, path: &Path) -> io::Result<PathBuf> {
     Ok(here.components().chain(path.components().filter(|part| *part != Component::CurDir)).collect())
 }
 
+/// The path of a file that the command would reach by `typed`; the file itself may be a link.
+pub(super) fn real_file(here: &Path, typed: &Path) -> io::Result<PathBuf> {
+    let name = typed.file_name().ok_or(io::ErrorKind::IsADirectory)?;
+    Ok(real(here, typed.parent().unwrap_or(Path::new("")))?.join(name))
+}
+
 impl Layout {
     /// `here` is the current directory, without links; `typed` is the file as it was typed.
-    pub(super) fn new(here: &Path, typed: &OsStr, template: &Template, number: u64) -> io::Result<Self> {
-        let path = Path::new(typed);
-        let name = path.file_name().ok_or(io::ErrorKind::IsADirectory)?;
-        let dir = real(here, path.parent().unwrap_or(Path::new("")))?;
-        let file = dir.join(name);
-        let word = if is_below(path) { path_bytes(path) } else { path_bytes(&way(here, &file)) };
-        let mut named = Vec::new();
-        for path in template.paths(&word, number) {
-            let path = file_name(path);
-            let path = Path::new(&path);
-            // An absolute path means the other device's own files.
-            let all = [Some(path), path.parent()].into_iter().flatten().filter(|path| path.is_relative());
-            let found = all.filter(|path| here.join(path).is_dir()).filter_map(|path| real(here, path).ok());
-            for dir in found.filter(|dir| dir != here).collect::<Vec<_>>() {
-                if !named.contains(&dir) {
-                    named.push(dir);
-                }
-            }
+    pub(super) fn new(
+        here: &Path,
+        typed: &OsStr,
+        number: u64,
+        template: &Template,
+        flags: &FileFlags,
+    ) -> io::Result<Self> {
+        let (typed, base) = (Path::new(typed), here.to_owned());
+        let file = real_file(here, typed)?;
+        let word = if is_below(typed) { path_bytes(typed) } else { path_bytes(&way(here, &file)) };
+        let (named, listed, absolute, outs) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut layout =
+            Self { dirs: [base.clone()].into(), here: base.clone(), base, named, listed, absolute, word, outs };
+        layout.name(NamedFile {
+            source: Some(file.clone()),
+            path: file.clone(),
+            access: Access::Any,
+            is_common: false,
+        });
+        for (source, name) in &flags.common_ins {
+            let source = Some(real_file(here, source)?);
+            layout.name(NamedFile { path: here.join(name), source, access: Access::Any, is_common: true });
         }
-        let base = named.iter().chain([&dir]).fold(here.to_owned(), |base, dir| common(&base, dir));
-        Ok(Self { base, here: here.to_owned(), file, named, word })
+        for text in &flags.own_ins {
+            let path = real_file(here, Path::new(&file_name(replaced_bytes(text, &layout.word, number))))?;
+            layout.name(NamedFile { source: Some(path.clone()), path, access: Access::Any, is_common: false });
+        }
+        for mention in template.mentions(&layout.word, number) {
+            layout.mention(mention, file.file_name().unwrap_or_default());
+        }
+        layout.base = layout.dirs.iter().fold(here.to_owned(), |base, dir| common(&base, dir));
+        let escaped = glob_escaped(&layout.word);
+        layout.outs = flags.outs.iter().map(|out| layout.pattern(&replaced_bytes(out, &escaped, number))).collect();
+        Ok(layout)
     }
 
-    /// A path below the work directory.
-    fn there(&self, path: &Path) -> Vec<u8> {
+    fn name(&mut self, file: NamedFile) {
+        self.dirs.extend(file.path.parent().filter(|dir| dir.is_dir()).map(Path::to_owned));
+        match self.named.iter_mut().find(|known| known.path == file.path) {
+            Some(known) => {
+                known.is_common |= file.is_common;
+                known.access = if known.access == file.access { file.access } else { Access::Any };
+            }
+            None => self.named.push(file),
+        }
+    }
+
+    /// Takes in a word of the command. `own` is the name of the file.
+    fn mention(&mut self, Mention { path, access, is_common, may_list }: Mention, own: &OsStr) {
+        let path = PathBuf::from(file_name(path));
+        if !path.is_relative() {
+            let is_system = SYSTEM_DIRS.iter().any(|dir| path.starts_with(dir));
+            let is_here = |path: &Path| path.parent().is_some() && path.exists();
+            if !is_system && (is_here(&path) || path.parent().is_some_and(is_here)) {
+                self.absolute.push(path);
+            }
+        } else if self.here.join(&path).is_dir() {
+            let Ok(dir) = real(&self.here, &path) else { return };
+            // `cp` and its like put the file there under its own name.
+            self.name(NamedFile { path: dir.join(own), source: None, access: Access::Any, is_common: false });
+            self.listed.extend(may_list.then_some(dir));
+        } else if let Ok(path) = real_file(&self.here, &path) {
+            // `>` fails on a file that cannot be written, so the command has to see it.
+            let is_protected =
+                access != Access::Any && path.metadata().is_ok_and(|about| about.permissions().readonly());
+            self.name(NamedFile {
+                path,
+                source: None,
+                access: if is_protected { Access::Any } else { access },
+                is_common,
+            });
+        }
+    }
+
+    /// A pattern from the current directory as one from `base`.
+    fn pattern(&self, out: &[u8]) -> Vec<u8> {
+        let here = glob_escaped(&self.below_base(&self.here));
+        let mut parts: Vec<&[u8]> = Vec::new();
+        for part in here.split(|byte| *byte == b'/').chain(out.split(|byte| *byte == b'/')) {
+            match part {
+                b"" | b"." => {}
+                b".." if parts.last().is_some_and(|last| *last != b"..") => drop(parts.pop()),
+                part => parts.push(part),
+            }
+        }
+        parts.join(&b'/')
+    }
+
+    /// The file itself.
+    pub(super) fn file(&self) -> &Path {
+        &self.named[0].path
+    }
+
+    /// A path for people.
+    pub(super) fn shown(&self, path: &Path) -> PathBuf {
+        if path == self.here { ".".into() } else { way(&self.here, path).components().collect() }
+    }
+
+    fn below_base(&self, path: &Path) -> Vec<u8> {
         path_bytes(path.strip_prefix(&self.base).unwrap_or(path))
     }
 
-    /// The payload's path for a file of this name in the current directory.
-    pub(super) fn beside(&self, name: &str) -> String {
-        let here = self.there(&self.here);
-        let here = String::from_utf8_lossy(&here);
-        if here.is_empty() { format!("{ROOT}/{name}") } else { format!("{ROOT}/{here}/{name}") }
+    /// The path in the command's work directory.
+    pub(super) fn there(&self, path: &Path) -> Vec<u8> {
+        [ROOT.as_bytes(), b"/", &self.below_base(path)].concat()
     }
 
-    /// The payload's path for the file, if the payload can hold it.
-    fn direct(&self) -> Option<String> {
-        let path = String::from_utf8(self.there(&self.file)).ok();
-        path.filter(|path| path.len() <= PATH_BYTES_MAX)
+    /// The path here of one in the command's work directory.
+    pub(super) fn back(&self, there: &Path) -> Option<PathBuf> {
+        Some(self.base.join(there.strip_prefix(ROOT).ok()?))
     }
 
-    /// The payload's path for the file.
-    pub(super) fn input(&self) -> String {
-        format!("{ROOT}/{}", self.direct().as_deref().unwrap_or(ARRIVAL))
+    /// Whether a directory goes along, without its files.
+    pub(super) fn has_directory(&self, dir: &Path) -> bool {
+        self.dirs.contains(dir)
+    }
+
+    /// The directories that go along, for the payload.
+    pub(super) fn directories(&self) -> Vec<FileDetails> {
+        let details = |dir: &PathBuf| {
+            let path = if *dir == self.base { ROOT.into() } else { self.there(dir) };
+            let mode = dir.metadata().ok().and_then(|about| system::mode(&about)).map(|mode| mode & MODE_BITS);
+            FileDetails { path: Some(BytePath(path)), mode, ..FileDetails::default() }
+        };
+        self.dirs.iter().map(details).collect()
+    }
+
+    /// The directories that have files here which the command could look for in vain.
+    pub(super) fn incomplete_directories(&self) -> impl Iterator<Item = &PathBuf> {
+        let is_unnamed = |entry: DirEntry| self.named.iter().all(|named| named.path != entry.path());
+        self.listed.iter().filter(move |dir| dir.read_dir().into_iter().flatten().flatten().any(is_unnamed))
     }
 
     /// The script that runs the command in [`ROOT`].
-    pub(super) fn script(&self, template: &Template, number: u64) -> String {
+    pub(super) fn script(&self, template: &Template, number: u64, sent: &[SentFile]) -> String {
+        // Older devices make no directories, and leave files whose names are no text under their stand-ins.
         let mut script = String::new();
-        let here = self.there(&self.here);
-        let mut dirs: Vec<_> = self.named.iter().map(|dir| self.there(dir)).chain([here.clone()]).collect();
-        if self.direct().is_none() {
-            dirs.extend(self.file.parent().map(|dir| self.there(dir)));
+        for dir in self.dirs.iter().filter(|dir| **dir != self.base) {
+            script.push_str(&format!("[ -d {0} ] || mkdir -p -- {0} || exit 125\n", quoted(&self.below_base(dir))));
         }
-        dirs.retain(|dir| !dir.is_empty());
-        if !dirs.is_empty() {
-            let dirs: Vec<_> = dirs.iter().map(|dir| quoted(dir)).collect();
-            script.push_str(&format!("mkdir -p -- {} || exit 125\n", dirs.join(" ")));
+        for (at, file) in sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none()) {
+            script.push_str(&assignment("rc_file", &file.name.0));
+            script.push_str(&format!("[ ! -e ../{0} ] || mv ../{0} \"../$rc_file\" || exit 125\n", stand_in(at)));
         }
-        if self.direct().is_none() {
-            script.push_str(&assignment("rc_file", &self.there(&self.file)));
-            script.push_str(&format!("mv -- {ARRIVAL} \"$rc_file\" || exit 125\n"));
-        }
-        if !here.is_empty() {
-            script.push_str(&format!("cd -- {} || exit 125\n", quoted(&here)));
+        if self.here != self.base {
+            script.push_str(&format!("cd ./{} || exit 125\n", quoted(&self.below_base(&self.here))));
         }
         script + &template.script(&self.word, number)
     }
 
-    /// The patterns by which the other device finds the results. `outs` are those of the user, from the current
-    /// directory; without any, everything comes back.
-    pub(super) fn patterns(&self, outs: &[String]) -> Vec<String> {
-        let mut here = String::new();
-        for c in self.beside("").chars() {
-            if "\\*?[]{}!".contains(c) {
-                here.push('\\');
-            }
-            here.push(c);
-        }
-        let patterns: Vec<_> = outs.iter().map(|out| format!("{here}{out}")).collect();
-        let fits = !patterns.is_empty() && patterns.iter().all(|pattern| pattern.len() <= PATTERN_BYTES_MAX);
-        if fits { patterns } else { vec![format!("{ROOT}/**")] }
+    /// The patterns by which the other device finds the results. Without `--out`, everything comes back.
+    pub(super) fn patterns(&self) -> Vec<String> {
+        let pattern = |out: &Vec<u8>| Some(format!("{ROOT}/{}", std::str::from_utf8(out).ok()?));
+        let patterns = self.outs.iter().map(|out| pattern(out).filter(|pattern| pattern.len() <= PATTERN_BYTES_MAX));
+        let patterns = patterns.collect::<Option<Vec<_>>>().filter(|patterns| !patterns.is_empty());
+        patterns.unwrap_or_else(|| vec![format!("{ROOT}/**")])
     }
 
-    /// The place of a result that has this path on the other device. `None` if `outs` do not match it. Without any, if a
-    /// command would hardly have written it: hidden files, and those outside of the directories that it was given.
-    pub(super) fn place(&self, path: &Path, outs: &[String]) -> Option<PathBuf> {
-        let path = self.base.join(path.strip_prefix(ROOT).ok()?);
-        if !outs.is_empty() {
-            let name = path_bytes(path.strip_prefix(&self.here).ok()?);
-            return outs.iter().any(|out| fast_glob::glob_match(out, &name)).then_some(path);
-        }
-        if path == self.file {
-            return Some(path);
+    /// Whether a pattern of [`Self::outs`] matches a path.
+    pub(super) fn matches(&self, out: &[u8], path: &Path) -> bool {
+        out_matches(out, &self.below_base(path))
+    }
+
+    /// Whether a result comes back. Without `--out`, not if a command would hardly have written it on purpose: hidden
+    /// files, and those outside of the directories that it was given.
+    pub(super) fn is_wanted(&self, path: &Path) -> bool {
+        if !self.outs.is_empty() {
+            return self.outs.iter().any(|out| self.matches(out, path));
         }
         // The results of a hidden file are hidden, too.
-        let own = self.file.file_stem().unwrap_or_default().as_encoded_bytes();
-        let is_hidden = |part: Component<'_>| {
-            let part = part.as_os_str().as_encoded_bytes();
-            part.starts_with(b".") && !part.starts_with(own)
-        };
-        let dirs = self.file.parent().into_iter().chain(self.named.iter().map(PathBuf::as_path)).chain([&*self.here]);
-        let mut below = dirs.filter_map(|dir| path.strip_prefix(dir).ok());
-        below.any(|rest| !rest.components().any(is_hidden)).then_some(path)
-    }
-
-    /// Whether a result is the file itself.
-    pub(super) fn is_input(&self, place: &Path) -> bool {
-        place == self.file
+        let own = self.file().file_stem().unwrap_or_default().as_encoded_bytes();
+        let is_hidden =
+            |part: &OsStr| part.as_encoded_bytes().starts_with(b".") && !part.as_encoded_bytes().starts_with(own);
+        let given = self.dirs.iter().chain(self.named.iter().map(|named| &named.path));
+        given.filter_map(|given| path.strip_prefix(given).ok()).any(|rest| !rest.iter().any(is_hidden))
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use std::fs;
-    use std::os::unix::ffi::OsStrExt;
-
-    fn layout(here: &Path, typed: &str, command: &str) -> Layout {
-        Layout::new(here, typed.as_ref(), &Template::read(command).unwrap(), 1).unwrap()
-    }
-
-    #[test]
-    fn the_same_paths_lead_to_file_and_results() {
-        let dir = tempfile::tempdir().unwrap();
-        let root = dir.path().canonicalize().unwrap();
-        let here = root.join("home/project");
-        for dir in ["home/project/in", "home/in", "home/small", "media/in"] {
-            fs::create_dir_all(root.join(dir)).unwrap();
-        }
-        // The file as it was typed, the command, the payload's path of the file, the file's name for the command.
-        let media = root.join("media/in/a.jpg").display().to_string();
-        for (typed, command, input, word) in [
-            ("a.jpg", "x", "files/a.jpg", "a.jpg"),
-            ("./in//a.jpg", "x {} missing/{/}", "files/in/a.jpg", "./in//a.jpg"),
-            ("in/a.jpg", "x {} ../small/{/}", "files/project/in/a.jpg", "in/a.jpg"),
-            ("../in/a.jpg", "x", "files/in/a.jpg", "../in/a.jpg"),
-            (&media, "x", "files/media/in/a.jpg", "../../media/in/a.jpg"),
-        ] {
-            let layout = layout(&here, typed, command);
-            assert_eq!((&*layout.input(), &*layout.word), (input, word.as_bytes()), "{typed}");
-            let file = real(&here, Path::new(typed).parent().unwrap()).unwrap().join("a.jpg");
-            assert_eq!(layout.place(Path::new(input), &[]).as_ref(), Some(&file));
-            assert_eq!(layout.place(&Path::new(input).with_extension("png"), &[]), Some(file.with_extension("png")));
-        }
-        let up = layout(&here, "in/a.jpg", "x {} ../small/{/}");
-        assert!(
-            up.script(&Template::read("x").unwrap(), 1)
-                .starts_with("mkdir -p -- 'small' 'project' || exit 125\ncd -- 'project'")
-        );
-        assert_eq!(up.place(Path::new("files/small/a.jpg"), &[]), Some(root.join("home/small/a.jpg")));
-        assert_eq!(up.beside("mark.png"), "files/project/mark.png");
-        for other in ["files/other/a.jpg", "files/project/.git/hooks/x", "files/a", "elsewhere/a"] {
-            assert_eq!(up.place(Path::new(other), &[]), None, "{other}");
-        }
-        let hidden = layout(&here, "in/.a.jpg", "x");
-        let place = |path: &str| hidden.place(Path::new(path), &[]);
-        assert_eq!((place("files/.a.png"), place("files/.b")), (Some(here.join(".a.png")), None));
-        let outs = [".git/*".to_owned()];
-        assert_eq!(up.patterns(&outs), ["files/project/.git/*"]);
-        let place = |path: &str| up.place(Path::new(path), &outs);
-        assert_eq!(place("files/project/.git/x"), Some(here.join(".git/x")));
-        assert_eq!((place("files/project/x"), place("files/small/x")), (None, None));
-        assert_eq!(
-            (up.patterns(&[]), up.patterns(&["x".repeat(300)])),
-            (vec!["files/**".to_owned()], vec!["files/**".to_owned()])
-        );
-    }
-
-    #[test]
-    fn a_file_whose_name_is_no_text_gets_it_on_the_other_device() {
-        let here = Path::new("/nowhere");
-        let typed = OsStr::from_bytes(b"d\xe9/caf\xe9.txt");
-        let template = Template::read("wc").unwrap();
-        let layout = Layout::new(here, typed, &template, 1).unwrap();
-        assert_eq!(layout.input(), "files/rc-input");
-        let script = layout.script(&template, 1);
-        assert!(script.contains("mkdir -p -- \"$(printf 'd\\351')\"") && script.contains("mv -- rc-input"), "{script}");
-        let long = "x/".repeat(600) + "y";
-        assert_eq!(Layout::new(here, long.as_ref(), &template, 1).unwrap().input(), "files/rc-input");
-    }
-}
+mod tests;

@@ -2,6 +2,7 @@
 
 use crate::base::text::decode;
 use crate::cli::error::{CliError, Exit};
+use crate::cli::replacement::is_in;
 use crate::cli::system::file_name;
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read};
@@ -61,6 +62,12 @@ impl Names {
     /// `typed`, or without any, the lines of standard input; with `null`, texts that end with a NUL character.
     pub(super) fn open(typed: Vec<OsString>, null: bool) -> Result<Self, CliError> {
         if !typed.is_empty() {
+            // GNU parallel takes a command of several words, and the files after `:::`.
+            let is_its = |name: &&OsString| name.to_str().is_some_and(|name| name.starts_with(":::") || is_in(name));
+            if let Some(word) = typed.iter().filter(is_its).find(|name| !Path::new(name).exists()) {
+                let hint = "put the command in quotes, and the files right after it: rc-node map 'cp {} {}.bak' *.txt";
+                return Err(CliError::usage(format!("{} is not a file", word.display()), hint));
+            }
             let total = typed.len();
             return Ok(Self::Typed { names: typed.into_iter(), total });
         }

@@ -1,11 +1,12 @@
 //! Prints what the commands print, reports progress, and counts.
 
 use super::job::Finished;
-use super::journal::Key;
+use super::journal::Entry;
 use crate::api::routes::RESULT;
 use crate::base::units::show_duration;
 use crate::cli::command::result::{CommandOutput, command_output, print_streams};
 use crate::cli::error::{CliError, Exit};
+use crate::cli::notices::{Notice, Notices};
 use crate::cli::output::{Format, Output, blocks};
 use crate::cli::progress::Progress;
 use crate::client::Client;
@@ -32,13 +33,14 @@ enum Held {
 /// The state of all files.
 pub(super) struct Report {
     pub(super) progress: Progress,
+    notices: Notices,
     output: Output<Stdout>,
     began: Instant,
     keep_order: bool,
     /// The file whose output is printed next.
     turn: u64,
-    /// Each with the key of its file, if that is done once the output is printed.
-    held: BTreeMap<u64, (Held, Option<Key>)>,
+    /// Each with the journal's entry for the time when it is printed.
+    held: BTreeMap<u64, (Held, Option<Entry>)>,
     held_bytes: usize,
     completed: usize,
     failed: usize,
@@ -51,6 +53,7 @@ impl Report {
     pub(super) fn new(keep_order: bool) -> Self {
         Self {
             progress: Progress::stderr(),
+            notices: Notices::default(),
             output: Output::stdout(Format::Table),
             began: Instant::now(),
             keep_order,
@@ -67,11 +70,6 @@ impl Report {
     /// Files for which a command has ended.
     pub(super) const fn ended(&self) -> usize {
         self.completed + self.failed
-    }
-
-    /// Files that failed.
-    pub(super) const fn failed(&self) -> usize {
-        self.failed
     }
 
     /// Shows how far the work is; `total` is the number of files, and whether it is final.
@@ -96,26 +94,33 @@ impl Report {
         self.progress.tell(&text, "");
     }
 
-    /// An earlier run has done this file. Returns the keys of files that are done now.
-    pub(super) async fn skip(&mut self, client: &mut Client, number: u64) -> Result<Vec<Key>, CliError> {
-        self.skipped += 1;
-        self.print(client, number, None, String::new(), None).await
+    /// Prints a notice, unless there were too many of its kind.
+    pub(super) fn notice(&mut self, notice: Notice) {
+        self.notices.tell(&mut self.progress, notice);
     }
 
-    /// A file is finished. `name` is the file as it was typed; `done` is its key, if the command succeeded. Returns the
-    /// keys of files whose output is printed now.
+    /// An earlier run has done this file; `finished` has its output, if that was not printed. Returns the entries of
+    /// files whose output is printed now.
+    pub(super) async fn skip(
+        &mut self,
+        client: &mut Client,
+        number: u64,
+        finished: Finished,
+    ) -> Result<Vec<Entry>, CliError> {
+        self.skipped += 1;
+        self.print(client, number, finished.output, finished.task, finished.when_printed).await
+    }
+
+    /// A file is finished. `name` is the file as it was typed. Returns the entries of files whose output is printed now.
     pub(super) async fn add(
         &mut self,
         client: &mut Client,
         number: u64,
         name: &str,
         finished: Finished,
-        done: Option<Key>,
-    ) -> Result<Vec<Key>, CliError> {
-        let Finished { task, output, failure, notices, .. } = finished;
-        for notice in notices {
-            self.progress.notice(&format!("rc-node: {name}: {notice}"));
-        }
+    ) -> Result<Vec<Entry>, CliError> {
+        let Finished { task, output, failure, notices, when_printed: done } = finished;
+        notices.into_iter().for_each(|notice| self.notice(notice));
         match failure {
             None => self.completed += 1,
             Some(failure) => {
@@ -136,8 +141,8 @@ impl Report {
         number: u64,
         output: Option<CommandOutput>,
         task: String,
-        done: Option<Key>,
-    ) -> Result<Vec<Key>, CliError> {
+        done: Option<Entry>,
+    ) -> Result<Vec<Entry>, CliError> {
         if !self.keep_order {
             self.write(output.as_ref())?;
             return Ok(done.into_iter().collect());
@@ -191,6 +196,7 @@ impl Report {
 
     /// Sums up, and returns the exit code: the number of failed files.
     pub(super) fn end(&mut self) -> u8 {
+        self.notices.end(&mut self.progress);
         let seconds = self.began.elapsed();
         let files = |count: usize| if count == 1 { "1 file".to_owned() } else { format!("{count} files") };
         let mut text = format!("rc-node: {} done in {}", files(self.completed), show_duration(seconds));

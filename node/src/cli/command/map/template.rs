@@ -1,9 +1,18 @@
 //! Turns a shell command with replacement strings into a script. A name never becomes part of the command's text: it is
 //! the value of a variable, so that the shell runs nothing that a name contains, whatever the quotes around it.
 
+use crate::base::shell::{Placeholder, Quoting, ShellLine, ShellWord, WordPiece, WordRole, takes_line};
 use crate::cli::error::CliError;
-use crate::cli::replacement::Part;
+use crate::cli::files::COPIERS;
+use crate::cli::replacement::{Part, UnknownString};
 use std::collections::BTreeSet;
+
+/// Variables that a command has on every device, or that say nothing there.
+const DEVICE_VARIABLES: [&str; 8] = ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "IFS", "SHLVL", "_"];
+/// Programs for which it makes no difference what is in a directory that they name.
+const BLIND_TO_CONTENT: [&str; 6] = ["mkdir", "cd", "test", "[", "echo", "printf"];
+/// Programs that look at the current directory if they get no other one.
+const LISTERS: [&str; 5] = ["ls", "du", "find", "tree", "make"];
 
 /// A replacement string in the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,47 +22,11 @@ struct Used {
     begins: bool,
 }
 
-/// A piece of a word.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Piece {
-    Text(String),
-    Part(Part),
-}
-
-type Word = Vec<Piece>;
-
-/// A command for each of many files.
-#[derive(Debug)]
-pub(super) struct Template {
-    script: String,
-    used: BTreeSet<Used>,
-    words: Vec<Word>,
-}
-
-/// The part of a command that the text at some place belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Within {
-    Command,
-    Parentheses,
-    Backticks,
-    Single,
-    Double,
-}
-
-/// Reads the shell's language as far as quotes matter.
-struct Reader {
-    script: String,
-    used: BTreeSet<Used>,
-    words: Vec<Word>,
-    word: Word,
-    within: Vec<Within>,
-    /// No character of a word has been read since the last space.
-    begins: bool,
-    /// A here-document follows, and has begun.
-    document: (bool, bool),
-}
-
 impl Used {
+    fn of(found: &Placeholder<Part>) -> Self {
+        Self { part: found.value, begins: found.begins_word && found.value != Part::Number }
+    }
+
     fn variable(self) -> String {
         let name = match self.part {
             Part::Whole => "rc_file",
@@ -67,139 +40,99 @@ impl Used {
     }
 }
 
-impl Reader {
-    fn within(&self) -> Within {
-        self.within.last().copied().unwrap_or(Within::Command)
-    }
-
-    fn end_word(&mut self) {
-        if !self.word.is_empty() {
-            self.words.push(std::mem::take(&mut self.word));
-        }
-        self.begins = true;
-    }
-
-    fn text(&mut self, c: char) {
-        match self.word.last_mut() {
-            Some(Piece::Text(text)) => text.push(c),
-            _ => self.word.push(Piece::Text(c.into())),
-        }
-        self.begins = false;
-    }
-
-    fn place(&mut self, part: Part) -> Result<(), CliError> {
-        if self.document == (true, true) {
-            let hint = "write it with printf, and pass it on with a pipe";
-            return Err(CliError::usage("a here-document cannot contain the name of a file", hint));
-        }
-        let used = Used { part, begins: self.begins && part != Part::Number };
-        let value = format!("${{{}}}", used.variable());
-        self.script.push_str(&match self.within() {
-            Within::Single => format!("'\"{value}\"'"),
-            Within::Double => value,
-            // Arithmetic takes no quotes, and a number needs none.
-            _ if part == Part::Number => value,
-            _ => format!("\"{value}\""),
-        });
-        self.used.insert(used);
-        self.word.push(Piece::Part(part));
-        self.begins = false;
-        Ok(())
-    }
-
-    fn read(&mut self, mut rest: &str) -> Result<(), CliError> {
-        while let Some(c) = rest.chars().next() {
-            if let Some((part, length)) = Part::at(rest) {
-                self.place(part)?;
-                rest = &rest[length..];
-                continue;
-            }
-            let mut length = c.len_utf8();
-            let (within, next) = (self.within(), rest[length..].chars().next());
-            match (within, c) {
-                (Within::Single, '\'') | (Within::Double, '"') | (Within::Backticks, '`') => drop(self.within.pop()),
-                (Within::Single, _) => self.text(c),
-                (_, '\\') => {
-                    length += next.map_or(0, char::len_utf8);
-                    if let Some(next) = next.filter(|next| *next != '\n') {
-                        self.text(next);
-                    }
-                }
-                (_, '`') => {
-                    self.end_word();
-                    self.within.push(Within::Backticks);
-                }
-                (_, '$') if next == Some('(') => {
-                    length += 1;
-                    self.end_word();
-                    self.within.push(Within::Parentheses);
-                }
-                (Within::Double, _) => self.text(c),
-                (_, '"') => self.within.push(Within::Double),
-                (_, '\'') => self.within.push(Within::Single),
-                (_, '(') => {
-                    self.end_word();
-                    self.within.push(Within::Parentheses);
-                }
-                (Within::Parentheses, ')') => {
-                    self.end_word();
-                    self.within.pop();
-                }
-                (_, '#') if self.begins => length = rest.find('\n').unwrap_or(rest.len()),
-                (_, c) if c.is_whitespace() || ";&|<>".contains(c) => {
-                    // `<<<` gives a word, not a document.
-                    if rest.starts_with("<<") {
-                        length = if rest.starts_with("<<<") { 3 } else { 2 };
-                        self.document.0 |= length == 2;
-                    }
-                    self.document.1 |= c == '\n';
-                    self.document.1 &= self.document.0;
-                    self.end_word();
-                }
-                _ => self.text(c),
-            }
-            self.script.push_str(&rest[..length]);
-            rest = &rest[length..];
-        }
-        self.end_word();
-        Ok(())
-    }
+/// The things that a command can do with a file that it names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Access {
+    Any,
+    /// It stands after `>`.
+    Truncates,
+    /// It stands after `>>`.
+    Appends,
 }
 
-/// Whether a word consists of this text alone.
-fn is_text(word: &[Piece], fits: impl Fn(&str) -> bool) -> bool {
-    matches!(word, [Piece::Text(text)] if fits(text))
+/// A word of the command for one file, which may be a path.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Mention {
+    pub(super) path: Vec<u8>,
+    pub(super) access: Access,
+    /// It is the same for all files.
+    pub(super) is_common: bool,
+    /// If it is a directory, the command may look at the files in it.
+    pub(super) may_list: bool,
+}
+
+/// A command for each of many files.
+#[derive(Debug)]
+pub(super) struct Template {
+    script: String,
+    used: BTreeSet<Used>,
+    line: ShellLine<Part>,
+    /// Notices about replacement strings that stay as they are.
+    left: Vec<String>,
 }
 
 impl Template {
     /// Reads a command. Without any replacement string, the file's name becomes its last word.
     pub(super) fn read(command: &str) -> Result<Self, CliError> {
-        if command.trim().is_empty() {
+        let command = command.trim_end();
+        if command.is_empty() {
             return Err(CliError::usage("the command is empty", "e.g. rc-node map 'wc -l {}' *.txt"));
         }
-        let (script, word, words) = (String::new(), Word::new(), Vec::new());
-        let (used, within) = (BTreeSet::new(), Vec::new());
-        let mut reader = Reader { script, used, words, word, within, begins: true, document: (false, false) };
-        reader.read(command.trim_end())?;
-        if reader.used.is_empty() {
-            reader.script.push(' ');
-            reader.place(Part::Whole)?;
-            reader.end_word();
+        let template = Self::read_exactly(command)?;
+        if template.used.is_empty() { Self::read_exactly(&format!("{command} {{}}")) } else { Ok(template) }
+    }
+
+    fn read_exactly(command: &str) -> Result<Self, CliError> {
+        let mut unknown = Vec::new();
+        let line = ShellLine::read(command, |at, quoting| {
+            match UnknownString::at(command, at) {
+                // Single quotes hold the code of other programs.
+                Some(string) if string.text == "{1}" && matches!(quoting, Quoting::Bare | Quoting::Double) => {
+                    return Some((Part::Whole, string.text.len()));
+                }
+                string => unknown.extend(string.map(|string| (string, quoting))),
+            }
+            Part::at(&command[at..])
+        });
+        if let Some((string, _)) =
+            unknown.iter().find(|(string, quoting)| string.is_certain || *quoting == Quoting::Bare)
+        {
+            return Err(string.refusal());
         }
-        let Reader { script, used, words, .. } = reader;
         // The inner shell would read the name as a part of its command.
-        let nested = words.windows(3).any(|words| {
-            let shell =
-                |text: &str| ["sh", "bash", "dash", "ksh", "zsh"].contains(&text.rsplit('/').next().unwrap_or(""));
-            let option = |text: &str| text.starts_with('-') && text.ends_with('c');
-            let named = words[2].iter().any(|piece| matches!(piece, Piece::Part(part) if *part != Part::Number));
-            is_text(&words[0], shell) && is_text(&words[1], option) && named
+        let nested = line.words.windows(3).any(|words| {
+            let named =
+                |piece: &WordPiece<Part>| matches!(piece, WordPiece::Placeholder(part) if *part != Part::Number);
+            let texts = words[0].text().zip(words[1].text());
+            texts.is_some_and(|(program, option)| takes_line(program, option)) && words[2].pieces.iter().any(named)
         });
         if nested {
             let hint = "leave out `sh -c`: the command runs in a shell already";
             return Err(CliError::usage("with `sh -c`, parts of a file's name could run as commands", hint));
         }
-        Ok(Self { script, used, words })
+        let (mut script, mut done) = (String::new(), 0);
+        for found in &line.placeholders {
+            let value = format!("${{{}}}", Used::of(found).variable());
+            script.push_str(&command[done..found.range.start]);
+            done = found.range.end;
+            script.push_str(&match found.quoting {
+                Quoting::Document => {
+                    let hint = "write it with printf, and pass it on with a pipe";
+                    return Err(CliError::usage("a here-document cannot contain the name of a file", hint));
+                }
+                Quoting::Single => format!("'\"{value}\"'"),
+                // Arithmetic takes no quotes, and a number needs none.
+                Quoting::Bare if found.value != Part::Number => format!("\"{value}\""),
+                _ => value,
+            });
+        }
+        script.push_str(&command[done..]);
+        if line.operators.contains("&") && command.ends_with('&') {
+            // Every process of a command ends with it.
+            script.push_str("\nwait $! && wait");
+        }
+        let used = line.placeholders.iter().map(Used::of).collect();
+        Ok(Self { script, used, line, left: unknown.into_iter().map(|(string, _)| string.notice()).collect() })
     }
 
     /// The script for one file.
@@ -220,35 +153,111 @@ impl Template {
         self.used.iter().any(|used| used.part == part)
     }
 
-    /// The words of the command that are the same for all files.
-    pub(super) fn texts(&self) -> Vec<&str> {
-        let texts = self.words.iter().filter_map(|word| match &word[..] {
-            [Piece::Text(text)] => Some(text.as_str()),
-            _ => None,
-        });
-        texts.collect()
+    pub(super) const fn needs_bash(&self) -> bool {
+        self.line.needs_bash
     }
 
-    /// The words of the command for one file that contain a slash or may name a directory. An option's value counts as
-    /// a word.
-    pub(super) fn paths(&self, name: &[u8], number: u64) -> Vec<Vec<u8>> {
-        let mut paths = Vec::new();
-        for word in &self.words {
-            // The file's own directory is there anyway.
-            if let [Piece::Part(_)] = &word[..] {
+    fn runs(&self, program: &str) -> bool {
+        self.line.programs().any(|named| named == program)
+    }
+
+    fn program_of(&self, word: &ShellWord<Part>) -> &str {
+        let is_it = |other: &&ShellWord<Part>| other.command == word.command && other.role == WordRole::Program;
+        self.line.words.iter().find(is_it).and_then(ShellWord::text).unwrap_or_default()
+    }
+
+    /// Whether a program looks at the current directory without naming it.
+    fn lists_here(&self, program: &ShellWord<Part>) -> bool {
+        let is_own = |word: &&ShellWord<Part>| word.command == program.command && word.role == WordRole::Argument;
+        let mut arguments = self.line.words.iter().filter(is_own);
+        program.text().is_some_and(|name| LISTERS.contains(&name))
+            && arguments.all(|word| word.text().is_some_and(|text| text.starts_with('-')))
+    }
+
+    /// The words of the command for one file. An option's value counts as a word, and so does the directory before a
+    /// part that only the shell knows.
+    pub(super) fn mentions(&self, name: &[u8], number: u64) -> Vec<Mention> {
+        let mut all = Vec::new();
+        for (at, word) in self.line.words.iter().enumerate() {
+            let known = word.pieces.iter().map_while(|piece| match piece {
+                WordPiece::Text(text) => Some(text.clone().into_bytes()),
+                WordPiece::Placeholder(part) => Some(part.of(name, number)),
+                WordPiece::Computed => None,
+            });
+            let mut path: Vec<u8> = known.flatten().collect();
+            let is_whole = !word.pieces.contains(&WordPiece::Computed);
+            if !is_whole {
+                path.truncate(path.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1));
+            }
+            let access = match word.role {
+                WordRole::Program if self.lists_here(word) => {
+                    all.push(Mention { path: b".".to_vec(), access: Access::Any, is_common: true, may_list: true });
+                    continue;
+                }
+                WordRole::Program | WordRole::Keyword if !path.contains(&b'/') => continue,
+                // After `set -C`, the shell looks whether the file exists.
+                WordRole::Truncated if !self.runs("set") => Access::Truncates,
+                WordRole::Appended => Access::Appends,
+                _ => Access::Any,
+            };
+            let is_common = !word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(_)));
+            let is_argument =
+                |other: &ShellWord<Part>| other.command == word.command && other.role == WordRole::Argument;
+            let program = self.program_of(word);
+            let is_target = COPIERS.contains(&program) && !self.line.words[at + 1..].iter().any(is_argument);
+            let may_list = is_whole && is_argument(word) && !is_target && !BLIND_TO_CONTENT.contains(&program);
+            if let Some(equals) = path.iter().position(|byte| *byte == b'=').filter(|_| access == Access::Any) {
+                all.push(Mention { path: path[equals + 1..].to_vec(), access, is_common, may_list: false });
+            }
+            all.push(Mention { path, access, is_common, may_list });
+        }
+        all.retain(|mention| !mention.path.is_empty());
+        all
+    }
+
+    /// Notices about parts of the command that mean something else on the devices than here. `sent` has the names of the
+    /// variables that go along.
+    pub(super) fn differences(&self, sent: &[&str]) -> Vec<String> {
+        let mut all = self.left.clone();
+        let sets = |name: &str| {
+            let begins =
+                |text: &str| text.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('='));
+            self.line.words.iter().any(|word| matches!(&word.pieces[0], WordPiece::Text(text) if begins(text)))
+        };
+        for name in self.line.variables.iter().map(String::as_str) {
+            if sent.contains(&name) || DEVICE_VARIABLES.contains(&name) || sets(name) {
                 continue;
             }
-            let piece = |piece: &Piece| match piece {
-                Piece::Text(text) => text.clone().into_bytes(),
-                Piece::Part(part) => part.of(name, number),
-            };
-            let whole: Vec<u8> = word.iter().flat_map(piece).collect();
-            if let Some(equals) = whole.iter().position(|byte| *byte == b'=') {
-                paths.push(whole[equals + 1..].to_vec());
+            if name == "HOME" {
+                all.push(
+                    "~ and $HOME are an empty directory on the device, and files in it do not come back".to_owned(),
+                );
+            } else if name.starts_with("PARALLEL_") {
+                all.push(format!("${name} is set only by GNU parallel"));
+            } else if std::env::var_os(name).is_some() {
+                all.push(format!("${name} does not go along; to send it, add --env {name}"));
             }
-            paths.push(whole);
         }
-        paths
+        for word in self.line.words.iter().filter(|word| word.role == WordRole::Argument) {
+            if word.is_pattern && !word.pieces.contains(&WordPiece::Computed) && !self.runs("case") {
+                all.push(
+                    "patterns with *, ? or [] match only files that go along, and those that the command writes"
+                        .to_owned(),
+                );
+            }
+            let has_backslash = |piece: &WordPiece<Part>| matches!(piece, WordPiece::Text(text) if text.contains('\\'));
+            if !self.needs_bash() && self.program_of(word) == "echo" && word.pieces.iter().any(has_backslash) {
+                all.push("a backslash after `echo` means something else in sh than in bash; use printf".to_owned());
+            }
+        }
+        if self.line.operators.contains("&")
+            && !self.script.ends_with("wait")
+            && !self.runs("wait")
+            && !self.runs("kill")
+        {
+            all.push("programs that were started with & are killed when the command ends; add `wait`".to_owned());
+        }
+        all
     }
 }
 

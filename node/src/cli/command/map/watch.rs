@@ -1,24 +1,26 @@
-//! `watch`: runs a command for each new file of a directory. A file is new until the journal has it, and each has one
+//! `watch`: runs a command for each new file of a directory. A file is new until the journal has it, and its task has an
 //! idempotency key, so that neither a restart nor a crash makes a command run for it twice.
 
-use super::job::{Chosen, Finished, Work};
-use super::journal::{Journal, Key, key};
-use super::template::{Template, quoted};
-use super::{keys, ours, shown};
+use super::job::Finished;
+use super::journal::{Digest, Entry, FileState, Journal, Verdict};
+use super::template::quoted;
+use super::work::{FileCommand, Work};
+use super::{ours, shown};
 use crate::cli::args::WatchArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::interrupt::Interrupt;
+use crate::cli::notices::{NoticeKind, Notices};
 use crate::cli::output::{Format, Output};
 use crate::cli::progress::Progress;
-use crate::cli::replacement::{Part, is_in};
+use crate::cli::replacement::Part;
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
 use crate::client::Client;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::{OsStr, OsString};
-use std::fs;
-use std::path::Path;
+use std::ffi::OsString;
+use std::fs::{self, File, Metadata};
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -31,96 +33,114 @@ const JOBS: usize = 16;
 fn command(words: &[String]) -> String {
     match words {
         [line] => line.clone(),
-        words => {
-            let word = |word: &String| if is_in(word) { quoted_around(word) } else { quoted(word.as_bytes()) };
-            words.iter().map(word).collect::<Vec<_>>().join(" ")
-        }
+        words => words.iter().map(|word| quoted(word.as_bytes())).collect::<Vec<_>>().join(" "),
     }
 }
 
-/// A word in quotes, in which replacement strings still count.
-fn quoted_around(word: &str) -> String {
-    format!("'{}'", word.replace('\'', "'\\''"))
+/// The watched directory.
+#[derive(Debug)]
+struct Inbox {
+    /// As it was typed, and without links.
+    typed: PathBuf,
+    real: PathBuf,
+    /// `--existing`.
+    takes_old: bool,
+    quiet: Duration,
+    /// The new files, each with its stamp and the time since which that has not changed.
+    seen: BTreeMap<OsString, (Digest, Instant)>,
 }
 
-/// The files of a directory that are being written, with the time since which each has not changed.
-#[derive(Debug, Default)]
-struct Seen(BTreeMap<OsString, (Key, Instant)>);
+impl Inbox {
+    /// The files by name. Hidden ones do not count: programs write there what is not complete.
+    fn files(&self) -> Result<Vec<(OsString, Metadata)>, CliError> {
+        let unread = |error: std::io::Error| CliError::file("read", self.typed.display(), &error);
+        let mut all = Vec::new();
+        for entry in fs::read_dir(&self.typed).map_err(unread)? {
+            let entry = entry.map_err(unread)?;
+            // A file may be gone already.
+            let about = fs::metadata(entry.path()).ok().filter(Metadata::is_file);
+            let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
+            all.extend(about.filter(|_| !is_hidden).map(|about| (entry.file_name(), about)));
+        }
+        Ok(all)
+    }
 
-impl Seen {
-    /// Notes a file's state. Returns whether it has been the same for `quiet`.
-    fn is_complete(&mut self, name: &OsStr, key: Key, quiet: Duration) -> bool {
-        match self.0.get(name) {
-            Some((last, since)) if *last == key => since.elapsed() >= quiet,
-            _ => {
-                self.0.insert(name.to_owned(), (key, Instant::now()));
-                quiet.is_zero()
+    /// Why a file is not new.
+    fn verdict(&self, journal: &Journal, name: &OsString, stamp: Digest) -> Option<Verdict> {
+        let path = Digest::of_real_path(&self.real.join(name));
+        match journal.known(path, Some(stamp)) {
+            // A result.
+            _ if journal.owner(path).is_some_and(|owner| owner.stamp == stamp) => Some(Verdict::Done),
+            Some(known) if self.takes_old && matches!(known.verdict, Verdict::Found | Verdict::Outdated(_)) => None,
+            known => known.map(|known| known.verdict.clone()),
+        }
+    }
+
+    /// The new, complete files, in the order of their names.
+    fn look(&mut self, journal: &Journal) -> Result<Vec<(OsString, Digest)>, CliError> {
+        let before = std::mem::take(&mut self.seen);
+        for (name, about) in self.files()? {
+            let stamp = Digest::stamp(&about);
+            if self.verdict(journal, &name, stamp).is_none() {
+                let since = before.get(&name).filter(|(last, _)| *last == stamp).map(|(_, since)| *since);
+                self.seen.insert(name, (stamp, since.unwrap_or_else(Instant::now)));
             }
         }
+        let complete = self.seen.iter().filter(|(_, (_, since))| since.elapsed() >= self.quiet);
+        Ok(complete.map(|(name, (stamp, _))| (name.clone(), *stamp)).collect())
     }
-}
 
-/// The new, complete files of a directory, by name. Hidden ones do not count: programs write there what is not complete.
-fn look(dir: &Path, journal: &Journal, seen: &mut Seen, quiet: Duration) -> Result<Vec<(OsString, Key)>, CliError> {
-    let unread = |error: std::io::Error| CliError::file("read", dir.display(), &error);
-    let (mut found, mut there) = (Vec::new(), BTreeSet::new());
-    for entry in fs::read_dir(dir).map_err(unread)? {
-        let name = dir.join(entry.map_err(unread)?.file_name()).into_os_string();
-        let is_hidden = Path::new(&name).file_name().is_none_or(|name| name.as_encoded_bytes().starts_with(b"."));
-        // A file may be gone already.
-        let Some(about) = fs::metadata(&name).ok().filter(|about| about.is_file() && !is_hidden) else { continue };
-        let key = key(&name, &about);
-        if journal.has(&key) {
-            continue;
+    /// Says which of the files that are there now will be skipped.
+    fn tell_skipped(&self, journal: &Journal, progress: &mut Progress) -> Result<(), CliError> {
+        let mut counts = BTreeMap::<String, usize>::new();
+        for (name, about) in self.files()? {
+            let why = match self.verdict(journal, &name, Digest::stamp(&about)) {
+                None => continue,
+                Some(Verdict::Found) => "were there at the first start; --existing includes them".to_owned(),
+                Some(Verdict::Outdated(why)) => format!("were done before {why}; --existing does them again"),
+                Some(Verdict::Failed) => "have failed before; `touch` them to try again".to_owned(),
+                Some(_) if self.takes_old => "were done before; --existing does not repeat them".to_owned(),
+                Some(_) => continue,
+            };
+            *counts.entry(why).or_default() += 1;
         }
-        if seen.is_complete(&name, key, quiet) {
-            found.push((name.clone(), key));
-        }
-        there.insert(name);
+        counts
+            .iter()
+            .for_each(|(why, count)| progress.notice(&format!("rc-node: skipping {count} of the files: they {why}")));
+        Ok(())
     }
-    seen.0.retain(|name, _| there.contains(name));
-    found.sort_unstable();
-    Ok(found)
 }
 
 pub(in crate::cli::command) async fn watch(place: &Place, args: WatchArgs) -> Result<u8, CliError> {
-    let line = command(&args.argv);
-    let template = Template::read(&line)?;
-    if template.uses(Part::Number) {
+    let mut command = FileCommand::new(&command(&args.argv), args.each, true)?;
+    if command.template.uses(Part::Number) {
         return Err(CliError::usage("{#} has no meaning here", "the files have no numbers"));
     }
-    let mut work = Work::new(place, template, &args.files, args.task)?;
-    work.keeps = true;
-    let keys = keys(&work.here, &line, &args.files);
     let mut session = Session::daemon(place).await.map_err(ours)?;
-    work.files.upload(place).await.map_err(ours)?;
-    let mut journal = Journal::open(&place.data_dir, &keys, true)?;
-    let there = look(&args.dir, &journal, &mut Seen::default(), Duration::ZERO)?;
-    if journal.begin()? && !args.existing {
-        // Files that were there before the first start are not new.
-        there.into_iter().try_for_each(|(_, key)| journal.add(key))?;
-    }
-    let done = run(&work, &mut session, &args.dir, args.quiet, args.jobs.map_or(JOBS, usize::from), &mut journal).await;
-    done.map_err(ours)
+    command.input.upload(place).await.map_err(ours)?;
+    let unread = |error| CliError::file("read", args.dir.display(), &error);
+    let real = args.dir.canonicalize().map_err(unread)?;
+    let inbox =
+        Inbox { typed: args.dir.clone(), real, takes_old: args.existing, quiet: args.quiet, seen: BTreeMap::new() };
+    let found = inbox.files()?.into_iter().map(|(name, about)| (args.dir.join(&name), inbox.real.join(name), about));
+    let journal =
+        Journal::of_watch(&place.data_dir, (&command.identity, &inbox.real), &command.here, command.settings(), found)?;
+    let work = Work::new(place, command, journal);
+    run(&work, &mut session, inbox, args.jobs.map_or(JOBS, usize::from)).await.map_err(ours)
 }
 
 /// Runs the command for each new file until a signal arrives.
-async fn run(
-    work: &Work,
-    session: &mut Session,
-    dir: &Path,
-    quiet: Duration,
-    jobs: usize,
-    journal: &mut Journal,
-) -> Result<u8, CliError> {
+async fn run(work: &Work, session: &mut Session, mut inbox: Inbox, jobs: usize) -> Result<u8, CliError> {
     let mut interrupt = Interrupt::arm()?;
     let (mut progress, mut output) = (Progress::stderr(), Output::stdout(Format::Table));
     let (mut running, mut under_way) = (FuturesUnordered::new(), BTreeSet::new());
-    let (mut clients, mut seen, mut number) = (Vec::<Client>::new(), Seen::default(), 0);
-    let trace = request::trace_of(work.flags.traceparent);
+    let (mut clients, mut notices, mut number) = (Vec::<Client>::new(), Notices::default(), 0);
+    let trace = request::trace_of(work.command.task_flags.traceparent);
     let mut tick = tokio::time::interval(LOOK_EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    progress.notice(&format!("rc-node: waiting for new files in {}; Ctrl-C ends this", shown(dir.as_os_str())));
+    work.command.differences.iter().for_each(|notice| notices.tell(&mut progress, notice.clone()));
+    inbox.tell_skipped(&work.journal.borrow(), &mut progress)?;
+    progress.notice(&format!("rc-node: waiting for new files in {}; Ctrl-C ends this", inbox.typed.display()));
     loop {
         tokio::select! {
             biased;
@@ -130,45 +150,46 @@ async fn run(
                 return Ok(interrupt.code());
             }
             _ = tick.tick() => {
-                for (name, key) in look(dir, journal, &mut seen, quiet)? {
-                    if running.len() >= jobs || under_way.contains(&key) {
+                for (name, stamp) in inbox.look(&work.journal.borrow())? {
+                    let typed = inbox.typed.join(&name).into_os_string();
+                    // It may be gone, or unreadable until its writer is done.
+                    if running.len() >= jobs || under_way.contains(&name) || File::open(&typed).is_err() {
                         continue;
                     }
-                    // It may be gone, or unreadable until its writer is done.
-                    let Ok(chosen) = Chosen::open(number, name.clone()) else { continue };
                     number += 1;
-                    under_way.insert(key);
-                    progress.notice(&format!("rc-node: {} submitted", shown(&name)));
+                    under_way.insert(name.clone());
+                    progress.notice(&format!("rc-node: {} submitted", shown(&typed)));
                     let mut client = clients.pop().unwrap_or_else(|| {
                         let mut client = session.client.another();
                         client.set_trace(trace);
                         client
                     });
-                    let task_key = journal.task_key(&key);
                     running.push(async move {
-                        let finished = work.run(&mut client, chosen, Some(&task_key)).await;
-                        (shown(&name), key, finished, client)
+                        let finished = work.run(&mut client, number, &typed).await;
+                        (name, stamp, finished, client)
                     });
                 }
             }
-            Some((name, key, finished, client)) = running.next(), if !running.is_empty() => {
-                under_way.remove(&key);
+            Some((name, stamp, finished, client)) = running.next(), if !running.is_empty() => {
+                under_way.remove(&name);
                 clients.push(client);
-                let Finished { output: printed, failure, notices, written, .. } = finished?;
-                // Results in the directory are no new files.
-                for path in written.iter().filter(|path| path.parent() == dir.canonicalize().ok().as_deref()) {
-                    let name = dir.join(path.file_name().unwrap_or_default());
-                    if let Ok(about) = fs::metadata(&name) {
-                        journal.add(super::journal::key(name.as_os_str(), &about))?;
+                let Finished { output: printed, failure, notices: told, .. } = finished?;
+                let (path, name) = (inbox.real.join(&name), inbox.typed.join(name));
+                let mut journal = work.journal.borrow_mut();
+                if failure.is_some() && journal.known(Digest::of_real_path(&path), Digest::stamp_at(&path)).is_none_or(|known| known.verdict != Verdict::Failed) {
+                    // The command has not run to its end, so the next start tries again.
+                    journal.remember(Entry::new(&path, Some(stamp), FileState::Failed), 0);
+                }
+                for notice in told {
+                    // A run has no end at which the others could be counted.
+                    match notice.0 {
+                        NoticeKind::Differs => notices.tell(&mut progress, notice),
+                        _ => progress.notice(&format!("rc-node: {}", notice.1)),
                     }
                 }
-                journal.add(key)?;
-                for notice in notices {
-                    progress.notice(&format!("rc-node: {name}: {notice}"));
-                }
                 match failure {
-                    None => progress.notice(&format!("rc-node: {name} done")),
-                    Some(failure) => progress.notice(&failure.of(&name)),
+                    None => progress.notice(&format!("rc-node: {} done", name.display())),
+                    Some(failure) => progress.notice(&failure.of(&shown(name.as_os_str()))),
                 }
                 if let Some(printed) = printed {
                     match crate::cli::command::result::print_streams(&mut output, &printed) {
@@ -195,24 +216,22 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_file_is_complete_when_it_has_not_changed_for_a_while() {
-        let dir = tempfile::tempdir().unwrap();
-        let data = tempfile::tempdir().unwrap();
-        let mut journal = Journal::open(data.path(), &[], true).unwrap();
-        let (quiet, mut seen) = (Duration::from_secs(2), Seen::default());
+        let (dir, data) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let mut journal = Journal::of_map(data.path(), &[], dir.path(), BTreeMap::new()).unwrap();
+        let (quiet, real) = (Duration::from_secs(2), dir.path().to_owned());
+        let mut inbox = Inbox { typed: real.clone(), real, takes_old: false, quiet, seen: BTreeMap::new() };
         let file = dir.path().join("a");
         fs::write(&file, "1").unwrap();
         fs::write(dir.path().join(".b"), "1").unwrap();
         fs::create_dir(dir.path().join("c")).unwrap();
-        let mut found = |journal: &Journal| look(dir.path(), journal, &mut seen, quiet).unwrap();
-        assert_eq!(found(&journal), []);
+        assert_eq!(inbox.look(&journal).unwrap(), []);
         tokio::time::advance(quiet).await;
         fs::write(&file, "longer").unwrap();
-        assert_eq!(found(&journal), [], "it was still being written");
+        assert_eq!(inbox.look(&journal).unwrap(), [], "it was still being written");
         tokio::time::advance(quiet).await;
-        let new = found(&journal);
-        assert_eq!(new.len(), 1);
-        assert_eq!(new[0].0, file.as_os_str());
-        journal.add(new[0].1).unwrap();
-        assert_eq!(found(&journal), [], "it is done");
+        let stamp = Digest::stamp_at(&file).unwrap();
+        assert_eq!(inbox.look(&journal).unwrap(), [("a".into(), stamp)]);
+        journal.add(Entry::new(&file, Some(stamp), FileState::Done), 1).unwrap();
+        assert_eq!(inbox.look(&journal).unwrap(), [], "it is done");
     }
 }

@@ -1,6 +1,8 @@
 //! Reads and checks the payload of `command`.
 
 use std::borrow::Cow;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
@@ -10,14 +12,12 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::super::{Fields, TaskError};
+use crate::base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 
 const FIELDS: [&str; 10] = ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "out"];
 
 /// Most arguments, and most environment variables. The system's own limit on their total size also applies.
 const ENTRIES_MAX: usize = 1024;
-
-/// Most files of a command that are stored one by one, in order of their paths. A task can have few blobs.
-pub(super) const SINGLE_MAX: usize = 48;
 
 /// Most patterns in `out`.
 const PATTERNS_MAX: usize = 32;
@@ -43,6 +43,12 @@ pub(super) struct CommandPayload {
     pub(super) input_files: Vec<InputFile>,
     /// Patterns of files to store after the command ended.
     pub(super) output_globs: Vec<String>,
+    /// An archive to unpack in the work directory.
+    pub(super) input_archive: Option<BlobHash>,
+    /// Directories to make in it, in order, with their modes.
+    pub(super) directories: Vec<(PathBuf, Option<u32>)>,
+    /// The submitter's umask.
+    pub(super) umask: Option<u32>,
 }
 
 /// Data for the standard input.
@@ -59,6 +65,7 @@ pub(super) struct InputFile {
     pub(super) path: PathBuf,
     pub(super) blob: BlobHash,
     pub(super) executable: bool,
+    pub(super) details: FileDetails,
 }
 
 impl CommandPayload {
@@ -84,7 +91,23 @@ impl CommandPayload {
         if argv.first().is_none_or(|program| program.is_empty()) {
             return Err(TaskError::invalid("`argv` must begin with a program"));
         }
-        let env = fields.word_map("env")?;
+        let mut env = fields.word_map("env")?;
+        let wrong = |why: &str| TaskError::invalid(format!("`env.{DETAILS_VARIABLE}` is not valid: {why}"));
+        let details = env.iter().position(|(name, _)| *name == DETAILS_VARIABLE).map(|at| env.remove(at).1);
+        let details = details.map(|json| serde_json::from_str::<InputDetails>(&json)).transpose();
+        let details = details.map_err(|error| wrong(&error.to_string()))?.unwrap_or_default();
+        let outside = || wrong("it has a path that leads outside of the work directory");
+        let mut input_files = input_files(fields.value("in"))?;
+        for (file, details) in input_files.iter_mut().zip(details.files) {
+            if let Some(path) = &details.path {
+                file.path = path_below(&path.0).ok_or_else(outside)?;
+            }
+            file.details = details;
+        }
+        let directories = details.directories.into_iter().map(|dir| Some((path_below(&dir.path?.0)?, dir.mode)));
+        let mut directories = directories.collect::<Option<Vec<_>>>().ok_or_else(outside)?;
+        directories.sort_unstable();
+        let archive = details.archive.map(|hash| hash.parse().map_err(|_| wrong("`archive` is not a hash")));
         if argv.len() > ENTRIES_MAX || env.len() > ENTRIES_MAX {
             return Err(TaskError::invalid(format!("more than {ENTRIES_MAX} entries in `argv` or `env`")));
         }
@@ -98,7 +121,10 @@ impl CommandPayload {
             env: env.into_iter().map(|(k, v)| (k.to_owned(), v.into_owned())).collect(),
             stdin: input(&fields)?,
             timeout: fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?.map(Duration::from_secs_f64),
-            input_files: input_files(fields.value("in"))?,
+            input_files,
+            input_archive: archive.transpose()?,
+            directories,
+            umask: details.umask,
             output_globs: output_globs(fields.strings("out")?.unwrap_or_default())?,
         })
     }
@@ -131,8 +157,8 @@ fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
     let entries = Vec::<Entry>::deserialize(list)
         .map_err(|error| TaskError::invalid(format!("`in` must be a list of {{path, blob, executable}}: {error}")))?;
     // All files of a result can be passed on.
-    if entries.len() > SINGLE_MAX {
-        let why = format!("more than {SINGLE_MAX} files in `in` (--in); pack them into one, e.g. with tar");
+    if entries.len() > SINGLE_FILES_MAX {
+        let why = format!("more than {SINGLE_FILES_MAX} files in `in` (--in); pack them into one, e.g. with tar");
         return Err(TaskError::invalid(why));
     }
     let mut files: Vec<InputFile> = Vec::with_capacity(entries.len());
@@ -144,17 +170,21 @@ fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
         if files.iter().any(|other| other.path.starts_with(&path) || path.starts_with(&other.path)) {
             return Err(bad("is used twice, or is both a file and a directory"));
         }
-        files.push(InputFile { path, blob, executable });
+        files.push(InputFile { path, blob, executable, details: FileDetails::default() });
     }
     Ok(files)
 }
 
 /// Reads a path below the work directory; `None` if it is invalid or could lead outside.
 fn relative_path(text: &str) -> Option<PathBuf> {
-    let path = Path::new(text);
+    path_below(text.as_bytes()).filter(|_| text.len() <= 1024)
+}
+
+/// As [`relative_path`], for any bytes and any length.
+pub(super) fn path_below(bytes: &[u8]) -> Option<PathBuf> {
+    let path = Path::new(OsStr::from_bytes(bytes));
     let plain = path.components().all(|part| matches!(part, Component::Normal(_)));
-    (plain && !text.is_empty() && text.len() <= 1024 && !text.contains('\0') && !text.ends_with('/'))
-        .then(|| path.components().collect())
+    (plain && !bytes.is_empty() && !bytes.contains(&0) && !bytes.ends_with(b"/")).then(|| path.components().collect())
 }
 
 fn output_globs(globs: Vec<&str>) -> Result<Vec<String>, TaskError> {
@@ -167,7 +197,7 @@ fn output_globs(globs: Vec<&str>) -> Result<Vec<String>, TaskError> {
             "`out`: {shown:?} must be a pattern of 1 to {PATTERN_BYTES_MAX} bytes"
         )));
     }
-    Ok(globs.into_iter().map(str::to_owned).collect())
+    Ok(globs.into_iter().map(out_pattern).collect())
 }
 
 /// Android has no `/bin/sh`; its shell is in `/system/bin`.
@@ -223,7 +253,15 @@ mod tests {
             env: vec![("A".into(), "b".into()), ("N".into(), "7".into())],
             stdin: Some(Input::Text("text".into())),
             timeout: Some(Duration::from_millis(1500)),
-            input_files: vec![InputFile { path: "d/x".into(), blob: BlobHash([0xab; 32]), executable: true }],
+            input_files: vec![InputFile {
+                path: "d/x".into(),
+                blob: BlobHash([0xab; 32]),
+                executable: true,
+                details: FileDetails::default(),
+            }],
+            input_archive: None,
+            directories: Vec::new(),
+            umask: None,
             output_globs: vec!["*.png".into()],
         };
         assert_eq!(CommandPayload::read(&full).unwrap(), expected);
@@ -257,6 +295,8 @@ mod tests {
                 json!({"argv": ["ls"], "in": [{"path": "x", "blob": "ab".repeat(32)}, {"path": "x/y", "blob": "ab".repeat(32)}]}),
                 "both a file and a directory",
             ),
+            (json!({"argv": ["ls"], "env": {"RCNODE_FILES": "{"}}), "`env.RCNODE_FILES` is not valid"),
+            (json!({"argv": ["ls"], "env": {"RCNODE_FILES": r#"{"directories":[{"path":"../x"}]}"#}}), "outside"),
             (json!({"argv": ["ls"], "out": [""]}), "must be a pattern"),
             (json!({"argv": ["ls"], "out": vec!["*"; 33]}), "more than 32 patterns"),
             (json!({"argv": vec!["x"; ENTRIES_MAX + 1]}), "more than 1024 entries"),

@@ -1,7 +1,7 @@
 //! Programs and modules in places that commands do not see by themselves, such as a home directory. The owner lists
 //! them, and then every command may read them.
 
-use crate::running::handlers::DeviceFault;
+use crate::base::shell::{ShellLine, line_of};
 use crate::running::sandbox::TaskUser;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::fs::PermissionsExt;
@@ -18,21 +18,20 @@ const MISSING: &str = "install it on a device of the cluster; if it is outside o
 const MISSING_HERE: &str = "the file is missing, or the program that its first line names; in a script that was saved on \
                             Windows, that line ends with a CR: convert it with `dos2unix`";
 
-/// The fault of this device, if any, behind an exit code. A shell reports in this way that a program below it was killed
-/// with signal 9, as systems do to free memory; the dynamic linker, that a program lacks a library here.
-pub(super) fn fault_behind(code: i32, stderr: &[u8]) -> Option<DeviceFault> {
-    const NO_LIBRARY: &str = "error while loading shared libraries";
-    let lacks_library = || String::from_utf8_lossy(stderr).contains(NO_LIBRARY);
-    match code {
-        137 => Some(DeviceFault::Killed),
-        127 if lacks_library() => Some(DeviceFault::Unable),
-        _ => None,
-    }
-}
-
 /// The advice about a program that cannot be found.
 pub(super) fn hint(program: &str) -> &'static str {
     if program.starts_with('.') { MISSING_HERE } else { MISSING }
+}
+
+/// Gives a line with `&>` to bash, if `path` has it. Some systems' `sh` would start the command before it in the
+/// background and end at once, with success.
+pub(super) fn choose_shell(argv: &mut [String], path: &OsStr) {
+    let line = line_of(argv).filter(|line| line.contains("&>") && argv[0].rsplit('/').next() == Some("sh"));
+    if line.is_some_and(|line| ShellLine::plain(line).operators.iter().any(|operator| operator.starts_with("&>")))
+        && std::env::split_paths(path).any(|dir| dir.join("bash").is_file())
+    {
+        "bash".clone_into(&mut argv[0]);
+    }
 }
 
 /// Files and directories that all commands may read.

@@ -1,3 +1,4 @@
+use std::time::Duration;
 use std::time::Instant;
 
 use serde_json::{Value, json};
@@ -239,7 +240,12 @@ async fn only_what_another_device_may_do_better_is_this_ones_fault() {
         (json!({"argv": ["true"], "cwd": "/no/such/directory"}), unable),
         (json!({"argv": ["true", "x".repeat(4 << 20)]}), None),
         (json!({"argv": []}), None),
-        (shell("no-such-program-here"), None),
+        (shell("no-such-program-here"), unable),
+        (shell("no-such-program-here 2>/dev/null"), unable),
+        (shell("no-such-program-here | sort"), unable),
+        (shell("no-such-program-here; exit 3"), unable),
+        (shell("env no-such-program-here"), unable),
+        (shell("exit 127"), None),
         (shell("exit 137"), killed),
         (shell("kill -9 $$"), killed),
         (shell("kill -TERM $$"), killed),
@@ -251,6 +257,7 @@ async fn only_what_another_device_may_do_better_is_this_ones_fault() {
         let shown: String = payload.to_string().chars().take(80).collect();
         assert_eq!(ctx.device_fault(), fault, "{shown}: {error}");
     }
+    fixture.shell("no-such-program-here || true").await.expect("the line expects it");
     let sandbox = crate::running::handlers::SandboxAsk { allowed_paths: vec!["/srv".into()], ..Default::default() };
     let ctx = fixture.ctx(TaskLimits { sandbox, ..TaskLimits::default() });
     let error = fixture.handler.execute(ctx.clone(), json!({"argv": ["true"]})).await.unwrap_err();

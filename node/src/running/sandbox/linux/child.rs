@@ -186,7 +186,7 @@ fn limit(limits: &Limits) -> io::Result<()> {
     set(libc::RLIMIT_NPROC as Resource, limits.processes)?;
     // SAFETY: plain integers. A lower priority is not required, so its error is ignored.
     unsafe {
-        libc::umask(0o077);
+        libc::umask(limits.umask);
         libc::setpriority(libc::PRIO_PROCESS as _, 0, NICE);
     }
     Ok(())

@@ -95,6 +95,7 @@ impl Spawner {
         hold: &Hold,
         tier: Tier,
         processes_max: u64,
+        umask: u32,
     ) -> Result<Process, LaunchError> {
         let name = program.program.to_string_lossy().into_owned();
         let failed = |source: io::Error| LaunchError::Spawn { program: name.clone(), source };
@@ -102,7 +103,7 @@ impl Spawner {
         let work = work.map_err(|error| LaunchError::Hold(format!("cannot open the work directory: {error}")))?;
         let made = Pipes::make(program.stdin).map_err(failed)?;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
-        let launch = launch_message(id, program, hold, tier, processes_max);
+        let launch = launch_message(id, program, hold, tier, processes_max, umask);
         let Pipes { mut exec_pipe, report, stdout, stderr, stdin, theirs } = made;
         let mut files = theirs;
         files.insert(4, work);
@@ -141,7 +142,7 @@ async fn started(exec_pipe: &mut Receiver) -> io::Result<Option<(Step, io::Error
     Ok(Some((step, io::Error::from_raw_os_error(i32::from_le_bytes(number(4))))))
 }
 
-fn launch_message(id: u64, program: Program, hold: &Hold, tier: Tier, processes_max: u64) -> Launch {
+fn launch_message(id: u64, program: Program, hold: &Hold, tier: Tier, processes_max: u64, umask: u32) -> Launch {
     let text = |text: &OsStr| Text::from(text.as_bytes());
     let paths = |paths: &[PathBuf]| paths.iter().map(|path| text(path.as_os_str())).collect();
     let argv = std::iter::once(&program.program).chain(&program.args).map(|arg| text(arg)).collect();
@@ -169,6 +170,7 @@ fn launch_message(id: u64, program: Program, hold: &Hold, tier: Tier, processes_
             open_files: program.limits.open_files,
             stack_bytes: program.limits.stack_bytes,
             processes: Some(processes_max),
+            umask,
         },
     }
 }

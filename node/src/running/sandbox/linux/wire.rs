@@ -66,6 +66,7 @@ pub(super) struct Limits {
     pub(super) open_files: Option<u64>,
     pub(super) stack_bytes: Option<u64>,
     pub(super) processes: Option<u64>,
+    pub(super) umask: u32,
 }
 
 /// The spawner's only message, sent when it is ready.

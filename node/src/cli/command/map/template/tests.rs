@@ -66,13 +66,45 @@ fn a_command_that_would_run_a_name_is_refused() {
 }
 
 #[test]
-fn words_that_may_name_directories_are_found() {
+fn a_string_of_gnu_parallel_is_filled_in_refused_or_named() {
+    assert_eq!(printed("printf '%s|' {1} \"{1}\" {1.} '{1/}' {-1/.}", b"d/a.b"), b"d/a.b|d/a.b|d/a|a.b|a|");
+    for command in ["echo {%}", "echo '{%}'", "cp {} {2}", "echo {= s/a/b/ =}", "echo {..}", "echo {%.gz}"] {
+        assert!(Template::read(command).unwrap_err().what.contains("GNU parallel"), "{command}");
+    }
+    let differences = |command: &str| Template::read(command).unwrap().differences(&["CARGO"]).join("\n");
+    for (command, told) in [
+        ("grep -E 'a{2}' {}", "{2} stays as it is"),
+        ("cp {} ~/", "do not come back"),
+        ("echo $CARGO_MANIFEST_DIR {}", "--env CARGO_MANIFEST_DIR"),
+        ("echo $PARALLEL_SEQ {}", "only by GNU parallel"),
+        ("cat {} *.h", "patterns"),
+        ("echo 'a\\tb' {}", "printf"),
+        ("a {} & b", "add `wait`"),
+    ] {
+        assert!(differences(command).contains(told), "{command}: {}", differences(command));
+    }
+    for command in ["grep -E '[0-9]{4}' {} &", "f={}; echo ${f##*/} $CARGO '*' $PWD", "a {} & b & wait"] {
+        assert_eq!(differences(command), "", "{command}");
+    }
+}
+
+#[test]
+fn words_that_may_be_paths_are_found() {
     let paths = |command: &str| {
-        let paths = Template::read(command).unwrap().paths(b"in/a b.jpg", 1);
-        paths.into_iter().map(|path| String::from_utf8(path).unwrap()).collect::<Vec<_>>()
+        let shown = |mention: Mention| {
+            let mark = match mention.access {
+                Access::Any if mention.may_list => "?",
+                Access::Any => "",
+                Access::Truncates => ">",
+                Access::Appends => ">>",
+            };
+            format!("{mark}{}", String::from_utf8(mention.path).unwrap())
+        };
+        Template::read(command).unwrap().mentions(b"in/a b.jpg", 1).into_iter().map(shown).collect::<Vec<_>>()
     };
-    assert_eq!(paths("convert {} 'my out/'{/}"), ["convert", "my out/a b.jpg"]);
-    assert_eq!(paths("cat {}>out/{/.}.txt"), ["cat", "out/a b.txt"]);
-    assert_eq!(paths("x --to=\"out/{//}\" {}"), ["x", "out/in", "--to=out/in"]);
-    assert_eq!(paths("(cd d\\ e; x $(ls f/g))"), ["cd", "d e", "x", "ls", "f/g"]);
+    assert_eq!(paths("cp {} 'my out/'{/}"), ["?in/a b.jpg", "my out/a b.jpg"]);
+    assert_eq!(paths("./x<{}>out/{/.}.txt 2>>log"), ["./x", "in/a b.jpg", ">out/a b.txt", ">>log"]);
+    assert_eq!(paths("x --to=\"out/{//}\""), ["out/in", "?--to=out/in"]);
+    assert_eq!(paths("(cd d\\ e; x o/$(ls f/{#}).y)"), ["d e", "?f/1", "o/"]);
+    assert_eq!(paths("set -C; x >{.}"), ["?-C", "in/a b"]);
 }

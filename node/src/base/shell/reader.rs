@@ -1,0 +1,354 @@
+//! Splits a line for the shell into words, in one pass.
+
+use super::{Placeholder, Quoting, ShellLine, ShellWord, WordPiece, WordRole};
+use std::collections::BTreeSet;
+
+/// A longer operator stands before those that it begins with.
+const OPERATORS: [&str; 20] = [
+    "&>>", "<<<", "<<-", "&&", "&>", "||", "|&", ";;", "<<", "<&", "<>", ">>", ">&", ">|", "&", "|", ";", "<", ">",
+    "\n",
+];
+const KEYWORDS: [&str; 10] = ["if", "then", "else", "elif", "do", "while", "until", "!", "{", "time"];
+const BASH_OPERATORS: [&str; 4] = ["&>>", "<<<", "&>", "|&"];
+const BASH_PROGRAMS: [&str; 12] =
+    ["[[", "function", "source", "time", "pushd", "popd", "declare", "typeset", "let", "shopt", "mapfile", "readarray"];
+const BASH_VARIABLES: [&str; 8] = ["RANDOM", "SECONDS", "PIPESTATUS", "BASHPID", "UID", "EUID", "HOSTNAME", "OSTYPE"];
+
+/// The kind of a text that has commands of its own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Nesting {
+    Line,
+    Parentheses,
+    Backticks,
+    /// Within `$((`; it has no commands.
+    Arithmetic,
+}
+
+/// The operator whose word comes next.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Redirection {
+    File(WordRole),
+    /// `>&` and `<&`.
+    Descriptor,
+    Document,
+    /// `<<<`.
+    Text,
+}
+
+/// The state within one level of nesting.
+struct Frame<T> {
+    nesting: Nesting,
+    quoting: Quoting,
+    pieces: Vec<WordPiece<T>>,
+    is_pattern: bool,
+    /// The word has `[` outside of quotes.
+    has_bracket: bool,
+    /// The word has `{` outside of quotes, and whether `,` or `..` has followed.
+    brace: Option<bool>,
+    redirection: Option<Redirection>,
+    /// The current command's program, once it is read; empty if it is not literal.
+    program: Option<String>,
+    command: usize,
+}
+
+impl<T> Frame<T> {
+    const fn new(nesting: Nesting, command: usize) -> Self {
+        Self {
+            nesting,
+            quoting: Quoting::Bare,
+            pieces: Vec::new(),
+            is_pattern: false,
+            has_bracket: false,
+            brace: None,
+            redirection: None,
+            program: None,
+            command,
+        }
+    }
+
+    fn push(&mut self, c: char) {
+        match self.pieces.last_mut() {
+            Some(WordPiece::Text(text)) => text.push(c),
+            _ => self.pieces.push(WordPiece::Text(c.into())),
+        }
+    }
+}
+
+struct Reader<T> {
+    line: ShellLine<T>,
+    frame: Frame<T>,
+    outer: Vec<Frame<T>>,
+    commands: usize,
+    /// The words that end the here-documents which begin on the next line.
+    delimiters: Vec<String>,
+}
+
+/// The name of a variable that a text begins with.
+fn name_at(text: &str) -> &str {
+    let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len());
+    &text[..end]
+}
+
+pub(super) fn read<T: Copy>(text: &str, mut find: impl FnMut(usize, Quoting) -> Option<(T, usize)>) -> ShellLine<T> {
+    let (variables, operators) = (BTreeSet::new(), BTreeSet::new());
+    let line = ShellLine { words: Vec::new(), placeholders: Vec::new(), variables, operators, needs_bash: false };
+    let frame = Frame::new(Nesting::Line, 0);
+    let mut reader = Reader { line, frame, outer: Vec::new(), commands: 0, delimiters: Vec::new() };
+    // The here-documents end at `documents_end`.
+    let (mut at, mut documents_end) = (0, 0);
+    while let Some(c) = text[at..].chars().next() {
+        let quoting = if at < documents_end { Quoting::Document } else { reader.frame.quoting };
+        if let Some((value, length)) = find(at, quoting) {
+            let begins_word = reader.frame.pieces.is_empty();
+            reader.line.placeholders.push(Placeholder { value, range: at..at + length, quoting, begins_word });
+            if quoting != Quoting::Document {
+                reader.frame.pieces.push(WordPiece::Placeholder(value));
+            }
+            at += length;
+        } else if quoting == Quoting::Document {
+            at += c.len_utf8();
+        } else {
+            at += reader.step(c, &text[at..]);
+            if c == '\n' && quoting == Quoting::Bare {
+                documents_end = at + documents_length(&text[at..], std::mem::take(&mut reader.delimiters));
+            }
+        }
+    }
+    reader.end_word();
+    while !reader.outer.is_empty() {
+        reader.leave();
+        reader.end_word();
+    }
+    reader.line
+}
+
+/// The length of the here-documents that a text begins with.
+fn documents_length(text: &str, delimiters: Vec<String>) -> usize {
+    let (mut lines, mut length) = (text.split_inclusive('\n'), 0);
+    for delimiter in delimiters {
+        for line in lines.by_ref() {
+            length += line.len();
+            if line.trim_matches(['\t', '\n']) == delimiter {
+                break;
+            }
+        }
+    }
+    length
+}
+
+impl<T: Copy> Reader<T> {
+    /// Reads what begins with `c`, the first character of `rest`. Returns its length.
+    fn step(&mut self, c: char, rest: &str) -> usize {
+        let after = &rest[c.len_utf8()..];
+        match (self.frame.quoting, c) {
+            (Quoting::Single, '\'') | (Quoting::Double, '"') => self.frame.quoting = Quoting::Bare,
+            (Quoting::Single, _) => self.frame.push(c),
+            (quoting, '\\') => {
+                let Some(next) = after.chars().next() else { return 1 };
+                if quoting == Quoting::Double && !"$`\"\\\n".contains(next) {
+                    self.frame.push(c);
+                }
+                if next != '\n' {
+                    self.frame.push(next);
+                }
+                return 1 + next.len_utf8();
+            }
+            (_, '`') if self.frame.nesting == Nesting::Backticks => self.leave(),
+            (_, '`') => self.substitute(Nesting::Backticks),
+            (_, '$') => return 1 + self.dollar(after),
+            (Quoting::Double, _) => self.frame.push(c),
+            (_, '"') => self.frame.quoting = Quoting::Double,
+            (_, '\'') => self.frame.quoting = Quoting::Single,
+            (_, '(') if self.frame.nesting == Nesting::Arithmetic => self.enter(Nesting::Arithmetic),
+            (_, ')') if matches!(self.frame.nesting, Nesting::Parentheses | Nesting::Arithmetic) => self.leave(),
+            _ if self.frame.nesting == Nesting::Arithmetic => {}
+            _ => return self.bare(c, rest),
+        }
+        c.len_utf8()
+    }
+
+    /// Reads a character outside of quotes.
+    fn bare(&mut self, c: char, rest: &str) -> usize {
+        if rest.starts_with("<(") || rest.starts_with(">(") {
+            self.line.needs_bash = true;
+            self.substitute(Nesting::Parentheses);
+            return 2;
+        }
+        if let Some(operator) = OPERATORS.into_iter().find(|operator| rest.starts_with(operator)) {
+            self.operator(operator);
+            return operator.len();
+        }
+        let frame = &mut self.frame;
+        match c {
+            ' ' | '\t' => self.end_word(),
+            '#' if frame.pieces.is_empty() => return rest.find('\n').unwrap_or(rest.len()),
+            '~' if frame.pieces.is_empty() => self.variable("HOME"),
+            '(' => {
+                // An array, or arithmetic as a command.
+                let is_array = matches!(frame.pieces.last(), Some(WordPiece::Text(text)) if text.ends_with('='));
+                self.line.needs_bash |= is_array || rest.starts_with("((");
+                self.end_command();
+                self.enter(Nesting::Parentheses);
+            }
+            // It ends a pattern of `case`.
+            ')' => self.end_command(),
+            _ => {
+                frame.is_pattern |= matches!(c, '*' | '?') || (c == ']' && frame.has_bracket);
+                frame.has_bracket |= c == '[';
+                match c {
+                    '{' => frame.brace = frame.brace.or(Some(false)),
+                    ',' | '.' if c == ',' || rest.starts_with("..") => frame.brace = frame.brace.map(|_| true),
+                    '}' => self.line.needs_bash |= frame.brace.take() == Some(true),
+                    _ => {}
+                }
+                frame.push(c);
+            }
+        }
+        c.len_utf8()
+    }
+
+    /// Reads what follows a `$`. Returns its length.
+    fn dollar(&mut self, rest: &str) -> usize {
+        if rest.starts_with('(') {
+            self.substitute(if rest.starts_with("((") { Nesting::Arithmetic } else { Nesting::Parentheses });
+            return 1;
+        }
+        if let Some(inner) = rest.strip_prefix('{').filter(|inner| !inner.starts_with(['}', '.', '/'])) {
+            let name = name_at(inner);
+            let form = &inner[name.len()..];
+            let is_substring = form.strip_prefix(':').is_some_and(|form| !form.starts_with(['-', '=', '?', '+']));
+            self.line.needs_bash |= is_substring || form.starts_with(['/', '^', ',', '[', '!']);
+            self.variable(name);
+            return 1 + name.len();
+        }
+        match name_at(rest) {
+            "" if rest.starts_with(['@', '*', '#', '?', '$', '!', '-']) => {
+                self.variable("");
+                1
+            }
+            "" => {
+                self.line.needs_bash |= self.frame.quoting == Quoting::Bare && rest.starts_with('\'');
+                self.frame.push('$');
+                0
+            }
+            name => {
+                self.variable(name);
+                name.len()
+            }
+        }
+    }
+
+    fn variable(&mut self, name: &str) {
+        self.frame.pieces.push(WordPiece::Computed);
+        self.line.needs_bash |= BASH_VARIABLES.contains(&name) || name.starts_with("BASH_");
+        if !name.is_empty() {
+            self.line.variables.insert(name.to_owned());
+        }
+    }
+
+    fn operator(&mut self, operator: &'static str) {
+        self.line.operators.insert(operator);
+        self.line.needs_bash |= BASH_OPERATORS.contains(&operator);
+        let redirection = match operator {
+            ">" | ">|" | "&>" => Redirection::File(WordRole::Truncated),
+            ">>" | "&>>" => Redirection::File(WordRole::Appended),
+            "<" | "<>" => Redirection::File(WordRole::Input),
+            ">&" | "<&" => Redirection::Descriptor,
+            "<<" | "<<-" => Redirection::Document,
+            "<<<" => Redirection::Text,
+            _ => return self.end_command(),
+        };
+        // The 2 of `2>` is no word.
+        let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+        if !operator.starts_with('&') && matches!(&self.frame.pieces[..], [WordPiece::Text(text)] if is_number(text)) {
+            self.frame.pieces.clear();
+        }
+        self.end_word();
+        self.frame.redirection = Some(redirection);
+    }
+
+    /// Begins a nested text whose output is part of the current word.
+    fn substitute(&mut self, nesting: Nesting) {
+        self.frame.pieces.push(WordPiece::Computed);
+        self.enter(nesting);
+    }
+
+    fn enter(&mut self, nesting: Nesting) {
+        self.commands += 1;
+        self.outer.push(std::mem::replace(&mut self.frame, Frame::new(nesting, self.commands)));
+    }
+
+    fn leave(&mut self) {
+        self.end_word();
+        if let Some(outer) = self.outer.pop() {
+            self.frame = outer;
+        }
+    }
+
+    fn end_command(&mut self) {
+        self.end_word();
+        self.commands += 1;
+        self.frame = Frame::new(self.frame.nesting, self.commands);
+    }
+
+    fn end_word(&mut self) {
+        let frame = &mut self.frame;
+        let (pieces, is_pattern) = (std::mem::take(&mut frame.pieces), std::mem::take(&mut frame.is_pattern));
+        (frame.has_bracket, frame.brace) = (false, None);
+        if pieces.is_empty() || frame.nesting == Nesting::Arithmetic {
+            return;
+        }
+        let word = ShellWord { pieces, role: WordRole::Argument, command: frame.command, is_pattern };
+        if let Some(role) = self.role_of(&word) {
+            self.line.words.push(ShellWord { role, ..word });
+        }
+    }
+
+    /// The role of the word that has just ended; `None` if it names neither a program nor a file.
+    fn role_of(&mut self, word: &ShellWord<T>) -> Option<WordRole> {
+        let text = word.text().unwrap_or_default();
+        match self.frame.redirection.take() {
+            Some(Redirection::File(role)) => return Some(role),
+            Some(Redirection::Descriptor) => {
+                // In bash, `>& FILE` is `&> FILE`.
+                let is_number = text.parse::<u32>().is_ok() || text == "-" || word.pieces[0].is_computed();
+                self.line.needs_bash |= !is_number;
+                return (!is_number).then_some(WordRole::Truncated);
+            }
+            Some(Redirection::Document) => {
+                self.delimiters.push(text.to_owned());
+                return None;
+            }
+            Some(Redirection::Text) => return None,
+            None => {}
+        }
+        if let Some(program) = &self.frame.program {
+            self.line.needs_bash |= match program.as_str() {
+                "echo" => ["-e", "-E", "-ne", "-en"].contains(&text),
+                "[" | "test" => text == "==",
+                "set" => text == "pipefail",
+                _ => false,
+            };
+            return Some(WordRole::Argument);
+        }
+        if let WordPiece::Text(first) = &word.pieces[0]
+            && let name @ 1.. = name_at(first).len()
+            && (first[name..].starts_with('=') || first[name..].starts_with("+="))
+        {
+            self.line.needs_bash |= first[name..].starts_with('+');
+            return Some(WordRole::Assignment);
+        }
+        self.line.needs_bash |= BASH_PROGRAMS.contains(&text);
+        if KEYWORDS.contains(&text) {
+            return Some(WordRole::Keyword);
+        }
+        self.frame.program = Some(text.to_owned());
+        Some(WordRole::Program)
+    }
+}
+
+impl<T> WordPiece<T> {
+    const fn is_computed(&self) -> bool {
+        matches!(self, Self::Computed)
+    }
+}

@@ -1,0 +1,385 @@
+//! Carries over what the command has done to the files of one job, and notes it in the journal. A result is written only
+//! if the file that it replaces is still the one that the command got.
+
+use super::journal::{Digest, Entry, FileState, FileVersion};
+use super::layout::{Layout, NamedFile, ROOT};
+use super::template::Access;
+use super::uploads::FileSnapshot;
+use super::work::Work;
+use crate::base::file_details::BytePath;
+use crate::cli::error::CliError;
+use crate::cli::files::{
+    Arrival, ArrivedDirectory, Basis, Destination, OutputFiles, SentFile, backup_notice, device_path, move_to_backup,
+    not_requested,
+};
+use crate::cli::notices::{Notice, NoticeKind};
+use crate::cli::system::path_bytes;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// A file that the command names, as it was when the command started.
+#[derive(Debug)]
+pub(super) struct GivenFile {
+    pub(super) named: NamedFile,
+    pub(super) before: FileSnapshot,
+    pub(super) sent: Option<SentFile>,
+}
+
+impl GivenFile {
+    /// Whether the command got the file that is here at this path, and not another one under its name.
+    fn is_in_place(&self) -> bool {
+        self.named.source.as_ref().is_none_or(|source| *source == self.named.path)
+    }
+}
+
+/// The end of a commit.
+pub(super) enum Committed {
+    /// Nothing is written: the command for another file has changed this one meanwhile.
+    Stale(PathBuf),
+    /// `problem` makes the file count as failed.
+    Ended { notices: Vec<Notice>, problem: Option<String> },
+}
+
+/// The decision about one result.
+#[derive(Clone, Copy)]
+enum Decision<'a> {
+    Write(Basis<'a>),
+    /// Another file of `map` has a different result with this name.
+    Taken,
+    /// A later file of `watch` has a result with this name.
+    Overtaken,
+    /// The command for another file has changed it meanwhile.
+    Stale,
+    /// Somebody else has.
+    Edited,
+}
+
+/// The results of one command on their way into their places.
+pub(super) struct Commit<'a> {
+    work: &'a Work,
+    number: u64,
+    name: &'a str,
+    layout: &'a Layout,
+    given: &'a [GivenFile],
+    has_succeeded: bool,
+    /// For each pattern of `--out`, whether it has matched.
+    matched: Vec<bool>,
+    /// All that the command has written is here. Otherwise a file that it has removed may have been moved elsewhere.
+    is_complete: bool,
+    /// A result exists here already, and the command has not seen it. Here it might have stopped at that, and left other
+    /// files alone.
+    unseen: Option<PathBuf>,
+    notices: Vec<Notice>,
+    problem: Option<String>,
+    entry: Entry,
+}
+
+impl Work {
+    pub(super) fn snapshot(&self, path: &Path) -> FileSnapshot {
+        let stamp = Digest::stamp_at(path);
+        (stamp, stamp.and_then(|_| self.journal.borrow().owner(Digest::of_path(path))).map(|owner| owner.number))
+    }
+}
+
+impl<'a> Commit<'a> {
+    pub(super) fn new(
+        work: &'a Work,
+        (number, name): (u64, &'a str),
+        layout: &'a Layout,
+        given: &'a [GivenFile],
+        has_succeeded: bool,
+    ) -> Self {
+        let version = |given: &GivenFile| {
+            let source = given.named.source.as_ref().unwrap_or(&given.named.path);
+            Some(FileVersion::new(&work.command.here, source, given.before.0?, &given.sent.as_ref()?.blob))
+        };
+        let entry = Entry {
+            settings: work.journal.borrow().settings.clone(),
+            read: given.iter().skip(1).filter_map(version).collect(),
+            ..Entry::new(layout.file(), given.first().and_then(|file| file.before.0), FileState::Failed)
+        };
+        let (matched, notices) = (vec![false; layout.outs.len()], Vec::new());
+        Self {
+            work,
+            number,
+            name,
+            layout,
+            given,
+            has_succeeded,
+            matched,
+            is_complete: true,
+            unseen: None,
+            notices,
+            problem: None,
+            entry,
+        }
+    }
+
+    fn tell(&mut self, kind: NoticeKind, text: &str) {
+        self.notices.push((kind, format!("{}: {text}", self.name)));
+    }
+
+    fn given_at(&self, path: &Path) -> Option<&'a GivenFile> {
+        self.given.iter().find(|given| given.named.path == path)
+    }
+
+    fn note_matches(&mut self, path: &Path) {
+        for (out, matched) in self.layout.outs.iter().zip(&mut self.matched) {
+            *matched |= self.layout.matches(out, path);
+        }
+    }
+
+    /// Whether a new or changed file or directory comes back; says so if not.
+    fn wants(&mut self, path: &Path) -> bool {
+        let is_chosen = !self.layout.outs.is_empty();
+        if self.layout.is_wanted(path) && (self.has_succeeded || is_chosen) {
+            return true;
+        }
+        self.is_complete = false;
+        let why = if is_chosen { "no --out matches it" } else { "--out fetches it when the command runs again" };
+        self.tell(NoticeKind::NotFetched, &format!("not fetched: {} ({why})", self.layout.shown(path).display()));
+        false
+    }
+
+    /// Fetches the results that are wanted and differ from what was sent.
+    pub(super) async fn fetch(&mut self, left: &OutputFiles) -> Result<Vec<Arrival>, CliError> {
+        let work = self.work;
+        let mut router = |name: &Path, blob: Option<&str>| {
+            let path = self.layout.back(name).ok_or_else(|| not_requested(name))?;
+            self.note_matches(&path);
+            let given = self.given_at(&path);
+            let is_same = given.and_then(|given| given.sent.as_ref()).is_some_and(|sent| blob == Some(&sent.blob));
+            let is_in = |list: &[BytePath]| list.iter().any(|listed| listed.0 == path_bytes(name));
+            let (is_unchanged, is_replaced) = match &left.details {
+                Some(details) => (is_in(&details.unchanged), is_in(&details.replaced)),
+                None => (is_same && !(self.has_succeeded && self.layout.is_wanted(&path)), false),
+            };
+            Ok(match is_same && !is_replaced && given.is_some_and(GivenFile::is_in_place) {
+                _ if is_unchanged || !self.wants(&path) => Destination::Nowhere,
+                true => Destination::Known(path),
+                false => Destination::At(path),
+            })
+        };
+        let mut arrivals = left.fetch(&work.place, &mut router).await?;
+        let sent = |path: &Path| self.given_at(path).and_then(|given| given.sent.as_ref());
+        arrivals.retain(|arrival| !sent(&arrival.path).is_some_and(|sent| arrival.is_as_sent(sent)));
+        // The file itself comes last: once it has changed, its command must not run again.
+        arrivals.sort_by_key(|arrival| arrival.path == self.layout.file());
+        Ok(arrivals)
+    }
+
+    fn decide(&self, arrival: &Arrival) -> Decision<'a> {
+        let (path, watches) = (&arrival.path, self.work.command.watches);
+        let unseen = Decision::Write(Basis::Unseen);
+        let given = self.given_at(path).filter(|given| given.is_in_place());
+        let access = given.map(|given| given.named.access);
+        if access == Some(Access::Appends) {
+            return Decision::Write(Basis::Appended);
+        }
+        let now = self.work.snapshot(path);
+        let owner = now.0.and_then(|_| self.work.journal.borrow().owner(Digest::of_path(path)));
+        let is_own = path == self.layout.file();
+        // Such as the archive that each command adds to.
+        let is_shared = given.is_some_and(|given| given.named.is_common && given.named.access == Access::Any);
+        match owner.filter(|owner| owner.file != self.entry.file && !is_own && !is_shared) {
+            Some(owner) if owner.content == Digest::of_blob(&arrival.content.blob) => return unseen,
+            Some(_) if !watches => return Decision::Taken,
+            Some(owner) if owner.number > self.number => return Decision::Overtaken,
+            _ => {}
+        }
+        let Some(given) = given else { return unseen };
+        let is_ours = owner.is_some_and(|owner| Some(owner.stamp) == now.0);
+        match &given.sent {
+            _ if now.0.is_none() && !is_own => unseen,
+            Some(sent) if now == given.before => Decision::Write(Basis::Seen(sent)),
+            None if given.named.access == Access::Truncates && (now == given.before || is_ours) => {
+                Decision::Write(Basis::Truncated)
+            }
+            None if now == given.before => unseen,
+            _ if is_ours => Decision::Stale,
+            _ => Decision::Edited,
+        }
+    }
+
+    /// Writes the results. `unprinted` is the task, if it has output. An error concerns all files.
+    pub(super) fn write(
+        mut self,
+        arrivals: Vec<Arrival>,
+        left: &OutputFiles,
+        unprinted: Option<String>,
+    ) -> Result<Committed, CliError> {
+        let mut decided: Vec<_> = arrivals.into_iter().map(|arrival| (self.decide(&arrival), arrival)).collect();
+        let is_stale = |decision: &Decision<'_>| matches!(decision, Decision::Stale);
+        if let Some((_, arrival)) =
+            decided.iter().find(|(decision, _)| is_stale(decision) && self.work.command.may_repeat())
+        {
+            return Ok(Committed::Stale(arrival.path.clone()));
+        }
+        let is_in_conflict = |decision: &Decision<'_>| is_stale(decision) || matches!(decision, Decision::Edited);
+        let has_conflict = decided.iter().any(|(decision, _)| is_in_conflict(decision));
+        if has_conflict {
+            // The next run has to find the files as this one did.
+            decided.retain(|(decision, _)| is_in_conflict(decision));
+        }
+        let is_unseen = |(decision, arrival): &&(Decision<'_>, Arrival)| {
+            matches!(decision, Decision::Write(Basis::Unseen)) && arrival.path.is_file()
+        };
+        self.unseen = decided.iter().find(is_unseen).map(|(_, arrival)| self.layout.shown(&arrival.path));
+        let has_more =
+            decided.len() > 1 || left.details.as_ref().is_some_and(|details| !details.directories.is_empty());
+        if let Some(unseen) = self.unseen.clone().filter(|_| has_more) {
+            self.tell(NoticeKind::Differs, &format!("the command has not seen that {} exists", unseen.display()));
+        }
+        self.entry.unprinted = unprinted;
+        let mut directories = Vec::new();
+        let written = self.directories(left, has_conflict, &mut directories).and_then(|()| {
+            self.note_missing(left);
+            decided.into_iter().try_for_each(|(decision, arrival)| self.carry_out(decision, arrival))
+        });
+        let written = written.and_then(|()| directories.iter().try_for_each(ArrivedDirectory::make));
+        let written = written.and_then(|()| self.remove(left));
+        self.problem = written.as_ref().err().map(CliError::in_one_line).or(self.problem);
+        let Self { work, number, .. } = self;
+        let entry = self.final_entry();
+        if written.is_err() && entry.wrote.is_empty() {
+            // Such as a full disk: the command is not to blame, so the next start of `watch` tries again.
+            work.journal.borrow_mut().remember(entry, number);
+        } else {
+            work.journal.borrow_mut().add(entry, number)?;
+        }
+        Ok(Committed::Ended { notices: self.notices, problem: self.problem })
+    }
+
+    fn final_entry(&self) -> Entry {
+        // A run with other patterns is another run, but a user who has mistyped all of them must see that again.
+        let is_unmatched = !self.matched.is_empty() && !self.matched.contains(&true);
+        let is_done = self.has_succeeded && self.problem.is_none() && !is_unmatched;
+        Entry { state: if is_done { FileState::Done } else { FileState::Failed }, ..self.entry.clone() }
+    }
+
+    fn directories(
+        &mut self,
+        left: &OutputFiles,
+        skips: bool,
+        all: &mut Vec<ArrivedDirectory>,
+    ) -> Result<(), CliError> {
+        for (name, attributes) in left.directories()? {
+            let path = self.layout.back(&name).ok_or_else(|| not_requested(&name))?;
+            self.note_matches(&path);
+            if !skips && self.wants(&path) {
+                let is_seen = self.layout.has_directory(&path);
+                all.push(ArrivedDirectory::new(path, attributes, is_seen));
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes the results that the device has not returned.
+    fn note_missing(&mut self, left: &OutputFiles) {
+        let root = format!("{ROOT}/");
+        for why in &left.skipped {
+            self.tell(NoticeKind::NotFetched, &format!("not fetched: {}", why.strip_prefix(&root).unwrap_or(why)));
+        }
+        for name in left.details.iter().flat_map(|details| &details.left) {
+            let text = match device_path(name).ok().and_then(|name| self.layout.back(&name)) {
+                Some(path) => format!("not fetched: {} (no --out matches it)", self.layout.shown(&path).display()),
+                None => format!("not fetched: {name} (it was written to ~, /tmp or above the current directory)"),
+            };
+            self.tell(NoticeKind::NotFetched, &text);
+        }
+        self.is_complete &=
+            left.skipped.is_empty() && left.details.as_ref().is_some_and(|details| details.left_count == 0);
+        self.problem = left.limit().map(|limit| format!("not all results were fetched: {limit}"));
+        let outs = self.work.command.file_flags.outs.iter().zip(self.matched.clone());
+        for (out, _) in outs.filter(|(_, matched)| !matched && left.are_listed()) {
+            self.tell(NoticeKind::Unmatched, &format!("no result matches --out '{out}'"));
+        }
+    }
+
+    fn carry_out(&mut self, decision: Decision<'_>, mut arrival: Arrival) -> Result<(), CliError> {
+        let (path, blob) = (arrival.path.clone(), arrival.content.blob.clone());
+        let shown = self.layout.shown(&path);
+        let why = match decision {
+            Decision::Write(basis) => {
+                let is_own = path == self.layout.file();
+                if is_own {
+                    // Ahead of the change, so that no crash can hide it. If the change does not follow, the stamp does
+                    // not fit.
+                    let modified = *arrival.attributes.modified.get_or_insert_with(SystemTime::now);
+                    let stamp = arrival.content.bytes().map(|bytes| Digest::future_stamp(bytes, modified));
+                    let entry = Entry { stamp, is_changed: true, ..self.final_entry() };
+                    stamp.map(|_| self.work.journal.borrow_mut().add(entry, self.number)).transpose()?;
+                }
+                if let Some(backup) = arrival.write(basis, self.work.command.backs_up && self.unseen.is_some())? {
+                    self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
+                }
+                let stamp = Digest::stamp_at(&path);
+                self.entry
+                    .wrote
+                    .extend(stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob)));
+                if is_own {
+                    (self.entry.stamp, self.entry.is_changed) = (stamp, true);
+                }
+                return Ok(());
+            }
+            Decision::Taken => "is already the result of another file",
+            Decision::Overtaken => "is the result of a newer file",
+            Decision::Stale => "was changed by the command for another file meanwhile (--jobs 1 prevents that)",
+            Decision::Edited => "was changed here while the command ran",
+        };
+        self.is_complete = false;
+        let kept =
+            arrival.set_aside()?.map(|kept| format!("; this result is in {}", self.layout.shown(&kept).display()));
+        let text = format!("{} {why}{}", shown.display(), kept.unwrap_or_default());
+        if matches!(decision, Decision::Overtaken) || self.problem.is_some() || !self.has_succeeded {
+            self.tell(NoticeKind::BackedUp, &text);
+        }
+        if !matches!(decision, Decision::Overtaken) {
+            self.problem.get_or_insert(text);
+        }
+        Ok(())
+    }
+
+    /// Removes what the command has removed, or says that it stays.
+    fn remove(&mut self, left: &OutputFiles) -> Result<(), CliError> {
+        let deletes = self.work.command.deletes && self.has_succeeded && self.problem.is_none();
+        for name in left.details.iter().flat_map(|details| &details.removed) {
+            let Some(path) = self.layout.back(&device_path(name)?) else { continue };
+            let shown = self.layout.shown(&path);
+            let given = self.given_at(&path).filter(|given| given.is_in_place());
+            let why = match given.and_then(|given| Some((given.before, given.sent.as_ref()?))) {
+                _ if !self.work.command.deletes => "--delete removes it",
+                _ if !deletes => "the command has failed",
+                Some((before, _)) if self.work.snapshot(&path) != before => "it has changed since",
+                Some((_, sent)) => {
+                    let unremoved = |error| CliError::file("remove", shown.display(), &error);
+                    if self.is_complete && self.unseen.is_none() {
+                        fs::remove_file(&path).map_err(unremoved)?;
+                    } else {
+                        let kept = self.layout.shown(&move_to_backup(&path, &sent.blob).map_err(unremoved)?);
+                        let text = format!(
+                            "removed {}, but kept it as {}: not all went as it would here",
+                            shown.display(),
+                            kept.display()
+                        );
+                        self.tell(NoticeKind::BackedUp, &text);
+                    }
+                    if path == self.layout.file() {
+                        (self.entry.stamp, self.entry.is_changed) = (None, true);
+                    }
+                    continue;
+                }
+                None if self.layout.has_directory(&path) && fs::remove_dir(&path).is_ok() => continue,
+                None => "the command has not seen all of it",
+            };
+            if path.exists() {
+                self.tell(
+                    NoticeKind::NotRemoved,
+                    &format!("the command has removed or moved {}, which stays here: {why}", shown.display()),
+                );
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,158 @@
+//! The lines of a journal.
+
+use crate::base::file_details::BytePath;
+use crate::cli::system::{file_name, path_bytes};
+use data_encoding::HEXLOWER;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs::Metadata;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// A short hash: of a path, of a content, or of a file's length and date, which is called its stamp.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct Digest([u8; 16]);
+
+impl From<Digest> for String {
+    fn from(digest: Digest) -> Self {
+        HEXLOWER.encode(&digest.0)
+    }
+}
+
+impl TryFrom<String> for Digest {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        Self::of_hex(text.as_bytes()).ok_or("not a digest")
+    }
+}
+
+impl Digest {
+    pub(crate) fn of(bytes: &[u8]) -> Self {
+        let hash = blake3::hash(bytes);
+        Self(std::array::from_fn(|at| hash.as_bytes()[at]))
+    }
+
+    pub(super) fn of_hex(text: &[u8]) -> Option<Self> {
+        HEXLOWER.decode(text).ok()?.try_into().ok().map(Self)
+    }
+
+    /// The same for all ways to a file's directory.
+    pub(crate) fn of_path(path: &Path) -> Self {
+        let real =
+            path.parent().zip(path.file_name()).and_then(|(dir, name)| Some(dir.canonicalize().ok()?.join(name)));
+        Self::of_real_path(real.as_deref().unwrap_or(path))
+    }
+
+    /// As [`Self::of_path`], if no link leads to the file's directory.
+    pub(crate) fn of_real_path(path: &Path) -> Self {
+        Self::of(&path_bytes(path))
+    }
+
+    pub(crate) fn of_blob(hash: &str) -> Self {
+        Self::of(hash.as_bytes())
+    }
+
+    fn of_state(name: &OsStr, bytes: u64, modified: Option<SystemTime>) -> Self {
+        let modified = modified.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok()).unwrap_or_default();
+        Self::of(&[&bytes.to_le_bytes()[..], &modified.as_nanos().to_le_bytes(), name.as_encoded_bytes()].concat())
+    }
+
+    /// The line of older versions for a file that was typed as `name`.
+    pub(super) fn old_key(name: &OsStr, about: &Metadata) -> Self {
+        Self::of_state(name, about.len(), about.modified().ok())
+    }
+
+    pub(crate) fn stamp(about: &Metadata) -> Self {
+        Self::old_key(OsStr::new(""), about)
+    }
+
+    /// The stamp that a file of this length and date will have.
+    pub(crate) fn future_stamp(bytes: u64, modified: SystemTime) -> Self {
+        Self::of_state(OsStr::new(""), bytes, Some(modified))
+    }
+
+    /// The stamp of a regular file.
+    pub(crate) fn stamp_at(path: &Path) -> Option<Self> {
+        path.metadata().ok().filter(Metadata::is_file).map(|about| Self::stamp(&about))
+    }
+}
+
+/// The outcomes for a file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum FileState {
+    Done,
+    #[default]
+    Failed,
+    /// `watch` found it at its first start.
+    Found,
+    /// It was changed in place by a run before one that began anew.
+    Superseded,
+    /// Adds to the file's last entry that its output is printed.
+    Printed,
+}
+
+/// A file as a command has read or left it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct FileVersion {
+    /// From the current directory, if it is below it.
+    pub(super) path: BytePath,
+    pub(super) stamp: Digest,
+    pub(super) content: Digest,
+}
+
+impl FileVersion {
+    pub(crate) fn new(here: &Path, path: &Path, stamp: Digest, blob: &str) -> Self {
+        Self {
+            path: BytePath(path_bytes(path.strip_prefix(here).unwrap_or(path))),
+            stamp,
+            content: Digest::of_blob(blob),
+        }
+    }
+
+    pub(super) fn path_from(&self, here: &Path) -> PathBuf {
+        here.join(file_name(self.path.0.clone()))
+    }
+}
+
+/// The work of a command on one file. A later entry of the file replaces it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    /// The digest of its path.
+    pub(crate) file: Digest,
+    /// After the command; `None` if the file is gone.
+    pub(crate) stamp: Option<Digest>,
+    pub(crate) state: FileState,
+    /// The command has changed or removed the file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_changed: bool,
+    /// The variables and the input of the command.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) settings: BTreeMap<String, Digest>,
+    /// The other files that went along.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) read: Vec<FileVersion>,
+    /// The results.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) wrote: Vec<FileVersion>,
+    /// The task, if it has output that has to be printed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unprinted: Option<String>,
+}
+
+impl Entry {
+    pub(crate) fn new(path: &Path, stamp: Option<Digest>, state: FileState) -> Self {
+        Self { file: Digest::of_path(path), stamp, state, ..Self::default() }
+    }
+
+    pub(super) fn of_line(line: &[u8]) -> Option<Self> {
+        serde_json::from_slice(line).ok()
+    }
+
+    pub(super) fn line(&self) -> Vec<u8> {
+        format!("{}\n", serde_json::json!(self)).into_bytes()
+    }
+}

@@ -1,0 +1,86 @@
+//! Decides for each file of `map` whether the command has to run.
+
+use super::job::{Finished, regular_file};
+use super::journal::{Digest, Entry, FileState, KnownFile, Verdict};
+use super::layout::real_file;
+use super::report::Report;
+use super::work::Work;
+use crate::api::routes::RESULT;
+use crate::cli::command::result::command_output;
+use crate::cli::notices::NoticeKind;
+use crate::client::Client;
+use std::ffi::OsStr;
+use std::path::Path;
+
+/// The advice for a file that the command would change a second time.
+const AGAIN: &str = "to run the command on it once more, leave out --resume";
+
+/// The next step for a file.
+pub(super) enum FilePlan {
+    Run {
+        bytes: u64,
+    },
+    /// An earlier run has done it.
+    Skip(Finished),
+    Fail(Finished),
+}
+
+/// Decides about a file. Earlier runs count if this one `resumes` them.
+pub(super) async fn plan(
+    work: &Work,
+    client: &mut Client,
+    report: &mut Report,
+    typed: &OsStr,
+    resumes: bool,
+) -> FilePlan {
+    let (about, name) = (regular_file(Path::new(typed)), Path::new(typed).display());
+    let path = real_file(&work.command.here, Path::new(typed)).unwrap_or_default();
+    let known = work
+        .journal
+        .borrow()
+        .known(Digest::of_path(&path), about.as_ref().ok().map(Digest::stamp))
+        .filter(|_| resumes)
+        .cloned();
+    match known {
+        Some(KnownFile { verdict: Verdict::Done, .. }) => return FilePlan::Skip(Finished::default()),
+        Some(KnownFile { verdict: Verdict::Unprinted(task), .. }) => return with_output(client, &path, task).await,
+        Some(KnownFile { verdict: Verdict::Outdated(why), is_changed: true, .. }) => {
+            let text = format!("{name} is skipped although {why}: an earlier run has changed it in place; {AGAIN}");
+            report.notice((NoticeKind::Resumed, text));
+            return FilePlan::Skip(Finished::default());
+        }
+        Some(KnownFile { is_changed: true, .. }) => {
+            return FilePlan::Fail(Finished::failed(format!(
+                "an earlier run has changed it in place and failed; {AGAIN}"
+            )));
+        }
+        Some(KnownFile { verdict: Verdict::Outdated(why), .. }) => {
+            report.notice((NoticeKind::Resumed, format!("{why}, so the command runs again")));
+        }
+        _ => {}
+    }
+    match about {
+        Ok(about) if resumes && work.journal.borrow().was_done_by_older(typed, &about) => {
+            FilePlan::Skip(Finished::default())
+        }
+        Ok(about) => FilePlan::Run { bytes: about.len() },
+        Err(why) => FilePlan::Fail(Finished::failed(why)),
+    }
+}
+
+/// The plan for a file whose results are here, while its output is still with its task.
+async fn with_output(client: &mut Client, path: &Path, task: String) -> FilePlan {
+    let output = match client.call(RESULT.of(&task)).await.ok().as_ref().and_then(command_output) {
+        Some(output) => output.complete(client).await,
+        None => {
+            return FilePlan::Fail(Finished::failed(format!("its results are here, but its output is gone; {AGAIN}")));
+        }
+    };
+    match output.missing(&task) {
+        Some(missing) => FilePlan::Fail(Finished::failed(missing.in_one_line())),
+        None => {
+            let when_printed = Some(Entry::new(path, None, FileState::Printed));
+            FilePlan::Skip(Finished { task, output: Some(output), when_printed, ..Finished::default() })
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! The parts of `map` and `watch` that all files have in common, and the request for one file.
+
+use super::journal::{Digest, Journal};
+use super::layout::{FileFlags, Layout, ROOT};
+use super::template::Template;
+use super::turns::Turns;
+use super::uploads::Uploads;
+use crate::api::model::GB_BYTES;
+use crate::base::file_details::{BytePath, FileDetails};
+use crate::cli::args::{CommandFlags, EachFileFlags, TaskFlags};
+use crate::cli::command::exec::RETRY_ON;
+use crate::cli::error::CliError;
+use crate::cli::files::{Files, NO_HASH, SentFile, list_files, patterns};
+use crate::cli::notices::{Notice, NoticeKind};
+use crate::cli::replacement::{is_in, left_in};
+use crate::cli::request::{self, Body, Object};
+use crate::cli::session::Place;
+use serde_json::json;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+/// From this length on, files go only to devices with room for them.
+const LARGE_BYTES: u64 = 64 << 20;
+/// Longest name of a task in characters.
+const NAME_CHARS_MAX: usize = 60;
+
+/// The command, as the flags describe it.
+pub(super) struct FileCommand {
+    /// The current directory, without links.
+    pub(super) here: PathBuf,
+    pub(super) template: Template,
+    pub(super) file_flags: FileFlags,
+    pub(super) task_flags: TaskFlags,
+    /// Standard input and variables.
+    pub(super) input: Files,
+    pub(super) deletes: bool,
+    pub(super) backs_up: bool,
+    /// It runs for `watch`: the cluster keeps the files with the task, so that it ends without this program, and the
+    /// newest result counts.
+    pub(super) watches: bool,
+    /// The parts that make two runs the same: directory, command, and the flags that change what it does.
+    pub(super) identity: Vec<Vec<u8>>,
+    /// Notices about the command as a whole.
+    pub(super) differences: Vec<Notice>,
+}
+
+/// A run of the command for many files.
+pub(super) struct Work {
+    pub(super) place: Place,
+    pub(super) command: FileCommand,
+    pub(super) journal: RefCell<Journal>,
+    pub(super) turns: Turns,
+    pub(super) uploads: Uploads,
+    /// The tasks that have not ended, by the number of their file.
+    pub(super) tasks: RefCell<BTreeMap<u64, String>>,
+    /// The node is gone, and the user knows.
+    pub(super) waits: Cell<bool>,
+}
+
+impl Work {
+    pub(super) fn new(place: &Place, command: FileCommand, journal: Journal) -> Self {
+        let (turns, uploads, tasks, waits) = Default::default();
+        Self { place: place.clone(), command, journal: RefCell::new(journal), turns, uploads, tasks, waits }
+    }
+}
+
+impl FileCommand {
+    /// Checks the command and its flags; nothing is sent yet.
+    pub(super) fn new(line: &str, flags: EachFileFlags, watches: bool) -> Result<Self, CliError> {
+        let EachFileFlags { delete, files, backup, task } = flags;
+        let template = Template::read(line)?;
+        if task.idempotency_key.is_some() {
+            let hint = "`map --resume` and `watch` skip the files that they have done";
+            return Err(CliError::usage("--idempotency-key is for a single task", hint));
+        }
+        if let Some(left) = files.outs.iter().find_map(|out| left_in(out).filter(|left| left.is_certain)) {
+            return Err(left.refusal());
+        }
+        let unread = |error| CliError::file("read", "the current directory", &error);
+        let here = std::env::current_dir().and_then(|here| here.canonicalize()).map_err(unread)?;
+        let ins = files.ins.iter().chain(&files.stdin).map(|name| name.as_encoded_bytes());
+        let texts = files.outs.iter().chain(&files.env).map(String::as_bytes);
+        let identity = [here.as_os_str().as_encoded_bytes(), line.as_bytes()].into_iter().chain(ins).chain(texts);
+        let identity = identity.map(<[u8]>::to_vec).collect();
+
+        let sent: Vec<_> = files.env.iter().map(|text| text.split('=').next().unwrap_or_default()).collect();
+        let unfilled = files.env.iter().filter(|text| is_in(text));
+        let unfilled = unfilled.map(|text| format!("--env {text}: replacement strings are not filled in there"));
+        let differences = template.differences(&sent).into_iter().chain(unfilled);
+        let differences = differences.map(|text| (NoticeKind::Differs, text)).collect();
+
+        let is_own = |text: &OsString| text.to_str().is_some_and(is_in) && !std::path::Path::new(text).exists();
+        let (own_ins, ins): (Vec<_>, _) = files.ins.into_iter().partition(is_own);
+        let mut input =
+            Files::open(&CommandFlags { ins, outs: Vec::new(), stdin: files.stdin, env: files.env }, false)?;
+        let own_ins = own_ins.into_iter().filter_map(|text| text.into_string().ok()).collect();
+        let file_flags = FileFlags { common_ins: input.take_ins(), own_ins, outs: patterns(&files.outs) };
+        let (deletes, backs_up) = (delete, !backup.no_backup);
+        let command = Self {
+            here,
+            template,
+            file_flags,
+            task_flags: task,
+            input,
+            deletes,
+            backs_up,
+            watches,
+            identity,
+            differences,
+        };
+        command.check().map(|()| command)
+    }
+
+    /// Checks the request for some file.
+    fn check(&self) -> Result<(), CliError> {
+        // The directories of `--in '{}…'` depend on the file.
+        let Ok(layout) = Layout::new(&self.here, "rc-file".as_ref(), 1, &self.template, &self.file_flags) else {
+            return Ok(());
+        };
+        let file = |path| {
+            let (name, details) = (BytePath(layout.there(path)), FileDetails::default());
+            SentFile { name, blob: NO_HASH.to_owned(), executable: false, details }
+        };
+        let sent: Vec<_> =
+            layout.named.iter().filter(|named| named.source.is_some()).map(|named| file(&named.path)).collect();
+        self.request(&layout, 1, "file", &sent, 0).map(drop)
+    }
+
+    /// The variables and the input, for the journal. Call it once the input is uploaded.
+    pub(super) fn settings(&self) -> BTreeMap<String, Digest> {
+        self.input.settings().map(|(name, value)| (name, Digest::of(value.as_bytes()))).collect()
+    }
+
+    /// Whether running the command once more changes nothing but its files.
+    pub(super) fn may_repeat(&self) -> bool {
+        let flags = &self.task_flags;
+        flags.idempotent || (flags.allow_network != Some(true) && flags.required_permissions.is_empty())
+    }
+
+    /// The request for one file, with the files that go along, which have this many `bytes`.
+    pub(super) fn request(
+        &self,
+        layout: &Layout,
+        number: u64,
+        name: &str,
+        sent: &[SentFile],
+        bytes: u64,
+    ) -> Result<Body, CliError> {
+        let mut payload = Object::default();
+        self.input.apply(&mut payload, false)?;
+        let script = layout.script(&self.template, number, sent);
+        if self.template.needs_bash() {
+            payload.set("argv", ["bash", "-c", &script])?;
+        } else {
+            payload.set("command", script)?;
+            payload.set("shell", true)?;
+        }
+        payload.set("cwd", ROOT)?;
+        payload.set("out", layout.patterns())?;
+        list_files(&mut payload, sent, layout.directories(), false)?;
+        let mut task = Object::default();
+        task.set("task_type", "command")?;
+        task.set("payload", &payload)?;
+        let name: String = name.chars().filter(|c| !c.is_control()).take(NAME_CHARS_MAX).collect();
+        if !name.trim().is_empty() {
+            task.set("name", name.trim())?;
+        }
+        task.set("retry", json!({ "retry_on": RETRY_ON }))?;
+        if bytes >= LARGE_BYTES {
+            // They are there twice, as blobs and in the work directory, and the results need room, too.
+            task.set("requirements", json!({ "min_storage_gb": 3.0 * bytes as f64 / GB_BYTES }))?;
+        }
+        task.apply(&self.task_flags)?;
+        if self.watches {
+            // After a restart the same request finds its task again; if anything has changed, it is another one.
+            let request =
+                [&request::of_object(&task)?.bytes[..], &layout.file().as_os_str().as_encoded_bytes()].concat();
+            task.set("idempotency_key", format!("watch-{}", String::from(Digest::of(&request))))?;
+        } else {
+            // This program has the files, and fetches the results at once.
+            task.set("keep_files", false)?;
+        }
+        request::of_object(&task)
+    }
+}

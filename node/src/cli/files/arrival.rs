@@ -1,0 +1,118 @@
+//! Puts a fetched file into its place. The rule: a result replaces only content that the command has seen or has itself
+//! thrown away with `>`. Callers keep other content as a backup.
+
+use super::SentFile;
+use super::writer::{Attributes, Draft, WriteMethod, hash_of};
+use crate::base::file_details::{BytePath, MODE_BITS};
+use crate::cli::error::CliError;
+use crate::cli::system;
+use std::path::PathBuf;
+use std::{fs, io};
+
+/// The content of a fetched file.
+#[derive(Debug)]
+pub(in crate::cli) struct Content {
+    /// Its hash.
+    pub(in crate::cli) blob: String,
+    /// `None` if the file here has it already.
+    pub(super) draft: Option<Draft>,
+}
+
+impl Content {
+    /// Its length, if it was fetched.
+    pub(in crate::cli) fn bytes(&self) -> Option<u64> {
+        self.draft.as_ref()?.bytes()
+    }
+}
+
+/// A fetched file that has not taken its place yet.
+#[derive(Debug)]
+pub(in crate::cli) struct Arrival {
+    /// Its path on the device.
+    pub(in crate::cli) name: BytePath,
+    /// Its path here.
+    pub(in crate::cli) path: PathBuf,
+    pub(in crate::cli) content: Content,
+    pub(super) device_mode: Option<u32>,
+    /// For a new file.
+    pub(in crate::cli) attributes: Attributes,
+    /// It went with the command, which has not touched it.
+    pub(in crate::cli) is_unchanged: bool,
+    /// It went with the command, which has put another file in its place.
+    pub(in crate::cli) is_replaced: bool,
+}
+
+/// The command's knowledge of the file that its result takes the place of.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::cli) enum Basis<'a> {
+    /// The file went along, and has not changed here since.
+    Seen(&'a SentFile),
+    /// The command line names it only after `>`.
+    Truncated,
+    /// The command line names it only after `>>`, so the result is what has to be added.
+    Appended,
+    /// None.
+    Unseen,
+}
+
+impl Arrival {
+    /// Whether the command has left the file as it was sent.
+    pub(in crate::cli) fn is_as_sent(&self, sent: &SentFile) -> bool {
+        // An older device tells only the content, and whether it is a program.
+        let is_program = self.attributes.mode.is_some_and(|mode| mode & 0o100 != 0);
+        let looks_so = self.device_mode.is_none() && self.content.blob == sent.blob && is_program == sent.executable;
+        self.is_unchanged || looks_so
+    }
+
+    /// The mode for a file that has the mode `old` now.
+    fn mode_over(&self, old: u32, basis: Basis<'_>) -> u32 {
+        if let (Basis::Seen(SentFile { details, .. }), Some(now)) = (basis, self.device_mode)
+            && let Some(given) = details.mode
+        {
+            // The device makes every file readable.
+            return if now == given & MODE_BITS | 0o400 { old } else { now };
+        }
+        // Writing to a file leaves its mode alone. So only an unusual mode can be the command's choice, and it must not
+        // show the file to more users.
+        let Some(new) = self.attributes.mode.filter(|new| *new != 0o666 & !system::umask()) else { return old };
+        let narrowed = old & (new | (new & 0o444) >> 2 | 0o700);
+        if new & 0o100 == 0 { narrowed } else { narrowed | (narrowed & 0o444) >> 2 }
+    }
+
+    /// Writes the file. With `backs_up`, other content that it replaces is kept; returns where.
+    pub(in crate::cli) fn write(self, basis: Basis<'_>, backs_up: bool) -> Result<Option<PathBuf>, CliError> {
+        let path = self.path.clone();
+        self.try_write(basis, backs_up).map_err(|error| CliError::file("write", path.display(), &error))
+    }
+
+    fn try_write(self, basis: Basis<'_>, backs_up: bool) -> io::Result<Option<PathBuf>> {
+        let existing = fs::metadata(&self.path).ok().filter(fs::Metadata::is_file);
+        let mut attributes = self.attributes;
+        if let Some(existing) = &existing {
+            attributes.mode = system::mode(existing).map(|old| self.mode_over(old, basis));
+        }
+        let method = match basis {
+            Basis::Seen(sent) if self.is_as_sent(sent) => return Ok(None),
+            Basis::Seen(_) if self.is_replaced => WriteMethod::Rename,
+            Basis::Appended => WriteMethod::Append,
+            _ => WriteMethod::Overwrite,
+        };
+        let Some(draft) = self.content.draft else {
+            attributes.apply(&self.path);
+            return Ok(None);
+        };
+        let is_at_risk =
+            backs_up && method != WriteMethod::Append && existing.is_some_and(|existing| existing.len() > 0);
+        match is_at_risk.then(|| hash_of(&self.path)).transpose()?.filter(|old| *old != self.content.blob) {
+            Some(old) => draft.place_with_backup(&self.path, &old, method, attributes).map(Some),
+            None => draft.place(&self.path, method, attributes).map(|()| None),
+        }
+    }
+
+    /// Leaves the file here as it is, and keeps the result as a backup. Returns its path, if there is anything to keep.
+    pub(in crate::cli) fn set_aside(self) -> Result<Option<PathBuf>, CliError> {
+        let Content { blob, draft } = self.content;
+        let kept = draft.map(|draft| draft.set_aside(&self.path, &blob, self.attributes)).transpose();
+        kept.map_err(|error| CliError::file("keep the result for", self.path.display(), &error))
+    }
+}

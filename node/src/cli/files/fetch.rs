@@ -1,0 +1,245 @@
+//! Reads from a command's result which files it left, and fetches them. Nothing here changes a file of the user.
+
+use super::arrival::{Arrival, Content};
+use super::is_below;
+use super::writer::{Attributes, Draft, Sink};
+use crate::base::archive::{self, Entry};
+use crate::base::file_details::{BytePath, FileDetails, MODE_BITS, OutputDetails, from_nanoseconds};
+use crate::base::text::without_number;
+use crate::cli::error::{CliError, Exit};
+use crate::cli::notices::{Notice, NoticeKind};
+use crate::cli::session::Place;
+use crate::cli::system;
+use crate::client::{TransferError, download};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+
+/// Size of the buffer between fetching an archive and unpacking it.
+const PIPE_BYTES: usize = 256 * 1024;
+
+/// The files that a command left, as its result lists them.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(in crate::cli) struct OutputFiles {
+    /// `None` if the device did not look for files.
+    files: Option<Vec<OutputFile>>,
+    files_omitted: bool,
+    /// All files besides the first ones, and those whose names are not UTF-8.
+    files_archive: Option<OutputArchive>,
+    /// Files that stayed on the device, with the reason.
+    #[serde(rename = "files_skipped")]
+    pub(in crate::cli) skipped: Vec<String>,
+    files_limit: Option<String>,
+    /// `None` from an older version.
+    #[serde(rename = "files_details")]
+    pub(in crate::cli) details: Option<OutputDetails>,
+}
+
+#[derive(Debug, Deserialize)]
+struct OutputFile {
+    path: String,
+    blob: String,
+    #[serde(default)]
+    executable: bool,
+}
+
+#[derive(Debug, Deserialize)]
+struct OutputArchive {
+    blob: String,
+}
+
+/// The decision about a file that a device returned.
+pub(in crate::cli) enum Destination {
+    Nowhere,
+    /// It goes to this path.
+    At(PathBuf),
+    /// The same, but this path has its content already.
+    Known(PathBuf),
+}
+
+/// Decides about a file by its path on the device; its blob is known unless it is in an archive.
+pub(in crate::cli) type Router<'a> = dyn FnMut(&Path, Option<&str>) -> Result<Destination, CliError> + 'a;
+
+/// The error for a file that a faulty or malicious device returns, which must not choose what is written here.
+pub(in crate::cli) fn not_requested(name: &Path) -> CliError {
+    let why = format!("the device returned {name:?}, which was not requested");
+    CliError::new(Exit::Failed, "refused to save a file", why, "")
+}
+
+/// A path of the other device, which must be below its work directory.
+pub(in crate::cli) fn device_path(path: &BytePath) -> Result<PathBuf, CliError> {
+    let path = PathBuf::from(system::file_name(path.0.clone()));
+    if is_below(&path) { Ok(path) } else { Err(not_requested(&path)) }
+}
+
+fn damaged(error: io::Error) -> CliError {
+    CliError::new(Exit::Failed, "cannot fetch the files", without_number(&error), "")
+}
+
+impl OutputFiles {
+    /// Reads the list from a result.
+    pub(in crate::cli) fn of(result: Option<&RawValue>) -> Self {
+        result.and_then(|result| serde_json::from_str(result.get()).ok()).unwrap_or_default()
+    }
+
+    /// Whether the device has looked for files.
+    pub(in crate::cli) const fn are_listed(&self) -> bool {
+        self.files.is_some()
+    }
+
+    /// The blobs that hold the files.
+    pub(in crate::cli) fn blobs(&self) -> impl Iterator<Item = &str> {
+        let single = self.files.iter().flatten().map(|file| file.blob.as_str());
+        single.chain(self.files_archive.iter().map(|archive| archive.blob.as_str()))
+    }
+
+    /// The limit because of which files are missing.
+    pub(in crate::cli) fn limit(&self) -> Option<&str> {
+        let old = "the device runs a version that returns only the first files; update it, or pack the files with tar";
+        self.files_limit.as_deref().or((self.files_omitted && self.files_archive.is_none()).then_some(old))
+    }
+
+    /// Says so if the device that ran the command has sent no details.
+    pub(in crate::cli) fn older_device(&self, device: Option<&str>) -> Option<Notice> {
+        let device = device.filter(|_| self.are_listed() && self.details.is_none())?;
+        let text =
+            format!("{device} runs an older version: modes, dates, empty directories and removals do not travel");
+        Some((NoticeKind::Differs, text))
+    }
+
+    /// Fetches the files that `router` asks for.
+    pub(in crate::cli) async fn fetch(&self, place: &Place, router: &mut Router<'_>) -> Result<Vec<Arrival>, CliError> {
+        let mut all = Vec::new();
+        for (at, OutputFile { path: name, blob, executable }) in self.files.iter().flatten().enumerate() {
+            let name = BytePath(name.clone().into_bytes());
+            let (path, draft) = match router(&device_path(&name)?, Some(blob))? {
+                Destination::Nowhere => continue,
+                Destination::Known(path) => (path, None),
+                Destination::At(path) => {
+                    let draft = Draft::fetch(&path, async |sink| download(&place.socket, blob, sink).await).await?;
+                    (path, Some(draft))
+                }
+            };
+            let details = self.details.as_ref().and_then(|details| details.files.get(at)).cloned().unwrap_or_default();
+            all.push(self.arrival(name, path, Content { blob: blob.clone(), draft }, *executable, &details));
+        }
+        let Some(OutputArchive { blob }) = &self.files_archive else { return Ok(all) };
+        let (mut sink, source) = tokio::io::duplex(PIPE_BYTES);
+        // Each side drops its end when it is done, so that the other one notices.
+        let fetch = async move { download(&place.socket, blob, &mut sink).await };
+        match tokio::join!(fetch, self.unpack(source, router, &mut all)) {
+            // The node's error explains why the archive ended early.
+            (Err(TransferError::Node(error)), _) => Err(error.into()),
+            (_, unpacked) => unpacked.map(|()| all),
+        }
+    }
+
+    async fn unpack(
+        &self,
+        mut source: impl AsyncRead + Unpin,
+        router: &mut Router<'_>,
+        all: &mut Vec<Arrival>,
+    ) -> Result<(), CliError> {
+        while let Some(Entry { path: name, bytes, mode, modified_ns }) =
+            Entry::read(&mut source).await.map_err(damaged)?
+        {
+            let (name, mut content) = (BytePath(name), (&mut source).take(bytes));
+            if let Destination::At(path) | Destination::Known(path) = router(&device_path(&name)?, None)? {
+                let mut hasher = blake3::Hasher::new();
+                let fill =
+                    async |sink: &mut Sink| copy(&mut content, sink, &mut hasher).await.map_err(TransferError::Local);
+                let draft = Some(Draft::fetch(&path, fill).await?);
+                let content = Content { blob: hasher.finalize().to_hex().to_string(), draft };
+                let details =
+                    FileDetails { mode: Some(mode), modified_ns: Some(modified_ns), ..FileDetails::default() };
+                all.push(self.arrival(name, path, content, mode & 0o100 != 0, &details));
+            } else {
+                tokio::io::copy(&mut content, &mut tokio::io::sink()).await.map_err(damaged)?;
+            }
+            archive::skip_padding(&mut source, bytes).await.map_err(damaged)?;
+        }
+        // The rest is empty, and the node waits until it is read.
+        tokio::io::copy(&mut source, &mut tokio::io::sink()).await.map(drop).map_err(damaged)
+    }
+
+    fn arrival(
+        &self,
+        name: BytePath,
+        path: PathBuf,
+        content: Content,
+        executable: bool,
+        file: &FileDetails,
+    ) -> Arrival {
+        let usual = if executable { 0o777 } else { 0o666 };
+        let details = self.details.as_ref();
+        Arrival {
+            path,
+            content,
+            device_mode: details.and(file.mode).map(|mode| mode & MODE_BITS),
+            attributes: self.attributes(file, usual),
+            is_unchanged: details.is_some_and(|details| details.unchanged.contains(&name)),
+            is_replaced: details.is_some_and(|details| details.replaced.contains(&name)),
+            name,
+        }
+    }
+
+    /// The mode and the date that a new file would have got here. `usual` is the mode that programs ask for.
+    fn attributes(&self, file: &FileDetails, usual: u32) -> Attributes {
+        let umask = system::umask();
+        let Some(details) = &self.details else { return Attributes { mode: Some(usual & !umask), modified: None } };
+        let mode = match file.mode.map(|mode| mode & MODE_BITS) {
+            Some(mode) if details.umask == umask => mode,
+            Some(mode) if mode != usual & !details.umask => mode & !umask,
+            _ => usual & !umask,
+        };
+        let modified = file.modified_ns.and_then(|date| details.chosen_date(date)).map(from_nanoseconds);
+        Attributes { mode: Some(mode), modified }
+    }
+
+    /// The directories that the command has made or changed, the deepest first, by their paths on the device.
+    pub(in crate::cli) fn directories(&self) -> Result<Vec<(PathBuf, Attributes)>, CliError> {
+        let listed = self.details.iter().flat_map(|details| &details.directories);
+        let one =
+            |dir: &FileDetails| Ok((device_path(&dir.path.clone().unwrap_or_default())?, self.attributes(dir, 0o777)));
+        listed.map(one).collect()
+    }
+}
+
+/// A directory that a command has made or changed.
+pub(in crate::cli) struct ArrivedDirectory {
+    pub(in crate::cli) path: PathBuf,
+    /// `None` if it was here before, and the command has not seen it.
+    attributes: Option<Attributes>,
+}
+
+impl ArrivedDirectory {
+    /// Call it before the files are written.
+    pub(in crate::cli) fn new(path: PathBuf, attributes: Attributes, is_seen: bool) -> Self {
+        Self { attributes: Some(attributes).filter(|_| is_seen || !path.exists()), path }
+    }
+
+    /// Call it after the files are written, because they change its date and its mode may forbid them.
+    pub(in crate::cli) fn make(&self) -> Result<(), CliError> {
+        fs::create_dir_all(&self.path).map_err(|error| CliError::file("create", self.path.display(), &error))?;
+        self.attributes.inspect(|attributes| attributes.apply(&self.path));
+        Ok(())
+    }
+}
+
+/// Copies all of a file in an archive.
+async fn copy(
+    content: &mut tokio::io::Take<impl AsyncRead + Unpin>,
+    sink: &mut Sink,
+    hasher: &mut blake3::Hasher,
+) -> io::Result<()> {
+    let mut part = vec![0; usize::try_from(content.limit()).unwrap_or(usize::MAX).min(PIPE_BYTES)];
+    while content.limit() > 0 {
+        let length @ 1.. = content.read(&mut part).await? else { return Err(io::ErrorKind::UnexpectedEof.into()) };
+        hasher.update(&part[..length]);
+        sink.write_all(&part[..length]).await?;
+    }
+    Ok(())
+}

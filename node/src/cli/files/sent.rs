@@ -1,0 +1,177 @@
+//! Describes in a command's payload the files and directories that go with it.
+
+use super::is_below;
+use crate::base::file_details::{BytePath, DETAILS_VARIABLE, FileDetails, InputDetails, MODE_BITS, to_nanoseconds};
+use crate::base::shell::{ShellLine, ShellWord, WordPiece, WordRole, line_of};
+use crate::cli::error::CliError;
+use crate::cli::request::Object;
+use crate::cli::system;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::Metadata;
+use std::path::{Component, Path, PathBuf};
+
+/// Placeholder for a blob's hash until the blob is uploaded.
+pub(in crate::cli) const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
+/// Programs that put files into a directory if their last argument is one, and otherwise create a file of that name.
+pub(in crate::cli) const COPIERS: [&str; 4] = ["cp", "mv", "ln", "install"];
+/// Longest path in `in`, in bytes.
+const PATH_BYTES_MAX: usize = 1_000;
+
+/// A file that goes with a command.
+#[derive(Clone, Debug)]
+pub(in crate::cli) struct SentFile {
+    /// Its path on the device.
+    pub(in crate::cli) name: BytePath,
+    pub(in crate::cli) blob: String,
+    pub(in crate::cli) executable: bool,
+    pub(in crate::cli) details: FileDetails,
+}
+
+impl SentFile {
+    /// The file at `path`, which is `about`, before it is uploaded.
+    pub(in crate::cli) fn new(name: Vec<u8>, path: &Path, about: &Metadata) -> Self {
+        let details = FileDetails {
+            path: None,
+            mode: system::mode(about).map(|mode| mode & MODE_BITS),
+            modified_ns: about.modified().ok().and_then(to_nanoseconds),
+            linked: path.is_symlink() || system::has_other_names(about),
+        };
+        Self { name: BytePath(name), blob: NO_HASH.to_owned(), executable: system::is_executable(about), details }
+    }
+
+    /// Its path, if `in` can hold it.
+    pub(in crate::cli) fn listed_name(&self) -> Option<&str> {
+        std::str::from_utf8(&self.name.0).ok().filter(|name| name.len() <= PATH_BYTES_MAX)
+    }
+}
+
+/// The path in `in` of the file at this place of the list, if `in` cannot hold its own. Older devices put it there.
+pub(in crate::cli) fn stand_in(at: usize) -> String {
+    format!("rc-input-{at}")
+}
+
+/// The files that a payload lists.
+pub(in crate::cli) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Payload {
+        #[serde(rename = "in")]
+        files: Vec<Listed>,
+        env: BTreeMap<String, Value>,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Listed {
+        path: String,
+        blob: String,
+        executable: bool,
+    }
+    let Payload { files, env } = serde_json::from_str(payload.get()).unwrap_or_default();
+    let details = env.get(DETAILS_VARIABLE).and_then(|json| serde_json::from_str::<InputDetails>(json.as_str()?).ok());
+    let details = details.unwrap_or_default().files.into_iter().chain(std::iter::repeat_with(FileDetails::default));
+    let sent = |(Listed { path, blob, executable }, details): (Listed, FileDetails)| SentFile {
+        name: details.path.clone().unwrap_or(BytePath(path.into_bytes())),
+        blob,
+        executable,
+        details,
+    };
+    files.into_iter().zip(details).map(sent).collect()
+}
+
+/// Lists files and directories in a payload whose `env` is set already.
+pub(in crate::cli) fn list_files(
+    payload: &mut Object,
+    files: &[SentFile],
+    directories: Vec<FileDetails>,
+    is_keyed: bool,
+) -> Result<(), CliError> {
+    let mut details = InputDetails { umask: Some(system::umask()), directories, ..InputDetails::default() };
+    let mut listed = Vec::new();
+    for (at, file) in files.iter().enumerate() {
+        let path = file.listed_name().map_or_else(|| stand_in(at), str::to_owned);
+        listed.push(json!({ "path": path, "blob": file.blob, "executable": file.executable }));
+        let path = file.listed_name().is_none().then(|| file.name.clone());
+        details.files.push(FileDetails { path, ..file.details.clone() });
+    }
+    if !listed.is_empty() {
+        payload.set("in", listed)?;
+    }
+    if is_keyed {
+        // The same key must go with the same payload, also after `touch` and from an older version. Only that a file is
+        // private matters more.
+        let private = |file: &FileDetails| FileDetails {
+            mode: file.mode.filter(|mode| mode & 0o077 == 0),
+            ..FileDetails::default()
+        };
+        details = InputDetails { files: details.files.iter().map(private).collect(), ..InputDetails::default() };
+        if details.files.iter().all(|file| file.mode.is_none()) {
+            return Ok(());
+        }
+    }
+    // It may be a placeholder.
+    let Some(mut env) = payload.get::<Option<Object>>("env").map(Option::unwrap_or_default) else { return Ok(()) };
+    env.set(DETAILS_VARIABLE, json!(details).to_string())?;
+    payload.set("env", env)
+}
+
+/// The words of a payload's command, and of its line for a shell. None if it runs in another directory.
+fn words_of(payload: &Object) -> Vec<ShellWord<()>> {
+    if payload.get::<Option<String>>("cwd").flatten().is_some() {
+        return Vec::new();
+    }
+    let argv: Vec<String> = payload.get::<Option<_>>("argv").flatten().unwrap_or_default();
+    let line = payload.get::<Option<String>>("command").flatten().or_else(|| line_of(&argv).map(str::to_owned));
+    let mut words = line.map(|line| ShellLine::plain(&line).words).unwrap_or_default();
+    words.extend(argv.into_iter().enumerate().map(|(at, word)| ShellWord {
+        pieces: vec![WordPiece::Text(word)],
+        role: if at == 0 { WordRole::Program } else { WordRole::Argument },
+        command: usize::MAX,
+        is_pattern: false,
+    }));
+    words
+}
+
+/// A path without `.`.
+fn plain(path: &str) -> PathBuf {
+    Path::new(path).components().filter(|part| *part != Component::CurDir).collect()
+}
+
+/// The files below the current directory that a payload's command names, and that do not go with it.
+pub(in crate::cli) fn unsent_files(payload: &Object, sent: &[&SentFile]) -> BTreeSet<PathBuf> {
+    let words = words_of(payload);
+    let named = words.iter().filter(|word| word.role != WordRole::Program).filter_map(ShellWord::text).map(plain);
+    let is_sent = |path: &Path| sent.iter().any(|file| file.name.0 == system::path_bytes(path));
+    named.filter(|path| is_below(path) && path.is_file() && !is_sent(path)).collect()
+}
+
+/// The directories below the current one that a payload's command writes into: `enc` of `cp a enc/a`.
+pub(in crate::cli) fn named_directories(payload: &Object, files: &[SentFile]) -> Vec<FileDetails> {
+    let words = words_of(payload);
+    let commands = |programs: &[&str]| {
+        let is_one = |word: &&ShellWord<()>| {
+            word.role == WordRole::Program && word.text().is_some_and(|text| programs.contains(&text))
+        };
+        words.iter().filter(is_one).map(|word| word.command).collect::<Vec<_>>()
+    };
+    let (copiers, makers) = (commands(&COPIERS), commands(&["mkdir"]));
+    // `mkdir` would fail at the second run.
+    let made = words.iter().filter(|word| makers.contains(&word.command)).filter_map(ShellWord::text);
+    let mut taken: Vec<_> = made.map(plain).collect();
+    taken.extend(files.iter().map(|file| PathBuf::from(system::file_name(file.name.0.clone()))));
+    let mut found = BTreeSet::new();
+    for word in &words {
+        let Some(WordPiece::Text(text)) = word.pieces.first() else { continue };
+        let text = text.split_once('=').map_or(text.as_str(), |(_, value)| value);
+        let whole = Some(text).filter(|_| word.text().is_some() && copiers.contains(&word.command));
+        for dir in whole.into_iter().chain(text.rsplit_once('/').map(|(dir, _)| dir)) {
+            let dir = plain(dir);
+            if is_below(&dir) && !taken.iter().any(|taken| dir.starts_with(taken)) && dir.is_dir() {
+                found.insert(system::path_bytes(&dir));
+            }
+        }
+    }
+    found.into_iter().map(|dir| FileDetails { path: Some(BytePath(dir)), ..FileDetails::default() }).collect()
+}

@@ -1,0 +1,68 @@
+//! Tells the user where a command's effect here differs from what it would have been in the local shell. Of many notices
+//! of one kind it prints the first ones, and counts the others.
+
+use super::progress::Progress;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Most notices of one kind that are printed.
+const PRINTED_MAX: usize = 50;
+
+/// The kinds of notices.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum NoticeKind {
+    NotFetched,
+    NotRemoved,
+    BackedUp,
+    Unmatched,
+    /// The command sees something else than it would here.
+    Differs,
+    /// The journal has decided about a file.
+    Resumed,
+}
+
+impl NoticeKind {
+    /// Completes "12 more …".
+    const fn plural(self) -> &'static str {
+        match self {
+            Self::NotFetched => "results were not fetched",
+            Self::NotRemoved => "files that the command removed stay here",
+            Self::BackedUp => "files are kept in .rc-node-backup",
+            Self::Unmatched => "times, no result matched --out",
+            Self::Differs => "files or directories looked different to the command",
+            Self::Resumed => "files of an earlier run were out of date",
+        }
+    }
+}
+
+/// A notice that is not printed yet.
+pub(super) type Notice = (NoticeKind, String);
+
+/// The notices so far.
+#[derive(Debug, Default)]
+pub(super) struct Notices {
+    /// For each kind, the printed texts and the number of the others.
+    kinds: BTreeMap<NoticeKind, (BTreeSet<String>, usize)>,
+}
+
+impl Notices {
+    /// Prints a notice, unless it was printed before or its kind has had its share.
+    pub(super) fn tell(&mut self, progress: &mut Progress, (kind, text): Notice) {
+        let (printed, others) = self.kinds.entry(kind).or_default();
+        if printed.contains(&text) {
+            return;
+        }
+        if printed.len() == PRINTED_MAX {
+            *others += 1;
+            return;
+        }
+        progress.notice(&format!("rc-node: {text}"));
+        printed.insert(text);
+    }
+
+    /// Says how many notices were not printed, and begins anew.
+    pub(super) fn end(&mut self, progress: &mut Progress) {
+        for (kind, (_, others)) in std::mem::take(&mut self.kinds).into_iter().filter(|(_, (_, others))| *others > 0) {
+            progress.notice(&format!("rc-node: {others} more {}", kind.plural()));
+        }
+    }
+}

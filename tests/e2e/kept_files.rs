@@ -1,0 +1,235 @@
+//! No file is lost and none is missing without a word, in the situations that the differential test cannot make: edits
+//! while a command runs, results that collide, runs that continue earlier ones, and the verbs that fetch files later.
+
+use crate::device::{Device, Said, finish};
+use crate::map::shell;
+use crate::trio::{PATIENCE, device};
+use crate::wait::until;
+use std::fs::{self, File};
+use std::process::{Child, Stdio};
+use tempfile::TempDir;
+
+/// A node, and a directory to work in.
+struct Desk {
+    node: Device,
+    here: TempDir,
+    data: TempDir,
+}
+
+impl Desk {
+    fn new() -> Self {
+        let [here, data] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
+        let mut node = device(&data, "attic", &["--allow", "command", "--max-concurrent-tasks", "4"]);
+        node.start();
+        Self { node, here, data }
+    }
+
+    fn say(&self, script: &str) -> Said {
+        finish(shell(&self.node, self.here.path(), script), b"")
+    }
+
+    /// Runs a script that must succeed, and returns its output on one line.
+    fn run(&self, script: &str) -> String {
+        let said = self.say(script);
+        assert_eq!(said.code, 0, "{script}: {said:?}");
+        said.out.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    /// Starts `rc-node` with these arguments; [`Self::log`] has its messages.
+    fn start(&self, args: &str) -> Child {
+        let log = File::create(self.data.path().join("said")).expect("room");
+        let mut command = shell(&self.node, self.here.path(), &format!("exec rc-node {args}"));
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().expect("it starts")
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.data.path().join("said")).expect("text")
+    }
+
+    fn until_said(&self, words: &str, times: usize) {
+        until(words, PATIENCE, || {
+            Some(self.log()).filter(|log| log.matches(words).count() >= times).ok_or_else(|| self.log())
+        });
+    }
+
+    /// Runs `script` after `rc-node ARGS` has sent its files, and before its command starts.
+    fn meanwhile(&self, args: &str, script: &str) -> (i32, String) {
+        self.run("rc-node policy pause");
+        let before = self.run("rc-node ps -o id");
+        let mut child = self.start(args);
+        until("it is submitted", PATIENCE, || {
+            (self.run("rc-node ps -o id") != before).then_some(()).ok_or_else(|| self.log())
+        });
+        self.run(&format!("{script}; rc-node policy resume"));
+        (child.wait().expect("a child").code().expect("a code"), self.log())
+    }
+}
+
+fn stop(mut child: Child) {
+    child.kill().expect("it can be killed");
+    child.wait().expect("a child");
+}
+
+#[test]
+fn an_edit_that_is_saved_while_the_command_runs_stays() {
+    let desk = Desk::new();
+    for (args, code) in [
+        ("map 'sed -i s/f/F/ {}' a", 1),
+        ("map --delete 'mv {} b' a", 0),
+        ("map 'wc {} > b' a", 0),
+        ("exec --in a --out '*' -- sed -i s/f/F/ a", 125),
+        ("exec --in a --out '*' -- cp a b", 0),
+        ("batch submit --array 1 --in a --out '*' --wait -- sh -c 'sed -i s/f/F/ a'", 1),
+        ("batch submit --array 1 --in a --out '*' --wait -- sh -c 'cp a b'", 0),
+    ] {
+        desk.run("rm -rf a b .rc-node-backup; echo first > a");
+        let (ended, said) = desk.meanwhile(args, "echo saved >> a");
+        assert_eq!((ended, &*desk.run("cat a")), (code, "first saved"), "{args}: {said}");
+        if code != 0 {
+            assert!(said.contains("a was changed here"), "{args}: {said}");
+            assert_eq!(desk.run("cat .rc-node-backup/a.*"), "First", "{args}");
+        }
+    }
+}
+
+#[test]
+fn commands_that_change_one_file_all_leave_their_mark() {
+    let desk = Desk::new();
+    desk.run("for n in $(seq 12); do echo $n > f$n; done; echo old > old; tar cf all.tar old");
+    let said = desk.say("rc-node map 'tar rf all.tar {}; cat {} >> all.txt' f? f??");
+    assert!(said.code == 0 && said.err.contains("several commands change all.tar"), "{said:?}");
+    assert_eq!(desk.run("tar tf all.tar"), desk.run("echo old f? f??"));
+    assert_eq!(desk.run("sort -n all.txt"), desk.run("seq 12"));
+}
+
+#[test]
+fn resume_does_what_is_left_or_out_of_date_and_nothing_twice() {
+    let desk = Desk::new();
+    desk.run("mkdir p q; echo p > p/i; echo q > q/i; echo 1 > a; echo 2 > b; echo 'echo old' > tool.sh");
+    for _ in 0..2 {
+        let said = desk.say("rc-node map --resume -j1 'cp {} out-{/}' p/i q/i");
+        assert!(said.code == 1 && said.err.contains("already the result of another file"), "{said:?}");
+        assert_eq!(desk.run("cat out-i .rc-node-backup/*"), "p q");
+    }
+
+    let map = "rc-node map --resume --env Q --in tool.sh 'echo $(sh tool.sh) $Q > {}.out' a ./b";
+    for (change, why, result) in [
+        ("Q=1", "no earlier run", "old 1 old 1"),
+        ("Q=1; touch tool.sh; echo mine > a.out", "2 done before", "mine old 1"),
+        ("Q=1; rm b.out", "b.out is gone", "mine old 1"),
+        ("Q=2", "the value of Q has changed", "old 2 old 2"),
+        ("Q=2; echo 'echo new' > tool.sh", "tool.sh has changed", "new 2 new 2"),
+    ] {
+        let said = desk.say(&format!("{change}; export Q; {map}"));
+        assert!(said.code == 0 && said.err.contains(why), "{change}: {said:?}");
+        assert_eq!(desk.run("cat a.out b.out"), result, "{change}");
+    }
+
+    // The file is changed, but its output is not printed.
+    let edit = "--env Q 'sed -i s/^/x/ {}; echo {}'";
+    assert_eq!(desk.say(&format!("Q=1 rc-node map {edit} a > /dev/full")).code, 125);
+    assert_eq!(desk.run(&format!("Q=1 rc-node map -k --resume {edit} ./a b; cat a b")), "a b x1 x2");
+    let said = desk.say(&format!("Q=2 rc-node map --resume {edit} a b; cat a b"));
+    assert!(said.out == "x1\nx2\n" && said.err.contains("a is skipped although the value of Q"), "{said:?}");
+    assert_eq!(desk.run("for n in 1 2; do rc-node map --resume --delete 'mv {} p' a; done; ls p"), "a i");
+}
+
+#[test]
+fn watch_knows_its_directory_and_keeps_the_newest_result() {
+    let desk = Desk::new();
+    desk.run("mkdir in other out; ln -s in link; echo true > in/old; echo true > other/older");
+    let watch = |dir: &str| {
+        let child =
+            desk.start(&format!("watch {dir} --quiet 0s -- 'sh {{}}; cp {{}} out/latest; cp {{}} $(echo out)/last'"));
+        desk.until_said("waiting for new files", 1);
+        child
+    };
+    for dir in ["in", "./in/", "link", "other"] {
+        stop(watch(dir));
+        assert!(desk.log().contains("skipping 1 of the files"), "{dir}: {}", desk.log());
+    }
+    let watching = watch("link --existing");
+    desk.until_said("link/old done", 1);
+    desk.run("echo 'sleep 2' > .new; mv .new in/slow");
+    desk.until_said("slow submitted", 1);
+    desk.run("echo ': quick' > .new; mv .new in/quick");
+    desk.until_said(" done", 3);
+    assert_eq!(desk.run("cat out/latest out/last"), ": quick : quick");
+    assert!(desk.say("rc-node watch in -- 'sh {}; cp {} out/latest; cp {} $(echo out)/last'").err.contains("already"));
+    stop(watching);
+    stop(watch("in --existing"));
+    assert!(desk.log().contains("3 of the files: they were done before"), "{}", desk.log());
+}
+
+#[test]
+fn all_verbs_write_files_as_the_shell_does() {
+    let desk = Desk::new();
+    let make = "echo new | tee link hard pipe private key; chmod 600 key; touch -d 2009-05-06 key; mkdir empty";
+    for fetch in [
+        format!("rc-node exec --out . -- sh -c '{make}'"),
+        format!("rc-node submit command -p 'command={make}' --out . --wait; rc-node result last --out ."),
+        format!("rc-node batch submit --array 1 --out . --wait -- sh -c '{make}'"),
+        format!("touch .f; rc-node map '{make}; : {{}}' .f"),
+    ] {
+        desk.run("rm -rf * .rc-node-backup; echo old | tee target hard private; chmod 600 private");
+        desk.run("ln -s target link; ln hard other; mkfifo pipe");
+        desk.run(&format!("timeout 100 cat pipe > read & {fetch}; wait"));
+        let found = desk.run("cat target other read; stat -c %a private key; date -r key +%Y; ls -dF link empty");
+        assert_eq!(found, "new new new 600 600 2009 empty/ link@", "{fetch}");
+    }
+    desk.run("b=$(echo blob | rc-node blob put -); for f in link hard private; do rc-node blob get $b -f $f; done");
+    assert_eq!(desk.run("cat target other private; stat -c %a private"), "blob blob blob 600");
+    assert_eq!(desk.run("echo first; rc-node blob get $(echo blob | rc-node blob put -) -f /dev/stdout"), "first blob");
+
+    let said = desk.say("rm -rf .rc-node-backup; rc-node exec --no-backup --out other -- sh -c 'echo 1 > other'");
+    assert_eq!((said.err.as_str(), &*desk.run("cat other; ls -A | grep -c backup || true")), ("", "1 0"));
+}
+
+#[test]
+fn nothing_is_missing_without_a_word() {
+    let desk = Desk::new();
+    desk.run("mkdir enc; echo 1 > a.wav; echo 2 > a.srt");
+    for verb in ["exec --out x --out '*.png' -- touch x", "map --out x --out '*.png' 'touch x; : {}' a.wav"] {
+        let said = desk.say(&format!("rc-node {verb}"));
+        assert!(said.code == 0 && said.err.contains("--out '*.png'") && !said.err.contains("--out 'x'"), "{said:?}");
+    }
+    assert_eq!(desk.run("rc-node map --in '{.}.srt' --out '{.}.mp3' 'cat {} a.sr? > {.}.mp3' a.wav; cat a.mp3"), "1 2");
+    desk.run("echo a.wav | rc-node batch submit --each-line --in {} --out enc --wait -- cp {} enc/{1/.}.ogg");
+    desk.run("rc-node exec --in a.wav --out enc/ -- cp a.wav enc");
+    assert_eq!(desk.run("ls enc"), "a.ogg a.wav");
+    assert_eq!(desk.say("rc-node batch submit --array 1 --out x -- echo {%}").code, 2);
+    assert_eq!(desk.run("rc-node exec --out late -- sh -c '(sleep 0.2; echo 1 > late) &> log'; cat late"), "1");
+    assert_eq!(desk.run("rc-node map '(sleep 0.2; cp {} late) &' a.srt; cat late"), "2");
+
+    let test = "'echo red > {.}.xml; exit 1' a.wav";
+    let said = desk.say(&format!("rc-node map {test}"));
+    assert!(said.code == 1 && said.err.contains("not fetched: a.xml"), "{said:?}");
+    assert_eq!(desk.run(&format!("test ! -e a.xml; ! rc-node map --out '*.xml' {test}; cat a.xml")), "red");
+
+    // The file has gone to a place from which nothing comes back.
+    desk.run("rc-node map --delete 'mv {} ~/.trash' a.wav");
+    assert_eq!(desk.run("test ! -e a.wav; cat .rc-node-backup/a.wav.*"), "1");
+}
+
+#[test]
+fn a_step_of_a_flow_gets_all_files_of_another_with_modes_and_dates() {
+    let desk = Desk::new();
+    let make =
+        "mkdir -p d/empty; for n in $(seq 60); do echo $n > f$n; done; chmod 600 f1 f9; touch -d 2009-05-06 f1 f9";
+    let count = "echo $(cat f* | wc -l) $(stat -c %a f1 f9) $(date -r f1 +%Y) $(date -r f9 +%Y) d/* > count";
+    let flow = serde_json::json!({"tasks": {
+        "make": {"task_type": "command", "payload": {"command": make, "out": ["f*", "d/"]}},
+        "count": {"task_type": "command", "payload": {"command": count, "in": "{{tasks.make.result.files}}", "out": ["count"]}},
+    }});
+    fs::write(desk.here.path().join("flow.json"), flow.to_string()).expect("room");
+    desk.run("rc-node flow run flow.json --wait; rc-node batch files last");
+    assert_eq!(desk.run("cat count"), "60 600 600 2009 2009 d/empty");
+}
+
+#[test]
+fn a_key_stands_for_the_same_task_whatever_the_dates_of_its_files() {
+    let desk = Desk::new();
+    let submit = "rc-node submit command -p command=true --in a --out b --idempotency-key k";
+    let ids = desk.run(&format!("echo 1 > a; {submit}; touch -d 2009-05-06 a; {submit}"));
+    assert!(matches!(ids.split_once(' '), Some((first, second)) if first == second), "{ids}");
+}
