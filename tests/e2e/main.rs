@@ -15,6 +15,7 @@ mod departures;
 mod depth;
 #[path = "../rig/device.rs"]
 mod device;
+mod differential;
 mod doctor;
 mod each_device;
 mod events;
