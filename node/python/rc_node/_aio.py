@@ -13,9 +13,10 @@ from typing import IO, Any, Callable, TypeVar, cast, overload
 from . import _calls, _command
 from ._aio_wire import AioWire
 from ._calls import Call
-from ._client import Client, still_running, whole_file
+from ._client import Client, still_running
 from ._command import Argv, Files, Gathered, Input, Steps
 from ._errors import ConnectionLost, RequestRefused, StillRunning
+from ._files import whole_file
 from ._place import AnyPath
 from ._results import Batch, Completed, Json, LogLine, Result
 from ._wire import LARGE_SECONDS, PAUSE_SECONDS, READ_BYTES, Address, Patience
@@ -146,6 +147,7 @@ class AsyncClient:
         files: Files = (),
         out: Iterable[str] = (),
         out_dir: AnyPath = ".",
+        backup: bool = True,
         env: Mapping[str, str] | None = None,
         cwd: str | None = None,
         timeout: float | None = None,
@@ -154,7 +156,9 @@ class AsyncClient:
     ) -> Completed:
         """Runs a command on the best device, see ``Client.run``. Cancelling the call cancels the command."""
         payload, fields = _command.payload(argv, env, cwd, out), _command.fields(fields, timeout)
-        return cast(Completed, await self._take(_command.run(payload, input, files, Path(out_dir), on_log, fields)))
+        return cast(
+            Completed, await self._take(_command.run(payload, input, files, Path(out_dir), backup, on_log, fields))
+        )
 
     async def _take(self, steps: Steps) -> Any:
         """Takes steps to their end."""

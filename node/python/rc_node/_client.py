@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import os
 import time
-import uuid
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Callable, TypeVar, cast, overload
 
@@ -14,6 +13,7 @@ from . import _calls, _command
 from ._calls import Call
 from ._command import Argv, Files, Gathered, Input, Steps
 from ._errors import ConnectionLost, RequestRefused, StillRunning
+from ._files import whole_file
 from ._place import AnyPath
 from ._results import Batch, Completed, Json, LogLine, Result
 from ._wire import PAUSE_SECONDS, Address, Patience, Wire
@@ -144,6 +144,7 @@ class Client:
         files: Files = (),
         out: Iterable[str] = (),
         out_dir: AnyPath = ".",
+        backup: bool = True,
         env: Mapping[str, str] | None = None,
         cwd: str | None = None,
         timeout: float | None = None,
@@ -153,11 +154,12 @@ class Client:
         """Runs a command on the best device, as ``subprocess.run`` does here; a text is a line for the shell.
 
         ``input`` is text, bytes or the path of a file. ``files`` go with the command: paths, or a mapping from names to
-        paths or bytes. Files that match a pattern of ``out`` come back into ``out_dir``. ``on_log`` gets the output as
-        it comes. If the wait is interrupted, the command is cancelled.
+        paths or bytes. Files that match a pattern of ``out`` come back into ``out_dir``; with ``backup``, a file there
+        that the command has not seen is kept in ``.rc-node-backup``. ``on_log`` gets the output as it comes. If the
+        wait is interrupted, the command is cancelled.
         """
         payload, fields = _command.payload(argv, env, cwd, out), _command.fields(fields, timeout)
-        return cast(Completed, self._take(_command.run(payload, input, files, Path(out_dir), on_log, fields)))
+        return cast(Completed, self._take(_command.run(payload, input, files, Path(out_dir), backup, on_log, fields)))
 
     def _take(self, steps: Steps) -> Any:
         """Takes steps to their end."""
@@ -322,18 +324,3 @@ def still_running(result: Result) -> StillRunning:
     why = result.raw.get("detail") or result.raw.get("reason")
     text = f"task {result.task_id} is {result.status}" + (f": {why}" if why else "")
     return StillRunning(text, task_id=result.task_id)
-
-
-@contextmanager
-def whole_file(path: Path) -> Iterator[IO[bytes]]:
-    """A file that appears under its name once it is complete."""
-    # In the same directory, so that renaming moves no data.
-    draft = path.with_name(f".rc-node-{uuid.uuid4().hex}")
-    try:
-        with open(draft, "xb") as file:
-            yield file
-        os.replace(draft, path)
-    except BaseException:
-        if draft.exists():
-            draft.unlink()
-        raise

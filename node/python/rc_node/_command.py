@@ -9,11 +9,12 @@ import time
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from dataclasses import replace
 from operator import methodcaller as step
-from pathlib import Path, PurePosixPath
-from typing import IO, Any, Callable, Union
+from pathlib import Path
+from typing import Any, Callable, Union
 
 from . import _calls
-from ._errors import Error, NoDevice
+from ._errors import NoDevice
+from ._files import FileSaver, SentFile, list_files
 from ._results import Completed, Json, LogLine, Result
 
 Argv = Union[str, Sequence[Union[str, "os.PathLike[str]"]]]
@@ -36,6 +37,7 @@ def run(
     input: Input,
     files: Files,
     out_dir: Path,
+    backup: bool,
     on_log: Callable[[LogLine], object] | None,
     fields: Json,
 ) -> Steps:
@@ -45,11 +47,12 @@ def run(
         payload["stdin"] = text
     elif input is not None:
         payload["stdin_blob"] = yield step("put_blob", bytes_input(input))
-    listed = []
-    for name, source, can_run in sources(files):
-        listed.append({"path": name, "blob": (yield step("put_blob", source)), "executable": can_run})
-    if listed:
-        payload["in"] = listed
+    sent = []
+    for name, source in sources(files):
+        path = source if isinstance(source, Path) else None
+        about = path.stat() if path else None
+        sent.append(SentFile(name, (yield step("put_blob", source)), path, about))
+    list_files(payload, sent, bool(fields.get("idempotency_key")))
     accepted = yield step("_call", _calls.submit_to_follow(_calls.task("command", payload, **fields)))
     task_id = str(accepted["task_id"])
     gathered = Gathered(on_log)
@@ -65,7 +68,7 @@ def run(
         yield step("_cancel_quietly", task_id)
         raise
     completed = gathered.completed(result)
-    completed.files.extend((yield from _fetch(result, out_dir)))
+    completed.files.extend((yield from _fetch(result, out_dir, sent, backup)))
     return completed
 
 
@@ -82,23 +85,31 @@ def check_device(task_id: str) -> Steps:
             raise NoDevice(f"no device can run this now: {why}", task_id)
 
 
-def _fetch(result: Result, directory: Path) -> Steps:
+def _fetch(result: Result, directory: Path, sent: Sequence[SentFile], backup: bool) -> Steps:
     """Writes the files that came back; returns the names of those that were in an archive."""
-    files, archive = left_files(result)
-    for name, blob in files:
-        yield step("get_blob", blob, target(directory, name))
-    if archive is None:
-        return []
-    with tempfile.TemporaryFile() as packed:
-        yield step("get_blob", archive, packed)
-        packed.seek(0)
-        return (yield step("_work", unpack, packed, directory))
+    value = result.value if isinstance(result.value, dict) else {}
+    saver, names = FileSaver(value, directory, sent, backup), []
+    for name, blob, details in saver.singles():
+        with saver.file(name, details, blob) as file:
+            yield step("get_blob", blob, file)
+    if value.get("files_archive"):
+        with tempfile.TemporaryFile() as packed:
+            yield step("get_blob", value["files_archive"]["blob"], packed)
+            packed.seek(0)
+            names = yield step("_work", saver.unpack, packed)
+    saver.end(result)
+    return names
+
+
+def _pattern(out: str) -> str:
+    """A pattern as older devices match it, too: ``d/`` stands for all files below ``d``."""
+    return out.removeprefix("./") + "**" if out.endswith("/") else out.removeprefix("./")
 
 
 def payload(argv: Argv, env: Mapping[str, str] | None, cwd: str | None, out: Iterable[str]) -> Json:
     """A command's payload without its files; a text is a line for the shell."""
     fields: Json = {"command": argv, "shell": True} if isinstance(argv, str) else {"argv": [os.fspath(a) for a in argv]}
-    more = {"env": dict(env or {}), "cwd": cwd, "out": [out] if isinstance(out, str) else list(out)}
+    more = {"env": dict(env or {}), "cwd": cwd, "out": list(map(_pattern, [out] if isinstance(out, str) else out))}
     return {**fields, **{name: value for name, value in more.items() if value}}
 
 
@@ -126,19 +137,15 @@ def bytes_input(given: str | bytes | os.PathLike[str]) -> bytes | os.PathLike[st
     return given.encode("utf-8", "surrogateescape") if isinstance(given, str) else given
 
 
-def sources(files: Files) -> list[tuple[str, Source, bool]]:
-    """The name on the device, the content, and whether it can be run."""
+def sources(files: Files) -> list[tuple[str, Source]]:
+    """The name on the device, and the content."""
     pairs: Iterable[tuple[str, Any]]
     if isinstance(files, Mapping):
         pairs = files.items()
     else:
         listed = [files] if isinstance(files, (str, os.PathLike)) else files
         pairs = [(Path(path).name, Path(path)) for path in listed]
-    result = []
-    for name, content in pairs:
-        source = content if isinstance(content, bytes) else Path(content)
-        result.append((name, source, isinstance(source, Path) and os.access(source, os.X_OK)))
-    return result
+    return [(name, content if isinstance(content, bytes) else Path(content)) for name, content in pairs]
 
 
 class Gathered:
@@ -197,41 +204,3 @@ class Gathered:
             streams = {name: max(data, getattr(result, name), key=len) for name, data in streams.items()}
         files = [entry["path"] for entry in value.get("files") or []]
         return Completed(int(code or 0), streams["stdout"], streams["stderr"], files, not is_whole, result)
-
-
-def left_files(result: Result) -> tuple[list[tuple[str, str]], str | None]:
-    """The files that came back with their blobs, and the blob of an archive with further ones."""
-    value = result.value if isinstance(result.value, dict) else {}
-    archive = value.get("files_archive") or {}
-    return [(entry["path"], entry["blob"]) for entry in value.get("files") or []], archive.get("blob")
-
-
-def target(directory: Path, name: str) -> Path:
-    """Where a file that came back goes; the device must not choose a place outside the directory."""
-    parts = PurePosixPath(name).parts
-    if not parts or name.startswith("/") or ".." in parts:
-        raise Error(f"the device returned {name!r}, which is not below the directory", code="bad_file_name")
-    path = directory.joinpath(*parts)
-    path.parent.mkdir(parents=True, exist_ok=True)
-    return path
-
-
-def unpack(archive: IO[bytes], directory: Path) -> list[str]:
-    """Writes the regular files of an archive below the directory; returns their names."""
-    # Rarely needed, and slow to load.
-    import tarfile
-
-    names = []
-    with tarfile.open(fileobj=archive, mode="r:", errors="surrogateescape") as tar:
-        for member in tar:
-            content = tar.extractfile(member) if member.isreg() else None
-            if content is None:
-                continue
-            with content, open(target(directory, member.name), "wb") as out:
-                while True:
-                    data = content.read(1 << 18)
-                    if not data:
-                        break
-                    out.write(data)
-            names.append(member.name)
-    return names

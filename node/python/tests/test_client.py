@@ -4,6 +4,7 @@ import asyncio
 import http.server
 import os
 import socket
+import subprocess
 import threading
 import time
 import unittest
@@ -159,6 +160,57 @@ class Commands(NodeCase):
         self.assertEqual(done.files, ["d/größe.txt"])
         self.assertEqual((self.directory / "d/größe.txt").read_text().strip(), "1001")
         self.assertEqual(self.client.run(["wc", "-c"], input=film).text.strip(), "1000")
+
+    def test_files_are_as_the_local_shell_leaves_them(self):
+        line = (
+            "mkdir -p results/empty; cp -p secret results/copy; echo 2 >> secret; echo 3 > link;"
+            "touch -d 2009-05-06 old; echo 4 > run; chmod 750 run;"
+            "for n in $(seq 60); do cp -p results/copy results/$n; done"
+        )
+
+        def after(name, run):
+            root = self.directory / name
+            root.mkdir()
+            (root / "secret").write_text("1\n")
+            (root / "secret").chmod(0o600)
+            os.utime(root / "secret", ns=(1, 1_241_600_000_000_000_005))
+            (root / "link").symlink_to("target")
+            run(root)
+            found = {}
+            for path in root.rglob("*"):
+                about = path.lstat()
+                date = about.st_mtime_ns if about.st_mtime < 1.5e9 else None
+                found[path.relative_to(root)] = (oct(about.st_mode), date, path.is_file() and path.read_text())
+            return found
+
+        out = ["results/", "secret", "link", "old", "run"]
+        here = after(
+            "here", lambda root: subprocess.run(line, shell=True, cwd=root, env={"TZ": "UTC", "PATH": os.defpath})
+        )
+        there = after(
+            "there",
+            lambda root: self.client.run(
+                line, files=[root / "secret"], out=out, out_dir=root, env={"TZ": "UTC"}
+            ).check(),
+        )
+        self.assertEqual(there, here)
+
+    def test_no_file_is_lost_and_a_missing_one_is_named(self):
+        root = self.directory / "kept"
+        root.mkdir()
+        (root / "all").write_text("old")
+        with self.assertLogs("rc_node") as logs:
+            self.client.run("echo new >> all", out=["all", "*.png"], out_dir=root)
+        self.assertEqual([path.read_text() for path in root.glob(".rc-node-backup/all.*")], ["old"])
+        self.assertIn("'*.png'", logs.output[-1])
+
+        def edit(line):
+            (root / "all").write_text("saved meanwhile")
+
+        self.client.run("echo", files=[root / "all"], out=["all"], out_dir=root, on_log=edit)
+        with self.assertRaises(rc_node.TaskFailed) as caught:
+            self.client.run("echo; sed -i s/s/S/ all", files=[root / "all"], out=["all"], out_dir=root, on_log=edit)
+        self.assertEqual((caught.exception.code, (root / "all").read_text()), ("files_missing", "saved meanwhile"))
 
     def test_an_interrupted_wait_cancels_the_command(self):
         def interrupt(line):
