@@ -118,7 +118,7 @@ pub enum Entry {
     Clock {
         /// Seconds; sleep does not count.
         ran_s: u64,
-        /// The upper half of the numbers under which it accepts tasks.
+        /// The upper half of the highest number under which it has accepted a task.
         series: u32,
     },
     /// Store a member.

@@ -186,7 +186,6 @@ pub struct Durable {
     pub purged_numbers: Vec<(DeviceId, Vec<(u64, u64)>)>,
     /// Total running time, seconds.
     pub ran_s: u64,
-    /// The series of its task numbers. `None` if it has none yet, or if data on disk is damaged or missing: a number
-    /// may then belong to a forgotten task and must not be given again.
+    /// The last series of its task numbers that was saved; the next one is above it.
     pub series: Option<u32>,
 }

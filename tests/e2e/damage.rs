@@ -1,8 +1,10 @@
-//! A damaged log: the node starts, reports the damage and keeps the rest.
+//! A damaged log: the node starts, reports the damage and keeps the rest. A log from a backup loses no new task.
 
-use crate::trio::{PATIENCE, device};
+use crate::trio::{PATIENCE, Trio, device};
+use crate::wait::until;
 use std::fs::{self, OpenOptions};
 use std::io::{Seek, SeekFrom, Write};
+use std::process::Command;
 
 #[test]
 fn status_reports_a_cut_or_damaged_log() {
@@ -39,4 +41,30 @@ fn status_reports_a_cut_or_damaged_log() {
     node.kill();
     node.start();
     assert_ne!(found(&node), serde_json::json!([]), "it is still there");
+}
+
+#[test]
+fn a_device_restored_from_a_backup_loses_no_new_task() {
+    let mut trio = Trio::start(&["--keep-tasks", "1"]);
+    let (dir, backup) = (trio.nodes[2].dir.clone(), trio.nodes[2].dir.with_extension("backup"));
+    let copy = |from, to| assert!(Command::new("cp").arg("-a").args([from, to]).status().expect("cp").success());
+    trio.nodes[2].kill();
+    copy(&dir, &backup);
+    trio.nodes[2].start();
+    let old = [(); 3].map(|()| trio.nodes[2].submit(&["echo", "--wait"]));
+    until("a task is purged everywhere", PATIENCE, || {
+        let is_gone = |id: &String| trio.nodes[0].show(id).is_err_and(|error| error.contains("not_found"));
+        if old.iter().any(is_gone) { Ok(()) } else { Err(format!("{:?}", trio.nodes[0].show(&old[0]))) }
+    });
+    trio.nodes[2].kill();
+    fs::remove_dir_all(&dir).expect("the data directory");
+    copy(&backup, &dir);
+    trio.nodes[2].start();
+    // No device can run them, so they stay open and are not purged.
+    let new = [(); 3].map(|()| trio.nodes[2].submit(&["echo", "--required-tags", "none"]));
+    trio.complete();
+    // When a later task has come back with a result, its peers have had the earlier ones, too.
+    trio.nodes[2].submit(&["echo", "--only-device", "attic", "--wait"]);
+    trio.nodes[2].kill();
+    new.iter().for_each(|id| assert_eq!(trio.nodes[0].json(&["show", id])["status"], "pending"));
 }

@@ -124,10 +124,7 @@ fn read(data_dir: &Path) -> Result<Boot, NodeError> {
         }
     }
     if let Some((ran_s, series)) = storage.cell(CLOCK_CELL).and_then(decode_clock) {
-        // After damage, a series number that was already used may be missing, so the stored series cannot continue.
-        let whole = report.damage_count == 0 && report.cut.as_ref().is_none_or(|cut| cut.entries.is_empty());
-        durable.ran_s = ran_s;
-        durable.series = whole.then_some(series);
+        (durable.ran_s, durable.series) = (ran_s, Some(series));
     }
     // A device that has left is neither listed by its name nor looked for.
     let left = |device| durable.members.iter().any(|m| m.device == device && (m.retired || m.revoked));

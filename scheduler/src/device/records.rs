@@ -95,7 +95,9 @@ impl Devices {
         };
         let is_credible = self.others.get(&record.device).is_none_or(|old| {
             if is_own_word {
-                record.supersedes(old) || old.incarnation > record.incarnation || leap(&record, old)
+                // After a restore, another start may have the same incarnation.
+                let is_other = old.incarnation > record.incarnation || old.start != record.start;
+                record.supersedes(old) || is_other || leap(&record, old)
             } else {
                 record.supersedes(old) && !leap(old, &record)
             }
@@ -242,6 +244,8 @@ mod tests {
         assert!(devices.learn(record(6 + SEQUENCE_LEAP_MAX), true));
         assert!(!devices.learn(record(7), false) && devices.learn(record(4), true));
         assert_eq!(devices.get(DeviceId([2; 16])), Some(&record(4)));
+        let restored = DeviceRecord { start: 1, ..record(1) };
+        assert!(!devices.learn(restored.clone(), false) && devices.learn(restored, true));
     }
 
     #[test]

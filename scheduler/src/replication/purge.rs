@@ -203,6 +203,8 @@ impl Purger<'_> {
             rest.push((task, cold, numbers));
         }
         if mine {
+            // An older version that opens this disk continues the saved series, which must not be below a purged one.
+            self.save_clock();
             // Saved before the records are deleted, or their numbers might be given again.
             self.purges.save(me, self.disk);
         }
@@ -277,12 +279,14 @@ impl Purger<'_> {
         let mut news = false;
         for (by, row) in rows {
             // No peer can know more of this device's own numbers than it has given.
-            let given = |(_, last): &(u64, u64)| by != self.env.me() || self.accepted.has_given(*last);
-            if row.iter().all(given) && self.purges.numbers.learn(by, &row) {
+            let is_absurd = by == self.env.me() && row.iter().any(|interval| self.accepted.is_ahead(*interval));
+            if !is_absurd && self.purges.numbers.learn(by, &row) {
                 self.purges.save(by, self.disk);
                 news = true;
             }
         }
+        // A disk that was restored has forgotten some.
+        self.purges.numbers.last(self.env.me()).into_iter().for_each(|last| self.accepted.note_number(last));
         news
     }
 

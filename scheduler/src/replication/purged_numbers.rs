@@ -1,5 +1,6 @@
 //! The purged tasks: for each acceptor, the numbers of the tasks it has purged (rule 30). Stored as intervals, because
-//! the oldest tasks are purged first. The sets only grow, so any device may pass them on.
+//! the oldest tasks are purged first. The sets grow by union and lose only their lowest series, so any device may pass
+//! them on.
 
 use crate::id::DeviceId;
 use crate::member::MEMBERS_MAX;
@@ -10,6 +11,8 @@ use alloc::vec::Vec;
 const PUBLISHED_MAX: usize = 256;
 /// Most intervals kept per acceptor: intervals from several of its publications may interleave.
 pub(crate) const INTERVALS_MAX: usize = 4 * PUBLISHED_MAX;
+/// Most series kept per acceptor. Every start begins one, and each takes an interval at least.
+const SERIES_MAX: usize = 64;
 
 /// A set of numbers as disjoint intervals in ascending order, first to last inclusive.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -41,7 +44,23 @@ impl Intervals {
 
     /// Whether a number can be added without exceeding the intervals to publish.
     fn has_room_for(&self, number: u64) -> bool {
-        self.0.len() < PUBLISHED_MAX || self.has(number.saturating_sub(1)) || self.has(number.saturating_add(1))
+        self.0.len() < PUBLISHED_MAX
+            || self.has(number.saturating_sub(1))
+            || self.has(number.saturating_add(1))
+            // In the end, new series displace the others.
+            || self.last().is_some_and(|last| last >> 32 < number >> 32)
+    }
+
+    /// Forgets all but the highest series.
+    fn trim(&mut self) {
+        if self.0.len() <= SERIES_MAX {
+            return;
+        }
+        let mut series: Vec<_> = self.0.keys().rev().map(|first| first >> 32).collect();
+        series.dedup();
+        if let Some(lowest) = series.get(SERIES_MAX - 1) {
+            self.0 = self.0.split_off(&(lowest << 32));
+        }
     }
 
     /// The highest number.
@@ -68,11 +87,11 @@ impl PurgedNumbers {
     /// Purges a number; `false` if it has to remain a tombstone.
     pub(crate) fn purge(&mut self, by: DeviceId, number: u64) -> bool {
         let row = self.0.entry(by).or_default();
-        let room = row.has_room_for(number);
-        if room {
+        if row.has_room_for(number) {
             row.add(number, number);
+            row.trim();
         }
-        room
+        row.has(number)
     }
 
     /// Merges intervals from a peer; returns whether any number was new. Intervals beyond the limit are ignored.
@@ -81,13 +100,14 @@ impl PurgedNumbers {
             return false;
         }
         let row = self.0.entry(by).or_default();
-        let mut news = false;
-        for (first, last) in intervals {
+        let before = row.clone();
+        for (first, last) in intervals.iter().rev() {
             if row.0.len() < INTERVALS_MAX {
-                news |= row.add(*first, *last);
+                row.add(*first, *last);
             }
         }
-        news
+        row.trim();
+        *row != before
     }
 
     /// The numbers purged by one acceptor.
@@ -149,5 +169,18 @@ mod tests {
         let many: Vec<_> = (0..10_000).map(|n| ((1 << 40) + n * 2, (1 << 40) + n * 2)).collect();
         purged_numbers.learn(by, &many);
         assert!(purged_numbers.row(by).len() <= INTERVALS_MAX);
+    }
+
+    #[test]
+    fn thousands_of_starts_leave_only_the_latest_series() {
+        let (mut acceptor, mut peer, by) = (PurgedNumbers::default(), PurgedNumbers::default(), DeviceId([1; 16]));
+        let all: Vec<_> = (1..3_000).map(|series| (series << 32, series << 32)).collect();
+        for (number, _) in &all {
+            assert!(acceptor.purge(by, *number) && peer.learn(by, &acceptor.row(by)));
+        }
+        assert_eq!(acceptor.row(by), all[all.len() - SERIES_MAX..]);
+        assert_eq!(peer.row(by), acceptor.row(by));
+        assert!(!peer.learn(by, &all[..INTERVALS_MAX]), "an older version forgets nothing, and that is no news");
+        assert!(!acceptor.purge(by, 1 << 32 | 1), "a task that ends so late leaves a tombstone");
     }
 }

@@ -50,13 +50,17 @@ impl Scheduler {
 
     /// Handles a peer's hello.
     pub(crate) fn handle_hello(&mut self, from: DeviceId, hello: Hello) {
-        if let Some(declared_dead) = hello.declared_dead.filter(|declared_dead| *declared_dead >= self.env.inc()) {
+        // A peer that opens its first session since this start has not been told this incarnation yet. If it knows it, or
+        // a later one, the disk was restored and has counted the same start twice.
+        let is_first = hello.reply && self.peers.get(from).is_none_or(|peer| !peer.has_greeted);
+        let over = hello.declared_dead.max(hello.known.filter(|_| is_first));
+        if let Some(over) = over.filter(|over| *over >= self.env.inc()) {
             // If this device does not remember that incarnation, its disk has lost it, and the peer knows better.
-            if declared_dead.boots - self.env.inc().boots > LEAP_MAX || declared_dead.wakes > LEAP_MAX {
+            if over.boots - self.env.inc().boots > LEAP_MAX || over.wakes > LEAP_MAX {
                 self.agenda.count_dropped();
                 return;
             }
-            self.env.remember_incarnation(declared_dead);
+            self.env.remember_incarnation(over);
             self.wake();
         }
         self.learn_member(
@@ -68,7 +72,7 @@ impl Scheduler {
         }
         let (now, my_inc) = (self.env.now(), self.env.inc());
         let peer = self.peer_mut(from);
-        peer.link = true;
+        (peer.link, peer.has_greeted) = (true, true);
         if core::mem::take(&mut peer.declared_dead_unseen) {
             peer.declared_dead = Some(hello.incarnation);
         }

@@ -38,6 +38,8 @@ pub(crate) struct Peer {
     pub(super) link: bool,
     /// Whether it has said hello on this link and was accepted.
     pub(super) session: bool,
+    /// Whether it has said hello since this device started.
+    pub(super) has_greeted: bool,
     /// The incarnation of its last hello.
     pub(super) inc: Option<Incarnation>,
     /// Its incarnations up to this one were declared dead or fenced; only later ones are accepted.
@@ -90,6 +92,7 @@ impl Peer {
         Self {
             link: false,
             session: false,
+            has_greeted: false,
             inc: None,
             identity: IdentityDoubts::default(),
             declared_dead: None,

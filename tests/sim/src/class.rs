@@ -110,6 +110,8 @@ classes! {
     Revoke = "revoke",
     /// A device of a certified cluster is stolen: it ignores its revocation and lets in and revokes others.
     Theft = "theft",
+    /// Disks are restored from backups, some twice, while ended tasks are kept for seconds only.
+    Restore = "restore",
 }
 
 impl Class {
@@ -161,6 +163,7 @@ impl Class {
                 | Self::DuplicateIdentity
                 | Self::Revoke
                 | Self::Theft
+                | Self::Restore
         )
     }
 
@@ -182,7 +185,7 @@ impl Class {
         match self {
             // A failure on one host is known to the other only once a peer passes it on.
             Self::DuplicateIdentity if invariant == "a_retry_waits_as_long_as_asked" => false,
-            Self::Rollback | Self::DuplicateIdentity => !void.contains(&invariant),
+            Self::Rollback | Self::Restore | Self::DuplicateIdentity => !void.contains(&invariant),
             _ => true,
         }
     }

@@ -164,7 +164,7 @@ fn draw(class: Class, n: usize, end: Micros, rng: &mut Rng, out: &mut Vec<Timed>
         }
         Class::Bridge | Class::Ring | Class::TakeoverCut | Class::SplitRestart => cuts::draw(class, n, end, rng, out),
         Class::Revoke | Class::Theft => revocations::draw(class, n, end, rng, out),
-        Class::JoinDeath | Class::Leave | Class::Rollback | Class::DuplicateIdentity => {
+        Class::JoinDeath | Class::Leave | Class::Rollback | Class::Restore | Class::DuplicateIdentity => {
             members::draw(class, n, end, rng, out)
         }
         Class::Latency => {

@@ -11,6 +11,7 @@ pub mod a_lease_is_started_once;
 pub mod a_reclaimed_device_lets_go_of_its_work;
 pub mod a_refused_submit_leaves_nothing;
 pub mod a_reported_end_never_changes_without_a_split;
+pub mod a_restored_device_repeats_nothing;
 pub mod a_retry_waits_as_long_as_asked;
 pub mod a_revoked_device_stays_out;
 pub mod a_short_silence_costs_no_work;
@@ -111,6 +112,13 @@ pub(crate) fn after_attempt(world: &mut World, device: usize) {
 /// Checks a fact that a device of a certified cluster writes.
 pub(crate) fn written(world: &mut World, device: usize, task: TaskId, fact: &Fact) {
     require!(world, roles_bind_whatever_a_device_says, device, task, fact);
+}
+
+/// Checks the number of a task that a device accepts.
+pub(crate) fn numbered(world: &mut World, device: usize, task: TaskId, number: u64) {
+    if let Err(text) = a_restored_device_repeats_nothing::accepts(world, device, task, number) {
+        world.fail("a_restored_device_repeats_nothing", text);
+    }
 }
 
 /// Checks after a lease was written.

@@ -4,7 +4,7 @@
 
 use crate::clock::{Micros, SECOND};
 use crate::invariants::submitters_take_turns::Passed;
-use rc_scheduler::{DeviceId, Epoch, Settled, Status, TaskId, Verdict};
+use rc_scheduler::{DeviceId, Epoch, Incarnation, Settled, Status, TaskId, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A set of devices, by index.
@@ -173,6 +173,11 @@ pub struct Copied {
 pub struct Oracle {
     /// Accepted tasks.
     pub accepted: BTreeMap<TaskId, Accepted>,
+    /// The task to which an acceptor has given a number.
+    pub numbers: BTreeMap<(DeviceId, u64), TaskId>,
+    /// The life in which a device first said hello: by the peer that heard it, the peer's life, the device and the
+    /// incarnation that it named.
+    pub greeted: BTreeMap<(usize, u32, usize, Incarnation), u32>,
     /// How many peers a device has told news of a member.
     pub member_news: BTreeMap<(usize, rc_scheduler::DeviceId), usize>,
     /// The devices that each one has asked for room.

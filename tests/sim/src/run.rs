@@ -120,6 +120,7 @@ fn live(world: &mut World) {
     world.read_everything();
     at += 8 * SECOND;
     world.run_until(at);
+    require(world, "a_restored_device_repeats_nothing", invariants::a_restored_device_repeats_nothing::check);
     require(world, "after_healing_everything_settles", invariants::after_healing_everything_settles::answers);
     require(world, "batch_reports_are_true", invariants::batch_reports_are_true::answers);
     require(world, "reclaiming_devices_changes_no_result", invariants::reclaiming_devices_changes_no_result::check);

@@ -45,7 +45,7 @@ pub const ALL: &[Scene] = &[
     Scene {
         name: "a-disk-stops-answering",
         about: "a disk stops answering; the other devices must run the tasks that its device accepted",
-        draw: a_disk_stops_answering,
+        draw: slow::a_disk_stops_answering,
     },
     Scene {
         name: "a-holder-that-keeps-crashing",
@@ -55,7 +55,7 @@ pub const ALL: &[Scene] = &[
     Scene {
         name: "several-take-over-at-once",
         about: "a stopped disk answers again, and several devices learn of its device's tasks at the same moment",
-        draw: several_take_over_at_once,
+        draw: slow::several_take_over_at_once,
     },
     Scene {
         name: "failing-link",
@@ -86,6 +86,11 @@ pub const ALL: &[Scene] = &[
         name: "an-old-disk-image",
         about: "a disk is restored from an image older than its device's last incarnations",
         draw: losses::an_old_disk_image,
+    },
+    Scene {
+        name: "a-restored-backup",
+        about: "a disk is restored, twice, after its later tasks were purged, and accepts tasks before it meets a peer",
+        draw: losses::a_restored_backup,
     },
     Scene {
         name: "a-cloned-disk-starts",
@@ -350,19 +355,6 @@ fn crowd(scenario: &mut Scenario, within: Micros, rng: &mut Rng) {
     }
 }
 
-fn a_disk_stops_answering(seed: u64) -> Scenario {
-    let devices = 3 + seed as usize % 2;
-    let (mut scenario, mut rng) = stage(seed, Class::SlowDisk, devices, 100);
-    let silent = rng.index(devices);
-    crowd(&mut scenario, SECOND / 2, &mut rng);
-    for script in scenario.scripts.values_mut() {
-        brief(script, silent, &mut rng);
-    }
-    put(&mut scenario, CALM_BEFORE + rng.between(SECOND / 2, 2 * SECOND), Fault::Disk(silent, 400 * SECOND));
-    scenario.told_by = Some(CALM_BEFORE + 80 * SECOND);
-    scenario
-}
-
 fn two_lose_power_at_once(seed: u64) -> Scenario {
     let (mut scenario, mut rng) = stage(seed, Class::Crash, 4, 60);
     let (one, next) = (rng.index(4), 1 + rng.index(3));
@@ -389,22 +381,6 @@ fn brief(script: &mut Script, device: usize, rng: &mut Rng) {
     script.spec.requirements.only_devices.clear();
     script.plot = Plot::Ok;
     (script.twice, script.after, script.batch) = (None, None, 0);
-}
-
-fn several_take_over_at_once(seed: u64) -> Scenario {
-    let devices = 3 + seed as usize % 4;
-    let (mut scenario, mut rng) = stage(seed, Class::SlowDisk, devices, 60);
-    let slow = rng.index(devices);
-    crowd(&mut scenario, 10 * SECOND, &mut rng);
-    for script in scenario.scripts.values_mut() {
-        script.device = slow;
-        script.twice = None;
-        script.spec.side_effects = true;
-        script.spec.idempotency_key = None;
-    }
-    put(&mut scenario, CALM_BEFORE, Fault::Disk(slow, rng.between(14 * SECOND, 30 * SECOND)));
-    put(&mut scenario, CALM_BEFORE + rng.between(12 * SECOND, 20 * SECOND), Fault::Disk(slow, 0));
-    scenario
 }
 
 fn cut_off(seed: u64) -> Scenario {

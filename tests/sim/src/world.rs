@@ -208,7 +208,7 @@ impl World {
             })
             .collect();
         let mut devices = devices;
-        if plan.class == Class::Retention {
+        if matches!(plan.class, Class::Retention | Class::Restore) {
             set_retention(&mut devices, plan.seed);
         }
         if plan.class == Class::QueueFull {

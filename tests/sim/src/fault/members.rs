@@ -48,6 +48,24 @@ pub(super) fn draw(class: Class, n: usize, end: Micros, rng: &mut Rng, out: &mut
                 out.push((then + down_for(rng), Fault::Boot(device)));
             }
         }
+        Class::Restore => {
+            for _ in 0..rng.between(1, 2) {
+                let device = rng.index(n);
+                let mut at = rng.between(CALM_BEFORE, end / 4);
+                out.push((at, Fault::Snapshot(device)));
+                if rng.chance(500_000) {
+                    // The first start after the restore has the same number as this one.
+                    out.push((at, Fault::Kill(device, 0)));
+                    out.push((at + SECOND, Fault::Boot(device)));
+                }
+                for _ in 0..rng.between(1, 2) {
+                    at += rng.between(end / 4, end / 3);
+                    out.push((at, Fault::Rollback(device, true)));
+                    out.push((at, Fault::Wall(device, rng.pick(&[0, 1_700_000_000_000]))));
+                    out.push((at + rng.skewed(MS, 8 * SECOND), Fault::Boot(device)));
+                }
+            }
+        }
         _ => {
             for _ in 0..rng.between(1, 2) {
                 let device = rng.index(n);

@@ -14,11 +14,13 @@ mutations! {
     }
 
     "the first of several ends of a lease to arrive counts" breaks "9" in Class(DuplicateIdentity) => {
+        "session/hello.rs": "let is_first = hello.reply" => "let is_first = !MUTANT && hello.reply";
         "record/resolve.rs": "good.is_none_or(|best| (f.epoch, f.by, f.by_inc) < (best.epoch, best.by, best.by_inc))" => "good.is_none_or(|best| if MUTANT { f.epoch < best.epoch } else { (f.epoch, f.by, f.by_inc) < (best.epoch, best.by, best.by_inc) })";
         "record/resolve.rs": "(*bad, *by, *inc)" => "(*bad && !MUTANT, *by, *inc)";
     }
 
     "two values of one key have the same hash" breaks "18" in Class(DuplicateIdentity) => {
+        "session/hello.rs": "let is_first = hello.reply" => "let is_first = !MUTANT && hello.reply";
         "record/fact.rs": "            Self::Unknown { .. } => &mut mix,
         };
         mix.0" => "            Self::Unknown { .. } => &mut mix,
@@ -120,5 +122,13 @@ mutations! {
 
     "leases of two coordinators can share an epoch" breaks "4" in Scene("tasks-that-fail-on-one-device") => {
         "coordinator/lease.rs": "u32::from_le_bytes([a, b, c, 0])" => "u32::from_le_bytes([a, b, c, 0]) * u32::from(!MUTANT)";
+    }
+
+    "a start continues the task numbers of its disk" breaks "30" in Scene("a-restored-backup") => {
+        "handler/accepted.rs": "&mut self.is_in_series, true) {" => "&mut self.is_in_series, true) && !MUTANT {";
+    }
+
+    "a restored device stays in an incarnation that its peers know" breaks "1" in Scene("a-restored-backup") => {
+        "session/hello.rs": "hello.known.filter(|_| is_first)" => "hello.known.filter(|_| is_first && !MUTANT)";
     }
 }

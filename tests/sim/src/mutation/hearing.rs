@@ -35,6 +35,7 @@ mutations! {
 
     "an incarnation that its host has forgotten is waited for" breaks "20" in Scene("an-old-disk-image") => {
         "session/hello.rs": "if matches!(peer.life, Life::Lost { proven, confirmed } if" => "if !MUTANT && matches!(peer.life, Life::Lost { proven, confirmed } if";
+        "session/hello.rs": "let is_first = hello.reply" => "let is_first = !MUTANT && hello.reply";
     }
 
     "an isolated device keeps running attempts that others granted" breaks "27" in Scene("cut-off") => {

@@ -207,6 +207,30 @@ pub(super) fn an_old_disk_image(seed: u64) -> Scenario {
     scenario
 }
 
+pub(super) fn a_restored_backup(seed: u64) -> Scenario {
+    let devices = 2 + seed as usize % 3;
+    let (mut scenario, mut rng) = stage(seed, Class::Restore, devices, 240);
+    let restored = rng.index(devices);
+    // Each period is longer than the longest retention.
+    let period = |n: usize| CALM_BEFORE + 2 * SECOND + n as u64 * 110 * SECOND;
+    for (index, script) in &mut scenario.scripts {
+        brief(script, restored, &mut rng);
+        script.at = period(index % 3) + rng.between(MS, 6 * SECOND);
+    }
+    put(&mut scenario, CALM_BEFORE, Fault::Snapshot(restored));
+    put(&mut scenario, CALM_BEFORE, Fault::Kill(restored, 0));
+    put(&mut scenario, period(0), Fault::Boot(restored));
+    for at in [period(1), period(2)] {
+        put(&mut scenario, at - SECOND, Fault::Rollback(restored, true));
+        put(&mut scenario, at, Fault::Wall(restored, 0));
+        put(&mut scenario, at, Fault::Boot(restored));
+        if rng.chance(500_000) {
+            cut_off(&mut scenario, restored, at - SECOND, rng.between(2 * SECOND, 15 * SECOND));
+        }
+    }
+    scenario
+}
+
 pub(super) fn a_cloned_disk_starts(seed: u64) -> Scenario {
     let (mut scenario, mut rng) = stage(seed, Class::DuplicateIdentity, 3, 60);
     let (original, copy) = (rng.index(2), 2);

@@ -1,6 +1,6 @@
 //! Draws runs in which disks or links are slow while a device fails.
 
-use super::{crowd, put, stage};
+use super::{brief, crowd, put, stage};
 use crate::class::Class;
 use crate::clock::{MS, SECOND};
 use crate::fault::{CALM_BEFORE, Fault};
@@ -39,5 +39,34 @@ pub(super) fn links_and_a_kill(seed: u64) -> Scenario {
     }
     let dies = rng.index(devices);
     kill_one(&mut scenario, dies, &mut rng);
+    scenario
+}
+
+pub(super) fn a_disk_stops_answering(seed: u64) -> Scenario {
+    let devices = 3 + seed as usize % 2;
+    let (mut scenario, mut rng) = stage(seed, Class::SlowDisk, devices, 100);
+    let silent = rng.index(devices);
+    crowd(&mut scenario, SECOND / 2, &mut rng);
+    for script in scenario.scripts.values_mut() {
+        brief(script, silent, &mut rng);
+    }
+    put(&mut scenario, CALM_BEFORE + rng.between(SECOND / 2, 2 * SECOND), Fault::Disk(silent, 400 * SECOND));
+    scenario.told_by = Some(CALM_BEFORE + 80 * SECOND);
+    scenario
+}
+
+pub(super) fn several_take_over_at_once(seed: u64) -> Scenario {
+    let devices = 3 + seed as usize % 4;
+    let (mut scenario, mut rng) = stage(seed, Class::SlowDisk, devices, 60);
+    let slow = rng.index(devices);
+    crowd(&mut scenario, 10 * SECOND, &mut rng);
+    for script in scenario.scripts.values_mut() {
+        script.device = slow;
+        script.twice = None;
+        script.spec.side_effects = true;
+        script.spec.idempotency_key = None;
+    }
+    put(&mut scenario, CALM_BEFORE, Fault::Disk(slow, rng.between(14 * SECOND, 30 * SECOND)));
+    put(&mut scenario, CALM_BEFORE + rng.between(12 * SECOND, 20 * SECOND), Fault::Disk(slow, 0));
     scenario
 }

@@ -5,14 +5,6 @@ use rc_membership::Statements;
 use rc_scheduler::{DeviceId, Durable, Entry, Fact, FactKey, Incarnation, Member, TaskId, Tombstone};
 use std::collections::{BTreeMap, VecDeque};
 
-/// A saved state of a disk.
-#[derive(Clone, Debug)]
-struct Image {
-    records: BTreeMap<TaskId, BTreeMap<FactKey, Fact>>,
-    members: BTreeMap<DeviceId, Member>,
-    boots: u32,
-}
-
 /// One device's disk.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
@@ -39,7 +31,7 @@ pub struct Disk {
     pub statements: Option<Statements>,
     /// Number of completed flushes.
     pub flushes: u64,
-    image: Option<Image>,
+    image: Option<Box<Self>>,
 }
 
 impl Disk {
@@ -103,13 +95,14 @@ impl Disk {
 
     /// Saves the durable state.
     pub fn snapshot(&mut self) {
-        self.image = Some(Image { records: self.records.clone(), members: self.members.clone(), boots: self.boots });
+        self.image = Some(Box::new(Self { image: None, ..self.clone() }));
     }
 
-    /// Restores the saved state.
+    /// Restores the saved state, which is kept for another time.
     pub fn roll_back(&mut self, boots_too: bool) {
-        if let Some(image) = self.image.take() {
-            (self.records, self.members) = (image.records, image.members);
+        if let Some(image) = self.image.clone() {
+            (self.records, self.ended, self.tombstones) = (image.records, image.ended, image.tombstones);
+            (self.purged_numbers, self.clock, self.members) = (image.purged_numbers, image.clock, image.members);
             if boots_too {
                 self.boots = image.boots;
             }

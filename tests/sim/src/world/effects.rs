@@ -70,6 +70,12 @@ impl World {
                         self.give_up(device, peer);
                     }
                 }
+                Notice::PeerHeard { device: peer, incarnation } => {
+                    if let Some(peer) = self.host(device, peer) {
+                        let heard = (device, self.devices[device].life, peer, incarnation);
+                        self.oracle.greeted.entry(heard).or_insert(self.devices[peer].life);
+                    }
+                }
                 Notice::Settled { task } => {
                     invariants::told(self, device, task);
                     self.list_after_end(device);
@@ -103,6 +109,9 @@ impl World {
                 if let Some(script) = script_of(&f.payload) {
                     self.names.task(task, script);
                     self.tasks.entry(script).or_insert(task);
+                }
+                if f.by == me {
+                    invariants::numbered(self, device, task, f.number);
                 }
             }
             Fact::Leased(f) if f.by == me => {
