@@ -4,6 +4,7 @@ mod account;
 mod chooser;
 mod coordinated;
 mod crash;
+mod departed;
 mod dependencies;
 mod duty;
 mod faults;

@@ -32,6 +32,8 @@ pub(crate) struct Peers {
     members: Members,
     /// When the members last changed; long ago if that was before this start.
     members_changed: Mono,
+    /// When this device learned that a member has left, for those that did since this start.
+    departures: BTreeMap<DeviceId, Mono>,
     /// When a lost device last came back.
     returned: Option<Mono>,
     by_id: BTreeMap<DeviceId, Peer>,
@@ -48,6 +50,7 @@ impl Peers {
             me,
             members: Members::default(),
             members_changed: Mono(0),
+            departures: BTreeMap::new(),
             returned: None,
             by_id: BTreeMap::new(),
             terms: Terms::default(),
@@ -70,6 +73,11 @@ impl Peers {
     /// When the members last changed; long ago if that was before this start.
     pub(crate) const fn members_changed(&self) -> Mono {
         self.members_changed
+    }
+
+    /// The members that have left since this time, as far as this device has seen them leave.
+    pub(crate) fn departed_since(&self, since: Mono) -> impl Iterator<Item = DeviceId> {
+        self.departures.iter().filter(move |(_, at)| **at >= since).map(|(device, _)| *device)
     }
 
     /// When a lost device last came back.

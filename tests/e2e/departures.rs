@@ -1,11 +1,48 @@
 //! Devices that leave the cluster, and devices that are gone for good.
 
+use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, address};
 use crate::wait::until;
 use serde_json::Value;
 
 fn names(peers: &Value) -> Vec<String> {
     peers.as_array().into_iter().flatten().filter_map(|peer| peer["name"].as_str().map(str::to_owned)).collect()
+}
+
+/// Waits until a task has failed because `cellar` has left.
+pub fn fails_for_cellar(node: &Device, id: &str) {
+    let end = node.result(id, PATIENCE);
+    assert_eq!((&end["status"], &end["error"]["class"]), (&"failed".into(), &"device_lost".into()), "{end:#}");
+    for said in [node.say(&["wait", id]), node.say(&["show", id])] {
+        let text = format!("{}{}", said.out, said.err);
+        assert!(text.contains("has left the cluster") && text.contains("cellar"), "{said:?}");
+    }
+}
+
+#[test]
+fn tasks_that_only_a_forgotten_device_could_run_fail() {
+    let mut trio = Trio::start_with(&[], |node| node.flags.extend(["--tag".to_owned(), node.name.clone()]));
+    let cellar = trio.nodes[2].json(&["status"])["id"].as_str().expect("an id").to_owned();
+    let attic = &trio.nodes[0];
+    // Afterwards it knows the tags of both.
+    ["barn", "cellar"].iter().for_each(|tag| drop(attic.submit(&["echo", "--required-tags", tag, "--wait"])));
+    trio.nodes[1..].iter_mut().for_each(Device::kill);
+    let attic = &trio.nodes[0];
+    until("they are offline", PATIENCE, || match attic.sees() {
+        seen if seen.len() == 1 => Ok(()),
+        seen => Err(format!("{seen:?}")),
+    });
+    let submit = |flag, value| attic.submit(&["echo", flag, value]);
+    let (named, tagged) = (submit("--only-device", "cellar"), submit("--required-tags", "cellar"));
+    let dependant = submit("--after", &named);
+    let waiting = [submit("--only-devices", "barn,cellar"), submit("--required-tags", "barn")];
+    assert_eq!(attic.say(&["peers", "forget", "cellar"]).code, 0);
+    for id in [&named, &tagged, &submit("--only-device", &cellar)] {
+        fails_for_cellar(attic, id);
+    }
+    assert_eq!(attic.result(&dependant, PATIENCE)["error"]["class"], "dependency_failed");
+    trio.nodes[1].start();
+    waiting.iter().for_each(|id| assert_eq!(trio.nodes[0].result(id, PATIENCE)["status"], "completed"));
 }
 
 #[test]
@@ -61,8 +98,7 @@ fn nobody_waits_for_a_device_that_was_forgotten() {
     let said = trio.nodes[0].say(&["peers", "forget", "cellar"]);
     assert_eq!(said.code, 0, "{said:?}");
     assert_eq!(trio.nodes[0].say(&["ps"]).err, "");
-    let why = trio.nodes[0].say(&["explain", "last"]);
-    assert!(why.out.contains("has left the cluster"), "{why:?}");
+    fails_for_cellar(&trio.nodes[0], "last");
     for node in &trio.nodes[..2] {
         until("all have forgotten it", PATIENCE, || match names(&node.get("/v1/peers")?) {
             two if two.len() == 2 => Ok(()),

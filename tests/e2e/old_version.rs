@@ -61,3 +61,17 @@ fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
     late.start();
     all_work_for_all(&trio);
 }
+
+#[test]
+#[ignore = "needs the program of the first release, which `.ci/run all` builds"]
+fn an_old_device_reads_that_a_task_failed_because_its_device_left() {
+    let old = PathBuf::from(std::env::var_os("RC_OLD_NODE").expect("RC_OLD_NODE names the program"));
+    let trio = Trio::start_with(&[], |node| {
+        if node.name == "barn" {
+            node.program.clone_from(&old);
+        }
+    });
+    let id = trio.nodes[0].submit(&["echo", "--only-device", "cellar", "--required-tags", "none"]);
+    assert_eq!(trio.nodes[2].say(&["leave"]).code, 0);
+    crate::departures::fails_for_cellar(&trio.nodes[1], &id);
+}

@@ -192,6 +192,11 @@ impl Case<'_> {
                 (None, None) => self.after_loss(lease, (lease.by != self.env.me()).then_some(entry.seen().lease())),
             },
         };
+        if duty == Duty::Lease
+            && let Some(duty) = self.after_departures()
+        {
+            return duty;
+        }
         match self.peers.is_cut_off_until(self.env) {
             // The others go on with the task, unless it has only been here.
             Some(until) if duty == Duty::Lease && !(entry.acceptors().eq([self.env.me()]) && state.lease.is_none()) => {

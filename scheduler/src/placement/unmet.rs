@@ -122,6 +122,24 @@ impl Unmet {
         *self == Self::Unreachable || self.reason() != Reason::NoEligibleDevice
     }
 
+    /// Whether it holds until the device or its configuration is changed, unlike readings and states.
+    pub(crate) fn is_lasting(&self) -> bool {
+        match self {
+            Self::MinMemory { needed_bytes, total_bytes, .. } => total_bytes.is_some_and(|total| total < *needed_bytes),
+            Self::Unreachable
+            | Self::Refused
+            | Self::Blocked { .. }
+            | Self::QueueFull { .. }
+            | Self::MinStorage { .. }
+            | Self::MinCpuAvailable { .. }
+            | Self::MaxCpuUsage { .. }
+            | Self::MaxMemoryUsage { .. }
+            | Self::RequiresInternet { .. }
+            | Self::Bandwidth { .. } => false,
+            _ => true,
+        }
+    }
+
     /// The reason shown for a task that waits only for this: [`Reason::Resources`] for what passes when the device is
     /// less busy, [`Reason::NoEligibleDevice`] for what the device is or lacks.
     #[must_use]

@@ -20,9 +20,11 @@ impl Scheduler {
     /// device were lost.
     pub(crate) fn handle_belongs(&mut self, devices: BTreeMap<DeviceId, Rights>) {
         let was_blocked = self.is_blocked();
+        let leavers: Vec<_> = self.peers.members.present().filter(|device| !devices.contains_key(device)).collect();
         if !self.peers.certify(devices) {
             return;
         }
+        self.peers.departures.extend(leavers.into_iter().map(|device| (device, self.env.now())));
         self.peers.members_changed = self.env.now();
         self.peers.ring.is_stale = true;
         let peers = self.peers.by_id.keys().copied();

@@ -52,7 +52,11 @@ impl Peers {
 impl Scheduler {
     /// Learns of a member from a device, which may be this one.
     pub(crate) fn learn_member(&mut self, from: DeviceId, member: Member) {
+        let had_left = self.peers.members.has_left(member.device);
         let Some(merged) = self.peers.members.merge(member) else { return };
+        if !had_left && self.peers.members.has_left(merged.device) {
+            self.peers.departures.insert(merged.device, self.env.now());
+        }
         self.peers.members_changed = self.env.now();
         self.peers.ring.is_stale = true;
         self.disk.stage(DiskEntry::Member(merged));

@@ -15,6 +15,7 @@ pub mod a_restored_device_repeats_nothing;
 pub mod a_retry_waits_as_long_as_asked;
 pub mod a_revoked_device_stays_out;
 pub mod a_short_silence_costs_no_work;
+pub mod a_task_fails_when_its_devices_have_left;
 pub mod a_task_is_placed_by_current_readings;
 pub mod a_task_reported_cancelled_does_not_run;
 pub mod a_task_reported_cancelled_never_starts;
@@ -147,6 +148,7 @@ pub(crate) fn taken_down(world: &mut World, task: TaskId) {
 /// Checks after a device decided a task.
 pub(crate) fn settled(world: &mut World, device: usize, task: TaskId, settled: &Settled) {
     require!(world, only_real_crashes_fail_a_task, device, task, settled);
+    require!(world, a_task_fails_when_its_devices_have_left, device, task, settled);
 }
 
 /// Checks before a device submits the task of a due time.

@@ -112,6 +112,11 @@ fn live(world: &mut World) {
         "no_acked_task_is_lost_while_a_disk_that_stored_it_lives",
         invariants::no_acked_task_is_lost_while_a_disk_that_stored_it_lives::check,
     );
+    require(
+        world,
+        "a_task_fails_when_its_devices_have_left",
+        invariants::a_task_fails_when_its_devices_have_left::ended,
+    );
     require(world, "after_healing_everything_settles", invariants::after_healing_everything_settles::check);
     require(world, "a_refused_submit_leaves_nothing", invariants::a_refused_submit_leaves_nothing::check);
     if world.failure.is_some() {

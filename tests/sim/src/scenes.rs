@@ -113,6 +113,11 @@ pub const ALL: &[Scene] = &[
         draw: room::tasks_that_no_device_can_run,
     },
     Scene {
+        name: "the-only-device-leaves",
+        about: "a device that alone can run some tasks leaves or is removed, while another one is merely offline",
+        draw: room::the_only_device_leaves,
+    },
+    Scene {
         name: "exclusive-tasks",
         about: "exclusive tasks wait on a device that runs a long task, while another device is idle",
         draw: room::exclusive_tasks,

@@ -2,6 +2,7 @@
 //! exists: all devices with a record agree, and every device reports the end.
 
 use super::Broken;
+use super::a_task_fails_when_its_devices_have_left::is_stranded;
 use crate::oracle::{Known, Set};
 use crate::world::World;
 use rc_membership::Rights;
@@ -91,7 +92,8 @@ fn holders(world: &World, task: TaskId) -> Set {
 struct Hopes(BTreeMap<TaskId, bool>);
 
 impl Hopes {
-    /// Whether a task can still end: a remaining device fits it, a remaining disk has it, and its dependencies can end.
+    /// Whether a task can still end: a remaining device fits it or all that it names have left, a remaining disk has it,
+    /// and its dependencies can end.
     fn can_end(&mut self, world: &World, task: TaskId, disks: Set) -> bool {
         if let Some(known) = self.0.get(&task) {
             return *known;
@@ -109,7 +111,7 @@ impl Hopes {
         });
         let stored = (0..world.n()).any(|i| disks.0 & (1 << i) != 0 && !world.is_gone(i));
         let accepted = |dep: &TaskId| world.oracle.accepted.get(dep);
-        let can = fits
+        let can = (fits || is_stranded(world, needs))
             && stored
             && script.spec.after.iter().all(|dep| accepted(dep).is_some_and(|a| self.can_end(world, *dep, a.disks)));
         self.0.insert(task, can);

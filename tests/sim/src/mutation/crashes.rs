@@ -1,6 +1,6 @@
 //! Mutations of the rules for tasks whose devices crash.
 
-use super::Place::Scene;
+use super::Place::{Class, Scene};
 use super::mutations;
 
 mutations! {
@@ -36,5 +36,17 @@ mutations! {
 
     "a device's own fault counts against the task" breaks "24c" in Scene("a-device-without-the-program") => {
         "coordinator/duty.rs": "if let Some(duty) = self.after_fault(" => "if !MUTANT && let Some(duty) = self.after_fault(";
+    }
+
+    "a task waits for devices that have left" breaks "24e" in Class(crate::Class::Leave) => {
+        "coordinator/departed.rs": "if gone.is_empty() ||" => "if MUTANT || gone.is_empty() ||";
+    }
+
+    "a task that names no device waits for one that has left" breaks "24e" in Scene("the-only-device-leaves") => {
+        "session/members.rs": "if !had_left &&" => "if !MUTANT && !had_left &&";
+    }
+
+    "a device that is offline counts as gone" breaks "24e" in Scene("the-only-device-leaves") => {
+        "coordinator/departed.rs": "&& members.has_left(device) &&" => "&& (MUTANT || members.has_left(device)) &&";
     }
 }

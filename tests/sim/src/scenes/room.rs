@@ -1,6 +1,6 @@
 //! Draws runs in which free slots could stay unused because of tasks that cannot start.
 
-use super::{brief, put, stage, stage_with};
+use super::{brief, crowd, put, stage, stage_with};
 use crate::class::Class;
 use crate::clock::{MS, SECOND};
 use crate::fault::{CALM_BEFORE, Fault};
@@ -9,6 +9,7 @@ use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::workload::Script;
 use rc_scheduler::{Requirements, Span};
+use std::collections::BTreeSet;
 
 /// A task without requirements, submitted at this device.
 fn plain(script: &mut Script, device: usize, rng: &mut Rng) {
@@ -52,5 +53,32 @@ pub(super) fn exclusive_tasks(seed: u64) -> Scenario {
         script.at = round + if index % 2 == 1 { rng.between(0, 50 * MS) } else { 0 };
         script.length = if index % 2 == 1 { SECOND } else { rng.between(9 * SECOND, 15 * SECOND) };
     }
+    scenario
+}
+
+pub(super) fn the_only_device_leaves(seed: u64) -> Scenario {
+    let devices = 3 + seed as usize % 3;
+    let (mut scenario, mut rng) = stage(seed, Class::Leave, devices, 120);
+    let (stays, leaves, offline) = (0, 1, 2);
+    let names: Vec<_> = scenario.devices.iter().map(|device| device.id.0).collect();
+    crowd(&mut scenario, 2 * SECOND, &mut rng);
+    for (index, script) in &mut scenario.scripts {
+        brief(script, rng.pick(&[stays, leaves]), &mut rng);
+        let may: BTreeSet<_> =
+            rng.pick(&[&[leaves][..], &[offline], &[leaves, offline]]).iter().map(|at| names[*at]).collect();
+        let needs = &mut script.spec.requirements;
+        // Half of the tasks name no device, but rule all others out.
+        (needs.only_devices, needs.exclude_devices) = match index % 2 {
+            0 => (may, BTreeSet::new()),
+            _ => (BTreeSet::new(), names.iter().copied().filter(|name| !may.contains(name)).collect()),
+        };
+    }
+    put(&mut scenario, CALM_BEFORE, Fault::PowerOff(offline, 0));
+    put(&mut scenario, CALM_BEFORE + rng.between(3 * SECOND, 4 * SECOND), Fault::PowerOff(leaves, 0));
+    let revoked = rng.chance(500_000);
+    let removal = Fault::Member { at: stays, of: leaves, hosts_replicas: true, retired: !revoked, revoked };
+    put(&mut scenario, CALM_BEFORE + rng.between(10 * SECOND, 20 * SECOND), removal);
+    put(&mut scenario, CALM_BEFORE + 50 * SECOND, Fault::Boot(offline));
+    scenario.told_by = Some(CALM_BEFORE + 110 * SECOND);
     scenario
 }

@@ -108,10 +108,10 @@ pub(super) fn waits(status: Status, rows: &[Row]) -> StatusNow {
     }
 }
 
-/// The status of a task that may only run on devices that have left. It waits, because one that was forgotten may come
-/// back, and then has a row.
+/// The status of a task that may only run on devices that have left. It fails within seconds, unless a device of an
+/// older version coordinates it. A device that was forgotten and has come back has a row.
 fn all_left(view: View<'_>, spec: &TaskSpec, rows: &[Row]) -> Option<StatusNow> {
-    const DETAIL: &str = "every device that it may run on has left the cluster; cancel it, and submit it again";
+    const DETAIL: &str = "every device that it may run on has left the cluster; submit it again for another one";
     let only = &spec.requirements.only_devices;
     let has_left = |device: &DeviceId| view.members().has_left(*device) && rows.iter().all(|row| row.device != *device);
     (!only.is_empty() && only.iter().all(has_left))
