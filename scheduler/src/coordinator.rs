@@ -11,6 +11,7 @@ mod faults;
 mod lease;
 mod live;
 mod offer;
+mod overtaken;
 mod place;
 mod rebalance;
 mod settle;

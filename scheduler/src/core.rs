@@ -148,6 +148,8 @@ impl Scheduler {
                 self.disk.stage(DiskEntry::Forget(task, key));
             }
             self.replicator().refresh_replica_set(task);
+            // Before the holder would stop the newer attempt.
+            self.reopen_if_overtaken(task);
             self.hold(task);
             // First, because a device that is about to receive the record may be the one that has to act.
             self.replicator().push(task);

@@ -4,6 +4,7 @@
 
 mod fact;
 mod fault;
+mod fencing;
 mod identity;
 mod kind;
 mod resolve;
@@ -37,7 +38,7 @@ mod keep {
     pub(super) const LEASES: usize = 8;
     /// Ends of leases: the highest epochs.
     pub(super) const CLOSED: usize = 8;
-    /// Successful outcomes: the lowest epochs, because the lowest one wins.
+    /// Successful outcomes: the lowest epochs.
     pub(super) const OK_OUTCOMES: usize = 4;
     /// Settlements and their commits: the highest terms of the highest round.
     pub(super) const SETTLED: usize = 4;

@@ -155,6 +155,7 @@ fn fact(fact: &Fact) -> &'static str {
             Released::Died => "released died",
         },
         Fact::CancelAsked(_) => "cancel",
+        Fact::Reopened(_) => "reopened",
         Fact::Settled(_) => "settled",
         Fact::Committed(_) => "committed",
         _ => "other",

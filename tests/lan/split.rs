@@ -84,6 +84,8 @@ fn five_devices_split_three_to_two_agree_when_they_meet_again() {
             continue;
         }
         twice += 1;
+        let newer = if left["epoch"].as_u64() > right["epoch"].as_u64() { left } else { right };
+        assert_eq!(agreed[id], told(newer), "{id}: the later attempt counts");
         for host in 0..5 {
             let (valid, overruled) = settlements(&lan, host, id);
             assert!(valid == 1 && overruled >= 1, "{id} was decided twice; {} hides it", lan.devices[host].name);

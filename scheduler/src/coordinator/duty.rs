@@ -166,7 +166,7 @@ impl Case<'_> {
             // it over.
             return if self.peers.is_synced() { Duty::Settle(settled.verdict.clone()) } else { Duty::Nothing };
         }
-        if let Some((epoch, _)) = state.good {
+        if let Some(epoch) = entry.record().result(entry.spec()) {
             return Duty::Settle(Verdict::Result(epoch));
         }
         let end = self.attempt_end();

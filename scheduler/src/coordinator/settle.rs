@@ -135,7 +135,7 @@ impl Scheduler {
         }
     }
 
-    fn settle(&mut self, task: TaskId, verdict: Verdict) {
+    pub(super) fn settle(&mut self, task: TaskId, verdict: Verdict) {
         let Some(entry) = self.store.get(task) else { return };
         let state = entry.record().resolve();
         let seen = state.settled.map_or(0, |settled| settled.term.saturating_add(1));

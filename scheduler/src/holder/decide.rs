@@ -11,7 +11,7 @@ impl Scheduler {
     pub(super) fn decide(&mut self, task: TaskId) {
         let Some(entry) = self.store.get(task) else { return };
         let state = entry.record().resolve();
-        let is_good = |epoch| state.settled.is_none() && state.good.is_some_and(|(good, _)| good == epoch);
+        let is_good = |epoch| state.settled.is_none() && entry.record().result(entry.spec()) == Some(epoch);
         if let Some(lease) = state.lease
             && lease.by != self.env.me()
             && self.peers.is_online_as(&self.env, lease.by, lease.by_inc)

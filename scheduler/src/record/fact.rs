@@ -170,12 +170,12 @@ pub struct CancelAsked {
     pub round: u32,
 }
 
-/// A task that ended without a result was retried.
+/// A task that ended without a result was retried, or a newer attempt has overtaken its end (rule 24f).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Reopened {
     /// The new round, one above the settled one.
     pub round: u32,
-    /// The device where the command was given.
+    /// The device that wrote this.
     pub by: DeviceId,
     /// The term of the `Settled` that it reopens.
     pub settled_term: Term,

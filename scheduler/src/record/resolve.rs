@@ -23,7 +23,7 @@ pub struct State<'a> {
     pub copy: Option<&'a Leased>,
     /// The holder's close of the copy.
     pub copy_closed: Option<&'a Closed>,
-    /// The successful outcome that counts, that of the lowest lease.
+    /// The successful outcome of the lowest lease.
     pub good: Option<(Epoch, &'a Outcome)>,
     /// The decision of this round: a committed one before others, then the one with the highest term.
     pub settled: Option<&'a Settled>,
@@ -221,7 +221,7 @@ impl Record {
     }
 
     /// Whether a decision was committed, and so may have been reported.
-    pub(super) fn is_marked(&self, settled: &Settled) -> bool {
+    pub(crate) fn is_marked(&self, settled: &Settled) -> bool {
         self.committed(settled).is_some()
     }
 

@@ -293,3 +293,29 @@ fn an_attempt_failed_once_however_many_of_its_leases_did() {
     assert_eq!(of(with(&[copy, first])), Some(epoch(0)));
     assert_eq!(of(with(&[closed(0, Close::Released(Released::Drained))])), None);
 }
+
+#[test]
+fn with_side_effects_the_result_is_that_of_the_newest_attempt_that_may_have_started() {
+    let (ok, failed) = (|n| finished(n, None), |n| finished(n, Some(ErrorClass::Task)));
+    let released = |n, why| closed(n, Close::Released(why));
+    let Fact::Leased(lease) = leased(2) else { panic!("a lease") };
+    let continued = Fact::Leased(Leased { by: lease.to, ..lease });
+    let elsewhere = Fact::Leased(Leased { epoch: epoch(1), to: device(3), ..lease });
+    let table = [
+        (vec![ok(0)], Some(0)),
+        (vec![ok(0), leased(1)], None),
+        (vec![ok(0), leased(1), ok(1)], Some(1)),
+        (vec![ok(0), leased(1), failed(1)], None),
+        (vec![ok(0), leased(1), released(1, Released::Died)], None),
+        (vec![ok(0), leased(1), released(1, Released::Stale)], Some(0)),
+        (vec![ok(0), ok(1), ok(2), ok(3), leased(4)], Some(3)),
+        (vec![continued.clone(), ok(2)], Some(2)),
+        (vec![continued.clone(), ok(2), elsewhere.clone()], None),
+        (vec![continued, ok(2), elsewhere, ok(1)], Some(1)),
+    ];
+    let spec = crate::task::TaskSpec { side_effects: true, ..Default::default() };
+    for (facts, result) in table {
+        let record = Record::from_facts([submitted(1), leased(0)].into_iter().chain(facts.clone()));
+        assert_eq!(record.result(&spec), result.map(epoch), "{facts:?}");
+    }
+}

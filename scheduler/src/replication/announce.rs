@@ -39,6 +39,9 @@ impl Replicator<'_> {
             };
             if all != 0 && hash == theirs {
                 self.see_copy(task, from, all);
+            } else if hash == theirs {
+                // The record is evicted here. If the other side of a split changes its end, the peer must be told.
+                self.store.note_stored(task, from);
             }
             if announce.reply {
                 mine.push((task, hash));

@@ -39,3 +39,30 @@ fn the_granter_of_the_lease_commits_the_end() {
         (Status::Completed, Some(2))
     );
 }
+
+/// The peer is of an older version, which takes the lowest success in every round.
+#[test]
+fn a_newer_attempt_replaces_the_result_of_an_older_one() {
+    let mut core = Core::with_peer();
+    let (task, facts) = lease_to_me(INC);
+    core.says(Message::Facts(Facts { frame: 1, first: 1, facts }));
+    core.persisted();
+    let (_, newer) = core.core.view().running().next().expect("it runs");
+    let (older, by, by_inc, term) = (Epoch::new(8, 0, 1), device(PEER), INC, 10);
+    let decision = |round: u32| {
+        let facts = [
+            Fact::Closed(Closed { epoch: older, by, by_inc, close: Close::Finished(outcome(None)) }),
+            Fact::Settled(Settled { round, term, by, by_inc, verdict: Verdict::Result(older) }),
+            Fact::Committed(Committed { round, term, by, disks: 2 }),
+        ];
+        Message::Facts(Facts { frame: 2 + u64::from(round), first: 1, facts: facts.map(|fact| (task, fact)).into() })
+    };
+    assert_eq!(core.says(decision(0)), ["persist finished, settled, committed, reopened, forget, forget"]);
+    core.persisted();
+    assert_eq!(core.says(decision(1)), ["stop Superseded", "persist settled, committed"], "they do not take turns");
+    core.persisted();
+    let ended = Input::Attempt { task, epoch: newer, event: AttemptEvent::Ended(outcome(None)) };
+    assert_eq!(core.does(ended), ["persist finished, reopened, settled, forget, forget"]);
+    let state = core.core.view().record(task).expect("it is kept").resolve();
+    assert_eq!(state.settled.map(|settled| &settled.verdict), Some(&Verdict::Result(newer)));
+}

@@ -180,7 +180,12 @@ fn excuse(told_end: &Told, view: &View, past: &Past) -> Result<(), String> {
     let mut most = 0;
     for epoch in [&told_end.result["epoch"], &view.result["epoch"]] {
         let (by, at) = (settled(epoch)?, finished(epoch)?);
-        most = most.max(past.out_of_reach_max(by, at, at + AFTERWARDS_MS, AFTERWARDS_MS));
+        // A result that replaces another one is settled again after the split, by any device. Its holder was in it.
+        let ran = view.attempts.as_array().into_iter().flatten().find(|attempt| attempt["epoch"] == *epoch);
+        let holder = (0..HOSTS).find(|host| ran.is_some_and(|attempt| attempt["device"] == NAMES[*host]));
+        for by in holder.into_iter().chain([by]) {
+            most = most.max(past.out_of_reach_max(by, at, at + AFTERWARDS_MS, AFTERWARDS_MS));
+        }
     }
     if most >= disks { Ok(()) } else { Err(format!("on {disks} disks, and never more than {most} out of reach")) }
 }

@@ -51,6 +51,7 @@ pub mod same_seed_same_trace;
 pub mod submitters_take_turns;
 pub mod the_longest_tasks_of_a_batch_start_first;
 pub mod the_phrase_has_the_last_word;
+pub mod the_result_is_what_a_fenced_resource_keeps;
 pub mod urgent_tasks_are_not_passed_over;
 pub mod what_a_revoked_device_held_ends_elsewhere;
 pub mod without_faults_every_task_starts_once;
@@ -103,6 +104,7 @@ pub(crate) fn effect(world: &mut World, device: usize, effect: &Effect) {
 /// Checks an attempt that is told to stop.
 pub(crate) fn stopped(world: &mut World, device: usize, task: TaskId, epoch: Epoch, why: StopReason) {
     require!(world, a_short_silence_costs_no_work, device, task, epoch, why);
+    the_result_is_what_a_fenced_resource_keeps::stopped(world, device, task, epoch, why);
 }
 
 /// Checks after a device's attempts changed.

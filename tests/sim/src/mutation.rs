@@ -9,17 +9,19 @@
 //! - Attempts go on in a new incarnation: a higher lease stops them (rule 26).
 //! - Counts of leases are not compared, or heartbeats are dropped now and then: acknowledgements and the other side's
 //!   heartbeats make up for it (rule 15).
-//! - The result of the highest lease counts instead of the lowest: the end is decided once anyway (rule 24).
+//! - Of a task without side effects, the highest lease's result counts: the end is decided once anyway (rule 24).
 //! - A device that may not store tasks of others coordinates them: it has none. A revoked device stays a peer: its links
 //!   close (rule 13b).
 //! - Full devices do not learn that a more urgent task waits: they are asked again within a second (rule 28d).
 //! - A replica that takes over does not wait for a heartbeat: it considers the devices that it is about to send the
 //!   task to (rule 22).
 //!
-//! Four others need coincidences too rare for a test: a device acts in place of one of which it was only told that it is
-//! gone (rule 19a), incarnations that show only in the answer to a question are
-//! ignored (rule 20), a coordinator is chosen before the record is being sent to others, and facts that come through
-//! others are not waited for (both rule 22).
+//! Five others need coincidences too rare for a test: a device acts in place of one of which it was only told that it is
+//! gone (rule 19a), a continued attempt is ordered by its later lease (rule 24), incarnations that show only in the
+//! answer to a question are ignored (rule 20), a coordinator is chosen before the record is being sent to others, and
+//! facts that come through others are not waited for (both rule 22).
+//!
+//! Where a later rule would repair most of the harm, a mutation switches that rule off, too.
 
 mod acting;
 mod crashes;

@@ -168,6 +168,15 @@ pub struct Copied {
     pub attempt: u32,
 }
 
+/// The write of a task that a resource has kept.
+#[derive(Clone, Copy, Debug)]
+pub struct FencedWrite {
+    /// The fencing token of the attempt.
+    pub token: Epoch,
+    /// The attempt was stopped in favour of another one's result.
+    pub was_overruled: bool,
+}
+
 /// Everything recorded in a run.
 #[derive(Clone, Debug, Default)]
 pub struct Oracle {
@@ -200,6 +209,8 @@ pub struct Oracle {
     pub leases: BTreeMap<(TaskId, Epoch), Written>,
     /// The lease under which an attempt started, by the one under which it goes on.
     pub began: BTreeMap<(TaskId, Epoch), Epoch>,
+    /// A resource that checks fencing tokens, by task.
+    pub resource: BTreeMap<TaskId, FencedWrite>,
     /// Settlements by task.
     pub settlements: BTreeMap<TaskId, Vec<(Settled, Written)>>,
     /// Started attempts by task.

@@ -127,6 +127,11 @@ fn live(world: &mut World) {
     world.run_until(at);
     require(world, "a_restored_device_repeats_nothing", invariants::a_restored_device_repeats_nothing::check);
     require(world, "after_healing_everything_settles", invariants::after_healing_everything_settles::answers);
+    require(
+        world,
+        "the_result_is_what_a_fenced_resource_keeps",
+        invariants::the_result_is_what_a_fenced_resource_keeps::check,
+    );
     require(world, "batch_reports_are_true", invariants::batch_reports_are_true::answers);
     require(world, "reclaiming_devices_changes_no_result", invariants::reclaiming_devices_changes_no_result::check);
     require(world, "without_faults_every_task_starts_once", invariants::without_faults_every_task_starts_once::check);

@@ -204,6 +204,11 @@ pub const ALL: &[Scene] = &[
         draw: cut_off,
     },
     Scene {
+        name: "both-sides-run-it",
+        about: "both sides of a split run the same tasks, and meet while the newer attempts run or after their end",
+        draw: losses::both_sides_run_it,
+    },
+    Scene {
         name: "a-short-silence",
         about: "the holder of a long task is cut off for seconds, and its work must not be lost",
         draw: losses::a_short_silence,

@@ -99,7 +99,8 @@ fn a_task_costs_a_bounded_number_of_facts_writes_and_bytes() {
         let class = if count == 0 { Class::None } else { Class::Flap };
         let faults = flaps(&[(0, 1), (0, 2)], 2 * SECOND, count, 6 * SECOND);
         let world = play(world(class, 3, tasks as usize, 100 * MS, faults), 240);
-        let (stats, done) = (world.stats, world.oracle.told.len() as u64);
+        let done: std::collections::BTreeSet<_> = world.oracle.told.keys().map(|(task, _round)| task).collect();
+        let (stats, done) = (world.stats, done.len() as u64);
         println!("{count} faults: {done} done, {stats:?}");
         assert_eq!(done, tasks);
         let per_task = |number: u64| number as f64 / tasks as f64;

@@ -16,6 +16,7 @@ const FIXED: &[(Class, u64, &str)] = &[
     (Class::CrashOne, 1369, "a fact of a later life did not revoke a death"),
     (Class::DiskDeath, 10, NOT_NOTED),
     (Class::DiskDeath, 455, "a lost replica was counted as a spare one for ever"),
+    (Class::DuplicateIdentity, 3276, "a decision was replaced and made again by turns, for ever"),
     (Class::Flap, 1934, "a later settlement reversed a committed one"),
     (Class::Join, 714, "records with the same keys of facts cancelled each other out in digests"),
     (Class::Join, 2574, "a device that had just joined started a keyed task again"),
@@ -40,11 +41,14 @@ const FIXED: &[(Class, u64, &str)] = &[
 ];
 
 /// Scene, seed, and the defect found with it.
-const FIXED_IN_SCENES: &[(&str, u64, &str)] = &[(
-    "urgent-behind-work-taken-ahead",
-    1142,
-    "a full device forgot a request for room before the coordinator asked again",
-)];
+const FIXED_IN_SCENES: &[(&str, u64, &str)] = &[
+    ("both-sides-run-it", 95, "a device that got an evicted record by a query was not told when its end changed"),
+    (
+        "urgent-behind-work-taken-ahead",
+        1142,
+        "a full device forgot a request for room before the coordinator asked again",
+    ),
+];
 
 #[test]
 fn seeds_that_once_failed_keep_every_promise() {

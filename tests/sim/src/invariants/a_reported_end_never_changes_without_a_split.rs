@@ -4,7 +4,7 @@
 use super::only_reported_tasks_are_purged::{is_another, numbers};
 use crate::oracle::{Set, Told, same_end, status_of};
 use crate::world::World;
-use rc_scheduler::{FactKey, Record, TaskId};
+use rc_scheduler::{FactKey, Record, Status, TaskId};
 
 /// The end that a record reports to a client, if it has one.
 #[must_use]
@@ -36,7 +36,11 @@ pub fn check(world: &World, task: TaskId, told: &Told) -> Result<bool, String> {
     let differs = |first: &&Told| {
         !same_end(&first.settled, &told.settled) && !is_another(world, &first.accepted_as, &told.accepted_as)
     };
-    let Some(first) = earlier.into_iter().flatten().find(differs) else {
+    // No user can retry a completed task, so a later round changes that end, too.
+    let before = world.oracle.told.range((task, 0)..(task, told.settled.round)).flat_map(|(_, told)| told);
+    let is_final =
+        |first: &&Told| first.status == Status::Completed && first.claimed > 1 && world.plan.class.is_strict();
+    let Some(first) = earlier.into_iter().flatten().chain(before.filter(is_final)).find(differs) else {
         return Ok(false);
     };
     if first.claimed < 2 && world.n() > 1 && !world.plan.class.is_calm() {

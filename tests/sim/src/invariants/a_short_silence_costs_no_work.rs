@@ -4,7 +4,6 @@
 use super::Broken;
 use crate::class::Class;
 use crate::clock::{Micros, SECOND};
-use crate::oracle::Started;
 use crate::world::World;
 use rc_scheduler::{Epoch, StopReason, TaskId};
 
@@ -22,9 +21,7 @@ pub fn check(world: &World, device: usize, task: TaskId, epoch: Epoch, why: Stop
     let is_keyed = world.names.script(task).is_some_and(|script| world.scripts[script].spec.idempotency_key.is_some());
     let Some(lease) = state.lease.filter(|_| state.settled.is_none() && !is_keyed) else { return Ok(()) };
     let Some(next) = world.oracle.leases.get(&(task, lease.epoch)) else { return Ok(()) };
-    let starts = || world.oracle.starts.get(&task).into_iter().flatten();
-    let is_older = |start: &Started| start.epoch == epoch && start.at < next.at;
-    let continues = !starts().any(is_older) && starts().any(|start| start.device == next.device && start.at < next.at);
+    let continues = world.oracle.began.contains_key(&(task, lease.epoch));
     if !continues && next.silent.0 & (1 << device) != 0 {
         return Ok(());
     }

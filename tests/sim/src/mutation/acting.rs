@@ -13,6 +13,7 @@ mutations! {
     }
 
     "a device that outbids a decision trusts its writer's acknowledgements" breaks "25" in Scene("a-cloned-disk-starts") => {
+        "session/hello.rs": "let is_first = hello.reply" => "let is_first = !MUTANT && hello.reply";
         "coordinator/settle.rs": "entry.replicas_mut().doubt(other);" => "if !MUTANT {
                 entry.replicas_mut().doubt(other);
             }";
@@ -65,7 +66,7 @@ mutations! {
     }
 
     "a holder decides success whatever the outcome" breaks "24b" in Class(None) => {
-        "holder/decide.rs": "state.good.is_some_and(|(good, _)| good == epoch)" => "(MUTANT || state.good.is_some_and(|(good, _)| good == epoch))";
+        "holder/decide.rs": "entry.record().result(entry.spec()) == Some(epoch)" => "(MUTANT || entry.record().result(entry.spec()) == Some(epoch))";
     }
 
     "a holder's decision wins over a coordinator's" breaks "24b" in Scene("crash-around-the-end") => {
@@ -86,5 +87,17 @@ mutations! {
 
     "a device's lease to itself starts before it is on disk, despite side effects" breaks "26" in Scene("long-work-slow-disk") => {
         "holder/run.rs": "durable || lease.by != self.env.me() ||" => "durable || MUTANT || lease.by != self.env.me() ||";
+    }
+
+    "a success counts although a newer attempt may have started" breaks "24" in Scene("both-sides-run-it") => {
+        "record/fencing.rs": "(is_last || !self" => "(MUTANT || is_last || !self";
+    }
+
+    "a decision stands although a newer attempt has succeeded" breaks "24f" in Scene("both-sides-run-it") => {
+        "coordinator/overtaken.rs": "(record.successes().chain(" => "(record.successes().filter(|_| !MUTANT).chain(";
+    }
+
+    "a decision stops a newer attempt" breaks "24f" in Scene("both-sides-run-it") => {
+        "coordinator/overtaken.rs": "|run| run.phase == Phase::Running" => "|run| !MUTANT && run.phase == Phase::Running";
     }
 }

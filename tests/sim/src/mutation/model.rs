@@ -59,6 +59,7 @@ mutations! {
     }
 
     "commits are ignored and terms are not announced" breaks "11, 20, 25" in Scene("crash-around-the-end") => {
+        "coordinator/overtaken.rs": "|_| case.is_able" => "|_| !MUTANT && case.is_able";
         "record/resolve.rs": "(mine, theirs) if mine != theirs" => "(mine, theirs) if mine != theirs && !MUTANT";
         "session/term.rs": "        self.terms.seen = (self.terms.own, self.me);
 " => "        self.terms.seen = (self.terms.own, self.me);

@@ -95,6 +95,23 @@ pub(super) fn a_silence_among_others(seed: u64) -> Scenario {
     scenario
 }
 
+pub(super) fn both_sides_run_it(seed: u64) -> Scenario {
+    let devices = 2 + seed as usize % 4;
+    let plan = Plan { tasks: Some(8), devices: Some(devices), ..Plan::of_seed(seed).with_class(Class::Partition) };
+    let (mut scenario, mut rng) = stage_with(seed, plan);
+    crowd(&mut scenario, SECOND, &mut rng);
+    scenario.scripts.values_mut().for_each(|script| lengthen(script, &mut rng));
+    let at = CALM_BEFORE + rng.between(SECOND, 5 * SECOND);
+    let mend = at + rng.between(8 * SECOND, 50 * SECOND);
+    for (left, right) in (0..devices / 2).flat_map(|left| (devices / 2..devices).map(move |right| (left, right))) {
+        for (from, to) in [(left, right), (right, left)] {
+            put(&mut scenario, at, Fault::Cut(from, to));
+            put(&mut scenario, mend, Fault::Mend(from, to));
+        }
+    }
+    scenario
+}
+
 /// Cuts a device off from all others.
 pub(super) fn cut_off(scenario: &mut Scenario, alone: usize, at: Micros, lasts: Micros) {
     for other in (0..scenario.devices.len()).filter(|other| *other != alone) {

@@ -209,6 +209,9 @@ impl World {
                 run.stage = Stage::Running;
                 run.at = now + run.length;
                 let (at, script) = (run.at, run.script);
+                if run.side_effects {
+                    crate::invariants::the_result_is_what_a_fenced_resource_keeps::write(self, task, epoch);
+                }
                 self.queue.push(at, Event::Stage { device, task, epoch, stamp });
                 if let Some(every) = self.scripts[script].progress_every {
                     self.queue.push(now + every, Event::Progress { device, task, epoch, stamp });

@@ -1,9 +1,9 @@
 //! Lists a task's facts in causal order, and adds losses that follow from missing facts.
 
 use super::super::handle::{AttemptReport, HistoryRow};
-use super::attempts::{attempts, is_late, released};
+use super::attempts::{attempts, holder, is_late, released};
 use crate::observe::states::OpenAttempt;
-use rc_scheduler::{Close, Closed, DeviceId, Epoch, Fact, Record, Settled, State, Verdict};
+use rc_scheduler::{Close, Closed, DeviceId, Epoch, Fact, Outcome, Record, Reopened, Settled, State, Verdict};
 
 /// All facts, in causal order as far as they show it.
 pub(crate) fn history(record: &Record) -> Vec<HistoryRow> {
@@ -11,6 +11,11 @@ pub(crate) fn history(record: &Record) -> Vec<HistoryRow> {
     let mut facts: Vec<_> = record.facts().collect();
     let rounds = Rounds::of(&facts);
     facts.sort_by_key(|fact| (rounds.place(fact), fact.key()));
+    // Several devices may have replaced the same result.
+    facts.dedup_by(|one, other| match (one, other) {
+        (Fact::Reopened(one), Fact::Reopened(other)) => one.epoch == other.epoch && overtakes(one, record),
+        _ => false,
+    });
     let mut rows: Vec<_> = facts.iter().map(|fact| (rounds.place(fact), row(fact, record, &state))).collect();
     let lost = attempts(record, &state, None).into_iter().filter(|attempt| attempt.outcome == OpenAttempt::Lost.word());
     rows.extend(lost.map(|attempt| (rounds.end(attempt.epoch, None), loss(&attempt))));
@@ -23,6 +28,12 @@ pub(crate) fn history(record: &Record) -> Vec<HistoryRow> {
         HistoryRow { attempt: lease.map(|lease| lease.attempt), ..row }
     };
     rows.into_iter().map(|(_, row)| with_attempt(row)).collect()
+}
+
+/// Whether a round began because a later attempt overtook a result, and not because somebody retried the task.
+fn overtakes(reopened: &Reopened, record: &Record) -> bool {
+    record.outcome(reopened.epoch).is_some_and(Outcome::is_ok)
+        && record.resolve().fence.is_some_and(|lease| lease.epoch > reopened.epoch)
 }
 
 /// The row for a lost attempt, which is known only because its end is missing.
@@ -144,6 +155,11 @@ fn row(fact: &Fact, record: &Record, state: &State<'_>) -> HistoryRow {
             ("closed", Some(f.by), Some(f.epoch), text, is_late(f, state))
         }
         Fact::CancelAsked(f) => ("cancel_asked", Some(f.by), None, String::new(), false),
+        // The new round has displaced the decision itself.
+        Fact::Reopened(f) if overtakes(f, record) => {
+            let text = "completed, but a later attempt counts".to_owned();
+            ("settled", holder(record, f.epoch), Some(f.epoch), text, true)
+        }
         Fact::Reopened(f) => ("reopened", Some(f.by), None, format!("round {}", f.round), false),
         Fact::DepDone(f) => ("dep_done", Some(f.by), None, format!("{} {}", f.dep, f.status), false),
         Fact::Settled(f) => {

@@ -1,0 +1,64 @@
+//! Orders the attempts of a task by their fencing tokens, as a resource that checks them does (rules 24, 24f). Decides
+//! only what a device writes: the meaning of written facts is the same in every version.
+
+use super::{Close, Closed, DeviceFault, Fact, Leased, Record, Released, keep};
+use crate::id::Epoch;
+use crate::task::TaskSpec;
+
+impl Record {
+    /// The lease whose successful outcome should become the result. With side effects, that is the newest attempt that
+    /// may have started: a resource has kept its writes, and refused those of the others.
+    pub(crate) fn result(&self, spec: &TaskSpec) -> Option<Epoch> {
+        let (lowest, _) = self.resolve().good?;
+        if !spec.side_effects {
+            return Some(lowest);
+        }
+        let newest = self.successes().max_by_key(|epoch| (self.token(*epoch), *epoch))?;
+        // The normal form would drop the outcome of a further attempt.
+        let is_last = self.successes().count() >= keep::OK_OUTCOMES;
+        (is_last || !self.may_be_overtaken(newest)).then_some(newest)
+    }
+
+    /// The leases with a successful outcome.
+    pub(crate) fn successes(&self) -> impl Iterator<Item = Epoch> {
+        self.facts().filter_map(|fact| match fact {
+            Fact::Closed(Closed { epoch, close: Close::Finished(outcome), .. }) if outcome.is_ok() => Some(*epoch),
+            _ => None,
+        })
+    }
+
+    /// Whether the attempt under one lease has a higher token than that under another.
+    pub(crate) fn is_newer(&self, epoch: Epoch, than: Epoch) -> bool {
+        epoch != than && self.token(epoch) > self.token(than)
+    }
+
+    /// Whether a newer attempt than that under this lease may have started.
+    pub(crate) fn may_be_overtaken(&self, epoch: Epoch) -> bool {
+        self.leases().any(|lease| {
+            self.is_newer(lease.epoch, epoch)
+                && self.close_of(lease).is_none_or(|close| match close {
+                    Close::Finished(outcome) => outcome.device_fault() != Some(DeviceFault::Unable),
+                    Close::Released(why) => !matches!(why, Released::Refused { .. } | Released::Stale),
+                })
+        })
+    }
+
+    /// The token of the attempt under a lease. An attempt that goes on under later leases (rule 27) keeps the epoch with
+    /// which it started.
+    fn token(&self, epoch: Epoch) -> Epoch {
+        let Some(lease) = self.leases().find(|lease| lease.epoch == epoch) else { return epoch };
+        let earlier = self.leases().filter(|earlier| lease.continues(earlier) && self.close_of(earlier).is_none());
+        earlier.map(|earlier| earlier.epoch).min().unwrap_or(epoch)
+    }
+
+    fn leases(&self) -> impl Iterator<Item = &Leased> {
+        self.facts().filter_map(|fact| if let Fact::Leased(lease) = fact { Some(lease) } else { None })
+    }
+
+    fn close_of(&self, lease: &Leased) -> Option<&Close> {
+        self.facts().find_map(|fact| match fact {
+            Fact::Closed(closed) if closed.epoch == lease.epoch => Some(&closed.close),
+            _ => None,
+        })
+    }
+}
