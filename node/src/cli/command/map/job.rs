@@ -108,6 +108,8 @@ struct Job<'a> {
     layout: Layout,
     turn: Turn<'a>,
     given: Vec<GivenFile>,
+    /// The blobs that it still uses.
+    held: Vec<String>,
     notices: Vec<Notice>,
 }
 
@@ -123,16 +125,15 @@ impl Work {
         let ordered = layout.named.iter().filter(|named| named.access != Access::Appends);
         let turn = self.turns.enter(number, ordered.map(|named| named.path.clone()).collect());
         let (name, given, notices) = (typed.to_string_lossy().into_owned(), Vec::new(), Vec::new());
-        let mut job = Job { work: self, client, number, name, layout, turn, given, notices };
+        let mut job = Job { work: self, client, number, name, layout, turn, given, held: Vec::new(), notices };
         job.note_differences(typed);
         let mut again = 0;
         let mut finished = loop {
             job.turn.wait_to_start(job.layout.file()).await;
             let end = job.run_once().await;
             self.tasks.borrow_mut().remove(&number);
-            for sent in job.given.drain(..).filter_map(|given| given.sent) {
-                self.uploads.put_back(job.client, &sent.blob).await;
-            }
+            self.uploads.put_back(job.client, job.held.drain(..)).await;
+            job.given.clear();
             match end? {
                 RunEnd::Finished(finished) => break *finished,
                 RunEnd::Again(why) if again == AGAIN_MAX => break Finished::failed(why),
@@ -238,6 +239,7 @@ impl Job<'_> {
                 },
             }
         };
+        self.held.push(blob.clone());
         given.sent = Some(SentFile { blob, ..SentFile::new(self.layout.there(&given.named.path), &source, &about) });
         self.given.push(given);
         Ok(Ok(about.len()))
@@ -300,6 +302,7 @@ impl Job<'_> {
         {
             return Err(error.clone());
         }
+        work.uploads.put_back(self.client, self.held.drain(..)).await;
         for blob in left.blobs() {
             work.uploads.release(self.client, blob).await;
         }
@@ -316,7 +319,7 @@ impl Job<'_> {
         let written: HashSet<_> = arrivals.iter().map(|arrival| arrival.path.as_path()).collect();
         self.turn.wait_for(|path| written.contains(path)).await;
         let has_output = output.as_ref().is_some_and(|output| output.bytes() > 0) && !work.command.watches;
-        // Nothing is awaited from here on, so neither a signal nor another file comes between results and journal.
+        // Nothing is awaited from here on, so no signal and no other file comes between results, journal and notices.
         let notices = match commit.write(arrivals, &left, has_output.then(|| task.clone()))? {
             Committed::Stale(path) => {
                 work.turns.contend(&path);

@@ -54,20 +54,20 @@ impl Uploads {
         }
         let blob = self.store(place, file, about).await?;
         if let Some((_, older, _)) = common.insert(path.to_owned(), (snapshot, self.hold(&blob), Instant::now())) {
-            self.put_back(client, &older).await;
+            self.put_back(client, [older]).await;
         }
         Ok(blob)
     }
 
-    /// Ends one use of a blob.
-    pub(super) async fn put_back(&self, client: &mut Client, blob: &str) {
-        {
-            let mut users = self.users.borrow_mut();
-            if let Some(count @ 2..) = users.remove(blob) {
-                users.insert(blob.to_owned(), count - 1);
+    /// Ends one use of each blob.
+    pub(super) async fn put_back(&self, client: &mut Client, blobs: impl IntoIterator<Item = String>) {
+        for blob in blobs {
+            let count = self.users.borrow_mut().remove(&blob);
+            match count {
+                Some(count @ 2..) => drop(self.users.borrow_mut().insert(blob, count - 1)),
+                _ => self.release(client, &blob).await,
             }
         }
-        self.release(client, blob).await;
     }
 
     /// Tells the node that a blob is not needed, unless it is in use. It goes by itself, only later, if that fails.
