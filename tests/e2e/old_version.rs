@@ -75,3 +75,23 @@ fn an_old_device_reads_that_a_task_failed_because_its_device_left() {
     assert_eq!(trio.nodes[2].say(&["leave"]).code, 0);
     crate::departures::fails_for_cellar(&trio.nodes[1], &id);
 }
+
+#[test]
+#[ignore = "needs the program of the first release, which `.ci/run all` builds"]
+fn files_travel_to_an_older_device_and_back() {
+    let old = PathBuf::from(std::env::var_os("RC_OLD_NODE").expect("RC_OLD_NODE names the program"));
+    let trio = Trio::start_with(&["--allow", "command"], |node| {
+        if node.name == "barn" {
+            node.program.clone_from(&old);
+        }
+    });
+    let here = tempfile::tempdir().expect("a temporary directory");
+    let script = "mkdir in out; echo 1 > in/a; echo 2 > in/$(printf '\\351'); echo 0 > all
+        rc-node map --only-device barn -j1 'cat {} >> all; sed -i s/^/x/ {}' in/a
+        rc-node map --only-device barn --out out/ 'cp {} out/{#}' in/[!a]
+        rc-node exec --only-device barn --in all --out sum -- sh -c 'wc -l < all > sum'
+        cat all in/a out/* sum";
+    let said = crate::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
+    assert_eq!((said.code, &*said.out), (0, "0\n1\nx1\n2\n2\n"), "{said:?}");
+    assert!(said.err.contains("barn runs an older version"), "{said:?}");
+}

@@ -9,9 +9,10 @@ fn map_finishes_on_the_one_device_that_has_the_program() {
     lan.hosts[..2].iter().for_each(|host| host.hide("tac"));
     lan.hosts[1..].iter().for_each(|host| host.hide("nl"));
     laptop.run("mkdir in out; for n in $(seq 12); do seq $n > in/$n; done");
-    // Alone, at the start of a pipeline, and with its complaint hidden.
-    for line in ["tac {} > out/{/}", "tac {} | cat > out/{/}", "tac {} > out/{/} 2>/dev/null"] {
-        laptop.run(&format!("rm -f out/*; rc-node map '{line}' in/*"));
+    laptop.write("run.sh", "tac $1\ntrue\n");
+    // Alone, at the start of a pipeline, with its complaint hidden, and in a script that goes on without it.
+    for line in ["tac {}", "tac {} | cat", "tac {} 2>/dev/null", "sh run.sh {}"] {
+        laptop.run(&format!("rm -f out/*; rc-node map '{line} > out/{{/}}' in/*"));
         assert_eq!(laptop.run("cat out/* | wc -l; head -n 1 out/12"), "78\n12", "{line}");
     }
     assert_eq!(laptop.run("rc-node map 'nl {} | wc -l' in/3"), "3", "the others are not shunned for all commands");

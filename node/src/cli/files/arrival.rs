@@ -60,7 +60,7 @@ impl Arrival {
     pub(in crate::cli) fn is_as_sent(&self, sent: &SentFile) -> bool {
         // An older device tells only the content, and whether it is a program.
         let is_program = self.attributes.mode.is_some_and(|mode| mode & 0o100 != 0);
-        let looks_so = self.device_mode.is_none() && self.content.blob == sent.blob && is_program == sent.executable;
+        let looks_so = self.device_mode.is_none() && self.content.blob == sent.blob && (sent.executable || !is_program);
         self.is_unchanged || looks_so
     }
 

@@ -48,7 +48,8 @@ impl SentFile {
     }
 }
 
-/// The path in `in` of the file at this place of the list, if `in` cannot hold its own. Older devices put it there.
+/// The name in `in` of the file at this place of the list, if `in` cannot hold its path. Older devices leave it under
+/// this name, in the first directory of its path.
 pub(in crate::cli) fn stand_in(at: usize) -> String {
     format!("rc-input-{at}")
 }
@@ -91,7 +92,8 @@ pub(in crate::cli) fn list_files(
     let mut details = InputDetails { umask: Some(system::umask()), directories, ..InputDetails::default() };
     let mut listed = Vec::new();
     for (at, file) in files.iter().enumerate() {
-        let path = file.listed_name().map_or_else(|| stand_in(at), str::to_owned);
+        let top = || file.name.to_string().split_inclusive('/').next().unwrap_or_default().to_owned();
+        let path = file.listed_name().map_or_else(|| top() + &stand_in(at), str::to_owned);
         listed.push(json!({ "path": path, "blob": file.blob, "executable": file.executable }));
         let path = file.listed_name().is_none().then(|| file.name.clone());
         details.files.push(FileDetails { path, ..file.details.clone() });

@@ -49,7 +49,7 @@ use crate::running::sandbox::{
 };
 use files::Inputs;
 use output::Feed;
-use payload::{CommandPayload, Input};
+use payload::{CommandPayload, Input, InputFile};
 use software::Software;
 pub(crate) use software::is_closed;
 use supervise::{Why, supervise};
@@ -300,7 +300,7 @@ impl Command {
                     }
                     TaskError::task(format!("the command was killed by signal {signal}"))
                 }
-                None => match exit_error(ctx, &payload.argv, code, &stderr.text()) {
+                None => match exit_error(ctx, &payload.argv, &payload.input_files, code, &stderr.text()).await {
                     Some(error) => error,
                     None => return Ok(result),
                 },
@@ -327,9 +327,15 @@ impl Command {
 }
 
 /// The error of a command that has exited with this code, if any. Notes whether the device is at fault.
-fn exit_error(ctx: &TaskContext, argv: &[String], code: i32, stderr: &str) -> Option<TaskError> {
+async fn exit_error(
+    ctx: &TaskContext,
+    argv: &[String],
+    files: &[InputFile],
+    code: i32,
+    stderr: &str,
+) -> Option<TaskError> {
     let mut message = format!("the command exited with code {code}");
-    match missing::lacked(argv, code, stderr) {
+    match missing::lacked(argv, &missing::reporting_scripts(ctx, files, stderr).await, code, stderr) {
         None if code == 0 => return None,
         // A shell reports in this way that a program below it was killed, as systems do to free memory.
         _ if code == 128 + libc::SIGKILL => ctx.set_device_fault(Some(DeviceFault::Killed)),

@@ -236,7 +236,7 @@ impl Layout {
         }
         for (at, file) in sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none()) {
             script.push_str(&assignment("rc_file", &file.name.0));
-            script.push_str(&format!("[ ! -e ../{0} ] || mv ../{0} \"../$rc_file\" || exit 125\n", stand_in(at)));
+            script.push_str(&format!("[ ! -e {0} ] || mv {0} \"../$rc_file\" || exit 125\n", stand_in(at)));
         }
         if self.here != self.base {
             script.push_str(&format!("cd ./{} || exit 125\n", quoted(&self.below_base(&self.here))));
