@@ -56,6 +56,8 @@ impl Duty {
 
 /// Pause before the next lease after one that ended without the task's fault, multiplied by the number of such ends.
 const LOSS_PAUSE: Span = Span::from_ms(250);
+/// Pause before a task looks for its data again although no device has returned: a user may have stored it anew.
+const DATA_PAUSE: Span = Span::from_secs(3_600);
 /// This many such ends cost no pause.
 const LOSSES_FREE: u32 = 2;
 
@@ -282,8 +284,18 @@ impl Case<'_> {
     fn after_release(&self, lease: &Leased, closed: &Closed) -> Duty {
         match &closed.close {
             Close::Released(why) if why.is_free() => Duty::Lease,
+            Close::Finished(outcome) if outcome.waits_for_data() => self.after_data_wait(outcome),
             _ => self.after_loss(lease, Some(self.entry.seen().end())),
         }
+    }
+
+    /// Leases the task again when a device that may have its data is back or has left for good (rule 31g). The pause
+    /// keeps leases rare while the holder cannot reach a device that this one hears.
+    fn after_data_wait(&self, outcome: &Outcome) -> Duty {
+        let is_away =
+            |device| device != self.env.me() && !self.peers.is_up(device) && !self.peers.members().has_left(device);
+        let pause = if outcome.data_on().all(is_away) { DATA_PAUSE } else { self.env.config().dead };
+        self.lease_from(self.entry.seen().end() + pause)
     }
 
     fn after_failure(&self, lease: &Leased, closed: &Closed, outcome: &Outcome) -> Duty {
@@ -316,7 +328,9 @@ impl Case<'_> {
             return End::Over;
         }
         let now = self.env.now();
-        let overrun_of = |since: Mono| since + self.entry.spec().timeout + self.env.config().overrun;
+        // The time in which the holder transfers data does not count (rule 31c).
+        let transfer = self.entry.seen().transfer();
+        let overrun_of = |since: Mono| since.max(transfer) + self.entry.spec().timeout + self.env.config().overrun;
         let overrun = overrun_of(seen);
         let over = if lease.to == self.env.me() {
             match self.holder.runs().get(self.task) {

@@ -56,6 +56,7 @@ impl Scheduler {
                 _ if handed_over.is_some() => (last.attempt, last.losses.saturating_add(handed_over.unwrap_or(0))),
                 // The attempt failed, or its copy, or both.
                 _ if state.failure().is_some() => (last.attempt.saturating_add(1), last.losses),
+                _ if state.data_wait().is_some() => (last.attempt, last.losses),
                 Some(Close::Released(why)) if why.is_free() => (last.attempt, last.losses),
                 _ => (last.attempt, last.losses.saturating_add(1)),
             };

@@ -12,7 +12,7 @@ use crate::store::{LiveState, Store};
 /// The progress of a running attempt, if this device holds or granted it.
 pub(crate) fn progress(store: &Store, holder: &Holder, task: TaskId) -> Option<LiveState> {
     if let Some(run) = holder.runs().get(task) {
-        return run.started_wall_ms.is_some().then(|| run.live(task).into());
+        return (run.started_wall_ms.is_some() || !run.text.is_empty()).then(|| run.live(task).into());
     }
     store.get(task).and_then(|entry| entry.live().cloned())
 }
@@ -42,7 +42,9 @@ pub(crate) fn handle_live(
     if first || copy {
         let (task, epoch, percent, text) = (live.task, live.epoch, live.percent, live.text.clone());
         let has_started = live.started_wall_ms.is_some();
-        let was = entry.report(live.into());
+        let live = live.into();
+        entry.note_transfer(&live, env.now());
+        let was = entry.report(live);
         let begins = has_started && was.as_ref().is_none_or(|was| was.started_wall_ms.is_none());
         let (said, words) = was.map_or_else(Default::default, |was| (was.percent, was.text));
         if begins {

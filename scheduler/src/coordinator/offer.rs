@@ -98,6 +98,7 @@ pub(super) fn past(env: &Environment, peers: &Peers, record: &Record) -> Past {
     for fact in record.facts() {
         let Fact::Closed(closed) = fact else { continue };
         match &closed.close {
+            Close::Finished(outcome) if outcome.waits_for_data() => {}
             Close::Finished(outcome) if !outcome.is_ok() => _ = past.blamed.insert(closed.by),
             Close::Released(Released::Refused { record_sequence, .. }) => {
                 past.refused.push((closed.by, closed.by_inc, *record_sequence));

@@ -285,6 +285,9 @@ impl Scheduler {
         match event {
             AttemptEvent::Started => {
                 run.started_wall_ms = Some(self.env.wall_ms());
+                // Peers may have been told of a transfer.
+                run.text.clear();
+                run.live_told.clear();
                 if self.store.get(task).is_some_and(|entry| entry.spec().speculative) {
                     // From now on it may become a straggler.
                     self.agenda.recheck(task);
@@ -295,6 +298,9 @@ impl Scheduler {
                 run.percent = percent;
                 run.text.clone_from(&text);
                 run.live_told.clear();
+                if let Some(entry) = self.store.get_mut(task) {
+                    entry.note_transfer(&run.live(task).into(), self.env.now());
+                }
                 self.agenda.notify(Event::Progress { task, epoch, percent, text });
             }
             AttemptEvent::Ended(outcome) => {
@@ -317,7 +323,7 @@ impl Scheduler {
         if let Some(entry) = self.store.get(task) {
             let task_type = &entry.spec().task_type;
             // A device that fails at once is not a fast one.
-            if stopped.is_none() && outcome.device_fault().is_none() {
+            if stopped.is_none() && outcome.is_measurement() {
                 self.coordinator.learn_run(task_type, me, outcome.run, ok);
                 self.holder.credits.completed(self.env.now());
             }

@@ -1,10 +1,13 @@
-//! Marks failures that are the device's fault and not the task's (rule 24c), and those that no retry can mend, because
-//! the task exceeded a limit of its own (rule 24d).
+//! Marks failures that are the device's fault and not the task's (rule 24c), those that no retry can mend, because the
+//! task exceeded a limit of its own (rule 24d), and attempts whose data is on a device that is away (rule 31g).
 //!
 //! The mark is the last field of the outcome's body. Versions without it store the body, pass it on, and treat the
 //! failure by its class alone.
 
 use super::Outcome;
+use crate::id::DeviceId;
+use alloc::format;
+use alloc::string::ToString;
 use alloc::vec::Vec;
 
 /// How a device failed a task that may succeed elsewhere.
@@ -28,6 +31,8 @@ impl DeviceFault {
 }
 
 const OWN_LIMIT: &[u8] = b"\"own_limit\":true}";
+/// The name of the field that lists devices in one string, separated by commas.
+const DATA_ON: &str = "\"data_on\":";
 
 impl Outcome {
     /// Whether the device failed the task, and how.
@@ -55,12 +60,40 @@ impl Outcome {
         if self.is_over_own_limit() { self } else { self.marked(OWN_LIMIT) }
     }
 
+    /// Whether the attempt did not start because its data may be on a device that is away. This is no failure.
+    #[must_use]
+    pub fn waits_for_data(&self) -> bool {
+        self.data_on().next().is_some()
+    }
+
+    /// The devices that may have the data for which the task waits.
+    pub fn data_on(&self) -> impl Iterator<Item = DeviceId> {
+        let list = self.body.strip_suffix(b"\"}").filter(|_| !self.is_ok()).and_then(|body| {
+            let quote = body.iter().rposition(|byte| *byte == b'"')?;
+            body[..quote].ends_with(DATA_ON.as_bytes()).then(|| core::str::from_utf8(&body[quote + 1..]).ok())?
+        });
+        list.unwrap_or_default().split(',').filter_map(|device| device.parse().ok())
+    }
+
+    /// The same failure, marked as a wait for data that one of these devices may have.
+    #[must_use]
+    pub fn with_data_on(self, devices: &[DeviceId]) -> Self {
+        let list: Vec<_> = devices.iter().map(ToString::to_string).collect();
+        self.marked(format!("{DATA_ON}\"{}\"}}", list.join(",")).as_bytes())
+    }
+
+    /// Whether the outcome says something about run times and about the speed of its device.
+    pub(crate) fn is_measurement(&self) -> bool {
+        self.device_fault().is_none() && !self.waits_for_data()
+    }
+
     /// The same outcome without its body, but with its mark.
     pub(crate) fn without_body(&self) -> Self {
         let short = Self { error: self.error.clone(), body: b"{}".as_slice().into(), ..*self };
         match self.device_fault() {
             Some(fault) => short.with_device_fault(fault),
             None if self.is_over_own_limit() => short.with_own_limit(),
+            None if self.waits_for_data() => short.with_data_on(&self.data_on().collect::<Vec<_>>()),
             None => short,
         }
     }
@@ -104,6 +137,11 @@ mod tests {
             assert_eq!(outcome.clone().with_device_fault(DeviceFault::Unable), outcome, "the first mark stays");
             assert_eq!(Outcome { error: None, ..outcome }.device_fault(), None, "a success is nobody's fault");
         }
+        let away = [DeviceId([1; 16]), DeviceId([2; 16])];
+        let waits = failed("{\"result\":null}").with_data_on(&away);
+        assert!(waits.data_on().eq(away) && waits.without_body().data_on().eq(away));
+        let quoted = core::str::from_utf8(&waits.body).unwrap();
+        assert!(!failed(&format!("{{\"result\":{quoted}}}")).waits_for_data(), "a task's own result is no mark");
         let limited = failed("{\"result\":{}}").with_own_limit();
         assert_eq!(&*limited.body, b"{\"result\":{},\"own_limit\":true}");
         assert!(limited.is_over_own_limit() && limited.device_fault().is_none());

@@ -289,9 +289,18 @@ impl<'a> State<'a> {
     #[must_use]
     pub fn failure(&self) -> Option<(&'a Closed, &'a Outcome)> {
         [self.closed, self.copy_closed].into_iter().flatten().find_map(|closed| match &closed.close {
-            Close::Finished(outcome) if !outcome.is_ok() => Some((closed, outcome)),
+            Close::Finished(outcome) if !outcome.is_ok() && !outcome.waits_for_data() => Some((closed, outcome)),
             _ => None,
         })
+    }
+
+    /// The end of the current lease, if its holder could not get the task's data (rule 31g).
+    #[must_use]
+    pub fn data_wait(&self) -> Option<&'a Outcome> {
+        match &self.closed?.close {
+            Close::Finished(outcome) if outcome.waits_for_data() => Some(outcome),
+            _ => None,
+        }
     }
 
     /// The task's status. Facts do not say whether a leased task has started: `Assigned` covers both.

@@ -129,7 +129,7 @@ impl Scheduler {
                     let Self { env, store, agenda, coordinator, .. } = self;
                     coordinator.learn_fault(env, store, agenda, task, closed.by, outcome);
                     if closed.by != self.env.me()
-                        && outcome.device_fault().is_none()
+                        && outcome.is_measurement()
                         && let Some(entry) = self.store.get(task)
                     {
                         self.coordinator.learn_run(&entry.spec().task_type, closed.by, outcome.run, outcome.is_ok());

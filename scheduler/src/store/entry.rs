@@ -61,6 +61,14 @@ pub struct LiveState {
     pub text: String,
 }
 
+impl LiveState {
+    /// The text, if it describes a transfer of the attempt's data (rule 31c). Tasks themselves report a percentage.
+    #[must_use]
+    pub fn transfer(&self) -> Option<&str> {
+        (self.percent.is_none() && !self.text.is_empty()).then_some(&self.text)
+    }
+}
+
 impl From<Live> for LiveState {
     fn from(live: Live) -> Self {
         Self { epoch: live.epoch, started_wall_ms: live.started_wall_ms, percent: live.percent, text: live.text }
@@ -182,6 +190,13 @@ impl Entry {
     /// Notes that the holder of a lease reports that the attempt runs; returns whether that is news.
     pub(crate) fn note_running(&mut self, epoch: Epoch, now: Mono) -> bool {
         self.seen.note_running(epoch, now)
+    }
+
+    /// Notes a holder's report if it is about a transfer.
+    pub(crate) fn note_transfer(&mut self, live: &LiveState, now: Mono) {
+        if live.transfer().is_some() {
+            self.seen.note_transfer(now);
+        }
     }
 
     /// Whether the holder of this lease has reported that the attempt runs.

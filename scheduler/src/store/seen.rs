@@ -25,6 +25,7 @@ impl<T: PartialEq> First<T> {
 pub(crate) struct Seen {
     record: Mono,
     change: Mono,
+    transfer: Mono,
     lease: First<Epoch>,
     closed: First<Epoch>,
     copy: First<Epoch>,
@@ -40,6 +41,7 @@ impl Seen {
         Self {
             record: now,
             change: now,
+            transfer: Mono(0),
             lease: none,
             closed: none,
             copy: none,
@@ -69,6 +71,16 @@ impl Seen {
         let is_news = self.running.value != epoch;
         self.running.see(epoch, now);
         is_news
+    }
+
+    /// Notes that a holder reports a transfer of the task's data.
+    pub(super) const fn note_transfer(&mut self, now: Mono) {
+        self.transfer = now;
+    }
+
+    /// When a holder last reported a transfer; zero if none did.
+    pub(crate) const fn transfer(&self) -> Mono {
+        self.transfer
     }
 
     /// When this device first had the record.

@@ -53,6 +53,7 @@ pub mod the_longest_tasks_of_a_batch_start_first;
 pub mod the_phrase_has_the_last_word;
 pub mod the_result_is_what_a_fenced_resource_keeps;
 pub mod urgent_tasks_are_not_passed_over;
+pub mod waiting_for_data_costs_nothing;
 pub mod what_a_revoked_device_held_ends_elsewhere;
 pub mod without_faults_every_task_starts_once;
 

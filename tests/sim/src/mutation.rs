@@ -25,6 +25,7 @@
 
 mod acting;
 mod crashes;
+mod data;
 mod facts;
 mod flows;
 mod hearing;
@@ -104,6 +105,7 @@ pub fn all() -> Vec<Mutation> {
         rights::ALL,
         schedules::ALL,
         neighbours::ALL,
+        data::ALL,
     ]
     .concat()
 }

@@ -134,6 +134,7 @@ fn live(world: &mut World) {
     );
     require(world, "batch_reports_are_true", invariants::batch_reports_are_true::answers);
     require(world, "reclaiming_devices_changes_no_result", invariants::reclaiming_devices_changes_no_result::check);
+    require(world, "waiting_for_data_costs_nothing", invariants::waiting_for_data_costs_nothing::check);
     require(world, "without_faults_every_task_starts_once", invariants::without_faults_every_task_starts_once::check);
     require(
         world,

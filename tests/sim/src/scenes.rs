@@ -153,6 +153,11 @@ pub const ALL: &[Scene] = &[
         draw: faults::a_device_without_the_program,
     },
     Scene {
+        name: "data-that-is-away",
+        about: "the only device with the data of some tasks is off for minutes, and then sends it slowly",
+        draw: faults::data_that_is_away,
+    },
+    Scene {
         name: "a-full-disk-under-running-tasks",
         about: "one device's disk is full while it runs tasks of others, which must end elsewhere",
         draw: faults::a_full_disk_under_running_tasks,

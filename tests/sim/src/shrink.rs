@@ -150,6 +150,7 @@ fn without_device(scenario: &Scenario, gone: usize) -> Option<Scenario> {
         script.twice = script.twice.filter(|(device, _)| *device != gone).map(|(device, at)| (moved(device), at));
         script.slow_on = script.slow_on.filter(|device| *device != gone).map(moved);
         script.fails_on = script.fails_on.filter(|device| *device != gone).map(moved);
+        script.data_on = script.data_on.filter(|device| *device != gone).map(moved);
         script.unable_on = script.unable_on.filter(|device| *device != gone).map(moved);
         script.spec.requirements.only_devices.remove(&name);
         script.spec.requirements.exclude_devices.remove(&name);

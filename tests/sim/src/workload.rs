@@ -66,6 +66,12 @@ pub struct Script {
     /// The device that cannot run it and reports that this is its own fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unable_on: Option<usize>,
+    /// The only device that has its data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_on: Option<usize>,
+    /// The time that another device needs to fetch this data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transfer: Option<Micros>,
     /// Requests for a report of the batch, each with the time after the reply to the submit and the device asked. If
     /// there are any, the scripts submitted together form a batch.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -80,6 +86,9 @@ pub struct Script {
 pub fn batch_of(first: usize) -> BatchId {
     BatchId((first as u128 + 1).to_be_bytes())
 }
+
+/// The interval at which an attempt reports the transfer of its data.
+pub const TRANSFER_REPORT: Micros = 5 * SECOND;
 
 /// See [`Script::slow_on`].
 pub const SLOWER: Micros = 100;

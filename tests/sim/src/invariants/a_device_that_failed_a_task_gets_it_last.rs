@@ -41,7 +41,9 @@ pub fn check(world: &World, granter: usize, task: TaskId, epoch: Epoch) -> Broke
 /// Whether the device failed the task, or held it in an earlier incarnation and never reported its end.
 fn is_to_blame(record: &Record, device: DeviceId, life: Incarnation) -> bool {
     record.facts().any(|fact| match fact {
-        Fact::Closed(Closed { by, close: Close::Finished(end), .. }) => *by == device && !end.is_ok(),
+        Fact::Closed(Closed { by, close: Close::Finished(end), .. }) => {
+            *by == device && !end.is_ok() && !end.waits_for_data()
+        }
         Fact::Leased(lease) if lease.to == device && lease.to_inc.boots < life.boots => {
             let end = record.facts().find_map(|fact| match fact {
                 Fact::Closed(end) if end.epoch == lease.epoch && (end.by, end.by_inc) == (device, lease.to_inc) => {

@@ -1,4 +1,5 @@
-//! Draws runs in which a device cannot run some tasks, although everything about it says that it can.
+//! Draws runs in which a device cannot run some tasks, although everything about it says that it can, or lacks
+//! their data.
 
 use super::{brief, put, stage_with};
 use crate::class::Class;
@@ -25,6 +26,28 @@ pub(super) fn a_device_without_the_program(seed: u64) -> Scenario {
         // Both types run everywhere else.
         script.unable_on = (script.spec.task_type == "sleep").then_some(lacks);
     }
+    scenario
+}
+
+pub(super) fn data_that_is_away(seed: u64) -> Scenario {
+    let devices = 2 + seed as usize % 3;
+    let plan = Plan { devices: Some(devices), tasks: Some(6), seconds: 360, ..Plan::of_seed(seed) };
+    let (mut scenario, mut rng) = stage_with(seed, plan.with_class(Class::CrashOne));
+    let source = rng.index(devices);
+    for (number, script) in scenario.scripts.values_mut().enumerate() {
+        brief(script, (source + 1 + rng.index(devices - 1)) % devices, &mut rng);
+        script.spec.requirements = Requirements::default();
+        (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
+        script.spec.retry.max_retries = 0;
+        script.at = CALM_BEFORE + rng.between(10 * SECOND, 20 * SECOND);
+        script.data_on = Some(source);
+        // Longer than its timeout and the slack on it.
+        script.transfer = (number < 2).then(|| rng.between(40 * SECOND, 60 * SECOND));
+    }
+    let back = CALM_BEFORE + rng.between(60 * SECOND, 200 * SECOND);
+    put(&mut scenario, CALM_BEFORE, Fault::PowerOff(source, 0));
+    put(&mut scenario, back, Fault::Boot(source));
+    scenario.told_by = Some(back + 150 * SECOND);
     scenario
 }
 

@@ -5,7 +5,7 @@ use super::executor::Stage;
 use super::{TICK_LATE_MAX, World};
 use crate::clock::{MS, SECOND};
 use crate::invariants;
-use crate::workload::Plot;
+use crate::workload::{Plot, TRANSFER_REPORT};
 use rc_scheduler::{AttemptEvent, Effect, Epoch, ErrorClass, Input, Outcome, Output, TaskId};
 
 impl World {
@@ -181,10 +181,14 @@ impl World {
 
     fn progress(&mut self, device: usize, task: TaskId, epoch: Epoch, stamp: u64) {
         let Some(run) = self.devices[device].executor.runs.get(&(task, epoch)) else { return };
-        if run.stamp != stamp || run.stage != Stage::Running {
+        if run.stamp != stamp || run.stage == Stage::Stopping {
             return;
         }
-        if let Some(every) = self.scripts[run.script].progress_every {
+        if run.stage == Stage::Starting {
+            self.queue.push(self.now + TRANSFER_REPORT, Event::Progress { device, task, epoch, stamp });
+            let event = AttemptEvent::Progress { percent: None, text: "fetching".to_owned() };
+            self.feed(device, Input::Attempt { task, epoch, event });
+        } else if let Some(every) = self.scripts[run.script].progress_every {
             self.queue.push(self.now + every, Event::Progress { device, task, epoch, stamp });
             let done = (self.now - run.started).saturating_mul(100) / run.length.max(1);
             let event = AttemptEvent::Progress { percent: Some(done.min(100) as u8), text: format!("{done} of 100") };

@@ -7,7 +7,7 @@ use crate::clock::{MS, Micros, SECOND};
 use crate::fault::CALM_BEFORE;
 use crate::invariants::{self, a_short_silence_costs_no_work::SHORT_SILENCE};
 use crate::oracle::{Copied, Set, Started, Written};
-use crate::workload::{Plot, SLOWER, script_of};
+use crate::workload::{Plot, SLOWER, TRANSFER_REPORT, script_of};
 use rc_membership::Rights;
 use rc_scheduler::{
     Close, DeviceFault, DeviceRecord, Effect, Entry, Epoch, ErrorClass, Event as Notice, Fact, Grounds, Leased,
@@ -245,12 +245,17 @@ impl World {
         if is_unable {
             error = Some(ErrorClass::Task);
         }
+        let source = self.scripts[script].data_on.filter(|source| *source != device);
+        let away = source.filter(|source| self.devices[*source].core.is_none());
+        if away.is_some() {
+            error = Some(ErrorClass::Network);
+        }
         let wants = self.scripts[script].length;
         let mut length = self.dice.exec.between(wants / 10 * 8, wants);
         if self.scripts[script].slow_on == Some(device) {
             length *= SLOWER;
         }
-        if is_unable {
+        if is_unable || away.is_some() {
             length = MS;
         }
         let overrun = self.scripts[script].plot == Plot::Overrun;
@@ -266,7 +271,12 @@ impl World {
             length += deaf;
         }
         let stamp = self.stamp();
-        let at = self.now + self.dice.exec.skewed(100, 30 * MS);
+        let mut at = self.now + self.dice.exec.skewed(100, 30 * MS);
+        if let Some(transfer) = self.scripts[script].transfer.filter(|_| source.is_some() && away.is_none()) {
+            at += transfer;
+            let report = Event::Progress { device, task: start.task, epoch: start.epoch, stamp };
+            self.queue.push(self.now + TRANSFER_REPORT, report);
+        }
         let body = format!("{{\"on\":{device},\"epoch\":\"{}\"}}", start.epoch);
         let outcome = Outcome {
             error: error.map(|class| (class, "as the script says".to_owned())),
@@ -282,7 +292,11 @@ impl World {
             stamp,
             started: self.now,
             length,
-            outcome: if is_unable { outcome.with_device_fault(DeviceFault::Unable) } else { outcome },
+            outcome: match away {
+                Some(source) => outcome.with_data_on(&[self.devices[source].id]),
+                None if is_unable => outcome.with_device_fault(DeviceFault::Unable),
+                None => outcome,
+            },
             exclusive: start.spec.requirements.exclusive,
             side_effects: start.spec.side_effects,
             deaf,

@@ -1,0 +1,26 @@
+//! Mutations of the rules for tasks whose data is away or slow.
+
+use super::Place::Scene;
+use super::mutations;
+
+mutations! {
+    "waiting for data counts as a failure" breaks "31g" in Scene("data-that-is-away") => {
+        "record/resolve.rs": "&& !outcome.waits_for_data() =>" => "&& (MUTANT || !outcome.waits_for_data()) =>";
+    }
+
+    "waiting for data counts as a loss" breaks "31g" in Scene("data-that-is-away") => {
+        "coordinator/lease.rs": "_ if state.data_wait().is_some()" => "_ if !MUTANT && state.data_wait().is_some()";
+    }
+
+    "a task is leased again and again while its data is away" breaks "31g" in Scene("data-that-is-away") => {
+        "coordinator/duty.rs": "if outcome.data_on().all(is_away)" => "if !MUTANT && outcome.data_on().all(is_away)";
+    }
+
+    "a task goes on waiting when its data is back" breaks "31g" in Scene("data-that-is-away") => {
+        "coordinator/duty.rs": "{ self.env.config().dead };" => "{ if MUTANT { DATA_PAUSE } else { self.env.config().dead } };";
+    }
+
+    "the transfer of data counts towards the timeout" breaks "31c" in Scene("data-that-is-away") => {
+        "store/entry.rs": "if live.transfer().is_some()" => "if !MUTANT && live.transfer().is_some()";
+    }
+}
