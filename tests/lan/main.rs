@@ -26,6 +26,7 @@ mod relay;
 mod silence;
 mod soak;
 mod split;
+mod transfer;
 mod user_files;
 #[path = "../rig/wait.rs"]
 mod wait;

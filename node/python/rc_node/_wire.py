@@ -21,7 +21,7 @@ from ._errors import ConnectionLost, NoNode, RequestRefused
 T = TypeVar("T")
 Body = Union[bytes, IO[bytes], None]
 
-# The node answers all but waiting requests within 60 s, and those that move large data within 4 hours. A slow device
+# The node answers within 60 s, unless a request waits for a task or moves large data. A slow device
 # with many clients may take longer: then the client asks whether the node still answers at all, and goes on waiting.
 ANSWER_SECONDS = 90.0
 # How long a node may take to say that it lives.

@@ -4,7 +4,7 @@ use super::problem::{Code, LARGE_HINT, MANY_HINT, Problem};
 use crate::base::text::{self, NotText};
 use axum::body::{Body, BodyDataStream};
 use axum::http::{HeaderMap, header};
-use futures_util::StreamExt;
+use futures_util::{StreamExt, stream};
 use http_body_util::BodyExt;
 use std::time::Duration;
 
@@ -41,6 +41,15 @@ pub(super) async fn read(headers: &HeaderMap, mut body: Body, payload_bytes_max:
         }
     }
     decoded(bytes)
+}
+
+/// The same body, which fails when its client sends nothing for this long.
+pub(super) fn with_pauses_up_to(limit: Duration, body: Body) -> Body {
+    let parts = stream::unfold(body.into_data_stream(), move |mut rest| async move {
+        let part = tokio::time::timeout(limit, rest.next()).await;
+        Some((part.unwrap_or_else(|late| Some(Err(axum::Error::new(late))))?, rest))
+    });
+    Body::from_stream(parts.fuse())
 }
 
 /// The client has not sent all of the body.
@@ -97,6 +106,18 @@ mod tests {
     fn a_compressed_body_is_called_compressed() {
         let refused = decoded(vec![0x1f, 0x8b, 8, 0]).unwrap_err();
         assert_eq!(&*refused.detail, "`body`: this is compressed with gzip, not text");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_body_may_take_any_time_but_not_pause_for_long() {
+        for (pause, arrives) in [(9, true), (11, false)] {
+            let parts = stream::iter(0..5).then(move |_| async move {
+                tokio::time::sleep(Duration::from_secs(pause)).await;
+                Ok::<_, std::io::Error>("x")
+            });
+            let body = with_pauses_up_to(Duration::from_secs(10), Body::from_stream(parts));
+            assert_eq!(read(&HeaderMap::new(), body, 0).await.is_ok(), arrives);
+        }
     }
 
     #[tokio::test]

@@ -63,8 +63,8 @@ use std::time::Duration;
 /// Time limit for requests that do not wait for a task.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// Time limit for requests that transfer large data.
-const LARGE_TIME_MAX: Duration = Duration::from_secs(4 * 3600);
+/// Longest pause in the body of a request with large data; it may come from a slow pipe.
+const BODY_PAUSE_MAX: Duration = Duration::from_secs(4 * 3600);
 
 /// Defines routes for all sides: constants for clients, a function that returns the router for the server, and the rows
 /// that describe them. A row has a line about the route, the method and the path, and the handler with the types of its
@@ -211,7 +211,7 @@ routes! { patient:
     SIMULATE = post "/v1/simulate" simulate::simulate(; SimulateRequest) -> SimulateView;
 }
 
-// Large data takes long; if the body stops arriving, the connection ends.
+// Large data has no time limit: a transfer ends when it stops making progress.
 routes! { large:
     /// Submits a batch, as a whole or not at all.
     SUBMIT_BATCH = post "/v1/batches" batches::submit(submit::SubmitQuery; BatchRequest) -> BatchAccepted;
@@ -283,7 +283,7 @@ pub fn door_http<N: NodeApi>(app: App<N>, token: Token) -> Door<N> {
 /// The routes for every client that has the token.
 fn common<N: NodeApi>() -> Router<App<N>> {
     let quick = quick().layer(middleware::from_fn(in_time));
-    quick.merge(patient()).merge(large().layer(middleware::from_fn(in_long_time)))
+    quick.merge(patient()).merge(large().layer(middleware::map_request(limit_pauses)))
 }
 
 fn finish<N: NodeApi>(router: Router<App<N>>, app: App<N>) -> Door<N> {
@@ -302,8 +302,8 @@ async fn in_time(request: Request, next: Next) -> Result<Response, Problem> {
     within(REQUEST_TIME_MAX, next.run(request)).await
 }
 
-async fn in_long_time(request: Request, next: Next) -> Result<Response, Problem> {
-    within(LARGE_TIME_MAX, next.run(request)).await
+async fn limit_pauses(request: Request) -> Request {
+    request.map(|body| super::body::with_pauses_up_to(BODY_PAUSE_MAX, body))
 }
 
 async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, Problem> {

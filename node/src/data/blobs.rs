@@ -10,6 +10,7 @@ mod error;
 mod fetch;
 mod reader;
 mod refs;
+mod search;
 mod serve;
 mod service;
 mod store;
@@ -21,6 +22,7 @@ pub use error::BlobError;
 pub use reader::BlobReader;
 pub use refs::BodyBlobs;
 pub(crate) use refs::named_by;
+pub(crate) use search::FetchError;
 pub use service::{BlobStats, Blobs};
 pub(crate) use store::Pinned;
 pub use store::{BlobRow, StoreLimits, StoreUsage};
@@ -29,7 +31,8 @@ pub(crate) use wire::hear;
 
 use std::time::Duration;
 
-/// How long to wait for copies of this many bytes: 2 s plus the time they take at 1 MiB/s, at most 15 minutes.
+/// How long to wait for a device that is asked to copy this many bytes and does not fetch them: 2 s plus the time they
+/// take at 1 MiB/s, at most 15 minutes.
 #[must_use]
 pub fn copy_time(bytes: u64) -> Duration {
     Duration::from_secs((2 + (bytes >> 20)).min(900))

@@ -1,10 +1,10 @@
 //! Values with a meaning for tasks that the scheduler does not know: types of tasks that only store something, the
-//! names of the built-in types, the timeout that stands for none, and how a task is treated that is not
-//! kept for long.
+//! names of the built-in types, the timeout that stands for none, the blobs in a payload, and how a task is treated
+//! that is not kept for long.
 
 use super::handlers::BUILT_IN;
 use crate::base::text::mentions;
-use rc_scheduler::{Span, TaskSpec};
+use rc_scheduler::{BlobHash, Span, TaskSpec};
 use serde::Deserialize;
 
 /// The type of the open tasks that store names of modules.
@@ -74,6 +74,30 @@ struct Extra {
 #[must_use]
 pub fn keeps_files(spec: &TaskSpec) -> bool {
     serde_json::from_slice::<Extra>(&spec.extra).ok().and_then(|extra| extra.keep_files).unwrap_or(true)
+}
+
+/// The blobs that a built-in task type reads for this payload, whether the task names them or not. An invalid payload has
+/// none.
+#[must_use]
+pub(crate) fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Payload {
+        #[serde(rename = "in")]
+        files: Vec<Self>,
+        #[serde(alias = "stdin_blob", alias = "module")]
+        blob: Option<BlobHash>,
+    }
+    let may_have = match task_type {
+        "command" | "file_operation" => mentions(payload, b"blob\""),
+        "wasm" => true,
+        _ => false,
+    };
+    let payload: Payload = may_have.then(|| serde_json::from_slice(payload).ok()).flatten().unwrap_or_default();
+    let mut hashes: Vec<_> = payload.files.iter().filter_map(|file| file.blob).chain(payload.blob).collect();
+    hashes.sort_unstable();
+    hashes.dedup();
+    hashes
 }
 
 /// Whether the submitter of a task has announced that it follows the output.

@@ -133,7 +133,7 @@ impl ResultView {
             task_id: report.id.to_string(),
             task_type: report.spec.as_ref().map(|spec| spec.task_type.clone()),
             status: report.status.word().to_owned(),
-            disks: refs.disks.map_or(report.disks, |disks| disks.min(report.disks)),
+            disks: report.disks,
             result: body.result,
             error: error.map(|(class, message)| ErrorView { class: class.word().to_owned(), message: message.clone() }),
             device: report.device.map(|device| names.name(device)),

@@ -2,7 +2,7 @@
 
 use super::tasks::{TRACERESPONSE, patience, result_within};
 use super::wait::Unreported;
-use super::{LARGE_TIME_MAX, within};
+use super::{BODY_PAUSE_MAX, within};
 use crate::api::body;
 use crate::api::model::{AcceptedView, DeviceNames, Invalid, PlacementView, TaskRequest, TaskRequests, parse_tasks};
 use crate::api::node::NodeApi;
@@ -66,7 +66,7 @@ pub(super) async fn tasks<N: NodeApi>(
     let (Parts { headers, .. }, body) = request.into_parts();
     let (key, context) = (key(&headers)?, context(&headers));
     let body = body::read(&headers, body, app.payload_bytes_max());
-    let (mut requests, many) = match parse_tasks(&within(LARGE_TIME_MAX, body).await??)? {
+    let (mut requests, many) = match parse_tasks(&within(BODY_PAUSE_MAX, body).await??)? {
         TaskRequests::One(task) => (vec![*task], false),
         TaskRequests::Many(tasks) => (tasks, query.of_many().map(|_| true)?),
     };

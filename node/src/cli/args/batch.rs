@@ -139,7 +139,7 @@ pub(in crate::cli) struct WaitFlag {
 pub(in crate::cli) struct SubmissionFlags {
     #[command(flatten)]
     pub(in crate::cli) wait: WaitFlag,
-    /// Return once N devices have stored it on disk, or after 2 s [default: 2]
+    /// Return once N devices have stored it on disk, or after 2 s; files are copied first [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     pub(in crate::cli) ack: Option<u16>,
     #[command(flatten)]

@@ -278,7 +278,7 @@ pub(in crate::cli) struct SubmitArgs {
     /// Wait for the task to end and print its result; with =DURATION, at most that long
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, value_parser = duration)]
     pub(in crate::cli) wait: Option<Option<Duration>>,
-    /// Return once N devices have stored the task on disk, or after 2 s [default: 2]
+    /// Return once N devices have stored the task on disk, or after 2 s; files are copied first [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     pub(in crate::cli) ack: Option<u16>,
     #[command(flatten)]

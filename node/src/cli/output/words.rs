@@ -4,7 +4,7 @@
 use crate::api::model::{ErrorView, REQUIREMENT_WORDS};
 
 /// Texts with a fixed wording.
-const FIXED: [(&str, &str); 39] = [
+const FIXED: [(&str, &str); 41] = [
     ("not reachable", "not online"),
     ("two values for one key", "two records of the task contradict each other"),
     ("paused by its owner", "paused"),
@@ -13,6 +13,7 @@ const FIXED: [(&str, &str); 39] = [
     ("released stale", "given back: the device had been away"),
     ("released refused", "given back: the device was busy"),
     ("released isolated", "given back: the device had lost contact with the others"),
+    ("released without data", "given back: no online device had its data"),
     ("preempted", "given back: the device stopped accepting work"),
     ("on 1 disks", "on 1 disk"),
     ("crashed", "the device crashed"),
@@ -21,6 +22,7 @@ const FIXED: [(&str, &str); 39] = [
     ("WaitingDependency", "waits for other tasks"),
     ("Resources", "waits for a free device"),
     ("DevicePaused", "the device is paused"),
+    ("NotEnoughReplicas", "waits for its data"),
     ("QueueFull", "too many tasks wait there"),
     ("exclude_devices names it", "excluded by --exclude-devices"),
     ("only_devices does not name it", "excluded by --only-devices"),

@@ -1,20 +1,22 @@
 //! Replicates blobs: asks other devices to hold a copy, and counts a copy once that device has it on disk.
 
-use super::service::Blobs;
-use super::wire::Status;
-use super::{copy_time, fetch};
+use super::copy_time;
+use super::search::{ASK_PAUSE, DROPOUT_MAX, Down};
+use super::service::{Blobs, locked};
+use super::wire::{self, Request, Status};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::BTreeSet;
 use std::io;
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Requests to hold a blob that are open at once. Further ones wait, so that streams for other purposes need not.
 pub(super) const ASKING_MAX: usize = 32;
-/// Pause before a busy peer is asked again.
-pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(500);
+/// A device that has not asked for a group for this long has stopped copying.
+const STALL_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Blobs for which copies are being made; counted until this is dropped.
 pub(crate) struct Copying<'a> {
@@ -40,8 +42,8 @@ impl Blobs {
         Copying { bytes, all, time: copy_time(before.saturating_add(bytes)) }
     }
 
-    /// Copies local blobs to `copies` other devices, those in `prefer` first, and waits for that at most `within`.
-    /// Returns the devices that have all of them.
+    /// Copies local blobs to `copies` other devices, those in `prefer` first, and waits for that. Each device
+    /// gets the time `within`, and more as long as it goes on fetching. Returns the devices that have all of them.
     pub async fn replicate(
         &self,
         blobs: &[BlobRef],
@@ -49,7 +51,6 @@ impl Blobs {
         prefer: &[DeviceId],
         within: Duration,
     ) -> BTreeSet<DeviceId> {
-        let deadline = Instant::now() + within;
         let linked = self.inner().network.linked();
         let preferred: Vec<_> = prefer.iter().copied().filter(|peer| linked.contains(peer)).collect();
         let others = linked.iter().copied().filter(|peer| !preferred.contains(peer));
@@ -59,7 +60,7 @@ impl Blobs {
         while holders.len() < copies {
             while under_way.len() + holders.len() < copies {
                 let Some(peer) = candidates.next() else { break };
-                under_way.push(async move { (peer, self.hold_all(peer, blobs, deadline).await) });
+                under_way.push(async move { (peer, self.hold_all(peer, blobs, within).await) });
             }
             match under_way.next().await {
                 Some((peer, true)) => drop(holders.insert(peer)),
@@ -70,17 +71,17 @@ impl Blobs {
         holders
     }
 
-    /// Copies local blobs to these devices. Returns those that have all of them in time.
+    /// Copies local blobs to these devices. Returns those that have all of them; see [`Self::replicate`].
     pub async fn replicate_to(&self, blobs: &[BlobRef], to: &[DeviceId], within: Duration) -> BTreeSet<DeviceId> {
-        let deadline = Instant::now() + within;
-        let ask = |peer| async move { self.hold_all(peer, blobs, deadline).await.then_some(peer) };
+        let ask = |peer| async move { self.hold_all(peer, blobs, within).await.then_some(peer) };
         let held = futures_util::future::join_all(to.iter().copied().map(ask)).await;
         held.into_iter().flatten().collect()
     }
 
-    async fn hold_all(&self, peer: DeviceId, blobs: &[BlobRef], deadline: Instant) -> bool {
+    async fn hold_all(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> bool {
+        let began = Instant::now();
         for blob in blobs {
-            match self.hold(peer, *blob, deadline).await {
+            match self.hold(peer, *blob, began, within).await {
                 Ok(Status::Here) => {}
                 Ok(status) => {
                     tracing::info!(%peer, blob = %blob.hash, ?status, "a device did not store a copy of a blob");
@@ -95,19 +96,41 @@ impl Blobs {
         true
     }
 
-    /// Asks a peer to hold a blob, and again while it is busy.
-    async fn hold(&self, peer: DeviceId, blob: BlobRef, deadline: Instant) -> io::Result<Status> {
+    /// Has a peer hold a blob, and waits as long as the peer makes progress.
+    async fn hold(&self, peer: DeviceId, blob: BlobRef, began: Instant, within: Duration) -> io::Result<Status> {
+        let served = || locked(&self.inner().served).get(&peer).copied().filter(|at| *at >= began);
+        let may_return = || match locked(&self.inner().down).get(&peer) {
+            Some(Down::Since(since)) => since.elapsed() < DROPOUT_MAX,
+            Some(Down::Stopped) => false,
+            None => true,
+        };
+        let mut held = pin!(async {
+            loop {
+                match self.ask_hold(peer, blob).await {
+                    Ok(Status::Busy) => {}
+                    Err(_) if served().is_some() && may_return() => {}
+                    answer => return answer,
+                }
+                sleep(ASK_PAUSE).await;
+            }
+        });
+        let mut deadline = began + within;
         loop {
-            {
-                // The semaphore is never closed.
-                let _turn = timeout_at(deadline, self.inner().asking.acquire()).await?;
-                let left = deadline.saturating_duration_since(Instant::now());
-                let status = fetch::ask_hold(&*self.inner().network, peer, blob, left).await?;
-                if status != Status::Busy || left < BUSY_PAUSE {
-                    return Ok(status);
+            match timeout_at(deadline, &mut held).await {
+                Ok(answer) => return answer,
+                Err(late) => {
+                    deadline = served().map(|at| at + STALL_TIME_MAX).filter(|at| *at > deadline).ok_or(late)?
                 }
             }
-            sleep(BUSY_PAUSE).await;
         }
+    }
+
+    async fn ask_hold(&self, peer: DeviceId, blob: BlobRef) -> io::Result<Status> {
+        // The semaphore is never closed.
+        let _turn = self.inner().asking.acquire().await;
+        let mut stream = self.inner().network.open(peer).await?;
+        // This side decides when to give up, by closing the stream.
+        wire::send_request(&mut stream, Request::Hold { blob, wait: Duration::MAX }).await?;
+        wire::read_status(&mut stream).await
     }
 }

@@ -4,23 +4,27 @@
 //! Only a few groups are requested ahead, and fewer when they take long, because on a slow link the heartbeats between
 //! two devices queue behind them.
 
-use super::copies::BUSY_PAUSE;
 use super::error::BlobError;
-use super::service::Blobs;
+use super::search::{Failure, FetchError, Search};
+use super::service::{Blobs, locked};
 use super::store::Partial;
-use super::tree;
+use super::tree::{self, GROUP_BYTES};
 use super::wire::{self, Request, Status};
 use crate::base::network::{Network, Stream};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::collections::VecDeque;
 use std::io;
-use std::sync::atomic::Ordering;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::io::{AsyncRead, ReadBuf};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 /// Time for a peer to accept a stream and to answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(20);
-/// After this time without a group, the next peer is asked.
+/// After this time without a byte, the next peer is asked.
 const STALL_TIME_MAX: Duration = Duration::from_secs(20);
 /// Groups requested ahead: 2 MiB.
 const WINDOW_MAX: usize = 8;
@@ -28,120 +32,109 @@ const WINDOW_MAX: usize = 8;
 const SLOW_GROUP: Duration = Duration::from_millis(250);
 const QUICK_GROUP: Duration = Duration::from_millis(100);
 
-/// While every peer that has the blob is busy, they are asked again for this long.
-const BUSY_TIME_MAX: Duration = Duration::from_secs(900);
-
-/// Why a peer did not deliver the whole blob.
-enum Stopped {
-    /// It sent data that does not match the hash.
-    WrongData,
-    /// It does not have the blob, or disconnected.
-    Peer(String),
-    /// It serves too many others.
-    Busy,
-    /// This device itself failed, so another peer cannot help.
-    Own(BlobError),
-}
-
-impl From<io::Error> for Stopped {
-    fn from(error: io::Error) -> Self {
-        Self::Peer(error.to_string())
-    }
-}
-
-impl From<BlobError> for Stopped {
-    fn from(error: BlobError) -> Self {
-        Self::Own(error)
-    }
+/// A blob that is being fetched, shared by all that need it.
+#[derive(Default)]
+pub(super) struct Flight {
+    /// Stays open between two peers, because opening it reads all that has arrived. Locked while a peer is asked.
+    partial: tokio::sync::Mutex<Option<Partial>>,
+    bytes: AtomicU64,
+    bytes_done: AtomicU64,
 }
 
 impl Blobs {
-    /// Fetches a blob from `peers`, in this order. Groups that arrived are kept even if the blob stays incomplete.
-    pub(super) async fn fetch_now(&self, blob: BlobRef, peers: &[DeviceId]) -> Result<(), BlobError> {
-        let until = Instant::now() + BUSY_TIME_MAX;
-        while !self.fetch_once(blob, peers, Instant::now() < until).await? {
-            sleep(BUSY_PAUSE).await;
+    /// Fetches a blob unless it is here, preferably from `first`. Groups that arrived are kept even if the blob stays
+    /// incomplete. Waits up to `dropout_max` for a peer whose link has failed.
+    pub(super) async fn fetch(
+        &self,
+        hash: BlobHash,
+        bytes: Option<u64>,
+        first: Option<DeviceId>,
+        dropout_max: Duration,
+    ) -> Result<BlobRef, FetchError> {
+        if let Some(blob) = self.here(&hash) {
+            return Ok(blob);
         }
-        Ok(())
-    }
-
-    /// Asks each peer once. Returns `false` if it is worth asking again, which `again` allows: a peer was busy.
-    async fn fetch_once(&self, blob: BlobRef, peers: &[DeviceId], again: bool) -> Result<bool, BlobError> {
-        let store = self.inner().store.clone();
-        let mut partial = self.blocking(move || store.partial(blob)).await?;
-        let mut why = Vec::new();
-        let mut busy = false;
-        for peer in peers {
-            if partial.is_whole() {
-                break;
+        let flight = self.flight(hash);
+        let mut search = Search::new(self, hash, first, dropout_max);
+        while let Some(peer) = search.next().await {
+            let mut partial = flight.partial.lock().await;
+            if let Some(blob) = self.here(&hash) {
+                return Ok(blob);
             }
-            if self.avoids(blob.hash, *peer) {
-                why.push(format!("{peer} sent wrong data earlier"));
+            if self.avoids(hash, peer) {
+                search.failed(peer, Failure::WrongData, 0)?;
                 continue;
             }
-            let (back, stopped) = self.fetch_peer(blob, *peer, partial).await?;
-            partial = back;
-            match stopped {
-                None => {}
-                Some(Stopped::Own(error)) => return Err(error),
-                Some(Stopped::Peer(reason)) => why.push(format!("{peer}: {reason}")),
-                Some(Stopped::Busy) => {
-                    busy = true;
-                    why.push(format!("{peer} is busy"));
-                }
-                Some(Stopped::WrongData) => {
-                    self.inner().counters.refused.fetch_add(1, Ordering::Relaxed);
-                    tracing::warn!(%peer, blob = %blob.hash, "a device sent wrong data for a blob; asking another one");
-                    self.avoid(blob.hash, *peer);
-                    why.push(format!("{peer} sent wrong data"));
-                }
+            // The semaphore is never closed.
+            let _turn = self.inner().fetching.acquire().await;
+            let failure = match self.take_groups(hash, bytes, peer, &flight, &mut partial).await {
+                Ok(blob) => return Ok(blob),
+                Err(failure) => failure,
+            };
+            if matches!(failure, Failure::WrongData) {
+                self.inner().counters.refused.fetch_add(1, Ordering::Relaxed);
+                tracing::warn!(%peer, blob = %hash, "a device sent wrong data for a blob; asking another one");
+                self.avoid(hash, peer);
             }
+            search.failed(peer, failure, flight.bytes_done.load(Ordering::Relaxed))?;
         }
-        if !partial.is_whole() {
-            if busy && again {
-                return Ok(false);
-            }
-            let why = why.iter().take(8).map(|reason| format!("; {reason}")).collect();
-            return Err(BlobError::Missing { hash: blob.hash, asked: peers.len(), why });
-        }
-        self.blocking(move || partial.finish()).await?;
-        self.inner().counters.fetched.fetch_add(1, Ordering::Relaxed);
-        Ok(true)
+        self.here(&hash).ok_or_else(|| search.missing())
     }
 
-    /// Fetches as much as possible from one peer.
-    async fn fetch_peer(
+    fn flight(&self, hash: BlobHash) -> Arc<Flight> {
+        let mut flights = locked(&self.inner().flights);
+        flights.retain(|_, flight| flight.strong_count() > 0);
+        let flight = flights.get(&hash).and_then(Weak::upgrade).unwrap_or_default();
+        flights.insert(hash, Arc::downgrade(&flight));
+        flight
+    }
+
+    /// The bytes that have arrived of a blob that is being fetched, and its length; both are 0 until a peer has it.
+    pub(crate) fn arrived(&self, hash: &BlobHash) -> (u64, u64) {
+        let flight = locked(&self.inner().flights).get(hash).and_then(Weak::upgrade).unwrap_or_default();
+        (flight.bytes_done.load(Ordering::Relaxed), flight.bytes.load(Ordering::Relaxed))
+    }
+
+    /// Fetches as much as possible from one peer. `slot` is an option, because each blocking step takes the value and
+    /// returns it.
+    async fn take_groups(
         &self,
-        blob: BlobRef,
+        hash: BlobHash,
+        bytes: Option<u64>,
         peer: DeviceId,
-        partial: Partial,
-    ) -> Result<(Partial, Option<Stopped>), BlobError> {
-        // Held in an option, because each blocking step takes the value and returns it.
-        let mut slot = Some(partial);
-        let stopped = self.take_groups(blob, peer, &mut slot).await.err();
-        match (slot, stopped) {
-            (Some(partial), stopped) => Ok((partial, stopped)),
-            (None, Some(Stopped::Own(error))) => Err(error),
-            (None, _) => Err(io::Error::other("the thread that writes the blob failed").into()),
+        flight: &Flight,
+        slot: &mut Option<Partial>,
+    ) -> Result<BlobRef, Failure> {
+        let mut stream = open(&*self.inner().network, peer, hash).await?;
+        let blob = BlobRef { hash, bytes: wire::read_bytes(&mut watched(&mut stream)).await? };
+        if bytes.is_some_and(|bytes| bytes != blob.bytes) {
+            return Err(Failure::WrongData);
         }
-    }
-
-    async fn take_groups(&self, blob: BlobRef, peer: DeviceId, slot: &mut Option<Partial>) -> Result<(), Stopped> {
-        let mut stream = open(&*self.inner().network, peer, Request::Get { hash: blob.hash }).await?;
-        let bytes = in_time(ANSWER_TIME_MAX, wire::read_bytes(&mut stream)).await?;
-        if bytes != blob.bytes {
-            return Err(Stopped::WrongData);
+        let usage = self.inner().store.usage();
+        if blob.bytes > usage.bytes_max {
+            // Its list might not even fit into memory.
+            let full = BlobError::Full { used: usage.used, limit: usage.bytes_max, asked: blob.bytes };
+            return Err(full.into());
         }
-        let list = in_time(ANSWER_TIME_MAX, wire::read_list(&mut stream, bytes)).await?;
+        let list = wire::read_list(&mut watched(&mut stream), blob.bytes).await?;
+        if slot.as_ref().is_none_or(|partial| partial.blob() != blob) {
+            // The length must be proven before room is reserved for it.
+            tree::Tree::read(blob, &list).ok_or(Failure::WrongData)?;
+            *slot = None;
+            let store = self.inner().store.clone();
+            *slot = Some(self.blocking(move || store.partial(blob)).await?);
+        }
         let known = slot.as_ref().is_some_and(Partial::has_tree);
         if !known && !self.step(slot, move |partial| partial.learn(&list)).await? {
-            return Err(Stopped::WrongData);
+            return Err(Failure::WrongData);
         }
         let groups = tree::groups(blob.bytes);
         let mut next = slot.as_ref().map_or(0, Partial::next);
         let (mut asked, mut window) = (next, 2);
         let mut times = VecDeque::new();
+        flight.bytes.store(blob.bytes, Ordering::Relaxed);
         while next < groups {
+            flight.bytes_done.store(next * GROUP_BYTES as u64, Ordering::Relaxed);
             while asked < groups && times.len() < window {
                 in_time(STALL_TIME_MAX, wire::ask_group(&mut stream, asked)).await?;
                 times.push_back(Instant::now());
@@ -149,10 +142,7 @@ impl Blobs {
             }
             in_time(STALL_TIME_MAX, tokio::io::AsyncWriteExt::flush(&mut stream)).await?;
             let length = tree::group_bytes(blob.bytes, next);
-            let data = in_time(STALL_TIME_MAX, wire::read_group(&mut stream, length)).await?;
-            let Some(data) = data else {
-                return Err(Stopped::Peer("it can no longer read the blob".to_owned()));
-            };
+            let data = wire::read_group(&mut watched(&mut stream), length).await?.ok_or(Failure::Absent)?;
             let took = times.pop_front().map_or(Duration::ZERO, |at| at.elapsed());
             window = match took {
                 took if took > SLOW_GROUP => (window - 1).max(1),
@@ -160,12 +150,16 @@ impl Blobs {
                 _ => window,
             };
             if !self.step(slot, move |partial| partial.write(&data)).await? {
-                return Err(Stopped::WrongData);
+                return Err(Failure::WrongData);
             }
             self.inner().counters.bytes_in.fetch_add(length as u64, Ordering::Relaxed);
             next += 1;
         }
-        Ok(())
+        drop(stream);
+        let partial = slot.take().ok_or_else(lost_partial)?;
+        self.blocking(move || partial.finish()).await?;
+        self.inner().counters.fetched.fetch_add(1, Ordering::Relaxed);
+        Ok(blob)
     }
 
     /// Runs a blocking step on the partial blob in a thread that may block.
@@ -174,9 +168,7 @@ impl Blobs {
         slot: &mut Option<Partial>,
         act: impl FnOnce(&mut Partial) -> Result<T, BlobError> + Send + 'static,
     ) -> Result<T, BlobError> {
-        let Some(mut partial) = slot.take() else {
-            return Err(io::Error::other("the thread that writes the blob failed").into());
-        };
+        let mut partial = slot.take().ok_or_else(lost_partial)?;
         let (partial, done) = tokio::task::spawn_blocking(move || {
             let done = act(&mut partial);
             (partial, done)
@@ -186,27 +178,31 @@ impl Blobs {
         *slot = Some(partial);
         done
     }
+}
 
-    /// Finds the length of a blob of which only the hash is known: the first peer that has the blob provides it.
-    pub(super) async fn length_of(&self, hash: BlobHash) -> Result<BlobRef, BlobError> {
-        let peers = self.inner().network.linked();
-        for peer in &peers {
-            let asked = async {
-                let mut stream = open(&*self.inner().network, *peer, Request::Get { hash }).await?;
-                let bytes = in_time(ANSWER_TIME_MAX, wire::read_bytes(&mut stream)).await?;
-                // A length that cannot be verified is rejected.
-                if tree::list_bytes(bytes) > tree::list_bytes(self.inner().store.limits().bytes_max) {
-                    return Err(Stopped::WrongData);
-                }
-                let list = in_time(ANSWER_TIME_MAX, wire::read_list(&mut stream, bytes)).await?;
-                let blob = BlobRef { hash, bytes };
-                tree::Tree::read(blob, &list).map(|_| blob).ok_or(Stopped::WrongData)
-            };
-            if let Ok(blob) = asked.await {
-                return Ok(blob);
-            }
+fn lost_partial() -> BlobError {
+    io::Error::other("the thread that writes the blob failed").into()
+}
+
+/// A reader that fails after [`STALL_TIME_MAX`] without a byte, however slowly the bytes before it came.
+struct Watched<'a, R> {
+    reader: &'a mut R,
+    stall: Pin<Box<Sleep>>,
+}
+
+fn watched<R>(reader: &mut R) -> Watched<'_, R> {
+    Watched { reader, stall: Box::pin(sleep(STALL_TIME_MAX)) }
+}
+
+impl<R: AsyncRead + Unpin> AsyncRead for Watched<'_, R> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let read = Pin::new(&mut *self.reader).poll_read(cx, buf);
+        if read.is_pending() {
+            ready!(self.stall.as_mut().poll(cx));
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
-        Err(BlobError::Missing { hash, asked: peers.len(), why: String::new() })
+        self.stall.as_mut().reset(Instant::now() + STALL_TIME_MAX);
+        read
     }
 }
 
@@ -215,34 +211,17 @@ async fn in_time<T>(limit: Duration, what: impl Future<Output = io::Result<T>>) 
 }
 
 /// Opens a stream to a peer that has the blob.
-async fn open(network: &dyn Network, peer: DeviceId, request: Request) -> Result<Box<dyn Stream>, Stopped> {
+async fn open(network: &dyn Network, peer: DeviceId, hash: BlobHash) -> Result<Box<dyn Stream>, Failure> {
     let ask = async {
         let mut stream = network.open(peer).await?;
-        wire::send_request(&mut stream, request).await?;
+        wire::send_request(&mut stream, Request::Get { hash }).await?;
         let status = wire::read_status(&mut stream).await?;
         Ok((stream, status))
     };
     let (stream, status) = in_time(ANSWER_TIME_MAX, ask).await?;
     match status {
         Status::Here => Ok(stream),
-        Status::Absent => Err(Stopped::Peer("it does not have the blob".to_owned())),
-        Status::Busy => Err(Stopped::Busy),
-        Status::Full => Err(Stopped::Peer("its blob store is full".to_owned())),
+        Status::Absent | Status::Full => Err(Failure::Absent),
+        Status::Busy => Err(Failure::Busy),
     }
-}
-
-/// Asks a peer to hold a blob, and waits until it is on the peer's disk.
-pub(super) async fn ask_hold(
-    network: &dyn Network,
-    peer: DeviceId,
-    blob: BlobRef,
-    wait: Duration,
-) -> io::Result<Status> {
-    let ask = async {
-        let mut stream = network.open(peer).await?;
-        wire::send_request(&mut stream, Request::Hold { blob, wait }).await?;
-        wire::read_status(&mut stream).await
-    };
-    // A little longer than the peer's own time limit, so that its answer can arrive.
-    in_time(wait + Duration::from_secs(1), ask).await
 }

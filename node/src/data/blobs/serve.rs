@@ -1,20 +1,20 @@
 //! Serves blobs to peers. A peer that does not read or sends nothing loses its stream; when too many ask at once, they
 //! wait for their turn.
 
-use super::service::Blobs;
+use super::search::{DROPOUT_MAX, FetchError};
+use super::service::{Blobs, locked};
 use super::wire::{self, Request, Status};
 use crate::base::network::Stream;
 use rc_scheduler::DeviceId;
 use std::io;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::io::AsyncReadExt;
+use tokio::time::{Instant, timeout};
 
 /// Time for a request to arrive, and between two requests for a group.
 const ASK_TIME_MAX: Duration = Duration::from_secs(60);
 /// Time for the peer to accept a group: 256 KiB at 4 KiB/s.
 const SEND_TIME_MAX: Duration = Duration::from_secs(64);
-/// Longest time that a request to hold a blob may take.
-const HOLD_TIME_MAX: Duration = Duration::from_secs(1800);
 
 /// Time that a peer waits for its turn; less than it waits for an answer.
 const TURN_TIME_MAX: Duration = Duration::from_secs(15);
@@ -42,6 +42,7 @@ async fn answer(blobs: &Blobs, peer: DeviceId, stream: &mut Box<dyn Stream>) -> 
             };
             in_time(SEND_TIME_MAX, wire::send_head(stream, opened.blob().bytes, &opened.list())).await?;
             while let Some(group) = in_time(ASK_TIME_MAX, wire::read_ask(stream)).await? {
+                locked(&blobs.inner().served).insert(peer, Instant::now());
                 if group >= opened.groups() {
                     return Err(io::Error::new(
                         io::ErrorKind::InvalidData,
@@ -62,15 +63,20 @@ async fn answer(blobs: &Blobs, peer: DeviceId, stream: &mut Box<dyn Stream>) -> 
             Ok(())
         }
         Request::Hold { blob, wait } => {
-            let held = timeout(wait.min(HOLD_TIME_MAX), async {
+            let held = timeout(wait, async {
                 // The semaphore is never closed.
                 let _turn = blobs.inner().holding.acquire().await;
-                blobs.fetch_from(blob, &[peer]).await
+                blobs.fetch(blob.hash, Some(blob.bytes), Some(peer), DROPOUT_MAX).await
             });
-            let status = match held.await {
-                Ok(Ok(())) => Status::Here,
-                Ok(Err(error)) if error.is_full() => Status::Full,
-                Ok(Err(error)) => {
+            let held = tokio::select! {
+                held = held => held,
+                // The peer sends nothing more, so this is the end of the stream: it no longer wants the copy.
+                _ = stream.read_u8() => return Ok(()),
+            };
+            let status = match held {
+                Ok(Ok(_)) => Status::Here,
+                Ok(Err(FetchError { error, .. })) if error.is_full() => Status::Full,
+                Ok(Err(FetchError { error, .. })) => {
                     tracing::debug!(%peer, blob = %blob.hash, %error, "cannot store a copy of a blob for a peer");
                     Status::Absent
                 }

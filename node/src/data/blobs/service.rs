@@ -2,7 +2,9 @@
 //! that local records name, and removes them with the last record that names them.
 
 use super::error::BlobError;
+use super::fetch::Flight;
 use super::refs::named_by;
+use super::search::{DROPOUT_MAX, Down, FetchError, READER_DROPOUT_MAX};
 use super::store::{BlobRow, Pinned, Store, StoreLimits, StoreUsage};
 use super::{copies, reader::BlobReader, serve};
 use crate::base::boxed;
@@ -71,9 +73,12 @@ pub(super) struct Inner {
     /// Bytes of the blobs that other devices are asked to store.
     pub(super) copying: AtomicU64,
     pub(super) counters: Counters,
-    fetching: Semaphore,
-    /// One lock for each blob being fetched; others that need the blob wait for it.
-    flights: Mutex<HashMap<BlobHash, Arc<tokio::sync::Mutex<()>>>>,
+    pub(super) fetching: Semaphore,
+    pub(super) flights: Mutex<HashMap<BlobHash, Weak<Flight>>>,
+    /// The peers that were connected and are not any more.
+    pub(super) down: Mutex<HashMap<DeviceId, Down>>,
+    /// When each peer last asked for a group.
+    pub(super) served: Mutex<HashMap<DeviceId, Instant>>,
     avoided: Mutex<HashMap<(BlobHash, DeviceId), Instant>>,
     /// Time of the next attempt, and the pause after it.
     pauses: Mutex<HashMap<BlobHash, (Instant, Duration)>>,
@@ -93,7 +98,7 @@ impl std::fmt::Debug for Blobs {
     }
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // No code that can panic runs under these locks, so a poisoned lock still guards valid data.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -114,6 +119,8 @@ impl Blobs {
             counters: Counters::default(),
             fetching: Semaphore::new(FETCHES_MAX),
             flights: Mutex::default(),
+            down: Mutex::default(),
+            served: Mutex::default(),
             avoided: Mutex::default(),
             pauses: Mutex::default(),
             background: Arc::new(Semaphore::new(BACKGROUND_MAX)),
@@ -255,47 +262,17 @@ impl Blobs {
         self.0.store.file(&hash).ok_or(BlobError::Damaged(hash))
     }
 
-    /// Fetches a blob unless it is on this disk.
+    /// Fetches a blob unless it is on this disk. Goes on as long as data arrives, also after dropouts of up to a minute.
     ///
     /// # Errors
     /// See [`BlobError`].
     pub async fn ensure(&self, hash: BlobHash, bytes: Option<u64>) -> Result<BlobRef, BlobError> {
-        if let Some(blob) = self.here(&hash) {
-            return Ok(blob);
-        }
-        let blob = match bytes {
-            Some(bytes) => BlobRef { hash, bytes },
-            None => self.length_of(hash).await?,
-        };
-        self.fetch_from(blob, &[]).await?;
-        Ok(blob)
+        self.fetch(hash, bytes, None, READER_DROPOUT_MAX).await.map_err(|failed| failed.error)
     }
 
-    /// Fetches a blob, preferably from `first`; does nothing if it is here. If the blob is already being fetched, waits
-    /// for that.
-    pub(super) async fn fetch_from(&self, blob: BlobRef, first: &[DeviceId]) -> Result<(), BlobError> {
-        if self.here(&blob.hash).is_some() {
-            return Ok(());
-        }
-        let flight = locked(&self.0.flights).entry(blob.hash).or_default().clone();
-        let result = {
-            let _alone = flight.lock().await;
-            if self.here(&blob.hash).is_some() {
-                Ok(())
-            } else {
-                // The semaphore is never closed.
-                let _turn = self.0.fetching.acquire().await;
-                let mut peers = first.to_vec();
-                peers.extend(self.0.network.linked().into_iter().filter(|peer| !first.contains(peer)));
-                self.fetch_now(blob, &peers).await
-            }
-        };
-        let mut flights = locked(&self.0.flights);
-        // Two references mean only this call and the table: no other call is waiting.
-        if flights.get(&blob.hash).is_some_and(|other| Arc::strong_count(other) <= 2) {
-            flights.remove(&blob.hash);
-        }
-        result
+    /// The same for a task, which tries again later and so waits only for short dropouts.
+    pub(crate) async fn ensure_for_task(&self, hash: BlobHash, bytes: Option<u64>) -> Result<BlobRef, FetchError> {
+        self.fetch(hash, bytes, None, DROPOUT_MAX).await
     }
 
     pub(super) fn avoids(&self, hash: BlobHash, peer: DeviceId) -> bool {
@@ -325,9 +302,20 @@ impl Blobs {
     }
 
     /// Another device is connected; it may have missing blobs.
-    pub(crate) fn peer_up(&self) {
+    pub(crate) fn peer_up(&self, peer: DeviceId) {
+        locked(&self.0.down).remove(&peer);
         locked(&self.0.pauses).clear();
         self.0.wake.notify_one();
+    }
+
+    /// The link to another device is lost.
+    pub(crate) fn peer_down(&self, peer: DeviceId) {
+        locked(&self.0.down).insert(peer, Down::Since(Instant::now()));
+    }
+
+    /// The node of another device has stopped, so no transfer waits for it.
+    pub(crate) fn peer_stopped(&self, peer: DeviceId) {
+        locked(&self.0.down).entry(peer).and_modify(|down| *down = Down::Stopped);
     }
 
     /// The blobs on this disk, at most `limit`.
@@ -369,11 +357,11 @@ impl Blobs {
             locked(&self.0.trying).insert(blob.hash);
             let blobs = self.clone();
             boxed::spawn(async move {
-                let fetched = blobs.fetch_from(blob, &[]).await;
+                let fetched = blobs.ensure_for_task(blob.hash, Some(blob.bytes)).await;
                 let mut pauses = locked(&blobs.0.pauses);
                 match fetched {
-                    Ok(()) => drop(pauses.remove(&blob.hash)),
-                    Err(error) => {
+                    Ok(_) => drop(pauses.remove(&blob.hash)),
+                    Err(FetchError { error, .. }) => {
                         tracing::debug!(blob = %blob.hash, %error, "cannot yet fetch a blob that a task needs");
                         let again = |(_, pause): &(Instant, Duration)| (*pause * 2).min(PAUSE_MAX);
                         let pause = pauses.get(&blob.hash).map_or(PAUSE_FIRST, again);

@@ -203,7 +203,7 @@ async fn a_fetch_continues_after_the_peer_vanished_and_after_a_restart() {
     let home = dir.path().join("home");
     let a = open(&lan, 9, &home, 64 << 20);
     lan.fault(0, Fault::Cut(3 * MIB));
-    assert!(a.ensure(blob.hash, Some(blob.bytes)).await.is_err());
+    assert!(a.fetch(blob.hash, None, None, Duration::ZERO).await.is_err());
     let first = a.stats().bytes_in;
     assert!(first >= 2 * MIB as u64 && first < 4 * MIB as u64, "{first}");
     lan.leave(9);
@@ -212,6 +212,50 @@ async fn a_fetch_continues_after_the_peer_vanished_and_after_a_restart() {
     lan.fault(0, Fault::None);
     assert_eq!(load(&a, blob).await, data);
     assert_eq!(a.stats().bytes_in, data.len() as u64 - first, "only the missing groups");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_and_a_copy_go_on_beyond_their_time_as_long_as_they_make_progress() {
+    let (lan, [a, b], _dir) = stores();
+    // Each stream brings one group, and a pause follows it.
+    lan.fault(0, Fault::Cut(GROUP_BYTES + GROUP_BYTES / 2));
+    let (fetched, copied) = (put(&a, &data(6 * GROUP_BYTES, 0)).await, put(&a, &data(7 * GROUP_BYTES, 1)).await);
+    let time = 4 * search::ASK_PAUSE;
+    assert_eq!(b.fetch(fetched.hash, None, None, time).await.unwrap(), fetched);
+    assert_eq!(a.replicate(&[copied], 1, &[], time).await, [device(1)].into());
+    assert_eq!(b.stats().bytes_in, fetched.bytes + copied.bytes, "no group came twice");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_waits_for_a_lost_link_but_not_for_a_stopped_node() {
+    let (lan, [a, _lacking, c], _dir) = stores();
+    let (first, second) = (put(&c, b"first").await, put(&c, b"second").await);
+    lan.leave(2);
+    a.peer_down(device(2));
+    let back = async {
+        sleep(search::ASK_PAUSE).await;
+        lan.0.lock().unwrap().insert(device(2), (c.clone(), Fault::None));
+    };
+    assert_eq!(tokio::join!(load(&a, first), back).0, b"first");
+    lan.leave(2);
+    a.peer_stopped(device(2));
+    let failed = a.fetch(second.hash, None, None, Duration::MAX).await.unwrap_err();
+    assert_eq!(failed.lacking, [device(1)].into());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_peer_that_lacked_a_blob_is_asked_again_when_the_source_fails() {
+    let (lan, [a, b, source], _dir) = stores();
+    let blob = put(&source, &data(MIB, 0)).await;
+    lan.fault(2, Fault::Cut(GROUP_BYTES / 2));
+    let serving = &source.inner().serving;
+    let busy = serving.acquire_many(serving.available_permits() as u32).await.unwrap();
+    let meanwhile = async {
+        sleep(Duration::from_millis(50)).await;
+        put(&b, &data(MIB, 0)).await;
+        drop(busy);
+    };
+    assert_eq!(tokio::join!(a.fetch(blob.hash, None, None, Duration::ZERO), meanwhile).0.unwrap(), blob);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -259,7 +303,7 @@ async fn blobs_follow_the_records_that_name_them() {
     eventually("a fetch was tried", async || b.next_pause(&late.hash).is_some()).await;
     assert_eq!(b.stats().missing, 1);
     lan.0.lock().unwrap().insert(device(0), (a.clone(), Fault::None));
-    b.peer_up();
+    b.peer_up(device(0));
     eventually("it is fetched once its holder connects", async || b.here(&late.hash).is_some()).await;
     // The blob stays listed without the record, but no task names it.
     b.forget(task);

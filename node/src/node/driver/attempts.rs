@@ -97,15 +97,15 @@ pub(crate) fn with_blobs(blobs: &BodyBlobs, body: &[u8]) -> Bytes {
     }
 }
 
-/// The executor's assignment for an attempt; `over` is the part of its time that has already passed.
-pub(super) fn assignment(start: &Start, payload: Vec<u8>, over: Duration) -> Assignment {
+/// The executor's assignment for an attempt.
+pub(super) fn assignment(start: &Start, payload: Vec<u8>) -> Assignment {
     Assignment {
         task: start.task.to_string().into(),
         epoch: start.epoch.0,
         attempt: start.attempt,
         task_type: start.spec.task_type.clone(),
         payload,
-        timeout: Duration::from_micros(start.timeout.0).saturating_sub(over),
+        timeout: Duration::from_micros(start.timeout.0),
         traceparent: Some(Trace::of(start.task, Some(&start.spec)).of_attempt(start.task, start.epoch).to_string()),
         sandbox: SandboxAsk {
             writes: start.spec.required_permissions.contains(Permission::WriteFiles.as_str()),

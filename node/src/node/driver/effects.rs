@@ -42,16 +42,22 @@ impl Driver {
             Effect::Start(start) => self.start(start),
             Effect::Stop { task, epoch, why } => {
                 tracing::debug!(%task, %epoch, trace_id = %self.trace_id(task), ?why, "stopping");
-                if !self.large.stop(task, epoch) {
+                if !self.large.stop(task, epoch, why) {
                     self.executor.stop(&task.to_string(), epoch.0, attempts::stop_reason(why), STOP_GRACE);
                 }
             }
             Effect::Suspend { task, epoch } => self.suspend(task, epoch),
             Effect::Resume { task, epoch } => {
                 tracing::info!(%task, %epoch, trace_id = %self.trace_id(task), "continuing the attempt");
-                self.executor.suspend(&task.to_string(), epoch.0, false);
+                if !self.resume_fetching(task, epoch) {
+                    self.executor.suspend(&task.to_string(), epoch.0, false);
+                }
             }
-            Effect::Continue { task, epoch, later } => self.live.continue_as(task, epoch, later),
+            Effect::Continue { task, epoch, later } => {
+                if !self.large.continue_as(task, epoch, later) {
+                    self.live.continue_as(task, epoch, later);
+                }
+            }
             Effect::Reply { id, reply } => self.handle_reply(id, reply),
             Effect::Notify(event) => self.notify(event),
         }
@@ -62,7 +68,7 @@ impl Driver {
         let trace_id = self.trace_id(task);
         tracing::info!(%task, %epoch, %trace_id, "suspending the attempt until other devices answer");
         let name = task.to_string();
-        if !self.large.stop(task, epoch) && !self.executor.suspend(&name, epoch.0, true) {
+        if !self.large.suspend(task, epoch) && !self.executor.suspend(&name, epoch.0, true) {
             self.executor.stop(&name, epoch.0, StopReason::LeaseLost, STOP_GRACE);
         }
     }

@@ -104,6 +104,9 @@ impl Driver {
         })?;
         let row = self.attempt_row(EventKind::Attempt, task, epoch, at);
         match close {
+            Close::Finished(outcome) if outcome.waits_for_data() => {
+                Some(EventRow { text: report::NO_DATA.to_owned(), ..row })
+            }
             Close::Finished(outcome) => {
                 let error = Some(outcome.error.clone()?);
                 Some(EventRow { error, run_ms: Some(outcome.run.as_ms()), ..row })

@@ -115,7 +115,7 @@ impl Driver {
                 tracing::info!(%peer, %address, "connected");
                 self.withdraw_local_types();
                 let device = self.peers.up(peer, address);
-                self.large.blobs().peer_up();
+                self.large.blobs().peer_up(device);
                 if std::mem::take(&mut self.has_seeds) {
                     self.disk.delete_cell(SEEDS_CELL);
                 }
@@ -125,9 +125,13 @@ impl Driver {
             News::Down { peer } => {
                 tracing::info!(%peer, "disconnected");
                 let device = self.peers.down(&peer);
+                self.large.blobs().peer_down(device);
                 self.feed(Input::PeerDown(device));
             }
-            News::Refused { peer } => self.feed(Input::PeerRefused(device_id(&peer))),
+            News::Refused { peer } => {
+                self.large.blobs().peer_stopped(device_id(&peer));
+                self.feed(Input::PeerRefused(device_id(&peer)));
+            }
             News::Unreachable { peer } => tracing::debug!(%peer, "cannot reach this device"),
             News::Frame { from, bytes } => match wire::decode(&bytes) {
                 Ok(message) => {

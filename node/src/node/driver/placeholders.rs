@@ -2,7 +2,7 @@
 //! stored in a blob is read for that. A blob named in a result is passed on by its hash, and the record of the
 //! dependent task keeps it.
 
-use crate::data::blobs::{BlobError, Blobs, BodyBlobs};
+use crate::data::blobs::{BlobError, Blobs, BodyBlobs, FetchError};
 use crate::running::fill::{FillError, fill, used_names};
 use crate::running::passed_files::with_passed_files;
 use crate::running::spelling::keep_spelling;
@@ -13,14 +13,14 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub(super) enum PayloadError {
     /// A blob is unavailable.
-    Blob(BlobError),
+    Blob(FetchError),
     /// A placeholder cannot be filled.
     Fill(FillError),
 }
 
 impl From<BlobError> for PayloadError {
     fn from(error: BlobError) -> Self {
-        Self::Blob(error)
+        Self::Blob(error.into())
     }
 }
 

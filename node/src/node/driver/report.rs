@@ -10,7 +10,7 @@ mod status_now;
 mod tests;
 mod times;
 
-pub(super) use attempts::{holder, released};
+pub(super) use attempts::{NO_DATA, holder, released};
 pub(super) use cluster::peers;
 pub(super) use explanation::{explain, plan};
 pub(super) use history::history;
@@ -18,6 +18,7 @@ pub(super) use times::newest_first;
 
 use super::handle::TaskReport;
 use super::long_runs;
+use crate::data::blobs::BodyBlobs;
 use rc_scheduler::{Bytes, ErrorClass, Found, LiveState, Now, Record, State, TaskId, TaskSpec, Verdict, View, wire};
 
 /// Reports a task whose record is on this device.
@@ -54,6 +55,8 @@ fn build(
     let reportable = state.is_reportable();
     let decided = state.settled.filter(|_| reportable).and_then(|settled| settled.verdict.epoch());
     let holder = decided.and_then(|epoch| attempts::holder(record, epoch));
+    let disks = state.committed.filter(|_| reportable).map_or(0, |committed| committed.disks);
+    let blob_disks = state.outcome.and_then(|outcome| BodyBlobs::of(&outcome.body).disks);
     let mut report = TaskReport {
         id,
         payload: state.submitted.map_or_else(Bytes::default, |submitted| submitted.payload.clone()),
@@ -67,9 +70,9 @@ fn build(
         decided,
         outcome: state.outcome.filter(|_| reportable).cloned(),
         error: if reportable { error(&state) } else { None },
-        disks: state.committed.filter(|_| reportable).map_or(0, |committed| committed.disks),
+        disks: disks.min(blob_disks.unwrap_or(disks)),
         progress: live.as_ref().and_then(|live| live.percent),
-        progress_text: live.map(|live| live.text).filter(|text| !text.is_empty()),
+        progress_text: live.filter(|live| !live.text.is_empty() && live.transfer().is_none()).map(|live| live.text),
         spec,
     };
     times::drop_wrong(&mut report, now.wall_ms);

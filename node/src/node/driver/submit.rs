@@ -7,6 +7,7 @@ use crate::base::clock;
 use crate::data::blobs::Pinned;
 use crate::observe::telemetry::otlp::of_submit;
 use crate::observe::trace::{self, Trace, Traceparent};
+use crate::running::conventions::blobs_read;
 use rc_scheduler::{BlobRef, Bytes, NewTask, PAYLOAD_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,8 +31,8 @@ impl Handle {
     /// Accepts all tasks or none. Answers when `disks` devices (`None`: the default) have stored them, or after 2 s
     /// with the number reached.
     ///
-    /// A payload above [`PAYLOAD_BYTES_MAX`] becomes a blob. Blobs are copied first, with a time limit that depends on
-    /// their size.
+    /// A payload above [`PAYLOAD_BYTES_MAX`] becomes a blob. Blobs are copied first, for as long as that makes
+    /// progress, and the answer counts only the disks that have them.
     ///
     /// # Errors
     /// See [`DriverError`]; no task was accepted then.
@@ -58,23 +59,42 @@ impl Handle {
         mut tasks: Vec<NewTask>,
         disks: Option<usize>,
     ) -> Result<(Accepted, u64), DriverError> {
+        let is_only_here = tasks.iter().any(reads_unnamed_blobs);
         let (named, _pins) = self.stage(&mut tasks).await?;
         let staged = clock::now().wall_ms;
-        if named.is_empty() {
-            return Ok((self.ask(|answer| Request::Submit { tasks, disks, answer }).await?, staged));
+        let mut accepted = if named.is_empty() {
+            self.ask(|answer| Request::Submit { tasks, disks, answer }).await?
+        } else {
+            self.submit_with_blobs(tasks, disks, &named).await?
+        };
+        if is_only_here {
+            accepted.disks.truncate(1);
+            accepted.least = 1;
         }
-        let blobs = self.blobs();
-        let copying = blobs.copying(&named);
-        let time = copying.time;
-        let copies = disks.unwrap_or(DISKS_DEFAULT).saturating_sub(1);
-        let mut holders = blobs.replicate(&named, copies, &[], time).await;
-        let mut accepted = self.ask(|answer| Request::Submit { tasks, disks, answer }).await?;
-        // The devices that stored the tasks may differ from those that got the blobs first.
-        let me = accepted.disks.first().copied();
-        let others: Vec<_> = accepted.disks.iter().skip(1).copied().filter(|id| !holders.contains(id)).collect();
-        holders.extend(blobs.replicate_to(&named, &others, time).await);
-        accepted.disks.retain(|device| Some(*device) == me || holders.contains(device));
         Ok((accepted, staged))
+    }
+
+    async fn submit_with_blobs(
+        &self,
+        tasks: Vec<NewTask>,
+        disks: Option<usize>,
+        named: &[BlobRef],
+    ) -> Result<Accepted, DriverError> {
+        let blobs = self.blobs();
+        let copying = blobs.copying(named);
+        let copies = disks.unwrap_or(DISKS_DEFAULT).saturating_sub(1);
+        let mut holders = blobs.replicate(named, copies, &[], copying.time).await;
+        let mut accepted = self.ask(|answer| Request::Submit { tasks, disks, answer }).await?;
+        let is_spread = accepted.least > accepted.disks.len();
+        // The devices that stored the tasks may differ from those that got the blobs first.
+        let (whole, mut others): (Vec<_>, Vec<_>) = accepted.disks.iter().skip(1).partition(|id| holders.contains(*id));
+        others.truncate(copies.saturating_sub(whole.len()));
+        holders.extend(blobs.replicate_to(named, &others, copying.time).await);
+        let me = accepted.disks.first().copied();
+        accepted.disks.retain(|device| Some(*device) == me || holders.contains(device));
+        // If the tasks are on different devices, no device is named, and the number holds for each task and each blob.
+        accepted.least = accepted.least.min(if is_spread { 1 + holders.len() } else { accepted.disks.len() });
+        Ok(accepted)
     }
 
     /// Turns long payloads into blobs and fetches all named blobs. Returns them, protected until a record names them.
@@ -105,4 +125,10 @@ impl Handle {
         }
         Ok((named.into_iter().collect(), pins))
     }
+}
+
+/// Whether a task needs a blob that it does not name, so that nothing copies it to the devices that store the task.
+fn reads_unnamed_blobs(task: &NewTask) -> bool {
+    let is_named = |hash| task.spec.blobs.iter().any(|blob| blob.hash == hash);
+    !blobs_read(&task.spec.task_type, &task.payload).into_iter().all(is_named)
 }

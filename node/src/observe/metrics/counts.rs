@@ -82,11 +82,11 @@ impl MetricCounts {
     /// Counts the end of an attempt on this device.
     pub(crate) fn attempt_over(&mut self, task_type: &str, close: &Close) {
         let what = match close {
-            Close::Finished(outcome) => {
+            Close::Finished(outcome) if !outcome.waits_for_data() => {
                 self.run.add(outcome.run.0);
                 outcome.error.as_ref().map_or(Status::Completed.word(), |(class, _)| class.word())
             }
-            Close::Released(_) => "released",
+            _ => "released",
         };
         if let Some(own) = self.attempts.get_mut(task_type) {
             *own.entry(what).or_default() += 1;

@@ -1,5 +1,6 @@
 //! Blobs that a task request names, and those that a command uses.
 
+use crate::running::conventions::blobs_read;
 use rc_scheduler::{BlobHash, BlobRef};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -25,21 +26,7 @@ pub(crate) enum BlobRequest {
 impl BlobRequest {
     /// Blobs that a command's payload uses and that `named` does not list yet. An invalid payload has none.
     pub(crate) fn of_command(payload: &RawValue, named: &[Self]) -> Vec<Self> {
-        #[derive(Deserialize)]
-        struct Payload {
-            #[serde(default, rename = "in")]
-            files: Vec<InFile>,
-            #[serde(default)]
-            stdin_blob: Option<BlobHash>,
-        }
-        #[derive(Deserialize)]
-        struct InFile {
-            blob: BlobHash,
-        }
-        let Ok(payload) = serde_json::from_str::<Payload>(payload.get()) else { return Vec::new() };
-        let mut hashes: Vec<_> = payload.files.into_iter().map(|file| file.blob).chain(payload.stdin_blob).collect();
-        hashes.sort_unstable();
-        hashes.dedup();
+        let mut hashes = blobs_read("command", payload.get().as_bytes());
         hashes.retain(|hash| named.iter().all(|blob| blob.reference().hash != *hash));
         hashes.into_iter().map(Self::Hash).collect()
     }

@@ -58,6 +58,11 @@ impl Partial {
         Ok(())
     }
 
+    /// The blob.
+    pub(in crate::data::blobs) const fn blob(&self) -> BlobRef {
+        self.blob
+    }
+
     /// Returns whether the list is known.
     pub(in crate::data::blobs) const fn has_tree(&self) -> bool {
         self.tree.is_some()
@@ -87,11 +92,6 @@ impl Partial {
         self.file.write_all(data)?;
         self.done += 1;
         Ok(true)
-    }
-
-    /// Returns whether every group is here.
-    pub(in crate::data::blobs) fn is_whole(&self) -> bool {
-        self.tree.as_ref().is_some_and(|tree| self.done == tree.groups())
     }
 
     /// Syncs the file and moves it into place. Blocks.

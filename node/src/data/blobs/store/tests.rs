@@ -214,13 +214,13 @@ fn a_fetch_continues_after_a_restart_from_the_valid_groups() {
 
     let store = Store::open(dir.path(), limits(10 << 20)).unwrap();
     let mut partial = store.partial(blob).unwrap();
-    assert!(partial.has_tree() && !partial.is_whole());
+    assert!(partial.has_tree());
     assert_eq!(partial.next(), 3);
     assert!(!store.has(&blob.hash));
     for part in &parts[3..] {
         assert!(partial.write(part).unwrap());
     }
-    assert!(partial.is_whole());
+    assert_eq!(partial.next(), parts.len() as u64);
     partial.finish().unwrap();
     assert_eq!(read(&store, &blob.hash).unwrap(), bytes);
     assert_eq!(files(dir.path()).len(), 2);

@@ -24,6 +24,9 @@ pub(in crate::node::driver) fn holder(record: &Record, epoch: Epoch) -> Option<D
     leases(record).find(|lease| lease.epoch == epoch).map(|lease| lease.to)
 }
 
+/// The result shown for a lease whose holder could not get the data.
+pub(in crate::node::driver) const NO_DATA: &str = "released without data";
+
 /// The result shown for each way of giving a lease back.
 pub(in crate::node::driver) const fn released(why: Released) -> &'static str {
     match why {
@@ -72,13 +75,14 @@ fn close_of<'a>(lease: &Leased, record: &'a Record) -> Option<&'a Closed> {
 fn attempt(lease: &Leased, record: &Record, state: &State<'_>, live: Option<&LiveState>) -> AttemptReport {
     let closed = close_of(lease, record);
     let finished: Option<&Outcome> = closed.and_then(|closed| match &closed.close {
-        Close::Finished(outcome) => Some(outcome),
+        Close::Finished(outcome) => Some(outcome).filter(|outcome| !outcome.waits_for_data()),
         Close::Released(_) => None,
     });
     let live = live.filter(|live| live.epoch == lease.epoch);
     let is_current = [state.lease, state.copy].into_iter().flatten().any(|current| current.epoch == lease.epoch)
         && state.settled.is_none();
     let outcome = match closed.map(|closed| &closed.close) {
+        Some(Close::Finished(outcome)) if outcome.waits_for_data() => NO_DATA,
         Some(Close::Finished(outcome)) => {
             outcome.error.as_ref().map_or(Status::Completed.word(), |(class, _)| class.word())
         }

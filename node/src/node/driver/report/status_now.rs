@@ -69,13 +69,16 @@ pub(super) fn by_facts(
             .unwrap_or_else(|| gone.map_or_else(|| waits(status, &rows), |device| went_offline(device, &rows)))
     };
     match status {
-        Status::Pending | Status::Queued => dependencies(record, spec).unwrap_or_else(for_a_device),
+        Status::Pending | Status::Queued => {
+            dependencies(record, spec).or_else(|| data_is_away(view, &state)).unwrap_or_else(for_a_device)
+        }
         Status::Retrying if is_last(&state, spec) => StatusNow::plain(Status::Running),
         Status::Retrying => pause().unwrap_or_else(for_a_device),
         Status::Assigned if gone.is_some() => for_a_device(),
         Status::Assigned => {
-            let started = live.is_some_and(|live| is_current(&state, live) && live.started_wall_ms.is_some());
-            StatusNow::plain(if started { Status::Running } else { status })
+            let live = live.filter(|live| is_current(&state, live));
+            let status = if live.is_some_and(|live| live.started_wall_ms.is_some()) { Status::Running } else { status };
+            StatusNow { status, reason: None, detail: live.and_then(LiveState::transfer).map(str::to_owned) }
         }
         status => StatusNow::plain(status),
     }
@@ -89,6 +92,15 @@ pub(super) fn dependencies(record: &Record, spec: Option<&TaskSpec>) -> Option<S
     let missing: Vec<_> = open.flat_map(|group| group.tasks).map(|task| task.to_string()).collect();
     let detail = || format!("waits for {}", missing.join(", "));
     (!missing.is_empty()).then(|| StatusNow::waits(Status::Pending, Reason::WaitingDependency, detail()))
+}
+
+/// The status of a task that waits for a device with its data.
+fn data_is_away(view: View<'_>, state: &State<'_>) -> Option<StatusNow> {
+    let outcome = state.data_wait()?;
+    let is_online = |device| view.peers().any(|peer| peer.device == device && peer.liveness == Liveness::Online);
+    let is_away = |device| device != view.me() && !is_online(device) && !view.members().has_left(device);
+    let (_, message) = outcome.error.as_ref().filter(|_| outcome.data_on().all(is_away))?;
+    Some(StatusNow::waits(Status::Queued, Reason::NotEnoughReplicas, message.clone()))
 }
 
 /// The status of a task that waits for a device: queued if a suitable one exists, otherwise pending.
