@@ -194,7 +194,7 @@ impl Case<'_> {
                 (None, None) => self.after_loss(lease, (lease.by != self.env.me()).then_some(entry.seen().lease())),
             },
         };
-        if duty == Duty::Lease
+        if (duty == Duty::Lease || state.data_wait().is_some())
             && let Some(duty) = self.after_departures()
         {
             return duty;
