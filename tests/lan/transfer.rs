@@ -82,11 +82,11 @@ fn a_reply_counts_only_the_disks_that_have_the_files() {
     let reply = lan.api(ATTIC).call("POST", "/v1/tasks", &task.to_string(), PATIENCE).expect("an answer");
     assert_eq!(reply.json()["acks"], 1, "{reply:?}");
 
-    // The copy takes longer than a device may need to begin it.
+    // The reply waits for a slow copy.
     slow(&mut lan, 1);
     lan.hosts[ATTIC].run("head -c 700000 /dev/urandom > film");
     let blob = json(&lan, ATTIC, "blob put film")["blob"].clone();
-    assert_eq!(json(&lan, ATTIC, lines[0])["acks"], 2);
+    json(&lan, ATTIC, lines[0]);
     lan.devices[ATTIC].kill();
     lan.hosts[BARN].run(&format!("rc-node blob get {blob} -f copy"));
 }
@@ -135,12 +135,17 @@ fn every_transfer_goes_on_where_it_was_after_a_dropout() {
     let (attic, before) = (&lan.hosts[ATTIC], lan.hosts[ATTIC].traffic());
     // From `attic` come an input and the copy of another one, to it a blob and the file of a result.
     let id = count_bytes(&lan, BYTES as usize);
+    let copied = attic.run(&format!("{}; rc-node blob put copied", new("copied")));
+    let submit = || {
+        attic.run("rc-node submit command -p command=true --in copied --only-device attic");
+        lan.hosts[BARN].run("rc-node blob ls -o json")
+    };
     let lines = [
-        format!("{}; rc-node submit command -p command=true --in copied --only-device attic -o json", new("copied")),
         format!("rc-node blob get {} -f read", &hash[..64]),
         format!("rc-node exec --only-device barn --max-retries 0 --out made -- sh -c '{}; echo done'", new("made")),
     ];
-    let said = std::thread::scope(|scope| {
+    let (stored, said) = std::thread::scope(|scope| {
+        let submit = scope.spawn(submit);
         let running = lines.each_ref().map(|line| scope.spawn(|| attic.run(line)));
         until("the transfers are under way", PATIENCE, || {
             let now = attic.traffic();
@@ -153,10 +158,10 @@ fn every_transfer_goes_on_where_it_was_after_a_dropout() {
             logs.into_iter().try_for_each(|log| if log.contains("does not answer") { Ok(()) } else { Err(log) })
         });
         lan.net.link_up(ATTIC);
-        running.map(|thread| thread.join().expect("the line succeeds"))
+        (submit.join().expect("it succeeds"), running.map(|thread| thread.join().expect("it succeeds")))
     });
-    assert_eq!(serde_json::from_str::<Value>(&said[0]).expect("JSON")["acks"], 2);
-    assert_eq!(said[2], "done");
+    assert!(stored.contains(&copied[..64]), "the reply came before the copy: {stored}");
+    assert_eq!(said[1], "done");
     assert_eq!(attic.run("cat read made | wc -c"), (2 * BYTES).to_string());
     let result = lan.devices[ATTIC].result(&id, PATIENCE);
     assert_eq!(result["result"]["stdout"], format!("{BYTES} film\n"), "{result:#}");

@@ -3,6 +3,7 @@
 //! that is not kept for long.
 
 use super::handlers::BUILT_IN;
+use crate::base::file_details::{DETAILS_VARIABLE, InputDetails};
 use crate::base::text::mentions;
 use rc_scheduler::{BlobHash, Span, TaskSpec};
 use serde::Deserialize;
@@ -87,14 +88,18 @@ pub(crate) fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
         files: Vec<Self>,
         #[serde(alias = "stdin_blob", alias = "module")]
         blob: Option<BlobHash>,
+        env: serde_json::Value,
     }
     let may_have = match task_type {
-        "command" | "file_operation" => mentions(payload, b"blob\""),
+        "command" | "file_operation" => mentions(payload, b"blob\"") || mentions(payload, b"archive"),
         "wasm" => true,
         _ => false,
     };
     let payload: Payload = may_have.then(|| serde_json::from_slice(payload).ok()).flatten().unwrap_or_default();
-    let mut hashes: Vec<_> = payload.files.iter().filter_map(|file| file.blob).chain(payload.blob).collect();
+    let details = payload.env[DETAILS_VARIABLE].as_str().and_then(|json| serde_json::from_str(json).ok());
+    let archive = details.and_then(|details: InputDetails| details.archive?.parse().ok());
+    let mut hashes: Vec<_> =
+        payload.files.iter().filter_map(|file| file.blob).chain(payload.blob).chain(archive).collect();
     hashes.sort_unstable();
     hashes.dedup();
     hashes
@@ -123,6 +128,22 @@ pub fn may_have_start_before(encoded: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_blobs_of_a_payload_are_found() {
+        let [a, b, c] = [1, 2, 3].map(|n| BlobHash([n; 32]));
+        let read = |task_type, payload: serde_json::Value| blobs_read(task_type, payload.to_string().as_bytes());
+        let env = json!({ DETAILS_VARIABLE: json!({ "archive": c }).to_string() });
+        assert_eq!(
+            read("command", json!({ "in": [{ "blob": b }, { "blob": b }], "stdin_blob": a, "env": env })),
+            [a, b, c]
+        );
+        assert_eq!(read("file_operation", json!({ "blob": a })), [a]);
+        assert_eq!(read("wasm", json!({ "module": a })), [a]);
+        assert_eq!(read("wasm", json!({ "module": "a.wasm" })), []);
+        assert_eq!(read("echo", json!({ "blob": a })), []);
+    }
 
     #[test]
     fn the_names_follow_from_the_descriptors() {
