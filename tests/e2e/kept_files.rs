@@ -129,8 +129,22 @@ fn resume_does_what_is_left_or_out_of_date_and_nothing_twice() {
     let edit = "--env Q 'sed -i s/^/x/ {}; echo {}'";
     assert_eq!(desk.say(&format!("Q=1 rc-node map {edit} a > /dev/full")).code, 125);
     assert_eq!(desk.run(&format!("Q=1 rc-node map -k --resume {edit} ./a b; cat a b")), "a b x1 x2");
-    let said = desk.say(&format!("Q=2 rc-node map --resume {edit} a b; cat a b"));
-    assert!(said.out == "x1\nx2\n" && said.err.contains("a is skipped although the value of Q"), "{said:?}");
+    assert_eq!(desk.run(&format!("touch a; Q=1 rc-node map --resume {edit} a; cat a")), "x1");
+    let said = desk.say(&format!("Q=2 rc-node map --resume {edit} a b || cat a b"));
+    assert!(said.out == "x1\nx2\n" && said.err.contains("in place, and the value of Q has changed"), "{said:?}");
+
+    let map = "rc-node map --resume $more 'cat {} extra >> all || true; mkdir -p {}.d; rm {}' b";
+    for (change, said) in [
+        (":", "--delete removes it"),
+        (": > all", "all stays, although it was changed"),
+        ("rmdir b.d", "b.d is gone, so the command runs again, and adds to all a second time"),
+        ("touch extra", "extra is new"),
+        ("more=--delete", "--delete has changed"),
+    ] {
+        let ran = desk.say(&format!("{change}; {map} || true"));
+        assert!(ran.err.contains(said), "{change}: {ran:?}");
+    }
+    assert_eq!(desk.run("test ! -e b && cat all"), "x2 x2 x2");
     assert_eq!(desk.run("for n in 1 2; do rc-node map --resume --delete 'mv {} p' a; done; ls p"), "a i");
 }
 
@@ -206,6 +220,12 @@ fn nothing_is_missing_without_a_word() {
     assert!(said.code == 1 && said.err.contains("not fetched: a.xml"), "{said:?}");
     assert_eq!(desk.run(&format!("test ! -e a.xml; ! rc-node map --out '*.xml' {test}; cat a.xml")), "red");
 
+    assert_eq!(desk.run("rc-node map 'cp {} /dev/stdout; cp {} $PWD/enc/copy' a.srt; cat enc/copy"), "2 2");
+    assert_eq!(desk.run("rc-node exec --in a.srt:a.wav --out '*.wav' -- true; cat a.wav"), "1");
+    assert!(desk.say("mkdir enc/d; ln -s enc/d l; rc-node map 'cp {} l/../z' a.srt").err.contains("l/../z leads"));
+    // Here the command would have found the other file.
+    desk.run("rc-node map --delete 'f={}; [ -e ${f%.*}.wav ] || rm {}' a.srt");
+    assert_eq!(desk.run("cat .rc-node-backup/a.srt.*"), "2");
     // The file has gone to a place from which nothing comes back.
     desk.run("rc-node map --delete 'mv {} ~/.trash' a.wav");
     assert_eq!(desk.run("test ! -e a.wav; cat .rc-node-backup/a.wav.*"), "1");

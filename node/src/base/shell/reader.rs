@@ -219,7 +219,7 @@ impl<T: Copy> Reader<T> {
             let is_substring = form.strip_prefix(':').is_some_and(|form| !form.starts_with(['-', '=', '?', '+']));
             self.line.needs_bash |= is_substring || form.starts_with(['/', '^', ',', '[', '!']);
             self.variable(name);
-            return 1 + name.len();
+            return 1 + name.len() + usize::from(form.starts_with('}'));
         }
         match name_at(rest) {
             "" if rest.starts_with(['@', '*', '#', '?', '$', '!', '-']) => {
@@ -239,6 +239,9 @@ impl<T: Copy> Reader<T> {
     }
 
     fn variable(&mut self, name: &str) {
+        if name == "PWD" && self.frame.pieces.is_empty() {
+            return self.frame.push('.');
+        }
         self.frame.pieces.push(WordPiece::Computed);
         self.line.needs_bash |= BASH_VARIABLES.contains(&name) || name.starts_with("BASH_");
         if !name.is_empty() {

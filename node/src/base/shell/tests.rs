@@ -28,6 +28,7 @@ fn words_have_roles() {
         ("A=1 wc -l 'a b'\\ c <in >>log 2>&1 # no", "=A=1|!wc|-l|a b c|<in|>>log"),
         ("a 2>err|b&&c>\"o u\"t;if d;then e;fi", "!a|>err|!b|!c|>o ut|^if|!d|^then|!e|!fi"),
         ("cp x out/$(basename \"$f\").txt ~/y", "!cp|x|!basename|…|out/….txt|…/y"),
+        ("ls $PWD/a \"${PWD}\"/b", "!ls|./a|./b"),
         ("echo $((1 << 2 > 3)) `date` z", "!echo|…|!date|…|z"),
         ("cat <<'END' >o\nit's > no\nEND\nls", "!cat|>o|!ls"),
         ("(cd d; x) &>all; y >&both", "!cd|d|!x|>all|!y|>both"),

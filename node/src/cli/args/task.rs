@@ -36,7 +36,7 @@ pub(in crate::cli) struct CommandFlags {
     /// Copy this file into the command's directory before it starts, optionally as NAME; may be repeated
     #[arg(long = "in", value_name = "FILE[:NAME]", help_heading = "Files of a command")]
     pub(in crate::cli) ins: Vec<OsString>,
-    /// Fetch the files that the command leaves and whose names match, e.g. '*.png' or results/; with --all, each device's are in a directory with its name; may be repeated
+    /// Fetch the files that the command leaves and whose paths match, e.g. '*.png' or results/; with --all, each device's are in a directory with its name; may be repeated
     #[arg(long = "out", value_name = "GLOB", help_heading = "Files of a command")]
     pub(in crate::cli) outs: Vec<String>,
     /// Use this file as the command's standard input; - is rc-node's own standard input
@@ -50,7 +50,7 @@ pub(in crate::cli) struct CommandFlags {
 /// The flag of all verbs that write the files of commands.
 #[derive(Args, Debug, Default, Clone, Copy)]
 pub(in crate::cli) struct BackupFlag {
-    /// Keep no copy in .rc-node-backup of a file that a result replaces although the command has not seen it
+    /// Keep no copies in .rc-node-backup of files that results replace, or that --delete removes
     #[arg(long, help_heading = "Files of a command")]
     pub(in crate::cli) no_backup: bool,
 }

@@ -369,6 +369,11 @@ async fn fetch(place: &Place, session: &mut Session, id: &str, dir: &Path, backu
     let files = saver.end()?;
     let what = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
     Progress::stderr().notice(&format!("{what} written to {}", dir.display()));
+    if let failed @ 1.. = view.failed + view.cancelled {
+        Progress::stderr().notice(&format!(
+            "tasks that failed or were cancelled: {failed}; their files may be missing or incomplete"
+        ));
+    }
     let open = view.tasks.iter().filter(|task| !is_over(&task.status)).count();
     if open > 0 {
         Progress::stderr()

@@ -38,7 +38,7 @@ use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
 pub(super) use watch::watch;
-use work::{FileCommand, Work};
+use work::{FileCommand, Work, delete_setting};
 
 /// Pause between two looks at the devices.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -63,13 +63,15 @@ pub(super) async fn map(place: &Place, args: MapArgs) -> Result<u8, CliError> {
     let mut session = Session::daemon_or_embedded(place, true).await.map_err(ours)?;
     let done = async {
         command.input.upload(place).await?;
-        let mut journal = Journal::of_map(&place.data_dir, &command.identity, &command.here, command.settings())?;
+        let mut settings = command.settings();
+        settings.extend([delete_setting(command.deletes)]);
+        let mut journal = Journal::of_map(&place.data_dir, &command.identity, &command.here, settings)?;
         let mut report = Report::new(args.keep_order);
         command.differences.drain(..).for_each(|notice| report.notice(notice));
         if !args.resume {
             if let earlier @ 1.. = journal.earlier() {
                 let text = format!(
-                    "this command has done {earlier} files here before; --resume skips those that have not changed"
+                    "this command has run here before (files done: {earlier}); --resume skips those that have not changed"
                 );
                 report.notice((NoticeKind::Resumed, text));
             }

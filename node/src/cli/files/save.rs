@@ -110,6 +110,10 @@ impl<'a> Saver<'a> {
             Some(_) => return set_aside(arrival, "is already the result of another task"),
             None => {}
         }
+        if arrival.is_unchanged && (self.own.is_some() || path.exists()) {
+            // It is no result, and the file here may be a newer or another one.
+            return Ok(());
+        }
         let mut basis = Basis::Unseen;
         if let Some(sent) = sent
             && let Some(about) = fs::metadata(&path).ok().filter(fs::Metadata::is_file)

@@ -19,7 +19,11 @@ pub(super) fn confine(
     umask: u32,
     parent: libc::pid_t,
 ) -> io::Result<()> {
-    // Comes first, because a change of user resets the tie to the parent.
+    for stream in [1, 2].into_iter().filter(|_| user.is_some()) {
+        // SAFETY: plain integers. The other user opens its pipes again as `/dev/stdout` and `/dev/stderr`.
+        unsafe { libc::fchmod(stream, 0o666) };
+    }
+    // Before the others, because a change of user resets the tie to the parent.
     user.map_or(Ok(()), drop_root)?;
     die_with(parent)?;
     set(libc::RLIMIT_CORE as Resource, Some(0))?;

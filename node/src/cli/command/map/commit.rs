@@ -1,11 +1,11 @@
 //! Carries over what the command has done to the files of one job, and notes it in the journal. A result is written only
 //! if the file that it replaces is still the one that the command got.
 
-use super::journal::{Digest, Entry, FileState, FileVersion};
-use super::layout::{Layout, NamedFile, ROOT};
+use super::journal::{Digest, Entry, FileState, FileVersion, journal_path};
+use super::layout::{Layout, NamedFile};
 use super::template::Access;
 use super::uploads::FileSnapshot;
-use super::work::Work;
+use super::work::{Work, delete_setting};
 use crate::base::file_details::BytePath;
 use crate::cli::error::CliError;
 use crate::cli::files::{
@@ -94,8 +94,18 @@ impl<'a> Commit<'a> {
             let source = given.named.source.as_ref().unwrap_or(&given.named.path);
             Some(FileVersion::new(&work.command.here, source, given.before.0?, &given.sent.as_ref()?.blob))
         };
+        let is_option = |given: &GivenFile| {
+            given.named.path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"-"))
+        };
+        let is_absent =
+            |given: &&GivenFile| given.before.0.is_none() && given.named.access == Access::Any && !is_option(given);
         let entry = Entry {
-            settings: work.journal.borrow().settings.clone(),
+            settings: work.command.settings(),
+            absent: given
+                .iter()
+                .filter(is_absent)
+                .map(|given| journal_path(&work.command.here, &given.named.path))
+                .collect(),
             read: given.iter().skip(1).filter_map(version).collect(),
             ..Entry::new(layout.file(), given.first().and_then(|file| file.before.0), FileState::Failed)
         };
@@ -255,7 +265,9 @@ impl<'a> Commit<'a> {
         // A run with other patterns is another run, but a user who has mistyped all of them must see that again.
         let is_unmatched = !self.matched.is_empty() && !self.matched.contains(&true);
         let is_done = self.has_succeeded && self.problem.is_none() && !is_unmatched;
-        Entry { state: if is_done { FileState::Done } else { FileState::Failed }, ..self.entry.clone() }
+        let mut entry = self.entry.clone();
+        entry.absent.retain(|path| !entry.made.contains(path) && entry.wrote.iter().all(|file| file.path != *path));
+        Entry { state: if is_done { FileState::Done } else { FileState::Failed }, ..entry }
     }
 
     fn directories(
@@ -268,6 +280,7 @@ impl<'a> Commit<'a> {
             let path = self.layout.back(&name).ok_or_else(|| not_requested(&name))?;
             self.note_matches(&path);
             if !skips && self.wants(&path) {
+                self.entry.made.push(journal_path(&self.work.command.here, &path));
                 let is_seen = self.layout.has_directory(&path);
                 all.push(ArrivedDirectory::new(path, attributes, is_seen));
             }
@@ -277,7 +290,8 @@ impl<'a> Commit<'a> {
 
     /// Notes the results that the device has not returned.
     fn note_missing(&mut self, left: &OutputFiles) {
-        let root = format!("{ROOT}/");
+        let here = String::from_utf8_lossy(&self.layout.there(&self.work.command.here)).into_owned();
+        let root = format!("{}/", here.trim_end_matches('/'));
         for why in &left.skipped {
             self.tell(NoticeKind::NotFetched, &format!("not fetched: {}", why.strip_prefix(&root).unwrap_or(why)));
         }
@@ -314,12 +328,17 @@ impl<'a> Commit<'a> {
                 if let Some(backup) = arrival.write(basis, self.work.command.backs_up && self.unseen.is_some())? {
                     self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
                 }
+                let is_shared = self.given_at(&path).is_some_and(|given| given.named.is_common);
+                if matches!(basis, Basis::Appended) || (is_shared && matches!(basis, Basis::Seen(_))) {
+                    self.entry.added_to = Some(journal_path(&self.work.command.here, &path));
+                }
                 let stamp = Digest::stamp_at(&path);
                 self.entry
                     .wrote
                     .extend(stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob)));
                 if is_own {
                     (self.entry.stamp, self.entry.is_changed) = (stamp, true);
+                    self.entry.content = Some(Digest::of_blob(&blob));
                 }
                 return Ok(());
             }
@@ -344,22 +363,30 @@ impl<'a> Commit<'a> {
     /// Removes what the command has removed, or says that it stays.
     fn remove(&mut self, left: &OutputFiles) -> Result<(), CliError> {
         let deletes = self.work.command.deletes && self.has_succeeded && self.problem.is_none();
+        // A script, too, may have looked for a file that only exists here.
+        let has_script = self.given.iter().any(|given| given.named.is_common && given.sent.is_some());
+        let is_blind = has_script || self.unseen.is_some() || self.work.command.template.has_unknown_paths();
+        let is_certain = !self.work.command.backs_up || (self.is_complete && !is_blind);
         for name in left.details.iter().flat_map(|details| &details.removed) {
             let Some(path) = self.layout.back(&device_path(name)?) else { continue };
             let shown = self.layout.shown(&path);
             let given = self.given_at(&path).filter(|given| given.is_in_place());
             let why = match given.and_then(|given| Some((given.before, given.sent.as_ref()?))) {
-                _ if !self.work.command.deletes => "--delete removes it",
+                _ if !self.work.command.deletes => {
+                    self.entry.settings.extend([delete_setting(false)]);
+                    "--delete removes it"
+                }
                 _ if !deletes => "the command has failed",
                 Some((before, _)) if self.work.snapshot(&path) != before => "it has changed since",
                 Some((_, sent)) => {
                     let unremoved = |error| CliError::file("remove", shown.display(), &error);
-                    if self.is_complete && self.unseen.is_none() {
+                    // The content of a link has another name.
+                    if is_certain || sent.details.linked {
                         fs::remove_file(&path).map_err(unremoved)?;
                     } else {
                         let kept = self.layout.shown(&move_to_backup(&path, &sent.blob).map_err(unremoved)?);
                         let text = format!(
-                            "removed {}, but kept it as {}: not all went as it would here",
+                            "removed {}, but kept it as {}, because the command may have acted otherwise here",
                             shown.display(),
                             kept.display()
                         );

@@ -184,8 +184,8 @@ impl Job<'_> {
             ));
         }
         if flags.allowed_paths.is_empty() && flags.allow_filesystem != Some(true) {
-            let absolute = layout.absolute.iter().map(|path| path.display());
-            all.extend(absolute.map(|path| format!("{path} is a place on the device that runs the command, not here")));
+            let paths = layout.misleading.iter().map(|path| path.display());
+            all.extend(paths.map(|path| format!("{path} leads to another place on the device than here")));
         }
         self.notices.extend(all.into_iter().map(|text| (NoticeKind::Differs, text)));
     }

@@ -4,10 +4,12 @@
 
 mod entry;
 
-pub(super) use entry::{Digest, Entry, FileState, FileVersion};
+pub(super) use entry::{Digest, Entry, FileState, FileVersion, journal_path};
 
+use crate::base::file_details::BytePath;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::hash_of;
+use crate::cli::system::file_name;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, TryLockError};
@@ -23,14 +25,26 @@ const OLD_ANEW: &[u8] = b"-";
 /// The journal's verdict on a file that is as it was left.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    Done,
-    /// The results are here, but the output of this task was not printed.
-    Unprinted(String),
+    /// With a result that something else has changed since.
+    Done {
+        altered: Option<BytePath>,
+    },
+    /// It has only output, which was not printed.
+    Unfinished,
     Failed,
     /// `watch` found it at its first start.
     Found,
-    /// It was done, but no longer counts, for this reason.
-    Outdated(String),
+    /// It was done, but no longer counts. Doing it again adds to a result once more.
+    Outdated {
+        why: String,
+        added_to: Option<BytePath>,
+    },
+    /// It was changed in place before the last run began anew.
+    Superseded,
+}
+
+impl Verdict {
+    pub(super) const DONE: Self = Self::Done { altered: None };
 }
 
 /// A file that the journal has.
@@ -40,6 +54,10 @@ pub(super) struct KnownFile {
     pub(super) verdict: Verdict,
     /// The command has changed or removed it, so doing it again would give another result.
     pub(super) is_changed: bool,
+    /// Its content after that.
+    content: Option<Digest>,
+    /// Its task, if the output of that was not printed.
+    pub(super) unprinted: Option<String>,
 }
 
 /// The last writer of a result.
@@ -59,7 +77,7 @@ pub(super) struct Journal {
     /// The directory that its paths start from.
     here: PathBuf,
     /// The variables and the input of this run, by their names for people.
-    pub(super) settings: BTreeMap<String, Digest>,
+    settings: BTreeMap<String, Digest>,
     files: HashMap<Digest, KnownFile>,
     results: HashMap<Digest, ResultOwner>,
     /// The files that an older version has done, by [`Digest::old_key`].
@@ -163,67 +181,81 @@ impl Journal {
         let mut hashes = HashMap::new();
         Self::read(&path, |line| {
             let Some(entry) = Entry::of_line(line) else { return };
-            let outdated =
-                matches!(entry.state, FileState::Done).then(|| self.why_outdated(&entry, needs_results, &mut hashes));
-            self.note_file(entry, outdated.flatten());
+            let is_done = entry.state == FileState::Done;
+            let done = if is_done { self.judge(&entry, needs_results, &mut hashes) } else { Verdict::DONE };
+            self.note_file(entry, done);
         })
     }
 
-    fn why_outdated(
-        &self,
-        entry: &Entry,
-        needs_results: bool,
-        hashes: &mut HashMap<PathBuf, Option<Digest>>,
-    ) -> Option<String> {
-        if let Some((name, _)) = entry.settings.iter().find(|(name, value)| self.settings.get(*name) != Some(value)) {
-            return Some(format!("{name} has changed"));
-        }
-        let has_changed = |file: &&FileVersion| {
-            let path = file.path_from(&self.here);
+    fn full(&self, path: &BytePath) -> PathBuf {
+        self.here.join(file_name(path.0.clone()))
+    }
+
+    /// Whether the work of an entry still counts. `hashes` remembers the contents of files that many entries have read.
+    fn judge(&self, entry: &Entry, needs_results: bool, hashes: &mut HashMap<PathBuf, Option<Digest>>) -> Verdict {
+        let owner = |path: &Path| self.owner(Digest::of_path(path));
+        let mut has_changed = |file: &&FileVersion| {
+            let path = self.full(&file.path);
             let hash = |path: &PathBuf| hash_of(path).ok().map(|hash| Digest::of_blob(&hash));
             // The command itself changes files that it writes for several others.
             Digest::stamp_at(&path) != Some(file.stamp)
-                && self.owner(Digest::of_path(&path)).is_none()
+                && owner(&path).is_none()
                 && *hashes.entry(path).or_insert_with_key(hash) != Some(file.content)
         };
-        if let Some(file) = entry.read.iter().find(has_changed) {
-            return Some(format!("{} has changed", file.path));
+        let is_new =
+            |path: &&BytePath| Some(self.full(path)).is_some_and(|path| path.is_file() && owner(&path).is_none());
+        let mut results = entry.wrote.iter().map(|file| &file.path).chain(&entry.made).filter(|_| needs_results);
+        let setting = entry.settings.iter().find(|(name, value)| self.settings.get(*name) != Some(value));
+        let why = setting
+            .map(|(name, _)| format!("{name} has changed"))
+            .or_else(|| entry.read.iter().find(&mut has_changed).map(|file| format!("{} has changed", file.path)))
+            .or_else(|| entry.absent.iter().find(is_new).map(|path| format!("{path} is new")))
+            .or_else(|| results.find(|path| !self.full(path).exists()).map(|path| format!("{path} is gone")));
+        if let Some(why) = why {
+            return Verdict::Outdated { why, added_to: entry.added_to.clone().filter(|path| self.full(path).exists()) };
         }
-        let gone = entry.wrote.iter().find(|file| needs_results && !file.path_from(&self.here).exists());
-        gone.map(|file| format!("{} is gone", file.path))
+        let is_altered = |file: &&FileVersion| {
+            let path = self.full(&file.path);
+            let last = owner(&path).filter(|_| needs_results && Digest::of_path(&path) != entry.file);
+            last.is_some_and(|last| Digest::stamp_at(&path) != Some(last.stamp))
+        };
+        match &entry.unprinted {
+            // Doing it again does no harm, and does not depend on the task being kept.
+            Some(_) if entry.wrote.is_empty() && !entry.is_changed => Verdict::Unfinished,
+            _ => Verdict::Done { altered: entry.wrote.iter().find(is_altered).map(|file| file.path.clone()) },
+        }
     }
 
     fn note_results(&mut self, entry: &Entry, number: u64) {
         for result in &entry.wrote {
             let owner = ResultOwner { file: entry.file, number, stamp: result.stamp, content: result.content };
-            self.results.insert(Digest::of_path(&result.path_from(&self.here)), owner);
+            self.results.insert(Digest::of_path(&self.full(&result.path)), owner);
         }
     }
 
-    fn note_file(&mut self, entry: Entry, outdated: Option<String>) {
+    /// `done` is the verdict if the entry says that the file is done.
+    fn note_file(&mut self, entry: Entry, done: Verdict) {
         let verdict = match entry.state {
             FileState::Printed => {
-                let known =
-                    self.files.get_mut(&entry.file).filter(|known| matches!(known.verdict, Verdict::Unprinted(_)));
-                return known.into_iter().for_each(|known| known.verdict = Verdict::Done);
+                let Some(known) = self.files.get_mut(&entry.file) else { return };
+                known.unprinted = None;
+                if known.verdict == Verdict::Unfinished {
+                    known.verdict = Verdict::DONE;
+                }
+                return;
             }
-            FileState::Done => match (outdated, entry.unprinted) {
-                (Some(why), _) => Verdict::Outdated(why),
-                // Doing it again does no harm, and does not depend on the task being kept.
-                (None, Some(_)) if entry.wrote.is_empty() && !entry.is_changed => Verdict::Failed,
-                (None, Some(task)) => Verdict::Unprinted(task),
-                (None, None) => Verdict::Done,
-            },
-            FileState::Superseded => Verdict::Outdated("a later run has begun anew".to_owned()),
+            FileState::Done => done,
+            FileState::Superseded => Verdict::Superseded,
             FileState::Failed => Verdict::Failed,
             FileState::Found => Verdict::Found,
         };
-        self.files.insert(entry.file, KnownFile { stamp: entry.stamp, verdict, is_changed: entry.is_changed });
+        let Entry { file, stamp, is_changed, content, unprinted, .. } = entry;
+        self.files.insert(file, KnownFile { stamp, verdict, is_changed, content, unprinted });
     }
 
     /// The number of files that earlier runs have done.
     pub(super) fn earlier(&self) -> usize {
-        self.files.values().filter(|known| known.verdict == Verdict::Done).count() + self.old.len()
+        self.files.values().filter(|known| matches!(known.verdict, Verdict::Done { .. })).count() + self.old.len()
     }
 
     /// Whether it has no file at all.
@@ -240,6 +272,12 @@ impl Journal {
     /// The file with this path, if it still has the stamp that it was left with; `None` is the stamp of a missing one.
     pub(super) fn known(&self, path: Digest, stamp: Option<Digest>) -> Option<&KnownFile> {
         self.files.get(&path).filter(|known| known.stamp == stamp)
+    }
+
+    /// The file at `path`, if the command has changed it in place and it still has that content, whatever its date.
+    pub(super) fn still_changed(&self, path: &Path) -> Option<&KnownFile> {
+        let is_same = |content| hash_of(path).is_ok_and(|hash| Digest::of_blob(&hash) == content);
+        self.files.get(&Digest::of_path(path)).filter(|known| known.content.is_some_and(is_same))
     }
 
     /// Whether an older version has done a file.
@@ -269,7 +307,7 @@ impl Journal {
     /// Notes an entry of the file with this number for this run only.
     pub(super) fn remember(&mut self, entry: Entry, number: u64) {
         self.note_results(&entry, number);
-        self.note_file(Entry { unprinted: None, ..entry }, None);
+        self.note_file(Entry { unprinted: None, ..entry }, Verdict::DONE);
     }
 
     /// Notes an entry of the file with this number.
@@ -279,7 +317,17 @@ impl Journal {
             // `--resume` must never change a file twice, whatever has run in between.
             for (file, known) in self.files.drain().filter(|(_, known)| known.is_changed) {
                 let state = FileState::Superseded;
-                lines.extend(Entry { file, stamp: known.stamp, state, is_changed: true, ..Entry::default() }.line());
+                lines.extend(
+                    Entry {
+                        file,
+                        stamp: known.stamp,
+                        content: known.content,
+                        state,
+                        is_changed: true,
+                        ..Entry::default()
+                    }
+                    .line(),
+                );
             }
             // Windows does not shorten a file that is open for appending.
             fs::write(&self.path, std::mem::take(&mut lines)).map_err(&unwritten)?;

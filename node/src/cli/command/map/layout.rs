@@ -44,8 +44,8 @@ pub(super) struct Layout {
     dirs: BTreeSet<PathBuf>,
     /// The directories whose files the command may look at.
     listed: Vec<PathBuf>,
-    /// Absolute paths in the command that mean something here.
-    pub(super) absolute: Vec<PathBuf>,
+    /// Paths in the command that lead to another place on the device than here.
+    pub(super) misleading: Vec<PathBuf>,
     /// The file's name for the command.
     pub(super) word: Vec<u8>,
     /// The patterns of `--out`, from `base`.
@@ -104,9 +104,9 @@ impl Layout {
         let (typed, base) = (Path::new(typed), here.to_owned());
         let file = real_file(here, typed)?;
         let word = if is_below(typed) { path_bytes(typed) } else { path_bytes(&way(here, &file)) };
-        let (named, listed, absolute, outs) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let (named, listed, misleading, outs) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let mut layout =
-            Self { dirs: [base.clone()].into(), here: base.clone(), base, named, listed, absolute, word, outs };
+            Self { dirs: [base.clone()].into(), here: base.clone(), base, named, listed, misleading, word, outs };
         layout.name(NamedFile {
             source: Some(file.clone()),
             path: file.clone(),
@@ -144,11 +144,15 @@ impl Layout {
     /// Takes in a word of the command. `own` is the name of the file.
     fn mention(&mut self, Mention { path, access, is_common, may_list }: Mention, own: &OsStr) {
         let path = PathBuf::from(file_name(path));
+        // The device has a plain directory in place of a link.
+        if path.ancestors().any(|up| up.ends_with("..") && self.here.join(up.parent().unwrap_or(up)).is_symlink()) {
+            self.misleading.push(path.clone());
+        }
         if !path.is_relative() {
             let is_system = SYSTEM_DIRS.iter().any(|dir| path.starts_with(dir));
             let is_here = |path: &Path| path.parent().is_some() && path.exists();
             if !is_system && (is_here(&path) || path.parent().is_some_and(is_here)) {
-                self.absolute.push(path);
+                self.misleading.push(path);
             }
         } else if self.here.join(&path).is_dir() {
             let Ok(dir) = real(&self.here, &path) else { return };

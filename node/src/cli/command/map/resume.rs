@@ -35,27 +35,34 @@ pub(super) async fn plan(
 ) -> FilePlan {
     let (about, name) = (regular_file(Path::new(typed)), Path::new(typed).display());
     let path = real_file(&work.command.here, Path::new(typed)).unwrap_or_default();
-    let known = work
-        .journal
-        .borrow()
-        .known(Digest::of_path(&path), about.as_ref().ok().map(Digest::stamp))
-        .filter(|_| resumes)
-        .cloned();
-    match known {
-        Some(KnownFile { verdict: Verdict::Done, .. }) => return FilePlan::Skip(Finished::default()),
-        Some(KnownFile { verdict: Verdict::Unprinted(task), .. }) => return with_output(client, &path, task).await,
-        Some(KnownFile { verdict: Verdict::Outdated(why), is_changed: true, .. }) => {
-            let text = format!("{name} is skipped although {why}: an earlier run has changed it in place; {AGAIN}");
-            report.notice((NoticeKind::Resumed, text));
+    let known = resumes.then(|| {
+        let (journal, stamp) = (work.journal.borrow(), about.as_ref().ok().map(Digest::stamp));
+        journal.known(Digest::of_path(&path), stamp).or_else(|| journal.still_changed(&path)).cloned()
+    });
+    let mut tell = |text: String| report.notice((NoticeKind::Resumed, text));
+    let refuse =
+        |more: &str| FilePlan::Fail(Finished::failed(format!("an earlier run has changed it in place{more}; {AGAIN}")));
+    match known.flatten() {
+        Some(KnownFile { verdict: Verdict::Done { altered }, unprinted, .. }) => {
+            altered
+                .into_iter()
+                .for_each(|path| tell(format!("{path} stays, although it was changed after the command wrote it")));
+            return match unprinted {
+                Some(task) => with_output(client, &path, task).await,
+                None => FilePlan::Skip(Finished::default()),
+            };
+        }
+        Some(KnownFile { verdict: Verdict::Superseded, .. }) => {
+            tell(format!("{name} is skipped, because a run before the last one has changed it in place; {AGAIN}"));
             return FilePlan::Skip(Finished::default());
         }
-        Some(KnownFile { is_changed: true, .. }) => {
-            return FilePlan::Fail(Finished::failed(format!(
-                "an earlier run has changed it in place and failed; {AGAIN}"
-            )));
+        Some(KnownFile { verdict: Verdict::Outdated { why, .. }, is_changed: true, .. }) => {
+            return refuse(&format!(", and {why}"));
         }
-        Some(KnownFile { verdict: Verdict::Outdated(why), .. }) => {
-            report.notice((NoticeKind::Resumed, format!("{why}, so the command runs again")));
+        Some(KnownFile { is_changed: true, .. }) => return refuse(" and failed"),
+        Some(KnownFile { verdict: Verdict::Outdated { why, added_to }, .. }) => {
+            let twice = added_to.map(|path| format!(", and adds to {path} a second time")).unwrap_or_default();
+            tell(format!("{why}, so the command runs again{twice}"));
         }
         _ => {}
     }

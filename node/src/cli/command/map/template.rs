@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 const DEVICE_VARIABLES: [&str; 8] = ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "IFS", "SHLVL", "_"];
 /// Programs for which it makes no difference what is in a directory that they name.
 const BLIND_TO_CONTENT: [&str; 6] = ["mkdir", "cd", "test", "[", "echo", "printf"];
+const TESTS: [&str; 3] = ["test", "[", "[["];
 /// Programs that look at the current directory if they get no other one.
 const LISTERS: [&str; 5] = ["ls", "du", "find", "tree", "make"];
 
@@ -157,6 +158,11 @@ impl Template {
         self.line.needs_bash
     }
 
+    /// Whether the command may look at files that it does not name: by patterns, or by names that it computes.
+    pub(super) fn has_unknown_paths(&self) -> bool {
+        self.line.words.iter().any(|word| word.is_pattern || word.pieces.contains(&WordPiece::Computed))
+    }
+
     fn runs(&self, program: &str) -> bool {
         self.line.programs().any(|named| named == program)
     }
@@ -249,6 +255,13 @@ impl Template {
             if !self.needs_bash() && self.program_of(word) == "echo" && word.pieces.iter().any(has_backslash) {
                 all.push("a backslash after `echo` means something else in sh than in bash; use printf".to_owned());
             }
+        }
+        let tests_computed = |pair: &[ShellWord<Part>]| {
+            let is_test = pair[0].text().is_some_and(|text| ["-e", "-f", "-d", "-s", "-r"].contains(&text));
+            is_test && pair[1].pieces.contains(&WordPiece::Computed) && TESTS.contains(&self.program_of(&pair[0]))
+        };
+        if self.line.words.windows(2).any(tests_computed) {
+            all.push("the command tests a file whose name it computes; only files that it names go along".to_owned());
         }
         if self.line.operators.contains("&")
             && !self.script.ends_with("wait")

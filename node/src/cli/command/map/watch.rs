@@ -4,7 +4,7 @@
 use super::job::Finished;
 use super::journal::{Digest, Entry, FileState, Journal, Verdict};
 use super::template::quoted;
-use super::work::{FileCommand, Work};
+use super::work::{FileCommand, Work, delete_setting};
 use super::{ours, shown};
 use crate::cli::args::WatchArgs;
 use crate::cli::error::{CliError, Exit};
@@ -70,8 +70,8 @@ impl Inbox {
         let path = Digest::of_real_path(&self.real.join(name));
         match journal.known(path, Some(stamp)) {
             // A result.
-            _ if journal.owner(path).is_some_and(|owner| owner.stamp == stamp) => Some(Verdict::Done),
-            Some(known) if self.takes_old && matches!(known.verdict, Verdict::Found | Verdict::Outdated(_)) => None,
+            _ if journal.owner(path).is_some_and(|owner| owner.stamp == stamp) => Some(Verdict::DONE),
+            Some(known) if self.takes_old && matches!(known.verdict, Verdict::Found | Verdict::Outdated { .. }) => None,
             known => known.map(|known| known.verdict.clone()),
         }
     }
@@ -97,7 +97,7 @@ impl Inbox {
             let why = match self.verdict(journal, &name, Digest::stamp(&about)) {
                 None => continue,
                 Some(Verdict::Found) => "were there at the first start; --existing includes them".to_owned(),
-                Some(Verdict::Outdated(why)) => format!("were done before {why}; --existing does them again"),
+                Some(Verdict::Outdated { why, .. }) => format!("were done before {why}; --existing does them again"),
                 Some(Verdict::Failed) => "have failed before; `touch` them to try again".to_owned(),
                 Some(_) if self.takes_old => "were done before; --existing does not repeat them".to_owned(),
                 Some(_) => continue,
@@ -123,8 +123,9 @@ pub(in crate::cli::command) async fn watch(place: &Place, args: WatchArgs) -> Re
     let inbox =
         Inbox { typed: args.dir.clone(), real, takes_old: args.existing, quiet: args.quiet, seen: BTreeMap::new() };
     let found = inbox.files()?.into_iter().map(|(name, about)| (args.dir.join(&name), inbox.real.join(name), about));
-    let journal =
-        Journal::of_watch(&place.data_dir, (&command.identity, &inbox.real), &command.here, command.settings(), found)?;
+    let mut settings = command.settings();
+    settings.extend([delete_setting(command.deletes)]);
+    let journal = Journal::of_watch(&place.data_dir, (&command.identity, &inbox.real), &command.here, settings, found)?;
     let work = Work::new(place, command, journal);
     run(&work, &mut session, inbox, args.jobs.map_or(JOBS, usize::from)).await.map_err(ours)
 }

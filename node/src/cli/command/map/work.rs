@@ -66,6 +66,11 @@ impl Work {
     }
 }
 
+/// `--delete` for the journal. It counts only for files whose command has removed something.
+pub(super) fn delete_setting(deletes: bool) -> (String, Digest) {
+    ("the option --delete".to_owned(), Digest::of(&[deletes.into()]))
+}
+
 impl FileCommand {
     /// Checks the command and its flags; nothing is sent yet.
     pub(super) fn new(line: &str, flags: EachFileFlags, watches: bool) -> Result<Self, CliError> {
@@ -176,7 +181,7 @@ impl FileCommand {
         if self.watches {
             // After a restart the same request finds its task again; if anything has changed, it is another one.
             let request =
-                [&request::of_object(&task)?.bytes[..], &layout.file().as_os_str().as_encoded_bytes()].concat();
+                [&request::of_object(&task)?.bytes[..], layout.file().as_os_str().as_encoded_bytes()].concat();
             task.set("idempotency_key", format!("watch-{}", String::from(Digest::of(&request))))?;
         } else {
             // This program has the files, and fetches the results at once.

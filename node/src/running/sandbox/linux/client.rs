@@ -201,6 +201,10 @@ impl Pipes {
         } else {
             None
         };
+        for stream in &theirs[2..] {
+            // A program that runs as another user opens its streams again as `/dev/stdout` and so on.
+            let _ = rustix::fs::fchmod(stream, Mode::from_raw_mode(0o666));
+        }
         Ok(Self {
             exec_pipe: Receiver::from_owned_fd(exec_pipe)?,
             report: Receiver::from_owned_fd(report)?,

@@ -1,13 +1,13 @@
 //! The lines of a journal.
 
 use crate::base::file_details::BytePath;
-use crate::cli::system::{file_name, path_bytes};
+use crate::cli::system::path_bytes;
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::Metadata;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::SystemTime;
 
 /// A short hash: of a path, of a content, or of a file's length and date, which is called its stamp.
@@ -95,26 +95,22 @@ pub(crate) enum FileState {
     Printed,
 }
 
+/// A path in a journal: from the current directory, if it is below it.
+pub(crate) fn journal_path(here: &Path, path: &Path) -> BytePath {
+    BytePath(path_bytes(path.strip_prefix(here).unwrap_or(path)))
+}
+
 /// A file as a command has read or left it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct FileVersion {
-    /// From the current directory, if it is below it.
-    pub(super) path: BytePath,
+    pub(crate) path: BytePath,
     pub(super) stamp: Digest,
     pub(super) content: Digest,
 }
 
 impl FileVersion {
     pub(crate) fn new(here: &Path, path: &Path, stamp: Digest, blob: &str) -> Self {
-        Self {
-            path: BytePath(path_bytes(path.strip_prefix(here).unwrap_or(path))),
-            stamp,
-            content: Digest::of_blob(blob),
-        }
-    }
-
-    pub(super) fn path_from(&self, here: &Path) -> PathBuf {
-        here.join(file_name(self.path.0.clone()))
+        Self { path: journal_path(here, path), stamp, content: Digest::of_blob(blob) }
     }
 }
 
@@ -129,6 +125,9 @@ pub(crate) struct Entry {
     /// The command has changed or removed the file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_changed: bool,
+    /// Its content after that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) content: Option<Digest>,
     /// The variables and the input of the command.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) settings: BTreeMap<String, Digest>,
@@ -138,6 +137,15 @@ pub(crate) struct Entry {
     /// The results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) wrote: Vec<FileVersion>,
+    /// Files that the command names, and that did not exist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) absent: Vec<BytePath>,
+    /// Directories among the results.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) made: Vec<BytePath>,
+    /// A result that the commands for other files add to as well.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) added_to: Option<BytePath>,
     /// The task, if it has output that has to be printed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unprinted: Option<String>,

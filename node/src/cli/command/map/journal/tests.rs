@@ -35,6 +35,7 @@ impl Dir {
 #[test]
 fn a_file_is_done_while_all_that_it_depends_on_is_the_same() {
     let dir = Dir(tempfile::tempdir().unwrap());
+    let outdated = |why: &str| Some(Verdict::Outdated { why: why.to_owned(), added_to: None });
     let (read, wrote) = (vec![dir.put("tool", "1"), dir.put("all", "1")], vec![dir.put("a.out", "1")]);
     let mut journal = dir.open();
     journal.add(Entry { read, wrote, ..dir.done("a") }, 1).unwrap();
@@ -42,21 +43,21 @@ fn a_file_is_done_while_all_that_it_depends_on_is_the_same() {
     // As after a crash in the middle of a line.
     journal.writer().unwrap().write_all(b"{\"file\":\"02").unwrap();
     File::open(dir.path("tool")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
-    assert_eq!(dir.verdict("a"), Some(Verdict::Done));
+    assert_eq!(dir.verdict("a"), Some(Verdict::DONE));
     fs::remove_file(dir.path("a.out")).unwrap();
-    assert_eq!(dir.verdict("a"), Some(Verdict::Outdated("a.out is gone".to_owned())));
+    assert_eq!(dir.verdict("a"), outdated("a.out is gone"));
     dir.put("tool", "2");
-    assert_eq!(dir.verdict("a"), Some(Verdict::Outdated("tool has changed".to_owned())));
+    assert_eq!(dir.verdict("a"), outdated("tool has changed"));
     dir.put("a", "longer");
     assert_eq!(dir.verdict("a"), None);
 
     let mut anew = dir.open();
     anew.add(Entry { is_changed: true, ..dir.done("c") }, 1).unwrap();
     anew.begin_anew();
-    assert_eq!(dir.verdict("b"), Some(Verdict::Done), "nothing was done since");
+    assert_eq!(dir.verdict("b"), Some(Verdict::DONE), "nothing was done since");
     anew.add(dir.done("d"), 1).unwrap();
-    assert_eq!((dir.verdict("b"), dir.verdict("d")), (None, Some(Verdict::Done)));
-    assert!(matches!(dir.verdict("c"), Some(Verdict::Outdated(_))), "it must not be changed twice");
+    assert_eq!((dir.verdict("b"), dir.verdict("d")), (None, Some(Verdict::DONE)));
+    assert_eq!(dir.verdict("c"), Some(Verdict::Superseded), "it must not be changed twice");
 }
 
 #[test]

@@ -79,6 +79,7 @@ fn a_string_of_gnu_parallel_is_filled_in_refused_or_named() {
         ("echo $PARALLEL_SEQ {}", "only by GNU parallel"),
         ("cat {} *.h", "patterns"),
         ("echo 'a\\tb' {}", "printf"),
+        ("f={}; [ -e \"${f%.*}.jpg\" ] || rm $f", "whose name it computes"),
         ("a {} & b", "add `wait`"),
     ] {
         assert!(differences(command).contains(told), "{command}: {}", differences(command));
