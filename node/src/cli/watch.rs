@@ -32,6 +32,9 @@ pub(super) const WAITS_FOR_TASKS: &str = Reason::WaitingDependency.word();
 /// The reason of a task that no device is suitable for, which rarely changes by itself.
 pub(super) const NO_DEVICE: &str = Reason::NoEligibleDevice.word();
 
+/// The reason of a task whose data is on a device that is offline.
+pub(super) const NO_DATA: &str = Reason::NotEnoughReplicas.word();
+
 /// Whether no device can take the task now. If a suitable device is merely busy, the task is queued instead.
 pub(super) fn fits_nowhere(status: &str, reason: Option<&str>) -> bool {
     status == Status::Pending.word() && reason.is_some_and(|reason| reason != WAITS_FOR_TASKS)

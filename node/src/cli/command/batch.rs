@@ -16,7 +16,7 @@ use crate::cli::output::{Done, Format, Output, bar, plain};
 use crate::cli::progress::Progress;
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
-use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, WAITS_FOR_TASKS};
+use crate::cli::watch::{NO_DATA, NO_DEVICE, NO_FIT_AFTER, WAITS_FOR_TASKS};
 use crate::observe::trace::Traceparent;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_scheduler::Status;
@@ -292,7 +292,7 @@ impl Stuck {
         for task in &tasks.tasks {
             let Ok(task) = session.client.call(TASK.of(&task.task_id).query(&NOT_LIVE)).await else { return };
             match task.reason.as_deref() {
-                Some(NO_DEVICE) => why = why.or(task.detail.map(|why| (task.task_id, why))),
+                Some(NO_DEVICE | NO_DATA) => why = why.or(task.detail.map(|why| (task.task_id, why))),
                 Some(WAITS_FOR_TASKS) => {}
                 _ => return,
             }
