@@ -1,6 +1,8 @@
 //! `map` on devices that differ, as an ordinary user: missing programs, files of other owners, a full disk.
 
-use crate::lan::Lan;
+use crate::lan::{Lan, PATIENCE};
+use crate::net::{Family, Link};
+use crate::wait::until;
 
 #[test]
 fn map_finishes_on_the_one_device_that_has_the_program() {
@@ -36,7 +38,7 @@ fn files_that_a_user_may_not_replace_are_written_or_left_as_the_shell_would() {
 
 #[test]
 fn a_full_disk_leaves_the_old_files_and_resume_does_the_rest() {
-    let Some(lan) = Lan::new(1, crate::net::Family::Both) else { return };
+    let Some(lan) = Lan::new(1, Family::Both) else { return };
     let host = &lan.hosts[0];
     host.limit_home(2);
     host.run("echo old | tee a all; ln all other");
@@ -48,4 +50,43 @@ fn a_full_disk_leaves_the_old_files_and_resume_does_the_rest() {
     host.limit_home(8);
     host.run(map);
     assert_eq!(host.run("echo $(cat a; wc -c < other)"), "xold 1536004");
+}
+
+#[test]
+fn a_job_survives_killed_programs_a_pulled_link_and_a_full_disk() {
+    let Some(mut lan) = Lan::new(3, Family::Both) else { return };
+    lan.hosts[0].limit_home(400);
+    lan.start_cluster(|_| ["--allow", "command", "--max-concurrent-tasks", "1"].map(String::from).into());
+    lan.hosts[0].hide("gzip");
+    lan.net.shape(0, Link { delay_ms: 10, loss_percent: 2, mbit: Some(8), ..Link::default() });
+    lan.hosts[0]
+        .run("mkdir in out; for n in $(seq 16); do head -c 150000 /dev/urandom > in/$n; done; cksum in/* > expected");
+    let map = "rc-node map --resume -j3 --delete 'gzip {}; gzip -d < {}.gz > out/{/}; echo {} >> log' $(cut -d' ' -f3 expected)";
+    let start =
+        |lan: &Lan| lan.hosts[0].shell(&format!("echo $$ > pid; exec {map} 2>> said")).spawn().expect("it starts");
+    let until_done = |lan: &Lan, files: usize| {
+        let read = |name| std::fs::read_to_string(lan.hosts[0].path(name)).unwrap_or_default();
+        until("files are done", PATIENCE, || {
+            (read("log").lines().count() >= files).then_some(()).ok_or_else(|| read("said"))
+        });
+    };
+
+    let mut first = start(&lan);
+    until_done(&lan, 2);
+    lan.devices[1].kill();
+    until_done(&lan, 5);
+    lan.net.link_down(0);
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    lan.net.link_up(0);
+    until_done(&lan, 8);
+    // It may have ended.
+    lan.hosts[0].say("kill -9 $(cat pid)");
+    first.wait().expect("a child");
+
+    let laptop = &lan.hosts[0];
+    laptop.say("cat /dev/zero > filler");
+    laptop.say(map);
+    laptop.run(&format!("rm filler; {map}"));
+    assert_eq!(laptop.run("cksum out/* | sed s/out/in/"), laptop.run("cat expected"));
+    assert_eq!(laptop.run("echo $(sort -u log | wc -l) $(wc -l < log) $(ls -A in | grep -cv gz)"), "16 16 0");
 }

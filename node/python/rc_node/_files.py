@@ -12,10 +12,10 @@ import shutil
 import stat
 import uuid
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
-from typing import IO
+from typing import IO, Callable
 
 from ._errors import Error, TaskFailed
 from ._results import Json, Result
@@ -64,12 +64,6 @@ def list_files(payload: Json, sent: Sequence[SentFile], is_keyed: bool) -> None:
         payload.setdefault("env", {})[_DETAILS] = json.dumps(details)
 
 
-def _draft_beside(path: Path) -> tuple[Path, IO[bytes]]:
-    # In the same directory, so that renaming moves no data.
-    draft = Path(os.path.realpath(path)).with_name(f".rc-node-{uuid.uuid4().hex}.part")
-    return draft, open(draft, "xb", opener=lambda name, flags: os.open(name, flags, 0o600))
-
-
 def _place(draft: Path, path: Path, mode: int | None, follows: bool = True) -> None:
     """Makes a draft the file at ``path``. As with ``>`` in a shell, the file keeps its owner and its other names."""
     old = path.stat() if path.exists() else None
@@ -87,22 +81,23 @@ def _place(draft: Path, path: Path, mode: int | None, follows: bool = True) -> N
     os.replace(draft, os.path.realpath(path) if follows else path)
 
 
-def _is_stream(path: Path) -> bool:
-    return path.exists() and not path.is_file()
-
-
 @contextmanager
-def whole_file(path: Path) -> Iterator[IO[bytes]]:
-    """A file that appears under its name once it is complete. A device or a pipe is written to."""
-    if _is_stream(path):
+def whole_file(path: Path, commit: Callable[[Path], None] | None = None) -> Iterator[IO[bytes]]:
+    """A file that appears under its name once it is complete, or is given to ``commit`` then. A device or a pipe is
+    written to."""
+    if path.exists() and not path.is_file():
         with open(path, "wb") as stream:
             yield stream
         return
-    draft, file = _draft_beside(path)
+    # In the same directory, so that renaming moves no data.
+    draft = Path(os.path.realpath(path)).with_name(f".rc-node-{uuid.uuid4().hex}.part")
     try:
-        with file:
+        with open(draft, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
             yield file
-        _place(draft, path, None)
+        if commit:
+            commit(draft)
+        else:
+            _place(draft, path, None)
     finally:
         draft.unlink(missing_ok=True)
 
@@ -147,22 +142,11 @@ class FileSaver:
             usual = {"mode": (0o777 if entry.get("executable") else 0o666) & ~self._umask}
             yield entry["path"], entry["blob"], details[at] if at < len(details) else usual
 
-    @contextmanager
-    def file(self, name: str, details: Json, blob: str | None = None) -> Iterator[IO[bytes]]:
+    def file(self, name: str, details: Json, blob: str | None = None) -> AbstractContextManager[IO[bytes]]:
         """An open file for the content of a result, which then takes its place."""
         path = self._target(name)
         path.parent.mkdir(parents=True, exist_ok=True)
-        if _is_stream(path):
-            with open(path, "wb") as stream:
-                yield stream
-            return
-        draft, file = _draft_beside(path)
-        try:
-            with file:
-                yield file
-            self._commit(name, draft, path, details, blob)
-        finally:
-            draft.unlink(missing_ok=True)
+        return whole_file(path, lambda draft: self._commit(name, draft, path, details, blob))
 
     def _commit(self, name: str, draft: Path, path: Path, details: Json, blob: str | None) -> None:
         mode, sent = details["mode"] & 0o777, self._sent.get(name)

@@ -110,10 +110,6 @@ impl<'a> Saver<'a> {
             Some(_) => return set_aside(arrival, "is already the result of another task"),
             None => {}
         }
-        if arrival.is_unchanged && (self.own.is_some() || path.exists()) {
-            // It is no result, and the file here may be a newer or another one.
-            return Ok(());
-        }
         let mut basis = Basis::Unseen;
         if let Some(sent) = sent
             && let Some(about) = fs::metadata(&path).ok().filter(fs::Metadata::is_file)
@@ -121,15 +117,15 @@ impl<'a> Saver<'a> {
         {
             if here == sent.blob {
                 basis = Basis::Seen(sent);
-            } else if here != blob && system::changed_at(&about) > began {
-                if blob != sent.blob {
-                    return set_aside(arrival, "was changed here after it was sent");
-                }
-                self.tell(
-                    NoticeKind::NotFetched,
-                    format!("{} stays: it is newer than the command's copy", path.display()),
+            } else if blob == sent.blob {
+                let text = format!(
+                    "{} stays: it differs from what was sent, which the command has not changed",
+                    path.display()
                 );
+                self.tell(NoticeKind::NotFetched, text);
                 return Ok(());
+            } else if here != blob && system::changed_at(&about) > began {
+                return set_aside(arrival, "was changed here after it was sent");
             }
         }
         let backs_up = self.backup && (has_unseen || matches!(basis, Basis::Unseen));

@@ -174,8 +174,9 @@ impl<'a> Commit<'a> {
         let mut arrivals = left.fetch(&work.place, &mut router).await?;
         let sent = |path: &Path| self.given_at(path).and_then(|given| given.sent.as_ref());
         arrivals.retain(|arrival| !sent(&arrival.path).is_some_and(|sent| arrival.is_as_sent(sent)));
-        // The file itself comes last: once it has changed, its command must not run again.
-        arrivals.sort_by_key(|arrival| arrival.path == self.layout.file());
+        // If a write fails, the command runs again. So appending comes late, and changing the file itself last.
+        let appends = |path: &Path| self.given_at(path).is_some_and(|given| given.named.access == Access::Appends);
+        arrivals.sort_by_key(|arrival| (arrival.path == self.layout.file(), appends(&arrival.path)));
         Ok(arrivals)
     }
 
