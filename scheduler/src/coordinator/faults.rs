@@ -10,7 +10,7 @@ use crate::device::{DeviceRecord, Devices};
 use crate::id::{DeviceId, Epoch, TaskId};
 use crate::placement::{Candidate, fits};
 use crate::record::{Close, Closed, DeviceFault, Fact, Leased, Outcome, Record};
-use crate::session::{Life, Peers};
+use crate::session::{Life, Peer, Peers};
 use crate::store::{Entry, Store};
 use crate::task::{Needs, TaskSpec};
 use crate::time::{Mono, Span};
@@ -25,6 +25,10 @@ const FAULTS_MAX: usize = 4_096;
 
 /// Pause before a device that killed a task gets it again, if no other one fits; multiplied by the number of times.
 const KILLED_PAUSE: Span = Span::from_secs(1);
+
+/// How long after a device fell silent a task that only it may be able to run waits for it. Longer than most dropouts;
+/// a mistyped program fails that much later.
+const ABSENCE_MAX: Span = Span::from_secs(120);
 
 /// When devices last failed work by their own fault, by kind of work. Not stored: a new coordinator finds out again.
 #[derive(Clone, Debug, Default)]
@@ -124,6 +128,8 @@ enum Other {
     Ready,
     /// One would fit, but has been silent for a moment.
     Silent,
+    /// One would fit, but its link or that of this device is down.
+    Absent,
     /// None.
     No,
 }
@@ -249,6 +255,8 @@ impl Case<'_> {
             (DeviceFault::Unable, Other::Silent) if now < ended + self.env.config().dead => {
                 Some(Duty::Wait(ended + self.env.config().dead))
             }
+            // Nothing happens when its time is over, so look again.
+            (DeviceFault::Unable, Other::Absent) => Some(Duty::Wait(now + self.env.config().dead)),
             (DeviceFault::Unable, _) => None,
         }
     }
@@ -272,6 +280,10 @@ impl Case<'_> {
             device == self.env.me() || peer(device).is_some_and(|peer| !matches!(peer.life(), Life::Lost { .. }))
         }) {
             Other::Silent
+        } else if is_best_new(&|device| {
+            peer(device).and_then(Peer::silent_since).is_some_and(|since| self.env.now() < since + ABSENCE_MAX)
+        }) {
+            Other::Absent
         } else {
             Other::No
         }

@@ -205,6 +205,11 @@ impl Peer {
         matches!(self.life, Life::Lost { confirmed: true, .. })
     }
 
+    /// When it last answered, if it is lost and its process may still run.
+    pub(crate) fn silent_since(&self) -> Option<Mono> {
+        (self.inc.is_some() && matches!(self.life, Life::Lost { proven: false, .. })).then_some(self.answered)
+    }
+
     /// Notes the latest incarnation that the disk knows.
     pub(super) const fn restore(&mut self, inc: Option<Incarnation>) {
         self.inc = inc;

@@ -8,6 +8,7 @@ pub mod a_device_never_exceeds_its_slots;
 pub mod a_device_that_failed_a_task_gets_it_last;
 pub mod a_free_slot_goes_to_the_urgent_task;
 pub mod a_lease_is_started_once;
+pub mod a_missing_program_fails_no_task_that_another_device_can_run;
 pub mod a_reclaimed_device_lets_go_of_its_work;
 pub mod a_refused_submit_leaves_nothing;
 pub mod a_reported_end_never_changes_without_a_split;

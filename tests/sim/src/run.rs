@@ -138,6 +138,11 @@ fn live(world: &mut World) {
     require(world, "without_faults_every_task_starts_once", invariants::without_faults_every_task_starts_once::check);
     require(
         world,
+        "a_missing_program_fails_no_task_that_another_device_can_run",
+        invariants::a_missing_program_fails_no_task_that_another_device_can_run::check,
+    );
+    require(
+        world,
         "equal_facts_give_equal_bytes_and_answers",
         invariants::equal_facts_give_equal_bytes_and_answers::check,
     );

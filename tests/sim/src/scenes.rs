@@ -153,6 +153,11 @@ pub const ALL: &[Scene] = &[
         draw: faults::a_device_without_the_program,
     },
     Scene {
+        name: "cut-off-without-the-program",
+        about: "a device accepts tasks that it cannot run, and loses its link for a while",
+        draw: faults::cut_off_without_the_program,
+    },
+    Scene {
         name: "data-that-is-away",
         about: "the only device with the data of some tasks is off for minutes, and then sends it slowly",
         draw: faults::data_that_is_away,

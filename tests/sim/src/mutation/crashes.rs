@@ -34,6 +34,10 @@ mutations! {
         "handler/query.rs": "!is_able && self.is_kept_elsewhere(task)" => "!is_able && !MUTANT && self.is_kept_elsewhere(task)";
     }
 
+    "a task fails while the devices that can run it are out of reach" breaks "24c" in Scene("cut-off-without-the-program") => {
+        "coordinator/faults.rs": "|since| self.env.now() < since" => "|since| !MUTANT && self.env.now() < since";
+    }
+
     "a device's own fault counts against the task" breaks "24c" in Scene("a-device-without-the-program") => {
         "coordinator/duty.rs": "if let Some(duty) = self.after_fault(" => "if !MUTANT && let Some(duty) = self.after_fault(";
     }

@@ -29,6 +29,29 @@ pub(super) fn a_device_without_the_program(seed: u64) -> Scenario {
     scenario
 }
 
+pub(super) fn cut_off_without_the_program(seed: u64) -> Scenario {
+    let devices = 2 + seed as usize % 3;
+    let plan = Plan { devices: Some(devices), tasks: Some(6), seconds: 150, ..Plan::of_seed(seed) };
+    let (mut scenario, mut rng) = stage_with(seed, plan.with_class(Class::Partition));
+    let (lacks, cut) = (rng.index(devices), CALM_BEFORE + 5 * SECOND);
+    let back = cut + rng.between(20 * SECOND, 90 * SECOND);
+    for script in scenario.scripts.values_mut() {
+        brief(script, lacks, &mut rng);
+        script.spec.requirements = Requirements::default();
+        (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
+        (script.spec.retry.max_retries, script.unable_on) = (0, Some(lacks));
+        script.at = rng.between(cut, back);
+    }
+    for other in (0..devices).filter(|other| *other != lacks) {
+        for (from, to) in [(lacks, other), (other, lacks)] {
+            put(&mut scenario, cut, Fault::Cut(from, to));
+            put(&mut scenario, back, Fault::Mend(from, to));
+        }
+    }
+    scenario.told_by = Some(back + 50 * SECOND);
+    scenario
+}
+
 pub(super) fn data_that_is_away(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 3;
     let plan = Plan { devices: Some(devices), tasks: Some(6), seconds: 360, ..Plan::of_seed(seed) };
