@@ -207,7 +207,11 @@ pub(super) async fn see_through(
                 let outs = patterns(&args.files.outs);
                 let saver = Saver::new(place, !args.backup.no_backup).of_own(&outs, began);
                 // An error of ours must not look like the command's own exit code.
-                let ours = |error: CliError| error.with_exit(Exit::ExecOurs);
+                let hint = format!("to fetch the files again: rc-node result {id} --out DIR");
+                let ours = |error: CliError| {
+                    let why = [error.why, error.hint].join("; ").trim_matches([';', ' ']).to_owned();
+                    CliError::new(Exit::ExecOurs, error.what, why, hint.clone())
+                };
                 tokio::select! {
                     saved = saver.save(session.client.another(), &view, Path::new(".")) => saved.map_err(ours)?,
                     () = interrupt.hit() => {

@@ -271,6 +271,7 @@ impl Draft {
 
 /// Writes the rest of `source` to the end of `file`: all of it or nothing.
 fn append(source: &mut File, file: &mut File) -> io::Result<()> {
-    let length = file.metadata()?.len();
-    io::copy(source, file).map(drop).inspect_err(|_| drop(file.set_len(length)))
+    let before = file.metadata()?;
+    let undo = |file: &File| file.set_len(before.len()).and_then(|()| file.set_modified(before.modified()?));
+    io::copy(source, file).map(drop).inspect_err(|_| drop(undo(file)))
 }
