@@ -134,6 +134,12 @@ impl<'a> Commit<'a> {
         self.given.iter().find(|given| given.named.path == path)
     }
 
+    /// Whether the command may have looked for a file that only exists here: by a script, a pattern or a computed name.
+    fn may_use_unnamed_files(&self) -> bool {
+        let has_script = self.given.iter().any(|given| given.named.is_common && given.sent.is_some());
+        has_script || self.work.command.template.has_unknown_paths()
+    }
+
     fn note_matches(&mut self, path: &Path) {
         for (out, matched) in self.layout.outs.iter().zip(&mut self.matched) {
             *matched |= self.layout.matches(out, path);
@@ -326,7 +332,10 @@ impl<'a> Commit<'a> {
                     let entry = Entry { stamp, is_changed: true, ..self.final_entry() };
                     stamp.map(|_| self.work.journal.borrow_mut().add(entry, self.number)).transpose()?;
                 }
-                if let Some(backup) = arrival.write(basis, self.work.command.backs_up && self.unseen.is_some())? {
+                // Here a script might have moved the file away before `>` empties it.
+                let is_at_risk =
+                    self.unseen.is_some() || (matches!(basis, Basis::Truncated) && self.may_use_unnamed_files());
+                if let Some(backup) = arrival.write(basis, self.work.command.backs_up && is_at_risk)? {
                     self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
                 }
                 let is_shared = self.given_at(&path).is_some_and(|given| given.named.is_common);
@@ -364,9 +373,7 @@ impl<'a> Commit<'a> {
     /// Removes what the command has removed, or says that it stays.
     fn remove(&mut self, left: &OutputFiles) -> Result<(), CliError> {
         let deletes = self.work.command.deletes && self.has_succeeded && self.problem.is_none();
-        // A script, too, may have looked for a file that only exists here.
-        let has_script = self.given.iter().any(|given| given.named.is_common && given.sent.is_some());
-        let is_blind = has_script || self.unseen.is_some() || self.work.command.template.has_unknown_paths();
+        let is_blind = self.unseen.is_some() || self.may_use_unnamed_files();
         let is_certain = !self.work.command.backs_up || (self.is_complete && !is_blind);
         for name in left.details.iter().flat_map(|details| &details.removed) {
             let Some(path) = self.layout.back(&device_path(name)?) else { continue };
