@@ -7,14 +7,18 @@ pub(crate) mod disk_space;
 pub(crate) mod file_details;
 pub(crate) mod local;
 pub(crate) mod manual;
+pub(crate) mod names;
 pub(crate) mod near;
 pub(crate) mod network;
 pub(crate) mod outgoing;
 pub(crate) mod pairs;
+pub(crate) mod parse_error;
 #[cfg(unix)]
 pub(crate) mod processes;
 pub(crate) mod shell;
+pub(crate) mod switch;
 pub(crate) mod text;
+pub(crate) mod time_of_day;
 pub(crate) mod timestamp;
 pub mod units;
 pub(crate) mod usage;

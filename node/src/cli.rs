@@ -12,6 +12,7 @@ mod files;
 mod interrupt;
 mod logs;
 mod manual;
+mod name_lists;
 mod notices;
 mod outlet;
 mod output;

@@ -24,6 +24,7 @@ mod why;
 #[cfg(test)]
 mod tests;
 
+pub use crate::base::parse_error::without_place;
 pub use crate::base::timestamp::{parse_rfc3339, rfc3339};
 pub use crate::observe::states::{DeviceState, OpenAttempt};
 pub use crate::plan::request::head::BatchHead;
@@ -44,7 +45,8 @@ pub use batch::{
     WAITING, batch_tasks, batch_wall_ms, began_again, eta_seconds, is_bad_end, new_batch_id,
 };
 pub use blob::{BlobView, BlobsView};
-pub use body::{JSON_DEPTH_MAX, TASKS_PER_REQUEST_MAX, TaskRequests, parse_batch, parse_tasks, without_place};
+pub(crate) use body::parse_json;
+pub use body::{JSON_DEPTH_MAX, TASKS_PER_REQUEST_MAX, TaskRequests, parse_batch, parse_tasks};
 pub use cluster::{ClusterView, PeerView, QueueView, TermsView};
 pub(super) use command_line::{input, is_long, shorten};
 pub use event::EventView;

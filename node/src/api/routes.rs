@@ -45,7 +45,7 @@ use super::openapi::tests::FlowRequest;
 use super::problem::{Code, Problem};
 use super::state::App;
 use super::token::Token;
-use crate::base::near::with_nearest;
+use crate::base::parse_error::reworded;
 use crate::node::invitations::InvitationReport;
 use crate::observe::reports::Leaving;
 use axum::Router;
@@ -313,6 +313,6 @@ async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, 
 
 impl From<QueryRejection> for Problem {
     fn from(rejection: QueryRejection) -> Self {
-        Self::new(Code::InvalidRequest, with_nearest(&rejection.body_text()))
+        Self::new(Code::InvalidRequest, reworded(&rejection.body_text(), "an object"))
     }
 }

@@ -41,6 +41,19 @@ pub(crate) fn in_one_line(json: &str) -> String {
     json.chars().filter(is_kept).collect()
 }
 
+/// The text with slices of it replaced, which are given in its order; `None` if there are none.
+pub(crate) fn spliced<'a>(text: &'a str, edits: impl IntoIterator<Item = (&'a str, String)>) -> Option<String> {
+    let (mut out, mut done) = (String::new(), 0);
+    for (old, new) in edits {
+        let begin = (old.as_ptr() as usize).checked_sub(text.as_ptr() as usize)?;
+        out.push_str(text.get(done..begin)?);
+        out.push_str(&new);
+        done = begin + old.len();
+    }
+    out.push_str(text.get(done..).filter(|_| done > 0)?);
+    Some(out)
+}
+
 /// A field of a payload as it was written; `None` if it is absent or `null`.
 #[must_use]
 #[cfg(any(test, feature = "http"))]

@@ -3,10 +3,11 @@
 use super::error::{CliError, Exit};
 use super::{grammar, manual};
 use crate::base::near::nearest;
+use crate::base::parse_error::reworded;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use std::error::Error as _;
 use std::ffi::OsString;
-use std::num::{IntErrorKind, ParseIntError};
+use std::num::ParseIntError;
 
 /// Commands as other tools name them, and where they are found here. A command of two words belongs to a group.
 const ELSEWHERE: [(&str, &str); 43] = [
@@ -85,18 +86,20 @@ fn unquoted(error: &clap::Error, args: impl Iterator<Item = String>) -> Option<C
     is_time.then(|| CliError::usage("the times of a schedule must be one quoted argument", hint))
 }
 
-/// The error for a word in place of a number, which Rust explains with "invalid digit found in string".
+/// The error for a wrong whole number, which clap explains in Rust's words: "0 is not in 1..=200".
 fn number(error: &clap::Error) -> Option<CliError> {
-    let why = error.source()?.downcast_ref::<ParseIntError>()?.kind();
-    if !matches!(why, IntErrorKind::InvalidDigit | IntErrorKind::Empty) {
-        return None;
-    }
+    let why = error.source()?.to_string();
+    let hint = match why.split_once(" is not in ").and_then(|(_, range)| range.split_once("..=")) {
+        Some((least, most)) => format!("write a whole number from {least} to {most}"),
+        None if error.source()?.is::<ParseIntError>() => format!("it {}", reworded(&why, "")),
+        None => return None,
+    };
     let (Some(ContextValue::String(flag)), Some(ContextValue::String(value))) =
         (error.get(ContextKind::InvalidArg), error.get(ContextKind::InvalidValue))
     else {
         return None;
     };
-    Some(CliError::usage(format!("invalid value '{value}' for '{flag}'"), "write a whole number"))
+    Some(CliError::usage(format!("invalid value '{value}' for '{flag}'"), hint))
 }
 
 /// The error for arguments that are not text, although they become part of a task. Paths of this device may be, so the
@@ -161,6 +164,28 @@ mod tests {
         let word = said(&["--bandwidth", "fast"]).expect("it is no number");
         assert_eq!(word.what, "invalid value 'fast' for '--bandwidth <N>'");
         assert_eq!(said(&["submitt"]), None, "clap finds the similar command itself");
+    }
+
+    #[test]
+    fn no_flag_explains_a_wrong_value_in_the_words_of_rust() {
+        let mut open = vec![(Vec::new(), grammar())];
+        while let Some((path, command)) = open.pop() {
+            let verbs = command.get_subcommands();
+            open.extend(verbs.map(|verb| ([&path[..], &[verb.get_name().to_owned()]].concat(), verb.clone())));
+            let mut alone = command.clone();
+            for flag in command.get_arguments().filter_map(clap::Arg::get_long) {
+                for value in ["x", "-1", "0", "99999999999999999999"] {
+                    let Err(error) = alone.try_get_matches_from_mut(["rc-node", &format!("--{flag}={value}")]) else {
+                        continue;
+                    };
+                    let said =
+                        of(&error, std::iter::empty()).map_or_else(|| error.to_string(), |said| said.in_one_line());
+                    let is_rust =
+                        ["..=", "invalid digit", "target type", "float literal"].iter().any(|part| said.contains(part));
+                    assert!(!is_rust, "{path:?} --{flag}={value}: {said}");
+                }
+            }
+        }
     }
 
     #[test]

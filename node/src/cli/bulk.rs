@@ -3,6 +3,7 @@
 
 mod files;
 
+use crate::base::parse_error::json_cause;
 pub(super) use files::BatchFiles;
 use files::STDIN;
 
@@ -11,7 +12,7 @@ use super::error::{CliError, Exit};
 use super::progress::Progress;
 use super::replacement::{is_in, left_in, replaced};
 use super::request::{self, Object};
-use crate::api::model::{BatchHead, Invalid, TASKS_PER_REQUEST_MAX, parse_batch, unseen_device, without_place};
+use crate::api::model::{BatchHead, Invalid, TASKS_PER_REQUEST_MAX, parse_batch, unseen_device};
 use crate::base::text::{list_of, place_of};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -169,8 +170,8 @@ pub(super) fn read(args: &BatchSubmitArgs) -> Result<String, CliError> {
 fn of_file(file: &str, text: &str) -> Result<(Head, Placed), CliError> {
     let file = if file == "-" { "standard input" } else { file };
     let broken = |error: &serde_json::Error| {
-        let (said, (line, column)) = (error.to_string(), place_of(error, text));
-        let why = format!("{file}:{line}:{column}: is not JSON: {}", without_place(&said));
+        let (line, column) = place_of(error, text);
+        let why = format!("{file}:{line}:{column}: is not JSON: {}", json_cause(error, text));
         let hint =
             "write a JSON list of tasks, or one task per line; for a command for each line: --each-line -- CMD {}";
         CliError::new(Exit::Usage, "the batch is not valid", why, hint)
@@ -187,7 +188,7 @@ fn of_file(file: &str, text: &str) -> Result<(Head, Placed), CliError> {
         && serde_json::from_str::<BTreeMap<&str, &RawValue>>(one.get()).is_ok_and(|fields| fields.contains_key("tasks"))
     {
         let whole: Whole<'_> = serde_json::from_str(one.get()).map_err(|error| {
-            let why = format!("{file}: {}", without_place(&error.to_string()));
+            let why = format!("{file}: {}", json_cause(&error, one.get()));
             CliError::new(Exit::Usage, "the batch is not valid", why, "correct it; nothing was submitted")
         })?;
         (head, raws) = (Head { name: whole.name, description: whole.description }, whole.tasks);
@@ -200,7 +201,7 @@ fn of_file(file: &str, text: &str) -> Result<(Head, Placed), CliError> {
         let is_first = number == 1 || line != last;
         let place = if is_first { format!("{file}:{line}") } else { format!("{file}:{line}: task number {number}") };
         let task: Object = serde_json::from_str(raw.get())
-            .map_err(|error| refused(&place, Invalid::new("task", without_place(&error.to_string()))))?;
+            .map_err(|error| refused(&place, Invalid::new("task", json_cause(&error, raw.get()))))?;
         tasks.push((place, task));
     }
     Ok((head, tasks))
@@ -321,11 +322,11 @@ mod tests {
         assert_eq!(place("{\"name\": \"n\",\n\"tasks\": [{},\n{}]}"), ["f:2", "f:3"]);
         assert_eq!(place("[{}, {}]"), ["f:1", "f:1: task number 2"]);
         let error = of_file("f", "{}\n{,}\n").unwrap_err();
-        assert_eq!(error.why, "f:2:2: is not JSON: key must be a string");
+        assert_eq!(error.why, "f:2:2: is not JSON: a field's name in double quotes is missing");
         let error = of_file("f", "{}\n{\"task_type\": \"echo\"\n").unwrap_err();
         assert!(error.why.starts_with("f:2:20: is not JSON"), "{error:?}");
         let error = of_file("f", "[{},\n3]").unwrap_err();
-        assert!(error.why.starts_with("f:2: `task`: "), "{error:?}");
+        assert!(error.why.starts_with("f:2: `task` must be an object"), "{error:?}");
     }
 
     #[test]

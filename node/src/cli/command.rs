@@ -47,14 +47,16 @@ mod wait;
 
 use super::args::{Cli, Verb};
 use super::error::CliError;
+use super::name_lists;
 use super::session::{Place, no_runtime};
 use crate::config::Layer;
+use futures_util::FutureExt;
 use std::future::Future;
 use std::pin::Pin;
 
 /// Runs the verb and returns the exit code.
 pub(super) fn dispatch(cli: Cli) -> Result<u8, CliError> {
-    let Cli { global, run, verb } = cli;
+    let Cli { global, run, mut verb } = cli;
     if run != Layer::default() && !matches!(verb, None | Some(Verb::Run(_))) {
         return Err(CliError::usage(
             "an option of `run` stands before another command",
@@ -62,6 +64,10 @@ pub(super) fn dispatch(cli: Cli) -> Result<u8, CliError> {
         ));
     }
     let place = Place::of(&global);
+    let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
+    if let (Ok(place), false) = (&place, lists.is_empty()) {
+        block(name_lists::rejoin(place, lists).map(|()| Ok(0)))?;
+    }
     match verb {
         None => run::run(&place?, run),
         Some(Verb::Run(layer)) => run::run(&place?, (*layer).over(run)),

@@ -4,9 +4,10 @@ use super::args::{SubmitArgs, TaskFlags};
 use super::error::{CliError, Exit};
 use super::files::Files;
 use crate::api::model::{
-    ExtraRequest, Invalid, TaskRequests, is_meant_as_text, parse_tasks, unseen_device, without_place,
+    ExtraRequest, Invalid, TaskRequests, is_meant_as_text, parse_json, parse_tasks, unseen_device,
 };
 use crate::base::pairs::Pairs;
+use crate::base::parse_error::{json_cause, json_fault};
 use crate::base::text;
 use crate::base::units::parse_duration;
 use crate::observe::trace::Traceparent;
@@ -41,7 +42,7 @@ impl<'de> Deserialize<'de> for Object {
         let mut fields = BTreeMap::new();
         for (name, value) in Pairs::deserialize(deserializer)?.0 {
             if fields.insert(name.clone().into_owned(), value.to_owned()).is_some() {
-                return Err(D::Error::custom(format!("the field `{name}` is there twice")));
+                return Err(D::Error::custom(format!("has the field `{name}` twice")));
             }
         }
         Ok(Self(fields))
@@ -52,7 +53,7 @@ impl Object {
     /// `example` is an object that would be accepted.
     fn parse(what: &str, text: &str, example: &str) -> Result<Self, CliError> {
         serde_json::from_str(text).map_err(|error| {
-            CliError::usage(format!("{what} is not a valid JSON object: {error}"), format!("write e.g. {example}"))
+            CliError::usage(format!("{what} {}", json_fault(&error, text)), format!("write e.g. {example}"))
         })
     }
 
@@ -182,22 +183,29 @@ pub(super) struct Body {
 pub(super) fn extra(text: &str) -> Result<ExtraRequest, CliError> {
     let hint = "write e.g. --add like=nas or --add cpu_cores=8,memory_gb=16,max_concurrent_tasks=8,tags=ssd+fast";
     let invalid = |error: String| CliError::usage(format!("--add {text}: {error}"), hint);
-    let broken = |error: serde_json::Error| invalid(without_place(&error.to_string()).to_owned());
+    let parse = |json: &[u8]| parse_json(json).map_err(|error| invalid(error.to_string()));
     if text.trim_start().starts_with('{') {
-        return serde_json::from_str(text).map_err(&broken);
+        return parse(text.as_bytes());
     }
     const LISTS: [&str; 4] = ["tags", "sensors", "task_types", "permissions"];
-    let mut object = Object::default();
+    let mut pairs: Vec<(&str, String)> = Vec::new();
     for part in text.split(',') {
-        let (key, value) = part.split_once('=').ok_or_else(|| invalid(format!("{part:?} has no `=`")))?;
-        match serde_json::from_str::<Raw>(value) {
-            _ if LISTS.contains(&key) => object.set(key, value.split('+').collect::<Vec<_>>())?,
-            Ok(raw) => object.set(key, raw)?,
-            Err(_) => object.set(key, value)?,
+        match (part.split_once('='), pairs.last_mut()) {
+            (Some((key, value)), _) => pairs.push((key.trim(), value.to_owned())),
+            // A name or a number with a comma.
+            (None, Some((key, value))) if !LISTS.contains(key) => value.extend([",", part]),
+            (None, _) => return Err(invalid(format!("{part:?} has no `=`"))),
         }
     }
-    let bytes = serde_json::to_vec(&object).map_err(|error| invalid(error.to_string()))?;
-    serde_json::from_slice(&bytes).map_err(broken)
+    let mut object = Object::default();
+    for (key, value) in &pairs {
+        match serde_json::from_str::<Raw>(value) {
+            _ if LISTS.contains(key) => object.set(key, value.split('+').collect::<Vec<_>>())?,
+            Ok(raw) if !["like", "name"].contains(key) || value.starts_with('"') => object.set(key, raw)?,
+            _ => object.set(key, value)?,
+        }
+    }
+    parse(&serde_json::to_vec(&object).map_err(|error| invalid(error.to_string()))?)
 }
 
 /// Builds the request that the flags of `submit` ask for.
@@ -222,8 +230,10 @@ pub(super) fn of_submit(args: &SubmitArgs, files: &Files) -> Result<Body, CliErr
     };
     let many = text.trim_start().starts_with('[');
     let mut tasks: Vec<Object> = if many {
-        serde_json::from_str(&text)
-            .map_err(|error| CliError::usage(format!("the file is not a JSON list of tasks: {error}"), ""))?
+        serde_json::from_str(&text).map_err(|error| {
+            let (cause, (line, _)) = (json_cause(&error, &text), text::place_of(&error, &text));
+            CliError::usage(format!("the file is not a JSON list of tasks: line {line}: {cause}"), "")
+        })?
     } else {
         let example = r#"{"task_type": "echo", "payload": {"message": "hi"}}"#;
         vec![Object::parse("the file", &text, example)?]
@@ -370,7 +380,7 @@ fn payload(text: &str) -> Result<Raw, CliError> {
     };
     serde_json::from_str(&text).map_err(|error| {
         CliError::usage(
-            format!("the payload is not JSON: {error}"),
+            format!("the payload {}", json_fault(&error, &text)),
             "write text with quotes, --payload '\"hi\"', or set fields with -p key=value",
         )
     })

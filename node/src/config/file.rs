@@ -1,7 +1,7 @@
 //! Reads the configuration file: TOML, with the same names as the flags. An unknown key is an error.
 
 use super::layer::Layer;
-use crate::base::near::with_nearest;
+use crate::base::parse_error::{pasted, reworded};
 use crate::base::text;
 use std::fs::File;
 use std::io::{self, Read};
@@ -54,7 +54,7 @@ pub fn read_file(path: &Path, asked_for: bool) -> Result<Layer, FileError> {
     }
     let syntax = |message: String| FileError::Syntax { path: path.to_owned(), message };
     let text = text::decode(bytes).map_err(|error| syntax(format!("{error}; {}", error.hint())))?;
-    let mut layer: Layer = toml::from_str(&text).map_err(|error| syntax(plain(&error.to_string())))?;
+    let mut layer: Layer = toml::from_str(&text).map_err(|error| syntax(plain(&error.to_string()) + &pasted(&text)))?;
     let dir = std::path::absolute(path).map_err(io)?;
     for handler in layer.handlers.iter_mut().flat_map(|handlers| handlers.values_mut()) {
         handler.command.iter_mut().for_each(|word| beside(word, &dir));
@@ -65,16 +65,7 @@ pub fn read_file(path: &Path, asked_for: bool) -> Result<Layer, FileError> {
 /// The parser's message. Where a value has the wrong type, it says what to write instead.
 fn plain(message: &str) -> String {
     let message = message.trim_end();
-    instead(message).unwrap_or_else(|| {
-        let words = [
-            ("expected u32", "expected a whole number"),
-            ("expected a boolean", "expected true or false"),
-            ("expected a sequence", "expected a list"),
-            ("expected a map", "expected a table"),
-        ];
-        let words = words.into_iter().find(|(from, _)| message.ends_with(from));
-        words.map_or_else(|| with_nearest(message), |(from, to)| message.replace(from, to))
-    })
+    instead(message).unwrap_or_else(|| reworded(message, "a table"))
 }
 
 /// Shows how to write a single value that should be a list, and a number that should be text.
@@ -129,9 +120,9 @@ mod tests {
             ("listen = 4001", "this is a list; write [\"4001\"]"),
             ("retention = 48", "this is a duration and needs a unit; write \"48h\""),
             ("blobs_max_bytes = 20", "this is a size and needs a unit; write \"20GiB\""),
-            ("bandwidth = \"50\"", "expected a whole number"),
-            ("no_mdns = \"yes\"", "expected true or false"),
-            ("name = [\"attic\"]", "expected a string"),
+            ("bandwidth = \"50\"", "must be a whole number from 0 to 4294967295, not the text \"50\""),
+            ("no_mdns = [1]", "must be true or false, not a list"),
+            ("name = [\"attic\"]", "must be text, not a list"),
         ] {
             let said = refused(text);
             assert!(said.ends_with(end), "{text}: {said}");

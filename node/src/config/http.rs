@@ -1,5 +1,6 @@
 //! The HTTP port, and who may open the web page there.
 
+use crate::base::switch::is_off;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 const PORT_DEFAULT: u16 = 8081;
@@ -33,10 +34,10 @@ pub enum PageReach {
 impl PageReach {
     /// Reads `--page`. The error says what is allowed.
     pub(super) fn read(text: Option<&str>) -> Result<Self, &'static str> {
-        match text.map(str::trim) {
+        match text.map(|text| text.trim().to_ascii_lowercase()).as_deref() {
             None | Some("device") => Ok(Self::Device),
             Some("lan") => Ok(Self::Lan),
-            Some("off") => Ok(Self::Off),
+            Some(text) if is_off(text) => Ok(Self::Off),
             Some(_) => Err("use device, lan or off"),
         }
     }
@@ -49,7 +50,7 @@ impl Http {
         let ip = IpAddr::V4(if is_open { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST });
         let (address, chosen) = match text.map(str::trim) {
             None => (SocketAddr::new(ip, PORT_DEFAULT), false),
-            Some("off") => return Ok(Self::Off),
+            Some(text) if is_off(text) => return Ok(Self::Off),
             Some(text) => {
                 let port = text.parse().map(|port| SocketAddr::new(ip, port));
                 let address = port.or_else(|_| text.replacen("localhost:", "127.0.0.1:", 1).parse());

@@ -3,6 +3,7 @@
 
 use super::limits;
 use crate::base::near::nearest;
+use crate::base::switch::{parse_switch, switch};
 use clap::Args;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -67,6 +68,7 @@ settings! {
     peers: Vec<String> = "RC_NODE_PEERS",
     /// Do not search for devices on the local network
     #[arg(long, num_args = 0, default_missing_value = "true", value_name = "BOOL")]
+    #[serde(deserialize_with = "switch")]
     no_mdns: bool = "RC_NODE_NO_MDNS",
     /// Permissions for tasks, besides harmless computing, separated by commas: the task types command,
     /// file_operation and http_request, and the permissions network_access, read_files and write_files
@@ -139,6 +141,7 @@ settings! {
     page_cert: Vec<String> = "RC_NODE_PAGE_CERT",
     /// Let programs on this device use the older HTTP routes, `/tasks`, without the token
     #[arg(long, num_args = 0, default_missing_value = "true", value_name = "BOOL")]
+    #[serde(deserialize_with = "switch")]
     tasks_without_token: bool = "RC_NODE_TASKS_WITHOUT_TOKEN",
     /// Log format: `text` for people, `json` for programs [default: text]
     #[arg(long, value_name = "FORMAT")]
@@ -189,17 +192,13 @@ impl Value for Vec<String> {
 
 impl Value for u32 {
     fn read(text: &str, _: char) -> Result<Self, &'static str> {
-        text.parse().map_err(|_| "is not a whole number")
+        text.trim().parse().map_err(|_| "is not a whole number")
     }
 }
 
 impl Value for bool {
     fn read(text: &str, _: char) -> Result<Self, &'static str> {
-        match text {
-            "1" | "true" | "yes" | "on" => Ok(true),
-            "0" | "false" | "no" | "off" => Ok(false),
-            _ => Err("is neither true nor false"),
-        }
+        parse_switch(text).map_err(|_| "is neither true nor false")
     }
 }
 

@@ -2,8 +2,10 @@
 
 use super::http::{Http, PageReach};
 use super::layer::{HandlerLayer, Layer};
+use crate::base::names::composed;
 use crate::base::near::instead;
-use crate::base::units::{self, parse_duration};
+use crate::base::switch::is_off;
+use crate::base::units::{self, UnitError, parse_duration, parse_size};
 use crate::data::blobs::StoreLimits;
 use crate::device::name::{read_name, saved_name};
 use crate::device::policy::{Key, Limits, Rules};
@@ -27,7 +29,6 @@ const TASKS_MAX: u32 = 1_024;
 const MBPS_MAX: u32 = 1_000_000;
 /// The submitter needs time to read the result.
 const RETENTION_MIN: Duration = Duration::from_secs(60);
-const RETENTION_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 const KEEP_MAX: u32 = 10_000_000;
 
 /// The validated settings of a node.
@@ -243,10 +244,16 @@ fn scripts(handlers: Option<BTreeMap<String, HandlerLayer>>) -> Result<BTreeMap<
 
 fn retention(text: Option<&str>) -> Result<Duration, SettingsError> {
     let Some(text) = text else { return Ok(RETENTION_DEFAULT) };
-    let allowed = "write 1m to 87600h with the unit, e.g. 48h";
-    let parsed = parse_duration(text).map_err(|_| SettingsError::new("retention", text, allowed))?;
-    let fits = (RETENTION_MIN..=RETENTION_MAX).contains(&parsed);
-    if fits { Ok(parsed) } else { Err(SettingsError::new("retention", text, allowed)) }
+    let parsed = quantity("retention", text, parse_duration)?;
+    let short = || SettingsError::new("retention", text, "write 1m to 365d with the unit, e.g. 48h");
+    (parsed >= RETENTION_MIN).then_some(parsed).ok_or_else(short)
+}
+
+/// Parses a duration or a size.
+fn quantity<T>(name: &'static str, text: &str, parse: fn(&str) -> Result<T, UnitError>) -> Result<T, SettingsError> {
+    // The error of a setting repeats its value already.
+    let why = |error: UnitError| error.to_string().replacen(&format!("{text:?} "), "", 1);
+    parse(text).map_err(|error| SettingsError::new(name, text, why(error)))
 }
 
 fn max_task_time(text: &str) -> Result<Duration, SettingsError> {
@@ -254,12 +261,14 @@ fn max_task_time(text: &str) -> Result<Duration, SettingsError> {
         || SettingsError::new("max-task-time", text, "write a duration of at least a second with its unit, e.g. 12h");
     // `12` is more likely to mean hours than seconds.
     let has_unit = text.trim_end().ends_with(|c: char| c.is_ascii_alphabetic());
-    parse_duration(text).ok().filter(|time| has_unit && *time >= Duration::from_secs(1)).ok_or_else(wrong)
+    Some(quantity("max-task-time", text, parse_duration)?)
+        .filter(|time| has_unit && *time >= Duration::from_secs(1))
+        .ok_or_else(wrong)
 }
 
 fn max_task_disk(text: &str) -> Result<u64, SettingsError> {
     let wrong = || SettingsError::new("max-task-disk", text, "write a size of at least 1MB, e.g. 20GiB");
-    units::parse_size(text).ok().filter(|bytes| *bytes >= 1_000_000).ok_or_else(wrong)
+    Some(quantity("max-task-disk", text, parse_size)?).filter(|bytes| *bytes >= 1_000_000).ok_or_else(wrong)
 }
 
 fn bandwidth(mbps: u32) -> Result<u32, SettingsError> {
@@ -283,19 +292,19 @@ fn queue_max(number: Option<u32>) -> Result<u32, SettingsError> {
 
 fn role(text: Option<&str>) -> Result<Role, SettingsError> {
     let Some(text) = text else { return Ok(ROLE_DEFAULT) };
-    Role::from_word(text).ok_or_else(|| {
+    Role::from_word(&text.trim().to_ascii_lowercase()).ok_or_else(|| {
         let words: Vec<_> = Role::ALL.iter().map(|role| role.word()).collect();
         SettingsError::new("role", text, instead(text, &words))
     })
 }
 
 fn word(setting: &'static str, text: &str) -> Result<String, SettingsError> {
-    let text = text.trim();
+    let text = composed(text.trim());
     if text.is_empty() || text.len() > NAME_BYTES_MAX || text.chars().any(char::is_control) {
-        let allowed = format!("1 to {NAME_BYTES_MAX} bytes without control characters");
-        return Err(SettingsError::new(setting, text, allowed));
+        let allowed = format!("1 to {NAME_BYTES_MAX} bytes (é has two, 字 three) without control characters");
+        return Err(SettingsError::new(setting, &text, allowed));
     }
-    Ok(text.to_owned())
+    Ok(text)
 }
 
 fn words(setting: &'static str, texts: Option<Vec<String>>) -> Result<Vec<String>, SettingsError> {
@@ -334,7 +343,7 @@ pub(crate) fn addresses(setting: &'static str, texts: Option<Vec<String>>) -> Re
 
 fn internet_probe(texts: Option<Vec<String>>) -> Result<Vec<SocketAddr>, SettingsError> {
     let Some(texts) = texts else { return Ok(INTERNET_PROBE_DEFAULT.to_vec()) };
-    if texts.len() == 1 && texts[0].trim() == "off" {
+    if texts.len() == 1 && is_off(&texts[0]) {
         return Ok(Vec::new());
     }
     let wrong = |text: &str| SettingsError::new("internet-probe", text, "write ADDR:PORT, e.g. 1.1.1.1:443, or off");
@@ -358,15 +367,12 @@ fn blobs(bytes: Option<&str>, grace: Option<&str>, payload: Option<&str>) -> Res
     let default = StoreLimits::default();
     let size = |setting, text: Option<&str>, default, range: RangeInclusive<u64>| match text {
         None => Ok(default),
-        Some(text) => units::parse_size(text).ok().filter(|size| range.contains(size)).ok_or_else(|| {
+        Some(text) => Some(quantity(setting, text, parse_size)?).filter(|size| range.contains(size)).ok_or_else(|| {
             let (from, to) = (units::show_size(*range.start()), units::show_size(*range.end()));
             SettingsError::new(setting, text, format!("a size from {from} to {to}, e.g. 512MiB"))
         }),
     };
-    let long = |text: &str| {
-        let grace = units::parse_duration(text).ok();
-        grace.ok_or_else(|| SettingsError::new("blobs-grace", text, "a duration, e.g. 90s, 2h or 1d"))
-    };
+    let long = |text: &str| quantity("blobs-grace", text, parse_duration);
     let bytes_max = size("blobs-max-bytes", bytes, default.bytes_max, 0..=1 << 50)?;
     if (1..BLOBS_BYTES_MIN).contains(&bytes_max) {
         let text = bytes.unwrap_or_default();
@@ -395,7 +401,7 @@ fn paths(setting: &'static str, texts: Option<Vec<String>>) -> Result<Vec<PathBu
 }
 
 fn log_format(text: Option<&str>) -> Result<LogFormat, SettingsError> {
-    match text {
+    match text.map(|text| text.trim().to_ascii_lowercase()).as_deref() {
         None | Some("text") => Ok(LogFormat::Text),
         Some("json") => Ok(LogFormat::Json),
         Some(other) => Err(SettingsError::new("log-format", other, instead(other, &["text", "json"]))),

@@ -1,6 +1,7 @@
 //! The device's name in the cluster. Its user can change it while the node runs; it is saved for the next start.
 
 use super::identity::{read_private, write_private};
+use crate::base::names::composed;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 use tokio::sync::watch;
@@ -23,12 +24,12 @@ pub enum BadName {
     Control,
 }
 
-/// The name in a text that a person has typed: without the spaces around it.
+/// The name in a text that a person has typed: composed, and without the spaces around it.
 ///
 /// # Errors
 /// See [`BadName`].
 pub fn read_name(text: &str) -> Result<String, BadName> {
-    let name = text.trim();
+    let name = composed(text.trim());
     if name.is_empty() {
         Err(BadName::Empty)
     } else if name.chars().any(char::is_control) {
@@ -36,7 +37,7 @@ pub fn read_name(text: &str) -> Result<String, BadName> {
     } else if name.len() > BYTES_MAX {
         Err(BadName::TooLong(name.len()))
     } else {
-        Ok(name.to_owned())
+        Ok(name)
     }
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod links;
 pub(crate) mod number;
 pub(crate) mod payload;
 pub(crate) mod priority;
+pub(crate) mod quantities;
 pub(crate) mod registered;
 pub(crate) mod requirements;
 pub(crate) mod sandbox;
@@ -20,7 +21,7 @@ use each_device::EachDeviceRequest;
 use fields::fields_of;
 use head::BatchHead;
 use links::Links;
-use number::{Invalid, count, exact, seconds, text, texts, word};
+use number::{Invalid, count, exact, seconds, text, word};
 use payload::completed;
 use priority::PriorityRequest;
 use rc_scheduler::{
@@ -52,11 +53,11 @@ pub struct TaskRequest {
     pub(crate) payload: Box<RawValue>,
     #[serde(default)]
     pub(crate) priority: Option<PriorityRequest>,
-    #[serde(default, deserialize_with = "or_default")]
+    #[serde(default, deserialize_with = "fields::object")]
     pub(crate) requirements: RequirementsRequest,
-    #[serde(default, alias = "retry_policy", deserialize_with = "or_default")]
+    #[serde(default, alias = "retry_policy", deserialize_with = "fields::object")]
     pub(crate) retry: RetryRequest,
-    #[serde(default, alias = "sandbox_config")]
+    #[serde(default, alias = "sandbox_config", deserialize_with = "fields::some_object")]
     pub(crate) sandbox: Option<SandboxRequest>,
     /// The task may run twice at once without harm, whatever its type.
     #[serde(default, deserialize_with = "or_default")]
@@ -223,6 +224,9 @@ impl TaskRequest {
     /// # Errors
     /// Names the field, and says what is accepted.
     pub fn into_task(mut self, device: &dyn Fn(&str) -> Result<DeviceId, String>) -> Result<NewTask, Invalid> {
+        let with_numbers = quantities::payload_with_numbers(&self.task_type, self.payload.get())?;
+        self.payload = with_numbers.and_then(|text| RawValue::from_string(text).ok()).unwrap_or(self.payload);
+        self.links.make_portable(&mut self.payload);
         if let Some(payload) = completed(&self.task_type, &self.payload) {
             self.payload = payload;
         }
@@ -312,7 +316,7 @@ fn task_type(value: String) -> Result<String, Invalid> {
     if !is_type_name(&value) {
         return Err(Invalid::new(
             "task_type",
-            format!("{value:?} has characters other than letters, digits and _ - . :"),
+            format!("{value:?} has characters other than English letters, digits and _ - . :"),
         ));
     }
     Ok(value)
@@ -321,16 +325,8 @@ fn task_type(value: String) -> Result<String, Invalid> {
 fn permissions(values: Vec<String>) -> Result<BTreeSet<String>, Invalid> {
     let field = "required_permissions";
     count(field, values.len(), PERMISSIONS_MAX)?;
-    for value in &values {
-        word(
-            field,
-            value.trim(),
-            &PERMISSIONS,
-            |text| PERMISSIONS.into_iter().find(|known| *known == text),
-            |known| known,
-        )?;
-    }
-    texts(field, values, PERMISSIONS_MAX)
+    let known = |text: &str| PERMISSIONS.into_iter().find(|known| *known == text);
+    values.iter().map(|value| word(field, value, &PERMISSIONS, known, |known| known).map(str::to_owned)).collect()
 }
 
 fn labels(labels: BTreeMap<String, String>) -> Result<BTreeMap<String, String>, Invalid> {

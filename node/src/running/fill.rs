@@ -3,7 +3,8 @@
 //! A placeholder that is the whole string becomes the JSON value; within a longer string it becomes text. All other
 //! parts of the JSON text stay unchanged, byte for byte, so that no number loses digits.
 
-use super::placeholder::{Malformed, Part, Reference, Step, parts};
+use super::placeholder::{Malformed, Part, Reference, Step, escaped, original, parts, portable};
+use crate::base::pairs::spliced;
 use rc_scheduler::TaskSpec;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -129,6 +130,20 @@ pub fn fill(json: &str, left: &BTreeMap<String, String>, bytes_max: usize) -> Re
     }
     out.push_str(&json[done..]);
     if out.len() > bytes_max { Err(FillError::TooLong(bytes_max)) } else { Ok(out) }
+}
+
+/// A payload whose placeholders name their tasks as [`portable`] does; `None` if it has no valid ones.
+pub(crate) fn with_portable_names(json: &str) -> Option<String> {
+    let written = |part: Part| match part {
+        Part::Text(text) => escaped(&text),
+        Part::Variable(name) => format!("{{{{{name}}}}}"),
+        Part::Result(Reference { task, path }) => format!("{{{{{}}}}}", Reference { task: portable(&task), path }),
+    };
+    let edit = |old| {
+        let new: String = parts(&text(old).ok()?).ok()?.into_iter().map(written).collect();
+        Some((old, serde_json::to_string(&new).ok()?))
+    };
+    spliced(json, texts(json).into_iter().map(|range| edit(&json[range])).collect::<Option<Vec<_>>>()?)
 }
 
 /// Strings as plain text, everything else as JSON.
@@ -266,7 +281,9 @@ pub fn used_names(spec: &TaskSpec) -> Vec<String> {
         #[serde(default)]
         uses: Vec<String>,
     }
-    serde_json::from_slice::<Used>(&spec.extra).map(|extra| extra.uses).unwrap_or_default()
+    serde_json::from_slice::<Used>(&spec.extra)
+        .map(|extra| extra.uses.iter().map(|name| original(name)).collect())
+        .unwrap_or_default()
 }
 
 #[cfg(test)]

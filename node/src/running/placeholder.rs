@@ -1,10 +1,18 @@
 //! Parses placeholders in strings: `{{variable}}` and `{{tasks.NAME.result.field}}`, with `{{{{` for two literal
 //! braces.
 
+use crate::base::names;
+use data_encoding::BASE64URL_NOPAD;
 use std::fmt;
 
 /// Longest name of a variable or task, characters.
-pub const NAME_CHARS_MAX: usize = 64;
+pub const NAME_CHARS_MAX: usize = names::NAME_CHARS_MAX;
+/// Signs in the name of a variable. Braces around other text are more likely meant for another program.
+pub(crate) const VARIABLE_SIGNS: &str = "_-";
+/// Signs in the name of a task or a group.
+pub(crate) const TASK_SIGNS: &str = "_-, ";
+/// The start of an encoded name.
+const ENCODED: &str = "utf8--";
 /// Longest path into a result, in steps.
 const STEPS_MAX: usize = 32;
 
@@ -98,24 +106,38 @@ pub fn escaped(text: &str) -> String {
 /// Whether a text is a valid name for a variable or task.
 #[must_use]
 pub fn is_name(text: &str) -> bool {
-    let fits = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
-    (1..=NAME_CHARS_MAX).contains(&text.len()) && text.chars().all(fits)
+    names::checked(text, VARIABLE_SIGNS).is_ok()
+}
+
+/// A task's name as it travels in placeholders. Older devices read only English letters, digits, `_` and `-` there, so
+/// other names are encoded, or hashed if that is too long.
+pub(crate) fn portable(name: &str) -> String {
+    if name.is_ascii() && is_name(name) {
+        return name.to_owned();
+    }
+    let encoded = format!("{ENCODED}{}", BASE64URL_NOPAD.encode(name.as_bytes()));
+    if is_name(&encoded) { encoded } else { format!("task-{:.32}", blake3::hash(name.as_bytes()).to_hex().as_str()) }
+}
+
+/// Decodes a name that [`portable`] has encoded; any other is unchanged.
+pub(crate) fn original(name: &str) -> String {
+    let decoded = || String::from_utf8(BASE64URL_NOPAD.decode(name.strip_prefix(ENCODED)?.as_bytes()).ok()?).ok();
+    let is_original = |decoded: &String| names::checked(decoded, TASK_SIGNS).is_ok() && portable(decoded) == name;
+    decoded().filter(is_original).unwrap_or_else(|| name.to_owned())
 }
 
 fn placeholder(inside: &str) -> Result<Part, Malformed> {
     let bad = |why: &str| Malformed(format!("`{{{{{inside}}}}}`: {why}"));
     let Some(rest) = inside.strip_prefix("tasks.") else {
-        if is_name(inside) {
-            return Ok(Part::Variable(inside.to_owned()));
+        if let Ok(name) = names::checked(inside, VARIABLE_SIGNS) {
+            return Ok(Part::Variable(name));
         }
         return Err(bad("is neither a variable nor `tasks.NAME.result` (write `{{{{` for two literal braces)"));
     };
     let (task, path) = rest
         .split_once('.')
         .ok_or_else(|| bad("add `.result`, `.stdout`, `.stderr` or `.blobs` after the task's name"))?;
-    if !is_name(task) {
-        return Err(bad("a task name may only have letters, digits, _ and -"));
-    }
+    let task = names::checked(task, TASK_SIGNS).map_err(|why| bad(&format!("the task's name {why}")))?;
     let path = steps(path).ok_or_else(|| bad("write the path as `.field` and `[0]`"))?;
     let root = matches!(path.first(), Some(Step::Field(root)) if ROOTS.contains(&root.as_str()));
     if !root {
@@ -124,7 +146,7 @@ fn placeholder(inside: &str) -> Result<Part, Malformed> {
     if path.len() > STEPS_MAX {
         return Err(bad(&format!("the path has more than {STEPS_MAX} steps")));
     }
-    Ok(Part::Result(Reference { task: task.to_owned(), path }))
+    Ok(Part::Result(Reference { task: original(&task), path }))
 }
 
 /// Parses a path such as `result.files[0].blob`.
@@ -191,8 +213,13 @@ mod tests {
                 "error: `{{tasks.one}}`: add `.result`, `.stdout`, `.stderr` or `.blobs` after the task's name",
             ),
             (
-                "{{tasks.o e.result}}",
-                "error: `{{tasks.o e.result}}`: a task name may only have letters, digits, _ and -",
+                "{{tasks.o/e.result}}",
+                "error: `{{tasks.o/e.result}}`: the task's name has the character '/'; use letters of any script, digits \
+                 and '_' '-' ',' ' '",
+            ),
+            (
+                "{{名}}{{tasks.下载, 1.result}}{{tasks.utf8--5LiL6L29.result}}",
+                "$名 <tasks.下载, 1.result> <tasks.下载.result>",
             ),
             (
                 "{{tasks.one.output}}",

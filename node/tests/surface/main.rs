@@ -14,3 +14,4 @@ mod hostile;
 mod metrics;
 mod page;
 mod stats;
+mod wrong_types;

@@ -1,10 +1,12 @@
 //! Parses the body of a submit request: one task or an array of tasks. Limits depth and count first.
 
 use super::batch::BatchRequest;
-use crate::base::near::with_nearest;
+use crate::base::parse_error::{json_cause, json_fault};
 use crate::plan::request::TaskRequest;
 use crate::plan::request::links::link;
 use crate::plan::request::number::Invalid;
+use crate::plan::request::quantities::with_numbers;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 /// Maximum nesting of brackets; the JSON parsers on the devices stop at 128.
 pub const JSON_DEPTH_MAX: usize = 100;
@@ -31,7 +33,7 @@ pub fn parse_tasks(bytes: &[u8]) -> Result<TaskRequests, Invalid> {
     }
     check_payloads(bytes)?;
     if bytes.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'[') {
-        let mut tasks: Vec<TaskRequest> = read(bytes)?;
+        let mut tasks: Vec<TaskRequest> = parse_json(bytes)?;
         crate::plan::request::number::count("body", tasks.len(), TASKS_PER_REQUEST_MAX)?;
         if tasks.is_empty() {
             return Err(Invalid::new("body", "is an array without tasks"));
@@ -39,7 +41,7 @@ pub fn parse_tasks(bytes: &[u8]) -> Result<TaskRequests, Invalid> {
         link(&mut tasks, &Invalid::at)?;
         return Ok(TaskRequests::Many(tasks));
     }
-    let mut task: TaskRequest = read(bytes)?;
+    let mut task: TaskRequest = parse_json(bytes)?;
     link(std::slice::from_mut(&mut task), &|error, _| error)?;
     Ok(TaskRequests::One(Box::new(task)))
 }
@@ -53,7 +55,7 @@ pub fn parse_batch(bytes: &[u8]) -> Result<BatchRequest, Invalid> {
         return Err(Invalid::new("body", "is empty; a batch is a JSON object with `tasks`"));
     }
     check_payloads(bytes)?;
-    let mut batch: BatchRequest = read(bytes)?;
+    let mut batch: BatchRequest = parse_json(bytes)?;
     crate::plan::request::number::count("tasks", batch.tasks.len(), TASKS_PER_REQUEST_MAX)?;
     if batch.tasks.is_empty() {
         return Err(Invalid::new("tasks", "has no tasks"));
@@ -62,36 +64,25 @@ pub fn parse_batch(bytes: &[u8]) -> Result<BatchRequest, Invalid> {
     Ok(batch)
 }
 
-fn read<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Invalid> {
+/// Parses the body of any request. Quantities may be text, such as `"1h30m"`.
+///
+/// # Errors
+/// Names the field, and says what is accepted.
+pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Invalid> {
     if let Ok(value) = serde_json::from_slice(bytes) {
         return Ok(value);
     }
+    let text = String::from_utf8_lossy(bytes);
+    serde_json::from_str::<IgnoredAny>(&text).map_err(|error| Invalid::new("body", json_fault(&error, &text)))?;
+    let rewritten = with_numbers(&text)?;
+    let bytes = rewritten.as_ref().map_or(bytes, String::as_bytes);
     // Parse again with a slower reader that tells the path of the error.
     let mut reader = serde_json::Deserializer::from_slice(bytes);
-    let value = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
+    serde_path_to_error::deserialize(&mut reader).map_err(|error| {
         let path = error.path().to_string();
-        let named = error.inner().is_data() && path != "." && !path.contains('?');
-        let field = if named { path } else { "body".into() };
-        Invalid::new(field, describe(error.inner()))
-    })?;
-    reader.end().map_err(|error| Invalid::new("body", describe(&error)))?;
-    Ok(value)
-}
-
-fn describe(error: &serde_json::Error) -> String {
-    match error.classify() {
-        serde_json::error::Category::Syntax | serde_json::error::Category::Eof => {
-            format!("is not JSON: {error}")
-        }
-        // The field is named, so its position in the body adds nothing.
-        _ => with_nearest(without_place(&error.to_string())),
-    }
-}
-
-/// Removes line and column from a JSON error, for texts that the user did not write.
-#[must_use]
-pub fn without_place(said: &str) -> &str {
-    said.rsplit_once(" at line ").map_or(said, |(what, _)| what)
+        let field = if path != "." && !path.contains('?') { path } else { "body".into() };
+        Invalid::new(field, json_cause(error.inner(), &text))
+    })
 }
 
 /// Counts brackets outside strings and looks for halves of characters in them, because the payload is passed on without

@@ -1,7 +1,8 @@
 //! Flows in requests and answers.
 
-use super::body::{JSON_DEPTH_MAX, without_place};
+use super::body::JSON_DEPTH_MAX;
 use super::{BatchView, ErrorView, TaskRequests, parse_tasks, unseen_device};
+use crate::base::parse_error::without_place;
 use crate::plan::flow::plan::{set_of_table, without};
 use crate::plan::flow::{Definition, Format, Node, Plan, Planned, Refused};
 use crate::plan::request::TaskRequest;

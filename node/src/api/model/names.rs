@@ -1,6 +1,7 @@
 //! Names for devices that tell them apart. Two devices may have the same name, e.g. `raspberrypi`; both then also show
 //! the first characters of their ids, as in `raspberrypi-7k2f`.
 
+use crate::base::names::{composed, is_same};
 use rc_scheduler::{DeviceId, namesakes};
 use std::collections::HashMap;
 
@@ -25,15 +26,15 @@ pub fn matching(devices: &[(DeviceId, &str)], text: &str) -> Vec<DeviceId> {
     let by = |matches: Matches<'_>| -> Vec<DeviceId> {
         devices.iter().filter(|(id, name)| matches(id, name)).map(|(id, _)| *id).collect()
     };
-    let alike = text.to_lowercase();
+    let alike = composed(text).to_lowercase();
     let ways: [Matches<'_>; 4] = [
-        &|_, name| !name.is_empty() && name == text,
+        &|_, name| !name.is_empty() && is_same(name, text),
         &|id, name| {
-            let start = text.strip_prefix(name).and_then(|rest| rest.strip_prefix('-'));
-            !name.is_empty() && start.is_some_and(|start| starts(id, &start.to_ascii_lowercase()))
+            let start = text.rsplit_once('-').filter(|(typed, _)| is_same(name, typed));
+            !name.is_empty() && start.is_some_and(|(_, start)| starts(id, &start.to_ascii_lowercase()))
         },
         // People type names without their capitals.
-        &|_, name| !name.is_empty() && name.to_lowercase() == alike,
+        &|_, name| !name.is_empty() && composed(name).to_lowercase() == alike,
         &|id, _| starts(id, &lower),
     ];
     ways.into_iter().map(by).find(|found| !found.is_empty()).unwrap_or_default()

@@ -1,5 +1,6 @@
 //! The owner's policy in answers, and changes to it in requests.
 
+use super::body::parse_json;
 use crate::base::timestamp::rfc3339;
 use crate::base::units::parse_duration;
 use crate::device::policy::{Key, PolicyReport, Power};
@@ -120,8 +121,7 @@ impl From<PolicyReport> for PolicyView {
 /// # Errors
 /// Names the limit, and says what is accepted.
 pub fn parse_limits(body: &[u8]) -> Result<BTreeMap<Key, Option<String>>, Invalid> {
-    let object: BTreeMap<String, Value> = serde_json::from_slice(body)
-        .map_err(|error| Invalid::new("body", format!("write an object of limits: {error}")))?;
+    let object: BTreeMap<String, Value> = parse_json(body)?;
     if object.is_empty() {
         return Err(Invalid::new("body", "name at least one limit, e.g. {\"battery.min\": 30}"));
     }
@@ -159,7 +159,7 @@ pub struct PauseRequest {
 pub fn parse_pause(body: &[u8]) -> Result<Option<Span>, Invalid> {
     let body = match body.trim_ascii() {
         b"" => PauseRequest::default(),
-        text => serde_json::from_slice(text).map_err(|error| Invalid::new("body", error.to_string()))?,
+        text => parse_json(text)?,
     };
     let text = match body.duration {
         None | Some(Value::Null) => return Ok(None),

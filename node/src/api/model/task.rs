@@ -19,8 +19,8 @@ fn trace_id(report: &TaskReport) -> String {
 /// The status for a filter word; `success` is an older name for `completed`.
 #[must_use]
 pub fn status_filter(word: &str) -> Option<Status> {
-    let word = if word == "success" { "completed" } else { word };
-    Status::from_word(word)
+    let word = word.to_ascii_lowercase();
+    Status::from_word(if word == "success" { "completed" } else { &word })
 }
 
 /// The answer to a submitted task.

@@ -301,6 +301,7 @@ pub(super) async fn cancel<N: NodeApi>(
 pub(crate) struct RetryQuery {
     /// Also retry cancelled tasks.
     #[serde(default)]
+    #[serde(deserialize_with = "crate::base::switch::switch")]
     pub(crate) cancelled: bool,
 }
 

@@ -25,6 +25,7 @@ const QUIET_MAX: Duration = Duration::from_secs(30);
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct EventsQuery {
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::base::switch::switch")]
     pub(crate) follow: Option<bool>,
     pub(crate) task: Option<String>,
     #[serde(rename = "type")]

@@ -1,10 +1,11 @@
 //! `/v1/invitations`: three words that let other devices join the cluster.
 
 use super::policy::body;
-use crate::api::model::Invalid;
+use crate::api::model::{Invalid, parse_json};
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
+use crate::base::names::spaced;
 use crate::base::units::parse_duration;
 use crate::node::invitations::{InvitationReport, Invitations};
 use crate::node::membership::{Membership, MembershipError};
@@ -29,7 +30,9 @@ pub(super) fn role(word: Option<&str>) -> Result<Membership, Invalid> {
 
 /// The recovery phrase in a request.
 pub(super) fn phrase(text: Option<&str>) -> Result<Option<Phrase>, Invalid> {
-    text.map(str::parse).transpose().map_err(|error: PhraseError| Invalid::new("phrase", error.to_string()))
+    text.map(|text| spaced(text).parse())
+        .transpose()
+        .map_err(|error: PhraseError| Invalid::new("phrase", error.to_string()))
 }
 
 /// An invitation to open.
@@ -61,7 +64,7 @@ pub(super) async fn invite<N: NodeApi>(
 ) -> Result<Json<InvitationReport>, Problem> {
     let invite = match body(from).await?.trim_ascii() {
         b"" => Invite::default(),
-        text => serde_json::from_slice(text).map_err(|error| Invalid::new("body", error.to_string()))?,
+        text => parse_json(text)?,
     };
     let devices = invite.devices.unwrap_or(1);
     if !(1..=DEVICES_MAX).contains(&devices) {

@@ -23,6 +23,7 @@ const CHUNK_BYTES: usize = 64 * 1024;
 #[serde(deny_unknown_fields)]
 pub(crate) struct LogsQuery {
     #[serde(default)]
+    #[serde(deserialize_with = "crate::base::switch::switch")]
     pub(crate) follow: bool,
 }
 

@@ -2,7 +2,7 @@
 //! `approve` and `role`.
 
 use super::policy::{body, named};
-use crate::api::model::{DeviceNames, Invalid, distinct};
+use crate::api::model::{DeviceNames, Invalid, distinct, parse_json};
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
@@ -56,6 +56,7 @@ pub(super) async fn forget<N: NodeApi>(
 pub(crate) struct LeaveQuery {
     /// Leave although no other device has some of the tasks.
     #[serde(default)]
+    #[serde(deserialize_with = "crate::base::switch::switch")]
     pub(crate) force: bool,
 }
 
@@ -122,7 +123,7 @@ fn registrar<N: NodeApi>(app: &App<N>) -> Result<&Registrar, Problem> {
 async fn read<T: DeserializeOwned + Default>(from: Body) -> Result<T, Problem> {
     match body(from).await?.trim_ascii() {
         b"" => Ok(T::default()),
-        text => Ok(serde_json::from_slice(text).map_err(|error| Invalid::new("body", error.to_string()))?),
+        text => Ok(parse_json(text)?),
     }
 }
 

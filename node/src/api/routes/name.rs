@@ -1,7 +1,7 @@
 //! `POST /v1/name`: renames this device.
 
 use super::policy::body;
-use crate::api::model::Invalid;
+use crate::api::model::{Invalid, parse_json};
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
@@ -39,8 +39,7 @@ pub(crate) struct Named {
 
 pub(super) async fn rename<N: NodeApi>(State(app): State<App<N>>, from: Body) -> Result<Json<Named>, Problem> {
     let own = app.node().name().ok_or_else(|| Problem::new(Code::NoRoute, "this node cannot be renamed"))?;
-    let Rename { name } =
-        serde_json::from_slice(&body(from).await?).map_err(|error| Invalid::new("body", error.to_string()))?;
+    let Rename { name } = parse_json(&body(from).await?)?;
     let name = read_name(&name).map_err(|error| Invalid::new("name", error.to_string()))?;
     let (saved, new) = (own.clone(), name.clone());
     let saved = tokio::task::spawn_blocking(move || saved.change(&new)).await.map_err(std::io::Error::other);

@@ -1,7 +1,7 @@
 //! The page's files, signing in, and the list of signed-in browsers.
 
 use crate::api::guard;
-use crate::api::model::Invalid;
+use crate::api::model::{Invalid, parse_json};
 use crate::api::node::NodeApi;
 use crate::api::page::{CODE_TTL, SESSION_TTL, Session, answer};
 use crate::api::problem::{Code, Problem};
@@ -153,8 +153,8 @@ impl SessionView {
     }
 }
 
-fn read<'a, T: Deserialize<'a>>(body: &'a str) -> Result<T, Problem> {
-    serde_json::from_str(body).map_err(|error| Problem::new(Code::InvalidRequest, error.to_string()))
+fn read<T: serde::de::DeserializeOwned>(body: &str) -> Result<T, Problem> {
+    Ok(parse_json(body.as_bytes())?)
 }
 
 /// Browser and system in words, from what the browser says of itself.

@@ -2,7 +2,7 @@
 
 use super::tasks::open;
 use crate::api::body;
-use crate::api::model::{DeviceNames, ForecastView, Invalid, SimulateRequest, SimulateView, is_keeper};
+use crate::api::model::{DeviceNames, ForecastView, SimulateRequest, SimulateView, is_keeper, parse_json};
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
@@ -29,8 +29,7 @@ pub(super) async fn simulate<N: NodeApi>(
     body: Body,
 ) -> Result<Json<SimulateView>, Problem> {
     let bytes = body::read(&headers, body, BYTES_MAX).await?;
-    let request: SimulateRequest =
-        serde_json::from_slice(&bytes).map_err(|error| Problem::from(Invalid::new("body", error.to_string())))?;
+    let request: SimulateRequest = parse_json(&bytes)?;
     let names = app.names_now().await;
     let peers = Arc::new(app.node().peers().await?);
     let capacity = |device: DeviceId| {

@@ -33,6 +33,7 @@ const DISKS_MAX: usize = 1_000;
 pub(crate) struct SubmitQuery {
     pub(crate) disks: Option<usize>,
     /// For a single task: wait this many seconds for its result.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::base::units::seconds")]
     pub(crate) wait: Option<f64>,
 }
 

@@ -25,6 +25,7 @@ const LIST_MAX: u32 = 1_000;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ResultQuery {
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::base::units::seconds")]
     pub(crate) wait: Option<f64>,
 }
 
@@ -96,6 +97,7 @@ async fn list_of<N: NodeApi>(
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ShowQuery {
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::base::switch::switch")]
     pub(crate) live: Option<bool>,
 }
 

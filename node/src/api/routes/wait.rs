@@ -1,6 +1,6 @@
 //! `POST /v1/wait`: streams the results of many tasks as they end, one JSON line each.
 
-use crate::api::model::{Invalid, ResultView};
+use crate::api::model::{Invalid, ResultView, parse_json};
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
@@ -41,8 +41,7 @@ pub(super) async fn wait<N: NodeApi>(
     body: Body,
 ) -> Result<Response, Problem> {
     let bytes = body::read(&headers, body, app.payload_bytes_max()).await?;
-    let request: WaitRequest =
-        serde_json::from_slice(&bytes).map_err(|error| Invalid::new("body", error.to_string()))?;
+    let request: WaitRequest = parse_json(&bytes)?;
     if request.ids.len() > IDS_MAX {
         let message = format!("has {} entries; the limit is {IDS_MAX}", request.ids.len());
         return Err(Invalid::new("ids", message).into());

@@ -49,7 +49,7 @@ With a shell, write {} after the script; inside it, the shell could run parts of
         #[arg(value_name = "BATCH", value_parser = id)]
         id: String,
         /// The tasks to list
-        #[arg(long, value_enum, default_value_t = Listed::Failed, value_name = "WHICH")]
+        #[arg(long, value_enum, ignore_case = true, default_value_t = Listed::Failed, value_name = "WHICH")]
         tasks: Listed,
         /// Show at most N
         #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]

@@ -47,7 +47,7 @@ pub(in crate::cli) enum FlowVerb {
         #[command(flatten)]
         set: SetFlags,
         /// Output format; a star or a solid line marks a dependency whose result is used
-        #[arg(short, long, value_enum, default_value_t = GraphFormat::Text, value_name = "FORMAT")]
+        #[arg(short, long, value_enum, ignore_case = true, default_value_t = GraphFormat::Text, value_name = "FORMAT")]
         output: GraphFormat,
     },
     /// Show the state of each task of a flow

@@ -1,6 +1,7 @@
 //! Flags that describe a task's requirements, sandbox and retries. Each fills the request field of the same name.
 
 use crate::api::model::GB_BYTES;
+use crate::base::switch::parse_switch;
 use crate::base::units;
 use crate::observe::trace::Traceparent;
 use clap::Args;
@@ -169,10 +170,10 @@ pub(in crate::cli) struct TaskFlags {
 
     /// Allow network access, on a device whose owner allows it (`rc-node --allow command,network_access`); `=false`
     /// requires a device that can block it
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Sandbox")]
+    #[arg(long, value_name = "BOOL", value_parser = parse_switch, num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Sandbox")]
     pub(in crate::cli) allow_network: Option<bool>,
     /// Allow access to all files that the device's owner allows; `=false` requires a device that can block it
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Sandbox")]
+    #[arg(long, value_name = "BOOL", value_parser = parse_switch, num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Sandbox")]
     pub(in crate::cli) allow_filesystem: Option<bool>,
     /// Files and directories that the task uses, separated by commas. The device's owner must allow them, too: `rc-node
     /// --allow command,read_files --allowed-path PATH`. Changing files also needs --required-permissions write_files
@@ -217,4 +218,12 @@ pub(in crate::cli) struct TaskFlags {
     /// Give up after this many devices have crashed while running the task, 1 to 8; 0 is no limit [default: 3]
     #[arg(long, value_name = "N", help_heading = "Retries")]
     pub(in crate::cli) crash_limit: Option<u32>,
+}
+
+impl TaskFlags {
+    /// The flags that take lists of names.
+    pub(in crate::cli) fn name_lists(&mut self) -> Vec<&mut Vec<String>> {
+        let needs = &mut self.requirements;
+        vec![&mut needs.only_devices, &mut needs.exclude_devices, &mut needs.required_tags, &mut needs.requires_sensors]
+    }
 }

@@ -20,7 +20,7 @@ pub(super) fn id(text: &str) -> Result<String, &'static str> {
 #[derive(Args, Debug, Clone, Default)]
 pub(in crate::cli) struct OutputArgs {
     /// Output format
-    #[arg(short, long, value_enum, default_value_t = Format::Table, value_name = "FORMAT")]
+    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Format::Table, value_name = "FORMAT")]
     pub(in crate::cli) output: Format,
 }
 

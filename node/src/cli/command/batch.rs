@@ -143,7 +143,7 @@ pub(super) async fn send_batch(
 ) -> Result<BatchAccepted, CliError> {
     // The key travels in an HTTP header.
     if let Some(key) = key.filter(|key| !key.bytes().all(|byte| (b' '..=b'~').contains(&byte))) {
-        let hint = "use letters, digits and punctuation";
+        let hint = "use English letters, digits and punctuation";
         return Err(CliError::usage(
             format!("--idempotency-key {key:?} has characters other than printable ASCII"),
             hint,

@@ -1,5 +1,6 @@
 //! `join`: makes this device a member of another cluster; its node must be stopped.
 
+use crate::base::names::spaced;
 use crate::base::text::{decode, without_number};
 use crate::cli::args::JoinArgs;
 use crate::cli::error::{CliError, Exit};
@@ -156,7 +157,7 @@ enum Way {
 /// Finds words or a ticket in what was typed or pasted; a ticket may have line breaks and spaces, or `rc-node join` before
 /// it.
 fn parse(text: &str) -> Result<Way, TicketError> {
-    if let Some(words) = read_words(text) {
+    if let Some(words) = read_words(&spaced(text)) {
         return Ok(Way::Words(Invitation { words, inviter: None, addresses: Vec::new() }));
     }
     let text: String = text.split_whitespace().collect();
@@ -175,6 +176,7 @@ fn parse(text: &str) -> Result<Way, TicketError> {
 }
 
 fn unreadable(text: &str, error: TicketError) -> CliError {
+    let text = &spaced(text);
     let is_one_word = |text: &str| text.split_whitespace().count() == 1 && !is_word(text.trim());
     if error != TicketError::NotATicket || is_one_word(text) {
         return invalid(error);
@@ -263,7 +265,9 @@ mod tests {
                 assert_eq!(parse(&pasted).as_ref(), Ok(&way), "{pasted}");
             }
         }
-        assert!(matches!(parse(" Canal ozon\tlizard\n"), Ok(Way::Words(found)) if found.words == words));
+        for typed in [" Canal ozon\tlizard\n", "canal-ozone-lizard", "canal, ozone, lizard."] {
+            assert!(matches!(parse(typed), Ok(Way::Words(found)) if found.words == words), "{typed}");
+        }
         assert!(parse("").is_err() && parse("rc1typo").is_err() && parse("hello").is_err());
     }
 }

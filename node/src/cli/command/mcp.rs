@@ -10,6 +10,7 @@ mod part;
 mod run;
 mod tools;
 
+use crate::api::model::parse_json;
 use crate::base::near::suggestion;
 use crate::cli::args::McpArgs;
 use crate::cli::error::{CliError, Exit};
@@ -76,7 +77,7 @@ pub(super) async fn mcp(place: &Place, args: McpArgs) -> Result<u8, CliError> {
 
 /// Reads a tool's arguments.
 fn arguments<T: DeserializeOwned>(given: JsonObject) -> Result<T, CliError> {
-    serde_json::from_value(Value::Object(given))
+    parse_json(Value::Object(given).to_string().as_bytes())
         .map_err(|error| CliError::usage(format!("the arguments are not valid: {error}"), "see the tool's schema"))
 }
 

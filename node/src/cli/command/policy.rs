@@ -62,7 +62,7 @@ fn limits_body(limits: &[String]) -> Result<Vec<u8>, CliError> {
         }
     };
     for (name, value) in pairs {
-        let value = if value == "default" { Value::Null } else { Value::from(value) };
+        let value = if value.eq_ignore_ascii_case("default") { Value::Null } else { Value::from(value) };
         body.insert(name.trim().to_owned(), value);
     }
     Ok(Value::Object(body).to_string().into_bytes())

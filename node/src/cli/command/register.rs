@@ -37,7 +37,7 @@ pub(super) async fn register(
     params: Vec<String>,
 ) -> Result<u8, CliError> {
     if !is_type_name(&name) {
-        let hint = "use letters, digits and _ - . :, at most 64 characters";
+        let hint = "use English letters, digits and _ - . :, at most 64 characters";
         return Err(CliError::usage(format!("{name:?} is not a valid name for a task type"), hint));
     }
     let params: Vec<_> = params.iter().map(|name| name.trim().to_owned()).collect();

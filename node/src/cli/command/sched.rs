@@ -2,6 +2,7 @@
 
 use crate::api::model::{ForecastView, SimulateRequest, SimulateView, TaskForecastView};
 use crate::api::routes::SIMULATE;
+use crate::base::names::padded;
 use crate::base::units::show_duration;
 use crate::cli::args::{SchedArgs, SchedVerb, SimulateArgs};
 use crate::cli::error::{CliError, Exit};
@@ -9,6 +10,7 @@ use crate::cli::output::{Cell, Format, Output, Paint, Row, Style, plain};
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
 use std::time::Duration;
+use unicode_width::UnicodeWidthStr;
 
 pub(super) async fn sched(place: &Place, args: SchedArgs) -> Result<u8, CliError> {
     let SchedVerb::Simulate(args) = args.verb;
@@ -67,8 +69,8 @@ fn summary(view: &SimulateView, asked: &SimulateRequest) -> String {
         changes.extend((!asked.add.is_empty()).then(|| format!("{} added", asked.add.len())));
         lines.push((changes.join(", "), says(changed)));
     }
-    let width = lines.iter().map(|(what, _)| what.chars().count()).max().unwrap_or(0);
-    let mut text: String = lines.iter().map(|(what, says)| format!("{what:width$}  {says}\n")).collect();
+    let width = lines.iter().map(|(what, _)| what.width()).max().unwrap_or(0);
+    let mut text: String = lines.iter().map(|(what, says)| format!("{}  {says}\n", padded(what, width))).collect();
     if view.as_it_is.tasks.iter().any(|task| task.run_time_from.starts_with("no record")) {
         text.push_str(
             "Some tasks have no past runs to compare with; for them, the timeout counts as the running time, or 5 minutes.\n",

@@ -7,13 +7,14 @@ use super::submit::send;
 use crate::api::model::TEMPLATE_KEPT_AS;
 use crate::api::routes::TASK;
 use crate::api::routes::tasks::NOT_LIVE;
+use crate::base::names::{checked, is_same};
 use crate::cli::args::{TemplateArgs, TemplateVerb};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Format, Output, Row, Style};
 use crate::cli::progress::Progress;
 use crate::cli::request::{self, Object};
 use crate::cli::session::{Place, Session};
-use crate::running::placeholder::NAME_CHARS_MAX;
+use crate::plan::request::quantities::with_numbers;
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
@@ -79,21 +80,20 @@ pub(super) async fn template(place: &Place, args: TemplateArgs) -> Result<u8, Cl
             let mut session = Session::daemon(place).await?;
             find(&mut session, &name).await?;
             let mine = names(&mut session, TEMPLATE_KEPT_AS).await?;
-            forget(&mut session, mine.into_iter().filter(|(known, _)| *known == name)).await?;
+            forget(&mut session, mine.into_iter().filter(|(known, _)| is_same(known, &name))).await?;
             Ok(Exit::Ok.code())
         }
     }
 }
 
 async fn add(place: &Place, name: &str, file: &str) -> Result<u8, CliError> {
-    // In any script: no placeholder refers to a template.
-    let fits = |c: char| c.is_alphanumeric() || c == '_' || c == '-';
-    if !(1..=NAME_CHARS_MAX).contains(&name.chars().count()) || !name.chars().all(fits) {
-        let hint = format!("use letters, digits, _ and -, at most {NAME_CHARS_MAX} characters");
-        return Err(CliError::usage(format!("{name:?} is not a valid name for a template"), hint));
-    }
+    let refused = |why| CliError::usage(format!("{name:?} is not a valid name for a template: it {why}"), "");
+    let name = &checked(name, "_-., ").map_err(refused)?;
     let flow = flow::read_template(place, file).await?;
     let flow = to_raw_value(&flow).map_err(|error| flow::not_valid(&error.to_string()))?;
+    // Older devices read the template, too.
+    let flow =
+        with_numbers(flow.get()).ok().flatten().and_then(|text| RawValue::from_string(text).ok()).unwrap_or(flow);
     let bytes = flow.get().len();
     if bytes > TEMPLATE_BYTES_MAX {
         return Err(flow::not_valid(&format!("it has {bytes} bytes; the limit is {TEMPLATE_BYTES_MAX}")));
@@ -105,7 +105,7 @@ async fn add(place: &Place, name: &str, file: &str) -> Result<u8, CliError> {
     task.set("name", name)?;
     task.set("payload", flow)?;
     let kept = send(&mut session, request::of_object(&task)?, None).await?;
-    forget(&mut session, older.into_iter().filter(|(known, _)| *known == name)).await?;
+    forget(&mut session, older.into_iter().filter(|(known, _)| is_same(known, name))).await?;
     let disks = kept.first().map(|kept| kept.ack_devices.join(", ")).unwrap_or_default();
     Progress::stderr().notice(&format!("stored {name} on {disks}"));
     Ok(Exit::Ok.code())
@@ -114,7 +114,7 @@ async fn add(place: &Place, name: &str, file: &str) -> Result<u8, CliError> {
 /// The task that holds the newest template of this name.
 pub(super) async fn find(session: &mut Session, name: &str) -> Result<String, CliError> {
     let names = names(session, TEMPLATE_KEPT_AS).await?;
-    match names.iter().find(|(known, _)| known == name) {
+    match names.iter().find(|(known, _)| is_same(known, name)) {
         Some((_, task)) => Ok(task.clone()),
         None => Err(unknown_name(format!("there is no template {name:?}"), name, &names, "rc-node template ls")),
     }

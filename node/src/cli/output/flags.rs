@@ -1,6 +1,7 @@
 //! Shows a task's requirements and retry policy as the flags of `submit` that set them.
 
 use crate::api::model::SECONDS_MAX;
+use rc_scheduler::shell_word;
 use serde_json::Value;
 
 /// Fields of a request as flags, e.g. `--min-memory-gb 2 --requires-gpu`.
@@ -27,7 +28,9 @@ fn flag(name: &str, value: &Value) -> Option<String> {
     match value {
         Value::Null | Value::Bool(false) => None,
         Value::Bool(true) => Some(flag),
-        Value::Array(values) => Some(format!("{flag} {}", values.iter().map(word).collect::<Vec<_>>().join(","))),
+        Value::Array(values) => {
+            Some(format!("{flag} {}", shell_word(&values.iter().map(word).collect::<Vec<_>>().join(","))))
+        }
         value => Some(format!("{flag} {}{unit}", word(value))),
     }
 }

@@ -325,7 +325,7 @@ impl Controller {
         let mut set = self.set.clone();
         let mut said = Limits::new();
         for (key, value) in changes {
-            match value {
+            match value.map(|value| key.canonical(value)) {
                 Some(value) => {
                     said.insert(key, value.clone());
                     set.insert(key, value);

@@ -1,6 +1,7 @@
 //! The input of the rules: the time, and the readings of the device's sensors.
 
 use crate::base::clock::{Moment, SET_MS};
+use crate::base::time_of_day::{DAYS, clock};
 use crate::device::capabilities::{Battery, Capabilities};
 
 /// A local time of day.
@@ -47,14 +48,6 @@ impl Moment {
             days => format!("{clock} in {days} days"),
         }
     }
-}
-
-/// Names of the days, starting with Monday.
-pub(super) const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
-
-/// Formats minutes since midnight.
-pub(super) fn clock(minute: u16) -> String {
-    format!("{:02}:{:02}", minute / 60, minute % 60)
 }
 
 /// The power supply of the device.

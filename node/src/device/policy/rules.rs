@@ -2,11 +2,14 @@
 
 use super::windows::Windows;
 use crate::base::near::nearest;
+use crate::base::switch::{is_off, parse_switch};
 use std::collections::BTreeMap;
 use std::fmt;
 
 /// Highest value of `max_tasks`.
 const TASKS_MAX: u32 = 1_024;
+/// Longest part of an invalid value that an error repeats; enough for the most windows.
+const VALUE_CHARS_SHOWN: usize = 512;
 
 macro_rules! keys {
     ($($(#[$meta:meta])* $variant:ident $word:literal $unit:literal $allowed:literal,)+) => {
@@ -65,12 +68,24 @@ impl Key {
     /// # Errors
     /// There is no such limit.
     pub fn from_word(word: &str) -> Result<Self, RulesError> {
-        let found = Self::ALL.iter().copied().find(|key| key.word() == word);
+        let found = Self::ALL.iter().copied().find(|key| key.word().eq_ignore_ascii_case(word));
         found.ok_or_else(|| RulesError::Unknown(word.chars().take(64).collect()))
     }
 }
 
 impl Key {
+    /// A valid value in the spelling that every version reads; an invalid one is unchanged.
+    pub(super) fn canonical(self, value: String) -> String {
+        let mut rules = Rules::new(false);
+        rules.set(self, value.trim()).map_or(value, |()| rules.get(self))
+    }
+
+    /// The mistake in a value, where the list of allowed values does not show it.
+    fn cause(self, value: &str) -> String {
+        let cause = (self == Self::Windows).then(|| Windows::read(value).err()).flatten();
+        cause.map_or_else(String::new, |cause| format!(" ({cause})"))
+    }
+
     /// A suggestion for a name that no limit has.
     pub(crate) fn like(word: &str) -> String {
         let names = || Self::ALL.iter().map(|key| key.word());
@@ -97,7 +112,7 @@ pub enum RulesError {
     #[error("there is no limit {0:?}; {like}", like = Key::like(.0))]
     Unknown(String),
     /// The value has the wrong type or is out of range.
-    #[error("{value:?} is not a valid value for {key}: use {}", .key.allowed())]
+    #[error("{value:?} is not a valid value for {key}{}: use {}", .key.cause(.value), .key.allowed())]
     Value {
         /// The limit.
         key: Key,
@@ -185,24 +200,18 @@ impl Rules {
     }
 
     fn set(&mut self, key: Key, text: &str) -> Result<(), RulesError> {
-        let error = || RulesError::Value { key, value: text.chars().take(64).collect() };
-        let off = matches!(text, "off" | "none" | "never");
+        let error = || RulesError::Value { key, value: text.chars().take(VALUE_CHARS_SHOWN).collect() };
+        let (off, text) = (is_off(text), text.to_lowercase());
         let number = |unit: &str, range: std::ops::RangeInclusive<u32>| {
-            let digits = text.strip_suffix(unit).unwrap_or(text).trim_end();
+            let digits = text.strip_suffix(unit).unwrap_or(&text).trim_end_matches([' ', '°']);
             digits.parse().ok().filter(|number| range.contains(number)).ok_or_else(error)
         };
         let percent = |range| number("%", range).map(|percent| percent as u8);
-        let degrees = || number("C", 1..=125).or_else(|_| number("°C", 1..=125)).map(|degrees| degrees as u8);
+        let degrees = || number("c", 1..=125).map(|degrees| degrees as u8);
         match key {
             Key::BatteryMin => self.battery_min = if off { None } else { Some(percent(0..=100)?) },
             Key::BatteryResume => self.battery_resume = percent(0..=100)?,
-            Key::ChargeOnly => {
-                self.charge_only = match text {
-                    "on" | "true" | "yes" => true,
-                    "off" | "false" | "no" => false,
-                    _ => return Err(error()),
-                }
-            }
+            Key::ChargeOnly => self.charge_only = parse_switch(&text).map_err(|_| error())?,
             Key::TempMax => {
                 self.temp_max = if off { None } else { Some(degrees()?) };
                 self.temp_chosen = true;

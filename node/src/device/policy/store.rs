@@ -2,6 +2,7 @@
 
 use super::order::Order;
 use super::rules::{Key, Limits};
+use crate::base::parse_error::json_fault;
 use crate::device::identity::{read_private, write_private};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -58,7 +59,8 @@ pub(super) fn read(data_dir: &Path) -> Result<Saved, StoreError> {
         Err(source) => return Err(StoreError::Io { path, source }),
     };
     let malformed = |why: String| StoreError::Malformed { path: path.clone(), why };
-    let file: File = serde_json::from_slice(&bytes).map_err(|error| malformed(error.to_string()))?;
+    let file: File = serde_json::from_slice(&bytes)
+        .map_err(|error| malformed(json_fault(&error, &String::from_utf8_lossy(&bytes))))?;
     if file.version != VERSION {
         return Err(malformed(format!(
             "the file has version {}, but this program reads version {VERSION}",

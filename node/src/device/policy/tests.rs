@@ -331,14 +331,12 @@ fn limits_are_read_shown_and_checked() {
     assert_eq!(shown(&Rules::new(true)), "40 | 60 | on | 40 | 36 | off | off | off | off");
     let all = [
         ("battery.min", "30 %"),
-        ("charge_only", "yes"),
+        ("charge_only", "ON"),
         ("temp.max", "45 °C"),
-        ("windows", "sat-sun 8:00-9:00"),
+        ("windows", "Sat-Sun  8:00-9:00,22:00-24:00"),
         ("cpu.max", "50%"),
         ("max_tasks", "3"),
     ];
-    assert!(matches!(set(&all), Err(RulesError::Value { key: Key::Windows, .. })), "hours have two digits");
-    let all = all.map(|(key, value)| (key, if key == "windows" { "Sat-Sun  08:00-09:00,22:00-24:00" } else { value }));
     let set_all = set(&all).unwrap();
     assert_eq!(shown(&set_all), "30 | 60 | on | 45 | 41 | sat-sun 08:00-09:00, 22:00-24:00 | 50 | off | 3");
     assert_eq!(shown(&set(&[("battery.min", "off")]).unwrap()), "off | 60 | off | 40 | 36 | off | off | off | off");

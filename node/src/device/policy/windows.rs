@@ -1,12 +1,12 @@
 //! `windows`: the hours in which the device works, in local time: `22:00-07:00, sat-sun 00:00-24:00`.
 
-use super::moment::{DAYS, Local, clock};
+use super::moment::Local;
+use crate::base::time_of_day::{DAY_MINUTES as DAY, DAYS, clock, parse_days, parse_hours, with_plain_dashes};
 use std::fmt;
 use std::str::FromStr;
 
 /// More windows than anyone needs.
 const WINDOWS_MAX: usize = 16;
-const DAY: u16 = 24 * 60;
 
 /// Starts at a minute of certain days and ends at another minute, after midnight if that one is not later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,35 +82,77 @@ impl FromStr for Windows {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let windows: Vec<_> = text.split(',').map(window).collect::<Result<_, _>>()?;
-        if windows.len() > WINDOWS_MAX { Err(()) } else { Ok(Self(windows)) }
+        Self::read(text).map_err(drop)
     }
 }
 
-fn window(text: &str) -> Result<Window, ()> {
-    let text = text.trim();
-    let (days, hours) = text.rsplit_once(char::is_whitespace).map_or(((0, 6), text), |(left, hours)| {
-        let left = left.trim();
-        (left.split_once('-').map_or_else(|| (day(left), day(left)), |(a, b)| (day(a), day(b))), hours)
-    });
-    let (from, to) = hours.split_once('-').ok_or(())?;
-    let (from, to) = (minute(from)?, minute(to)?);
-    // A window without length is a mistake and does not mean a whole day.
-    if from == to || from == DAY || days.0 > 6 || days.1 > 6 {
-        return Err(());
+impl Windows {
+    /// Parses windows with commas between them. Days without hours share those of the next days, and are whole days at
+    /// the end. The error names the cause.
+    pub(super) fn read(text: &str) -> Result<Self, String> {
+        let (mut windows, mut days) = (Vec::new(), Vec::<(u8, u8)>::new());
+        let text = with_plain_dashes(text).replace(" and ", ",");
+        for part in text.split([',', ';']).map(str::trim).filter(|part| !part.is_empty()) {
+            let starts = [part.find(|c: char| c.is_ascii_digit()), part.find("noon"), part.find("midnight")];
+            let (named, hours) = part.split_at(starts.into_iter().flatten().min().unwrap_or(part.len()));
+            if named.is_empty() && !days.is_empty() {
+                return Err(format!(
+                    "a comma stands between days and {hours}; remove it, or give the days their hours"
+                ));
+            }
+            let (first, last) = if named.is_empty() { (0, 6) } else { parse_days(named.trim_end_matches([' ', ':']))? };
+            match days.last_mut() {
+                Some((begin, end)) if *begin <= *end && *end + 1 == first && first <= last => *end = last,
+                _ => days.push((first, last)),
+            }
+            if !hours.is_empty() {
+                let (from, to) = parse_hours(hours)?;
+                // A window without length is a mistake and does not mean a whole day.
+                if from == to || from == DAY {
+                    return Err(format!("{hours} has no length, or starts at 24:00"));
+                }
+                windows.extend(days.drain(..).map(|days| Window { days, from, to }));
+            }
+        }
+        windows.extend(days.into_iter().map(|days| Window { days, from: 0, to: DAY }));
+        match windows.len() {
+            0 => Err("it is empty".to_owned()),
+            1..=WINDOWS_MAX => Ok(Self(windows)),
+            count => Err(format!("these are {count} windows, and the limit is {WINDOWS_MAX}")),
+        }
     }
-    Ok(Window { days, from, to })
 }
 
-/// Returns an invalid day if the name is unknown.
-fn day(text: &str) -> u8 {
-    let text = text.trim().to_ascii_lowercase();
-    DAYS.iter().position(|name| text == *name).map_or(u8::MAX, |day| day as u8)
-}
+#[cfg(test)]
+mod tests {
+    use super::Windows;
 
-fn minute(text: &str) -> Result<u16, ()> {
-    let (hours, minutes) = text.trim().split_once(':').ok_or(())?;
-    let number = |text: &str| if text.len() == 2 { text.parse::<u16>().map_err(|_| ()) } else { Err(()) };
-    let minute = number(hours)? * 60 + number(minutes)?;
-    if number(minutes)? < 60 && minute <= DAY { Ok(minute) } else { Err(()) }
+    #[test]
+    fn hours_are_read_as_people_type_them() {
+        let nights =
+            ["22:00-7:00", "22:00 - 07:00", "10pm-7am", "10 P.M. to 7 A.M.", "22.00–7.00", "22-7", "daily 22-07"];
+        let weekends = ["sat,sun", "Saturday, Sunday", "weekends", "SAT - SUN 0:00-24:00", "sat and sun 0-24"];
+        let others = [
+            ("mon,wed,thu 9am-5:30pm", "mon 09:00-17:30, wed-thu 09:00-17:30"),
+            ("22:00-7:00, sat,sun", "22:00-07:00, sat-sun 00:00-24:00"),
+            ("fri-mon noon-midnight", "fri-mon 12:00-00:00"),
+            ("mon-fri 09:00-12:00, 11:00-10:00", "mon-fri 09:00-12:00, 11:00-10:00"),
+        ];
+        let nights = nights.map(|typed| (typed, "22:00-07:00"));
+        for (typed, stored) in
+            nights.into_iter().chain(weekends.map(|typed| (typed, "sat-sun 00:00-24:00"))).chain(others)
+        {
+            assert_eq!(Windows::read(typed).map(|read| read.to_string()).as_deref(), Ok(stored), "{typed}");
+        }
+        for (typed, why) in [
+            ("9-5", "after noon"),
+            ("1:00-5pm", "after noon"),
+            ("sat,sun, 22:00-7:00", "a comma"),
+            ("satruday 8-18", "did you mean saturday?"),
+            ("22:00-25:00", "\"25:00\" is not a time"),
+            ("22:00", "a start and an end"),
+        ] {
+            assert!(Windows::read(typed).is_err_and(|said| said.contains(why)), "{typed}");
+        }
+    }
 }

@@ -2,9 +2,10 @@
 //! of the variables.
 
 use super::tree::{Field, Kind, Node, Place, Refused};
+use crate::base::names::{checked, composed};
 use crate::base::near::nearest;
 use crate::plan::request::{current_name, task_fields};
-use crate::running::placeholder::{NAME_CHARS_MAX, is_name};
+use crate::running::placeholder::{NAME_CHARS_MAX, TASK_SIGNS, VARIABLE_SIGNS};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -63,11 +64,11 @@ impl Definition {
         }
         let mut variables = BTreeMap::new();
         for field in given(root, "variables").map_or(Ok(&[][..]), |node| table(node, "variables"))? {
-            check_name(&field.name, field.place, "a variable")?;
+            let name = checked_name(&field.name, VARIABLE_SIGNS, field.place, "a variable")?;
             if EACH_VARIABLES.contains(&field.name.as_str()) {
                 return Err(Refused::new(field.place, format!("`{}` is reserved for `each`", field.name)));
             }
-            variables.insert(field.name.clone(), field.value.clone());
+            variables.insert(name, field.value.clone());
         }
         let mut this = Self {
             name: given(root, "name").map(|node| text(node, "name")).transpose()?,
@@ -79,11 +80,11 @@ impl Definition {
             chains: Vec::new(),
         };
         for field in given(root, "groups").map_or(Ok(&[][..]), |node| table(node, "groups"))? {
-            check_name(&field.name, field.place, "a group")?;
-            if this.tasks.iter().any(|task| task.name == field.name) {
+            let name = checked_name(&field.name, TASK_SIGNS, field.place, "a group")?;
+            if this.tasks.iter().any(|task| task.name == name) {
                 return Err(Refused::new(field.place, format!("there is already a task named `{}`", field.name)));
             }
-            this.groups.insert(field.name.clone(), names(&field.value, "a group")?);
+            this.groups.insert(name, names(&field.value, "a group")?);
         }
         if let Some(node) = given(root, "chains") {
             this.chains = chains(node)?;
@@ -133,7 +134,7 @@ fn tasks(root: &Node) -> Result<Vec<Task>, Refused> {
 }
 
 fn task(name: String, place: Place, node: &Node) -> Result<Task, Refused> {
-    check_name(&name, place, "a task")?;
+    let name = checked_name(&name, TASK_SIGNS, place, "a task")?;
     let fields = table(node, "a task")?;
     known(fields, &[&common_task_fields()[..], &FLOW_FIELDS].concat(), "a task")?;
     let rest = current(fields.iter().filter(|field| !FLOW_FIELDS.contains(&field.name.as_str())));
@@ -185,7 +186,7 @@ fn chains(node: &Node) -> Result<Vec<Vec<Named>>, Refused> {
 /// Reads one name, or a list of names.
 fn names(node: &Node, what: &str) -> Result<Vec<Named>, Refused> {
     let one = |node: &Node| match &node.kind {
-        Kind::Text(text) => Ok((text.clone(), node.place)),
+        Kind::Text(text) => Ok((composed(text), node.place)),
         _ => Err(Refused::new(node.place, format!("{what} must consist of task names, not {}", node.word()))),
     };
     match &node.kind {
@@ -221,10 +222,7 @@ fn known(fields: &[Field], names: &[&str], of: &str) -> Result<(), Refused> {
     }
 }
 
-fn check_name(name: &str, place: Place, of: &str) -> Result<(), Refused> {
-    if is_name(name) {
-        return Ok(());
-    }
-    let max = NAME_CHARS_MAX;
-    Err(Refused::new(place, format!("{name:?} is not a valid name for {of}: use up to {max} letters, digits, _ and -")))
+/// The name in its one Unicode form.
+fn checked_name(name: &str, signs: &str, place: Place, of: &str) -> Result<String, Refused> {
+    checked(name, signs).map_err(|why| Refused::new(place, format!("{name:?} is not a valid name for {of}: it {why}")))
 }

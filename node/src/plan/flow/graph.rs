@@ -1,7 +1,9 @@
 //! Draws a flow as text, for people, Graphviz or Mermaid.
 
 use super::plan::Plan;
+use crate::base::names::padded;
 use std::fmt::Write as _;
+use unicode_width::UnicodeWidthStr;
 
 /// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +32,7 @@ fn text(plan: &Plan) -> String {
         step[at] = task.after.iter().map(|dep| step[*dep] + 1).max().unwrap_or(0);
     }
     let wide = |of: &dyn Fn(&super::Planned) -> usize| plan.tasks.iter().map(of).max().unwrap_or(0);
-    let (names, types) = (wide(&|task| task.name.len()), wide(&|task| task.task_type().len()));
+    let (names, types) = (wide(&|task| task.name.width()), wide(&|task| task.task_type().len()));
     let mut out = String::new();
     for now in 0..=step.iter().copied().max().unwrap_or(0) {
         let mut number = (now + 1).to_string();
@@ -40,7 +42,8 @@ fn text(plan: &Plan) -> String {
                 task.after.iter().map(|dep| format!("{}{}", plan.tasks[*dep].name, uses(dep))).collect();
             deps.extend(task.ids.iter().map(ToString::to_string));
             let after = if deps.is_empty() { String::new() } else { format!("after {}", deps.join(", ")) };
-            let line = format!("{number:>4}  {:<names$}  {:<types$}  {after}", plan.tasks[at].name, task.task_type());
+            let name = padded(&plan.tasks[at].name, names);
+            let line = format!("{number:>4}  {name}  {:<types$}  {after}", task.task_type());
             let _ = writeln!(out, "{}", line.trim_end());
             number.clear();
         }
@@ -51,7 +54,7 @@ fn text(plan: &Plan) -> String {
     out
 }
 
-/// Names need no escaping, because they only have letters, digits, _ and -. Task types may have other characters.
+/// Names need no escaping, because they have no quotes and backslashes. Task types may have other characters.
 fn dot(plan: &Plan) -> String {
     let mut out = String::from("digraph flow {\n  rankdir=LR;\n  node [shape=box];\n");
     for task in &plan.tasks {

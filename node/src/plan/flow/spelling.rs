@@ -3,6 +3,7 @@
 //! needs text, and stays a number where it is used as one.
 
 use super::tree::{Field, Format, Kind, Node, Refused};
+use crate::base::names::composed;
 use crate::running::handlers::built_in;
 use crate::running::placeholder::{Part, parts};
 use crate::running::spelling::holds_text;
@@ -80,7 +81,7 @@ fn keep(mut root: Node, by_hand: bool) -> (Node, Typed) {
     }
     for field in fields_of(&mut root).iter_mut().filter(|field| field.name == "variables") {
         for variable in fields_of(&mut field.value) {
-            typed.keep(&variable.name, &mut variable.value, by_hand);
+            typed.keep(&composed(&variable.name), &mut variable.value, by_hand);
         }
     }
     (root, typed)

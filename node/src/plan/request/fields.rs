@@ -1,8 +1,9 @@
 //! Lists the fields that a type deserializes, by asking its own `Deserialize` implementation, so that the list is
-//! always complete.
+//! always complete. Also reads a struct only from named fields.
 
-use serde::de::value::Error;
-use serde::de::{Deserialize, Deserializer, Error as _, Visitor};
+use serde::de::value::{Error, MapAccessDeserializer, SeqAccessDeserializer};
+use serde::de::{Deserialize, Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor};
+use std::marker::PhantomData;
 
 /// A deserializer without data that records the requested fields.
 struct Asked<'a>(&'a mut &'static [&'static str]);
@@ -40,6 +41,36 @@ pub(crate) fn fields_of<'de, T: Deserialize<'de>>() -> &'static [&'static str] {
     // This always fails, because there is no data.
     drop(T::deserialize(Asked(&mut fields)));
     fields
+}
+
+/// Reads a struct from an object, or `None` from `null`. `serde` would also fill the fields from a list, by position.
+pub(super) fn some_object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
+    struct Object<T>(PhantomData<T>);
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for Object<T> {
+        type Value = Option<T>;
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("an object")
+        }
+        fn visit_unit<E>(self) -> Result<Option<T>, E> {
+            Ok(None)
+        }
+        fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Option<T>, A::Error> {
+            T::deserialize(MapAccessDeserializer::new(fields)).map(Some)
+        }
+        /// PHP and Lua write an empty object as an empty list.
+        fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Option<T>, A::Error> {
+            match items.next_element::<IgnoredAny>()? {
+                None => T::deserialize(SeqAccessDeserializer::new(items)).map(Some),
+                Some(_) => Err(A::Error::invalid_type(Unexpected::Seq, &self)),
+            }
+        }
+    }
+    from.deserialize_any(Object(PhantomData))
+}
+
+/// Like [`some_object`], with the default for `null`.
+pub(super) fn object<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(from: D) -> Result<T, D::Error> {
+    some_object(from).map(Option::unwrap_or_default)
 }
 
 #[cfg(test)]

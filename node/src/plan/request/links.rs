@@ -3,8 +3,11 @@
 
 use super::TaskRequest;
 use super::number::Invalid;
+use crate::base::names::composed;
 use crate::running::fill;
+use crate::running::placeholder::portable;
 use rc_scheduler::TaskId;
+use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
 /// The dependencies of a task, and the results that its payload uses.
@@ -20,6 +23,18 @@ pub struct Links {
     pub names: Vec<String>,
 }
 
+impl Links {
+    /// Replaces names that older devices cannot read in a placeholder, here and in the payload.
+    pub(super) fn make_portable(&mut self, payload: &mut Box<RawValue>) {
+        if self.names.iter().any(|name| portable(name) != *name)
+            && let Some(Ok(renamed)) = fill::with_portable_names(payload.get()).map(RawValue::from_string)
+        {
+            *payload = renamed;
+            self.names.iter_mut().for_each(|name| *name = portable(name));
+        }
+    }
+}
+
 /// Resolves the dependencies of each task of a request. `at` adds the task's index to an error.
 pub(crate) fn link(tasks: &mut [TaskRequest], at: &dyn Fn(Invalid, usize) -> Invalid) -> Result<(), Invalid> {
     // `None` marks a name that several tasks have.
@@ -29,7 +44,7 @@ pub(crate) fn link(tasks: &mut [TaskRequest], at: &dyn Fn(Invalid, usize) -> Inv
             task.links = of(task, &earlier).map_err(|error| at(error, index))?;
         }
         if let (Some(name), Ok(place)) = (&task.name, u32::try_from(index)) {
-            earlier.entry(name.clone()).and_modify(|place| *place = None).or_insert(Some(place));
+            earlier.entry(composed(name)).and_modify(|place| *place = None).or_insert(Some(place));
         }
     }
     Ok(())
@@ -37,8 +52,8 @@ pub(crate) fn link(tasks: &mut [TaskRequest], at: &dyn Fn(Invalid, usize) -> Inv
 
 fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<Links, Invalid> {
     let (mut links, mut ids, mut new) = (Links::default(), Vec::new(), Vec::new());
-    for (n, text) in task.after.iter().enumerate() {
-        match (earlier.get(text), text.parse()) {
+    for (n, text) in task.after.iter().map(|text| composed(text)).enumerate() {
+        match (earlier.get(&text), text.parse()) {
             (Some(Some(place)), _) => {
                 links.new.push(*place);
                 new.push(text);
@@ -56,7 +71,7 @@ fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<Lin
             }
         }
     }
-    let mut names: Vec<String> = ids.into_iter().chain(new).cloned().collect();
+    let mut names: Vec<String> = ids.into_iter().chain(new).collect();
     let wrong = |message: String| Invalid::new("payload", message);
     let references = match fill::references(task.payload.get()) {
         // Without `after`, the braces may have another meaning.

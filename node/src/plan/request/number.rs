@@ -1,6 +1,7 @@
 //! Validates numbers and texts of a request, and converts fractions once into thousandths, parts per million or bytes.
 //! Every error names the field and what is accepted.
 
+use crate::base::names::composed;
 use crate::base::near::instead;
 use crate::running::conventions::SECONDS_MAX;
 use rc_scheduler::Span;
@@ -132,10 +133,10 @@ pub(crate) fn text(field: &str, value: String, max: usize) -> Result<String, Inv
     Ok(value)
 }
 
-/// A list of at most `max` such texts, with spaces around them removed.
+/// A list of at most `max` such texts, composed and with spaces around them removed.
 pub(crate) fn texts<C: FromIterator<String>>(field: &str, values: Vec<String>, max: usize) -> Result<C, Invalid> {
     count(field, values.len(), max)?;
-    values.iter().map(|value| text(field, value.trim().to_owned(), super::WORD_BYTES_MAX)).collect()
+    values.iter().map(|value| text(field, composed(value.trim()), super::WORD_BYTES_MAX)).collect()
 }
 
 /// Checks that a list has at most `max` entries.
@@ -146,7 +147,7 @@ pub(crate) fn count(field: &str, len: usize, max: usize) -> Result<(), Invalid> 
     Ok(())
 }
 
-/// One of a fixed set of words.
+/// One of a fixed set of words, in any case.
 pub(crate) fn word<T: Copy>(
     field: &str,
     value: &str,
@@ -154,7 +155,7 @@ pub(crate) fn word<T: Copy>(
     from_word: impl Fn(&str) -> Option<T>,
     name: impl Fn(T) -> &'static str,
 ) -> Result<T, Invalid> {
-    from_word(value).ok_or_else(|| {
+    from_word(&value.trim().to_ascii_lowercase()).ok_or_else(|| {
         let names: Vec<_> = all.iter().map(|value| name(*value)).collect();
         Invalid::new(field, format!("{value:?} is unknown; {}", instead(value, &names)))
     })

@@ -69,8 +69,8 @@ mod tests {
         for (task, why) in [
             (r#"{"task_type": "sleep"}"#, "`payload`: field `duration` is missing"),
             (
-                r#"{"task_type": "sleep", "payload": {"duration": "1"}}"#,
-                "`payload`: `duration` must be a number of seconds, not a string",
+                r#"{"task_type": "sleep", "payload": {"duration": [1]}}"#,
+                "`payload`: `duration` must be a number of seconds, not a",
             ),
             (
                 r#"{"task_type": "sleep", "payload": {"durration": 1}}"#,

@@ -8,7 +8,7 @@ use serde::Deserialize;
 /// A priority in a request.
 #[derive(Debug, Clone, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(untagged, expecting = "expected a string such as \"high\", or a number from 1 (urgent) to 5 (background)")]
+#[serde(untagged, expecting = "must be a word such as \"high\", or a number from 1 (urgent) to 5 (background)")]
 pub(crate) enum PriorityRequest {
     /// Its number.
     Number(u8),
@@ -34,7 +34,7 @@ pub fn parse_priority(field: &str, text: &str) -> Result<Priority, Invalid> {
         let place = text.parse::<usize>().ok().filter(|number| *number > 0)?;
         Priority::ALL.iter().rev().nth(place - 1).copied()
     };
-    let known = |text: &str| Priority::from_word(&text.to_ascii_lowercase()).or_else(|| by_number(text));
+    let known = |text: &str| Priority::from_word(text).or_else(|| by_number(text));
     word(field, text, Priority::ALL, known, Priority::word)
 }
 

@@ -21,7 +21,7 @@ pub enum RegistryError {
     #[error("the task type `{0}` already exists; choose another name")]
     Duplicate(String),
     /// The name is empty, too long or has characters other than letters, digits, `_`, `-`, `.` and `:`.
-    #[error("`{0}` is not a valid task type name: use 1 to 64 letters, digits, `_`, `-`, `.` or `:`")]
+    #[error("`{0}` is not a valid task type name: use 1 to 64 English letters, digits, `_`, `-`, `.` or `:`")]
     Name(String),
 }
 

@@ -5,6 +5,7 @@ use crate::api::model::{BatchAccepted, DeviceShareView, LogView, OFFLINE, Result
 use crate::api::routes::logs::LogsQuery;
 use crate::api::routes::tasks::NOT_LIVE;
 use crate::api::routes::{CANCEL, CANCEL_BATCH, LOGS, SUBMIT_BATCH, TASK};
+use crate::base::names::padded;
 use crate::base::units::show_duration;
 use crate::cli::args::ExecArgs;
 use crate::cli::command::batch::send_batch;
@@ -25,6 +26,7 @@ use serde_json::json;
 use std::cell::RefCell;
 use std::io::Write;
 use std::path::PathBuf;
+use unicode_width::UnicodeWidthStr;
 
 /// A longer line is printed in pieces.
 const LINE_BYTES_MAX: usize = 4 << 20;
@@ -77,7 +79,7 @@ impl Labelled<'_> {
         if !line.ends_with(b"\n") {
             line.push(b'\n');
         }
-        let line = [format!("{:width$} | ", self.name, width = self.width).as_bytes(), &line].concat();
+        let line = [format!("{} | ", padded(self.name, self.width)).as_bytes(), &line].concat();
         if is_error {
             // If stderr is closed, there is no other place to report to.
             let _ = std::io::stderr().write_all(&line);
@@ -157,7 +159,7 @@ pub(super) async fn run(
         return Ok(Exit::Ok.code());
     }
     let now: Vec<_> = accepted.devices.iter().filter(|share| share.why.is_none()).collect();
-    let width = now.iter().map(|share| share.device.chars().count()).max().unwrap_or(0);
+    let width = now.iter().map(|share| share.device.width()).max().unwrap_or(0);
     let broken = RefCell::new(None);
     let each = now.iter().map(|share| {
         let (mut client, broken) = (session.client.another(), &broken);

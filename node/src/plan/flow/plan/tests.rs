@@ -196,9 +196,10 @@ fn errors_name_the_problem_and_position() {
         ("tasks: {}\n", &[], "1:1: the flow has no `tasks`"),
         ("tasks: 7\n", &[], "1:8: `tasks` must be a table, not a number"),
         (
-            "tasks:\n  a b: {task_type: echo}\n",
+            "tasks:\n  a.b: {task_type: echo}\n",
             &[],
-            "2:3: \"a b\" is not a valid name for a task: use up to 64 letters, digits, _ and -",
+            "2:3: \"a.b\" is not a valid name for a task: it has the character '.'; use letters of any script, digits \
+             and '_' '-' ',' ' '",
         ),
         ("tasks:\n- {name: a, task_type: echo}\n- task_type: echo\n", &[], "3:3: the task has no `name`"),
         (

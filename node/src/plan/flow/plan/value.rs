@@ -1,6 +1,7 @@
 //! Helpers for single values of a flow: size in memory, references to results, escaping and text form; and how
 //! variables are read.
 
+use crate::base::names::composed;
 use crate::base::near::nearest;
 use crate::plan::flow::definition::Named;
 use crate::plan::flow::tree::{Field, Format, Kind, Node, Place, Refused};
@@ -77,7 +78,7 @@ pub(super) fn as_text(node: &Node) -> String {
 pub fn set_of(pairs: &[(String, String)]) -> BTreeMap<String, Node> {
     let text_of = |text: &str| Node::at(Place { line: 1, column: 1 }, Value::String(text.to_owned()));
     let value = |text: &str| Node::read(Format::Json, text).unwrap_or_else(|_| text_of(text));
-    pairs.iter().map(|(name, text)| (name.clone(), value(text))).collect()
+    pairs.iter().map(|(name, text)| (composed(name), value(text))).collect()
 }
 
 /// The message about a variable that is set but does not exist. `all` are those of the flow.
@@ -104,7 +105,7 @@ pub fn without(root: Node, name: &str) -> (Node, Option<Node>) {
 /// The value is something else.
 pub fn set_of_table(node: &Node) -> Result<BTreeMap<String, Node>, Refused> {
     match &node.kind {
-        Kind::Map(fields) => Ok(fields.iter().map(|field| (field.name.clone(), field.value.clone())).collect()),
+        Kind::Map(fields) => Ok(fields.iter().map(|field| (composed(&field.name), field.value.clone())).collect()),
         Kind::Scalar(Value::Null) => Ok(BTreeMap::new()),
         _ => Err(Refused::new(node.place, format!("`set` must be a table, not {}", node.word()))),
     }

@@ -2,6 +2,7 @@
 
 use super::{Budget, Field, Kind, Lines, Node, Refused, check_duplicates};
 use crate::base::pairs::Pairs;
+use crate::base::parse_error::json_cause;
 use serde_json::value::RawValue;
 
 pub(super) fn read(text: &str) -> Result<Node, Refused> {
@@ -9,9 +10,7 @@ pub(super) fn read(text: &str) -> Result<Node, Refused> {
     let raw: &RawValue = serde_json::from_str(text).map_err(|error| {
         let (line, column) = crate::base::text::place_of(&error, text);
         let place = super::Place { line, column };
-        let said = error.to_string();
-        let what = said.split(" at line ").next().unwrap_or(&said);
-        Refused::new(place, format!("is not JSON: {what}"))
+        Refused::new(place, format!("is not JSON: {}", json_cause(&error, text)))
     })?;
     Reader { lines: &lines, budget: Budget::default() }.node(raw, 0)
 }

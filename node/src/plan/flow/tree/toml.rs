@@ -1,6 +1,7 @@
 //! Parses TOML into a tree. Dates and times become strings.
 
 use super::{Budget, Field, Kind, Lines, Node, Refused};
+use crate::base::parse_error::pasted;
 use serde_json::Value;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -11,7 +12,7 @@ pub(super) fn read(text: &str) -> Result<Node, Refused> {
     let lines = Lines::new(text);
     let table = DeTable::parse(text).map_err(|error| {
         let place = lines.of(error.span().map_or(0, |span| span.start));
-        Refused::new(place, format!("is not TOML: {}", error.message()))
+        Refused::new(place, format!("is not TOML: {}{}", error.message(), pasted(text)))
     })?;
     let begin = lines.of(0);
     let mut reader = Reader { lines: &lines, budget: Budget::default() };

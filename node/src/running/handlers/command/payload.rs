@@ -1,5 +1,6 @@
 //! Reads and checks the payload of `command`.
 
+use crate::base::parse_error::{json_cause, reworded, without_place};
 use std::borrow::Cow;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -95,7 +96,9 @@ impl CommandPayload {
         let wrong = |why: &str| TaskError::invalid(format!("`env.{DETAILS_VARIABLE}` is not valid: {why}"));
         let details = env.iter().position(|(name, _)| *name == DETAILS_VARIABLE).map(|at| env.remove(at).1);
         let details = details.map(|json| serde_json::from_str::<InputDetails>(&json)).transpose();
-        let details = details.map_err(|error| wrong(&error.to_string()))?.unwrap_or_default();
+        let details = details
+            .map_err(|error| wrong(&reworded(without_place(&error.to_string()), "an object")))?
+            .unwrap_or_default();
         let outside = || wrong("it has a path that leads outside of the work directory");
         let mut input_files = input_files(fields.value("in"))?;
         for (file, details) in input_files.iter_mut().zip(details.files) {
@@ -154,8 +157,9 @@ fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
         _bytes: IgnoredAny,
     }
     let Some(list) = list else { return Ok(Vec::new()) };
-    let entries = Vec::<Entry>::deserialize(list)
-        .map_err(|error| TaskError::invalid(format!("`in` must be a list of {{path, blob, executable}}: {error}")))?;
+    let entries = Vec::<Entry>::deserialize(list).map_err(|error| {
+        TaskError::invalid(format!("`in` must be a list of {{path, blob, executable}}: {}", json_cause(&error, "")))
+    })?;
     // All files of a result can be passed on.
     if entries.len() > SINGLE_FILES_MAX {
         let why = format!("more than {SINGLE_FILES_MAX} files in `in` (--in); pack them into one, e.g. with tar");
