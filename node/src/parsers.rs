@@ -139,6 +139,15 @@ fn units(bytes: &[u8]) {
     if let Ok(size) = parse_size(&text) {
         let _ = show_size(size);
     }
+    let _ = (parse_duration(&text).map_err(|why| why.to_string()), parse_size(&text).map_err(|why| why.to_string()));
+    if let Ok(windows) = text.parse::<crate::device::policy::Windows>() {
+        assert_eq!(windows.to_string().parse(), Ok(windows), "{text:?}");
+    }
+    if let Ok(when) = crate::plan::schedule::canonical(&text)
+        && crate::plan::schedule::DueTimes::read(&when, "UTC", 0).is_ok()
+    {
+        assert_eq!(crate::plan::schedule::canonical(&when).as_ref(), Ok(&when), "{text:?}");
+    }
     let _ = crate::api::model::parse_rfc3339(&text);
     let _ = text.parse::<rc_scheduler::TaskId>();
     let _ = text.parse::<rc_scheduler::DeviceId>();

@@ -35,6 +35,7 @@ mod long_output;
 mod map;
 mod mcp;
 mod mqtt;
+mod names;
 mod namesakes;
 mod old_version;
 mod otlp;

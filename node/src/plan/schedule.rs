@@ -1,6 +1,10 @@
 //! When the tasks of a schedule are due: a cron expression, an interval or a single date, in a time zone with its
 //! daylight saving time. Reads no clock. `scheduler/src/schedule.rs` decides which device acts on a due time.
 
+mod when;
+
+pub use when::canonical;
+
 use super::request::number::Invalid;
 use crate::base::near::instead;
 use crate::base::units::parse_duration;
@@ -16,6 +20,8 @@ const EVERY_SECONDS_MIN: u64 = 10;
 const CRON_FIELDS: usize = 5;
 /// The names that stand for a cron expression.
 const NAMES: [&str; 7] = ["@hourly", "@daily", "@midnight", "@weekly", "@monthly", "@yearly", "@annually"];
+/// The cause of a range that the parser refuses although no number is too high.
+const BACKWARDS: &str = "a range must rise from the first value of its field or a later one (fri-mon is fri-sun,mon)";
 /// Forms of a schedule, for error messages.
 const FORMS: &str = "write '0 2 * * *', '@hourly', 'every 15m' or 'at 2026-12-24 18:00'";
 
@@ -65,7 +71,7 @@ fn zoned(seconds: u64, zone: &TimeZone) -> Option<ZonedDateTime> {
 }
 
 impl DueTimes {
-    /// Reads `when` in the time zone with this name. Intervals begin at `begun_ms`, in milliseconds since 1970.
+    /// Reads a stored `when` in the time zone with this name. Intervals begin at `begun_ms`, in milliseconds since 1970.
     ///
     /// # Errors
     /// Names the field, and says what is accepted.
@@ -167,7 +173,7 @@ fn cron(text: &str) -> Result<Cron, Invalid> {
             CronError::InvalidPattern(why) | CronError::IllegalCharacters(why) | CronError::ComponentError(why) => why,
             error => error.to_string(),
         };
-        let why = above_range(text).unwrap_or(why);
+        let why = above_range(text).unwrap_or_else(|| why.replace("Range out of bounds", BACKWARDS));
         // A text of another form is no mistyped cron expression, and what is wrong with it as one says little.
         let is_cron = text.split_whitespace().count() == CRON_FIELDS;
         let why = if is_cron { format!(": {}", why.trim_end_matches('.')) } else { String::new() };
@@ -180,6 +186,7 @@ fn above_range(text: &str) -> Option<String> {
     const FIELDS: [(&str, u32); CRON_FIELDS] =
         [("minute", 59), ("hour", 23), ("day of the month", 31), ("month", 12), ("weekday", 7)];
     text.split_whitespace().zip(FIELDS).find_map(|(field, (name, max))| {
+        let field = field.split('/').next()?;
         let mut numbers = field.split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse::<u32>().ok());
         numbers.find(|number| *number > max).map(|number| format!("the {name} {number} is above {max}"))
     })

@@ -266,9 +266,22 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                 r#"{"sandbox":{"allow_network":true,"allowed_paths":["/a"],"max_file_size":7000,"max_execution_time":1.5}}"#,
             ])
         },
-        "units" => {
-            || texts(&["90s", "1h30m", "512MiB", "2GB", "1.5", "2026-11-21T20:52:37Z", "01hzzzzzzzzzzzzzzzzzzzzzzz"])
-        }
+        "units" => || {
+            texts(&[
+                "90s",
+                "1h30m",
+                "512MiB",
+                "2GB",
+                "1.5",
+                "2026-11-21T20:52:37Z",
+                "01hzzzzzzzzzzzzzzzzzzzzzzz",
+                "1,5GB",
+                "10pm-7am, sat,sun",
+                "every mon-fri at 8:00",
+                "at 2027-3-4 8:00[America/New_York]",
+                "*/5 0 1-9/2 * monday",
+            ])
+        },
         "configuration" => || {
             texts(&[
                 "name = \"a\"\nallow = [\"command\"]\nretention = \"48h\"\n[handlers.x]\ncommand = [\"python3\", \"x.py\"]\n",

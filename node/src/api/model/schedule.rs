@@ -52,7 +52,7 @@ pub struct ScheduledWork {
 pub struct ScheduleView {
     /// Its name.
     pub name: String,
-    /// The due times, as they were given.
+    /// The due times, in the spelling that every version reads.
     pub when: String,
     /// The time zone.
     pub zone: String,

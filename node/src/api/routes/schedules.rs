@@ -6,7 +6,7 @@ mod work;
 
 use crate::api::body;
 use crate::api::model::{
-    DeviceNames, Invalid, ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork, rfc3339, without_place,
+    DeviceNames, Invalid, ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork, parse_json, rfc3339,
 };
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
@@ -14,9 +14,11 @@ use crate::api::routes::batches::look;
 use crate::api::routes::submit::each;
 use crate::api::state::App;
 use crate::base::clock;
+use crate::base::names;
 use crate::base::near::{instead, nearest};
 use crate::base::timestamp::known;
-use crate::plan::schedule::{DueTimes, own_zone};
+use crate::plan::request::quantities::with_numbers;
+use crate::plan::schedule::{DueTimes, canonical, own_zone};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, State};
@@ -30,15 +32,14 @@ use work::{Submitted, check, devices, submit};
 const NEXT_SHOWN: usize = 5;
 /// Most schedules of a cluster; a device lists at most 1,000 tasks of one type.
 const SCHEDULES_MAX: usize = 500;
-const NAME_CHARS_MAX: usize = 64;
 
-fn check_name(name: &str) -> Result<(), Invalid> {
-    let fits = |c: char| c.is_alphanumeric() || "_-.".contains(c);
-    if (1..=NAME_CHARS_MAX).contains(&name.chars().count()) && name.chars().all(fits) {
-        return Ok(());
-    }
-    let why = format!("{name:?} is not a valid name; use letters, digits and _ - . (at most {NAME_CHARS_MAX})");
-    Err(Invalid::new("name", why))
+/// The name in its one Unicode form.
+fn checked_name(name: &str) -> Result<String, Invalid> {
+    let checked = match name {
+        "." | ".." => Err("cannot be part of a URL".to_owned()),
+        name => names::checked(name, "_-., "),
+    };
+    checked.map_err(|why| Invalid::new("name", format!("{name:?} is not a valid name: it {why}")))
 }
 
 /// One of the words of a choice, or its default.
@@ -49,7 +50,7 @@ fn word<T: Copy>(
     word: fn(T) -> &'static str,
 ) -> Result<String, Invalid> {
     let words: Vec<_> = all.iter().map(|value| word(*value)).collect();
-    match given {
+    match given.map(|given| given.to_ascii_lowercase()) {
         None => Ok(words[0].to_owned()),
         Some(given) if words.contains(&given.as_str()) => Ok(given),
         Some(given) => Err(Invalid::new(field, format!("{given:?} is unknown; {}", instead(&given, &words)))),
@@ -62,9 +63,11 @@ pub(super) async fn add<N: NodeApi>(
     body: Body,
 ) -> Result<(StatusCode, Json<ScheduleView>), Problem> {
     let body = body::read(&headers, body, app.payload_bytes_max()).await?;
-    let request: ScheduleRequest =
-        serde_json::from_slice(&body).map_err(|error| Invalid::new("body", without_place(&error.to_string())))?;
-    check_name(&request.name)?;
+    // Older devices read the stored work, too. `check` reports quantities that are not valid.
+    let rewritten = with_numbers(&String::from_utf8_lossy(&body)).ok().flatten();
+    let mut request: ScheduleRequest = parse_json(rewritten.as_ref().map_or(&body[..], String::as_bytes))?;
+    request.name = checked_name(&request.name)?;
+    request.when = canonical(&request.when)?;
     clock::confirmed().await;
     let now_ms = clock::now().wall_ms;
     let zone = request.zone.map_or_else(own_zone, Ok)?;
@@ -82,7 +85,7 @@ pub(super) async fn add<N: NodeApi>(
     work.devices = devices(&app, &request.name, &work).await?;
     let terms = Terms {
         id: older.map_or_else(new_id, |older| older.terms.id.clone()),
-        when: request.when.trim().to_owned(),
+        when: request.when,
         zone,
         missed: word("missed", request.missed, Missed::ALL, Missed::word)?,
         overlap: word("overlap", request.overlap, Overlap::ALL, Overlap::word)?,
@@ -179,7 +182,8 @@ pub(super) async fn list<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<V
 /// The schedule of this name.
 async fn find<N: NodeApi>(app: &App<N>, name: &str) -> Result<Schedule, Problem> {
     let mut all = schedules(app).await?;
-    all.remove(name).ok_or_else(|| {
+    let stored_name = all.keys().find(|known| names::is_same(known, name)).cloned();
+    all.remove(name).or_else(|| all.remove(&stored_name?)).ok_or_else(|| {
         let hint = match nearest(name, all.keys().map(String::as_str)) {
             Some(meant) => format!("did you mean {meant:?}?"),
             None => "`rc-node schedule ls` lists them".to_owned(),
@@ -194,7 +198,7 @@ pub(super) async fn show<N: NodeApi>(
 ) -> Result<Json<ScheduleView>, Problem> {
     let schedule = find(&app, &name).await?;
     let log = logs(&app).await?.remove(&schedule.terms.id);
-    let mut view = view(&app, &name, &schedule.terms, log.as_ref()).await;
+    let mut view = view(&app, &schedule.name, &schedule.terms, log.as_ref()).await;
     ScheduledWork { task: view.task, flow: view.flow, .. } = stored::work(&app, schedule.stored_as).await?;
     Ok(Json(view))
 }
@@ -228,16 +232,16 @@ pub(super) async fn resume<N: NodeApi>(
 }
 
 async fn set_paused<N: NodeApi>(app: &App<N>, name: &str, paused: bool) -> Result<Json<ScheduleView>, Problem> {
-    let Schedule { stored_as, mut terms, blobs, .. } = find(app, name).await?;
+    let Schedule { stored_as, mut terms, blobs, name } = find(app, name).await?;
     let mut ack_devices = Vec::new();
     if terms.paused != paused {
         // A due time during the pause is not missed, but not meant.
         terms.after_ms = terms.after_ms.max(clock::now().wall_ms);
         terms.paused = paused;
         let work = stored::work(app, stored_as).await?;
-        ack_devices = store(app, name, &terms, &work, &blobs).await?.ack_devices;
+        ack_devices = store(app, &name, &terms, &work, &blobs).await?.ack_devices;
     }
-    let view = view(app, name, &terms, None).await;
+    let view = view(app, &name, &terms, None).await;
     Ok(Json(ScheduleView { ack_devices, ..view }))
 }
 
@@ -247,7 +251,7 @@ pub(super) async fn remove<N: NodeApi>(
 ) -> Result<Json<ScheduleView>, Problem> {
     let schedule = find(&app, &name).await?;
     let log = logs(&app).await?.remove(&schedule.terms.id);
-    let view = view(&app, &name, &schedule.terms, log.as_ref()).await;
+    let view = view(&app, &schedule.name, &schedule.terms, log.as_ref()).await;
     stored::remove(&app, vec![schedule.stored_as]).await?;
     stored::remove(&app, log.unwrap_or_default().stored_as).await?;
     Ok(Json(view))
@@ -260,7 +264,7 @@ pub(super) async fn run<N: NodeApi>(
 ) -> Result<(StatusCode, Json<ScheduleRunView>), Problem> {
     let schedule = find(&app, &name).await?;
     let work = stored::work(&app, schedule.stored_as).await?;
-    let submitted = submit(&app, &name, &work, None).await?;
+    let submitted = submit(&app, &schedule.name, &work, None).await?;
     let run = submitted.run(None);
     let log = logs(&app).await?.remove(&schedule.terms.id).unwrap_or_default();
     log.add(&app, &schedule, run.clone()).await?;

@@ -77,17 +77,17 @@ pub(in crate::cli) struct ScheduleAddArgs {
     /// The schedule's name
     #[arg(value_name = "SCHEDULE")]
     pub(in crate::cli) schedule: String,
-    /// When it runs, as one quoted argument: '0 2 * * *', @hourly, 'every 15m' or 'at 2026-12-24 18:00'
+    /// When it runs, as one quoted argument: '0 2 * * *', @hourly, 'every 15m', 'every sat,sun at 8:00' or 'at 2026-12-24 18:00'
     #[arg(value_name = "WHEN")]
     pub(in crate::cli) when: String,
     /// The time zone, e.g. Europe/Berlin [default: that of this device]
     #[arg(long, value_name = "ZONE", help_heading = "Schedule")]
     pub(in crate::cli) zone: Option<String>,
     /// If no device was online when a run was due: run once as soon as one is, or skip it
-    #[arg(long, value_name = "WORD", value_parser = ["once", "skip"], default_value = "once", help_heading = "Schedule")]
+    #[arg(long, value_name = "WORD", value_parser = ["once", "skip"], ignore_case = true, default_value = "once", help_heading = "Schedule")]
     pub(in crate::cli) missed: String,
     /// If the previous run is still going: skip this one, queue it, or replace the previous one
-    #[arg(long, value_name = "WORD", value_parser = ["skip", "queue", "replace"], default_value = "skip", help_heading = "Schedule")]
+    #[arg(long, value_name = "WORD", value_parser = ["skip", "queue", "replace"], ignore_case = true, default_value = "skip", help_heading = "Schedule")]
     pub(in crate::cli) overlap: String,
     /// Only print the next five runs
     #[arg(long, help_heading = "Schedule")]

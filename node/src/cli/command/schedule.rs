@@ -15,7 +15,7 @@ use crate::cli::progress::Progress;
 use crate::cli::request::{self, Object};
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::fits_nowhere;
-use crate::plan::schedule::{DueTimes, own_zone, show_here};
+use crate::plan::schedule::{DueTimes, canonical, own_zone, show_here};
 use serde_json::json;
 use serde_json::value::RawValue;
 
@@ -69,7 +69,8 @@ async fn add(place: &Place, args: ScheduleAddArgs) -> Result<u8, CliError> {
     }
     let zone = args.zone.clone().map_or_else(own_zone, Ok).map_err(invalid)?;
     let now_ms = clock::now().wall_ms;
-    let times = DueTimes::read(&args.when, &zone, now_ms).map_err(invalid)?;
+    let when = canonical(&args.when).map_err(invalid)?;
+    let times = DueTimes::read(&when, &zone, now_ms).map_err(invalid)?;
     let next: String = times.upcoming(now_ms, SHOWN).iter().map(|due| format!("{}\n", times.show(*due))).collect();
     if next.is_empty() {
         let hint = "choose a date that is still to come";
@@ -82,7 +83,7 @@ async fn add(place: &Place, args: ScheduleAddArgs) -> Result<u8, CliError> {
     let (task, flow) = work(place, &mut session, &args).await?;
     Output::stdout(Format::Table).text(&next)?;
     let (name, missed, overlap) = (args.schedule, Some(args.missed), Some(args.overlap));
-    let (when, zone) = (args.when, Some(zone));
+    let zone = Some(zone);
     let request = ScheduleRequest { name, when, zone, missed, overlap, task: task.clone(), flow };
     let body = serde_json::to_vec(&request).map_err(|error| CliError::usage(error.to_string(), ""))?;
     let stored = session.client.call(ADD_SCHEDULE.call().body(body)).await?;

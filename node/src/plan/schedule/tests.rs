@@ -158,3 +158,69 @@ fn an_error_says_what_is_wrong_and_what_to_write() {
     let error = read("@daily", "Berlin").expect_err("no zone");
     assert!(error.contains("\"Berlin\" is not a time zone"), "{error}");
 }
+
+#[test]
+fn times_are_stored_in_the_spelling_that_every_version_reads() {
+    for (typed, stored) in [
+        ("every 90s", "every 90s"),
+        ("every day", "every 1d"),
+        ("Every 1h30m", "every 90m"),
+        ("every 2 weeks", "every 14d"),
+        ("every 2H", "every 2h"),
+        ("Daily", "@daily"),
+        ("every day at 8:00", "0 8 * * *"),
+        ("every Sat, Sun at 10:30 pm", "30 22 * * sat,sun"),
+        ("fri-mon at noon", "0 12 * * fri,sat,sun,mon"),
+        ("0 2 * * Monday-Friday", "0 2 * * mon-fri"),
+        ("*/60 */24 * * *", "*/60 */24 * * *"),
+        ("at 2027-03-04T08:00:30+01:00", "at 2027-03-04T08:00:30+01:00"),
+        ("at 2027-03-04 8:00", "at 2027-03-04 08:00"),
+        ("at 2027/3/4 8 PM", "at 2027-03-04 20:00"),
+        ("at 2027-03-04 8:00 +01:00", "at 2027-03-04 08:00+01:00"),
+        ("at 2027-03-04T08:00[America/New_York]", "at 2027-03-04 08:00:00-05:00[America/New_York]"),
+        ("at 2027-07-04 8am america/new_york", "at 2027-07-04 08:00:00-04:00[America/New_York]"),
+        ("at 2027-03-04T08:00Z[Asia/Tokyo]", "at 2027-03-04 17:00:00+09:00[Asia/Tokyo]"),
+    ] {
+        assert_eq!(canonical(typed).as_deref(), Ok(stored), "{typed}");
+        assert_eq!(canonical(stored).as_deref(), Ok(stored));
+        due_times(stored, "UTC");
+    }
+    let york = canonical("at 2027-03-04T08:00[America/New_York]").unwrap();
+    assert_eq!(next(&york, "Europe/Berlin", "2027-01-01T00:00Z", 2), ["04 14:00 +01:00"]);
+}
+
+#[test]
+fn times_without_one_meaning_are_refused_but_stored_ones_still_load() {
+    for (typed, why) in [
+        ("*/90 * * * *", "write 'every 90m'"),
+        ("0 1,0-23/36 * * *", "write 'every 36h'"),
+        ("0 0 */2 * 1", "'0 0 */2 * +1' for days that match both"),
+        ("0 0 1 * */2", "'0 0 1 * 0-7/2' for days that match either"),
+        ("every monday", "'every monday at 8:00'"),
+        ("every month", "@monthly"),
+        ("at 04.03.2027 8:00", "is not a date"),
+        ("at 2027-02-30 8:00", "no day 2027-02-30"),
+        ("at 2027-03-04 8:00 PST", "is not a time of day"),
+        ("at 2027-03-04T08:00[Mars/Base]", "is not a time zone"),
+        ("at 2027-03-04T08:00+01:00[America/New_York]", "is not that of America/New_York"),
+    ] {
+        let error = canonical(typed).expect_err(typed).to_string();
+        assert!(error.contains(why), "{typed}: {error}");
+    }
+    assert_eq!(next("*/90 * * * *", "UTC", "2027-01-01T00:00Z", 2), ["01 01:00 +00:00", "01 02:00 +00:00"]);
+    assert_eq!(next("0 0 */2 * 1", "UTC", "2027-01-01T00:00Z", 2), ["03 00:00 +00:00", "04 00:00 +00:00"]);
+}
+
+/// `RC_CRON_CASES` may name a longer output of `debian.py`.
+#[test]
+fn cron_expressions_run_as_in_debian_or_their_refusal_offers_one_that_does() {
+    let other = std::env::var_os("RC_CRON_CASES").map(|file| std::fs::read_to_string(file).unwrap());
+    for case in other.as_deref().unwrap_or(include_str!("debian.txt")).lines().skip(1) {
+        let [when, after, runs] = case.split(" | ").collect::<Vec<_>>()[..] else { panic!("{case}") };
+        let offered = |refused: Invalid| canonical(refused.message.split('\'').nth(1).expect(case)).expect(case);
+        let times = due_times(&canonical(when).unwrap_or_else(offered), "UTC");
+        let runs: Vec<_> = runs.split(' ').map(ms).collect();
+        assert_eq!(times.upcoming(ms(after), 3), runs, "{case}");
+        assert_eq!(times.last(runs[2] - 1_000), Some(runs[1]), "{case}");
+    }
+}
