@@ -50,6 +50,8 @@ fn errors_have_a_position() {
     assert_eq!(error(Format::Yaml, "a: 1\n---\nb: 1\n"), "2:1: only one YAML document is allowed");
     assert!(error(Format::Json, "{\"a\": 1,\n \"b\": }").starts_with("2:7: is not JSON: "));
     assert_eq!(error(Format::Json, "{\"a\": 1,\n \"a\": 2}"), "2:7: `a` is defined twice");
+    assert!(error(Format::Yaml, "a:\n\u{a0}\u{a0}b: 1").starts_with("2:1: has a no-break space"));
+    assert!(error(Format::Toml, "a =\u{a0}1").ends_with("line 1 has a no-break space in place of a space"));
     assert!(error(Format::Toml, "a = 99999999999999999999").contains("out of range"));
 }
 
@@ -83,6 +85,19 @@ fn scalars_of_yaml() {
     );
 }
 
+/// The example of <https://yaml.org/type/merge.html>, in which all four tables are equal.
+#[test]
+fn merge_keys_are_expanded() {
+    let text = "- &center {x: 1, y: 2}\n- &left {x: 0, y: 2}\n- &big {r: 10}\n- &small {r: 1}\n\
+                - {x: 1, y: 2, r: 10}\n- {r: 10, <<: *center}\n- <<: [*center, *big]\n\
+                - <<: [*big, *left, *small]\n  x: 1\n- {'<<': *big}\n";
+    let read = value(Format::Yaml, text);
+    assert!((4..8).all(|at| read[at] == json!({"x": 1, "y": 2, "r": 10})), "{read}");
+    assert_eq!(read[8], json!({"<<": {"r": 10}}), "in quotes it is a name");
+    assert_eq!(error(Format::Yaml, "<<: usual"), "1:5: `<<` merges tables, not a string");
+    assert_eq!(error(Format::Yaml, "a: !include {b: 1}").split_once(' ').unwrap().1, "custom tags are not supported");
+}
+
 #[test]
 fn expanding_and_deep_files_are_rejected() {
     let mut bomb = String::from("a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n");
@@ -90,7 +105,10 @@ fn expanding_and_deep_files_are_rejected() {
         let many = vec![format!("*a{}", n - 1); 10].join(", ");
         bomb.push_str(&format!("a{n}: &a{n} [{many}]\n"));
     }
-    assert!(error(Format::Yaml, &bomb).contains("has more than"));
+    assert!(error(Format::Yaml, &bomb).contains("aliases expanded, the file is larger than 64 MiB"));
+    let long = |count: usize| format!("[&a {}{}]", "x".repeat(1 << 20), ", *a".repeat(count));
+    assert!(error(Format::Yaml, &long(30_000)).contains("larger than 64 MiB"));
+    assert!(Node::read(Format::Yaml, &long(3)).is_ok());
     let deep = |open: &str, close: &str| format!("{}{}", open.repeat(100), close.repeat(100));
     assert!(error(Format::Yaml, &deep("[", "]")).contains("nested deeper"));
     assert!(error(Format::Json, &deep("[", "]")).contains("nested deeper"));

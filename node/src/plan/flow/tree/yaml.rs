@@ -1,13 +1,20 @@
-//! Parses YAML 1.2 into a tree: one document, with scalars as in the core schema. Aliases are expanded within limits,
-//! and custom tags are rejected.
+//! Parses YAML 1.2 into a tree: one document, with scalars as in the core schema. Aliases and merge keys (`<<`) are
+//! expanded within limits, and custom tags are rejected.
 
 use super::{Budget, Field, Kind, Node, Place, Refused, check_duplicates};
+use crate::base::parse_error::{has_false_space, pasted};
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Most memory for the values that aliases repeat, in bytes.
+const REPEATED_BYTES_MAX: usize = 64 << 20;
+/// The key whose tables are merged into the table that has it.
+const MERGE: &str = "<<";
 
 pub(super) fn read(text: &str) -> Result<Node, Refused> {
-    let mut reader = Reader { events: Parser::new_from_str(text), budget: Budget::default(), anchors: BTreeMap::new() };
+    let anchors = used_anchors(text)?;
+    let mut reader = Reader { text, events: Parser::new_from_str(text), budget: Budget::default(), anchors };
     let mut document = None;
     loop {
         let (event, span) = reader.next()?;
@@ -27,20 +34,80 @@ pub(super) fn read(text: &str) -> Result<Node, Refused> {
     document.ok_or_else(|| Refused::new(Place { line: 1, column: 1 }, "the file is empty"))
 }
 
+/// The anchors that aliases refer to, without their values. Measures what the aliases repeat before any of it is built.
+fn used_anchors(text: &str) -> Result<BTreeMap<usize, Option<Node>>, Refused> {
+    let (mut used, mut sizes, mut open) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+    let (mut bytes, mut repeated) = (0, 0);
+    if !text.contains('&') {
+        return Ok(used);
+    }
+    // The reader reports errors of the syntax.
+    for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
+        let ended = match event {
+            Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) => {
+                open.push((anchor, bytes));
+                bytes += size_of::<Node>();
+                None
+            }
+            Event::SequenceEnd | Event::MappingEnd => open.pop(),
+            Event::Scalar(text, _, anchor, _) => {
+                let before = bytes;
+                bytes += size_of::<Node>() + text.len();
+                Some((anchor, before))
+            }
+            Event::Alias(anchor) => {
+                let size: usize = sizes.get(&anchor).copied().unwrap_or(0);
+                (bytes, repeated) = (bytes + size, repeated + size);
+                used.insert(anchor, None);
+                None
+            }
+            _ => None,
+        };
+        sizes.extend(ended.filter(|(anchor, _)| *anchor > 0).map(|(anchor, before)| (anchor, bytes - before)));
+        if repeated > REPEATED_BYTES_MAX {
+            let why = format!("with its aliases expanded, the file is larger than {} MiB", REPEATED_BYTES_MAX >> 20);
+            return Err(Refused::new(place(&span.start), why));
+        }
+    }
+    Ok(used)
+}
+
+/// The fields that the value of a merge key stands for: those of a table, or of a list of tables.
+fn merged(value: Node) -> Result<Vec<Field>, Refused> {
+    let fields = |table: Node| match table.kind {
+        Kind::Map(fields) => Ok(fields),
+        _ => Err(Refused::new(table.place, format!("`{MERGE}` merges tables, not {}", table.word()))),
+    };
+    match value.kind {
+        Kind::List(tables) => {
+            Ok(tables.into_iter().map(fields).collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
+        }
+        _ => fields(value),
+    }
+}
+
 fn place(mark: &Marker) -> Place {
     Place { line: mark.line().max(1), column: mark.col() + 1 }
 }
 
 struct Reader<'a> {
+    text: &'a str,
     events: Parser<'a, saphyr_parser::StrInput<'a>>,
     budget: Budget,
-    anchors: BTreeMap<usize, Node>,
+    anchors: BTreeMap<usize, Option<Node>>,
 }
 
 impl<'a> Reader<'a> {
     fn next(&mut self) -> Result<(Event<'a>, Span), Refused> {
-        let broken = |error: ScanError| Refused::new(place(error.marker()), format!("is not YAML: {}", error.info()));
+        let text = self.text;
+        let broken = |error: ScanError| {
+            Refused::new(place(error.marker()), format!("is not YAML: {}{}", error.info(), pasted(text)))
+        };
         match self.events.next() {
+            // It would make a name or a text of what looks like a nested field.
+            Some(Ok((Event::Scalar(word, ScalarStyle::Plain, ..), span))) if has_false_space(&word) => {
+                Err(Refused::new(place(&span.start), "has a no-break space; write a space, or put the text in quotes"))
+            }
             Some(event) => event.map_err(broken),
             None => Err(Refused::new(Place { line: 1, column: 1 }, "the file ends unexpectedly")),
         }
@@ -50,10 +117,12 @@ impl<'a> Reader<'a> {
         let at = place(&span.start);
         self.budget.take(at, depth)?;
         let (kind, anchor) = match event {
+            Event::Scalar(.., Some(tag)) | Event::SequenceStart(_, Some(tag)) | Event::MappingStart(_, Some(tag))
+                if !tag.is_yaml_core_schema() =>
+            {
+                return Err(Refused::new(at, "custom tags are not supported"));
+            }
             Event::Scalar(text, style, anchor, tag) => {
-                if tag.as_ref().is_some_and(|tag| !tag.is_yaml_core_schema()) {
-                    return Err(Refused::new(at, "custom tags are not supported"));
-                }
                 let text_tag = tag.is_some_and(|tag| tag.suffix == "str");
                 let plain = style == ScalarStyle::Plain && !text_tag;
                 (if plain { scalar(&text) } else { Kind::Text(text.into_owned()) }, anchor)
@@ -70,7 +139,7 @@ impl<'a> Reader<'a> {
             }
             Event::MappingStart(anchor, _) => (self.map(depth)?, anchor),
             Event::Alias(anchor) => {
-                let known = self.anchors.get(&anchor).cloned();
+                let known = self.anchors.get(&anchor).cloned().flatten();
                 let node = known.ok_or_else(|| Refused::new(at, "the alias is used before or inside its anchor"))?;
                 self.repeat(&node, at, depth)?;
                 return Ok(Node { place: at, ..node });
@@ -78,20 +147,28 @@ impl<'a> Reader<'a> {
             _ => return Err(Refused::new(at, "is not YAML")),
         };
         let node = Node { place: at, kind };
-        if anchor > 0 {
-            self.anchors.insert(anchor, node.clone());
+        if let Some(used) = self.anchors.get_mut(&anchor) {
+            *used = Some(node.clone());
         }
         Ok(node)
     }
 
     fn map(&mut self, depth: usize) -> Result<Kind, Refused> {
-        let mut fields = Vec::new();
+        let (mut fields, mut inherited) = (Vec::new(), Vec::new());
         loop {
             let (event, span) = self.next()?;
             let at = place(&span.start);
             let name = match event {
                 Event::MappingEnd => break,
+                Event::Scalar(name, ScalarStyle::Plain, ..) if name == MERGE => {
+                    let value = self.next()?;
+                    inherited.extend(merged(self.node(value, depth + 1)?)?);
+                    continue;
+                }
                 Event::Scalar(name, ..) => name.into_owned(),
+                Event::MappingStart(..) => {
+                    return Err(Refused::new(at, "a table stands in place of a field's name; put `{{…}}` in quotes"));
+                }
                 _ => return Err(Refused::new(at, "field names must be strings")),
             };
             let value = self.next()?;
@@ -99,6 +176,12 @@ impl<'a> Reader<'a> {
             fields.push(Field { place: at, name, value });
         }
         check_duplicates(&fields)?;
+        if !inherited.is_empty() {
+            // The table's own fields count first, then those of the first merged table.
+            let mut names: BTreeSet<_> = fields.iter().map(|field| field.name.clone()).collect();
+            inherited.retain(|field| names.insert(field.name.clone()));
+            fields.splice(..0, inherited);
+        }
         Ok(Kind::Map(fields))
     }
 
