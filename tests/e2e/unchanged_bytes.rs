@@ -129,8 +129,8 @@ fn arguments_arrive_as_they_were_written() {
     assert_eq!(said.out, "1.50|1e3|", "{said:?}");
 
     let answer = |task_type: &str, param: &str| node.say(&["submit", task_type, "-p", param, "--wait"]).out;
-    assert_eq!(answer("echo", "message=3.10"), "{\"message\":\"3.10\"}\n");
-    assert_eq!(answer("echo", "message=3"), "{\"message\":3}\n", "a number that stays as it is remains one");
+    assert_eq!(answer("echo", "b=19.90"), "{\"b\":19.9}\n", "a number is one however it is spelled");
+    assert_eq!(answer("echo", "b=\"19.90\""), "{\"b\":\"19.90\"}\n");
     assert!(answer("python_eval", "expression=[1, 2]").contains("[1,2]"));
     let toml = "[variables]\nv = 3.10\n[tasks.a]\ntask_type = 'echo'\nlabels = {v = '{{v}}'}\n\
                 payload = {message = '{{v}}'}\n[tasks.b]\ntask_type = 'command'\n\

@@ -2,7 +2,7 @@
 //! read payloads as values and would write such a number in their own way, so it becomes text before that.
 
 use super::handlers::built_in;
-use crate::base::pairs::Pairs;
+use crate::base::pairs::{Pairs, spliced};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -31,28 +31,16 @@ pub fn keep_spelling(task_type: &str, payload: &str) -> Option<String> {
         let stays = |text: &str| NUMBERS_TOO.contains(&&**name) && !is_respelled(text);
         found.extend(parts.into_iter().map(RawValue::get).filter(|text| is_scalar(text) && !stays(text)));
     }
-    if found.is_empty() {
-        return None;
-    }
-    // The parts are slices of the payload, in its order.
-    let (mut out, mut done) = (String::with_capacity(payload.len() + 2 * found.len()), 0);
-    for text in found {
-        let begin = (text.as_ptr() as usize).checked_sub(payload.as_ptr() as usize)?;
-        out.push_str(payload.get(done..begin)?);
-        out.push_str(&format!("\"{text}\""));
-        done = begin + text.len();
-    }
-    out.push_str(payload.get(done..)?);
-    Some(out)
+    spliced(payload, found.into_iter().map(|text| (text, format!("\"{text}\""))))
 }
 
 /// Whether a user who types `json` as the value of a payload field means this text and not the JSON value: `[1, 2]` as
-/// a Python expression, or `3.10` as the message of `echo`, which would return 3.1.
+/// a Python expression.
 #[must_use]
 pub fn is_meant_as_text(task_type: &str, field: &str, json: &str) -> bool {
     let is_one_text = built_in(task_type).is_some_and(|known| known.texts.contains(&field));
     let is_json = json.starts_with('"') || json == "null";
-    (is_one_text && !is_json) || (task_type == "echo" && is_respelled(json))
+    is_one_text && !is_json
 }
 
 /// Whether a number would be written in another way after it was read, such as `3.10`.
@@ -79,7 +67,7 @@ mod tests {
             ("command", "stdin", "null", false),
             ("command", "argv", "[\"ls\"]", false),
             ("http_request", "data", "{\"a\": 1}", false),
-            ("echo", "message", "3.10", true),
+            ("echo", "b", "19.90", false),
             ("echo", "message", "3", false),
             ("sleep", "duration", "1.50", false),
             ("resize", "factor", "1.50", false),
