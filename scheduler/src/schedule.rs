@@ -9,7 +9,7 @@ use crate::replication::rendezvous;
 use crate::task::words;
 use serde::{Deserialize, Serialize};
 
-/// How long a device waits for each one before it in line, milliseconds.
+/// How long a device waits for each one before it in line, milliseconds; less if due times are close together.
 pub const TURN_MS: u64 = 5_000;
 /// All devices behind this place act together with it: those before it may run a version without schedules.
 pub const TURN_MAX: usize = 5;
@@ -83,15 +83,25 @@ pub enum Step {
 }
 
 impl Sight {
-    /// Decides what this device does now.
+    /// Decides what this device does now, if no due time follows soon.
     #[must_use]
+    #[deprecated(since = "0.2.0", note = "use `step_before`")]
     pub fn step(&self) -> Step {
+        self.step_before(None)
+    }
+
+    /// Decides what this device does now. `next_ms` is the due time after `due_ms`, if there is one.
+    #[must_use]
+    pub fn step_before(&self, next_ms: Option<u64>) -> Step {
         if self.done_ms >= self.due_ms {
             return Step::Done;
         }
         let queued_ms = if self.overlap == Overlap::Queue { self.busy_ms } else { 0 };
         let free_ms = self.due_ms.max(queued_ms);
-        let turn_ms = free_ms.max(self.since_ms) + self.turn.min(TURN_MAX) as u64 * TURN_MS;
+        // The next due time starts the wait anew, so all turns must come well before it.
+        let half_ms = next_ms.map_or(u64::MAX, |next_ms| next_ms.saturating_sub(self.due_ms) / 2);
+        let each_ms = TURN_MS.min(half_ms / TURN_MAX as u64);
+        let turn_ms = free_ms.max(self.since_ms) + self.turn.min(TURN_MAX) as u64 * each_ms;
         if self.now_ms < turn_ms {
             return Step::Wait(turn_ms);
         }
@@ -134,40 +144,49 @@ mod tests {
 
     #[test]
     fn the_first_in_line_acts_at_once_and_the_others_in_turn() {
-        assert_eq!(SIGHT.step(), Step::Submit);
-        assert_eq!(Sight { done_ms: DUE, ..SIGHT }.step(), Step::Done);
+        assert_eq!(SIGHT.step_before(None), Step::Submit);
+        assert_eq!(Sight { done_ms: DUE, ..SIGHT }.step_before(None), Step::Done);
         let third = Sight { turn: 2, ..SIGHT };
-        assert_eq!(third.step(), Step::Wait(DUE + 2 * TURN_MS));
-        assert_eq!(Sight { now_ms: DUE + 2 * TURN_MS, ..third }.step(), Step::Submit);
+        assert_eq!(third.step_before(None), Step::Wait(DUE + 2 * TURN_MS));
+        assert_eq!(Sight { now_ms: DUE + 2 * TURN_MS, ..third }.step_before(None), Step::Submit);
         let last = DUE + TURN_MAX as u64 * TURN_MS;
-        assert_eq!(Sight { turn: 90, ..SIGHT }.step(), Step::Wait(last));
+        assert_eq!(Sight { turn: 90, ..SIGHT }.step_before(None), Step::Wait(last));
+    }
+
+    #[test]
+    fn every_turn_comes_in_the_first_half_of_the_time_to_the_next_due_time() {
+        let step = |turn, every_ms| Sight { turn, ..SIGHT }.step_before(Some(DUE + every_ms));
+        assert_eq!(step(0, 10_000), Step::Submit);
+        assert_eq!(step(2, 10_000), Step::Wait(DUE + 2_000));
+        assert_eq!(step(90, 10_000), Step::Wait(DUE + 5_000));
+        assert_eq!(step(2, 60_000), Step::Wait(DUE + 2 * TURN_MS));
     }
 
     #[test]
     fn a_device_that_returns_waits_its_turn_from_then_on() {
         let back = DUE + 5 * LATE_MS;
         let returned = Sight { since_ms: back, now_ms: back - 1, ..SIGHT };
-        assert_eq!(returned.step(), Step::Wait(back));
-        assert_eq!(Sight { turn: 1, now_ms: back, ..returned }.step(), Step::Wait(back + TURN_MS));
-        assert_eq!(Sight { now_ms: back, ..returned }.step(), Step::Submit);
+        assert_eq!(returned.step_before(None), Step::Wait(back));
+        assert_eq!(Sight { turn: 1, now_ms: back, ..returned }.step_before(None), Step::Wait(back + TURN_MS));
+        assert_eq!(Sight { now_ms: back, ..returned }.step_before(None), Step::Submit);
         let skips = Sight { now_ms: back, missed: Missed::Skip, ..returned };
-        assert_eq!(skips.step(), Step::SkipMissed);
+        assert_eq!(skips.step_before(None), Step::SkipMissed);
         // Being a little late is no miss, and a device that was there all the time has missed nothing.
-        assert_eq!(Sight { since_ms: DUE + LATE_MS, ..skips }.step(), Step::Submit);
-        assert_eq!(Sight { since_ms: SIGHT.since_ms, ..skips }.step(), Step::Submit);
+        assert_eq!(Sight { since_ms: DUE + LATE_MS, ..skips }.step_before(None), Step::Submit);
+        assert_eq!(Sight { since_ms: SIGHT.since_ms, ..skips }.step_before(None), Step::Submit);
     }
 
     #[test]
     fn an_earlier_run_is_waited_for_replaced_or_left_alone() {
         let busy = |overlap| Sight { is_busy: true, busy_ms: DUE, overlap, ..SIGHT };
-        assert_eq!(busy(Overlap::Skip).step(), Step::SkipBusy);
-        assert_eq!(busy(Overlap::Replace).step(), Step::Replace);
-        assert_eq!(busy(Overlap::Queue).step(), Step::Wait(DUE + BUSY_PAUSE_MS));
+        assert_eq!(busy(Overlap::Skip).step_before(None), Step::SkipBusy);
+        assert_eq!(busy(Overlap::Replace).step_before(None), Step::Replace);
+        assert_eq!(busy(Overlap::Queue).step_before(None), Step::Wait(DUE + BUSY_PAUSE_MS));
         // A queued run is not missed, however long it waited.
         let free = DUE + 9 * LATE_MS;
         let queued = Sight { now_ms: free, busy_ms: free, missed: Missed::Skip, overlap: Overlap::Queue, ..SIGHT };
-        assert_eq!(queued.step(), Step::Submit);
-        assert_eq!(Sight { turn: 1, ..queued }.step(), Step::Wait(free + TURN_MS));
+        assert_eq!(queued.step_before(None), Step::Submit);
+        assert_eq!(Sight { turn: 1, ..queued }.step_before(None), Step::Wait(free + TURN_MS));
     }
 
     #[test]

@@ -56,6 +56,7 @@ pub mod the_result_is_what_a_fenced_resource_keeps;
 pub mod urgent_tasks_are_not_passed_over;
 pub mod waiting_for_data_costs_nothing;
 pub mod what_a_revoked_device_held_ends_elsewhere;
+pub mod without_faults_every_due_time_runs;
 pub mod without_faults_every_task_starts_once;
 
 use self::batch_reports_are_true::Asked;

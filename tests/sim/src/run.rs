@@ -175,6 +175,7 @@ fn advance(world: &mut World, until: Micros) {
             invariants::no_lease_waits_long_while_another_device_is_free::check,
         );
         require(world, "no_due_time_is_forgotten", invariants::no_due_time_is_forgotten::check);
+        require(world, "without_faults_every_due_time_runs", invariants::without_faults_every_due_time_runs::check);
         require(world, "a_copy_never_runs_on_battery", invariants::a_copy_never_runs_on_battery::check);
         require(world, "a_revoked_device_stays_out", invariants::a_revoked_device_stays_out::check);
         require(world, "devices_in_contact_agree_who_belongs", invariants::devices_in_contact_agree_who_belongs::check);

@@ -55,6 +55,9 @@ pub struct Machine {
     /// It runs on battery at the beginning.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub battery: bool,
+    /// It runs a version that stores schedules and submits nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub older: bool,
     /// The devices that it knows as members.
     pub knows: Vec<usize>,
 }

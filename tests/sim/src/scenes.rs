@@ -341,6 +341,11 @@ pub const ALL: &[Scene] = &[
         about: "a schedule's tasks are due while all devices are off, or while the disk of one is full",
         draw: schedules::a_schedule_and_no_device,
     },
+    Scene {
+        name: "a-schedule-among-older",
+        about: "a schedule's tasks are due every 10 to 30 s, and all devices but one submit nothing",
+        draw: schedules::a_schedule_among_older,
+    },
 ];
 
 /// The run that a scene draws from a seed.

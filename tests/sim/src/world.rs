@@ -162,6 +162,8 @@ pub struct World {
     pub batch_reads: BTreeMap<(usize, usize), Vec<Option<rc_scheduler::Status>>>,
     /// Each device's memory of the schedule.
     pub clerks: Vec<Clerk>,
+    /// For each device, whether it runs a version that stores schedules and submits nothing.
+    pub older: Vec<bool>,
     /// The membership of a certified cluster.
     pub certified: Certified,
 }
@@ -256,6 +258,7 @@ impl World {
             batch_asks: BTreeMap::new(),
             batch_reads: BTreeMap::new(),
             clerks: vec![Clerk::default(); n],
+            older: vec![false; n],
             certified: Certified::default(),
             plan,
         };

@@ -1,6 +1,6 @@
 //! Draws runs in which the devices submit tasks of a schedule when they are due.
 
-use super::stage_with;
+use super::{stage, stage_with};
 use crate::class::Class;
 use crate::clock::{MS, SECOND};
 use crate::fault::{CALM_BEFORE, Fault};
@@ -70,5 +70,17 @@ pub(super) fn a_schedule_and_no_device(seed: u64) -> Scenario {
             super::put(&mut scenario, end + 60 * SECOND, over);
         }
     }
+    scenario
+}
+
+/// Due times follow each other closely, and only one device has a version that acts on them.
+pub(super) fn a_schedule_among_older(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = stage(seed, Class::None, 3 + seed as usize % 5, 130);
+    due_times(&mut scenario, &mut rng);
+    let every = rng.between(10, 30) * SECOND;
+    for (run, due) in (0..).zip(scenario.scripts.values_mut().filter_map(|script| script.due.as_mut())) {
+        *due = 30 * SECOND + run * every;
+    }
+    scenario.devices.iter_mut().skip(1).for_each(|device| device.older = true);
     scenario
 }

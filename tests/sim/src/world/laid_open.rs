@@ -34,6 +34,7 @@ impl World {
             device.capacity.cpu_usage_ppm = Some(machine.cpu_usage_ppm);
             device.capacity.mains = !machine.battery;
         }
+        world.older = scenario.devices.iter().map(|machine| machine.older).collect();
         let [net, disk, exec, order, clients] = scenario.dice.clone();
         world.dice = Dice { net, disk, exec, order, clients };
         let last = scenario.scripts.keys().next_back().map_or(0, |last| last + 1);
@@ -55,12 +56,14 @@ impl World {
         let devices = self
             .devices
             .iter()
-            .map(|device| Machine {
+            .zip(&self.older)
+            .map(|(device, older)| Machine {
                 id: Name(device.id),
                 clock: device.clock,
                 slots: device.capacity.max_concurrent_tasks,
                 cpu_usage_ppm: device.capacity.cpu_usage_ppm.unwrap_or_default(),
                 battery: !device.capacity.mains,
+                older: *older,
                 knows: device.disk.clone().boot().members.iter().filter_map(|m| index(&self, m.device)).collect(),
             })
             .collect();

@@ -40,7 +40,7 @@ impl World {
     /// Starts the clerk of a device that has just booted.
     pub(crate) fn employ_clerk(&mut self, device: usize) {
         self.clerks[device] = Clerk::default();
-        if self.scripts.iter().any(|script| script.due.is_some()) {
+        if !self.older[device] && self.scripts.iter().any(|script| script.due.is_some()) {
             let life = self.devices[device].life;
             self.queue.push(self.now + PAUSE, Event::Clerk { device, life });
         }
@@ -75,6 +75,7 @@ impl World {
             return None;
         }
         let dues = self.scripts.iter().enumerate().filter_map(|(script, it)| Some((ZERO_MS + it.due? / MS, script)));
+        let next_ms = dues.clone().map(|(due_ms, _)| due_ms).filter(|due_ms| *due_ms > now_ms).min();
         let (due_ms, script) = dues.filter(|(due_ms, _)| *due_ms <= now_ms).max()?;
         let online: Vec<_> =
             view.peers().filter(|peer| peer.liveness == Liveness::Online).map(|peer| peer.device).collect();
@@ -89,7 +90,7 @@ impl World {
             missed: Missed::Once,
             overlap: Overlap::Skip,
         };
-        Some((script, sight.step()))
+        Some((script, sight.step_before(next_ms)))
     }
 
     /// The logs of all devices have arrived.
@@ -152,10 +153,14 @@ impl World {
         let latest_first = self.now.checked_sub(ACTS_WITHIN)?;
         let dues = self.scripts.iter().enumerate().filter_map(|(script, it)| Some((it.due?, script)));
         let (_, script) = dues.filter(|(due, _)| *due <= latest_first).max()?;
-        let was_there = |device: &usize| {
+        Some((script, self.there_since(latest_first)?))
+    }
+
+    /// A device that has been able to act on due times since this time.
+    pub(crate) fn there_since(&self, time: Micros) -> Option<usize> {
+        (0..self.n()).find(|device| {
             let (it, clerk) = (&self.devices[*device], &self.clerks[*device]);
-            it.is_awake() && !it.disk.full && clerk.since_ms.is_some() && clerk.since <= latest_first
-        };
-        Some((script, (0..self.n()).find(was_there)?))
+            it.is_awake() && !it.disk.full && clerk.since_ms.is_some() && clerk.since <= time
+        })
     }
 }

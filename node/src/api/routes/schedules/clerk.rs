@@ -110,7 +110,8 @@ impl Clerk {
             missed: terms.missed(),
             overlap: terms.overlap(),
         };
-        if let Step::Wait(until_ms) = sight.step() {
+        let following_ms = times.next(sight.due_ms);
+        if let Step::Wait(until_ms) = sight.step_before(following_ms) {
             return Ok(until_ms);
         }
         // Only now is it worth asking the other devices.
@@ -127,7 +128,7 @@ impl Clerk {
         {
             (sight.is_busy, known.busy_ms) = (true, now_ms);
         }
-        let step = sight.step();
+        let step = sight.step_before(following_ms);
         let due_ms = sight.due_ms;
         let none = |status: &str, why: &str| Run {
             due_ms: Some(due_ms),
@@ -159,7 +160,7 @@ impl Clerk {
         tracing::info!(schedule = schedule.name, due = times.show(due_ms), run = ?step, "a schedule was due");
         log.add(app, schedule, run).await?;
         known.done_ms = due_ms;
-        Ok(times.next(due_ms).unwrap_or(now_ms + PAUSE_MS_MAX))
+        Ok(following_ms.unwrap_or(now_ms + PAUSE_MS_MAX))
     }
 }
 

@@ -1,0 +1,22 @@
+//! Without faults, a due time has its run before the next one comes, if only one device can submit it.
+
+use super::Broken;
+use crate::class::Class;
+use crate::world::World;
+
+/// Checks at any time before everything is healed.
+pub fn check(world: &World) -> Broken {
+    if world.plan.class != Class::None || world.healed {
+        return Ok(());
+    }
+    let dues = world.scripts.iter().enumerate().filter_map(|(script, it)| Some((script, it.due?)));
+    for ((script, due), (_, next)) in dues.clone().zip(dues.skip(1)) {
+        if next <= world.now
+            && !world.tasks.contains_key(&script)
+            && let Some(device) = world.there_since(due)
+        {
+            return Err(format!("the due time of t{script} has passed without a run, although d{device} was there"));
+        }
+    }
+    Ok(())
+}
