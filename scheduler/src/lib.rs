@@ -13,6 +13,7 @@ mod bytes;
 mod config;
 mod coordinator;
 mod core;
+mod deprecated;
 mod device;
 mod disk;
 mod effect;
@@ -43,6 +44,8 @@ pub use crate::core::{Counters, Scheduler};
 pub use blob::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef, ParseHashError};
 pub use bytes::Bytes;
 pub use config::Config;
+#[expect(deprecated, reason = "the names of the first release")]
+pub use deprecated::{Buried, Kept, Stable, Tomb};
 pub use device::{Blocked, Capacity, DeviceRecord, OVERLOAD_LOOKS, OVERLOAD_PPM, STOPPING, TEXT_BYTES_MAX, WhyNot};
 pub use effect::{BatchFound, Effect, Entry, Event, Found, Output, Refusal, Reply, Start, StopReason, Tombstone};
 pub use handler::{FOUND_MAX, Restore, RestoreError};
