@@ -10,8 +10,14 @@ mod device;
 #[cfg(test)]
 #[path = "../../tests/rig/eventually.rs"]
 mod eventually;
+#[cfg(all(test, unix))]
+#[path = "../../tests/rig/executable.rs"]
+mod executable;
 pub mod node;
 mod observe;
+#[cfg(all(test, target_os = "linux"))]
+#[path = "../../tests/rig/own_process.rs"]
+mod own_process;
 #[doc(hidden)]
 pub mod parsers;
 mod plan;

@@ -20,6 +20,8 @@ mod doctor;
 mod each_device;
 mod events;
 mod exec;
+#[path = "../rig/executable.rs"]
+mod executable;
 mod explain;
 mod faults;
 mod files;

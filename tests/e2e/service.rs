@@ -3,7 +3,6 @@
 use crate::device::{Device, Said, finish};
 use crate::wait::{PATIENCE, until};
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
@@ -31,8 +30,7 @@ impl User {
         fs::create_dir_all(&dir).expect("room");
         let calls = self.dir.path().join("calls");
         let text = format!("#!/bin/sh\necho \"{name} $*\" >> '{}'\n{script}\n", calls.display());
-        fs::write(dir.join(name), text).expect("room");
-        fs::set_permissions(dir.join(name), fs::Permissions::from_mode(0o755)).expect("it is ours");
+        crate::executable::write(&dir.join(name), &text);
     }
 
     /// How the programs were called since the last look.

@@ -14,6 +14,8 @@
 #![expect(clippy::unwrap_used, reason = "in a test an unexpected value is a failure")]
 
 mod engine;
+#[path = "../rig/own_process.rs"]
+mod own_process;
 mod targets;
 
 use engine::Engine;
@@ -74,6 +76,9 @@ fn bound_memory() {
 
 #[test]
 fn inputs_that_once_did_harm_do_none_now() {
+    if crate::own_process::ran() {
+        return;
+    }
     bound_memory();
     for target in targets::all() {
         inputs(&target).iter().for_each(|input| throw(&target, input));

@@ -2,6 +2,9 @@
 //!
 //! Uses no code of the project and does not know the device's network: the caller says how its processes are started.
 
+#[path = "signals.rs"]
+mod signals;
+
 use crate::api::Api;
 use crate::wait::{PATIENCE, until};
 use serde_json::Value;
@@ -51,6 +54,7 @@ pub struct Device {
 impl Device {
     /// A device with its data directory below `base`.
     pub fn new(base: &Path, name: &str, prefix: &[&str]) -> Self {
+        signals::stop_ignoring();
         Self {
             name: name.to_owned(),
             dir: base.join(name),
@@ -80,7 +84,7 @@ impl Device {
         }
         // The battery of the machine that runs the tests must not matter.
         command.env("RC_NODE_POLICY", "battery.min=off; charge_only=off; temp.max=off");
-        command.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &self.dir).args(args);
+        command.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", &self.dir).args(args).stdin(Stdio::null());
         command
     }
 
@@ -98,7 +102,7 @@ impl Device {
         assert!(!self.is_alive(), "{} runs already", self.name);
         let log = OpenOptions::new().create(true).append(true).open(self.log_path()).expect("a log file");
         let mut command = self.command(&["run", "--name", &self.name]);
-        command.args(&self.flags).stdin(Stdio::null());
+        command.args(&self.flags);
         command.envs(self.log_level.iter().map(|level| ("RC_NODE_LOG", level)));
         command.stdout(log.try_clone().expect("a log file")).stderr(log);
         self.node = Some(command.spawn().expect("a node starts"));

@@ -243,6 +243,9 @@ fn resident() -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_messages_are_dropped_and_use_no_memory() {
+    if crate::own_process::ran() {
+        return;
+    }
     let street = Street::new().await;
     let (victim, _) = street.ids();
     let (liar, handle) = (&street.liar, street.victim.handle());

@@ -7,5 +7,7 @@ mod embedder;
 mod eventually;
 mod liar;
 mod life;
+#[path = "../../../tests/rig/own_process.rs"]
+mod own_process;
 mod rest;
 mod support;

@@ -19,7 +19,8 @@ fn all_of_it_holds_for_an_ordinary_user_too() {
     open(dir.path(), 0o755);
     let copy = |from: &Path, name: &str| {
         let to = dir.path().join(name);
-        std::fs::copy(from, &to).unwrap();
+        // A child that another test starts would inherit a file that is open here, and it could not be run.
+        assert!(Command::new("cp").arg(from).arg(&to).status().unwrap().success());
         open(&to, 0o755);
         to
     };

@@ -27,6 +27,7 @@ pub fn command(dir: &Path, args: &[&str]) -> Command {
         }
     }
     command.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", dir).args(args).kill_on_drop(true);
+    command.stdin(Stdio::null());
     command
 }
 

@@ -1,5 +1,8 @@
 //! How the command line ends: by a signal, and with secrets that came by pipe.
 
+#[path = "../../../tests/rig/signals.rs"]
+mod signals;
+
 use crate::cli::{command, finish};
 use crate::fake::{PATIENCE, eventually, serve};
 use rustix::process::{Pid, Signal, kill_process};
@@ -15,8 +18,7 @@ async fn signalled(child: &mut Child, signal: Signal) -> Option<i32> {
 
 #[tokio::test]
 async fn the_task_of_exec_ends_with_its_client() {
-    // After `nohup` this process ignores the signal, and so would its children. They do not inherit a handler.
-    let _handled = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).expect("a handler");
+    signals::stop_ignoring();
     for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143), (Signal::HUP, 129)] {
         let node = serve().await;
         let mut exec = command(node.dir.path(), &["exec", "--", "sleep"]);
@@ -34,7 +36,7 @@ async fn after_nohup_a_closed_terminal_ends_nothing() {
     let exec = command(node.dir.path(), &["exec", "--", "sleep"]);
     let mut nohup = Command::new("sh");
     nohup.args(["-c", "trap '' HUP; exec \"$@\"", "sh"]).arg(exec.as_std().get_program());
-    nohup.args(exec.as_std().get_args()).kill_on_drop(true);
+    nohup.args(exec.as_std().get_args()).stdin(Stdio::null()).kill_on_drop(true);
     for (name, value) in exec.as_std().get_envs() {
         match value {
             Some(value) => nohup.env(name, value),

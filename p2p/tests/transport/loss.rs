@@ -77,6 +77,9 @@ fn free_address() -> Multiaddr {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_member_is_down_then_refused_then_up_again() {
+    if crate::own_process::ran() {
+        return;
+    }
     let mut a = node(&[]).await;
     let key = identity::generate();
     let (id, address) = (key.public().to_peer_id(), free_address());
@@ -117,6 +120,9 @@ async fn a_killed_member_is_down_then_refused_then_up_again() {
 #[cfg(unix)]
 #[tokio::test(flavor = "multi_thread")]
 async fn gossip_of_a_restarted_member_arrives_while_the_connection_of_its_old_process_is_open() {
+    if crate::own_process::ran() {
+        return;
+    }
     let mut a = node(&[]).await;
     let key = identity::generate();
     let old = Victim::start(&key, &free_address(), &a.address);
@@ -176,6 +182,9 @@ async fn the_first_result_for_saved_members_is_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bootstrap_address_is_retried_until_a_member_answers() {
+    if crate::own_process::ran() {
+        return;
+    }
     let address = free_address();
     let mut a = node_with(&[], |config| config.peers = vec![address.clone()]).await;
     let mut late = config(secret(1));

@@ -15,6 +15,9 @@ mod loss;
 #[cfg(test)]
 mod membership;
 #[cfg(test)]
+#[path = "../../../tests/rig/own_process.rs"]
+mod own_process;
+#[cfg(test)]
 #[path = "../../../tests/rig/pace.rs"]
 mod pace;
 #[cfg(test)]

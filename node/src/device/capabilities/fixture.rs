@@ -32,10 +32,9 @@ impl Fixture {
     /// A helper program with this shell script.
     #[cfg(unix)]
     pub(super) fn script(&self, name: &str, text: &str) {
-        use std::os::unix::fs::PermissionsExt;
-        self.write(&format!("bin/{name}"), &format!("#!/bin/sh\n{text}"));
-        let path = self.0.join("bin").join(name);
-        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("fixture program");
+        let dir = self.0.join("bin");
+        fs::create_dir_all(&dir).expect("fixture directory");
+        crate::executable::write(&dir.join(name), &format!("#!/bin/sh\n{text}"));
     }
 
     pub(super) fn path(&self) -> &Path {

@@ -97,9 +97,8 @@ mod tests {
     #[test]
     fn a_helper_that_hangs_is_killed_with_its_children_and_not_called_again() {
         let fixture = super::super::fixture::Fixture::new(&[]);
-        fixture.program("termux-sensor", "{}");
         let marker = format!("{}", 86_400 + std::process::id());
-        fixture.write("bin/termux-sensor", &format!("#!/bin/sh\nsleep {marker} &\nwait\n"));
+        fixture.script("termux-sensor", &format!("sleep {marker} &\nwait\n"));
         let mut termux = Termux::default();
         assert_eq!(termux.ask(&fixture.roots(), "termux-sensor", &[]), None);
         let ours = |entry: &std::path::Path| {

@@ -60,6 +60,9 @@ mod tests {
 
     #[test]
     fn the_program_still_runs_after_releasing_its_code() {
+        if crate::own_process::ran() {
+            return;
+        }
         let text = some_code();
         let before = resident();
         give_back();

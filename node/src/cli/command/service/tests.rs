@@ -4,7 +4,6 @@ use super::unit::{Needs, Start, Unit};
 use super::{launchd, openrc, systemd, termux};
 use rc_scheduler::shell_word;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -25,8 +24,7 @@ fn program() -> (tempfile::TempDir, Start) {
 }
 
 fn script(file: &Path, text: &str) {
-    fs::write(file, format!("#!/bin/sh\n{text}\n")).expect("room");
-    fs::set_permissions(file, fs::Permissions::from_mode(0o755)).expect("it is ours");
+    crate::executable::write(file, &format!("#!/bin/sh\n{text}\n"));
 }
 
 fn host(dir: &Path) -> Host {

@@ -46,6 +46,9 @@ fn refused<T>(result: io::Result<T>) -> bool {
 
 #[test]
 fn a_restricted_worker_computes_and_can_do_nothing_else() {
+    if crate::own_process::ran() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let secret = dir.path().join("secret");
     std::fs::write(&secret, "secret").unwrap();
@@ -117,6 +120,9 @@ fn a_restricted_worker_computes_and_can_do_nothing_else() {
 
 #[test]
 fn a_grant_opens_one_directory_and_nothing_beside_it() {
+    if crate::own_process::ran() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let (granted, beside) = (dir.path().join("granted"), dir.path().join("beside"));
     for place in [&granted, &beside] {
@@ -165,6 +171,9 @@ fn forbid(call: libc::c_long) {
 
 #[test]
 fn a_worker_starts_where_the_system_ends_programs_for_unknown_calls() {
+    if crate::own_process::ran() {
+        return;
+    }
     let said = in_child(|| {
         forbid(libc::SYS_landlock_create_ruleset);
         let survives = survive().is_ok();
