@@ -148,4 +148,5 @@ fn a_long_output_that_is_read_late_has_its_beginning_and_its_end() {
     let said = node.say(&["result", &id]);
     assert!(said.code == 1 && said.out.len() == 64 << 10, "{}", said.err);
     assert!(said.err.contains("the output is incomplete") && said.err.contains("--out"), "{}", said.err);
+    assert!(said.err.contains(&format!("had {whole} bytes, and the limit is 8 MiB")), "{}", said.err);
 }

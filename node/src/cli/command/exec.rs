@@ -339,10 +339,7 @@ async fn finish(client: &Client, view: &ResultView, seen: &Seen) -> Result<u8, C
         _ if seen.truncated || (is_broken_off && seen.output) => {
             let why = "a running command keeps only its latest output for readers that come later or pause for long, or \
                        the connection to its device was lost";
-            let hint = format!(
-                "rc-node result {} prints all of it, unless standard output or error was longer than 8 MiB",
-                view.task_id
-            );
+            let hint = format!("rc-node result {} prints all that is stored", view.task_id);
             Some(CliError::new(Exit::ExecOurs, "part of the output is missing", why, hint))
         }
         _ => None,

@@ -1,5 +1,7 @@
 //! `logs`: prints a task's output.
 
+use super::result::{ALL_OF_IT, command_output};
+use crate::api::routes::RESULT;
 use crate::cli::args::LogsArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::logs::{self, Seen};
@@ -22,10 +24,14 @@ pub(super) async fn logs(place: &Place, args: LogsArgs) -> Result<u8, CliError> 
         let (why, hint) = if args.follow {
             let why =
                 "of a running task, only the last 256 KiB are kept for those who come later; or its device was lost";
-            (why, format!("rc-node result {} prints all that is stored", args.task.id))
+            (why.to_owned(), format!("rc-node result {} prints all that is stored", args.task.id))
         } else {
-            let why = "it was not stored: standard output or error was longer than 8 MiB, or its device was lost";
-            (why, "use `rc-node exec`, or let the command write a file and fetch it with --out".to_owned())
+            let view = session.client.call(RESULT.of(&args.task.id)).await?;
+            let why = match command_output(&view) {
+                Some(output) => output.unstored().unwrap_or_else(|| "no device that is online has it".to_owned()),
+                None => "only the first 64 KiB of each stream are stored, or its device was lost".to_owned(),
+            };
+            (why, ALL_OF_IT.to_owned())
         };
         return Err(CliError::new(Exit::Failed, "part of the output is missing", why, hint));
     }

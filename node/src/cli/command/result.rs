@@ -11,6 +11,7 @@ use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session, next};
 use crate::cli::watch::is_end;
 use crate::client::{Client, download};
+use crate::running::handlers::STREAM_BYTES_MAX;
 use data_encoding::BASE64;
 use rc_scheduler::Status;
 use serde::Deserialize;
@@ -52,6 +53,8 @@ pub(super) struct CommandOutput {
     stderr: Kept,
     /// Why a long stream could not be fetched.
     unfetched: Option<CliError>,
+    /// Why the rest of a stream was not stored, should there be one.
+    why_unstored: String,
 }
 
 /// The output of a command; `None` for results of other task types.
@@ -64,6 +67,8 @@ pub(super) fn command_output(view: &ResultView) -> Option<CommandOutput> {
         stderr: String,
         stdout_blob: Option<String>,
         stderr_blob: Option<String>,
+        stdout_length: Option<u64>,
+        stderr_length: Option<u64>,
     }
     if view.task_type.as_deref().is_some_and(|task_type| task_type != "command") {
         return None;
@@ -83,7 +88,17 @@ pub(super) fn command_output(view: &ResultView) -> Option<CommandOutput> {
     };
     // Older versions do not say which stream is longer.
     let is_cut = |name: &str| view.truncated && (view.cut.is_empty() || view.cut.iter().any(|cut| cut == name));
+    let why_unstored = match returned.stdout_length.max(returned.stderr_length) {
+        Some(bytes) if bytes > STREAM_BYTES_MAX => {
+            format!("standard output or error had {bytes} bytes, and the limit is {} MiB", STREAM_BYTES_MAX >> 20)
+        }
+        _ if view.status == Status::Cancelled.word() => "the command was stopped".to_owned(),
+        Some(_) => "the device had too little room for it, or stopped the command".to_owned(),
+        None if view.result.is_none() => "the device could not store the result".to_owned(),
+        None => "the command ran under an older version of rc-node".to_owned(),
+    };
     Some(CommandOutput {
+        why_unstored,
         return_code: returned.return_code,
         stdout: Kept {
             bytes: bytes(&view.stdout_base64, &view.stdout, returned.stdout),
@@ -141,12 +156,14 @@ impl CommandOutput {
                 let again = format!("rc-node result {task}, when more devices are online");
                 Some(CliError::new(Exit::Failed, what, format!("{}: {}", error.what, error.why), again))
             }
-            None if self.stdout.is_cut || self.stderr.is_cut => {
-                let why = "the rest was not stored: standard output or error was longer than 8 MiB, or the command was stopped";
-                Some(CliError::new(Exit::Failed, what, why, ALL_OF_IT))
-            }
-            None => None,
+            None => self.unstored().map(|why| CliError::new(Exit::Failed, what, why, ALL_OF_IT)),
         }
+    }
+
+    /// Why the cluster has only the beginning of a stream; `None` if it has all of both.
+    pub(super) fn unstored(&self) -> Option<String> {
+        let is_lost = [&self.stdout, &self.stderr].iter().any(|kept| kept.is_cut && kept.blob.is_none());
+        is_lost.then(|| format!("the rest was not stored: {}", self.why_unstored))
     }
 }
 
@@ -162,7 +179,7 @@ pub(super) fn print_streams<W: Write>(output: &mut Output<W>, left: &CommandOutp
 }
 
 /// How to get output that is longer than what is stored.
-const ALL_OF_IT: &str = "use `rc-node exec`, or let the command write a file and fetch it with --out";
+pub(super) const ALL_OF_IT: &str = "use `rc-node exec`, or let the command write a file and fetch it with --out";
 
 /// Prints a result in the chosen format and returns the exit code for how the task ended.
 pub(super) async fn print<W: Write>(

@@ -281,6 +281,7 @@ impl Command {
             // A stopped attempt must end soon: another device may wait for the task.
             ended.whole.store(&mut result).await;
         }
+        ended.whole.add_lengths(ctx, &mut result);
         if matches!(ended.why, Why::Exited)
             && (!payload.output_globs.is_empty() || payload.umask.is_some())
             && let Err(error) = outputs::store_outputs(ctx, inputs, payload.output_globs, &mut result).await

@@ -1,7 +1,7 @@
 //! Stores long output as a whole. A result holds only the beginning of each stream; once a stream is longer, all of it
 //! goes into a blob as it comes, which the result names as `stdout_blob` or `stderr_blob`. A stream beyond
 //! [`STREAM_BYTES_MAX`] is not stored, because blobs are copied to another device, and none is if blobs take half of
-//! the room that they may take.
+//! the room that they may take. Then the result has its length, `stdout_length` or `stderr_length`.
 
 use std::sync::Arc;
 
@@ -82,10 +82,20 @@ pub(super) struct Whole {
 
 impl Whole {
     /// Adds the blobs of long streams to the result.
-    pub(super) async fn store(self, result: &mut Value) {
-        for (name, keeper) in [("stdout_blob", self.stdout), ("stderr_blob", self.stderr)] {
+    pub(super) async fn store(&self, result: &mut Value) {
+        for (name, keeper) in [("stdout_blob", &self.stdout), ("stderr_blob", &self.stderr)] {
             if let Some(blob) = keeper.lock().await.finish().await {
                 result[name] = blob.hash.to_string().into();
+            }
+        }
+    }
+
+    /// Adds the lengths of the long streams that the result has no blob of. Does not wait.
+    pub(super) fn add_lengths(&self, ctx: &TaskContext, result: &mut Value) {
+        for (name, keeper) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
+            let bytes = keeper.try_lock().map_or(0, |keeper| keeper.bytes);
+            if bytes > ctx.limits().output_bytes_max as u64 && result.get(format!("{name}_blob")).is_none() {
+                result[format!("{name}_length")] = bytes.into();
             }
         }
     }
