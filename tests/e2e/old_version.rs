@@ -1,9 +1,22 @@
-//! Devices with the program of the first release in one cluster with today's.
+//! Devices with the program of an earlier release in one cluster with today's. `.ci/run all` builds each release, and runs
+//! these tests with `RC_OLD_NODE=DIRECTORY/rc-node-COMMIT`.
 
 use crate::device::Device;
+use crate::doctor::shows_version;
 use crate::trio::{NAMES, PATIENCE, Trio};
 use crate::wait::until;
 use std::path::PathBuf;
+
+/// The release that knows neither certificates nor schedules, and stores no long output.
+const FIRST: &str = "0.1.0+fd43b88";
+const TODAY: &str = env!("CARGO_PKG_VERSION");
+
+/// The program of the release, and its version.
+fn release() -> (PathBuf, String) {
+    let program = std::env::var("RC_OLD_NODE").expect("RC_OLD_NODE names the program");
+    let (_, commit) = program.rsplit_once("rc-node-").expect("its name ends with the commit");
+    (PathBuf::from(&program), format!("0.1.0+{commit}"))
+}
 
 /// Each device submits a task for each other one, which must complete.
 fn all_work_for_all(trio: &Trio) {
@@ -17,9 +30,9 @@ fn all_work_for_all(trio: &Trio) {
 }
 
 #[test]
-#[ignore = "needs the program of the first release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
-    let old = PathBuf::from(std::env::var_os("RC_OLD_NODE").expect("RC_OLD_NODE names the program"));
+    let (old, version) = release();
     let today = Device::new("".as_ref(), "", &[]).program.clone();
     let mut trio = Trio::start_with(&[], |node| node.program.clone_from(&old));
     let ended = trio.nodes[0].submit(&["echo", "-p", "message=before", "--wait"]);
@@ -32,9 +45,16 @@ fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
         all_work_for_all(&trio);
         assert_eq!(trio.nodes[at].result(&ended, PATIENCE)["result"]["message"], "before");
         assert_eq!(trio.nodes[at].json(&["show", &open])["status"], "pending");
-        let said = trio.nodes[at].say(&["peers", "certify"]);
-        let is_named = NAMES[at + 1..].iter().any(|old| said.err.contains(old));
-        assert!(said.code != 0 && is_named, "it names a device that is too old: {said:?}");
+        for (other, name) in NAMES.iter().enumerate() {
+            shows_version(&trio.nodes[0], name, if other <= at { TODAY } else { &version });
+        }
+        let said = trio.nodes[at].say(&["doctor"]);
+        assert!(said.out.contains(&format!("{version} on ")), "{said:?}");
+        if version == FIRST {
+            let said = trio.nodes[at].say(&["peers", "certify"]);
+            let is_named = NAMES[at + 1..].iter().any(|old| said.err.contains(old));
+            assert!(said.code != 0 && is_named, "it names a device that is too old: {said:?}");
+        }
     }
 
     let said = trio.nodes[0].say(&["peers", "certify", "--worker", "barn", "--without", "cellar"]);
@@ -63,9 +83,9 @@ fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
 }
 
 #[test]
-#[ignore = "needs the program of the first release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn an_old_device_reads_that_a_task_failed_because_its_device_left() {
-    let old = PathBuf::from(std::env::var_os("RC_OLD_NODE").expect("RC_OLD_NODE names the program"));
+    let (old, _) = release();
     let trio = Trio::start_with(&[], |node| {
         if node.name == "barn" {
             node.program.clone_from(&old);
@@ -77,9 +97,9 @@ fn an_old_device_reads_that_a_task_failed_because_its_device_left() {
 }
 
 #[test]
-#[ignore = "needs the program of the first release, which `.ci/run all` builds"]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn files_travel_to_an_older_device_and_back() {
-    let old = PathBuf::from(std::env::var_os("RC_OLD_NODE").expect("RC_OLD_NODE names the program"));
+    let (old, _) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {
         if node.name == "barn" {
             node.program.clone_from(&old);
@@ -94,4 +114,46 @@ fn files_travel_to_an_older_device_and_back() {
     let said = crate::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
     assert_eq!((said.code, &*said.out), (0, "0\n1\nx1\n2\n2\n"), "{said:?}");
     assert!(said.err.contains("barn runs an older version"), "{said:?}");
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn long_output_of_an_older_device_is_whole_or_its_loss_is_explained() {
+    let (old, version) = release();
+    let trio = Trio::start_with(&["--allow", "command"], |node| {
+        if node.name == "barn" {
+            node.program.clone_from(&old);
+        }
+    });
+    let id = trio.nodes[0].submit(&["command", "-p", "command=seq 30000", "-p", "shell=true", "--only-device", "barn"]);
+    trio.nodes[0].result(&id, PATIENCE);
+    let said = trio.nodes[0].say(&["result", &id]);
+    if version == FIRST {
+        assert!(said.code == 1 && said.err.contains("older version") && !said.err.contains("MiB"), "{}", said.err);
+    } else {
+        assert!(said.code == 0 && said.out.ends_with("\n30000\n"), "{}", said.err);
+    }
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn frequent_schedules_run_beside_older_devices() {
+    let (old, _) = release();
+    let trio = Trio::start_with(&[], |node| {
+        if node.name != "attic" {
+            node.program.clone_from(&old);
+        }
+    });
+    // The new device is the last in line for a third of them.
+    let names: Vec<_> = (0..12).map(|n| format!("s{n}")).collect();
+    for name in &names {
+        let said = trio.nodes[0].say(&["schedule", "add", name, "every 10s", "--type", "echo"]);
+        assert_eq!(said.code, 0, "{said:?}");
+    }
+    for name in &names {
+        until("it has run", PATIENCE, || match trio.nodes[0].json(&["schedule", "history", name]) {
+            runs if runs[0].is_object() => Ok(()),
+            runs => Err(format!("{name}: {runs}")),
+        });
+    }
 }
