@@ -207,6 +207,7 @@ impl Node {
             client,
             events,
             known: boot.known,
+            versions: boot.versions,
             hosts,
             has_seeds: !boot.seeds.is_empty(),
             writer,

@@ -36,6 +36,9 @@ pub(crate) struct Shared {
     pub(crate) multicast: RwLock<Multicast>,
     /// Addresses of nodes that do not let this one in, until a node does.
     rejected_by: RwLock<BTreeSet<Multiaddr>>,
+    /// The version that each member named last.
+    versions: RwLock<BTreeMap<PeerId, String>>,
+    peers_max: usize,
     frame_bytes_max: usize,
     gossip_bytes_max: usize,
 }
@@ -47,6 +50,8 @@ impl Shared {
             counters: Counters::default(),
             multicast: RwLock::new(multicast),
             rejected_by: RwLock::default(),
+            versions: RwLock::default(),
+            peers_max: limits.peers_max,
             frame_bytes_max: limits.frame_bytes_max,
             gossip_bytes_max: limits.gossip_bytes_max,
         }
@@ -57,6 +62,15 @@ impl Shared {
         if all.len() < REJECTED_MAX {
             all.insert(by);
         }
+    }
+
+    /// Notes a member's version. Returns whether it is news.
+    pub(crate) fn identified(&self, peer: PeerId, version: String) -> bool {
+        let mut all = self.versions.write().unwrap_or_else(PoisonError::into_inner);
+        if all.len() >= self.peers_max && !all.contains_key(&peer) {
+            all.pop_first();
+        }
+        all.insert(peer, version.clone()) != Some(version)
     }
 
     pub(crate) fn link(&self, peer: PeerId, queue: Queue, address: Multiaddr) {
@@ -250,6 +264,13 @@ impl Client {
     #[must_use]
     pub fn linked(&self) -> Vec<PeerId> {
         self.shared.links.read().unwrap_or_else(PoisonError::into_inner).keys().copied().collect()
+    }
+
+    /// The version that a member named last, such as `0.2.0`. An [`Event::Addresses`](crate::Event::Addresses) follows
+    /// when it becomes known or changes.
+    #[must_use]
+    pub fn version(&self, peer: &PeerId) -> Option<String> {
+        self.shared.versions.read().unwrap_or_else(PoisonError::into_inner).get(peer).cloned()
     }
 
     /// The remote address of a linked peer; `None` without a link, or if another member relays it.

@@ -60,7 +60,8 @@ pub enum Event {
         /// The bytes given to [`crate::Client::gossip`].
         bytes: Vec<u8>,
     },
-    /// A member's addresses, most useful first: worth saving for `Config::known`.
+    /// A member's addresses, most useful first: worth saving for `Config::known`. Also comes when
+    /// [its version](crate::Client::version) is new.
     Addresses {
         /// The member.
         peer: PeerId,

@@ -35,3 +35,29 @@ fn doctor_names_what_is_broken_and_what_to_do() {
     names(&trio.nodes[0], "connection", 1, "--no-mdns");
     names(&trio.nodes[1], "node", 1, "no node runs");
 }
+
+/// Waits until `peers` on a device shows this version for the device of this name.
+pub fn shows_version(device: &Device, name: &str, version: &str) {
+    until("the version is known", PATIENCE, || {
+        let peers = device.json(&["peers"]);
+        let is_it = |peer: &serde_json::Value| peer["name"] == name && peer["version"] == version;
+        if peers.as_array().is_some_and(|peers| peers.iter().any(is_it)) { Ok(()) } else { Err(peers.to_string()) }
+    });
+}
+
+#[test]
+fn versions_are_shown_also_of_devices_that_have_been_offline_since_the_start() {
+    let version = env!("CARGO_PKG_VERSION");
+    let mut trio = Trio::start(&[]);
+    shows_version(&trio.nodes[0], "barn", version);
+    shows_version(&trio.nodes[0], "cellar", version);
+    trio.nodes[1].kill();
+    // The write of a task follows that of the versions.
+    trio.nodes[0].submit(&["echo", "--wait"]);
+    trio.nodes[0].kill();
+    trio.nodes[0].start();
+    let said = trio.nodes[0].say(&["peers", "-o", "wide"]);
+    assert_eq!(said.out.lines().filter(|line| line.ends_with(version)).count(), 3, "{said:?}");
+    let said = trio.nodes[0].say(&["doctor"]);
+    assert!(said.out.contains(&format!("all devices run rc-node {version}\n")), "{said:?}");
+}

@@ -30,6 +30,7 @@ pub(crate) static PAGES: &[Page] = pages! {
     "assistants"
     "security"
     "troubleshooting"
+    "upgrading"
     "architecture"
     "figures"
     "retire-cluster"

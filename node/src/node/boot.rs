@@ -8,13 +8,14 @@ use crate::data::blobs::named_by;
 use crate::data::storage::{Batch, Counter, Damaged, OpenError, Options, Report, Storage};
 use crate::device::identity::{self, LOG_DIR, MEMBER_CELL, SEEDS_CELL};
 use crate::node::driver::{
-    ALERT_CELL, CLOCK_CELL, DEVICE_CELL, PEER_CELL, PURGED_CELL, belongs, decode_addresses, decode_clock,
-    decode_member, decode_peer, decode_purged, decode_record,
+    ALERT_CELL, CLOCK_CELL, DEVICE_CELL, PEER_CELL, PURGED_CELL, VERSION_CELL, belongs, decode_addresses, decode_clock,
+    decode_member, decode_peer, decode_purged, decode_record, decode_version,
 };
 use crate::observe::alerts::Alert;
 use rc_p2p::statements::{Key, Statements};
 use rc_p2p::{Multiaddr, PeerId};
 use rc_scheduler::{BlobRef, Config, DeviceId, Durable, Incarnation, Restore, Scheduler, Span, TaskId, wire};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Cell: the number of starts, four bytes.
@@ -29,6 +30,7 @@ pub(super) struct Ready {
     pub(super) core: Scheduler,
     pub(super) storage: Storage,
     pub(super) known: Vec<(PeerId, Vec<Multiaddr>)>,
+    pub(super) versions: BTreeMap<DeviceId, String>,
     pub(super) seeds: Vec<Multiaddr>,
     pub(super) ports: Option<Vec<u8>>,
     /// The blobs that tasks name.
@@ -50,6 +52,7 @@ pub(super) struct Boot {
     /// The root key to which this device has agreed.
     pub(super) promised: Option<Key>,
     pub(super) known: Vec<(PeerId, Vec<Multiaddr>)>,
+    pub(super) versions: BTreeMap<DeviceId, String>,
     pub(super) seeds: Vec<Multiaddr>,
     pub(super) ports: Option<Vec<u8>>,
     /// Alerts that were not sent yet, the oldest first.
@@ -62,7 +65,7 @@ impl Boot {
     /// Creates the scheduler and loads the stored records into it, one after the other.
     pub(super) async fn restore(self, me: DeviceId, config: Config, seed: [u8; 32]) -> Result<Ready, NodeError> {
         tokio::task::spawn_blocking(move || {
-            let Self { mut storage, durable, known, seeds, ports, alerts, disk_found, .. } = self;
+            let Self { mut storage, durable, known, versions, seeds, ports, alerts, disk_found, .. } = self;
             let mut restore = Restore::new(me, config, seed, durable, clock::now())?;
             let (mut blobs, mut last_end_s) = (Vec::new(), 0);
             storage.for_each_task(|record| {
@@ -78,7 +81,7 @@ impl Boot {
                 }
             })?;
             let (core, ran_least) = (restore.finish(clock::now()), Span::from_secs(last_end_s.into()));
-            Ok(Ready { core, storage, known, seeds, ports, blobs, alerts, disk_found, ran_least })
+            Ok(Ready { core, storage, known, versions, seeds, ports, blobs, alerts, disk_found, ran_least })
         })
         .await?
     }
@@ -103,6 +106,7 @@ fn read(data_dir: &Path) -> Result<Boot, NodeError> {
 
     let mut durable = Durable { incarnation, ..Durable::default() };
     let mut known = Vec::new();
+    let mut versions = BTreeMap::new();
     let mut alerts = Vec::new();
     for (name, value) in storage.cells() {
         if name.starts_with(MEMBER_CELL) {
@@ -117,6 +121,8 @@ fn read(data_dir: &Path) -> Result<Boot, NodeError> {
             }
         } else if name.starts_with(PEER_CELL) {
             known.extend(decode_peer(name, value));
+        } else if name.starts_with(VERSION_CELL) {
+            versions.extend(decode_version(name, value));
         } else if name.starts_with(DEVICE_CELL) {
             durable.devices.extend(wire::decode_record(value));
         } else if name.starts_with(ALERT_CELL) {
@@ -135,7 +141,7 @@ fn read(data_dir: &Path) -> Result<Boot, NodeError> {
     let seeds = storage.cell(SEEDS_CELL).map(decode_addresses).unwrap_or_default();
     let ports = storage.cell(PORTS_CELL).map(<[u8]>::to_vec);
     alerts.sort_by(Alert::by_time);
-    Ok(Boot { storage, durable, statements, promised, known, seeds, ports, alerts, disk_found })
+    Ok(Boot { storage, durable, statements, promised, known, versions, seeds, ports, alerts, disk_found })
 }
 
 /// Records a new incarnation on disk before the node starts, so that nobody can mistake it for an earlier one. It is

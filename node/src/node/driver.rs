@@ -56,7 +56,7 @@ pub(crate) use internet::Internet;
 pub(crate) use keys::{CLOCK_CELL, PURGED_CELL, decode_clock, decode_member, decode_purged, decode_record};
 pub(crate) use meter::ALERT_CELL;
 pub(crate) use needs::read_needs;
-pub(crate) use peers::{PEER_CELL, decode_addresses, decode_peer};
+pub(crate) use peers::{PEER_CELL, VERSION_CELL, decode_addresses, decode_peer, decode_version};
 pub(crate) use run::{Driver, Parts};
 pub use schedules::Schedules;
 pub(crate) use watch::{SampleSignal, Watch, first_capacity, watch as watch_capacity};

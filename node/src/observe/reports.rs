@@ -121,6 +121,8 @@ pub struct PeerReport {
     pub heard_ms_ago: Option<u64>,
     /// The address of its connection.
     pub address: Option<String>,
+    /// The version of its program when it was last connected.
+    pub version: Option<String>,
     /// Duplicate identity: two hosts run with its data directory, or an older copy of the directory was restored.
     pub twins: bool,
 }

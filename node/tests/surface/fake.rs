@@ -1,7 +1,10 @@
 //! A fake node that accepts every task. `echo` and `command` end at once, with a result that depends on the payload;
 //! `sleep` never ends, as a command either; the end of `lost` is unknown.
 
+mod member;
+
 pub use crate::eventually::{PATIENCE, eventually};
+use member::peer;
 use rc_node::api::{App, NodeApi, SocketServer, door_socket, serve_socket};
 use rc_node::driver::{
     Accepted, AttemptReport, DriverError, Explanation, HistoryRow, Leaving, NodeStatus, PeerReport, TaskReport,
@@ -13,7 +16,7 @@ use rc_node::metrics::{MetricCounts, MetricsReport};
 use rc_node::stats::{By, Counts, Histogram, StatsAsk, StatsReport, Tally};
 use rc_scheduler::{
     BatchFound, BatchId, Candidate, Capacity, DeviceId, DeviceRecord, Epoch, ErrorClass, Incarnation, NewTask, Outcome,
-    Priority, Reason, Refusal, Role, Span, Status, TaskId, TaskSpec, Terms, Unmet, Waiting,
+    Priority, Reason, Refusal, Span, Status, TaskId, TaskSpec, Terms, Unmet, Waiting,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -174,30 +177,6 @@ fn end(report: &mut TaskReport, task_type: &str, payload: &Value) {
     if let Some(attempt) = report.attempts.last_mut() {
         attempt.outcome = report.status.word().to_owned();
         attempt.finished_wall_ms = Some(1_700_000_000_200);
-    }
-}
-
-fn peer(id: DeviceId, name: &str, me: bool) -> PeerReport {
-    let capacity = Capacity {
-        name: name.to_owned(),
-        role: Some(Role::Worker),
-        platform: "linux".into(),
-        arch: "x86_64".into(),
-        cpu_cores_milli: Some(4_000),
-        cpu_usage_ppm: Some(125_000),
-        memory_total_bytes: Some(4 << 30),
-        max_concurrent_tasks: 5,
-        ..Capacity::default()
-    };
-    PeerReport {
-        id,
-        me,
-        record: Some(DeviceRecord { device: id, capacity, ..DeviceRecord::default() }),
-        state: "idle",
-        incarnation: Some(Incarnation { boots: 1, wakes: 0 }),
-        heard_ms_ago: (!me).then_some(40),
-        address: None,
-        twins: false,
     }
 }
 

@@ -37,7 +37,9 @@ impl EventLoop {
                 let Some(from) = self.links.address(&peer_id, connection_id).cloned() else {
                     return;
                 };
-                self.on_claimed(peer_id, &from, &info.listen_addrs, now);
+                let version = protocols::version(&info.agent_version, &info.protocols);
+                let is_new = version.is_some_and(|version| self.shared.identified(peer_id, version));
+                self.on_claimed(peer_id, &from, &info.listen_addrs, is_new, now);
             }
             BehaviourEvent::Kademlia(kad::Event::OutboundQueryProgressed { id, result, step, .. }) => {
                 let was_ours = step.last && self.lookups.finished(&id);
@@ -57,7 +59,14 @@ impl EventLoop {
     }
 
     /// Handles the listen addresses that a member reports about itself.
-    fn on_claimed(&mut self, peer: PeerId, from: &Multiaddr, claimed: &[Multiaddr], now: Instant) {
+    fn on_claimed(
+        &mut self,
+        peer: PeerId,
+        from: &Multiaddr,
+        claimed: &[Multiaddr],
+        has_new_version: bool,
+        now: Instant,
+    ) {
         let same_host = addresses::is_loopback(from);
         for address in claimed.iter().take(CLAIMED_MAX).filter_map(|address| addresses::usable(address, same_host)) {
             // The peer listens on the host it connected from, so a refused connection to this port later proves that
@@ -69,7 +78,8 @@ impl EventLoop {
         for address in self.reachability.addresses(&peer) {
             self.swarm.behaviour_mut().kademlia.add_address(&peer, address);
         }
-        if let Some(addresses) = self.reachability.changed_addresses(&peer) {
+        let changed = self.reachability.changed_addresses(&peer);
+        if let Some(addresses) = changed.or_else(|| has_new_version.then(|| self.reachability.addresses(&peer))) {
             self.report([Event::Addresses { peer, addresses }]);
         }
         self.lookups.linked(self.links.len(), now);

@@ -70,6 +70,9 @@ pub struct PeerView {
     /// Details about the entries of `blocked`, where there are any.
     pub blocked_why: BTreeMap<String, String>,
     pub incarnation: Option<String>,
+    /// The version of rc-node; for an offline device, the last known one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     pub protocol: Option<u16>,
     pub heard_ms_ago: Option<u64>,
     pub address: Option<String>,
@@ -222,6 +225,7 @@ impl PeerView {
             incarnation: report.incarnation.map(|incarnation| incarnation.to_string()),
             heard_ms_ago: report.heard_ms_ago,
             address: report.address.clone(),
+            version: report.version.clone(),
             twins: report.twins,
             ..Self::default()
         };

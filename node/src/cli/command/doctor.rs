@@ -129,6 +129,11 @@ fn print(found: &[Finding], facts: Option<&Facts>, format: Format) -> Result<(),
         let devices = if online == 1 { "1 other device".to_owned() } else { format!("{online} other devices") };
         text.push_str(&format!("no problem found: this device accepts work, and is connected to {devices}\n"));
     }
+    if let Some(facts) = facts.filter(|_| !found.iter().any(|finding| finding.check == "version")) {
+        let unknown: Vec<_> = facts.others().filter(|peer| peer.version.is_none()).map(PeerView::shown_name).collect();
+        let except = if unknown.is_empty() { String::new() } else { format!(" (not known: {})", unknown.join(", ")) };
+        text.push_str(&format!("all devices run rc-node {}{except}\n", facts.status.version));
+    }
     output.prose(&text, 2)
 }
 

@@ -85,7 +85,16 @@ impl Row for TaskView {
 impl Row for PeerView {
     const HEAD: Head = (
         &["NAME", "STATE", "ROLE", "CLUSTER ROLE", "PLATFORM", "ARCH", "CORES", "CPU", "RAM", "TASKS", "BATTERY", "ID"],
-        &["FREE STORAGE", "TAGS", "LATENCY TO OTHERS", "LAST SEEN", "TASK TYPES", "BLOCKED BY", "CONNECTION"],
+        &[
+            "FREE STORAGE",
+            "TAGS",
+            "LATENCY TO OTHERS",
+            "LAST SEEN",
+            "TASK TYPES",
+            "BLOCKED BY",
+            "CONNECTION",
+            "VERSION",
+        ],
     );
     fn id(&self) -> String {
         self.id.clone()
@@ -126,6 +135,7 @@ impl Row for PeerView {
             Cell::new(self.task_types.join(",")),
             Cell::new(if is_offline { String::new() } else { self.why_blocked() }),
             Cell::some(self.address.as_deref().map(address)),
+            Cell::some(self.version.as_ref()),
         ]
     }
 }

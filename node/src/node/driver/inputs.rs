@@ -158,7 +158,8 @@ impl Driver {
                 }
             },
             News::Addresses { peer, addresses } => {
-                if let Some((name, value)) = self.peers.learn(peer, addresses) {
+                let version = self.client.version(&peer).and_then(|version| self.peers.learn_version(&peer, version));
+                for (name, value) in self.peers.learn(peer, addresses).into_iter().chain(version) {
                     self.disk.put_cell(&name, value.as_bytes());
                 }
             }

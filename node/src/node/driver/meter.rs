@@ -82,7 +82,7 @@ impl Driver {
     pub(super) fn metrics(&self) -> MetricsReport {
         let view = self.core.view();
         let mut peers = BTreeMap::new();
-        for peer in report::peers(view, clock::now().mono, |_| None, |_| false) {
+        for peer in report::peers(view, clock::now().mono, &self.peers, |_| false) {
             *peers.entry(peer.state).or_default() += 1;
         }
         let network = self.client.stats();

@@ -1,4 +1,5 @@
-//! Maps network identities to devices, tracks connections, and saves the addresses of members for the next start.
+//! Maps network identities to devices, tracks connections, and saves the addresses and versions of members for the
+//! next start.
 
 use super::hosts::Hosts;
 use crate::base::network::device_id;
@@ -9,6 +10,8 @@ use std::sync::Arc;
 
 /// Prefix of the names of cells with a member's addresses.
 pub(crate) const PEER_CELL: &str = "peer/";
+/// Prefix of the names of cells with a member's version.
+pub(crate) const VERSION_CELL: &str = "version/";
 
 /// Most addresses saved for one peer.
 const ADDRESSES_MAX: usize = 8;
@@ -19,16 +22,21 @@ pub(super) struct Peers {
     names: BTreeMap<DeviceId, PeerId>,
     links: BTreeMap<DeviceId, Multiaddr>,
     addresses: BTreeMap<PeerId, BTreeSet<Multiaddr>>,
+    versions: BTreeMap<DeviceId, String>,
     hosts: Arc<Hosts>,
 }
 
 impl Peers {
-    /// Starts with the saved addresses.
-    pub(super) fn new(known: &[(PeerId, Vec<Multiaddr>)], hosts: Arc<Hosts>) -> Self {
+    /// Starts with the saved addresses and versions.
+    pub(super) fn new(
+        known: &[(PeerId, Vec<Multiaddr>)],
+        versions: BTreeMap<DeviceId, String>,
+        hosts: Arc<Hosts>,
+    ) -> Self {
         known.iter().flat_map(|(_, list)| list).for_each(|address| hosts.note(address));
         let names = known.iter().map(|(peer, _)| (device_id(peer), *peer)).collect();
         let addresses = known.iter().map(|(peer, list)| (*peer, list.iter().cloned().collect())).collect();
-        Self { names, links: BTreeMap::new(), addresses, hosts }
+        Self { names, links: BTreeMap::new(), addresses, versions, hosts }
     }
 
     /// A connection is up.
@@ -57,6 +65,18 @@ impl Peers {
         self.links.get(&device)
     }
 
+    /// The version that a device ran when it was last connected.
+    pub(super) fn version(&self, device: DeviceId) -> Option<&String> {
+        self.versions.get(&device)
+    }
+
+    /// Stores a peer's version. Returns the cell to save if it has changed.
+    pub(super) fn learn_version(&mut self, peer: &PeerId, version: String) -> Option<(String, String)> {
+        let device = device_id(peer);
+        let before = self.versions.insert(device, version.clone());
+        (before.as_ref() != Some(&version)).then(|| (format!("{VERSION_CELL}{device}"), version))
+    }
+
     /// Stores a peer's addresses. Returns the cell to save if they have changed.
     pub(super) fn learn(&mut self, peer: PeerId, mut addresses: Vec<Multiaddr>) -> Option<(String, String)> {
         addresses.truncate(ADDRESSES_MAX);
@@ -77,6 +97,11 @@ impl Peers {
 pub(crate) fn decode_peer(name: &str, value: &[u8]) -> Option<(PeerId, Vec<Multiaddr>)> {
     let peer = name.strip_prefix(PEER_CELL)?.parse().ok()?;
     Some((peer, decode_addresses(value)))
+}
+
+/// Decodes the cell with a version; `None` if it is invalid.
+pub(crate) fn decode_version(name: &str, value: &[u8]) -> Option<(DeviceId, String)> {
+    Some((name.strip_prefix(VERSION_CELL)?.parse().ok()?, String::from_utf8(value.to_vec()).ok()?))
 }
 
 /// Parses addresses, one per line, and skips invalid ones.

@@ -67,9 +67,8 @@ impl Driver {
                 }
             }
             Request::Peers { answer: to } => {
-                let address = |device| self.peers.address(device).map(ToString::to_string);
                 let waits = |device| self.certified.waits(device);
-                answer(to, Ok(report::peers(self.core.view(), clock::now().mono, address, waits)));
+                answer(to, Ok(report::peers(self.core.view(), clock::now().mono, &self.peers, waits)));
             }
             Request::Schedules { answer } => self.wait_for_schedules(answer),
             Request::Explain { task, answer: to } => {

@@ -60,6 +60,7 @@ pub(crate) struct Parts {
     pub(crate) client: Client,
     pub(crate) events: Events,
     pub(crate) known: Vec<(PeerId, Vec<Multiaddr>)>,
+    pub(crate) versions: BTreeMap<rc_scheduler::DeviceId, String>,
     pub(crate) hosts: Arc<Hosts>,
     /// Whether there are addresses from a ticket, to be deleted once a member has been reached.
     pub(crate) has_seeds: bool,
@@ -186,7 +187,7 @@ impl Driver {
             invitations: parts.invitations,
             registrar: parts.registrar,
             events: parts.events,
-            peers: Peers::new(&parts.known, parts.hosts),
+            peers: Peers::new(&parts.known, parts.versions, parts.hosts),
             nameless: BTreeSet::new(),
             has_seeds: parts.has_seeds,
             disk: Disk::new(parts.writer),

@@ -20,7 +20,7 @@ function facts(peer) {
 // What a card shows of a device. Of the rest, much changes all the time.
 export const shown = (peer) => ({
   id: peer.id, name: peer.distinct_name ?? peer.name, me: peer.me, state: peer.state, blocked: peer.blocked,
-  kind: [peer.platform, peer.arch].filter(Boolean).join(" "), facts: facts(peer), types: peer.task_types,
+  kind: [peer.platform, peer.arch, peer.version && `· rc-node ${peer.version}`].filter(Boolean).join(" "), facts: facts(peer), types: peer.task_types,
   why: peer.blocked.map((by) => peer.blocked_why[by] ?? by).join("; "),
 })
 

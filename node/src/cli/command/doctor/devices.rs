@@ -10,9 +10,6 @@ use rc_scheduler::shell_word;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A device that was heard this long ago is connected.
-const HEARD_MS_MAX: u64 = 2_000;
-
 /// Clocks that differ by less do no harm.
 const CLOCK_SECONDS_MAX: f64 = 60.0;
 /// The fault of a device that has the identity of another one, and its cause.
@@ -111,28 +108,19 @@ fn offline(facts: &Facts) -> Option<Finding> {
     Some(Finding::note("offline", cause, advice))
 }
 
+/// The version of each device, if they differ.
 fn versions(facts: &Facts) -> Option<Finding> {
     let own = facts.status.version.as_str();
-    // A device that is just being lost gives no answer either.
-    let is_heard =
-        |id: &str| facts.others().any(|peer| peer.id == id && peer.heard_ms_ago.is_none_or(|ms| ms < HEARD_MS_MAX));
-    let others = facts.checkup.devices.iter().filter(|device| match &device.version {
-        Some(version) => version != own,
-        None => is_heard(&device.device_id),
-    });
-    let others: Vec<_> = others
-        .map(|device| match &device.version {
-            Some(version) => format!("{} ({version})", device.device),
-            None => format!("{} (gives no answer, so it may be older)", device.device),
-        })
-        .collect();
-    (!others.is_empty()).then(|| {
-        let cause = format!(
-            "this device runs rc-node {own}, and others run another version: {}",
-            names(others.iter().map(String::as_str))
-        );
-        Finding::note("version", cause, "they work together; install the newer version on all of them when you can")
-    })
+    let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for peer in facts.others() {
+        by_version.entry(peer.version.as_deref().unwrap_or("an unknown version")).or_default().push(peer.shown_name());
+    }
+    facts.others().find(|peer| peer.version.as_ref().is_some_and(|version| version != own))?;
+    let others: Vec<_> =
+        by_version.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
+    let cause = format!("this device runs rc-node {own}, and the others run {}", others.join("; "));
+    let advice = "they work together; install the newest version on all of them when you can: `rc-node help upgrading`";
+    Some(Finding::note("version", cause, advice))
 }
 
 fn twins(facts: &Facts) -> impl Iterator<Item = Finding> {

@@ -214,10 +214,9 @@ fn the_device_whose_clock_is_wrong_is_named() {
 
 #[test]
 fn devices_with_other_versions_identities_and_names_are_found() {
-    leads_to("version", false, &["pixel (0.9)", "runs rc-node 1"], |facts| {
-        facts.checkup.devices[0].version = Some("0.9".to_owned());
+    leads_to("version", false, &["0.9 on pixel", "runs rc-node 1"], |facts| {
+        facts.peers[1].version = Some("0.9".to_owned());
     });
-    leads_to("version", false, &["pixel (gives no answer"], |facts| facts.checkup.devices[0].version = None);
     leads_to("identity", true, &["pixel has a duplicate identity", "join again"], |facts| facts.peers[1].twins = true);
     leads_to("name", false, &["2 devices", "\"pi\"", "pi-1 and pi-2", "rc-node name"], |facts| {
         for (peer, distinct) in facts.peers[1..].iter_mut().zip(["pi-1", "pi-2"]) {

@@ -15,12 +15,13 @@ use serde_json::{Map, Value};
 use std::io;
 
 /// The fields shown for each device, as far as they are known.
-const OF_DEVICES: [&str; 20] = [
+const OF_DEVICES: [&str; 21] = [
     "name",
     "state",
     "role",
     "platform",
     "arch",
+    "version",
     "cpu_cores",
     "cpu_usage",
     "memory_available_gb",

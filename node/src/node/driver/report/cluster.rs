@@ -1,14 +1,15 @@
 //! Lists the members as this device sees them.
 
 use super::super::handle::PeerReport;
+use super::super::peers::Peers;
 use crate::observe::states::DeviceState;
 use rc_scheduler::{Blocked, DeviceId, DeviceRecord, Liveness, Mono, PeerView, View};
 
 /// This device first, then the others ordered by id.
-pub(crate) fn peers(
+pub(in crate::node::driver) fn peers(
     view: View<'_>,
     now: Mono,
-    address: impl Fn(DeviceId) -> Option<String>,
+    network: &Peers,
     waits: impl Fn(DeviceId) -> bool,
 ) -> Vec<PeerReport> {
     let is_running = view.running().next().is_some();
@@ -21,6 +22,7 @@ pub(crate) fn peers(
         incarnation: Some(view.incarnation()),
         heard_ms_ago: Some(0),
         address: None,
+        version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         twins: false,
     };
     let other = |peer: PeerView<'_>| PeerReport {
@@ -40,7 +42,8 @@ pub(crate) fn peers(
             Liveness::Offline if peer.rtt.is_none() => None,
             _ => Some(now.since(peer.heard).as_ms()),
         },
-        address: address(peer.device),
+        address: network.address(peer.device).map(ToString::to_string),
+        version: network.version(peer.device).cloned(),
         twins: peer.duplicate_identity,
     };
     let left = |device| view.members().has_left(device);
