@@ -101,7 +101,7 @@ impl Host {
     pub fn shell(&self, line: &str) -> Command {
         let words = self.login();
         let mut shell = Command::new(&words[0]);
-        shell.args(&words[1..]).args(["sh", "-c", line]).env_clear().env("PATH", PATH);
+        shell.args(&words[1..]).args(["sh", "-c", line]).env_clear().env("PATH", PATH).stdin(Stdio::null());
         // The hosts share the battery of the machine, which may be low.
         shell.env("RC_NODE_POLICY", "battery.min=off; charge_only=off; temp.max=off");
         shell
