@@ -15,6 +15,7 @@ mod peers;
 mod sandbox;
 mod shell;
 mod state;
+mod watch;
 mod workers;
 
 use serde_json::json;
@@ -34,6 +35,7 @@ fn main() -> ExitCode {
         "load" => load::run(args),
         "idle" => idle::run(args),
         "map" => map::run(args),
+        "watch" => watch::run(args),
         "state" => state::run(args),
         "blobs" => blobs::run(args),
         "workers" => workers::run(),
@@ -42,7 +44,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose cluster, load, idle, map, state, blobs, workers or sandbox"
+            "unknown benchmark `{what}`; choose cluster, load, idle, map, watch, state, blobs, workers or sandbox"
         )
         .into()),
     };

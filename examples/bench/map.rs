@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// Small files are copied, to see that they arrive and come back.
-const COPY: &str = "cp {} {}.copy";
+pub(crate) const COPY: &str = "cp {} {}.copy";
 const SLOW_FILES: usize = 50;
 const SLOW: &str = "sleep 0.2; cp {} {}.copy";
 const DEVICES: usize = 4;
@@ -72,7 +72,7 @@ async fn bench(files: usize, dir: &Path) -> Result<()> {
 }
 
 /// Runs a program that copies files in a new directory; returns its time and its peak memory in MB.
-fn measure(mut program: Command, dir: &Path, files: usize) -> Result<(Duration, f64)> {
+pub(crate) fn measure(mut program: Command, dir: &Path, files: usize) -> Result<(Duration, f64)> {
     fs::create_dir(dir)?;
     let names: Vec<_> = (0..files).map(|number| format!("{number}.txt")).collect();
     for name in &names {

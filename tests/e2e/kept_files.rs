@@ -10,43 +10,43 @@ use std::process::{Child, Stdio};
 use tempfile::TempDir;
 
 /// A node, and a directory to work in.
-struct Desk {
+pub struct Desk {
     node: Device,
     here: TempDir,
     data: TempDir,
 }
 
 impl Desk {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let [here, data] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
         let mut node = device(&data, "attic", &["--allow", "command", "--max-concurrent-tasks", "4"]);
         node.start();
         Self { node, here, data }
     }
 
-    fn say(&self, script: &str) -> Said {
+    pub fn say(&self, script: &str) -> Said {
         finish(shell(&self.node, self.here.path(), script), b"")
     }
 
     /// Runs a script that must succeed, and returns its output on one line.
-    fn run(&self, script: &str) -> String {
+    pub fn run(&self, script: &str) -> String {
         let said = self.say(script);
         assert_eq!(said.code, 0, "{script}: {said:?}");
         said.out.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
     /// Starts `rc-node` with these arguments; [`Self::log`] has its messages.
-    fn start(&self, args: &str) -> Child {
+    pub fn start(&self, args: &str) -> Child {
         let log = File::create(self.data.path().join("said")).expect("room");
         let mut command = shell(&self.node, self.here.path(), &format!("exec rc-node {args}"));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().expect("it starts")
     }
 
-    fn log(&self) -> String {
+    pub fn log(&self) -> String {
         fs::read_to_string(self.data.path().join("said")).expect("text")
     }
 
-    fn until_said(&self, words: &str, times: usize) {
+    pub fn until_said(&self, words: &str, times: usize) {
         until(words, PATIENCE, || {
             Some(self.log()).filter(|log| log.matches(words).count() >= times).ok_or_else(|| self.log())
         });
@@ -65,7 +65,7 @@ impl Desk {
     }
 }
 
-fn stop(mut child: Child) {
+pub fn stop(mut child: Child) {
     child.kill().expect("it can be killed");
     child.wait().expect("a child");
 }

@@ -60,3 +60,4 @@ mod unchanged_bytes;
 mod urgent;
 #[path = "../rig/wait.rs"]
 mod wait;
+mod watch;

@@ -225,6 +225,7 @@ Exits with the number of files that failed, 101 if more than 100 did, 125 if rc-
     #[command(after_help = "\
 Examples:
   rc-node watch scans -- ocrmypdf {} done/{/}
+  rc-node watch photos --recursive --include '*.jpg' -- convert {} {.}.webp
   rc-node watch inbox --existing -- 'wc -l < {} > counts/{/.}.txt'
 A single quoted argument after -- is run by the shell. Every command may have the replacement strings of `map`, \
 except {#}, and its results come back in the same way.

@@ -11,9 +11,40 @@ pub(super) use unix_files::*;
 pub(super) use windows_files::*;
 
 use std::ffi::{OsStr, OsString};
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
 use std::path::Path;
+use std::time::Duration;
+
+/// The numbers of a file system and of a file in it.
+pub(super) type FileId = (u64, u64);
+
+/// Opens a file, and returns its metadata as the server of a share has it now. NFS and SMB ask the server when a file is
+/// opened; FUSE only does when told to.
+pub(super) fn open_current(path: &Path) -> io::Result<(File, Metadata)> {
+    let file = File::open(path)?;
+    // Android before version 11 kills a program that calls `statx`.
+    #[cfg(target_os = "linux")]
+    if std::env::var_os("ANDROID_ROOT").is_none() {
+        use rustix::fs::{AtFlags, StatxFlags, statx};
+        // Only its effect on the kernel's cache matters, and old kernels lack the call.
+        let _ = statx(&file, "", AtFlags::EMPTY_PATH | AtFlags::STATX_FORCE_SYNC, StatxFlags::BASIC_STATS);
+    }
+    let about = file.metadata()?;
+    Ok((file, about))
+}
+
+/// The CPU time that this thread has used.
+#[cfg(unix)]
+pub(super) fn thread_cpu_time() -> Option<Duration> {
+    rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().ok()
+}
+
+/// The standard library does not tell.
+#[cfg(windows)]
+pub(super) const fn thread_cpu_time() -> Option<Duration> {
+    None
+}
 
 /// Standard input as a file of its own.
 #[cfg(unix)]

@@ -53,10 +53,19 @@ pub(in crate::cli) struct WatchArgs {
     /// Also process the files that were there when `watch` started for the first time, and those that were done with another --in or --env
     #[arg(long)]
     pub(in crate::cli) existing: bool,
+    /// Watch its subdirectories, too
+    #[arg(short, long)]
+    pub(in crate::cli) recursive: bool,
+    /// Take only files that match, e.g. '*.jpg' or '*.{jpg,png}'; a pattern with / is a path from DIR; may be repeated
+    #[arg(long, value_name = "GLOB")]
+    pub(in crate::cli) include: Vec<String>,
+    /// Leave out files and subdirectories that match, e.g. '*.part'; may be repeated
+    #[arg(long, value_name = "GLOB")]
+    pub(in crate::cli) exclude: Vec<String>,
     /// A file is complete when it has not changed for this long
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration)]
     pub(in crate::cli) quiet: Duration,
-    /// Work on at most N files at once [default: 16]
+    /// Work on at most N files at once [default: two for each task slot of the devices, at least 16]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     pub(in crate::cli) jobs: Option<u16>,
     #[command(flatten)]

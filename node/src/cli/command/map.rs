@@ -6,6 +6,7 @@ mod job;
 mod journal;
 mod layout;
 mod names;
+mod presence;
 mod report;
 mod resume;
 mod template;

@@ -56,3 +56,8 @@ pub(in crate::cli) fn has_other_names(file: &Metadata) -> bool {
 pub(in crate::cli) fn changed_at(file: &Metadata) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::new(file.ctime().unsigned_abs(), file.ctime_nsec().try_into().unwrap_or(0))
 }
+
+/// Tells a file from all others, on systems that can.
+pub(in crate::cli) fn file_id(file: &Metadata) -> Option<super::FileId> {
+    Some((file.dev(), file.ino()))
+}

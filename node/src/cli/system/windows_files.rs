@@ -42,3 +42,8 @@ pub(in crate::cli) const fn has_other_names(_: &Metadata) -> bool {
 pub(in crate::cli) fn changed_at(file: &Metadata) -> SystemTime {
     file.modified().unwrap_or(SystemTime::UNIX_EPOCH)
 }
+
+/// The standard library does not tell.
+pub(in crate::cli) const fn file_id(_: &Metadata) -> Option<super::FileId> {
+    None
+}

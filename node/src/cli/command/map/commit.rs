@@ -75,6 +75,10 @@ pub(super) struct Commit<'a> {
     entry: Entry,
 }
 
+fn is_below_any(path: &Path, dirs: &[&Path]) -> bool {
+    dirs.iter().any(|dir| path.starts_with(dir))
+}
+
 impl Work {
     pub(super) fn snapshot(&self, path: &Path) -> FileSnapshot {
         let stamp = Digest::stamp_at(path);
@@ -158,8 +162,8 @@ impl<'a> Commit<'a> {
         false
     }
 
-    /// Fetches the results that are wanted and differ from what was sent.
-    pub(super) async fn fetch(&mut self, left: &OutputFiles) -> Result<Vec<Arrival>, CliError> {
+    /// Fetches the results that are wanted and differ from what was sent. Fails if one is for a directory that is `away`.
+    pub(super) async fn fetch(&mut self, left: &OutputFiles, away: &[&Path]) -> Result<Vec<Arrival>, CliError> {
         let work = self.work;
         let mut router = |name: &Path, blob: Option<&str>| {
             let path = self.layout.back(name).ok_or_else(|| not_requested(name))?;
@@ -173,6 +177,9 @@ impl<'a> Commit<'a> {
             };
             Ok(match is_same && !is_replaced && given.is_some_and(GivenFile::is_in_place) {
                 _ if is_unchanged || !self.wants(&path) => Destination::Nowhere,
+                _ if is_below_any(&path, away) => {
+                    return Err(CliError::file("write", path.display(), &std::io::ErrorKind::NotFound.into()));
+                }
                 true => Destination::Known(path),
                 false => Destination::At(path),
             })
@@ -184,6 +191,15 @@ impl<'a> Commit<'a> {
         let appends = |path: &Path| self.given_at(path).is_some_and(|given| given.named.access == Access::Appends);
         arrivals.sort_by_key(|arrival| (arrival.path == self.layout.file(), appends(&arrival.path)));
         Ok(arrivals)
+    }
+
+    /// Whether writing the results would change something in one of these directories.
+    pub(super) fn touches(&self, dirs: &[&Path], arrivals: &[Arrival], left: &OutputFiles) -> bool {
+        let removed =
+            left.details.iter().flat_map(|details| &details.removed).filter_map(|name| device_path(name).ok());
+        let made = left.directories().into_iter().flatten().map(|(name, _)| name);
+        let others = removed.chain(made).filter_map(|name| self.layout.back(&name));
+        others.chain(arrivals.iter().map(|arrival| arrival.path.clone())).any(|path| is_below_any(&path, dirs))
     }
 
     fn decide(&self, arrival: &Arrival) -> Decision<'a> {

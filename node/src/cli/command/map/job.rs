@@ -3,6 +3,7 @@
 use super::commit::{Commit, Committed, GivenFile};
 use super::journal::{Digest, Entry, FileState};
 use super::layout::{Layout, NamedFile};
+use super::presence::DirectoryMarks;
 use super::template::Access;
 use super::turns::Turn;
 use super::work::Work;
@@ -17,13 +18,13 @@ use crate::cli::files::{OutputFiles, SentFile};
 use crate::cli::notices::{Notice, NoticeKind};
 use crate::cli::output::plain;
 use crate::cli::progress::Progress;
-use crate::cli::system::{has_other_names, path_bytes};
+use crate::cli::system::{has_other_names, open_current, path_bytes};
 use crate::cli::watch::end_of;
 use crate::client::{Client, TransferError};
 use rc_scheduler::Status;
 use std::collections::HashSet;
 use std::ffi::OsStr;
-use std::fs::{self, File, Metadata};
+use std::fs::{self, Metadata};
 use std::io::{self, Seek};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -66,6 +67,8 @@ pub(super) struct Finished {
     pub(super) notices: Vec<Notice>,
     /// The entry for the journal once the output is printed.
     pub(super) when_printed: Option<Entry>,
+    /// Its results wait with its task, because their directory is away.
+    pub(super) is_postponed: bool,
 }
 
 impl Finished {
@@ -106,6 +109,7 @@ struct Job<'a> {
     /// The file as it was typed.
     name: String,
     layout: Layout,
+    marks: DirectoryMarks,
     turn: Turn<'a>,
     given: Vec<GivenFile>,
     /// The blobs that it still uses.
@@ -125,7 +129,8 @@ impl Work {
         let ordered = layout.named.iter().filter(|named| named.access != Access::Appends);
         let turn = self.turns.enter(number, ordered.map(|named| named.path.clone()).collect());
         let (name, given, notices) = (typed.to_string_lossy().into_owned(), Vec::new(), Vec::new());
-        let mut job = Job { work: self, client, number, name, layout, turn, given, held: Vec::new(), notices };
+        let marks = if command.watches { DirectoryMarks::new(&layout) } else { DirectoryMarks::default() };
+        let mut job = Job { work: self, client, number, name, layout, marks, turn, given, held: Vec::new(), notices };
         job.note_differences(typed);
         let mut again = 0;
         let mut finished = loop {
@@ -199,9 +204,7 @@ impl Job<'_> {
         let mut given = GivenFile { named, before, sent: None };
         let is_full = self.given.iter().filter(|given| given.sent.is_some()).count() >= SINGLE_FILES_MAX;
         // Opening a pipe would wait for its writer.
-        let open = || {
-            regular_file(&source).and_then(|about| Ok((File::open(&source).map_err(|error| reason(&error))?, about)))
-        };
+        let open = || regular_file(&source).and_then(|_| open_current(&source).map_err(|error| reason(&error)));
         let shown = self.layout.shown(&source);
         let unread =
             |why: String| if self.given.is_empty() { why } else { format!("cannot read {}: {why}", shown.display()) };
@@ -260,8 +263,8 @@ impl Job<'_> {
             Err(error) => return failed(error.in_one_line()),
         };
         let (work, watches) = (self.work, self.work.command.watches);
-        // If this device fails, so does `map`: more copies of a task that only it waits for would help nobody.
-        let query = SubmitQuery { disks: (!watches).then_some(1), wait: None };
+        // If this device fails, so does this program: waiting for more copies of the task would help nobody.
+        let query = SubmitQuery { disks: Some(1), wait: None };
         let task = self.client.call(SUBMIT.call().query(&query).body(body)).await?.task_id;
         work.tasks.borrow_mut().insert(self.number, task.clone());
         let ended = loop {
@@ -296,7 +299,8 @@ impl Job<'_> {
         let left = OutputFiles::of(view.result.as_deref());
         self.notices.extend(left.older_device(view.device.as_deref()));
         let mut commit = Commit::new(work, (self.number, &self.name), &self.layout, &self.given, failure.is_none());
-        let fetched = commit.fetch(&left).await;
+        let away = self.marks.away();
+        let fetched = commit.fetch(&left, &away).await;
         if let Some(error) =
             fetched.as_ref().err().filter(|error| matches!(error.exit, Exit::NotFound | Exit::NoDaemon))
         {
@@ -306,8 +310,10 @@ impl Job<'_> {
         for blob in left.blobs() {
             work.uploads.release(self.client, blob).await;
         }
+        let postponed = || Ok(RunEnd::Finished(Box::new(Finished { is_postponed: true, ..Finished::default() })));
         let arrivals = match fetched {
             Ok(arrivals) => arrivals,
+            Err(_) if !self.marks.away().is_empty() || !away.is_empty() => return postponed(),
             Err(error) => {
                 return Ok(RunEnd::Finished(Box::new(Finished {
                     task,
@@ -318,6 +324,9 @@ impl Job<'_> {
         };
         let written: HashSet<_> = arrivals.iter().map(|arrival| arrival.path.as_path()).collect();
         self.turn.wait_for(|path| written.contains(path)).await;
+        if commit.touches(&self.marks.away(), &arrivals, &left) {
+            return postponed();
+        }
         let has_output = output.as_ref().is_some_and(|output| output.bytes() > 0) && !work.command.watches;
         // Nothing is awaited from here on, so no signal and no other file comes between results, journal and notices.
         let notices = match commit.write(arrivals, &left, has_output.then(|| task.clone()))? {
@@ -337,7 +346,7 @@ impl Job<'_> {
         let failure = failure.or(missing.map(|missing| Failure::new(missing.in_one_line())));
         let printed = Entry::new(self.layout.file(), None, FileState::Printed);
         let when_printed = (has_output && failure.is_none()).then_some(printed);
-        Ok(RunEnd::Finished(Box::new(Finished { task, output, failure, notices, when_printed })))
+        Ok(RunEnd::Finished(Box::new(Finished { task, output, failure, notices, when_printed, is_postponed: false })))
     }
 }
 

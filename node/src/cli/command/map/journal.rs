@@ -87,6 +87,10 @@ pub(super) struct Journal {
     is_anew: bool,
 }
 
+fn is_in_subdirectory(file: &Path) -> bool {
+    file.parent().is_some_and(|dir| !dir.as_os_str().is_empty())
+}
+
 impl Journal {
     fn at(dir: &Path, words: &[Vec<u8>], here: &Path, settings: BTreeMap<String, Digest>) -> Result<Self, CliError> {
         fs::create_dir_all(dir).map_err(|error| CliError::file("create", dir.display(), &error))?;
@@ -118,27 +122,36 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Opens the journal of `watch` in `dir`, which has no links. At the first start, `found` lists the files there by
-    /// their names as typed and their paths: they are not new.
+    /// Opens the journal of `watch` in a directory, given as typed and without links. At the first start, `found` lists
+    /// the files there by their paths from it, with their stamps: they are not new.
     pub(super) fn of_watch(
         data_dir: &Path,
-        (words, dir): (&[Vec<u8>], &Path),
+        words: &[Vec<u8>],
+        (typed, dir): (&Path, &Path),
         here: &Path,
         settings: BTreeMap<String, Digest>,
-        found: impl Iterator<Item = (PathBuf, PathBuf, Metadata)>,
+        found: impl FnOnce() -> Vec<(PathBuf, Digest)>,
     ) -> Result<Self, CliError> {
         let own = [words, &[dir.as_os_str().as_encoded_bytes().to_vec()]].concat();
         let mut journal = Self::at(&data_dir.join("watch"), &own, here, settings)?;
-        if !journal.path.exists() {
+        let is_first = !journal.path.exists();
+        if is_first {
             // Older versions keep it with those of `map`.
             let mut older = Self::at(&data_dir.join("map"), words, here, BTreeMap::new())?;
             older.load(false)?;
             let continues = older.path.exists() && older.files.is_empty();
             let mut lines = Vec::new();
-            for (typed, path, about) in found {
-                if !continues || older.was_done_by_older(typed.as_os_str(), &about) {
+            let was_done = |file: &Path| {
+                dir.join(file)
+                    .metadata()
+                    .is_ok_and(|about| older.was_done_by_older(typed.join(file).as_os_str(), &about))
+            };
+            for (file, stamp) in found().into_iter().filter(|(file, _)| !is_in_subdirectory(file)) {
+                if !continues || was_done(&file) {
                     let state = if continues { FileState::Done } else { FileState::Found };
-                    lines.extend(Entry::new(&path, Some(Digest::stamp(&about)), state).line());
+                    let entry = Entry::of_real_path(&dir.join(file), Some(stamp), state);
+                    lines.append(&mut entry.line());
+                    journal.note_file(entry, Verdict::DONE);
                 }
             }
             // With only some of them, the others would be new.
@@ -149,8 +162,26 @@ impl Journal {
             let why = "both would write the results of each file";
             return Err(CliError::new(Exit::Usage, "this command watches this directory already", why, ""));
         }
-        journal.load(false)?;
+        if !is_first {
+            journal.load(false)?;
+        }
         Ok(journal)
+    }
+
+    /// At the first start with `--recursive`, notes that the files in the subdirectories of `dir` are not new. An entry
+    /// for `dir` itself says that this has happened.
+    pub(super) fn note_subdirectories(
+        &mut self,
+        dir: &Path,
+        found: impl FnOnce() -> Vec<(PathBuf, Digest)>,
+    ) -> Result<(), CliError> {
+        if self.known(Digest::of_real_path(dir), None).is_some() {
+            return Ok(());
+        }
+        for (file, stamp) in found().into_iter().filter(|(file, _)| is_in_subdirectory(file)) {
+            self.add(Entry::of_real_path(&dir.join(file), Some(stamp), FileState::Found), 0)?;
+        }
+        self.add(Entry::of_real_path(dir, None, FileState::Found), 0)
     }
 
     fn unwritten(&self) -> impl Fn(io::Error) -> CliError + use<> {

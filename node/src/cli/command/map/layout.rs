@@ -41,7 +41,7 @@ pub(super) struct Layout {
     /// The file itself comes first.
     pub(super) named: Vec<NamedFile>,
     /// Existing directories that the command names, those of named files, and the current one.
-    dirs: BTreeSet<PathBuf>,
+    pub(super) dirs: BTreeSet<PathBuf>,
     /// The directories whose files the command may look at.
     listed: Vec<PathBuf>,
     /// Paths in the command that lead to another place on the device than here.

@@ -119,7 +119,7 @@ impl Report {
         name: &str,
         finished: Finished,
     ) -> Result<Vec<Entry>, CliError> {
-        let Finished { task, output, failure, notices, when_printed: done } = finished;
+        let Finished { task, output, failure, notices, when_printed: done, .. } = finished;
         notices.into_iter().for_each(|notice| self.notice(notice));
         match failure {
             None => self.completed += 1,

@@ -2,7 +2,6 @@
 
 use crate::base::file_details::BytePath;
 use crate::cli::system::path_bytes;
-use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -17,7 +16,7 @@ pub(crate) struct Digest([u8; 16]);
 
 impl From<Digest> for String {
     fn from(digest: Digest) -> Self {
-        HEXLOWER.encode(&digest.0)
+        format!("{:032x}", u128::from_be_bytes(digest.0))
     }
 }
 
@@ -31,12 +30,12 @@ impl TryFrom<String> for Digest {
 
 impl Digest {
     pub(crate) fn of(bytes: &[u8]) -> Self {
-        let hash = blake3::hash(bytes);
-        Self(std::array::from_fn(|at| hash.as_bytes()[at]))
+        Self(blake3::hash(bytes).as_bytes().first_chunk().copied().unwrap_or_default())
     }
 
     pub(super) fn of_hex(text: &[u8]) -> Option<Self> {
-        HEXLOWER.decode(text).ok()?.try_into().ok().map(Self)
+        let text = str::from_utf8(text).ok().filter(|text| text.len() == 32)?;
+        Some(Self(u128::from_str_radix(text, 16).ok()?.to_be_bytes()))
     }
 
     /// The same for all ways to a file's directory.
@@ -156,11 +155,18 @@ impl Entry {
         Self { file: Digest::of_path(path), stamp, state, ..Self::default() }
     }
 
+    /// As [`Self::new`], if no link leads to the file's directory.
+    pub(super) fn of_real_path(path: &Path, stamp: Option<Digest>, state: FileState) -> Self {
+        Self { file: Digest::of_real_path(path), stamp, state, ..Self::default() }
+    }
+
     pub(super) fn of_line(line: &[u8]) -> Option<Self> {
         serde_json::from_slice(line).ok()
     }
 
     pub(super) fn line(&self) -> Vec<u8> {
-        format!("{}\n", serde_json::json!(self)).into_bytes()
+        let mut line = serde_json::to_vec(self).expect("all keys of an entry are text");
+        line.push(b'\n');
+        line
     }
 }

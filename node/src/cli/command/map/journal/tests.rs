@@ -27,8 +27,9 @@ impl Dir {
     }
 
     fn watch(&self, names: &[&str]) -> Result<Journal, CliError> {
-        let found = names.iter().map(|name| (name.into(), self.path(name), self.path(name).metadata().unwrap()));
-        Journal::of_watch(self.0.path(), (&[b"wc".to_vec()], self.0.path()), self.0.path(), BTreeMap::new(), found)
+        let found = || names.iter().map(|name| (name.into(), Digest::stamp_at(&self.path(name)).unwrap())).collect();
+        let dir = self.0.path();
+        Journal::of_watch(dir, &[b"wc".to_vec()], (Path::new(""), dir), dir, BTreeMap::new(), found)
     }
 }
 
@@ -91,4 +92,14 @@ fn watch_forgets_nothing_however_long_it_has_rested() {
     let is_new =
         |name: &str| watch.known(Digest::of_path(&dir.path(name)), Digest::stamp_at(&dir.path(name))).is_none();
     assert_eq!(["old", "new"].map(is_new), [false, true]);
+}
+
+#[test]
+fn digests_are_written_as_in_the_journals_of_earlier_versions() {
+    // Some of these begin with a zero.
+    for bytes in &Vec::from_iter((0..100).map(|byte| [byte])) {
+        let text = &blake3::hash(bytes).to_hex()[..32];
+        assert_eq!(String::from(Digest::of(bytes)), text);
+        assert_eq!(Digest::of_hex(text.as_bytes()), Some(Digest::of(bytes)));
+    }
 }

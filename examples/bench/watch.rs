@@ -1,0 +1,92 @@
+//! Measures `rc-node watch`: a backlog beside `map` with the same files, and its cost when nothing happens. Fails if the
+//! backlog takes twice as long as `map`, or if waiting takes 1 % of a core.
+//!
+//! `watch [--quick] [--dir DIR]`: a backlog of 3,000 files and 100,000 idle ones; with `--quick`, 300 and 20,000.
+
+use super::cost::{Cost, rss_peak_mb};
+use super::map::{COPY, measure};
+use super::nodes::{Cluster, rc_node};
+use super::{Args, Result, figure};
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
+
+const SLOWDOWN_MAX: f64 = 2.0;
+const IDLE_PERCENT_MAX: f64 = 1.0;
+const IDLE_TIME: Duration = Duration::from_secs(10);
+const PATIENCE: Duration = Duration::from_secs(600);
+
+pub(crate) fn run(mut args: Args) -> Result<()> {
+    let (mut backlog, mut idle, mut dir) = (3_000, 100_000, std::env::temp_dir());
+    while let Some(arg) = args.next() {
+        match arg.as_str() {
+            "--quick" => (backlog, idle) = (300, 20_000),
+            "--dir" => dir = args.next().ok_or("--dir DIR")?.into(),
+            other => return Err(format!("{other}: unknown; --quick, --dir DIR").into()),
+        }
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(bench(backlog, idle, &dir))
+}
+
+async fn bench(backlog: usize, idle: usize, dir: &Path) -> Result<()> {
+    let mut cluster = Cluster::new(dir, "watch")?;
+    cluster.flags = ["--allow", "command"].map(str::to_owned).into();
+    cluster.start_first().await?;
+    let mut map = rc_node(&cluster.data_dir(0))?;
+    map.args(["map", COPY]);
+    let (by_map, _) = measure(map, &cluster.dir.join("map"), backlog)?;
+    let (_, by_watch) = Watcher::until(&cluster, backlog, &["--existing", "--quiet", "0s"], (" done\n", backlog))?;
+    figure("map_ms_per_file", by_map.as_secs_f64() * 1e3 / backlog as f64);
+    figure("watch_ms_per_file", by_watch.as_secs_f64() * 1e3 / backlog as f64);
+
+    let (watcher, start) = Watcher::until(&cluster, idle, &[], ("waiting for new files", 1))?;
+    let before = Cost::of(&[watcher.0.id()])?.cpu_s;
+    std::thread::sleep(IDLE_TIME);
+    let percent = (Cost::of(&[watcher.0.id()])?.cpu_s - before) / IDLE_TIME.as_secs_f64() * 100.0;
+    figure("idle_files", idle as f64);
+    figure("first_start_s", start.as_secs_f64());
+    figure("idle_cpu_percent_of_a_core", percent);
+    figure("idle_rss_peak_mb", rss_peak_mb(watcher.0.id())?);
+    if by_watch > by_map.mul_f64(SLOWDOWN_MAX) || percent >= IDLE_PERCENT_MAX {
+        return Err("watch is far slower than map, or busy while nothing happens".into());
+    }
+    Ok(())
+}
+
+/// A running `watch`, which ends when this is dropped.
+struct Watcher(Child);
+
+impl Watcher {
+    /// Starts `watch` in a new directory of so many files, and waits until it has said some words so many times.
+    fn until(
+        cluster: &Cluster,
+        files: usize,
+        flags: &[&str],
+        (words, times): (&str, usize),
+    ) -> Result<(Self, Duration)> {
+        let dir = cluster.dir.join(files.to_string());
+        let log = dir.with_extension("log");
+        fs::create_dir(&dir)?;
+        (0..files).try_for_each(|number| fs::write(dir.join(format!("{number}.txt")), number.to_string()))?;
+        let mut program = rc_node(&cluster.data_dir(0))?;
+        program.args(["watch", "."]).args(flags).args(["--", COPY]).current_dir(dir);
+        let begun = Instant::now();
+        let mut watcher = Self(program.stdout(Stdio::null()).stderr(File::create(&log)?).spawn()?);
+        while fs::read_to_string(&log)?.matches(words).count() < times {
+            if watcher.0.try_wait()?.is_some() || begun.elapsed() > PATIENCE {
+                return Err(format!("watch has not said {words:?}: {}", fs::read_to_string(&log)?).into());
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        Ok((watcher, begun.elapsed()))
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        // It may have ended by itself.
+        drop(self.0.kill().and_then(|()| self.0.wait()));
+    }
+}

@@ -1,0 +1,84 @@
+//! `watch` with subdirectories and patterns, with a directory that goes away, and on a share.
+
+use crate::kept_files::{Desk, stop};
+use crate::trio::PATIENCE;
+use crate::wait::until;
+
+/// The names of all tasks, which are those of their files.
+fn taken(desk: &Desk) -> String {
+    desk.run(r#"rc-node ps -o jsonl | grep -o '"name":"[^"]*"' | cut -d '"' -f 4 | sort"#)
+}
+
+#[test]
+fn subdirectories_and_patterns_take_only_new_files_and_no_results() {
+    let desk = Desk::new();
+    desk.run("mkdir -p in/a in/tmp; touch in/old.jpg in/old.txt in/a/old.jpg");
+    let watch = |flags: &str| {
+        let child = desk.start(&format!("watch in --quiet 0s {flags} -- cp {{}} {{.}}.copy.jpg"));
+        desk.until_said("waiting for new files", 1);
+        child
+    };
+    let watching = watch("--include '*.jpg'");
+    desk.run("touch in/a/early.jpg in/new.txt in/one.jpg");
+    desk.until_said("in/one.jpg done", 1);
+    stop(watching);
+
+    let watching = watch("--recursive --exclude tmp --exclude 'new.*'");
+    desk.run(
+        "mkdir -p .b/c in/.hidden; touch .b/c/two.jpg in/.hidden/x.jpg in/tmp/x.jpg; mv .b in/b; ln -s .. in/a/up",
+    );
+    desk.until_said("in/b/c/two.jpg done", 1);
+    stop(watching);
+
+    desk.run("touch in/a/three.jpg");
+    let watching = watch("--recursive --exclude tmp --include '*.jpg'");
+    desk.until_said("in/a/three.jpg done", 1);
+    desk.run("touch in/z.jpg");
+    desk.until_said("in/z.jpg done", 1);
+    stop(watching);
+    assert!(desk.log().contains("skipping 2 of the files: they are left out"), "{}", desk.log());
+    assert_eq!(taken(&desk), "in/a/three.jpg in/b/c/two.jpg in/one.jpg in/z.jpg");
+}
+
+#[test]
+fn a_directory_that_is_away_costs_no_file_and_repeats_none() {
+    let desk = Desk::new();
+    desk.run("mkdir in; touch in/old");
+    let watching = desk.start("watch in --quiet 0s -- 'echo {} >> all; cp {} {}.copy'");
+    desk.until_said("waiting for new files", 1);
+    // The second one looks like a mount point.
+    for (round, instead) in [(1, "true"), (2, "mkdir in")] {
+        desk.run(&format!("rc-node policy pause; touch in/a{round}"));
+        until("it is submitted", PATIENCE, || {
+            Some(taken(&desk)).filter(|all| all.contains(&format!("a{round}"))).ok_or_else(|| desk.log())
+        });
+        desk.run(&format!("mv in away; {instead}; touch away/b{round}; rc-node policy resume"));
+        desk.until_said("its directory is away", round);
+        desk.until_said("cannot read in: no such file or directory; waiting", 1);
+        desk.run("test ! -e in || rmdir in; mv away in");
+        desk.until_said(" done", 2 * round);
+    }
+    stop(watching);
+    assert_eq!(desk.run("sort all; ls in"), "in/a1 in/a2 in/b1 in/b2 a1 a1.copy a2 a2.copy b1 b1.copy b2 b2.copy old");
+    assert_eq!(taken(&desk), "in/a1 in/a2 in/b1 in/b2");
+}
+
+/// `bindfs` plays the share: what is written to `server` causes no notification in `in`, and `stat` is cached there.
+#[test]
+fn a_growing_file_on_a_share_is_taken_once() {
+    let desk = Desk::new();
+    let mount = "bindfs -o attr_timeout=8,entry_timeout=8 server in";
+    if desk.say(&format!("mkdir server in; unshare --mount sh -ec '{mount}; umount in'")).code != 0 {
+        assert!(std::env::var_os("CI").is_none(), "CI needs bindfs and root");
+        eprintln!("SKIPPED: this needs bindfs and root");
+        return;
+    }
+    let script = format!(
+        r#"{mount}; rc-node watch in --quiet 3s -- "wc -c < {{}} >> sizes" 2> log & trap "kill $!; umount -l in" EXIT
+        said() {{ timeout 100 sh -c "until grep -q \"$1\" log; do sleep 0.1; done"; }}
+        said waiting; for n in $(seq 70); do echo >> server/film; sleep 0.1; done; said "film done"
+        umount -l in; touch server/late; {mount}; said "late done""#
+    );
+    desk.run(&format!("unshare --mount sh -ec '{script}'"));
+    assert_eq!(desk.run("cat sizes"), "70 0");
+}
