@@ -43,7 +43,7 @@ use crate::observe::trace::Trace;
 use crate::running::executor::{Executor, ExecutorLimits};
 use crate::running::live::Live;
 use driver::{
-    Driver, Handle, Hosts, Internet, Latest, Owner, Parts, SampleSignal, Watch, first_capacity, read_needs,
+    Driver, Handle, Hosts, Internet, Latest, Owner, Parts, Published, SampleSignal, Watch, first_capacity, read_needs,
     watch_capacity,
 };
 use rc_p2p::{Client, Events, Multiaddr, StartError};
@@ -109,7 +109,8 @@ impl Node {
         #[cfg(not(unix))]
         let (command, scripts, enforces) = (None, Vec::new(), std::collections::BTreeSet::new());
         let name = DeviceName::new(config.name.clone(), &config.data_dir, config.name_from.take());
-        let types = types::registry(&config, name.clone(), &latest, &hosts, command, scripts)?;
+        let published = Published::default();
+        let types = types::registry(&config, name.clone(), (&latest, &published), &hosts, command, scripts)?;
         let owner = Owner {
             name: config.name.clone(),
             role: config.role,
@@ -131,6 +132,7 @@ impl Node {
             None => Controller::off(clock::moment()),
         };
         let capacity = first_capacity(&mut controller, &owner, &sampler);
+        published.set(&capacity);
 
         let mut seed = [0; 32];
         getrandom::fill(&mut seed).map_err(|error| NodeError::Randomness(error.to_string()))?;
@@ -217,6 +219,7 @@ impl Node {
             blobs,
             live,
             capacity,
+            published,
             alone,
             capacity_events,
             signal,

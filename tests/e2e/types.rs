@@ -15,7 +15,7 @@ pub fn repository() -> PathBuf {
 }
 
 /// Starts a server on loopback that answers every request with `hello`, and returns its port.
-fn server() -> u16 {
+pub fn server() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = listener.local_addr().expect("an address").port();
     std::thread::spawn(move || {
@@ -107,6 +107,19 @@ fn each_row_of_the_manuals_table_does_what_it_says() {
             assert_eq!(value[key], expected, "{line}");
         }
     }
+}
+
+#[test]
+fn system_info_agrees_with_peers() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let flags = ["--sensor", "gps", "--tag", "fast", "--role", "storage", "--allow", "command", "--bandwidth", "7"];
+    let mut node = device(&dir, "attic", &flags);
+    node.start();
+    let (told, peers) = (node.say(&["submit", "system_info", "--wait"]).json(), node.json(&["peers"]));
+    for field in ["name", "role", "tags", "sensors", "task_types", "permissions", "enforces", "max_concurrent_tasks"] {
+        assert!(!told[field].is_null() && told[field] == peers[0][field], "{field}: {told:#} {peers:#}");
+    }
+    assert_eq!((&told["tags"], &told["bandwidth_kbps"]), (&json!(["fast"]), &json!(7_000)));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use super::allowed::PERMISSIONS;
 use super::config::NodeConfig;
 use super::error::NodeError;
 use crate::device::name::DeviceName;
-use crate::node::driver::{Hosts, Latest};
+use crate::node::driver::{Hosts, Latest, Published};
 use crate::running::handlers::echo::Echo;
 use crate::running::handlers::sleep::Sleep;
 use crate::running::handlers::system_info::SystemInfo;
@@ -32,17 +32,18 @@ type Command = Echo;
 pub(super) fn registry(
     config: &NodeConfig,
     name: DeviceName,
-    latest: &Latest,
+    (latest, published): (&Latest, &Published),
     hosts: &Arc<Hosts>,
     command: Option<Command>,
     scripts: Vec<Arc<dyn TaskHandler>>,
 ) -> Result<Types, NodeError> {
-    let latest = Arc::clone(latest);
+    let (latest, published) = (Arc::clone(latest), published.clone());
     let source = move || {
         let now = latest.read().unwrap_or_else(PoisonError::into_inner);
         // Uses the configured name of the device, not the host name.
         let mut value = serde_json::to_value(&*now).unwrap_or_default();
         value["name"] = name.to_string().into();
+        published.settings().into_iter().for_each(|(field, setting)| value[field] = setting);
         value
     };
     let mut handlers: Vec<Arc<dyn TaskHandler>> =

@@ -3,8 +3,9 @@
 
 use crate::device::capabilities::{Capabilities, NO_GPU};
 use rc_scheduler::{Capacity, Role, WhyNot};
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 
 /// The owner's settings for the device.
 #[derive(Clone, Debug)]
@@ -29,6 +30,31 @@ pub(crate) struct Owner {
 
 /// The last sample, for the `system_info` task.
 pub(crate) type Latest = Arc<RwLock<Capabilities>>;
+
+/// The record that this device has published last, for the `system_info` task.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Published(Arc<RwLock<Capacity>>);
+
+impl Published {
+    pub(crate) fn set(&self, capacity: &Capacity) {
+        self.0.write().unwrap_or_else(PoisonError::into_inner).clone_from(capacity);
+    }
+
+    /// The fields that depend on the owner's settings, and not on measurements alone.
+    pub(crate) fn settings(&self) -> [(&'static str, Value); 8] {
+        let capacity = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        [
+            ("role", json!(capacity.role.map(Role::word))),
+            ("tags", json!(capacity.tags)),
+            ("sensors", json!(capacity.sensors)),
+            ("bandwidth_kbps", json!(capacity.bandwidth_kbps)),
+            ("max_concurrent_tasks", json!(capacity.max_concurrent_tasks)),
+            ("task_types", json!(capacity.task_types)),
+            ("permissions", json!(capacity.permissions)),
+            ("enforces", json!(capacity.enforces)),
+        ]
+    }
+}
 
 impl Owner {
     /// Combines the measurements with the owner's settings.

@@ -62,6 +62,7 @@ impl Driver {
         if !self.core.view().is_storage_healthy() {
             capacity.blocked.insert(Blocked::Storage);
         }
+        self.published.set(&capacity);
         self.capacity = capacity.clone();
         self.feed(Input::Capacity(Box::new(capacity)));
     }

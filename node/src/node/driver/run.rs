@@ -1,6 +1,7 @@
 //! The main loop: waits for events, feeds them to the scheduler one by one, and carries out all effects after each.
 
 use super::alarm::Alarm;
+use super::capacity::Published;
 use super::certified::Saved;
 use super::disk::Disk;
 use super::handle::Handle;
@@ -72,6 +73,7 @@ pub(crate) struct Parts {
     pub(crate) blobs: Blobs,
     pub(crate) live: Live,
     pub(crate) capacity: Capacity,
+    pub(crate) published: Published,
     /// Task types that are offered only while this device is the only member.
     pub(crate) alone: BTreeSet<String>,
     pub(crate) capacity_events: mpsc::Receiver<CapacityUpdate>,
@@ -110,6 +112,7 @@ pub(crate) struct Driver {
     pub(super) live: Live,
     large_events: mpsc::UnboundedReceiver<LargeEvent>,
     pub(super) capacity: Capacity,
+    pub(super) published: Published,
     pub(super) alone: BTreeSet<String>,
     /// Types from `alone` that have been withdrawn.
     pub(super) withdrawn: BTreeSet<String>,
@@ -198,6 +201,7 @@ impl Driver {
             live: parts.live,
             large_events,
             capacity: parts.capacity,
+            published: parts.published,
             alone: parts.alone,
             withdrawn: BTreeSet::new(),
             capacity_events: parts.capacity_events,
