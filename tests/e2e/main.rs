@@ -32,6 +32,7 @@ mod identity;
 mod input;
 mod invitation;
 mod kept_files;
+mod limits;
 mod logs;
 mod long_output;
 mod map;

@@ -262,7 +262,7 @@ impl TaskRequest {
         };
         let extra = encode(&extra)?;
         let mut requirements = self.requirements.resolve(device)?;
-        requirements.enforced = enforced(&task_type, &extra);
+        requirements.enforced = enforced(&task_type, &extra)?;
         let side_effects = !self.idempotent && built_in(&task_type).is_none_or(|known| known.side_effects);
         if self.speculative {
             check_speculative(&task_type, side_effects, requirements.exclusive)?;

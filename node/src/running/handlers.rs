@@ -99,6 +99,7 @@ pub(crate) const BUILT_IN: &[Descriptor] = &[
         check: if_built!(all(unix, feature = "files"), files::check_payload),
         texts: &["path", "content", "destination"],
         names: Names::Files,
+        refuses: &[ask::MEMORY, ask::CPU],
         ..Descriptor::on_request("file_operation")
     },
     Descriptor {
@@ -108,6 +109,7 @@ pub(crate) const BUILT_IN: &[Descriptor] = &[
         text_lists: &["headers", "data"],
         example: Some(("url", "https://example.org/")),
         names: Names::Host,
+        refuses: &[ask::NETWORK, ask::MEMORY, ask::CPU],
         ..Descriptor::on_request("http_request")
     },
 ];

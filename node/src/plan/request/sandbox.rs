@@ -4,6 +4,7 @@ use super::number::{Invalid, count, scaled, text};
 use super::or_default;
 use crate::base::units;
 use crate::running::conventions::SECONDS_MAX;
+use crate::running::handlers::ask::NETWORK;
 use crate::running::handlers::{SandboxAsk, built_in};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -100,12 +101,24 @@ impl SandboxRequest {
 }
 
 /// The limits that a device must be able to enforce for a task of this type. Built-in interpreters and clients enforce
-/// their own limits on every device, so they need none.
-pub(crate) fn enforced(task_type: &str, sandbox: &[u8]) -> BTreeSet<String> {
-    if built_in(task_type).is_some_and(|known| known.own_limits) {
-        return BTreeSet::new();
+/// their own limits on every device, so they need none; those that they cannot enforce are refused.
+pub(crate) fn enforced(task_type: &str, sandbox: &[u8]) -> Result<BTreeSet<String>, Invalid> {
+    let needs = || SandboxAsk::of(sandbox).needs().into_iter();
+    let Some(known) = built_in(task_type).filter(|known| known.own_limits) else {
+        return Ok(needs().map(str::to_owned).collect());
+    };
+    match known.refuses.iter().find(|limit| needs().any(|need| need == **limit)) {
+        None => Ok(BTreeSet::new()),
+        Some(&NETWORK) => {
+            Err(Invalid::new("sandbox.allow_network", format!("is false, but `{task_type}` needs the network")))
+        }
+        Some(limit) => Err(Invalid::new(
+            format!("sandbox.{limit}_limit"),
+            format!(
+                "cannot be enforced for `{task_type}`, which runs inside the node; leave it out, or use a `command`"
+            ),
+        )),
     }
-    SandboxAsk::of(sandbox).needs().into_iter().map(str::to_owned).collect()
 }
 
 fn bytes(field: &str, size: Option<Size>) -> Result<Option<Size>, Invalid> {

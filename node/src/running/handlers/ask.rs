@@ -66,6 +66,16 @@ impl SandboxAsk {
         self.allow_filesystem != Some(false) && (self.allow_filesystem == Some(true) || !self.allowed_paths.is_empty())
     }
 
+    /// Whether the task's own limits let it read a file. It reads the disk, to follow links.
+    #[cfg(all(unix, feature = "wasm"))]
+    pub(super) fn admits(&self, file: &std::path::Path) -> bool {
+        let real = file.canonicalize().ok().filter(|_| file.is_absolute());
+        let has = |allowed: &PathBuf| {
+            allowed.canonicalize().ok().zip(real.as_ref()).is_some_and(|(dir, real)| real.starts_with(dir))
+        };
+        self.allow_filesystem != Some(false) && (self.allowed_paths.is_empty() || self.allowed_paths.iter().any(has))
+    }
+
     /// The restrictions that a device must be able to enforce for this task.
     pub fn needs(&self) -> Vec<&'static str> {
         let asked = [

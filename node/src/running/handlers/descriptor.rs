@@ -18,6 +18,8 @@ pub(crate) struct Descriptor {
     pub(crate) side_effects: bool,
     /// Whether the handler enforces the limits of a task's sandbox on every device. If not, the device must be able to.
     pub(crate) own_limits: bool,
+    /// The limits that no device enforces for the type, so that a task with one is refused.
+    pub(crate) refuses: &'static [&'static str],
     /// Why this program cannot run the type, if it cannot.
     pub(crate) missing: Option<WhyNot>,
     /// `None` accepts any payload.
@@ -55,6 +57,7 @@ impl Descriptor {
             by_default: true,
             side_effects: false,
             own_limits: true,
+            refuses: &[],
             missing: None,
             check: None,
             texts: &[],

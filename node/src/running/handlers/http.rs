@@ -69,6 +69,11 @@ impl TaskHandler for HttpRequest {
 
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
         let mut payload = HttpPayload::read(&payload)?;
+        // Older versions accept such a task.
+        if ctx.limits().sandbox.allow_network == Some(false) {
+            let message = "http_request needs the network, but the task's sandbox sets allow_network to false";
+            return Err(TaskError::new(ErrorClass::PermissionDenied, message));
+        }
         if let Some(json) = ctx.written_payload().and_then(|payload| written_field(payload, "json")) {
             // With all digits of its numbers.
             payload.body = json.into();

@@ -84,7 +84,7 @@ impl TaskHandler for PythonEval {
             biased;
             // Dropping the request kills its worker, which is the only way to stop an evaluation.
             () = ctx.cancelled() => return Err(TaskError::stopped()),
-            reply = self.pool.ask_with(memory_bytes, &request, limit, &mut part) => {
+            reply = self.pool.ask(memory_bytes, ctx.limits().sandbox.cpu_percent, &request, limit, &mut part) => {
                 reply.map_err(|error| explained(&ctx, error))?
             }
         };

@@ -99,8 +99,14 @@ impl Wasm {
                         format!("`module` is the path {path:?}, but the device does not let tasks read files");
                     return Err(TaskError::new(ErrorClass::PermissionDenied, message));
                 };
-                let (files, path) = (Arc::clone(files), path.clone());
-                let read = tokio::task::spawn_blocking(move || files(&path, MODULE_BYTES_MAX as u64));
+                let (files, path, asked) = (Arc::clone(files), path.clone(), ctx.limits().sandbox.clone());
+                let read = tokio::task::spawn_blocking(move || {
+                    if !asked.admits(path.as_ref()) {
+                        let message = format!("`module` is the path {path:?}, which the task's sandbox does not allow");
+                        return Err(TaskError::new(ErrorClass::PermissionDenied, message));
+                    }
+                    files(&path, MODULE_BYTES_MAX as u64)
+                });
                 read.await.unwrap_or_else(|_| Err(TaskError::stopped()))
             }
         }
@@ -170,7 +176,9 @@ impl TaskHandler for Wasm {
             biased;
             // Dropping the request kills its worker, which is the only way to stop a run.
             () = ctx.cancelled() => return Err(TaskError::stopped()),
-            frame = self.pool.ask(&frame, time, &mut part) => frame.map_err(|error| explained(&ctx, error))?,
+            frame = self.pool.ask(u64::MAX, ctx.limits().sandbox.cpu_percent, &frame, time, &mut part) => {
+                frame.map_err(|error| explained(&ctx, error))?
+            }
         };
         let broken = |e| TaskError::task(format!("the worker sent an invalid reply: {e}"));
         let reply: Reply = frame.message().map_err(broken)?;

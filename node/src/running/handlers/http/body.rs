@@ -33,6 +33,7 @@ pub(super) async fn read(ctx: &TaskContext, body: &mut Incoming) -> Result<Conte
     while start.len() <= TEXT_BYTES_MAX {
         match chunks.next().await {
             Some(chunk) => start.extend_from_slice(&chunk.map_err(broken)?),
+            None if start.len() as u64 > ctx.limits().file_bytes_max => break,
             None => match String::from_utf8(start) {
                 Ok(text) => return Ok(Content::Text(text)),
                 Err(other) => {
@@ -45,12 +46,13 @@ pub(super) async fn read(ctx: &TaskContext, body: &mut Incoming) -> Result<Conte
     // Keeps the reason for a failure, because the blob store only reports that its source failed.
     let failed: Arc<OnceLock<TaskError>> = Arc::default();
     let told = Arc::clone(&failed);
-    let mut total = 0_u64;
+    let (mut total, bytes_max) = (0_u64, ctx.limits().file_bytes_max.min(BODY_BYTES_MAX));
+    let by = if bytes_max < BODY_BYTES_MAX { " (--max-file-size)" } else { "" };
     let bounded = stream::once(async { Ok(Bytes::from(start)) }).chain(chunks).map(move |chunk| {
         let chunk = chunk.map_err(broken).and_then(|chunk: Bytes| {
             total += chunk.len() as u64;
-            let long = || TaskError::task(format!("the response body is longer than {BODY_BYTES_MAX} bytes"));
-            (total <= BODY_BYTES_MAX).then_some(chunk).ok_or_else(long)
+            let long = || TaskError::task(format!("the response body is longer than {bytes_max} bytes{by}"));
+            (total <= bytes_max).then_some(chunk).ok_or_else(long)
         });
         chunk.map_err(|error| {
             let text = error.message.clone();

@@ -4,15 +4,17 @@
 //! none. Dropping a worker kills its process, which is how a request is stopped.
 
 use crate::base::boxed;
+use std::convert::Infallible;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rustix::process::Signal;
 use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::frame::Frame;
 use super::memory_limit;
@@ -22,6 +24,9 @@ use crate::running::sandbox::{Launcher, Process, ProcessLimits, Program};
 
 /// Extra time that the pool gives a worker, so that the worker's own limit fires first and gives the better error.
 const DEADLINE_SLACK: Duration = Duration::from_millis(250);
+
+/// A worker with a limit on CPU time runs for a part of each such period.
+const THROTTLE_PERIOD: Duration = Duration::from_millis(100);
 
 /// Large enough for the interpreters to reject deep recursion before the stack overflows.
 const STACK_BYTES: u64 = 64 << 20;
@@ -123,24 +128,15 @@ impl WorkerPool {
         self.inner.limits.memory_bytes
     }
 
-    /// Sends a request to a worker, which has to reply within `limit`. `part` receives partial results. Dropping the
-    /// future kills the worker.
+    /// Sends a request to a worker that has at most `memory_bytes` of private memory and `cpu_percent` of a core. It has
+    /// to reply within `limit`. `part` receives partial results. Dropping the future kills the worker.
     ///
     /// # Errors
     /// The worker did not reply in time, or ended.
     pub(in crate::running::handlers) async fn ask(
         &self,
-        request: &Frame,
-        limit: Duration,
-        part: &mut (dyn FnMut(&[u8]) + Send),
-    ) -> Result<Frame, TaskError> {
-        self.ask_with(self.memory_bytes(), request, limit, part).await
-    }
-
-    /// Like [`ask`](Self::ask), with a worker that has at most `memory_bytes` of private memory.
-    pub(in crate::running::handlers) async fn ask_with(
-        &self,
         memory_bytes: u64,
+        cpu_percent: Option<f64>,
         request: &Frame,
         limit: Duration,
         part: &mut (dyn FnMut(&[u8]) + Send),
@@ -158,7 +154,7 @@ impl WorkerPool {
                 Some(worker) => (worker, true),
                 None => (inner.start(memory_bytes).await?, false),
             };
-            let answer = timeout(limit.saturating_add(DEADLINE_SLACK), worker.ask(&bytes, part));
+            let answer = timeout(limit.saturating_add(DEADLINE_SLACK), worker.ask(&bytes, cpu_percent, part));
             match answer.await {
                 Ok(Ok(reply)) => {
                     inner.put_back(worker, reply.spoilt || !usual);
@@ -242,22 +238,52 @@ async fn sweep(pool: std::sync::Weak<Inner>, idle_max: Duration) {
     }
 }
 
+/// Stops and continues a process so that it runs for `percent` of the time. Unlike a control group, this works on every
+/// device.
+async fn throttle(process: &Process, percent: f64) -> Infallible {
+    let share = percent.max(1.0) / 100.0;
+    loop {
+        let began = Instant::now();
+        sleep(THROTTLE_PERIOD.mul_f64(share)).await;
+        process.signal_group(Signal::STOP);
+        // A late timer has let it run for longer.
+        sleep(began.elapsed().mul_f64(1.0 / share - 1.0)).await;
+        process.signal_group(Signal::CONT);
+    }
+}
+
 impl Worker {
-    async fn ask(&mut self, request: &[u8], part: &mut (dyn FnMut(&[u8]) + Send)) -> Result<Frame, Break> {
-        self.stdin.write_all(request).await.map_err(|_| Break::Unreached)?;
-        loop {
-            let frame = Frame::read_async(&mut self.stdout).await.map_err(|_| Break::Midway)?;
-            if !frame.part {
-                return Ok(frame);
+    async fn ask(
+        &mut self,
+        request: &[u8],
+        cpu_percent: Option<f64>,
+        part: &mut (dyn FnMut(&[u8]) + Send),
+    ) -> Result<Frame, Break> {
+        let Self { process, stdin, stdout, .. } = self;
+        let exchange = async {
+            stdin.write_all(request).await.map_err(|_| Break::Unreached)?;
+            loop {
+                let frame = Frame::read_async(stdout).await.map_err(|_| Break::Midway)?;
+                if !frame.part {
+                    return Ok(frame);
+                }
+                part(&frame.tail);
             }
-            part(&frame.tail);
-        }
+        };
+        // A worker has one thread.
+        let Some(percent) = cpu_percent.filter(|percent| *percent < 100.0) else { return exchange.await };
+        let reply = tokio::select! {
+            reply = exchange => reply,
+            never = throttle(process, percent) => match never {},
+        };
+        process.signal_group(Signal::CONT);
+        reply
     }
 
     /// Explains why a request failed whose worker ended.
     async fn explain_exit(mut self, pool: &Inner) -> TaskError {
         let kind = pool.kind;
-        let killed = rustix::process::Signal::KILL;
+        let killed = Signal::KILL;
         self.process.signal_group(killed);
         match self.process.wait().await {
             // Possibly killed because the system ran out of memory, so a retry on another device may succeed.
