@@ -15,6 +15,7 @@ mod page;
 mod problem;
 mod recorder;
 mod registered;
+mod resolve;
 pub(crate) mod routes;
 mod series;
 mod serve;

@@ -37,6 +37,7 @@ use crate::device::identity;
 use crate::device::name::DeviceName;
 use crate::device::policy::{Controller, Orders, PolicyHandle, Rules};
 use crate::observe::alerts::{self, Alert, Outbox};
+use crate::observe::aliases::AliasFinder;
 use crate::observe::stats::Counter;
 use crate::observe::telemetry::otlp::Exporter;
 use crate::observe::trace::Trace;
@@ -172,13 +173,21 @@ impl Node {
         let (outbox, outgoing) = Outbox::new();
         let shared: Arc<dyn Network> = Arc::new(client.clone());
         boxed::spawn(clock::learn(Arc::downgrade(&shared), has_members));
+        let aliases = AliasFinder::new(boot.aliases, Arc::clone(&shared));
         let counter = Counter::new(id, shared);
         let registrar = Registrar::new(client.clone(), signing_key);
         let (listening_tell, mut listening) = watch::channel(Vec::new());
         let checkup = Checkup::new(client.clone(), listening.clone());
         if let Some(incoming) = client.take_incoming() {
-            let services =
-                (blobs.clone(), live.clone(), policy.clone(), counter.clone(), registrar.clone(), checkup.clone());
+            let services = (
+                blobs.clone(),
+                live.clone(),
+                policy.clone(),
+                counter.clone(),
+                registrar.clone(),
+                checkup.clone(),
+                aliases.clone(),
+            );
             boxed::spawn(streams::serve(incoming, services));
         }
         let payload_bytes_max = usize::try_from(config.blobs.payload_bytes_max).unwrap_or(usize::MAX);
@@ -226,6 +235,7 @@ impl Node {
             policy,
             orders,
             counter,
+            aliases,
             spans,
             alerts: alerts.is_some().then(|| outbox.clone()),
             listening: listening_tell,

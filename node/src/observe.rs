@@ -1,6 +1,7 @@
 //! Records what happens and reports it to people and programs. Decides nothing.
 
 pub(crate) mod alerts;
+pub(crate) mod aliases;
 pub mod events;
 pub mod metrics;
 pub(crate) mod reports;

@@ -13,6 +13,7 @@ pub const ALL: &[(&str, Parser)] = &[
     ("checkup", checkup),
     ("attempt_frames", attempt_frames),
     ("stats_share", stats_share),
+    ("alias_search", alias_search),
     ("membership_stream", crate::node::membership::fuzz),
     ("log_frames", crate::data::storage::hear),
     #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
@@ -59,6 +60,11 @@ fn attempt_frames(bytes: &[u8]) {
 
 fn stats_share(bytes: &[u8]) {
     let done = crate::observe::stats::hear(&mut &bytes[..]).now_or_never();
+    assert!(done.is_some(), "it waited for more input");
+}
+
+fn alias_search(bytes: &[u8]) {
+    let done = crate::observe::aliases::hear(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 

@@ -3,6 +3,7 @@
 
 mod advice;
 mod agree;
+mod aliases;
 #[path = "../rig/api.rs"]
 mod api;
 mod batches;

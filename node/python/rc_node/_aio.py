@@ -80,7 +80,7 @@ class AsyncClient:
 
     async def wait(self, task_id: str, timeout: float | None = None) -> Result:
         """Waits for a task and returns how it ended. Raises ``StillRunning`` after ``timeout`` seconds."""
-        if len(task_id) != _calls.ID_LENGTH:
+        if not _calls.is_id(task_id):
             task_id = (await self.status(task_id)).task_id
         try:
             result = await asyncio.wait_for(self._wire.wait(task_id), timeout)

@@ -87,6 +87,11 @@ def refused(status: int, body: bytes) -> RequestRefused:
     )
 
 
+def is_id(text: str) -> bool:
+    """Whether a text is a whole id as the node writes it, and not a name of the same length."""
+    return len(text) == ID_LENGTH and text[0] <= "7" and set(text) <= set("0123456789abcdefghjkmnpqrstvwxyz")
+
+
 def part(text: str) -> str:
     return quote(text, safe="")
 

@@ -85,10 +85,12 @@ class Client:
                 return result
             if end is not None and time.monotonic() >= end:
                 raise still_running(result)
+            # A name may mean a newer task in the meantime.
+            task_id = result.task_id
 
     def as_completed(self, task_ids: Iterable[str]) -> Iterator[Result]:
         """Yields the result of each task as soon as it has ended."""
-        rest = dict.fromkeys(name if len(name) == _calls.ID_LENGTH else self.status(name).task_id for name in task_ids)
+        rest = dict.fromkeys(name if _calls.is_id(name) else self.status(name).task_id for name in task_ids)
         patience = Patience(self._wire.address.patience)
         while rest:
             try:

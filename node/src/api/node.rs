@@ -7,6 +7,7 @@ use crate::node::checkup::Checkup;
 use crate::node::driver::{Accepted, Explanation, Handle, Schedules};
 use crate::node::invitations::Invitations;
 use crate::node::membership::Registrar;
+use crate::observe::aliases::AliasFinder;
 use crate::observe::events::EventLog;
 use crate::observe::metrics::MetricsReport;
 use crate::observe::reports::{DriverError, HistoryRow, Leaving, NodeStatus, PeerReport, TaskReport};
@@ -49,6 +50,10 @@ macro_rules! node_api {
             /// Makes them current, because somebody looks at them.
             fn look(&self) -> impl Future<Output = ()> + Send {
                 std::future::ready(())
+            }
+            /// Searches for names and keys; `None` if the node can only list its tasks.
+            fn aliases(&self) -> Option<&AliasFinder> {
+                None
             }
             /// Recent events; `None` if the node records none.
             fn events(&self) -> Option<&EventLog> {
@@ -101,6 +106,9 @@ macro_rules! node_api {
             }
             fn look(&self) -> impl Future<Output = ()> + Send {
                 Handle::look(self)
+            }
+            fn aliases(&self) -> Option<&AliasFinder> {
+                Some(Handle::aliases(self))
             }
             fn events(&self) -> Option<&EventLog> {
                 Some(Handle::events(self))

@@ -4,13 +4,12 @@ use super::model::{DeviceNames, distinct, is_keeper, matching};
 use super::modules::Lookup;
 use super::node::NodeApi;
 use super::page::Page;
-use super::problem::{Code, Problem};
 use super::series::Series;
 use crate::base::near::nearest;
 use crate::config::PageReach;
 use crate::data::blobs::{Blobs, StoreLimits};
 use crate::observe::reports::TaskReport;
-use rc_scheduler::{BatchId, DeviceId, FOUND_MAX, ID_CHARS, TaskId};
+use rc_scheduler::DeviceId;
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -23,8 +22,6 @@ use tokio::time::Instant;
 pub(super) const BATCHES_SOUGHT: u32 = 1_000;
 /// Most devices that an error names.
 const NAMES_SHOWN_MAX: usize = 8;
-/// Number of tasks, from the newest, among which the last one of a user is searched.
-const NEWEST_SOUGHT: u32 = 100;
 /// Device names are cached for this long; they rarely change.
 const NAMES_TTL: Duration = Duration::from_secs(2);
 
@@ -184,98 +181,5 @@ impl<N: NodeApi> App<N> {
     /// A device was renamed.
     pub(super) async fn forget_names(&self) {
         self.0.names.lock().await.0 = None;
-    }
-
-    /// Finds a batch by its id, the unique first characters of its id, or `last`: the newest one submitted on this
-    /// device, else in the cluster.
-    pub(super) async fn resolve_batch(&self, text: &str) -> Result<BatchId, Problem> {
-        let lower = text.to_ascii_lowercase();
-        if let Ok(id) = lower.parse() {
-            return Ok(id);
-        }
-        if lower == "last"
-            && let Some(batch) = self.0.node.status().await?.last_batch
-        {
-            return Ok(batch);
-        }
-        let (batches, _) = self.0.node.batches(BATCHES_SOUGHT).await?;
-        let mut found = batches.into_iter().map(|(batch, _)| batch);
-        let none = || {
-            Problem::new(Code::NoBatch, format!("no batch id starts with {text:?}"))
-                .hint("`rc-node batch ls` lists the cluster's batches")
-        };
-        if lower == "last" {
-            return found.next().ok_or_else(none);
-        }
-        let found: Vec<_> = found.filter(|batch| !lower.is_empty() && batch.to_string().starts_with(&lower)).collect();
-        match found[..] {
-            [batch] => Ok(batch),
-            [] => Err(none()),
-            _ => Err(Problem {
-                matches: found.iter().take(16).map(ToString::to_string).collect(),
-                ..Problem::new(Code::Ambiguous, format!("{} batch ids start with {text:?}", found.len()))
-                    .hint("give more characters of the id")
-            }),
-        }
-    }
-
-    /// Like [`Self::resolve`], for changes: `last` is only a task that this device accepted.
-    pub(super) async fn resolve_own(&self, text: &str) -> Result<TaskId, Problem> {
-        if text.eq_ignore_ascii_case("last") && self.found("last".to_owned()).await?.is_empty() {
-            return Err(Problem::new(Code::NotFound, "no task was submitted on this device")
-                .hint("`rc-node ps` lists the cluster's tasks"));
-        }
-        self.resolve(text).await
-    }
-
-    /// Like [`Self::resolve_batch`], for changes: `last` is only a batch that this device accepted.
-    pub(super) async fn resolve_own_batch(&self, text: &str) -> Result<BatchId, Problem> {
-        if text.eq_ignore_ascii_case("last") && self.0.node.status().await?.last_batch.is_none() {
-            return Err(Problem::new(Code::NoBatch, "this device has accepted no batch")
-                .hint("`rc-node batch ls` lists the cluster's batches"));
-        }
-        self.resolve_batch(text).await
-    }
-
-    /// Finds tasks by the first characters of their ids, or `last`, without those that only store something.
-    async fn found(&self, text: String) -> Result<Vec<TaskId>, Problem> {
-        let all = self.0.node.find(text).await?;
-        let mut found = Vec::new();
-        for task in &all {
-            // A task that cannot be read now may be the one that is meant.
-            if !self.0.node.task(*task).await.is_ok_and(|report| only_stores(&report)) {
-                found.push(*task);
-            }
-        }
-        // There may be more tasks than a search returns, so the only one here may not be the one that is meant.
-        Ok(if all.len() >= FOUND_MAX && found.len() < 2 { all } else { found })
-    }
-
-    /// Finds a task by its id, the unique first characters of its id, or `last`: the newest one accepted on this
-    /// device, else in the cluster.
-    pub(super) async fn resolve(&self, text: &str) -> Result<TaskId, Problem> {
-        if let Ok(id) = text.parse() {
-            return Ok(id);
-        }
-        let lower = text.to_ascii_lowercase();
-        let plausible = lower == "last"
-            || (!lower.is_empty() && lower.len() < ID_CHARS && lower.bytes().all(|byte| byte.is_ascii_alphanumeric()));
-        if !plausible {
-            return Err(Problem::new(Code::NotFound, format!("{text:?} is not a task id"))
-                .hint("give an id, its first characters, or `last`"));
-        }
-        let mut found = self.found(lower.clone()).await?;
-        if lower == "last" && found.is_empty() {
-            let (newest, _) = self.0.node.list(NEWEST_SOUGHT, Vec::new()).await?;
-            found.extend(newest.iter().find(|report| !only_stores(report)).map(|report| report.id));
-        }
-        match found[..] {
-            [id] => Ok(id),
-            [] if lower == "last" => Err(Problem::new(Code::NotFound, "no task was submitted yet")
-                .hint("to submit one: `rc-node submit echo -p message=hi`")),
-            [] => Err(Problem::new(Code::NotFound, format!("no task id starts with {text:?}"))
-                .hint("`rc-node ps` lists the cluster's tasks")),
-            _ => Err(Problem::ambiguous(text, &found)),
-        }
     }
 }

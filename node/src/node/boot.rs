@@ -12,6 +12,7 @@ use crate::node::driver::{
     decode_member, decode_peer, decode_purged, decode_record, decode_version,
 };
 use crate::observe::alerts::Alert;
+use crate::observe::aliases::AliasIndex;
 use rc_p2p::statements::{Key, Statements};
 use rc_p2p::{Multiaddr, PeerId};
 use rc_scheduler::{BlobRef, Config, DeviceId, Durable, Incarnation, Restore, Scheduler, Span, TaskId, wire};
@@ -35,6 +36,7 @@ pub(super) struct Ready {
     pub(super) ports: Option<Vec<u8>>,
     /// The blobs that tasks name.
     pub(super) blobs: Vec<(TaskId, BlobRef)>,
+    pub(super) aliases: AliasIndex,
     /// Alerts that were not sent yet, the oldest first.
     pub(super) alerts: Vec<Alert>,
     /// Cut and damaged places of the log, as text.
@@ -67,7 +69,7 @@ impl Boot {
         tokio::task::spawn_blocking(move || {
             let Self { mut storage, durable, known, versions, seeds, ports, alerts, disk_found, .. } = self;
             let mut restore = Restore::new(me, config, seed, durable, clock::now())?;
-            let (mut blobs, mut last_end_s) = (Vec::new(), 0);
+            let (mut blobs, mut aliases, mut last_end_s) = (Vec::new(), AliasIndex::default(), 0);
             storage.for_each_task(|record| {
                 let task = TaskId(record.task);
                 let kept = decode_record(record);
@@ -76,12 +78,13 @@ impl Boot {
                     Some(tombstone) if kept.facts.is_empty() => restore.tombstone(task, &tombstone),
                     _ => {
                         blobs.extend(kept.facts.iter().flat_map(named_by).map(|blob| (task, blob)));
+                        kept.facts.iter().for_each(|fact| aliases.note(task, fact));
                         restore.task(task, kept.facts, kept.ended);
                     }
                 }
             })?;
             let (core, ran_least) = (restore.finish(clock::now()), Span::from_secs(last_end_s.into()));
-            Ok(Ready { core, storage, known, versions, seeds, ports, blobs, alerts, disk_found, ran_least })
+            Ok(Ready { core, storage, known, versions, seeds, ports, blobs, aliases, alerts, disk_found, ran_least })
         })
         .await?
     }

@@ -7,6 +7,7 @@ use crate::data::blobs::Blobs;
 use crate::device::policy::{EXCHANGE_KIND, PolicyHandle, serve_order};
 use crate::node::checkup::{self, Checkup};
 use crate::node::membership::{self, Registrar};
+use crate::observe::aliases::{self, AliasFinder};
 use crate::observe::stats::{self, Counter};
 use crate::running::live::{self, Live};
 use rc_p2p::{Incoming, PeerId, Stream};
@@ -26,15 +27,17 @@ pub(super) async fn serve(mut incoming: Incoming, services: Services) {
 }
 
 /// The services that accept streams.
-type Services = (Blobs, Live, PolicyHandle, Counter, Registrar, Checkup);
+type Services = (Blobs, Live, PolicyHandle, Counter, Registrar, Checkup, AliasFinder);
 
-async fn hand_over(peer: PeerId, stream: Stream, (blobs, live, policy, counter, registrar, checkup): Services) {
+async fn hand_over(peer: PeerId, stream: Stream, services: Services) {
+    let (blobs, live, policy, counter, registrar, checkup, finder) = services;
     let mut stream = stream.compat();
     let device = device_id(&peer);
     match tokio::time::timeout(FIRST_BYTE_TIME_MAX, stream.read_u8()).await {
         Ok(Ok(live::SERVICE)) => live.serve_stream(device, Box::new(stream)),
         Ok(Ok(EXCHANGE_KIND)) => serve_order(policy, device, Box::new(stream)).await,
         Ok(Ok(stats::KIND)) => counter.serve(device, Box::new(stream)).await,
+        Ok(Ok(aliases::KIND)) => finder.serve(device, Box::new(stream)).await,
         Ok(Ok(membership::KIND)) => membership::serve(registrar, peer, stream).await,
         Ok(Ok(checkup::KIND)) => checkup.serve(peer, stream).await,
         Ok(Ok(clock::KIND)) => clock::serve(Box::new(stream)).await,

@@ -202,6 +202,11 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                 r#"{"from_wall_ms":1,"to_wall_ms":90000,"by":"device","present":["01010101010101010101010101010101"]}"#;
             vec![[framed(ask), framed(r#"{"counts":{},"partial":false}"#)].concat(), framed(ask)]
         },
+        "alias_search" => || {
+            let framed = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();
+            let found = r#"[{"is_key":true,"submitted_wall_ms":7,"task":"01arz3ndektsv4rrffq69g5fav"}]"#;
+            vec![[framed(r#"{"text":"web","of_batch":false}"#), framed(found)].concat()]
+        },
         "log_frames" => || vec![include_bytes!("../../../node/src/data/storage/tests/golden/version1.log").to_vec()],
         "worker_reply" => || {
             let head = br#"{"value":{"Ok":{"result":1,"repr":null}},"printed":"","printed_more":false}"#;

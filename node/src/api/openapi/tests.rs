@@ -85,7 +85,7 @@ fn part(name: &str, path: &str) -> Value {
     let (about, example) = match name {
         "id" if path.starts_with("/tasks") => ("a whole id", ""),
         "id" if path.contains("/sessions/") => ("an id, or `all`", ""),
-        "id" => ("a whole id, its first characters if they are unique, or `last`", "last"),
+        "id" => ("a whole id, its first characters if they are unique, a name, an idempotency key, or `last`", "last"),
         "device" => ("a name, an id, or its first characters if they are unique", ""),
         "order" => ("`pause`, `resume`, `drain` or `undrain`", "resume"),
         "hash" => ("the hash of a blob", ""),

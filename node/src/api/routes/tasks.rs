@@ -157,7 +157,7 @@ pub(super) async fn cancel<N: NodeApi>(
     State(app): State<App<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<CancelledView>, Problem> {
-    let id = app.resolve_own(&id).await?;
+    let id = app.resolve_open(&id).await?;
     let status = app.node().cancel(id).await?;
     Ok(Json(CancelledView { task_id: id.to_string(), status: status.word().to_owned() }))
 }

@@ -45,7 +45,7 @@ With a shell, write {} after the script; inside it, the shell could run parts of
         after_help = "Examples:\n  rc-node batch show last\n  rc-node batch show 01kakz --tasks open --limit 20\n  rc-node batch show last --wait"
     )]
     Show {
-        /// The batch: its id, the first characters of its id, or `last`: the last one submitted here
+        /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
         #[arg(value_name = "BATCH", value_parser = id)]
         id: String,
         /// The tasks to list
@@ -64,7 +64,7 @@ With a shell, write {} after the script; inside it, the shell could run parts of
         after_help = "Examples:\n  rc-node batch retry-failed last --wait\n  rc-node batch retry-failed last --cancelled"
     )]
     RetryFailed {
-        /// The batch: its id, the first characters of its id, or `last`: the last one submitted here
+        /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
         #[arg(value_name = "BATCH", value_parser = id)]
         id: String,
         /// Also retry cancelled tasks
@@ -78,7 +78,7 @@ With a shell, write {} after the script; inside it, the shell could run parts of
     /// Save the files that the commands of a batch produced
     #[command(after_help = "Examples:\n  rc-node batch files last\n  rc-node batch files 01kakz results/")]
     Files {
-        /// The batch: its id, the first characters of its id, or `last`: the last one submitted here
+        /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
         #[arg(value_name = "BATCH", value_parser = id)]
         id: String,
         /// Where to save them
@@ -90,7 +90,7 @@ With a shell, write {} after the script; inside it, the shell could run parts of
     /// Cancel a batch's tasks that have not ended
     #[command(after_help = "Example:\n  rc-node batch cancel last")]
     Cancel {
-        /// The batch: its id, the first characters of its id, or `last`: the last one submitted here
+        /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
         #[arg(value_name = "BATCH", value_parser = id)]
         id: String,
         #[command(flatten)]

@@ -8,7 +8,7 @@ pub(in crate::cli) struct EventsArgs {
     /// Keep printing new events until Ctrl-C, also across restarts of the node
     #[arg(short, long)]
     pub(in crate::cli) follow: bool,
-    /// Show only events of this task: its id, the first characters of its id, or `last`: the last one submitted here
+    /// Show only events of this task: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
     #[arg(long, value_name = "ID")]
     pub(in crate::cli) task: Option<String>,
     /// Show only events of tasks of this type

@@ -53,7 +53,7 @@ pub(in crate::cli) enum FlowVerb {
     /// Show the state of each task of a flow
     #[command(after_help = "Examples:\n  rc-node flow show last\n  rc-node flow show last --wait")]
     Show {
-        /// The flow: its id, the first characters of its id, or `last`: the last one submitted here
+        /// The flow: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
         #[arg(value_name = "FLOW", value_parser = id)]
         id: String,
         #[command(flatten)]

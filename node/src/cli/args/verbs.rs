@@ -196,7 +196,7 @@ pub(in crate::cli) struct PsArgs {
 
 #[derive(Args, Debug)]
 pub(in crate::cli) struct IdArgs {
-    /// The task: its id, the first characters of its id, or `last`: the last one submitted here
+    /// The task: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
     #[arg(value_name = "ID", value_parser = id)]
     pub(in crate::cli) id: String,
     #[command(flatten)]
@@ -225,7 +225,7 @@ pub(in crate::cli) struct LogsArgs {
 
 #[derive(Args, Debug)]
 pub(in crate::cli) struct WaitArgs {
-    /// The tasks: ids, the first characters of ids, or `last`: the last one submitted here
+    /// The tasks: ids or their starts, names, idempotency keys, or `last`: the last one submitted here
     #[arg(value_name = "ID", required = true, value_parser = id)]
     pub(in crate::cli) ids: Vec<String>,
     /// Stop waiting after this long, e.g. 90s [default: never]
@@ -237,7 +237,7 @@ pub(in crate::cli) struct WaitArgs {
 
 #[derive(Args, Debug)]
 pub(in crate::cli) struct CancelArgs {
-    /// The tasks: ids, the first characters of ids, or `last`: the last one submitted here
+    /// The tasks: ids or their starts, names, idempotency keys, or `last`: the last one submitted here
     #[arg(value_name = "ID", required = true, value_parser = id)]
     pub(in crate::cli) ids: Vec<String>,
     #[command(flatten)]
@@ -265,7 +265,7 @@ pub(in crate::cli) struct SubmitArgs {
     /// A blob that the task uses, by its hash (see `rc-node blob put`); may be repeated
     #[arg(long = "blob", value_name = "HASH")]
     pub(in crate::cli) blobs: Vec<String>,
-    /// Run the task after this one has completed: an id, the first characters of an id, or `last`; may be repeated
+    /// Run the task after this one has completed: an id or the start of it, a name, an idempotency key, or `last`; may be repeated
     #[arg(long, value_name = "ID", value_parser = id)]
     pub(in crate::cli) after: Vec<String>,
     /// Read a task, or a list of tasks, from this JSON file; flags override its fields
@@ -321,7 +321,7 @@ pub(in crate::cli) struct ExecArgs {
 
 #[derive(Args, Debug)]
 pub(in crate::cli) struct AttachArgs {
-    /// The task: its id, the first characters of its id, or `last`: the last one submitted here
+    /// The task: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
     #[arg(value_name = "ID", value_parser = id)]
     pub(in crate::cli) id: String,
 }

@@ -37,7 +37,7 @@ pub(super) async fn submit(place: &Place, args: SubmitArgs) -> Result<u8, CliErr
     done
 }
 
-/// Resolves what the user typed (prefixes, `last`) to whole ids.
+/// Resolves what the user typed (prefixes, names, keys, `last`) to whole ids.
 pub(super) async fn ids(session: &mut Session, typed: &[String]) -> Result<Vec<String>, CliError> {
     let mut ids = Vec::with_capacity(typed.len());
     for text in typed {

@@ -1,6 +1,6 @@
 //! `wait`: waits for tasks and prints their results.
 
-use super::result;
+use super::{result, submit};
 use crate::cli::args::WaitArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::interrupt::Interrupt;
@@ -8,14 +8,18 @@ use crate::cli::output::{Format, Output};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::{self, Ended, Limits, ManyEnded};
-use rc_scheduler::Status;
+use rc_scheduler::{Status, TaskId};
 
 pub(super) async fn wait(place: &Place, args: WaitArgs) -> Result<u8, CliError> {
     let mut session = Session::daemon(place).await?;
     let mut output = Output::stdout(args.output.output);
     let mut progress = Progress::stderr();
     let mut interrupt = Interrupt::arm()?;
-    if let [id] = &args.ids[..] {
+    if let [typed] = &args.ids[..] {
+        // A name may mean a newer task in the meantime.
+        let whole =
+            if typed.parse::<TaskId>().is_ok() { None } else { submit::ids(&mut session, &args.ids).await?.pop() };
+        let id = whole.as_ref().unwrap_or(typed);
         let limits = Limits { timeout: args.timeout, no_fit_after: None };
         let ended = watch::one(&mut session.client, id, limits, &mut interrupt, &mut progress).await?;
         return match ended {

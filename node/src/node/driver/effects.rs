@@ -20,6 +20,7 @@ impl Driver {
                     match entry {
                         Entry::Fact(task, fact) | Entry::Ended(task, fact, _) => {
                             self.large.blobs().refer(*task, fact);
+                            self.aliases.index().note(*task, fact);
                             self.overdue.note(*task, fact, self.core.view());
                         }
                         Entry::Drop(task) | Entry::Purge(task, _) => {

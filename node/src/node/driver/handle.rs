@@ -11,6 +11,7 @@ use crate::device::policy::{Orders, PolicyHandle};
 use crate::node::checkup::Checkup;
 use crate::node::invitations::Invitations;
 use crate::node::membership::Registrar;
+use crate::observe::aliases::AliasFinder;
 use crate::observe::events::EventLog;
 pub use crate::observe::reports::{
     AttemptReport, DriverError, HistoryRow, Leaving, NodeStatus, PeerReport, TaskReport,
@@ -60,6 +61,7 @@ pub struct Handle {
     pub(super) orders: Orders,
     pub(super) traces: Arc<TraceIds>,
     pub(super) counter: Counter,
+    pub(super) aliases: AliasFinder,
     pub(super) spans: Option<Exporter>,
     pub(super) sandbox: Arc<SandboxReport>,
     pub(super) invitations: Invitations,
@@ -76,6 +78,11 @@ impl Handle {
     /// The live data of attempts.
     pub(crate) const fn live(&self) -> &Live {
         &self.live
+    }
+
+    /// Searches the cluster for names and keys.
+    pub(crate) const fn aliases(&self) -> &AliasFinder {
+        &self.aliases
     }
 
     /// The devices that should store the task's record, whether they are online or not.

@@ -160,6 +160,7 @@ impl Driver {
     /// A task's record is removed from this device, so those who wait must ask other devices.
     pub(super) fn record_removed(&mut self, task: TaskId) {
         self.keepers.forget(task);
+        self.aliases.index().forget(task);
         for waiter in self.waiters.take(task) {
             waiter.answer(task, Err(DriverError::NotFound));
         }

@@ -25,6 +25,7 @@ use crate::node::checkup::Checkup;
 use crate::node::invitations::Invitations;
 use crate::node::membership::Registrar;
 use crate::observe::alerts::Outbox;
+use crate::observe::aliases::AliasFinder;
 use crate::observe::events::EventLog;
 use crate::observe::metrics::MetricCounts;
 use crate::observe::stats::Counter;
@@ -81,6 +82,7 @@ pub(crate) struct Parts {
     pub(crate) policy: PolicyHandle,
     pub(crate) orders: Orders,
     pub(crate) counter: Counter,
+    pub(crate) aliases: AliasFinder,
     pub(crate) spans: Option<Exporter>,
     pub(crate) alerts: Option<Outbox>,
     pub(crate) listening: watch::Sender<Vec<Multiaddr>>,
@@ -140,6 +142,7 @@ pub(crate) struct Driver {
     pub(super) ran_unsaved: Span,
     pub(super) last_accepted: Option<TaskId>,
     pub(super) keepers: Keepers,
+    pub(super) aliases: AliasFinder,
     pub(super) schedule_watch: ScheduleWatch,
     pub(super) started: Mono,
     /// Number of invalid messages and records received.
@@ -172,6 +175,7 @@ impl Driver {
             orders: parts.orders,
             traces: Arc::new(TraceIds::new(me, life)),
             counter: parts.counter,
+            aliases: parts.aliases.clone(),
             spans: parts.spans.clone(),
             sandbox: parts.sandbox,
             invitations: parts.invitations.clone(),
@@ -225,6 +229,7 @@ impl Driver {
             disk_found: parts.disk_found,
             ran_unsaved,
             last_accepted: None,
+            aliases: parts.aliases,
             keepers: Keepers::default(),
             schedule_watch: ScheduleWatch::default(),
             started: clock::now().mono,

@@ -201,11 +201,13 @@ fn fits_nowhere(view: &ResultView) -> bool {
 /// for a while, and says so.
 async fn settle(client: &mut Client, id: &str, patience: Duration) -> Result<(ResultView, bool), CliError> {
     let until = Instant::now() + patience;
-    let mut unfit_since = None;
+    let (mut id, mut unfit_since) = (id.to_owned(), None);
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let wait = Some(left.min(LOOK_EVERY).as_secs_f64());
-        let view = client.call(RESULT.of(id).query(&ResultQuery { wait })).await?;
+        let view = client.call(RESULT.of(&id).query(&ResultQuery { wait })).await?;
+        // A name may mean a newer task in the meantime.
+        id.clone_from(&view.task_id);
         if is_end(&view.status) || left.is_zero() {
             return Ok((view, false));
         }

@@ -147,7 +147,7 @@ fn texts(description: &str) -> Value {
 }
 
 fn task_id() -> Value {
-    text("The task's id")
+    text("The task's id, name or idempotency key")
 }
 
 fn offset() -> Value {
