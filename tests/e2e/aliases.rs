@@ -23,11 +23,11 @@ fn every_command_takes_a_name_or_a_key_also_after_a_restart() {
     let first = &trio.nodes[0];
     let keyed = first.submit(&["echo", "--idempotency-key", "task-1", "--wait"]);
     first.submit(&["echo", "--name", "task-1", "--wait"]);
-    first.submit(&["echo", "--name", "下载 a/b,c", "--wait"]);
-    let newer = trio.nodes[1].submit(&["echo", "--name", "下载 a/b,c", "--wait"]);
+    first.submit(&["echo", "--name", "下载 ü/b,c", "--wait"]);
+    let newer = trio.nodes[1].submit(&["echo", "--name", "下载 ü/b,c", "--wait"]);
     let batch = batch(first, 3, ECHO, &["--name", "sweep", "--idempotency-key", "k"]);
     let check = |node: &Device| {
-        for (text, task) in [("task-1", &keyed), ("下载 a/b,c", &newer)] {
+        for (text, task) in [("task-1", &keyed), ("下载 u\u{308}/b,c", &newer)] {
             for verb in ["show", "result", "wait"] {
                 assert_eq!(id(node, &[verb, text], "task_id"), *task, "{verb} {text} on {}", node.name);
             }

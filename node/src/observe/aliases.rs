@@ -3,6 +3,7 @@
 //!
 //! A request is [`KIND`] and an [`AliasQuery`], the answer a list of [`AliasMatch`]; both are JSON behind their length.
 
+use crate::base::names::{composed, is_same};
 use crate::base::network::{Network, Stream, read_json, write_json};
 use crate::base::text::mentions;
 use crate::running::conventions::is_keeper;
@@ -54,7 +55,7 @@ fn aliases(spec: &TaskSpec) -> impl Iterator<Item = (AliasKind, String)> + use<>
 
 /// Among a million aliases, two have the same hash with a chance of one in 36 million.
 fn hash(text: &str) -> u64 {
-    let hash = blake3::hash(text.as_bytes());
+    let hash = blake3::hash(composed(text).as_bytes());
     u64::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at]))
 }
 
@@ -83,7 +84,7 @@ impl AliasQuery {
 
     /// Compares one task.
     pub(crate) fn matches(&self, task: TaskId, spec: &TaskSpec, submitted_wall_ms: u64) -> Option<AliasMatch> {
-        let same = aliases(spec).filter(|(_, text)| *text == self.text);
+        let same = aliases(spec).filter(|(_, text)| is_same(text, &self.text));
         same.filter_map(|(kind, _)| self.hit(task, kind, submitted_wall_ms)).max()
     }
 }

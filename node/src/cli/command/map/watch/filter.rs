@@ -1,5 +1,6 @@
 //! Chooses the files of a watched directory by their paths from that directory. Does not look at the disk.
 
+use crate::base::names::composed;
 use crate::cli::error::CliError;
 use crate::cli::system::path_bytes;
 use fast_glob::glob_match;
@@ -31,7 +32,13 @@ fn whole(flag: &str, typed: &str, is_recursive: bool) -> Result<String, CliError
     if is_deep && !is_recursive {
         return refuse("names files in a subdirectory", "add --recursive, or leave out the directory");
     }
-    Ok(format!("{}{path}{below}", if name.contains('/') { "" } else { "**/" }))
+    Ok(format!("{}{}{below}", if name.contains('/') { "" } else { "**/" }, composed(path)))
+}
+
+/// Compares a path in its composed form, because macOS may store `ü` as `u` and a mark.
+fn path_matches(pattern: &str, path: &Path) -> bool {
+    let bytes = path_bytes(path);
+    str::from_utf8(&bytes).map_or_else(|_| glob_match(pattern, &bytes), |text| glob_match(pattern, composed(text)))
 }
 
 impl NameFilter {
@@ -50,13 +57,13 @@ impl NameFilter {
 
     /// Whether a file in a directory that it [enters](Self::enters) counts.
     pub(super) fn takes(&self, file: &Path) -> bool {
-        let matches = |pattern: &String| glob_match(pattern, path_bytes(file));
+        let matches = |pattern: &String| path_matches(pattern, file);
         (self.includes.is_empty() || self.includes.iter().any(matches)) && !self.excludes.iter().any(matches)
     }
 
     /// Whether a subdirectory is watched.
     pub(super) fn enters(&self, dir: &Path) -> bool {
-        let matches = |pattern: &String| glob_match(pattern.strip_suffix("/**").unwrap_or(pattern), path_bytes(dir));
+        let matches = |pattern: &String| path_matches(pattern.strip_suffix("/**").unwrap_or(pattern), dir);
         self.is_recursive && !self.excludes.iter().any(matches)
     }
 }
@@ -67,7 +74,7 @@ mod tests {
 
     #[test]
     fn a_name_matches_at_any_depth_and_a_path_from_the_top() {
-        let files = ["a.jpg", "a.txt", "done", "x/b.jpg", "x/done/c.jpg", "y/x/照 片,1.png"];
+        let files = ["a.jpg", "a.txt", "done", "x/b.jpg", "x/done/c.jpg", "y/x/照 片,u\u{308}.png"];
         for (include, exclude, taken) in [
             ("*.jpg", "", &[0, 3, 4][..]),
             ("./*.jpg", "", &[0]),
@@ -75,7 +82,7 @@ mod tests {
             ("x/", "", &[3, 4, 5]),
             ("x/**/*.jpg", "", &[3, 4]),
             ("*.{txt,png}", "", &[1, 5]),
-            ("照 片,*", "", &[5]),
+            ("照 片,ü*", "", &[5]),
             ("", "done", &[0, 1, 3, 5]),
             ("", "done/", &[0, 1, 2, 3, 5]),
             ("*.jpg", "./x", &[0]),
