@@ -94,7 +94,7 @@ fn uses() -> (BTreeSet<Module>, Vec<Use>) {
     let (mut modules, mut uses) = (BTreeSet::new(), Vec::new());
     for (name, text) in sources() {
         let Some(file) = name.strip_prefix("node/src/").and_then(|file| file.strip_suffix(".rs")) else { continue };
-        if file.contains("tests") || file.ends_with("fixture.rs") {
+        if file.contains("tests") || file.ends_with("fixture") {
             continue;
         }
         let by: Module = file.split('/').map(str::to_owned).collect();
