@@ -43,7 +43,8 @@ enum End {
 /// A dependency of tasks that this device coordinates.
 #[derive(Clone, Debug, Default)]
 struct Dependency {
-    by: BTreeSet<TaskId>,
+    /// The tasks that wait for it, each with the number of the group that it is in there.
+    by: BTreeMap<TaskId, u8>,
     end: Option<End>,
     /// The peers without a record of it, since all were last asked.
     lacking: BTreeSet<DeviceId>,
@@ -53,6 +54,9 @@ struct Dependency {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Awaits {
     dependencies: BTreeMap<TaskId, Dependency>,
+    /// For each group of a waiting task, at most the number of dependencies whose end is unknown. Evaluating a task
+    /// takes time for each of its dependencies, so it is done once for a group, and not once for each end.
+    unknown: BTreeMap<(TaskId, u8), u32>,
     /// Dependencies to query at once.
     fresh: BTreeSet<TaskId>,
     /// For tasks with a record here, the peers that wait for their end, and until when they are told.
@@ -82,16 +86,24 @@ fn end_of(record: &Record) -> Option<End> {
 }
 
 impl Awaits {
-    /// Learns how a dependency ended: the tasks that wait for it are evaluated again.
+    /// Learns how a dependency ended. A task that waits for it is evaluated again if it failed or completed a group.
     fn learn(&mut self, dep: TaskId, end: End, agenda: &mut Agenda) {
         let Some(dependency) = self.dependencies.get_mut(&dep) else { return };
+        let is_completed = matches!(end, End::Completed(_));
         dependency.end = Some(end);
         self.fresh.remove(&dep);
-        agenda.recheck_all(dependency.by.iter().copied());
+        for (task, group) in &dependency.by {
+            let unknown = self.unknown.entry((*task, *group)).or_default();
+            *unknown = unknown.saturating_sub(1);
+            if *unknown == 0 || !is_completed {
+                agenda.recheck(*task);
+            }
+        }
     }
 
     /// Stops querying for a task that waited for these.
     fn release(&mut self, task: TaskId, after: &[TaskId]) {
+        self.unknown.extract_if((task, 0)..=(task, u8::MAX), |_, _| true).for_each(drop);
         for dep in after {
             if let Some(dependency) = self.dependencies.get_mut(dep) {
                 dependency.by.remove(&task);
@@ -182,19 +194,23 @@ impl Awaits {
         task: TaskId,
     ) {
         let Some(entry) = store.get_mut(task) else { return };
-        entry.coordinated_mut().awaits = true;
-        let open: Vec<_> = open_groups(entry).flat_map(|group| group.tasks).collect();
-        for dep in open {
-            let dependency = self.dependencies.entry(dep).or_default();
-            if dependency.by.insert(task) {
-                if dependency.end.is_none() {
-                    self.look_for(store, replication, agenda, dep);
-                } else {
-                    agenda.recheck(task);
+        agenda.set_earlier(Timer::Await, env.now() + PERIOD);
+        if core::mem::replace(&mut entry.coordinated_mut().awaits, true) {
+            return;
+        }
+        let mut first_awaited = Vec::new();
+        for (number, group) in (0..=u8::MAX).zip(open_groups(entry)) {
+            let unknown = self.unknown.entry((task, number)).or_default();
+            for dep in group.tasks {
+                let dependency = self.dependencies.entry(dep).or_default();
+                if dependency.by.is_empty() {
+                    first_awaited.push(dep);
                 }
+                let is_new = dependency.by.insert(task, number).is_none();
+                *unknown += u32::from(is_new && dependency.end.is_none());
             }
         }
-        agenda.set_earlier(Timer::Await, env.now() + PERIOD);
+        first_awaited.into_iter().for_each(|dep| self.look_for(store, replication, agenda, dep));
     }
 
     /// Stops querying for a task that no longer waits or has another coordinator.
@@ -387,25 +403,4 @@ fn failed(message: String) -> Duty {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::task::TaskSpec;
-    use alloc::sync::Arc;
-
-    #[test]
-    fn a_task_fails_if_nobody_has_a_record_of_its_dependency() {
-        let (me, task, dep) = (DeviceId([1; 16]), TaskId([2; 16]), TaskId([3; 16]));
-        let (env, peers, mut agenda) = (Environment::of_test(me, Mono(1)), Peers::new(me), Agenda::default());
-        let (mut store, mut replication, mut awaits) = (Store::new(me), Replication::default(), Awaits::default());
-        store.add(task, Arc::new(TaskSpec { after: [dep].into(), ..TaskSpec::default() }), env.now());
-        awaits.start(&env, &mut store, &mut replication, &mut agenda, task);
-        let duty = |awaits: &Awaits| awaits.duty(&env, store.get(task).unwrap());
-        assert_eq!(duty(&awaits), Some(Duty::Await));
-        awaits.ask_again(&env, &peers, &store, &mut replication, &mut agenda);
-        assert!(agenda.is_due(task));
-        assert!(matches!(
-            duty(&awaits),
-            Some(Duty::Settle(Verdict::Failed { class: ErrorClass::DependencyFailed, .. }))
-        ));
-    }
-}
+mod tests;
