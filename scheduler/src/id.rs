@@ -27,6 +27,32 @@ pub struct TaskId(pub [u8; 16]);
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct BatchId(pub [u8; 16]);
 
+impl BatchId {
+    /// Stands before the last two bytes in the ids of a large batch.
+    const LARGE: [u8; 3] = *b"prt";
+
+    /// The id of a large batch, which has more tasks than one submit takes, or of one of its parts. Number 0 is the
+    /// batch as a whole. Replaces the last five bytes.
+    #[must_use]
+    pub fn with_part(mut self, number: u16) -> Self {
+        self.0[11..14].copy_from_slice(&Self::LARGE);
+        self.0[14..].copy_from_slice(&number.to_be_bytes());
+        self
+    }
+
+    /// The number that [`Self::with_part`] was given; `None` for an ordinary batch.
+    #[must_use]
+    pub fn part(self) -> Option<u16> {
+        (self.0[11..14] == Self::LARGE).then(|| u16::from_be_bytes([self.0[14], self.0[15]]))
+    }
+
+    /// The batch that users know: the large one if this is a part, else this one.
+    #[must_use]
+    pub fn whole(self) -> Self {
+        if self.part().is_some() { self.with_part(0) } else { self }
+    }
+}
+
 /// One life of a device: it ends whenever the device may have missed something.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Incarnation {

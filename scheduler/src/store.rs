@@ -28,7 +28,6 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::mem;
 
 /// The records and their indexes.
 #[derive(Clone, Debug)]
@@ -40,8 +39,8 @@ pub(crate) struct Store {
     /// Open tasks that require internet access.
     needs_internet: BTreeSet<TaskId>,
     keys: BTreeMap<String, TaskId>,
-    /// Some entries of `keys` belong to tasks that are gone.
-    keys_stale: bool,
+    /// At most this many entries of `keys` belong to tasks that are gone.
+    keys_stale: usize,
     batches: Batches,
 }
 
@@ -54,7 +53,7 @@ impl Store {
             open: BTreeSet::new(),
             needs_internet: BTreeSet::new(),
             keys: BTreeMap::new(),
-            keys_stale: false,
+            keys_stale: 0,
             batches: Batches::default(),
         }
     }
@@ -106,7 +105,7 @@ impl Store {
 
     /// The task to which an idempotency key belongs.
     pub(crate) fn with_key(&self, key: &str) -> Option<TaskId> {
-        self.keys.get(key).copied()
+        self.keys.get(key).copied().filter(|task| self.keeps(*task))
     }
 
     /// The number of disks that have a task, as far as this device knows; 0 before it is on this one's.
@@ -136,8 +135,8 @@ impl Store {
     }
 
     fn index(&mut self, task: TaskId, spec: &TaskSpec) {
-        if let Some(key) = &spec.idempotency_key {
-            self.keys.entry(key.clone()).or_insert(task);
+        if let Some(key) = spec.idempotency_key.as_ref().filter(|key| self.with_key(key).is_none()) {
+            self.keys.insert(key.clone(), task);
         }
         self.batches.note(task, spec);
     }
@@ -244,7 +243,7 @@ impl Store {
         if is_known {
             self.batches.gone();
             // Only the id of a keyed task contains no time.
-            self.keys_stale |= task.wall_ms() == 0;
+            self.keys_stale += usize::from(task.wall_ms() == 0);
         }
         is_known
     }
@@ -253,7 +252,9 @@ impl Store {
     pub(crate) fn sweep(&mut self) {
         let Self { entries, cold, keys, batches, .. } = self;
         let is_kept = |task| entries.contains_key(&task) || cold.has(task);
-        if mem::take(&mut self.keys_stale) {
+        // A large batch has a million keys, and its tasks are purged a few at a time.
+        if self.keys_stale > keys.len() / 4 {
+            self.keys_stale = 0;
             keys.retain(|_, task| is_kept(*task));
         }
         batches.sweep(is_kept);
@@ -287,7 +288,8 @@ mod tests {
         store.accept(task, Arc::new(spec), false, Mono(1));
         assert_eq!((store.with_key("key"), store.open().len(), store.keeps(task)), (Some(task), 1, true));
         assert!(store.drop(task) && !store.drop(task));
-        store.sweep();
         assert_eq!((store.with_key("key"), store.open().len(), store.keeps(task)), (None, 0, false));
+        store.sweep();
+        assert!(store.keys.is_empty());
     }
 }

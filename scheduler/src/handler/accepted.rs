@@ -56,7 +56,7 @@ impl Accepted {
 
     /// Notes a batch that was accepted before this start.
     pub(super) fn note_batch(&mut self, number: u64, batch: BatchId) {
-        self.newest_batch = self.newest_batch.max(Some((number, batch)));
+        self.newest_batch = self.newest_batch.max(is_whole(&batch).then_some((number, batch)));
     }
 
     /// A random number that makes the id of a task unique.
@@ -72,7 +72,7 @@ impl Accepted {
         }
         self.last += 1;
         self.newest = Some((self.last, task));
-        self.newest_batch = batch.map(|batch| (self.last, batch)).or(self.newest_batch);
+        self.newest_batch = batch.filter(is_whole).map(|batch| (self.last, batch)).or(self.newest_batch);
         self.last
     }
 
@@ -98,6 +98,11 @@ impl Accepted {
     pub(crate) fn newest_batch(&self) -> Option<BatchId> {
         self.newest_batch.map(|(_, batch)| batch)
     }
+}
+
+/// The parts of a large batch are submitted long after it, and by any device.
+fn is_whole(batch: &BatchId) -> bool {
+    batch.whole() == *batch
 }
 
 #[cfg(test)]

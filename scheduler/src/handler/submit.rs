@@ -160,6 +160,17 @@ fn check(task: &NewTask) -> Result<crate::bytes::Bytes, SpecError> {
     }
 }
 
+impl NewTask {
+    /// The id that a task with an idempotency key and without `after_new` gets on any device; `None` for other tasks.
+    ///
+    /// # Errors
+    /// No device would accept the task.
+    pub fn keyed_id(&self) -> Result<Option<TaskId>, SpecError> {
+        let (spec, key) = (check(self)?, self.spec.idempotency_key.as_ref());
+        Ok(key.filter(|_| self.after_new.is_empty()).map(|key| keyed_task_id(key, &spec, &self.payload)))
+    }
+}
+
 /// Checks the dependencies of a specification.
 fn check_after(spec: &TaskSpec) -> Result<(), SpecError> {
     if spec.after.len() > AFTER_MAX {

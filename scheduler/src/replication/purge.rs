@@ -26,6 +26,9 @@ use alloc::vec::Vec;
 const OTHERS_LATER: u32 = 8;
 /// Records of other devices' tasks are kept up to this multiple of the limit for own ones; more become tombstones.
 const OTHERS_MAX: usize = 8;
+/// Tasks of large batches raise the limit for ended tasks by up to this multiple of it, so that a batch does not push out
+/// its own first results.
+const IN_PARTS_MAX: usize = 10;
 /// Tombstones are kept up to this multiple of the limit for own records; beyond that, the oldest are dropped.
 const TOMBSTONES_MAX: usize = 16;
 /// Once a limit is exceeded by this fraction of it, the excess is purged at once: finding the oldest means examining
@@ -170,7 +173,8 @@ impl Purger<'_> {
 
     /// Purges the oldest tasks if there are more than this device keeps.
     pub(crate) fn purge_surplus(&mut self) {
-        let keep = self.env.config().ended_tasks_max;
+        let usual = self.env.config().ended_tasks_max;
+        let keep = usual.saturating_add(self.store.batches().in_parts().min(usual.saturating_mul(IN_PARTS_MAX)));
         let (own, others) = (self.store.cold().own(), self.store.cold().len() - self.store.cold().own());
         let tombstones = self.store.cold().tombstones();
         let over = |count: usize, limit: usize| count > limit.saturating_add(limit / AT_ONCE);

@@ -14,6 +14,8 @@ const GONE_MIN: usize = 1_024;
 pub(crate) struct Batches {
     by_id: BTreeMap<BatchId, Batch>,
     tasks: usize,
+    /// How many of them are in parts of large batches.
+    in_parts: usize,
     /// Tasks of any kind dropped since the last sweep.
     gone: usize,
 }
@@ -45,6 +47,7 @@ impl Batches {
         if batch.tasks.len() < 2 * BATCH_TASKS_MAX as usize {
             batch.tasks.insert(at, entry);
             self.tasks += 1;
+            self.in_parts += usize::from(place.batch.part().is_some());
         }
         batch.of = batch.of.max(place.of);
     }
@@ -66,6 +69,12 @@ impl Batches {
             !batch.tasks.is_empty()
         });
         self.tasks = self.by_id.values().map(|batch| batch.tasks.len()).sum();
+        self.in_parts = self.iter().filter(|(id, _)| id.part().is_some()).map(|(_, batch)| batch.tasks.len()).sum();
+    }
+
+    /// The number of tasks in parts of large batches; some may be gone.
+    pub(crate) const fn in_parts(&self) -> usize {
+        self.in_parts
     }
 
     /// One batch.

@@ -331,6 +331,7 @@ pub const ALL: &[Scene] = &[
         about: "two batches, whose acceptor dies or is cut off, while every device is asked for their reports",
         draw: flows::batch_queries,
     },
+    Scene { name: "a-large-batch", about: "a batch has more tasks than a device keeps", draw: flows::a_large_batch },
     Scene {
         name: "a-schedule",
         about: "a schedule's tasks are due while one device at a time is away for longer than ended tasks are kept",

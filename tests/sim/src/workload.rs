@@ -81,10 +81,10 @@ pub struct Script {
     pub due: Option<Micros>,
 }
 
-/// The id of the batch whose first script has this number.
+/// The id of the batch whose first script has this number. It is a part of a large one.
 #[must_use]
 pub fn batch_of(first: usize) -> BatchId {
-    BatchId((first as u128 + 1).to_be_bytes())
+    BatchId::default().with_part(first as u16 + 1)
 }
 
 /// The interval at which an attempt reports the transfer of its data.

@@ -67,7 +67,7 @@ pub fn check(
     };
     let (found, silent) = match reply {
         Reply::Batch { found, silent } => (found, silent),
-        Reply::NotFound if asked.accepted.first().is_some_and(Option::is_some) => {
+        Reply::NotFound if asked.accepted.iter().flatten().any(|(task, _)| !world.oracle.purged.contains_key(task)) => {
             return say("no member has it".to_owned());
         }
         _ => return Ok(None),
@@ -110,7 +110,7 @@ fn was_decided(world: &World, task: TaskId, end: Status) -> bool {
 /// Checks the final answer of every device.
 pub fn answers(world: &World) -> Broken {
     for (first, script) in world.scripts.iter().enumerate().filter(|(_, script)| !script.asks.is_empty()) {
-        if accepted(world, first).is_none() {
+        if accepted(world, first).is_none_or(|task| world.oracle.purged.contains_key(&task)) {
             continue;
         }
         for device in (0..world.n()).filter(|i| world.devices[*i].core.is_some() && !world.forgetful[*i]) {

@@ -27,7 +27,10 @@ pub fn purges(world: &mut World, device: usize, task: TaskId) {
     // Running time is counted in whole seconds, and clocks drift.
     let configs = || world.devices.iter().map(|device| &device.config);
     let shortest = configs().map(|config| config.retention.0).min().unwrap_or(0);
-    let crowded = configs().any(|config| config.ended_tasks_max < world.scripts.len() * 2);
+    let is_one_batch =
+        world.scripts.first().is_some_and(|first| !first.asks.is_empty() && first.batch + 1 == world.scripts.len());
+    let room = if is_one_batch { 11 } else { 1 };
+    let crowded = configs().any(|config| config.ended_tasks_max * room < world.scripts.len() * 2);
     if !known && !crowded && world.now + 2 * SECOND < told + shortest {
         let text = format!("d{device} purges {} after {} µs", world.names.t(task), world.now - told);
         world.fail("only_reported_tasks_are_purged", text);

@@ -43,6 +43,14 @@ mutations! {
         "record/resolve.rs": "leases().filter(|lease| lease.epoch > state.floor &&" => "leases().filter(|lease| (MUTANT || lease.epoch > state.floor) &&";
     }
 
+    "a large batch pushes out its own results" breaks "30" in Scene("a-large-batch") => {
+        "replication/purge.rs": "usual.saturating_mul(IN_PARTS_MAX)" => "if MUTANT { 0 } else { usual.saturating_mul(IN_PARTS_MAX) }";
+    }
+
+    "a task is not evaluated when a group of its dependencies is complete" breaks "29" in Scene("a-chain") => {
+        "coordinator/dependencies.rs": "if *unknown == 0 || !is_completed {" => "if (!MUTANT && *unknown == 0) || !is_completed {";
+    }
+
     "the last answer about a batch overrides the others" breaks "17a" in Scene("batch-queries") => {
         "handler/batch.rs": "*status_byte = (*status_byte).max(*theirs);" => "*status_byte = if MUTANT { *theirs } else { (*status_byte).max(*theirs) };";
     }

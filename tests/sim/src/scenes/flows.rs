@@ -100,3 +100,17 @@ pub(super) fn batch_queries(seed: u64) -> Scenario {
     }
     scenario
 }
+
+/// One part of a large batch, with more tasks than some devices keep of ordinary ones.
+pub(super) fn a_large_batch(seed: u64) -> Scenario {
+    const TASKS: usize = 5;
+    let (mut scenario, mut rng) = tasks(seed, Class::Retention, 3, TASKS);
+    let mut booted = [false; 3];
+    scenario.faults.retain(|(_, fault)| matches!(fault, Fault::Boot(d) if !std::mem::replace(&mut booted[*d], true)));
+    for (index, script) in &mut scenario.scripts {
+        (script.at, script.device, script.length) = (CALM_BEFORE, 0, rng.between(5 * MS, SECOND));
+        script.batch = if *index == 0 { TASKS - 1 } else { 0 };
+        script.asks.extend((*index == 0).then_some((SECOND, 1)));
+    }
+    scenario
+}
