@@ -1,6 +1,7 @@
 //! Small things that every layer uses: time, units, text, the way to other devices. Uses no other layer.
 
 pub(crate) mod archive;
+pub(crate) mod blocking;
 pub(crate) mod boxed;
 pub mod clock;
 pub(crate) mod disk_space;

@@ -107,6 +107,10 @@ impl TaskHandler for OwnProgram {
         true
     }
 
+    fn passes_on(&self) -> crate::running::handlers::PassedOn {
+        crate::running::handlers::PassedOn::Payload
+    }
+
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
         self.script().execute(ctx, payload).await
     }

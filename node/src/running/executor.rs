@@ -4,6 +4,7 @@
 //! Permissions and retries are up to the caller of [`Executor::start`].
 
 mod outcome;
+mod payload;
 mod run;
 mod watchdog;
 

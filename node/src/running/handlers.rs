@@ -40,7 +40,7 @@ pub(crate) use context::STREAM_BYTES_MAX;
 pub use context::{Captured, Stream, TaskContext, TaskInfo, TaskLimits, TaskSink};
 pub(crate) use descriptor::{Names, built_in, offered};
 pub use error::{ErrorClass, TaskError};
-pub use payload::Fields;
+pub use payload::{Fields, PassedOn};
 pub use rc_scheduler::DeviceFault;
 pub use registry::{Registry, RegistryError};
 pub(crate) use registry::{TYPE_NAME_BYTES_MAX, is_type_name};
@@ -162,6 +162,12 @@ pub trait TaskHandler: Send + Sync {
     /// up the node. `true` saves the thread, which allows thousands of such tasks per second.
     fn runs_inline(&self) -> bool {
         false
+    }
+
+    /// The part of the payload that the handler takes as text, without looking into it.
+    #[doc(hidden)]
+    fn passes_on(&self) -> PassedOn {
+        PassedOn::Nothing
     }
 
     /// Runs one task. A handler should return soon after [`TaskContext::cancelled`]; the executor abandons one that

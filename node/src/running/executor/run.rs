@@ -171,7 +171,7 @@ pub(super) async fn drive(inner: Arc<Inner>, run: Arc<Run>, handler: Arc<dyn Tas
         }
         slot.send(started);
     }
-    let parsed = parse(&payload, inner.limits.payload_bytes_max);
+    let parsed = super::payload::parse(&payload, inner.limits.payload_bytes_max, &*handler);
     run.ctx.set_payload(payload);
     let returned = match parsed {
         Ok(payload) => wait_for_handler(&run, handler.execute(run.ctx.clone(), payload)).await,
@@ -228,15 +228,6 @@ async fn guard_panics(handler: impl Future<Output = Result<Value, TaskError>>) -
         }
     })
     .await
-}
-
-fn parse(payload: &[u8], bytes_max: usize) -> Result<Value, TaskError> {
-    if payload.len() > bytes_max {
-        let message = format!("the payload has {} bytes; the limit is {bytes_max}", payload.len());
-        return Err(TaskError::invalid(message));
-    }
-    // serde_json rejects more than 128 levels, so the depth is limited too.
-    serde_json::from_slice(payload).map_err(|e| TaskError::invalid(format!("the payload is not JSON: {e}")))
 }
 
 /// Passes progress to the event channel if there is room, and everything to the listener.

@@ -227,7 +227,6 @@ impl TaskContext {
     }
 
     /// Keeps the result as a program wrote it, as JSON text, for the same reason.
-    #[cfg(unix)]
     pub(super) fn set_written_result(&self, json: String) {
         // There is one result.
         let _ = self.shared.written_result.set(json);

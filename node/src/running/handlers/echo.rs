@@ -4,6 +4,8 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use super::{TaskContext, TaskError, TaskHandler};
+use crate::base::blocking::compute;
+use crate::base::pairs::in_one_line;
 
 /// The handler of `echo`.
 #[derive(Debug, Default)]
@@ -19,7 +21,14 @@ impl TaskHandler for Echo {
         true
     }
 
-    async fn execute(&self, _: TaskContext, payload: Value) -> Result<Value, TaskError> {
+    fn passes_on(&self) -> super::PassedOn {
+        super::PassedOn::Payload
+    }
+
+    async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
+        if let Some(long) = ctx.written_payload().filter(|text| super::PassedOn::is_long(text.as_bytes())) {
+            ctx.set_written_result(compute(long.len(), || in_one_line(long)));
+        }
         Ok(payload)
     }
 }

@@ -67,6 +67,10 @@ impl TaskHandler for HttpRequest {
         true
     }
 
+    fn passes_on(&self) -> super::PassedOn {
+        super::PassedOn::Field("json")
+    }
+
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
         let mut payload = HttpPayload::read(&payload)?;
         // Older versions accept such a task.

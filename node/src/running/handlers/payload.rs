@@ -168,6 +168,25 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
+/// The part of a payload that a built-in handler passes on as it was written. In a long payload, it is not parsed.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum PassedOn {
+    /// The handler needs all of it as a value.
+    Nothing,
+    /// A field.
+    Field(&'static str),
+    /// The whole payload.
+    Payload,
+}
+
+impl PassedOn {
+    pub(crate) const fn is_long(payload: &[u8]) -> bool {
+        payload.len() > rc_scheduler::PAYLOAD_BYTES_MAX
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

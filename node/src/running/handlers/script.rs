@@ -79,6 +79,10 @@ impl TaskHandler for Script {
         self.runner.runs_inline()
     }
 
+    fn passes_on(&self) -> super::PassedOn {
+        super::PassedOn::Payload
+    }
+
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
         let inner = self.inside(&ctx);
         if let Some(missing) = self.files.iter().find(|file| !file.exists()) {

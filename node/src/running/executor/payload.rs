@@ -1,0 +1,76 @@
+//! Parses the payload of an attempt. A parsed value takes up to fifty times the memory of its text, so a long payload is
+//! parsed only as far as its handler looks at it.
+
+use crate::base::blocking::compute;
+use crate::base::pairs::Pairs;
+use crate::running::handlers::{PassedOn, TaskError, TaskHandler, built_in};
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+/// Most values that the payload of a built-in type has, besides those that it passes on.
+const VALUES_MAX: usize = 200_000;
+
+/// Returns the payload for `handler`. In a long one, what it passes on is replaced by an empty list.
+pub(super) fn parse(payload: &[u8], bytes_max: usize, handler: &dyn TaskHandler) -> Result<Value, TaskError> {
+    if payload.len() > bytes_max {
+        let message = format!("the payload has {} bytes; the limit is {bytes_max}", payload.len());
+        return Err(TaskError::invalid(message));
+    }
+    // serde_json rejects more than 128 levels, so the depth is limited too.
+    let not_json = |error: serde_json::Error| TaskError::invalid(format!("the payload is not JSON: {error}"));
+    if !PassedOn::is_long(payload) {
+        return serde_json::from_slice(payload).map_err(not_json);
+    }
+    let read = |json: &[u8]| match built_in(handler.task_type()).map(|_| values(json)) {
+        Some(values) if values > VALUES_MAX => Err(TaskError::invalid(format!(
+            "the payload has {values} values; the limit for `{}` is {VALUES_MAX}",
+            handler.task_type()
+        ))),
+        _ => serde_json::from_slice(json).map_err(not_json),
+    };
+    let left_out = || Value::Array(Vec::new());
+    compute(payload.len(), || match (handler.passes_on(), serde_json::from_slice::<Pairs<'_>>(payload)) {
+        (PassedOn::Payload, _) => serde_json::from_slice(payload).map(|IgnoredAny| left_out()).map_err(not_json),
+        (PassedOn::Field(passed), Ok(Pairs(fields))) if fields.len() <= VALUES_MAX => {
+            let is_passed = |name: &str, json: &str| name == passed && json != "null";
+            let value =
+                |name: &str, json: &str| if is_passed(name, json) { Ok(left_out()) } else { read(json.as_bytes()) };
+            fields.into_iter().map(|(name, json)| Ok((name.to_string(), value(&name, json.get())?))).collect()
+        }
+        _ => read(payload),
+    })
+}
+
+/// The approximate number of values in JSON text.
+fn values(json: &[u8]) -> usize {
+    let (mut values, mut in_string, mut escaped) = (1, false, false);
+    for byte in json {
+        match byte {
+            _ if escaped => escaped = false,
+            b'\\' => escaped = true,
+            b'"' => in_string = !in_string,
+            b',' | b'[' | b'{' if !in_string => values += 1,
+            _ => {}
+        }
+    }
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::running::handlers::{echo::Echo, sleep::Sleep};
+    use serde_json::json;
+
+    #[test]
+    fn a_long_payload_is_parsed_only_as_far_as_needed() {
+        let rows = format!(r#"{{"duration": [{}0]}}"#, "0,".repeat(VALUES_MAX));
+        let parsed = |text: &str, handler: &dyn TaskHandler| parse(text.as_bytes(), usize::MAX, handler);
+        assert_eq!(parsed(&rows, &Echo), Ok(json!([])));
+        assert!(parsed(&rows[1..], &Echo).unwrap_err().message.starts_with("the payload is not JSON"));
+        let refused = parsed(&rows, &Sleep).unwrap_err().message;
+        assert_eq!(refused, "the payload has 200003 values; the limit for `sleep` is 200000");
+        let text = json!({ "duration": "\\\",".repeat(VALUES_MAX) });
+        assert_eq!(parsed(&text.to_string(), &Sleep), Ok(text), "a string is one value");
+    }
+}
