@@ -81,11 +81,13 @@ pub(crate) fn decode(mut bytes: Vec<u8>) -> Result<String, NotText> {
     }
 }
 
-/// The lines of a list as its writer meant them: without empty ones, and without the spaces at their ends. Old programs
-/// end lines with a CR alone.
+/// The lines of a list as its writer meant them: without empty ones, and without the spaces at their ends. A tab there
+/// stands before an empty column. Old programs end lines with a CR alone.
 pub(crate) fn list_of(text: &str) -> impl Iterator<Item = &str> {
     let end = if text.contains('\n') { '\n' } else { '\r' };
-    text.split(end).map(str::trim_end).filter(|line| !line.trim().is_empty())
+    text.split(end)
+        .map(|line| line.trim_end_matches(|c: char| c.is_whitespace() && c != '\t'))
+        .filter(|line| !line.trim().is_empty())
 }
 
 /// Line and column of an error in JSON text. Where the text ends too early, that is its last character, not the line
@@ -180,10 +182,11 @@ mod tests {
 
     #[test]
     fn a_list_has_the_lines_that_its_writer_sees() {
-        for text in ["a b\nc\n", "a b \r\n\r\nc\t\r\n  \r\n", "a b\rc\r"] {
+        for text in ["a b\nc\n", "a b \r\n\r\nc \r\n \t\r\n", "a b\rc\r"] {
             assert_eq!(list_of(text).collect::<Vec<_>>(), ["a b", "c"], "{text:?}");
         }
         assert_eq!(list_of(" a").collect::<Vec<_>>(), [" a"]);
+        assert_eq!(list_of("a\tb\t\r\n\t\tc\n").collect::<Vec<_>>(), ["a\tb\t", "\t\tc"], "empty columns stay");
     }
 
     #[test]
