@@ -254,7 +254,10 @@ def pack(names: Iterable[str]) -> bytes:
                     continue
                 size += file.stat().st_size
                 if size > _MODULES_BYTES_MAX:
-                    raise ValueError(f"the module {name} and others are too long to send; install them on the devices")
+                    raise ValueError(
+                        f"the module {name} and others have more than {_MODULES_BYTES_MAX >> 20} MiB, "
+                        "which is too long to send; install them on the devices"
+                    )
                 inside = file.relative_to(source.parent)
                 target.write(file, inside)
                 if file.suffix == ".py":

@@ -233,8 +233,11 @@ fn scripts(handlers: Option<BTreeMap<String, HandlerLayer>>) -> Result<BTreeMap<
     }
     let script = |(name, handler): (String, HandlerLayer)| {
         let command = handler.command;
+        if command.len() > LIST_MAX {
+            let allowed = format!("`command` has {} words; the limit is {LIST_MAX}", command.len());
+            return Err(SettingsError::new("handlers", &name, allowed));
+        }
         let usable = command.first().is_some_and(|program| !program.is_empty())
-            && command.len() <= LIST_MAX
             && command.iter().all(|word| !word.contains('\0'));
         let wrong = || SettingsError::new("handlers", &name, "write [handlers.NAME] command = [\"PROGRAM\", \"ARG\"]");
         if usable { Ok((name, command)) } else { Err(wrong()) }
@@ -355,9 +358,13 @@ fn internet_probe(texts: Option<Vec<String>>) -> Result<Vec<SocketAddr>, Setting
 }
 
 fn webhook(url: String) -> Result<String, SettingsError> {
+    if url.len() > URL_BYTES_MAX {
+        let allowed = format!("has {} bytes; the limit is {URL_BYTES_MAX}", url.len());
+        return Err(SettingsError::new("alert-webhook", &url, allowed));
+    }
     let known = url.starts_with("http://") || url.starts_with("https://");
     let wrong = || SettingsError::new("alert-webhook", &url, "write a URL that starts with http:// or https://");
-    if known && url.len() <= URL_BYTES_MAX { Ok(url) } else { Err(wrong()) }
+    if known { Ok(url) } else { Err(wrong()) }
 }
 
 /// A smaller store is a size whose unit is missing.

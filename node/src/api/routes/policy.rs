@@ -29,7 +29,8 @@ fn policy<N: NodeApi>(app: &App<N>) -> Result<(&PolicyHandle, &Orders), Problem>
 
 pub(super) async fn body(body: Body) -> Result<Vec<u8>, Problem> {
     let read = to_bytes(body, BODY_BYTES_MAX).await;
-    decoded(read.map_err(|error| Problem::new(Code::InvalidRequest, error.to_string()))?.into())
+    let why = |error: axum::Error| format!("cannot read the body, which may have {BODY_BYTES_MAX} bytes: {error}");
+    decoded(read.map_err(|error| Problem::new(Code::InvalidRequest, why(error)))?.into())
 }
 
 pub(super) async fn show<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<PolicyView>, Problem> {

@@ -18,7 +18,10 @@ use crate::base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SIN
 const FIELDS: [&str; 10] = ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "out"];
 
 /// Most arguments, and most environment variables. The system's own limit on their total size also applies.
-const ENTRIES_MAX: usize = 1024;
+const ENTRIES_MAX: usize = 100_000;
+
+/// Longest path in `in`, bytes.
+const PATH_BYTES_MAX: usize = 1024;
 
 /// Most patterns in `out`.
 const PATTERNS_MAX: usize = 32;
@@ -111,8 +114,10 @@ impl CommandPayload {
         let mut directories = directories.collect::<Option<Vec<_>>>().ok_or_else(outside)?;
         directories.sort_unstable();
         let archive = details.archive.map(|hash| hash.parse().map_err(|_| wrong("`archive` is not a hash")));
-        if argv.len() > ENTRIES_MAX || env.len() > ENTRIES_MAX {
-            return Err(TaskError::invalid(format!("more than {ENTRIES_MAX} entries in `argv` or `env`")));
+        for (field, entries) in [("argv", argv.len()), ("env", env.len())] {
+            if entries > ENTRIES_MAX {
+                return Err(TaskError::invalid(format!("`{field}` has {entries} entries; the limit is {ENTRIES_MAX}")));
+            }
         }
         if argv.iter().any(|arg| arg.contains('\0')) {
             return Err(TaskError::invalid("an argument contains a NUL character"));
@@ -169,7 +174,8 @@ fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
     for Entry { path: text, blob, executable, .. } in entries {
         let shown: String = text.chars().take(64).collect();
         let bad = |what: &str| TaskError::invalid(format!("`in`: {shown:?} {what}"));
-        let path = relative_path(&text).ok_or_else(|| bad("must be a path below the work directory, without `..`"))?;
+        let rule = || format!("must be a path below the work directory, without `..`, of 1 to {PATH_BYTES_MAX} bytes");
+        let path = relative_path(&text).ok_or_else(|| bad(&rule()))?;
         let blob = blob.parse().map_err(|_| bad("needs the hash of a blob"))?;
         if files.iter().any(|other| other.path.starts_with(&path) || path.starts_with(&other.path)) {
             return Err(bad("is used twice, or is both a file and a directory"));
@@ -181,7 +187,7 @@ fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
 
 /// Reads a path below the work directory; `None` if it is invalid or could lead outside.
 fn relative_path(text: &str) -> Option<PathBuf> {
-    path_below(text.as_bytes()).filter(|_| text.len() <= 1024)
+    path_below(text.as_bytes()).filter(|_| text.len() <= PATH_BYTES_MAX)
 }
 
 /// As [`relative_path`], for any bytes and any length.
@@ -303,7 +309,7 @@ mod tests {
             (json!({"argv": ["ls"], "env": {"RCNODE_FILES": r#"{"directories":[{"path":"../x"}]}"#}}), "outside"),
             (json!({"argv": ["ls"], "out": [""]}), "must be a pattern"),
             (json!({"argv": ["ls"], "out": vec!["*"; 33]}), "more than 32 patterns"),
-            (json!({"argv": vec!["x"; ENTRIES_MAX + 1]}), "more than 1024 entries"),
+            (json!({"argv": vec!["x"; ENTRIES_MAX + 1]}), "`argv` has 100001 entries; the limit is 100000"),
         ];
         for (payload, expected) in cases {
             let error = CommandPayload::read(&payload).unwrap_err();
