@@ -9,6 +9,7 @@ mod daemon;
 mod engine;
 mod error;
 mod files;
+mod input;
 mod interrupt;
 mod logs;
 mod manual;

@@ -5,5 +5,6 @@ mod blobs;
 mod connection;
 
 pub use crate::api::endpoint::path_part;
+pub(crate) use blobs::post_pieces;
 pub use blobs::{TransferError, download, get_blob, put_blob, upload};
 pub use connection::{Answer, Client, ClientError};

@@ -152,8 +152,8 @@ fn a_batch_with_one_bad_task_is_refused_as_a_whole_with_its_line() {
     let said =
         finish(trio.nodes[0].command(&["batch", "submit", "-"]), b"{\"task_type\":\"echo\"}\n{\"task_type\":3}\n");
     assert!(said.code == 2 && said.err.contains("standard input:2: `task_type`"), "{said:?}");
-    let said = trio.nodes[0].say(&["batch", "submit", "--array", "0-10000", "--", "true"]);
-    assert!(said.code == 2 && said.err.contains("10001 tasks"), "{said:?}");
+    let said = trio.nodes[0].say(&["batch", "submit", "--array", "0-1000000", "--", "true"]);
+    assert!(said.code == 2 && said.err.contains("1000001 tasks"), "{said:?}");
     assert_eq!(trio.nodes[0].json(&["ps"]), json!([]));
     assert_eq!(trio.nodes[0].say(&["batch", "show", "last"]).code, 3);
 }

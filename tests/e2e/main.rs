@@ -33,6 +33,8 @@ mod identity;
 mod input;
 mod invitation;
 mod kept_files;
+mod keys;
+mod large_batches;
 mod limits;
 mod logs;
 mod long_output;

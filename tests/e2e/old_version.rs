@@ -3,6 +3,7 @@
 
 use crate::device::Device;
 use crate::doctor::shows_version;
+use crate::keys::submit_all;
 use crate::trio::{NAMES, PATIENCE, Trio};
 use crate::wait::until;
 use std::path::PathBuf;
@@ -156,4 +157,27 @@ fn frequent_schedules_run_beside_older_devices() {
             runs => Err(format!("{name}: {runs}")),
         });
     }
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_request_with_a_key_is_the_same_task_on_old_and_new_devices_and_after_the_upgrade() {
+    let (old, version) = release();
+    let mut trio = Trio::start_with(&[], |node| {
+        if node.name == "barn" {
+            node.program.clone_from(&old);
+        }
+    });
+    shows_version(&trio.nodes[0], "barn", &version);
+    let [by_new, by_old] = [(0, "new"), (1, "old")].map(|(at, prefix)| submit_all(&trio.nodes[at], prefix));
+    assert_eq!(submit_all(&trio.nodes[1], "new"), by_new);
+    assert_eq!(submit_all(&trio.nodes[0], "old"), by_old);
+
+    trio.nodes[1].kill();
+    trio.nodes[1].program = trio.nodes[0].program.clone();
+    trio.nodes[1].start();
+    shows_version(&trio.nodes[2], "barn", TODAY);
+    assert_eq!([submit_all(&trio.nodes[2], "new"), submit_all(&trio.nodes[1], "old")], [by_new, by_old]);
+    let fresh = trio.nodes[2].submit(&["echo", "--idempotency-key", "fresh"]);
+    assert_eq!(trio.nodes[2].json(&["show", &fresh])["requirements"]["timeout_seconds"], 31_536_000.0);
 }

@@ -38,14 +38,24 @@ impl Api {
     /// Sends a request. `patience` limits the wait for each piece of the answer. After an `Err` the request may have
     /// been carried out or not.
     pub fn call(&self, method: &str, path: &str, body: &str, patience: Duration) -> io::Result<Answer> {
+        self.call_with(method, path, "Content-Type: application/json\r\n", body, patience)
+    }
+
+    /// The same with these lines in the head.
+    pub fn call_with(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &str,
+        body: &str,
+        patience: Duration,
+    ) -> io::Result<Answer> {
         let mut stream = UnixStream::connect(&self.socket)?;
         stream.set_read_timeout(Some(patience))?;
         stream.set_write_timeout(Some(patience))?;
         let length = body.len();
         // HTTP/1.0 has no chunked answers: the answer ends when the connection closes.
-        let head = format!(
-            "{method} {path} HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n"
-        );
+        let head = format!("{method} {path} HTTP/1.0\r\nHost: localhost\r\n{headers}Content-Length: {length}\r\n\r\n");
         stream.write_all(head.as_bytes())?;
         stream.write_all(body.as_bytes())?;
         let mut bytes = Vec::new();

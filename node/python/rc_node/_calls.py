@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, replace, replace
 from http import HTTPStatus
 from typing import Any, Callable, Generic, TypeVar
 from urllib.parse import quote, urlencode
@@ -23,6 +23,8 @@ FIRST_WAIT_SECONDS = 1.0
 REFUSED = 300
 # Length of a whole task id.
 ID_LENGTH = 26
+# A batch with more tasks is sent as JSON lines.
+_JSON_TASKS_MAX = 10_000
 
 
 @dataclass(frozen=True)
@@ -174,7 +176,12 @@ def submit_batch(
 ) -> Call[Batch]:
     fields: dict[str, Any] = {"name": name, "description": description, "tasks": list(tasks)}
     given = {field: value for field, value in fields.items() if value is not None}
-    return _post("/v1/batches", given, Batch.read, key=key)
+    if len(given["tasks"]) <= _JSON_TASKS_MAX:
+        return _post("/v1/batches", given, Batch.read, key=key)
+    lines = [encode(task) for task in given.pop("tasks")]
+    call = _post("/v1/batches", given, Batch.read, key=key)
+    headers = {**call.headers, "Content-Type": "application/jsonl"}
+    return replace(call, body=b"\n".join([encode(given), *lines]), headers=headers)
 
 
 def submit_flow(flow: Mapping[str, Any], values: Mapping[str, Any], key: str | None) -> Call[Batch]:

@@ -208,7 +208,7 @@ class Client:
         description: str | None = None,
         idempotency_key: str | None = None,
     ) -> Batch:
-        """Submits up to 10,000 tasks as one batch."""
+        """Submits up to 1,000,000 tasks as one batch; ``task_ids`` has at most the first 10,000."""
         return self._call(_calls.submit_batch(tasks, name, description, idempotency_key))
 
     def submit_flow(self, flow: Mapping[str, Any], *, idempotency_key: str | None = None, **variables: Any) -> Batch:

@@ -1,6 +1,7 @@
 //! Reads a request's body with a size limit that depends on whether it holds one task or many.
 
 use super::problem::{Code, LARGE_HINT, MANY_HINT, Problem};
+use crate::base::blocking::compute;
 use crate::base::text::{self, NotText};
 use axum::body::{Body, BodyDataStream};
 use axum::http::{HeaderMap, header};
@@ -19,13 +20,38 @@ const DISCARD_BYTES_MAX: usize = 512 * 1024 * 1024;
 const DISCARD_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Reads the body as UTF-8, or refuses it if it is too large; `payload_bytes_max` is the longest payload of a task.
-pub(super) async fn read(headers: &HeaderMap, mut body: Body, payload_bytes_max: u64) -> Result<Vec<u8>, Problem> {
+pub(super) async fn read(headers: &HeaderMap, body: Body, payload_bytes_max: u64) -> Result<Vec<u8>, Problem> {
+    read_if(headers, body, payload_bytes_max, is_list).await
+}
+
+/// Reads the body of a batch or a flow, which can be too large as a whole even if no task is.
+pub(super) async fn read_many(headers: &HeaderMap, body: Body, payload_bytes_max: u64) -> Result<Vec<u8>, Problem> {
+    read_if(headers, body, payload_bytes_max, |_| true).await
+}
+
+/// `has_many` tells from its beginning whether the body has many tasks.
+async fn read_if(
+    headers: &HeaderMap,
+    mut body: Body,
+    payload_bytes_max: u64,
+    has_many: fn(&[u8]) -> bool,
+) -> Result<Vec<u8>, Problem> {
     let one = usize::try_from(payload_bytes_max).unwrap_or(usize::MAX).saturating_add(REST_BYTES_MAX);
     let many = MANY_BYTES_MAX.max(one);
+    let too_large = |has_many: bool| {
+        let (why, hint) = match has_many {
+            true => (format!("{many} bytes, the limit for many tasks"), MANY_HINT),
+            false => (
+                format!("a task may be: its payload has at most {payload_bytes_max} bytes here (--payload-max-bytes)"),
+                LARGE_HINT,
+            ),
+        };
+        Problem::new(Code::TooLarge, format!("the body is longer than {why}")).hint(hint)
+    };
     let announced = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let waits = headers.contains_key(header::EXPECT);
     if waits && announced.is_some_and(|length| length > many) {
-        return Err(too_large(many, payload_bytes_max, LARGE_HINT));
+        return Err(too_large(has_many(&[])));
     }
     let mut bytes = Vec::with_capacity(announced.unwrap_or(0).min(START_BYTES_MAX));
     while let Some(frame) = body.frame().await {
@@ -33,14 +59,14 @@ pub(super) async fn read(headers: &HeaderMap, mut body: Body, payload_bytes_max:
         if let Some(data) = frame.data_ref() {
             bytes.extend_from_slice(data);
         }
-        let (limit, hint) = if is_list(&bytes) { (many, MANY_HINT) } else { (one, LARGE_HINT) };
-        if bytes.len() > limit {
+        let has_many = has_many(&bytes);
+        if bytes.len() > if has_many { many } else { one } {
             drop(bytes);
             discard(&mut body.into_data_stream()).await;
-            return Err(too_large(limit, payload_bytes_max, hint));
+            return Err(too_large(has_many));
         }
     }
-    decoded(bytes)
+    compute(bytes.len(), || decoded(bytes))
 }
 
 /// The same body, which fails when its client sends nothing for this long.
@@ -63,24 +89,8 @@ pub(super) fn decoded(bytes: Vec<u8>) -> Result<Vec<u8>, Problem> {
     text::decode(bytes).map(String::into_bytes).map_err(refused)
 }
 
-/// Reads the body of a batch or a flow, which can be too large as a whole even if no task is.
-pub(super) async fn read_many(headers: &HeaderMap, body: Body, payload_bytes_max: u64) -> Result<Vec<u8>, Problem> {
-    read(headers, body, payload_bytes_max).await.map_err(|problem| match Code::from_word(&problem.code) {
-        Some(Code::TooLarge) => problem.hint(MANY_HINT),
-        _ => problem,
-    })
-}
-
 fn is_list(bytes: &[u8]) -> bool {
     text::first_sign(bytes) == Some(b'[')
-}
-
-fn too_large(limit: usize, payload_bytes_max: u64, hint: &str) -> Problem {
-    let detail = format!(
-        "the body is longer than {limit} bytes; a task's payload has at most {payload_bytes_max} bytes here \
-         (--payload-max-bytes)"
-    );
-    Problem::new(Code::TooLarge, detail).hint(hint)
 }
 
 /// Reads and drops the rest of a body, within limits, because a client that still writes does not read the answer.
@@ -122,11 +132,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_batch_that_is_too_large_is_split_and_a_task_becomes_a_blob() {
-        let body = || Body::from(format!("{{{}", " ".repeat(2 * REST_BYTES_MAX)));
+        let body = |bytes: usize| Body::from(format!("{{{}", " ".repeat(bytes)));
         let hint = |result: Result<Vec<u8>, Problem>| result.unwrap_err().hint.unwrap_or_default();
         let headers = HeaderMap::new();
-        assert_eq!(&*hint(read_many(&headers, body(), 0).await), MANY_HINT);
-        assert_eq!(&*hint(read(&headers, body(), 0).await), LARGE_HINT);
-        assert!(read_many(&headers, body(), 2 * REST_BYTES_MAX as u64).await.is_ok());
+        assert_eq!(&*hint(read_many(&headers, body(MANY_BYTES_MAX), 0).await), MANY_HINT);
+        assert_eq!(&*hint(read(&headers, body(REST_BYTES_MAX), 0).await), LARGE_HINT);
+        assert!(read_many(&headers, body(REST_BYTES_MAX), 0).await.is_ok(), "its tasks may all be short");
     }
 }

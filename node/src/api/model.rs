@@ -40,13 +40,14 @@ pub use crate::running::conventions::{
 };
 pub use crate::running::fill::used_names;
 pub use crate::running::spelling::{holds_text, is_meant_as_text, keep_spelling};
+pub(crate) use batch::{BATCH_BYTES_MAX, JSON_LINES, LARGE_BATCH_TASKS_MAX};
 pub use batch::{
     BatchAccepted, BatchDone, BatchRequest, BatchTaskView, BatchView, DeviceShareView, FORGOTTEN, OFFLINE, UnfitView,
     WAITING, batch_tasks, batch_wall_ms, began_again, eta_seconds, is_bad_end, new_batch_id,
 };
 pub use blob::{BlobView, BlobsView};
-pub(crate) use body::parse_json;
 pub use body::{JSON_DEPTH_MAX, TASKS_PER_REQUEST_MAX, TaskRequests, parse_batch, parse_tasks};
+pub(crate) use body::{parse_json, parse_line};
 pub use cluster::{ClusterView, PeerView, QueueView, TermsView};
 pub(super) use command_line::{input, is_long, shorten};
 pub use event::EventView;

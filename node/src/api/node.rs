@@ -43,6 +43,10 @@ macro_rules! node_api {
             fn schedules(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
                 std::future::ready(Err(DriverError::Stopping))
             }
+            /// The same for the large batches that have not ended.
+            fn large_batches(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
+                std::future::ready(Err(DriverError::Stopping))
+            }
             /// Whether the readings in [`Self::peers`] are current.
             fn has_readings(&self) -> impl Future<Output = bool> + Send {
                 std::future::ready(true)
@@ -100,6 +104,9 @@ macro_rules! node_api {
             }
             fn schedules(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
                 Handle::schedules(self)
+            }
+            fn large_batches(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
+                Handle::large_batches(self)
             }
             fn has_readings(&self) -> impl Future<Output = bool> + Send {
                 Handle::has_readings(self)

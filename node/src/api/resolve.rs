@@ -3,7 +3,7 @@
 
 use super::node::NodeApi;
 use super::problem::{Code, Problem};
-use super::state::{App, BATCHES_SOUGHT, only_stores};
+use super::state::{App, only_stores};
 use crate::observe::aliases::{AliasMatch, AliasQuery, keep_best};
 use crate::observe::reports::TaskReport;
 use rc_scheduler::{BatchId, FOUND_MAX, ID_CHARS, Status, TaskId};
@@ -118,14 +118,14 @@ impl<N: NodeApi> App<N> {
     /// Finds a batch to read. `last` is the newest one submitted on this device, else in the cluster.
     pub(super) async fn resolve_batch(&self, text: &str) -> Result<BatchId, Problem> {
         if let Ok(id) = text.to_ascii_lowercase().parse() {
-            return Ok(id);
+            return Ok(BatchId::whole(id));
         }
         let found = if !text.eq_ignore_ascii_case(LAST) {
             self.batches(text).await?.best().only(text, "batches")?
         } else if let Some(batch) = self.node().status().await?.last_batch {
             Some(batch)
         } else {
-            self.node().batches(BATCHES_SOUGHT).await?.0.first().map(|(batch, _)| *batch)
+            self.newest_batches().await?.first().copied()
         };
         found.ok_or_else(|| no_batch(text))
     }
@@ -133,7 +133,7 @@ impl<N: NodeApi> App<N> {
     /// Finds a batch to change: the only match. `last` is only a batch that this device accepted.
     pub(super) async fn resolve_own_batch(&self, text: &str) -> Result<BatchId, Problem> {
         if let Ok(id) = text.to_ascii_lowercase().parse() {
-            return Ok(id);
+            return Ok(BatchId::whole(id));
         }
         if !text.eq_ignore_ascii_case(LAST) {
             return self.batches(text).await?.only(text, "batches")?.ok_or_else(|| no_batch(text));
@@ -151,11 +151,13 @@ impl<N: NodeApi> App<N> {
     async fn batches(&self, text: &str) -> Result<Candidates<BatchId>, Problem> {
         let mut named = Vec::new();
         for first in self.named(text, true).await? {
-            named.extend(self.node().task(first).await?.spec.and_then(|spec| spec.batch).map(|place| place.batch));
+            named.extend(
+                self.node().task(first).await?.spec.and_then(|spec| spec.batch).map(|place| place.batch.whole()),
+            );
         }
-        let (lower, (all, _)) = (text.to_ascii_lowercase(), self.node().batches(BATCHES_SOUGHT).await?);
+        let (lower, all) = (text.to_ascii_lowercase(), self.newest_batches().await?);
         let begins = |batch: &BatchId| !lower.is_empty() && batch.to_string().starts_with(&lower);
-        Ok(Candidates { named, begun: all.into_iter().map(|(batch, _)| batch).filter(begins).collect() })
+        Ok(Candidates { named, begun: all.into_iter().filter(begins).collect() })
     }
 
     async fn open_tasks(&self) -> Result<Vec<TaskReport>, Problem> {

@@ -1,11 +1,14 @@
 //! The routes of the API, and which listener serves them.
 
+mod barriers;
 pub(crate) mod batches;
-mod blobs;
+pub(crate) mod blobs;
 pub(crate) mod checkup;
 pub(crate) mod cluster;
+mod concurrently;
 mod docs;
 mod each_device;
+pub(crate) mod earlier_releases;
 pub(crate) mod events;
 pub(crate) mod filter;
 mod flows;

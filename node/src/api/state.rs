@@ -4,12 +4,13 @@ use super::model::{DeviceNames, distinct, is_keeper, matching};
 use super::modules::Lookup;
 use super::node::NodeApi;
 use super::page::Page;
+use super::problem::Problem;
 use super::series::Series;
 use crate::base::near::nearest;
 use crate::config::PageReach;
 use crate::data::blobs::{Blobs, StoreLimits};
 use crate::observe::reports::TaskReport;
-use rc_scheduler::DeviceId;
+use rc_scheduler::{BatchId, DeviceId};
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -19,7 +20,7 @@ use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::Instant;
 
 /// Number of batches, from the newest, that are searched for the beginning of an id.
-pub(super) const BATCHES_SOUGHT: u32 = 1_000;
+const BATCHES_SOUGHT: u32 = 1_000;
 /// Most devices that an error names.
 const NAMES_SHOWN_MAX: usize = 8;
 /// Device names are cached for this long; they rarely change.
@@ -181,5 +182,11 @@ impl<N: NodeApi> App<N> {
     /// A device was renamed.
     pub(super) async fn forget_names(&self) {
         self.0.names.lock().await.0 = None;
+    }
+
+    /// The cluster's batches, newest first, without the parts of large ones.
+    pub(super) async fn newest_batches(&self) -> Result<Vec<BatchId>, Problem> {
+        let (batches, _) = self.0.node.batches(BATCHES_SOUGHT).await?;
+        Ok(batches.into_iter().map(|(batch, _)| batch).filter(|batch| batch.whole() == *batch).collect())
     }
 }

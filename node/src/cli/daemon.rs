@@ -55,6 +55,7 @@ impl Daemon {
         };
         tokio::spawn(app.clone().record_series());
         tokio::spawn(app.clone().run_schedules());
+        tokio::spawn(app.clone().run_large_batches());
         let mut daemon = Self { handle, stopped, http: None, notices: Vec::new(), socket: server };
         if let Err(error) = daemon.open_http(settings, app).await {
             daemon.stop().await;

@@ -3,8 +3,10 @@
 use super::args::{SubmitArgs, TaskFlags};
 use super::error::{CliError, Exit};
 use super::files::Files;
+use super::input::SubmitInput;
 use crate::api::model::{
-    ExtraRequest, Invalid, TaskRequests, is_meant_as_text, parse_json, parse_tasks, unseen_device,
+    ExtraRequest, Invalid, TASKS_PER_REQUEST_MAX, TaskRequests, is_meant_as_text, parse_json, parse_tasks,
+    unseen_device,
 };
 use crate::base::pairs::Pairs;
 use crate::base::parse_error::{json_cause, json_fault};
@@ -14,18 +16,15 @@ use crate::observe::trace::Traceparent;
 use crate::running::handlers::built_in;
 use data_encoding::BASE64;
 use rc_scheduler::shell_word;
-use serde::de::{DeserializeOwned, Error as _};
+use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
-
-/// Longest file or payload in bytes that is read at all; the node may accept less.
-const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// Longest WebAssembly module in bytes, the same limit as on the devices.
 const MODULE_BYTES_MAX: u64 = 16 << 20;
@@ -209,7 +208,7 @@ pub(super) fn extra(text: &str) -> Result<ExtraRequest, CliError> {
 }
 
 /// Builds the request that the flags of `submit` ask for.
-pub(super) fn of_submit(args: &SubmitArgs, files: &Files) -> Result<Body, CliError> {
+pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &Files) -> Result<Body, CliError> {
     if args.wait == Some(None)
         && let [time] = &args.more[..]
         && parse_duration(time).is_ok()
@@ -224,21 +223,23 @@ pub(super) fn of_submit(args: &SubmitArgs, files: &Files) -> Result<Body, CliErr
         (Some(task_type), _) if !args.more.is_empty() => return Err(by_name(task_type, &args.more)),
         _ => {}
     }
-    let text = match &args.file {
-        Some(path) => read_file(path)?,
-        None => "{}".to_owned(),
-    };
+    let text = input.file.as_deref().unwrap_or("{}");
     let many = text.trim_start().starts_with('[');
     let mut tasks: Vec<Object> = if many {
-        serde_json::from_str(&text).map_err(|error| {
-            let (cause, (line, _)) = (json_cause(&error, &text), text::place_of(&error, &text));
+        let count = serde_json::from_str::<Vec<IgnoredAny>>(text).map_or(0, |tasks| tasks.len());
+        if count > TASKS_PER_REQUEST_MAX {
+            let why = format!("the file has {count} tasks; the limit is {TASKS_PER_REQUEST_MAX}");
+            return Err(CliError::usage(why, "submit them as a batch: rc-node batch submit FILE"));
+        }
+        serde_json::from_str(text).map_err(|error| {
+            let (cause, (line, _)) = (json_cause(&error, text), text::place_of(&error, text));
             CliError::usage(format!("the file is not a JSON list of tasks: line {line}: {cause}"), "")
         })?
     } else {
         let example = r#"{"task_type": "echo", "payload": {"message": "hi"}}"#;
-        vec![Object::parse("the file", &text, example)?]
+        vec![Object::parse("the file", text, example)?]
     };
-    let payload = args.payload.as_deref().map(payload).transpose()?;
+    let payload = input.payload.as_deref().map(payload).transpose()?;
     let module = args.module.as_deref().map(module).transpose()?;
     for task in &mut tasks {
         task.set_some("task_type", args.task_type.as_ref())?;
@@ -373,22 +374,12 @@ pub(super) fn texts(flag: &str, pairs: &[String]) -> Result<BTreeMap<String, Str
 }
 
 fn payload(text: &str) -> Result<Raw, CliError> {
-    let text = match text.strip_prefix('@') {
-        _ if text == "-" => read_stdin()?,
-        Some(path) => read_bounded(Path::new(path), FILE_BYTES_MAX)?,
-        None => text.to_owned(),
-    };
-    serde_json::from_str(&text).map_err(|error| {
+    serde_json::from_str(text).map_err(|error| {
         CliError::usage(
-            format!("the payload {}", json_fault(&error, &text)),
+            format!("the payload {}", json_fault(&error, text)),
             "write text with quotes, --payload '\"hi\"', or set fields with -p key=value",
         )
     })
-}
-
-/// Reads standard input as text.
-pub(super) fn read_stdin() -> Result<String, CliError> {
-    read_to_limit(io::stdin().lock(), "standard input", FILE_BYTES_MAX)
 }
 
 /// Reads a WebAssembly module and encodes it for a payload.
@@ -408,32 +399,4 @@ fn module(path: &Path) -> Result<String, CliError> {
         return Err(CliError::usage(format!("{name} is not a WebAssembly module"), hint));
     }
     Ok(BASE64.encode(&bytes))
-}
-
-pub(super) fn read_file(path: &Path) -> Result<String, CliError> {
-    if path.as_os_str() == "-" {
-        return read_to_limit(io::stdin().lock(), "standard input", FILE_BYTES_MAX);
-    }
-    read_bounded(path, FILE_BYTES_MAX)
-}
-
-fn read_bounded(path: &Path, max: u64) -> Result<String, CliError> {
-    let name = path.display().to_string();
-    let file = File::open(path).map_err(|error| CliError::file("read", &name, &error))?;
-    read_to_limit(file, &name, max)
-}
-
-fn read_to_limit(source: impl Read, name: &str, max: u64) -> Result<String, CliError> {
-    let mut bytes = Vec::new();
-    source.take(max + 1).read_to_end(&mut bytes).map_err(|error| CliError::file("read", name, &error))?;
-    if bytes.len() as u64 > max {
-        return Err(CliError::new(
-            Exit::Usage,
-            "the request is too large",
-            format!("{name} is longer than {max} bytes"),
-            "store large data as a blob: rc-node blob put FILE",
-        ));
-    }
-    text::decode(bytes)
-        .map_err(|error| CliError::new(Exit::Usage, format!("cannot read {name}"), error.to_string(), error.hint()))
 }

@@ -1,6 +1,6 @@
-//! Uploads and downloads of blobs, each on its own connection.
+//! Uploads and downloads of blobs and other long bodies, each on its own connection.
 
-use super::connection::{ClientError, connect, read};
+use super::connection::{Answer, ClientError, connect, read};
 use crate::api::Problem;
 use crate::api::model::BlobView;
 use crate::api::routes::{GET_BLOB, PUT_BLOB};
@@ -46,6 +46,44 @@ async fn send(
         Ok(problem) => ClientError::Problem(Box::new(problem)),
         Err(_) => ClientError::Nonsense(format!("HTTP status {status}")),
     })
+}
+
+/// Posts a body that is made while it is sent. If making it fails, the node gets no complete body, and the outer result
+/// has that error.
+pub(crate) async fn post_pieces<E>(
+    socket: &Path,
+    path: &str,
+    media_type: &str,
+    key: Option<&str>,
+    pieces: impl Iterator<Item = Result<Vec<u8>, E>>,
+) -> Result<Result<Answer, ClientError>, E> {
+    let (sender, mut made) = tokio::sync::mpsc::channel(1);
+    // The body ends only when it is told to, so that an error cannot make it end early.
+    let frames = futures_util::stream::poll_fn(move |cx| {
+        made.poll_recv(cx).map(|piece: Option<Option<Vec<u8>>>| match piece {
+            Some(piece) => piece.map(|piece| Ok(Frame::data(Bytes::from(piece)))),
+            None => Some(Err(ErrorKind::Interrupted.into())),
+        })
+    });
+    let mut request = Request::post(path).header(header::HOST, "localhost").header(header::CONTENT_TYPE, media_type);
+    if let Some(key) = key {
+        request = request.header("idempotency-key", key);
+    }
+    let answer = async {
+        let request = request.body(StreamBody::new(frames).boxed_unsync()).map_err(broken)?;
+        let (head, body) = send(socket, request).await?.into_parts();
+        Ok(Answer { headers: head.headers, body: read(body).await? })
+    };
+    let make = async move {
+        for piece in pieces.map(|piece| piece.map(Some)).chain([Ok(None)]) {
+            if sender.send(piece?).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    };
+    let (answer, made) = tokio::join!(answer, make);
+    made.map(|()| answer)
 }
 
 /// A failed upload or download.

@@ -59,4 +59,5 @@ pub(crate) use needs::read_needs;
 pub(crate) use peers::{PEER_CELL, VERSION_CELL, decode_addresses, decode_peer, decode_version};
 pub(crate) use run::{Driver, Parts};
 pub use schedules::Schedules;
+pub(crate) use submit::stage;
 pub(crate) use watch::{SampleSignal, Watch, first_capacity, watch as watch_capacity};

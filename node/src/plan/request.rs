@@ -14,12 +14,13 @@ pub(crate) mod registered;
 pub(crate) mod requirements;
 pub(crate) mod sandbox;
 
+use crate::base::parse_error::json_cause;
 use crate::running::handlers::{TYPE_NAME_BYTES_MAX, built_in, is_type_name};
 use crate::running::spelling::keep_spelling;
 use blob::BlobRequest;
 use each_device::EachDeviceRequest;
 use fields::fields_of;
-use head::BatchHead;
+use head::{BarrierMarks, BatchHead};
 use links::Links;
 use number::{Invalid, count, exact, seconds, text, word};
 use payload::completed;
@@ -88,7 +89,8 @@ pub struct TaskRequest {
     #[serde(default)]
     pub(crate) idempotency_key: Option<String>,
     #[serde(default)]
-    pub(crate) metadata: Option<serde_json::Map<String, serde_json::Value>>,
+    #[cfg_attr(test, schemars(with = "Option<Metadata>"))]
+    pub(crate) metadata: Option<Box<RawValue>>,
     /// Fields of the batch, if this is its first task.
     #[serde(skip)]
     pub(crate) head: Option<BatchHead>,
@@ -101,6 +103,9 @@ pub struct TaskRequest {
     /// See [`is_followed`](crate::running::conventions::is_followed).
     #[serde(skip)]
     pub(crate) followed: bool,
+    /// See [`BarrierMarks`].
+    #[serde(skip)]
+    pub(crate) marks: BarrierMarks,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -141,6 +146,8 @@ struct Extra {
     /// The names in the payload of the tasks whose results it uses, in the order of `TaskSpec::uses`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     uses: Vec<String>,
+    #[serde(flatten)]
+    marks: BarrierMarks,
 }
 
 /// The batch that a single task names in `batch_id`.
@@ -259,6 +266,7 @@ impl TaskRequest {
             // The same key must give the same task, whether or not somebody follows it.
             followed: self.followed && key.is_none(),
             uses: self.links.names,
+            marks: self.marks,
         };
         let extra = encode(&extra)?;
         let mut requirements = self.requirements.resolve(device)?;
@@ -345,15 +353,20 @@ fn labels(labels: BTreeMap<String, String>) -> Result<BTreeMap<String, String>, 
 
 type Metadata = serde_json::Map<String, serde_json::Value>;
 
-fn metadata(metadata: Option<Metadata>) -> Result<Option<Metadata>, Invalid> {
-    let Some(map) = metadata.filter(|map| !map.is_empty()) else {
-        return Ok(None);
-    };
-    let bytes = serde_json::to_string(&map).map_or(usize::MAX, |text| text.len());
-    if bytes > METADATA_BYTES_MAX {
-        return Err(Invalid::new("metadata", format!("has {bytes} bytes; the limit is {METADATA_BYTES_MAX}")));
+/// Checks the length first: parsed JSON takes up to fifty times its length in memory.
+fn metadata(written: Option<Box<RawValue>>) -> Result<Option<Metadata>, Invalid> {
+    let Some(written) = written else { return Ok(None) };
+    let too_long = |bytes| Invalid::new("metadata", format!("has {bytes} bytes; the limit is {METADATA_BYTES_MAX}"));
+    // Spaces and escapes do not count.
+    if written.get().len() > 16 * METADATA_BYTES_MAX {
+        return Err(too_long(written.get().len()));
     }
-    Ok(Some(map))
+    let map: Metadata = serde_json::from_str(written.get())
+        .map_err(|error| Invalid::new("metadata", json_cause(&error, written.get())))?;
+    match serde_json::to_string(&map).map_or(usize::MAX, |text| text.len()) {
+        bytes if bytes > METADATA_BYTES_MAX => Err(too_long(bytes)),
+        _ => Ok(Some(map).filter(|map| !map.is_empty())),
+    }
 }
 
 fn encode(extra: &Extra) -> Result<rc_scheduler::Bytes, Invalid> {

@@ -20,6 +20,12 @@ pub const SCHEDULE_KEPT_AS: &str = "task_schedule";
 /// The type of the open tasks that store which runs of a schedule are done.
 pub const SCHEDULE_LOG_KEPT_AS: &str = "task_schedule_log";
 
+/// The type of the open tasks that describe large batches.
+pub(crate) const LARGE_BATCH_KEPT_AS: &str = "large_batch";
+
+/// The type of the open tasks that store the parts of large batches until those are submitted.
+pub(crate) const BATCH_PART_KEPT_AS: &str = "large_batch_part";
+
 /// Built-in task types, whose names cannot be registered.
 pub const BUILT_IN_TYPES: [&str; BUILT_IN.len()] = names(true);
 
@@ -52,7 +58,8 @@ const fn names<const N: usize>(all: bool) -> [&'static str; N] {
 /// Whether tasks of this type only store something and never run.
 #[must_use]
 pub fn is_keeper(task_type: &str) -> bool {
-    [MODULE_KEPT_AS, TEMPLATE_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS].contains(&task_type)
+    [MODULE_KEPT_AS, TEMPLATE_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, LARGE_BATCH_KEPT_AS, BATCH_PART_KEPT_AS]
+        .contains(&task_type)
 }
 
 /// Longest time in a request, in seconds: one year.

@@ -265,6 +265,8 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                   "required_permissions":["read_files"],"name":"n","idempotency_key":"k","metadata":{"a":[{}]}}"#,
             ])
         },
+        // A stored block of deflate with one task.
+        "batch_part" => || vec![b"\x01\x13\x00\xec\xff\x81\x82\xa3\x61t\x64echo\x61p\x02\x61l\x01\x42{}".to_vec()],
         "outcome_body" => || {
             texts(&[
                 r#"{"made":[],"disks":2,"result":1,"stdout":""}"#,

@@ -14,6 +14,13 @@ pub const WAITING: &str = "waiting";
 /// Tasks of a batch whose records were deleted after they had ended, in its counts by status.
 pub const FORGOTTEN: &str = "forgotten";
 
+/// Most tasks of a batch that comes as JSON lines.
+pub(crate) const LARGE_BATCH_TASKS_MAX: usize = 1_000_000;
+/// Most bytes of all its lines.
+pub(crate) const BATCH_BYTES_MAX: usize = 512 << 20;
+/// The media type of such a batch: a line with its name and description, then a line for each task.
+pub(crate) const JSON_LINES: &str = "application/jsonl";
+
 /// A request for a batch.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -43,7 +50,8 @@ pub struct BatchAccepted {
     /// Number of devices that are online; only given if a single device has stored the batch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub devices_up: Option<usize>,
-    /// In the order of the request; for a flow, in an order in which the tasks can run.
+    /// In the order of the request; for a flow, in an order in which the tasks can run. Of more than 10,000, only the
+    /// first ones.
     pub task_ids: Vec<String>,
     /// For a flow: the tasks' names, in the same order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -310,6 +318,8 @@ pub fn new_batch_id(keyed: Option<(&str, &[NewTask])>, wall_ms: u64) -> BatchId 
             let _ = getrandom::fill(&mut id[6..]);
         }
     }
+    // One id in millions would look like that of a large batch.
+    id[11] ^= u8::from(BatchId(id).part().is_some());
     BatchId(id)
 }
 

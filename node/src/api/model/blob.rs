@@ -37,6 +37,9 @@ pub struct BlobsView {
     pub missing: usize,
     /// How often a peer sent other data than the requested blob.
     pub refused: u64,
+    /// The longest payload or result of a task, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payload_max_bytes: Option<u64>,
 }
 
 impl BlobsView {
@@ -50,6 +53,7 @@ impl BlobsView {
             max_bytes: stats.usage.bytes_max,
             missing: stats.missing,
             refused: stats.refused,
+            payload_max_bytes: None,
         }
     }
 }

@@ -3,14 +3,14 @@
 use super::batch::BatchRequest;
 use crate::base::parse_error::{json_cause, json_fault};
 use crate::plan::request::TaskRequest;
-use crate::plan::request::links::link;
+use crate::plan::request::links::{DEPENDENCIES_MAX, TaskLinker, dependencies};
 use crate::plan::request::number::Invalid;
 use crate::plan::request::quantities::with_numbers;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 /// Maximum nesting of brackets; the JSON parsers on the devices stop at 128.
 pub const JSON_DEPTH_MAX: usize = 100;
-/// Maximum number of tasks in one request.
+/// Maximum number of tasks in a body that is one JSON value.
 pub const TASKS_PER_REQUEST_MAX: usize = 10_000;
 
 /// The tasks of a request.
@@ -31,18 +31,24 @@ pub fn parse_tasks(bytes: &[u8]) -> Result<TaskRequests, Invalid> {
     if bytes.iter().all(u8::is_ascii_whitespace) {
         return Err(Invalid::new("body", "is empty; a task is a JSON object"));
     }
-    check_payloads(bytes)?;
+    let objects = check_payloads(bytes, 2)?;
     if bytes.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'[') {
+        check_count("body", objects)?;
         let mut tasks: Vec<TaskRequest> = parse_json(bytes)?;
-        crate::plan::request::number::count("body", tasks.len(), TASKS_PER_REQUEST_MAX)?;
         if tasks.is_empty() {
             return Err(Invalid::new("body", "is an array without tasks"));
         }
-        link(&mut tasks, &Invalid::at)?;
+        TaskLinker::default().link(&mut tasks, &Invalid::at)?;
+        let count = dependencies(&tasks);
+        if count > DEPENDENCIES_MAX {
+            let why =
+                format!("has {count} dependencies; the limit is {DEPENDENCIES_MAX}, but a batch or flow has none");
+            return Err(Invalid::new("body", why));
+        }
         return Ok(TaskRequests::Many(tasks));
     }
     let mut task: TaskRequest = parse_json(bytes)?;
-    link(std::slice::from_mut(&mut task), &|error, _| error)?;
+    TaskLinker::default().link(std::slice::from_mut(&mut task), &|error, _| error)?;
     Ok(TaskRequests::One(Box::new(task)))
 }
 
@@ -54,14 +60,24 @@ pub fn parse_batch(bytes: &[u8]) -> Result<BatchRequest, Invalid> {
     if bytes.iter().all(u8::is_ascii_whitespace) {
         return Err(Invalid::new("body", "is empty; a batch is a JSON object with `tasks`"));
     }
-    check_payloads(bytes)?;
+    check_count("tasks", check_payloads(bytes, 3)?)?;
     let mut batch: BatchRequest = parse_json(bytes)?;
-    crate::plan::request::number::count("tasks", batch.tasks.len(), TASKS_PER_REQUEST_MAX)?;
     if batch.tasks.is_empty() {
         return Err(Invalid::new("tasks", "has no tasks"));
     }
-    link(&mut batch.tasks, &Invalid::of_tasks)?;
+    TaskLinker::default().link(&mut batch.tasks, &Invalid::of_tasks)?;
     Ok(batch)
+}
+
+/// Parses one line of a batch that comes as JSON lines.
+pub(crate) fn parse_line<T: DeserializeOwned>(line: &[u8]) -> Result<T, Invalid> {
+    check_payloads(line, 1)?;
+    parse_json(line)
+}
+
+fn check_count(field: &str, tasks: usize) -> Result<(), Invalid> {
+    let why = || format!("has {tasks} entries; the limit is {TASKS_PER_REQUEST_MAX}, except for a batch as JSON lines");
+    (tasks <= TASKS_PER_REQUEST_MAX).then_some(()).ok_or_else(|| Invalid::new(field, why()))
 }
 
 /// Parses the body of any request. Quantities may be text, such as `"1h30m"`.
@@ -86,8 +102,9 @@ pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Invalid
 }
 
 /// Counts brackets outside strings and looks for halves of characters in them, because the payload is passed on without
-/// being parsed here.
-fn check_payloads(bytes: &[u8]) -> Result<(), Invalid> {
+/// being parsed here. Returns the number of objects and lists at the depth of the tasks.
+fn check_payloads(bytes: &[u8], tasks_depth: usize) -> Result<usize, Invalid> {
+    let mut tasks = 0;
     let (mut depth, mut in_string, mut escaped) = (0usize, false, false);
     // The second half of a character that was written as two escapes.
     let mut second_half = 0;
@@ -116,7 +133,10 @@ fn check_payloads(bytes: &[u8]) -> Result<(), Invalid> {
         }
         match byte {
             b'"' => in_string = true,
-            b'{' | b'[' => depth += 1,
+            b'{' | b'[' => {
+                depth += 1;
+                tasks += usize::from(depth == tasks_depth);
+            }
             b'}' | b']' => depth = depth.saturating_sub(1),
             _ => {}
         }
@@ -124,7 +144,7 @@ fn check_payloads(bytes: &[u8]) -> Result<(), Invalid> {
             return Err(Invalid::new("body", format!("nests deeper than {JSON_DEPTH_MAX} brackets")));
         }
     }
-    Ok(())
+    Ok(tasks)
 }
 
 /// The number in an escape such as `\u00e9`, whose `u` is at this place.

@@ -86,6 +86,7 @@ pub(super) fn request(plan: &Plan, task: &Planned) -> Result<TaskRequest, (Strin
     let mut request = parse().map_err(refused)?;
     let place = |at: usize| u32::try_from(at).unwrap_or(u32::MAX);
     let of_new = |at: &usize| task.after.iter().position(|dep| dep == at).map(|dep| place(task.ids.len() + dep));
+    request.marks.barrier = task.is_barrier().then_some(0);
     request.set_links(Links {
         ids: task.ids.clone(),
         new: task.after.iter().copied().map(place).collect(),

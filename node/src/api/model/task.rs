@@ -147,9 +147,9 @@ pub struct TaskDetail {
 pub struct BatchPlaceView {
     /// The batch's id.
     pub batch_id: String,
-    /// Index in the batch, from 0.
+    /// Index in the batch, from 0; in a large batch, in the task's part.
     pub index: u32,
-    /// Number of tasks in the batch.
+    /// Number of tasks in that batch or part, with the barriers of a flow.
     pub of: u32,
 }
 
@@ -310,7 +310,7 @@ impl TaskDetail {
             speculative: spec.is_some_and(|spec| spec.speculative),
             after: spec.map(|spec| spec.after.iter().map(ToString::to_string).collect()).unwrap_or_default(),
             batch: spec.and_then(|spec| spec.batch).map(|place| BatchPlaceView {
-                batch_id: place.batch.to_string(),
+                batch_id: place.batch.whole().to_string(),
                 index: place.index,
                 of: place.of,
             }),

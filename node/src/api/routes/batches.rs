@@ -1,33 +1,47 @@
 //! `/v1/batches`: submits, lists and shows batches, and cancels or retries all their tasks.
 
-use super::each_device::spread;
+mod accept;
+mod large;
+mod lines;
+mod parts;
+mod release;
+mod state;
+mod submission;
+
+pub(super) use accept::accept_batch;
+pub(crate) use parts::unpack as unpack_part;
+pub(super) use state::{BatchState, TaskFilter};
+pub(super) use submission::SubmitOptions;
+
+use super::concurrently::each;
 use super::noted;
-use super::submit::{self, SubmitQuery, each};
+use super::submit::SubmitQuery;
 use super::tasks::{TRACERESPONSE, open};
-use super::unfit::{kinds, unfit};
 use crate::api::body;
 use crate::api::model::{
-    BatchAccepted, BatchDone, BatchHead, BatchTaskView, BatchView, DeviceNames, Invalid, TaskRequest, TaskView,
-    batch_wall_ms, began_again, eta_seconds, input, is_bad_end, is_long, new_batch_id, parse_batch, shorten,
+    BatchAccepted, BatchDone, BatchHead, BatchTaskView, BatchView, Invalid, JSON_LINES, TaskView, batch_wall_ms, input,
+    is_bad_end, is_long, parse_batch, shorten,
 };
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
-use crate::api::state::{App, BATCHES_SOUGHT};
-use crate::base::clock;
+use crate::api::state::App;
+use crate::base::blocking::compute;
 use crate::base::near::instead;
 use crate::observe::reports::DriverError;
-use crate::observe::trace::Trace;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
-use axum::http::{HeaderMap, StatusCode};
-use rc_scheduler::{BatchFound, BatchId, BatchPlace, Status, TaskId};
+use axum::http::{HeaderMap, StatusCode, header};
+use rc_scheduler::{BatchFound, BatchId, Status, TaskId};
 use serde::{Deserialize, Serialize};
 
 const LIST_DEFAULT: u32 = 20;
 const LIST_MAX: u32 = 200;
 const TASKS_DEFAULT: usize = 100;
-const TASKS_MAX: usize = 10_000;
+/// Most tasks in one answer.
+pub(crate) const TASKS_MAX: usize = 10_000;
+/// Most tasks that one request retries, because open tasks take memory.
+const RETRIED_MAX: usize = 50_000;
 
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -43,6 +57,8 @@ pub(crate) struct ShowQuery {
     /// `failed` (default), `cancelled`, `open`, `all` or `none`.
     pub(crate) tasks: Option<String>,
     pub(crate) limit: Option<usize>,
+    /// Leaves out the tasks before this index.
+    pub(crate) from: Option<u32>,
 }
 
 pub(super) async fn submit<N: NodeApi>(
@@ -51,10 +67,14 @@ pub(super) async fn submit<N: NodeApi>(
     headers: HeaderMap,
     body: Body,
 ) -> Result<AcceptedReply, Problem> {
-    let disks = query?.0.of_many()?;
-    let request = parse_batch(&body::read_many(&headers, body, app.payload_bytes_max()).await?)?;
+    let options = SubmitOptions::of(&headers, query?.0.of_many()?)?;
+    if headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(JSON_LINES.as_bytes())) {
+        return Ok(accepted_reply(lines::accept(&app, body, &options).await?));
+    }
+    let body = body::read_many(&headers, body, app.payload_bytes_max()).await?;
+    let request = compute(body.len(), move || parse_batch(&body))?;
     let head = BatchHead::new(request.name, request.description, false)?;
-    Ok(accepted_reply(accept_batch(&app, request.tasks, head, disks, &headers, &Invalid::of_tasks).await?))
+    Ok(accepted_reply(accept_batch(&app, request.tasks, head, &options, &Invalid::of_tasks).await?))
 }
 
 /// The answer to a submitted batch or flow.
@@ -62,60 +82,6 @@ pub(super) type AcceptedReply = (StatusCode, [(&'static str, String); 1], Json<B
 
 pub(super) fn accepted_reply(accepted: BatchAccepted) -> AcceptedReply {
     (StatusCode::ACCEPTED, [(TRACERESPONSE, accepted.traceresponse.clone())], Json(accepted))
-}
-
-/// Submits tasks as one batch; there must be at least one. `of` adds the place of a request to an error.
-pub(super) async fn accept_batch<N: NodeApi>(
-    app: &App<N>,
-    requests: Vec<TaskRequest>,
-    head: BatchHead,
-    disks: Option<usize>,
-    headers: &HeaderMap,
-    of: &(dyn Fn(Invalid, usize) -> Invalid + Sync),
-) -> Result<BatchAccepted, Problem> {
-    let key = submit::key(headers)?;
-    let mut spread = spread(app, requests, of).await?;
-    let (mut requests, origins) = (std::mem::take(&mut spread.requests), std::mem::take(&mut spread.origins));
-    let of = &|error, index: usize| of(error, origins.get(index).copied().unwrap_or(index));
-    if let Some(key) = key {
-        for (index, request) in requests.iter_mut().enumerate() {
-            request.set_key(&format!("{key}/{index}")).map_err(|error| of(error, index))?;
-        }
-    }
-    submit::note_follower(headers, &mut requests);
-    requests[0].set_head(head.clone());
-    let names = requests.iter().filter(|_| head.flow).map(|request| request.name.clone().unwrap_or_default());
-    let names = names.collect();
-    let mut tasks = submit::convert(app, requests, of).await?;
-    clock::confirmed().await;
-    let batch = new_batch_id(key.map(|key| (key, tasks.as_slice())), clock::now().wall_ms);
-    let of = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
-    for (index, task) in (0..).zip(&mut tasks) {
-        task.spec.batch = Some(BatchPlace { batch, index, of });
-    }
-    app.node().trace(&mut tasks, submit::context(headers));
-    let trace = tasks.first().and_then(|task| Trace::told(&task.spec));
-    let kinds = kinds(&tasks);
-    let accepted = app.node().submit(tasks, disks).await?;
-    let first = accepted.tasks.first().copied().unwrap_or_default();
-    let trace = trace.unwrap_or_else(|| Trace::of(first, None));
-    let known = app.names().await;
-    let task_ids: Vec<_> = accepted.tasks.iter().map(ToString::to_string).collect();
-    Ok(BatchAccepted {
-        batch_id: batch.to_string(),
-        name: head.name,
-        total: accepted.tasks.len(),
-        status: Status::Pending.word().to_owned(),
-        acks: accepted.least,
-        ack_devices: accepted.disks.iter().map(|id| known.name(*id)).collect(),
-        devices_up: submit::up(app, accepted.least).await,
-        devices: spread.devices(&task_ids),
-        task_ids,
-        names,
-        trace_id: trace.id.to_string(),
-        traceresponse: trace.response(first).to_string(),
-        unfit: unfit(app, &kinds, &accepted.tasks).await,
-    })
 }
 
 pub(super) async fn list<N: NodeApi>(
@@ -135,15 +101,14 @@ pub(super) async fn views<N: NodeApi>(
     if !(1..=LIST_MAX).contains(&limit) {
         return Err(Invalid::new("limit", format!("must be 1 to {LIST_MAX}")).into());
     }
-    let (batches, _) = app.node().batches(BATCHES_SOUGHT).await?;
+    let batches = app.newest_batches().await?;
     // The id of a batch that was submitted with a key does not contain its time, so all of those are loaded, and of the
     // others the newest.
-    let (keyed, timed): (Vec<_>, Vec<_>) =
-        batches.into_iter().map(|(batch, _)| batch).partition(|batch| batch_wall_ms(*batch) == 0);
+    let (keyed, timed): (Vec<_>, Vec<_>) = batches.into_iter().partition(|batch| batch_wall_ms(*batch) == 0);
     // A batch that was deleted in the meantime is left out.
     let view = |batch| {
         let app = app.clone();
-        async move { look(&app, batch, Vec::new()).await.ok().map(|(_, view)| view) }
+        async move { look(&app, batch).await.ok() }
     };
     let mut views: Vec<_> = each(keyed.into_iter(), view).await.into_iter().flatten().filter(&which).collect();
     let enough = views.len() + limit as usize;
@@ -181,8 +146,9 @@ pub(super) async fn show<N: NodeApi>(
             return Err(Invalid::new("tasks", message).into());
         }
     };
-    let looked = async { look(&app, app.resolve_batch(&id).await?, which.clone()).await };
-    let (found, mut view) = match looked.await {
+    let filter = TaskFilter { which: &which, from: query.from.unwrap_or(0), limit };
+    let looked = async { BatchState::of(&app, app.resolve_batch(&id).await?, filter).await };
+    let BatchState { found, mut view, wanted, .. } = match looked.await {
         Ok(looked) => looked,
         Err(none) if &*none.code == Code::NoBatch.word() => {
             return noted::view(&app, &id, &which, limit).await?.map(Json).ok_or(none);
@@ -190,11 +156,8 @@ pub(super) async fn show<N: NodeApi>(
         Err(error) => return Err(error),
     };
     let status_at = |index: u32| found.statuses.get(index as usize).copied().flatten();
-    let wanted = found.tasks.iter().filter(|(index, _)| status_at(*index).is_some_and(|s| which.contains(&s)));
-    let wanted: Vec<_> = wanted.copied().collect();
-    view.more = wanted.len() > limit;
     let names = app.names().await;
-    let described = each(wanted.into_iter().take(limit), |(index, task)| {
+    let described = each(wanted.into_iter(), |(index, task)| {
         let (app, names, status) = (app.clone(), names.clone(), status_at(index));
         async move {
             let mut row = BatchTaskView {
@@ -230,69 +193,40 @@ async fn input_of_another<N: NodeApi>(app: &App<N>, found: &BatchFound, index: u
     let task = match found.tasks.iter().find(is_other) {
         Some((_, task)) => *task,
         None => {
-            let (all, _) = app.node().batch(found.batch, Status::ALL.to_vec()).await.ok()?;
-            all.tasks.iter().find(is_other)?.1
+            let all = BatchState::of(app, found.batch, TaskFilter::first(2, Status::ALL)).await.ok()?;
+            all.wanted.iter().find(is_other)?.1
         }
     };
     let report = app.node().task(task).await.ok()?;
     input(report.spec.as_ref(), &report.payload, 1)
 }
 
-/// The state of a batch, collected from all devices.
-pub(super) async fn look<N: NodeApi>(
-    app: &App<N>,
-    batch: BatchId,
-    which: Vec<Status>,
-) -> Result<(BatchFound, BatchView), Problem> {
-    let (found, silent) = app.node().batch(batch, which).await.map_err(|error| match error {
-        DriverError::NotFound => Problem::new(Code::NoBatch, format!("no device has a task of batch {batch}"))
-            .hint("`rc-node batch ls` lists the cluster's batches"),
-        error => error.into(),
-    })?;
-    let first = found.tasks.first().filter(|(index, _)| *index == 0);
-    let by_id = batch_wall_ms(batch);
-    // The device that accepted the batch may not have known the time.
-    let by_id = if clock::are_comparable(by_id, clock::now().wall_ms) { by_id } else { 0 };
-    let (mut head, mut submitted) = (BatchHead::default(), by_id);
-    if let Some((_, first)) = first
-        && let Ok(report) = app.node().task(*first).await
-    {
-        head = report.spec.as_ref().map(BatchHead::of).unwrap_or_default();
-        submitted = report.submitted_wall_ms;
-    }
-    let names = app.names().await;
-    let silent: Vec<_> = silent.iter().map(|device| names.name(*device)).collect();
-    let all_answered = silent.is_empty();
-    let mut view = BatchView::new(&found, silent, &head, submitted, clock::now().wall_ms);
-    if let Some(task) = began_again(&found) {
-        let since = round_began(app, task).await;
-        view.eta_seconds = since.and_then(|since| eta_seconds(&found, all_answered, since, clock::now().wall_ms));
-    }
-    Ok((found, view))
-}
-
-/// When a task's latest retry started, by the clock of the device that ran it first; `None` before that.
-async fn round_began<N: NodeApi>(app: &App<N>, task: TaskId) -> Option<u64> {
-    let facts = app.node().history(task).await.ok()?;
-    let again = facts.iter().rposition(|row| row.fact == "reopened")?;
-    let epoch = facts[again..].iter().find(|row| row.fact == "leased")?.epoch?;
-    let report = app.node().task(task).await.ok()?;
-    report.attempts.iter().find(|attempt| attempt.epoch == epoch)?.started_wall_ms
+/// The counts of a batch, collected from all devices.
+pub(super) async fn look<N: NodeApi>(app: &App<N>, batch: BatchId) -> Result<BatchView, Problem> {
+    Ok(BatchState::of(app, batch, TaskFilter::first(0, &[])).await?.view)
 }
 
 pub(super) async fn cancel<N: NodeApi>(
     State(app): State<App<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<BatchDone>, Problem> {
-    let batch = app.resolve_own_batch(&id).await?;
-    let (found, view) = look(&app, batch, open()).await?;
+    Ok(Json(cancel_all(&app, app.resolve_own_batch(&id).await?).await?))
+}
+
+/// Cancels the tasks of a batch that have not ended.
+pub(super) async fn cancel_all<N: NodeApi>(app: &App<N>, batch: BatchId) -> Result<BatchDone, Problem> {
+    if batch.part().is_some() {
+        // From now on no further tasks are submitted.
+        app.node().cancel(BatchState::first_task(app, batch).await?.id).await?;
+    }
+    let open = open();
+    let state = BatchState::of(app, batch, TaskFilter::first(usize::MAX, &open)).await?;
     // In reverse order, so that a dependent task is cancelled instead of failing because of the task before it.
-    let open = with_status(&found, &open());
-    let done = each(open.into_iter().rev(), |task| {
-        let app = app.clone();
-        async move { app.node().cancel(task).await }
-    });
-    Ok(Json(done_to(batch, view.name, done.await)))
+    let mut tasks = state.in_order(app).await;
+    tasks.extend(state.unsubmitted.iter().filter(|part| part.is_waiting).map(|part| (part.keeper, part.tasks)));
+    let answers =
+        each(tasks.into_iter().rev(), |(task, counts)| async move { (counts, app.node().cancel(task).await) }).await;
+    Ok(done_to(state.view, answers))
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -316,29 +250,39 @@ pub(super) async fn retry_failed<N: NodeApi>(
     let batch = app.resolve_own_batch(&id).await?;
     let cancelled = query.cancelled.then_some(Status::Cancelled);
     let which: Vec<_> = [Status::Failed, Status::Timeout].into_iter().chain(cancelled).collect();
-    let (found, view) = look(&app, batch, which.clone()).await?;
-    let done = each(with_status(&found, &which).into_iter(), |task| {
-        let app = app.clone();
-        async move { app.node().reopen(task).await }
-    });
-    Ok(Json(done_to(batch, view.name, done.await)))
-}
-
-/// The tasks with one of these statuses, in order.
-fn with_status(found: &BatchFound, which: &[Status]) -> Vec<TaskId> {
-    let stands = |index: u32| found.statuses.get(index as usize).copied().flatten();
-    let wanted = found.tasks.iter().filter(|(index, _)| stands(*index).is_some_and(|status| which.contains(&status)));
-    wanted.map(|(_, task)| *task).collect()
-}
-
-fn done_to(batch: BatchId, name: Option<String>, answers: Vec<Result<Status, DriverError>>) -> BatchDone {
-    let asked = answers.len();
-    let refused: Vec<_> = answers.into_iter().filter_map(Result::err).collect();
-    BatchDone {
-        batch_id: batch.to_string(),
-        name,
-        tasks: asked - refused.len(),
-        refused: refused.len(),
-        why: refused.into_iter().next().map(|error| Problem::from(error).detail.into_string()),
+    let state = BatchState::of(&app, batch, TaskFilter::first(RETRIED_MAX, &which)).await?;
+    let mut tasks = state.in_order(&app).await;
+    let parts = state.unsubmitted.iter().filter(|part| query.cancelled && !part.is_waiting);
+    tasks.extend(parts.map(|part| (part.keeper, part.tasks)));
+    let (app, is_nothing) = (&app, tasks.is_empty());
+    let answers =
+        each(tasks.into_iter(), |(task, counts)| async move { (counts, app.node().reopen(task).await) }).await;
+    if let Some((first, manifest)) = state.manifest.filter(|_| !is_nothing)
+        && app.node().reopen(first).await.is_ok()
+    {
+        // Devices notice a new task, but not a retried one.
+        app.node().submit(vec![manifest.task()], None).await?;
     }
+    let (more, all) = (state.view.more, state.view.failed + if query.cancelled { state.view.cancelled } else { 0 });
+    let mut done = done_to(state.view, answers);
+    if more {
+        done.refused = all.saturating_sub(done.tasks);
+        done.why = Some(format!("at most {RETRIED_MAX} tasks are retried at once; repeat this when they have ended"));
+    }
+    Ok(Json(done))
+}
+
+/// Sums up answers, each of which counts for a number of the user's tasks.
+fn done_to(batch: BatchView, answers: Vec<(usize, Result<Status, DriverError>)>) -> BatchDone {
+    let mut done = BatchDone { batch_id: batch.batch_id, name: batch.name, tasks: 0, refused: 0, why: None };
+    for (tasks, answer) in answers {
+        match answer {
+            Err(error) if tasks > 0 => {
+                done.refused += tasks;
+                done.why.get_or_insert_with(|| Problem::from(error).detail.into_string());
+            }
+            _ => done.tasks += tasks,
+        }
+    }
+    done
 }

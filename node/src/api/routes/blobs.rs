@@ -19,7 +19,7 @@ use std::io;
 use std::ops::Range;
 use tokio_util::io::StreamReader;
 
-const LIST_MAX: usize = 10_000;
+pub(crate) const LIST_MAX: usize = 10_000;
 
 /// The node's blob storage, or an error if it has none.
 pub(super) fn of<N: NodeApi>(app: &App<N>) -> Result<&Blobs, Problem> {
@@ -48,7 +48,8 @@ pub(super) async fn put<N: NodeApi>(
 
 pub(super) async fn list<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<BlobsView>, Problem> {
     let blobs = of(&app)?;
-    Ok(Json(BlobsView::new(&blobs.list(LIST_MAX), blobs.stats())))
+    let view = BlobsView::new(&blobs.list(LIST_MAX), blobs.stats());
+    Ok(Json(BlobsView { payload_max_bytes: Some(blobs.payload_bytes_max()), ..view }))
 }
 
 pub(super) async fn get<N: NodeApi>(

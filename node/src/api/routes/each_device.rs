@@ -15,7 +15,9 @@ pub(super) struct Spread {
     pub(super) requests: Vec<TaskRequest>,
     /// The index of the request that each of them was made from.
     pub(super) origins: Vec<usize>,
-    /// The devices, and the index of the task that each of them runs.
+    /// The number of barriers among them.
+    barriers: usize,
+    /// The devices, and the index among the user's tasks of the one that each of them runs.
     devices: Vec<(Option<usize>, DeviceShareView)>,
 }
 
@@ -116,6 +118,7 @@ async fn devices<N: NodeApi>(
 
 impl Spread {
     fn add(&mut self, request: TaskRequest, origin: usize) {
+        self.barriers += usize::from(request.marks.barrier.is_some());
         self.requests.push(request);
         self.origins.push(origin);
     }
@@ -139,7 +142,8 @@ impl Spread {
                 Part::Refuses(why) => (false, Some(why)),
             };
             let at = runs.then_some(self.requests.len());
-            self.devices.push((at, DeviceShareView { device: name.clone(), task_id: None, why }));
+            self.devices
+                .push((at.map(|at| at - self.barriers), DeviceShareView { device: name.clone(), task_id: None, why }));
             let Some(at) = at else { continue };
             if how.rolling.is_some_and(|most| wave.len() >= most as usize) {
                 before = std::mem::take(&mut wave);

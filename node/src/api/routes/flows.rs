@@ -1,7 +1,10 @@
 //! `/v1/flows`: submits flows as batches, and shows the state of their tasks.
 
-use super::batches::{AcceptedReply, ListQuery, accept_batch, accepted_reply, look, views};
-use super::submit::{SubmitQuery, each};
+use super::batches::{
+    AcceptedReply, BatchState, ListQuery, SubmitOptions, TASKS_MAX, TaskFilter, accept_batch, accepted_reply, views,
+};
+use super::concurrently::each;
+use super::submit::SubmitQuery;
 use crate::api::body;
 use crate::api::model::{
     BatchHead, BatchView, ErrorView, FlowTaskView, FlowView, Invalid, TaskView, extra_name, flow_tasks, parse_flow,
@@ -9,6 +12,7 @@ use crate::api::model::{
 use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::{App, Names};
+use crate::base::blocking::compute;
 use crate::observe::reports::TaskReport;
 use crate::plan::flow::Refused;
 use axum::Json;
@@ -24,16 +28,21 @@ pub(super) async fn run<N: NodeApi>(
     headers: HeaderMap,
     body: Body,
 ) -> Result<AcceptedReply, Problem> {
-    let disks = query?.0.of_many()?;
-    let plan = parse_flow(&body::read_many(&headers, body, app.payload_bytes_max()).await?)?;
-    let head = BatchHead::new(plan.name.clone(), plan.description.clone(), true)?;
-    let refused = |refused: Refused| Invalid::new(format!("body:{}", refused.place), refused.message);
-    let requests = flow_tasks(&plan).map_err(refused)?;
+    let options = SubmitOptions::of(&headers, query?.0.of_many()?)?;
+    let body = body::read_many(&headers, body, app.payload_bytes_max()).await?;
+    // A short flow may have many tasks.
+    let (head, requests, names) = compute(usize::MAX, move || {
+        let plan = parse_flow(&body)?;
+        let head = BatchHead::new(plan.name.clone(), plan.description.clone(), true)?;
+        let refused = |refused: Refused| Invalid::new(format!("body:{}", refused.place), refused.message);
+        let requests = flow_tasks(&plan).map_err(refused)?;
+        Ok::<_, Invalid>((head, requests, Vec::from_iter(plan.tasks.into_iter().map(|task| task.name))))
+    })?;
     let of = |error: Invalid, index: usize| {
-        let field = plan.tasks.get(index).map_or_else(String::new, |task| format!("tasks.{}.", task.name));
+        let field = names.get(index).map_or_else(String::new, |name| format!("tasks.{name}."));
         Invalid { field: format!("{field}{}", error.field), ..error }
     };
-    Ok(accepted_reply(accept_batch(&app, requests, head, disks, &headers, &of).await?))
+    Ok(accepted_reply(accept_batch(&app, requests, head, &options, &of).await?))
 }
 
 pub(super) async fn list<N: NodeApi>(
@@ -48,21 +57,22 @@ pub(super) async fn show<N: NodeApi>(
     Path(id): Path<String>,
 ) -> Result<Json<FlowView>, Problem> {
     let batch = app.resolve_batch(&id).await?;
-    let (found, view) = look(&app, batch, Status::ALL.to_vec()).await?;
-    let reports = each(found.tasks.iter().copied(), |(index, task)| {
-        let app = app.clone();
-        async move { (index, task, app.node().task(task).await.ok()) }
-    });
-    let mut reports: BTreeMap<u32, (TaskId, Option<TaskReport>)> =
-        reports.await.into_iter().map(|(index, task, report)| (index, (task, report))).collect();
+    let BatchState { found, mut view, wanted, barriers, .. } =
+        BatchState::of(&app, batch, TaskFilter::first(TASKS_MAX, Status::ALL)).await?;
+    view.more = view.total > TASKS_MAX;
+    let report = |task| app.node().task(task);
+    let reports = each(wanted.iter().copied(), |(_, task)| report(task)).await;
+    let barriers = each(barriers.into_iter(), report).await;
     let called: BTreeMap<TaskId, String> =
-        reports.values().filter_map(|(task, report)| Some((*task, extra_name(report.as_ref()?)?))).collect();
+        reports.iter().chain(&barriers).flatten().filter_map(|report| Some((report.id, extra_name(report)?))).collect();
+    let mut reports: BTreeMap<u32, (TaskId, Option<TaskReport>)> =
+        wanted.into_iter().zip(reports).map(|((index, task), report)| (index, (task, report.ok()))).collect();
     let names = app.names().await;
-    let tasks = (0..).zip(&found.statuses).map(|(index, status)| {
+    let tasks = (0..).zip(&found.statuses).take(TASKS_MAX).map(|(index, status)| {
         let (task, report) = reports.remove(&index).map_or((None, None), |(task, report)| (Some(task), report));
         row(task, *status, report.as_ref(), &called, &names)
     });
-    let tasks = tasks.collect();
+    let tasks = compute(found.statuses.len() * size_of::<FlowTaskView>(), || tasks.collect());
     Ok(Json(FlowView { batch: view, tasks }))
 }
 

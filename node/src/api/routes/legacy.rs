@@ -1,5 +1,6 @@
 //! The paths of the older system, Retire-Cluster: `/tasks`. Statuses are those of this program.
 
+use super::earlier_releases::{chosen, without_timeout};
 use super::submit::{accept, context, convert};
 use super::tasks::whole_id;
 use crate::api::model::{Invalid, ResultView, TaskRequests, parse_tasks};
@@ -50,7 +51,8 @@ pub(super) async fn submit<N: NodeApi>(
     let TaskRequests::One(request) = parse_tasks(&body::read(&headers, body, app.payload_bytes_max()).await?)? else {
         return Err(Invalid::new("body", "must be a JSON object with one task; send lists to /v1/tasks").into());
     };
-    let tasks = convert(&app, vec![*request], &|error, _| error).await?;
+    let unset = without_timeout(std::slice::from_ref(&request));
+    let tasks = chosen(&app, convert(&app, vec![*request], &|error, _| error).await?, unset).await;
     let task_id =
         accept(&app, tasks, None, context(&headers)).await?.pop().map_or_else(String::new, |view| view.task_id);
     Ok(Json(Submitted { task_id, status: "submitted" }))

@@ -11,7 +11,7 @@ use crate::api::model::{
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::routes::batches::look;
-use crate::api::routes::submit::each;
+use crate::api::routes::concurrently::each;
 use crate::api::state::App;
 use crate::base::clock;
 use crate::base::names;
@@ -156,7 +156,7 @@ async fn run_view<N: NodeApi>(app: &App<N>, run: &Run) -> ScheduleRunView {
         view.device = report.device.map(|device| names.name(device));
         view.detail = report.error.map(|(class, message)| format!("{class}: {message}")).or(report.detail);
     } else if let Some(Ok(batch)) = run.batch.as_ref().map(|batch| batch.parse())
-        && let Ok((_, batch)) = look(app, batch, Vec::new()).await
+        && let Ok(batch) = look(app, batch).await
     {
         view.status = match batch.is_over() {
             false => "running",

@@ -1,5 +1,7 @@
 //! `POST /v1/tasks`: submits tasks, all or none. With `wait`, submits one task and answers with its result.
 
+use super::concurrently::each;
+use super::earlier_releases::{self, without_timeout};
 use super::tasks::{TRACERESPONSE, patience, result_within};
 use super::wait::Unreported;
 use super::{BODY_PAUSE_MAX, within};
@@ -9,6 +11,7 @@ use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::registered;
 use crate::api::state::{App, Names};
+use crate::base::blocking::compute;
 use crate::node::membership::{Membership, Registrar};
 use crate::observe::reports::DriverError;
 use crate::observe::states::DeviceState;
@@ -17,11 +20,9 @@ use axum::Json;
 use axum::extract::{Query, Request, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, StatusCode, request::Parts};
 use axum::response::{IntoResponse, Response};
-use futures_util::{StreamExt, stream};
 use rc_scheduler::{NewTask, Status, TaskId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::future::Future;
 
 /// Up to this many tasks, the answer includes their placement.
 const PLACED_MAX: usize = 16;
@@ -66,8 +67,8 @@ pub(super) async fn tasks<N: NodeApi>(
     let (disks, wait) = (query.checked()?, query.wait.map(patience).transpose()?);
     let (Parts { headers, .. }, body) = request.into_parts();
     let (key, context) = (key(&headers)?, context(&headers));
-    let body = body::read(&headers, body, app.payload_bytes_max());
-    let (mut requests, many) = match parse_tasks(&within(BODY_PAUSE_MAX, body).await??)? {
+    let body = within(BODY_PAUSE_MAX, body::read(&headers, body, app.payload_bytes_max())).await??;
+    let (mut requests, many) = match compute(body.len(), move || parse_tasks(&body))? {
         TaskRequests::One(task) => (vec![*task], false),
         TaskRequests::Many(tasks) => (tasks, query.of_many().map(|_| true)?),
     };
@@ -77,10 +78,14 @@ pub(super) async fn tasks<N: NodeApi>(
             request.set_key(&own).map_err(|error| if many { error.at(index) } else { error })?;
         }
     }
-    note_follower(&headers, &mut requests);
+    if follows(&headers) {
+        requests.iter_mut().for_each(|request| request.followed = true);
+    }
     // Frees the buffer of the connection, which a long wait would otherwise keep in memory.
     drop(headers);
-    let mut tasks = convert(&app, requests, &|error, index| if many { error.at(index) } else { error }).await?;
+    let unset = without_timeout(&requests);
+    let tasks = convert(&app, requests, &|error, index| if many { error.at(index) } else { error }).await?;
+    let mut tasks = earlier_releases::chosen(&app, tasks, unset).await;
     if let Some(wait) = wait {
         app.node().trace(&mut tasks, context);
         let id = app.node().submit(tasks, disks).await?.tasks.first().copied().unwrap_or_default();
@@ -105,13 +110,10 @@ pub(super) fn context(headers: &HeaderMap) -> Option<Traceparent> {
     values.next().is_none().then_some(value)
 }
 
-/// Marks the tasks as followed if the client has sent `Prefer: follow` (RFC 7240). Older versions ignore the header, but
-/// would refuse a field.
-pub(super) fn note_follower(headers: &HeaderMap, requests: &mut [TaskRequest]) {
+/// Whether the client has sent `Prefer: follow` (RFC 7240). Older versions ignore the header, but would refuse a field.
+pub(super) fn follows(headers: &HeaderMap) -> bool {
     let values = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
-    if values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case("follow")) {
-        requests.iter_mut().for_each(|request| request.followed = true);
-    }
+    values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case("follow"))
 }
 
 /// Converts requests for the scheduler, resolving names of devices and modules. `at` adds the task's place to an error.
@@ -130,8 +132,8 @@ pub(super) async fn convert<N: NodeApi>(
     let convert = |(index, request): (usize, TaskRequest)| {
         request.into_task(&|text| names.find(text)).map_err(|error| at(error, index))
     };
-    let tasks: Result<Vec<_>, Invalid> = requests.into_iter().enumerate().map(convert).collect();
-    let tasks = tasks?;
+    let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
+    let tasks = compute(bytes, || requests.into_iter().enumerate().map(convert).collect::<Result<Vec<_>, _>>())?;
     let mut after = BTreeMap::new();
     for (index, task) in tasks.iter().enumerate() {
         task.spec.after.iter().for_each(|earlier| _ = after.entry(*earlier).or_insert(index));
@@ -221,12 +223,4 @@ pub(super) fn key(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
     value.to_str().map(|key| Some(key.trim())).map_err(|_| {
         Problem::new(Code::InvalidRequest, "the Idempotency-Key header has characters other than printable ASCII")
     })
-}
-
-/// Number of concurrent requests about single tasks.
-const AT_ONCE: usize = 64;
-
-/// Runs a function for each item, a limited number at a time; the results keep their order.
-pub(crate) async fn each<T, F: Future>(items: impl Iterator<Item = T>, what: impl Fn(T) -> F) -> Vec<F::Output> {
-    stream::iter(items.map(what)).buffered(AT_ONCE).collect().await
 }

@@ -169,6 +169,7 @@ pub(super) async fn retry<N: NodeApi>(
 ) -> Result<Json<CancelledView>, Problem> {
     let id = app.resolve_own(&id).await?;
     let status = app.node().reopen(id).await?;
+    super::barriers::retry_barriers(&app, id).await;
     Ok(Json(CancelledView { task_id: id.to_string(), status: status.word().to_owned() }))
 }
 

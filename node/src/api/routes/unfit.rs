@@ -4,39 +4,53 @@
 use crate::api::model::UnfitView;
 use crate::api::node::NodeApi;
 use crate::api::state::App;
-use rc_scheduler::{NewTask, Status, TaskId, nearest};
+use rc_scheduler::{NewTask, Status, TaskId, TaskSpec, nearest};
 
 /// Maximum number of different requirements that are checked.
 const KINDS_MAX: usize = 64;
 
+/// The tasks of a batch, grouped by requirements.
+#[derive(Default)]
+pub(super) struct Kinds {
+    kinds: Vec<Kind>,
+    tasks: usize,
+}
+
 /// Tasks with the same requirements.
-pub(super) struct Kind {
+struct Kind {
+    /// The first of them, and its index.
+    spec: TaskSpec,
     first: usize,
     tasks: usize,
 }
 
-/// Groups the tasks of a request by requirements.
-pub(super) fn kinds(tasks: &[NewTask]) -> Vec<Kind> {
-    let asks = |at: usize| {
-        let spec = &tasks[at].spec;
-        (&spec.task_type, &spec.requirements, &spec.required_permissions)
-    };
-    let mut kinds: Vec<Kind> = Vec::new();
-    for at in 0..tasks.len() {
-        match kinds.iter().position(|kind| asks(kind.first) == asks(at)) {
-            Some(known) => kinds[known].tasks += 1,
-            None if kinds.len() < KINDS_MAX => kinds.push(Kind { first: at, tasks: 1 }),
+impl Kinds {
+    pub(super) fn add(&mut self, NewTask { spec, .. }: &NewTask) {
+        let is_alike = |kind: &Kind| {
+            (&kind.spec.task_type, &kind.spec.requirements, &kind.spec.required_permissions)
+                == (&spec.task_type, &spec.requirements, &spec.required_permissions)
+        };
+        match self.kinds.iter().position(is_alike) {
+            Some(known) => self.kinds[known].tasks += 1,
+            None if self.kinds.len() < KINDS_MAX => {
+                self.kinds.push(Kind { spec: spec.clone(), first: self.tasks, tasks: 1 })
+            }
             None => {}
         }
+        self.tasks += 1;
     }
-    kinds
+
+    /// The number of all tasks.
+    pub(super) const fn tasks(&self) -> usize {
+        self.tasks
+    }
 }
 
 /// The groups that no device can run; `tasks` are the ids of the accepted tasks. Includes tasks that wait for others,
 /// because they would wait in vain.
-pub(super) async fn unfit<N: NodeApi>(app: &App<N>, kinds: &[Kind], tasks: &[TaskId]) -> Vec<UnfitView> {
+pub(super) async fn unfit<N: NodeApi>(app: &App<N>, kinds: &Kinds, tasks: &[TaskId]) -> Vec<UnfitView> {
     let mut unfit = Vec::new();
-    for kind in kinds {
+    for kind in &kinds.kinds {
         // The tasks are accepted, whatever this check returns.
         let Some(task) = tasks.get(kind.first) else { continue };
         let Ok(found) = app.node().explain(*task).await else { continue };
@@ -51,7 +65,6 @@ pub(super) async fn unfit<N: NodeApi>(app: &App<N>, kinds: &[Kind], tasks: &[Tas
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rc_scheduler::TaskSpec;
 
     #[test]
     fn tasks_with_equal_requirements_are_grouped() {
@@ -61,8 +74,9 @@ mod tests {
             NewTask::new(spec, b"{}".as_slice().into())
         };
         let tasks = [("echo", None), ("echo", Some("gpu")), ("echo", None), ("wasm", None), ("echo", Some("gpu"))];
-        let found: Vec<_> =
-            kinds(&tasks.map(|(kind, tag)| task(kind, tag))).iter().map(|k| (k.first, k.tasks)).collect();
+        let mut kinds = Kinds::default();
+        tasks.into_iter().for_each(|(kind, tag)| kinds.add(&task(kind, tag)));
+        let found: Vec<_> = kinds.kinds.iter().map(|kind| (kind.first, kind.tasks)).collect();
         assert_eq!(found, [(0, 2), (1, 2), (3, 1)]);
     }
 }

@@ -52,7 +52,7 @@ With a shell, write {} after the script; inside it, the shell could run parts of
         #[arg(long, value_enum, ignore_case = true, default_value_t = Listed::Failed, value_name = "WHICH")]
         tasks: Listed,
         /// Show at most N
-        #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+        #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
         limit: u32,
         #[command(flatten)]
         wait: WaitFlag,

@@ -1,14 +1,14 @@
 //! `batch`: submits many tasks at once, shows their progress, and cancels or retries them.
 
-use super::submit::{stored, warn_no_fit};
-use crate::api::endpoint::Call;
-use crate::api::model::{BatchAccepted, BatchDone, BatchView, WAITING};
-use crate::api::routes::batches::{ListQuery, RetryQuery, ShowQuery};
+use super::submit::{stored, warn_no_fit, warn_of_old_timeout};
+use crate::api::endpoint::{Call, Endpoint};
+use crate::api::model::{BatchAccepted, BatchDone, BatchView, JSON_LINES, WAITING};
+use crate::api::routes::batches::{ListQuery, RetryQuery, ShowQuery, TASKS_MAX};
 use crate::api::routes::submit::SubmitQuery;
 use crate::api::routes::tasks::NOT_LIVE;
 use crate::api::routes::{BATCH, BATCHES, CANCEL_BATCH, RESULT, RETRY_BATCH, SUBMIT_BATCH, TASK};
 use crate::cli::args::{BackupFlag, BatchArgs, BatchSubmitArgs, BatchVerb, Listed, SubmissionFlags};
-use crate::cli::bulk::{self, BatchFiles};
+use crate::cli::bulk::{self, BatchFiles, BatchInput};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::Saver;
 use crate::cli::interrupt::{Interrupt, fetched};
@@ -17,6 +17,7 @@ use crate::cli::progress::Progress;
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::{NO_DATA, NO_DEVICE, NO_FIT_AFTER, WAITS_FOR_TASKS};
+use crate::client::post_pieces;
 use crate::observe::trace::Traceparent;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_scheduler::Status;
@@ -27,12 +28,12 @@ use tokio::time::Instant;
 /// Polling interval while waiting; it grows for batches that take long.
 const LOOK_MIN: Duration = Duration::from_millis(150);
 const LOOK_MAX: Duration = Duration::from_secs(2);
+/// For a large batch, it is at least this many times as long as a look takes.
+const LOOK_PAUSE_FACTOR: u32 = 10;
 /// Maximum number of notices about tasks that no device is suitable for.
 const UNFIT_SHOWN: usize = 3;
 /// Maximum number of failed tasks that are listed after a wait.
 const LISTED: u32 = 100;
-/// Maximum number of tasks whose files are fetched, which is that of a batch.
-const FETCHED: u32 = 10_000;
 /// Most batches in a list.
 const BATCHES_MAX: u32 = 200;
 /// Number of tasks whose files are fetched at the same time.
@@ -43,16 +44,7 @@ pub(super) async fn batch(place: &Place, args: BatchArgs) -> Result<u8, CliError
         BatchVerb::Submit(args) => submit(place, *args).await,
         BatchVerb::Ls { limit, output } => {
             let mut session = Session::daemon(place).await?;
-            // One more tells whether there are more.
-            let query = ListQuery { limit: Some((limit + 1).min(BATCHES_MAX)) };
-            let mut batches = session.client.call(BATCHES.call().query(&query)).await?;
-            let has_more = batches.len() > limit as usize;
-            batches.truncate(limit as usize);
-            Output::stdout(output.output).list(&batches)?;
-            if has_more {
-                Progress::stderr().notice("there are more batches; use --limit to show them");
-            }
-            Ok(Exit::Ok.code())
+            list(&mut session, BATCHES, limit, output.output).await
         }
         BatchVerb::Show { id, tasks, limit, wait, output } => {
             let mut session = Session::daemon(place).await?;
@@ -100,19 +92,50 @@ pub(super) async fn batch(place: &Place, args: BatchArgs) -> Result<u8, CliError
     }
 }
 
+/// Lists batches or flows.
+pub(super) async fn list(
+    session: &mut Session,
+    route: Endpoint<Vec<BatchView>, ListQuery>,
+    limit: u32,
+    format: Format,
+) -> Result<u8, CliError> {
+    // One more tells whether there are more.
+    let mut batches =
+        session.client.call(route.call().query(&ListQuery { limit: Some((limit + 1).min(BATCHES_MAX)) })).await?;
+    let more = match batches.len() {
+        found if found > limit as usize => "there are more; use --limit to show them".to_owned(),
+        found if found == BATCHES_MAX as usize => format!("a list has at most the newest {BATCHES_MAX}"),
+        _ => String::new(),
+    };
+    batches.truncate(limit as usize);
+    Output::stdout(format).list(&batches)?;
+    if !more.is_empty() {
+        Progress::stderr().notice(&more);
+    }
+    Ok(Exit::Ok.code())
+}
+
 async fn submit(place: &Place, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
     let (text, mut files) = (bulk::read(&args)?, BatchFiles::new(key.is_some()));
-    let (mut body, places) = bulk::request(&args, &text, &mut files)?;
+    let input = BatchInput::new(&args, &text)?;
+    let mut body = input.json(&mut files)?;
     let mut session = Session::daemon(place).await?;
     if !files.is_empty() {
         files.upload(place).await?;
-        (body, _) = bulk::request(&args, &text, &mut files)?;
+        body = input.json(&mut files)?;
     }
-    let call = SUBMIT_BATCH.call().query(&args.submission.query()).body(body);
-    let accepted = send_batch(&mut session, call, key.as_deref(), args.task.traceparent).await;
-    let accepted = accepted.map_err(|error| bulk::placed(error, &places))?;
+    let (call, key) = (SUBMIT_BATCH.call().query(&args.submission.query()), key.as_deref());
+    let accepted = match body {
+        Some(body) => send_batch(&mut session, call.body(body), key, args.task.traceparent).await,
+        None => {
+            check_key(key)?;
+            let answer = post_pieces(&place.socket, &call.uri, JSON_LINES, key, input.lines(&mut files)).await?;
+            answer.and_then(|answer| answer.json()).map_err(CliError::from)
+        }
+    };
+    let accepted = accepted.map_err(|error| input.placed(error))?;
     let mut output = Output::stdout(args.submission.output.output);
     match report_accepted(&accepted, &args.submission, "batch", &mut output)? {
         Some(timeout) => {
@@ -141,16 +164,19 @@ pub(super) async fn send_batch(
     key: Option<&str>,
     trace: Option<Traceparent>,
 ) -> Result<BatchAccepted, CliError> {
-    // The key travels in an HTTP header.
-    if let Some(key) = key.filter(|key| !key.bytes().all(|byte| (b' '..=b'~').contains(&byte))) {
-        let hint = "use English letters, digits and punctuation";
-        return Err(CliError::usage(
-            format!("--idempotency-key {key:?} has characters other than printable ASCII"),
-            hint,
-        ));
+    check_key(key)?;
+    if let Some(body) = key.and(call.body.as_ref()) {
+        warn_of_old_timeout(session, body).await;
     }
     session.client.set_trace(request::trace_of(trace));
     Ok(session.client.request_once(call.method, &call.uri, call.body, key).await?.json()?)
+}
+
+/// The key travels in an HTTP header.
+fn check_key(key: Option<&str>) -> Result<(), CliError> {
+    let Some(key) = key.filter(|key| !key.bytes().all(|byte| (b' '..=b'~').contains(&byte))) else { return Ok(()) };
+    let why = format!("--idempotency-key {key:?} has characters other than printable ASCII");
+    Err(CliError::usage(why, "use English letters, digits and punctuation"))
 }
 
 /// The exit code after a submission without --wait.
@@ -187,9 +213,21 @@ pub(super) fn report_accepted<W: std::io::Write>(
     Ok(wait)
 }
 
+/// The batch with some of its tasks, which may take several requests.
 async fn look(session: &mut Session, id: &str, tasks: Listed, limit: u32) -> Result<BatchView, CliError> {
-    let query = ShowQuery { tasks: Some(tasks.word().to_owned()), limit: Some(limit as usize) };
-    Ok(session.client.call(BATCH.of(id).query(&query)).await?)
+    let query = |listed: usize, from| ShowQuery {
+        tasks: Some(tasks.word().to_owned()),
+        limit: Some(TASKS_MAX.min(limit as usize - listed)),
+        from,
+    };
+    let mut view = session.client.call(BATCH.of(id).query(&query(0, None))).await?;
+    while let Some(last) = view.tasks.last().filter(|_| view.more && view.tasks.len() < limit as usize) {
+        let next = BATCH.of(&view.batch_id).query(&query(view.tasks.len(), Some(last.index + 1)));
+        let next = session.client.call(next).await?;
+        view.more = next.more && !next.tasks.is_empty();
+        view.tasks.extend(next.tasks);
+    }
+    Ok(view)
 }
 
 /// Prints the batch and the requested tasks.
@@ -346,7 +384,12 @@ pub(super) async fn wait_over(
             }
         }
         pause = (pause + pause / 4).min(LOOK_MAX);
+        let asked = Instant::now();
         view = look(session, &id, Listed::None, 1).await?;
+        // Counting a million tasks is work for every device.
+        if view.total > TASKS_MAX {
+            pause = pause.max(asked.elapsed() * LOOK_PAUSE_FACTOR);
+        }
     }
     progress.clear();
     Ok(Waited::Over(Box::new(view)))
@@ -355,7 +398,7 @@ pub(super) async fn wait_over(
 /// Writes the files of all tasks that have ended to a directory. It is an error if several left different ones with
 /// the same name.
 async fn fetch(place: &Place, session: &mut Session, id: &str, dir: &Path, backup: BackupFlag) -> Result<(), CliError> {
-    let view = look(session, id, Listed::All, FETCHED).await?;
+    let view = look(session, id, Listed::All, u32::MAX).await?;
     let is_over = |word: &str| Status::from_word(word).is_some_and(Status::is_terminal);
     let has_files = |word: &str| is_over(word) && word != Status::Cancelled.word();
     let over = view.tasks.iter().filter(|task| has_files(&task.status));
@@ -374,7 +417,7 @@ async fn fetch(place: &Place, session: &mut Session, id: &str, dir: &Path, backu
             "tasks that failed or were cancelled: {failed}; their files may be missing or incomplete"
         ));
     }
-    let open = view.tasks.iter().filter(|task| !is_over(&task.status)).count();
+    let open = view.total - view.completed - view.failed - view.cancelled - view.forgotten;
     if open > 0 {
         Progress::stderr()
             .notice(&format!("tasks that have not ended yet: {open}; for their files, run this again later"));

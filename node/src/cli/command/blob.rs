@@ -2,12 +2,14 @@
 
 use crate::api::model::{BlobView, BlobsView};
 use crate::api::routes::BLOBS;
+use crate::api::routes::blobs::LIST_MAX;
 use crate::base::units::show_size;
 use crate::cli::args::{BlobArgs, BlobVerb};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::{Attributes, Draft, WriteMethod, is_stream};
 use crate::cli::interrupt::fetched;
 use crate::cli::output::{Format, Output};
+use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::cli::stored::store;
 use crate::client::{download, upload};
@@ -36,6 +38,9 @@ pub(super) async fn blob(place: &Place, args: BlobArgs) -> Result<u8, CliError> 
                     out.text(&view.blobs.iter().map(|blob| format!("{}\n", blob.blob)).collect::<String>())?
                 }
                 Format::Table | Format::Wide => out.text(&table(&view))?,
+            }
+            if view.blobs.len() == LIST_MAX {
+                Progress::stderr().notice(&format!("a list has at most {LIST_MAX} blobs; the size is that of all"));
             }
         }
     }

@@ -3,10 +3,10 @@
 use super::batch::{Waited, accepted_code, over_code, report_accepted, send_batch, wait_over, wait_silently};
 use super::register;
 use crate::api::model::{self, BUILT_IN_TYPES, FlowView, flow_tasks};
-use crate::api::routes::batches::ListQuery;
 use crate::api::routes::{FLOW, FLOWS, RUN_FLOW};
 use crate::cli::args::{FlowArgs, FlowVerb, RunFlags, SetFlags};
 use crate::cli::error::{CliError, Exit};
+use crate::cli::input::{FLOW_BYTES_MAX, InputText};
 use crate::cli::output::{Format as Printed, Output};
 use crate::cli::progress::Progress;
 use crate::cli::request;
@@ -28,9 +28,10 @@ pub(super) async fn flow(place: Option<Place>, args: FlowArgs) -> Result<u8, Cli
             let (_, plan) = read(&file, &set)?;
             check_types(place().ok(), &file, &plan.tasks).await?;
             let edges: usize = plan.tasks.iter().map(|task| task.after.len() + task.ids.len()).sum();
-            let tasks = if plan.tasks.len() == 1 { "task" } else { "tasks" };
+            let count = plan.tasks.iter().filter(|task| !task.is_barrier()).count();
+            let tasks = if count == 1 { "task" } else { "tasks" };
             let dependencies = if edges == 1 { "dependency" } else { "dependencies" };
-            let text = format!("{} {tasks}, {edges} {dependencies}: the flow is valid\n", plan.tasks.len());
+            let text = format!("{count} {tasks}, {edges} {dependencies}: the flow is valid\n");
             Output::stdout(Printed::Table).text(&text)?;
             Ok(Exit::Ok.code())
         }
@@ -58,9 +59,7 @@ pub(super) async fn flow(place: Option<Place>, args: FlowArgs) -> Result<u8, Cli
         }
         FlowVerb::Ls { limit, output } => {
             let mut session = Session::daemon(&place()?).await?;
-            let flows = session.client.call(FLOWS.call().query(&ListQuery { limit: Some(limit) })).await?;
-            Output::stdout(output.output).list(&flows)?;
-            Ok(Exit::Ok.code())
+            super::batch::list(&mut session, FLOWS, limit, output.output).await
         }
     }
 }
@@ -85,7 +84,7 @@ fn shown(file: &str) -> &str {
 
 /// Reads a flow from a file and checks all that can be checked without a node.
 pub(super) fn read(file: &str, set: &SetFlags) -> Result<(Node, Plan), CliError> {
-    let text = request::read_file(Path::new(file))?;
+    let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |error: Refused| refused(&error, &format!("{}:{error}", shown(file)));
     let root = spelling::read(Format::of(file, &text), &text).map_err(refused)?;
     let plan = plan(&root, set)?.map_err(refused)?;
@@ -119,7 +118,7 @@ fn plan(root: &Node, set: &SetFlags) -> Result<Result<Plan, Refused>, CliError> 
 
 /// Reads a template from a file and checks all that does not depend on the variables of `--set`.
 pub(super) async fn read_template(place: &Place, file: &str) -> Result<Node, CliError> {
-    let text = request::read_file(Path::new(file))?;
+    let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |refused: Refused| not_valid(&format!("{}:{refused}", shown(file)));
     let root = spelling::read(Format::of(file, &text), &text).map_err(refused)?;
     let tasks = Definition::new(&root).and_then(|definition| model::check_template(&definition)).map_err(refused)?;
@@ -205,6 +204,10 @@ async fn shown_when_over<W: std::io::Write>(
 
 /// Prints the flow and all its tasks.
 fn print<W: std::io::Write>(output: &mut Output<W>, view: &FlowView) -> Result<(), CliError> {
+    if view.batch.more {
+        let (shown, id) = (view.tasks.len(), &view.batch.batch_id);
+        Progress::stderr().notice(&format!("the first {shown} tasks are listed; for others: rc-node batch show {id}"));
+    }
     match output.format() {
         Printed::Table | Printed::Wide => {
             output.one(&view.batch)?;

@@ -1,11 +1,12 @@
 //! `plan`: shows where a task would run, without submitting it.
 
-use super::{explain, submit};
+use super::{explain, wait};
 use crate::api::model::ExplainView;
 use crate::api::routes::PLAN;
 use crate::cli::args::SubmitArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::Files;
+use crate::cli::input::SubmitInput;
 use crate::cli::output::{Format, Output};
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
@@ -13,10 +14,11 @@ use crate::cli::watch::fits_nowhere;
 
 pub(super) async fn plan(place: &Place, args: SubmitArgs) -> Result<u8, CliError> {
     let files = Files::open(&args.files, false)?;
-    let body = request::of_submit(&args, &files)?;
+    let input = SubmitInput::read(place, &args).await?;
+    let body = request::of_submit(&args, &input, &files)?;
     let mut session = Session::daemon_or_embedded(place, body.needs_command).await?;
     let done = async {
-        let after = submit::ids(&mut session, &args.after).await?;
+        let after = wait::ids(&mut session, &args.after).await?;
         let body = request::with_after(body, &after)?;
         let many = body.many;
         let call = PLAN.call().body(body.bytes);

@@ -10,6 +10,7 @@ use crate::base::clock;
 use crate::cli::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::Files;
+use crate::cli::input::SubmitInput;
 use crate::cli::output::{Card, Cell, Format, Output, Row, Style, plain};
 use crate::cli::progress::Progress;
 use crate::cli::request::{self, Object};
@@ -142,9 +143,10 @@ async fn work(place: &Place, session: &mut Session, args: &ScheduleAddArgs) -> R
     }
     let mut files = Files::open(&args.files, false)?;
     let submit = as_submit(args);
-    request::of_submit(&submit, &files)?;
+    let input = SubmitInput::read(place, &submit).await?;
+    request::of_submit(&submit, &input, &files)?;
     files.upload(place).await?;
-    let body = request::of_submit(&submit, &files)?;
+    let body = request::of_submit(&submit, &input, &files)?;
     if body.many {
         return Err(CliError::usage("the file has several tasks", "put them into a flow: --flow FILE"));
     }

@@ -2,12 +2,14 @@
 
 use super::{result, wait};
 use crate::api::model::AcceptedView;
+use crate::api::routes::earlier_releases::FIRST_RELEASE;
 use crate::api::routes::submit::SubmitQuery;
-use crate::api::routes::tasks::NOT_LIVE;
-use crate::api::routes::{SUBMIT, TASK};
+use crate::api::routes::{PEERS, SUBMIT};
+use crate::base::text::mentions;
 use crate::cli::args::SubmitArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::Files;
+use crate::cli::input::SubmitInput;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::output::{Format, Output, plain};
 use crate::cli::progress::Progress;
@@ -18,7 +20,8 @@ use std::time::Duration;
 
 pub(super) async fn submit(place: &Place, args: SubmitArgs) -> Result<u8, CliError> {
     let mut files = Files::open(&args.files, false)?;
-    let body = request::of_submit(&args, &files)?;
+    let input = SubmitInput::read(place, &args).await?;
+    let body = request::of_submit(&args, &input, &files)?;
     let mut session = Session::daemon_or_embedded(place, body.needs_command).await?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
     let done = async {
@@ -26,25 +29,15 @@ pub(super) async fn submit(place: &Place, args: SubmitArgs) -> Result<u8, CliErr
             body
         } else {
             files.upload(place).await?;
-            request::of_submit(&args, &files)?
+            request::of_submit(&args, &input, &files)?
         };
-        let after = ids(&mut session, &args.after).await?;
+        let after = wait::ids(&mut session, &args.after).await?;
         let body = request::with_after(body, &after)?;
         submit_with(place, &mut session, &args, body).await
     };
     let done = done.await;
     session.close();
     done
-}
-
-/// Resolves what the user typed (prefixes, names, keys, `last`) to whole ids.
-pub(super) async fn ids(session: &mut Session, typed: &[String]) -> Result<Vec<String>, CliError> {
-    let mut ids = Vec::with_capacity(typed.len());
-    for text in typed {
-        let task = session.client.call(TASK.of(text).query(&NOT_LIVE)).await?;
-        ids.push(task.task_id);
-    }
-    Ok(ids)
 }
 
 async fn submit_with(place: &Place, session: &mut Session, args: &SubmitArgs, body: Body) -> Result<u8, CliError> {
@@ -76,9 +69,25 @@ async fn submit_with(place: &Place, session: &mut Session, args: &SubmitArgs, bo
 
 /// Sends the request, which is accepted as a whole or not at all.
 pub(super) async fn send(session: &mut Session, body: Body, ack: Option<u16>) -> Result<Vec<AcceptedView>, CliError> {
+    if mentions(&body.bytes, b"\"idempotency_key\":") {
+        warn_of_old_timeout(session, &body.bytes).await;
+    }
     let call = SUBMIT.call().query(&SubmitQuery { disks: ack.map(usize::from), wait: None }).body(body.bytes);
     let answer = session.client.request(call.method, &call.uri, call.body).await?;
     Ok(if body.many { answer.json()? } else { vec![answer.json()?] })
+}
+
+/// Says so if this request, which has an idempotency key, gets the default timeout of the first release.
+pub(super) async fn warn_of_old_timeout(session: &mut Session, request: &[u8]) {
+    if !mentions(request, b"\"timeout_seconds\":")
+        && let Ok(peers) = session.client.call(PEERS.call()).await
+        && let Some(old) = peers.iter().find(|peer| peer.version.as_deref() == Some(FIRST_RELEASE))
+    {
+        Progress::stderr().notice(&format!(
+            "rc-node: {} runs version {FIRST_RELEASE}, so a task with a key is stopped after 5 min; set --timeout for more",
+            old.name
+        ));
+    }
 }
 
 fn print_accepted<W: std::io::Write>(

@@ -1,6 +1,8 @@
 //! `wait`: waits for tasks and prints their results.
 
-use super::{result, submit};
+use super::result;
+use crate::api::routes::TASK;
+use crate::api::routes::tasks::NOT_LIVE;
 use crate::cli::args::WaitArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::interrupt::Interrupt;
@@ -17,8 +19,7 @@ pub(super) async fn wait(place: &Place, args: WaitArgs) -> Result<u8, CliError> 
     let mut interrupt = Interrupt::arm()?;
     if let [typed] = &args.ids[..] {
         // A name may mean a newer task in the meantime.
-        let whole =
-            if typed.parse::<TaskId>().is_ok() { None } else { submit::ids(&mut session, &args.ids).await?.pop() };
+        let whole = if typed.parse::<TaskId>().is_ok() { None } else { ids(&mut session, &args.ids).await?.pop() };
         let id = whole.as_ref().unwrap_or(typed);
         let limits = Limits { timeout: args.timeout, no_fit_after: None };
         let ended = watch::one(&mut session.client, id, limits, &mut interrupt, &mut progress).await?;
@@ -34,6 +35,16 @@ pub(super) async fn wait(place: &Place, args: WaitArgs) -> Result<u8, CliError> 
         };
     }
     many(&mut session, &args.ids, args.timeout, &mut interrupt, &mut output, &mut progress).await
+}
+
+/// Resolves what the user typed (prefixes, names, keys, `last`) to whole ids.
+pub(super) async fn ids(session: &mut Session, typed: &[String]) -> Result<Vec<String>, CliError> {
+    let mut ids = Vec::with_capacity(typed.len());
+    for text in typed {
+        let task = session.client.call(TASK.of(text).query(&NOT_LIVE)).await?;
+        ids.push(task.task_id);
+    }
+    Ok(ids)
 }
 
 /// Waits for several tasks and prints each result: as they come with `jsonl` and `id`, otherwise all at the end.

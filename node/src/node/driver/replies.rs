@@ -14,7 +14,9 @@ impl Driver {
         let (view, now) = (self.core.view(), clock::now());
         match (pending, reply) {
             (Pending::Submit(to), Reply::Accepted { tasks, disks, least }) => {
-                let own = tasks.iter().rev().copied().find(|task| is_users(view, *task));
+                // The later parts of a large batch are submitted by the node.
+                let part = |task| view.spec(task).and_then(|spec| spec.batch?.batch.part());
+                let own = tasks.iter().rev().copied().find(|task| is_users(view, *task) && part(*task) <= Some(1));
                 self.last_accepted = own.or(self.last_accepted);
                 answer(to, Ok(Accepted { tasks, disks, least }));
             }

@@ -79,6 +79,7 @@ pub(super) enum Request {
         answer: Answer<Vec<PeerReport>>,
     },
     Schedules {
+        task_type: &'static str,
         answer: Answer<Schedules>,
     },
     Explain {

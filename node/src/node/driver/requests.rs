@@ -70,7 +70,7 @@ impl Driver {
                 let waits = |device| self.certified.waits(device);
                 answer(to, Ok(report::peers(self.core.view(), clock::now().mono, &self.peers, waits)));
             }
-            Request::Schedules { answer } => self.wait_for_schedules(answer),
+            Request::Schedules { task_type, answer } => self.wait_for_schedules(task_type, answer),
             Request::Explain { task, answer: to } => {
                 let view = self.core.view();
                 match view.record(task).and_then(|record| report::explain(view, task, record, view.live(task))) {

@@ -4,7 +4,7 @@
 use super::handle::{Accepted, DriverError, Handle};
 use super::request::Request;
 use crate::base::clock;
-use crate::data::blobs::Pinned;
+use crate::data::blobs::{Blobs, Pinned};
 use crate::observe::telemetry::otlp::of_submit;
 use crate::observe::trace::{self, Trace, Traceparent};
 use crate::running::conventions::blobs_read;
@@ -60,7 +60,7 @@ impl Handle {
         disks: Option<usize>,
     ) -> Result<(Accepted, u64), DriverError> {
         let is_only_here = tasks.iter().any(reads_unnamed_blobs);
-        let (named, _pins) = self.stage(&mut tasks).await?;
+        let (named, _pins) = stage(self.blobs(), &mut tasks).await?;
         let staged = clock::now().wall_ms;
         let mut accepted = if named.is_empty() {
             self.ask(|answer| Request::Submit { tasks, disks, answer }).await?
@@ -96,35 +96,34 @@ impl Handle {
         accepted.least = accepted.least.min(if is_spread { 1 + holders.len() } else { accepted.disks.len() });
         Ok(accepted)
     }
+}
 
-    /// Turns long payloads into blobs and fetches all named blobs. Returns them, protected until a record names them.
-    async fn stage(&self, tasks: &mut [NewTask]) -> Result<(Vec<BlobRef>, Vec<Pinned>), DriverError> {
-        let blobs = self.blobs();
-        let limit = blobs.payload_bytes_max();
-        let long = |(index, task): (usize, &NewTask)| {
-            let bytes = task.payload.len() as u64;
-            (bytes > limit).then_some(DriverError::PayloadTooLarge { index, bytes, limit })
-        };
-        if let Some(error) = tasks.iter().enumerate().find_map(long) {
-            return Err(error);
-        }
-        let (mut named, mut pins) = (BTreeSet::new(), Vec::new());
-        for task in tasks {
-            if task.payload.len() > PAYLOAD_BYTES_MAX {
-                let payload = std::mem::take(&mut task.payload);
-                let bytes = Some(payload.len() as u64);
-                task.spec.payload_blob = Some(blobs.put(&payload[..], bytes, limit).await.map_err(DriverError::blob)?);
-                task.payload = Bytes::default();
-            }
-            for blob in task.spec.payload_blob.iter_mut().chain(&mut task.spec.blobs) {
-                // The submitter may not know the length of a blob, but it is known here.
-                pins.push(blobs.pin([blob.hash]));
-                *blob = blobs.ensure(blob.hash, None).await.map_err(DriverError::blob)?;
-                named.insert(*blob);
-            }
-        }
-        Ok((named.into_iter().collect(), pins))
+/// Turns long payloads into blobs and fetches all named blobs. Returns them, protected until a record names them.
+pub(crate) async fn stage(blobs: &Blobs, tasks: &mut [NewTask]) -> Result<(Vec<BlobRef>, Vec<Pinned>), DriverError> {
+    let limit = blobs.payload_bytes_max();
+    let long = |(index, task): (usize, &NewTask)| {
+        let bytes = task.payload.len() as u64;
+        (bytes > limit).then_some(DriverError::PayloadTooLarge { index, bytes, limit })
+    };
+    if let Some(error) = tasks.iter().enumerate().find_map(long) {
+        return Err(error);
     }
+    let (mut named, mut pins) = (BTreeSet::new(), Vec::new());
+    for task in tasks {
+        if task.payload.len() > PAYLOAD_BYTES_MAX {
+            let payload = std::mem::take(&mut task.payload);
+            let bytes = Some(payload.len() as u64);
+            task.spec.payload_blob = Some(blobs.put(&payload[..], bytes, limit).await.map_err(DriverError::blob)?);
+            task.payload = Bytes::default();
+        }
+        for blob in task.spec.payload_blob.iter_mut().chain(&mut task.spec.blobs) {
+            // The submitter may not know the length of a blob, but it is known here.
+            pins.push(blobs.pin([blob.hash]));
+            *blob = blobs.ensure(blob.hash, None).await.map_err(DriverError::blob)?;
+            named.insert(*blob);
+        }
+    }
+    Ok((named.into_iter().collect(), pins))
 }
 
 /// Whether a task needs a blob that it does not name, so that nothing copies it to the devices that store the task.

@@ -34,15 +34,17 @@ fn text(plan: &Plan) -> String {
     let wide = |of: &dyn Fn(&super::Planned) -> usize| plan.tasks.iter().map(of).max().unwrap_or(0);
     let (names, types) = (wide(&|task| task.name.width()), wide(&|task| task.task_type().len()));
     let mut out = String::new();
-    for now in 0..=step.iter().copied().max().unwrap_or(0) {
-        let mut number = (now + 1).to_string();
-        for (at, task) in plan.tasks.iter().enumerate().filter(|(at, _)| step[*at] == now) {
+    let mut by_step: Vec<_> = plan.tasks.iter().enumerate().collect();
+    by_step.sort_by_key(|(at, _)| step[*at]);
+    for together in by_step.chunk_by(|(a, _), (b, _)| step[*a] == step[*b]) {
+        let mut number = (step[together[0].0] + 1).to_string();
+        for (_, task) in together {
             let uses = |dep: &usize| if task.uses.contains(dep) { "*" } else { "" };
             let mut deps: Vec<_> =
                 task.after.iter().map(|dep| format!("{}{}", plan.tasks[*dep].name, uses(dep))).collect();
             deps.extend(task.ids.iter().map(ToString::to_string));
             let after = if deps.is_empty() { String::new() } else { format!("after {}", deps.join(", ")) };
-            let name = padded(&plan.tasks[at].name, names);
+            let name = padded(&task.name, names);
             let line = format!("{number:>4}  {name}  {:<types$}  {after}", task.task_type());
             let _ = writeln!(out, "{}", line.trim_end());
             number.clear();

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 /// Returns the order as indices. Among tasks that are ready, the first one comes first, so a file that is already in
-/// order stays so.
+/// order stays so. Barriers, which are the indices from `barriers_from`, come as soon as they are ready, so they change
+/// nothing in the order of the others.
 ///
 /// # Errors
 /// A cycle: each task waits for the next one, and the last for the first.
-pub(super) fn order(after: &[Vec<usize>]) -> Result<Vec<usize>, Vec<usize>> {
+pub(super) fn order(after: &[Vec<usize>], barriers_from: usize) -> Result<Vec<usize>, Vec<usize>> {
     let mut open: Vec<usize> = after.iter().map(Vec::len).collect();
     let mut before = vec![Vec::new(); after.len()];
     for (task, deps) in after.iter().enumerate() {
@@ -15,14 +16,15 @@ pub(super) fn order(after: &[Vec<usize>]) -> Result<Vec<usize>, Vec<usize>> {
             before[*dep].push(task);
         }
     }
-    let mut ready: BTreeSet<usize> = (0..after.len()).filter(|task| open[*task] == 0).collect();
+    let rank = |task: usize| (task < barriers_from, task);
+    let mut ready: BTreeSet<_> = (0..after.len()).filter(|task| open[*task] == 0).map(rank).collect();
     let mut order = Vec::with_capacity(after.len());
-    while let Some(task) = ready.pop_first() {
+    while let Some((_, task)) = ready.pop_first() {
         order.push(task);
         for next in &before[task] {
             open[*next] -= 1;
             if open[*next] == 0 {
-                ready.insert(*next);
+                ready.insert(rank(*next));
             }
         }
     }
@@ -31,9 +33,9 @@ pub(super) fn order(after: &[Vec<usize>]) -> Result<Vec<usize>, Vec<usize>> {
 
 /// Every remaining task waits for another remaining one, so following them must lead into a cycle.
 fn cycle(after: &[Vec<usize>], open: &[usize]) -> Vec<usize> {
-    let mut path: Vec<usize> = Vec::new();
+    let (mut path, mut seen) = (Vec::new(), BTreeSet::new());
     let mut at = open.iter().position(|left| *left > 0).unwrap_or(0);
-    while !path.contains(&at) {
+    while seen.insert(at) {
         path.push(at);
         let next = after[at].iter().copied().find(|dep| open[*dep] > 0);
         at = next.unwrap_or(at);
@@ -63,7 +65,7 @@ mod tests {
         for (after, expected) in table {
             let after: Vec<Vec<usize>> = after.iter().map(|deps| deps.to_vec()).collect();
             let expected = expected.map(<[usize]>::to_vec).map_err(<[usize]>::to_vec);
-            assert_eq!(order(&after), expected, "{after:?}");
+            assert_eq!(order(&after, after.len()), expected, "{after:?}");
         }
     }
 
@@ -84,7 +86,7 @@ mod tests {
                 earlier.collect::<BTreeSet<_>>().into_iter().collect()
             })
             .collect();
-        let order = order(&after).unwrap();
+        let order = order(&after, after.len()).unwrap();
         let mut place = vec![0; 1_000];
         order.iter().enumerate().for_each(|(at, task)| place[*task] = at);
         assert!((0..1_000).all(|task| after[task].iter().all(|dep| place[*dep] < place[task])));

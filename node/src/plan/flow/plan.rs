@@ -1,5 +1,6 @@
 //! Fills in a flow's variables and puts its tasks in order. Finds all remaining errors before anything is submitted.
 
+mod dependencies;
 mod value;
 mod variables;
 
@@ -7,7 +8,7 @@ use super::definition::{Definition, EACH_VARIABLES, Named, Task};
 use super::order::order;
 use super::spelling::{is_word, keep_message, to_words};
 use super::tree::{Field, Kind, Node, Place, Refused};
-use crate::base::near::suggestion;
+use dependencies::{FlowGraph, FlowNames};
 use rc_scheduler::TaskId;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,8 +16,8 @@ use value::{GAP, collect_results, gap, has_gap, no_variable};
 pub use value::{set_of, set_of_table, without};
 
 /// Most tasks of a flow.
-pub const TASKS_MAX: usize = 10_000;
-/// Most dependencies of a task.
+pub const TASKS_MAX: usize = 100_000;
+/// Most dependencies of a planned task; a task that waits for more gets a barrier.
 pub const AFTER_MAX: usize = 1_024;
 /// Most tasks whose results one task can use.
 pub const USES_MAX: usize = 15;
@@ -28,7 +29,7 @@ pub struct Plan {
     pub name: Option<String>,
     /// A description for people.
     pub description: Option<String>,
-    /// The tasks, each after its dependencies.
+    /// The tasks and [barriers](Planned::is_barrier), each after its dependencies.
     pub tasks: Vec<Planned>,
 }
 
@@ -47,9 +48,16 @@ pub struct Planned {
     pub ids: Vec<TaskId>,
     /// The entries of `after` whose results this task uses.
     pub uses: Vec<usize>,
+    is_barrier: bool,
 }
 
 impl Planned {
+    /// Whether the planner has added it: it does nothing, and stands for the many tasks that it waits for.
+    #[must_use]
+    pub const fn is_barrier(&self) -> bool {
+        self.is_barrier
+    }
+
     /// The request in the API's format.
     #[must_use]
     pub fn request(&self) -> Value {
@@ -140,6 +148,8 @@ struct Filled<'a> {
     name: String,
     request: Node,
     uses: Vec<Named>,
+    /// Dependencies outside the flow.
+    ids: Vec<TaskId>,
 }
 
 impl<'a> Planner<'a> {
@@ -173,148 +183,64 @@ impl<'a> Planner<'a> {
                 }
                 _ => return Err(Refused::new(each.place, format!("`each` must be a list, not {}", each.word()))),
             };
+            check_count(filled.len() + items.len(), each.place)?;
             let mut members = Vec::new();
             for (index, item) in items.into_iter().enumerate() {
-                if filled.len() > TASKS_MAX {
-                    break;
-                }
                 members.push(filled.len());
                 filled.push(self.fill(task, format!("{}-{index}", task.name), Some((item, index)))?);
             }
             groups.insert(task.name.clone(), members);
         }
-        if filled.len() > TASKS_MAX {
-            return Err(Refused::new(
-                Place { line: 1, column: 1 },
-                format!("the flow has more than {TASKS_MAX} tasks"),
-            ));
-        }
-        let mut names: BTreeMap<String, usize> = BTreeMap::new();
+        check_count(filled.len(), Place { line: 1, column: 1 })?;
+        let mut names = FlowNames { tasks: BTreeMap::new(), groups };
         for (at, task) in filled.iter().enumerate() {
-            if groups.contains_key(&task.name) || names.insert(task.name.clone(), at).is_some() {
+            if names.groups.contains_key(&task.name) || names.tasks.insert(task.name.clone(), at).is_some() {
                 return Err(Refused::new(task.task.place, format!("there are two tasks named `{}`", task.name)));
             }
         }
         for (group, members) in &self.definition.groups {
-            let mut all = Vec::new();
+            let mut all = BTreeSet::new();
             for member in members {
-                all.extend(self.tasks_named(member, &names, &groups, "the group")?);
+                all.extend(self.tasks_named(member, &names, "the group")?);
             }
-            groups.insert(group.clone(), all);
+            names.groups.insert(group.clone(), Vec::from_iter(all));
         }
-        let (after, ids) = self.dependencies(&filled, &names, &groups)?;
-        let order = order(&after).map_err(|cycle| {
+        self.ordered(self.graph(filled, &names)?, &names.tasks)
+    }
+
+    fn ordered(&self, graph: FlowGraph<'a>, names: &BTreeMap<String, usize>) -> Result<Plan, Refused> {
+        let FlowGraph { tasks: filled, after, barriers_from } = graph;
+        let after: Vec<_> = after.into_iter().map(Vec::from_iter).collect();
+        let order = order(&after, barriers_from).map_err(|mut cycle| {
+            cycle.retain(|at| *at < barriers_from);
             let mut way: Vec<_> = cycle.iter().map(|at| filled[*at].name.as_str()).collect();
             way.extend(way.first().copied());
             let place = cycle.first().map_or(Place::default(), |at| filled[*at].task.place);
             Refused::new(place, format!("these tasks wait for each other: {}", way.join(" after ")))
         })?;
-        Ok(self.ordered(filled, &names, &after, ids, &order))
-    }
-
-    fn ordered(
-        &self,
-        filled: Vec<Filled<'a>>,
-        names: &BTreeMap<String, usize>,
-        after: &[Vec<usize>],
-        ids: Vec<Vec<TaskId>>,
-        order: &[usize],
-    ) -> Plan {
         let mut place = vec![0; filled.len()];
         order.iter().enumerate().for_each(|(at, task)| place[*task] = at);
-        let mut tasks: Vec<_> = filled
-            .into_iter()
-            .zip(ids)
-            .enumerate()
-            .map(|(at, (task, ids))| {
-                let sorted = |tasks: BTreeSet<usize>| tasks.into_iter().collect::<Vec<_>>();
-                let uses = task.uses.iter().filter_map(|(name, _)| names.get(name)).map(|at| place[*at]).collect();
-                Planned {
-                    name: task.name,
-                    place: task.task.place,
-                    request: task.request,
-                    after: sorted(after[at].iter().map(|dep| place[*dep]).collect()),
-                    ids,
-                    uses: sorted(uses),
-                }
-            })
-            .zip(place.iter().copied())
-            .collect();
-        tasks.sort_by_key(|(_, place)| *place);
-        Plan {
+        let sorted = |tasks: BTreeSet<usize>| Vec::from_iter(tasks);
+        let planned = |(at, task): (usize, Filled<'a>)| {
+            let uses = task.uses.iter().filter_map(|(name, _)| names.get(name)).map(|at| place[*at]).collect();
+            let planned = Planned {
+                name: task.name,
+                place: task.task.place,
+                request: task.request,
+                after: sorted(after[at].iter().map(|dep| place[*dep]).collect()),
+                ids: task.ids,
+                uses: sorted(uses),
+                is_barrier: at >= barriers_from,
+            };
+            (planned, place[at])
+        };
+        let mut tasks: Vec<_> = filled.into_iter().enumerate().map(planned).collect();
+        tasks.sort_unstable_by_key(|(_, place)| *place);
+        Ok(Plan {
             name: self.definition.name.clone(),
             description: self.definition.description.clone(),
             tasks: tasks.into_iter().map(|(task, _)| task).collect(),
-        }
-    }
-
-    /// The dependencies of each task: tasks of the flow, and existing tasks by id.
-    #[expect(clippy::type_complexity, reason = "two lists by task")]
-    fn dependencies(
-        &self,
-        filled: &[Filled<'_>],
-        names: &BTreeMap<String, usize>,
-        groups: &BTreeMap<String, Vec<usize>>,
-    ) -> Result<(Vec<Vec<usize>>, Vec<Vec<TaskId>>), Refused> {
-        let mut after = vec![BTreeSet::new(); filled.len()];
-        let mut ids = vec![Vec::new(); filled.len()];
-        for (at, task) in filled.iter().enumerate() {
-            for named in &task.task.after {
-                match named.0.parse::<TaskId>() {
-                    Ok(id) if !names.contains_key(&named.0) => ids[at].push(id),
-                    _ => after[at].extend(self.tasks_named(named, names, groups, "`after`")?),
-                }
-            }
-            for named in &task.uses {
-                if let Some(members) = groups.get(&named.0) {
-                    let first = members.first().map(|at| format!(", e.g. `{}`", filled[*at].name)).unwrap_or_default();
-                    let message = format!("`{}` is a group; name one of its tasks{first}", named.0);
-                    return Err(Refused::new(named.1, message));
-                }
-                after[at].extend(self.tasks_named(named, names, groups, "a placeholder")?);
-            }
-            let used: BTreeSet<_> = task.uses.iter().map(|(name, _)| name).collect();
-            if used.len() > USES_MAX {
-                let message =
-                    format!("task `{}` uses the results of {} tasks; the limit is {USES_MAX}", task.name, used.len());
-                return Err(Refused::new(task.task.place, message));
-            }
-        }
-        for chain in &self.definition.chains {
-            for pair in chain.windows(2) {
-                let earlier = self.tasks_named(&pair[0], names, groups, "the chain")?;
-                for later in self.tasks_named(&pair[1], names, groups, "the chain")? {
-                    after[later].extend(earlier.iter().copied());
-                }
-            }
-        }
-        for (at, task) in filled.iter().enumerate() {
-            let count = after[at].len() + ids[at].len();
-            if count > AFTER_MAX {
-                let message = format!("task `{}` waits for {count} tasks; the limit is {AFTER_MAX}", task.name);
-                return Err(Refused::new(task.task.place, message));
-            }
-        }
-        Ok((after.into_iter().map(|deps| deps.into_iter().collect()).collect(), ids))
-    }
-
-    /// The task with this name, or the tasks of the group with this name.
-    fn tasks_named(
-        &self,
-        (name, place): &Named,
-        names: &BTreeMap<String, usize>,
-        groups: &BTreeMap<String, Vec<usize>>,
-        who: &str,
-    ) -> Result<Vec<usize>, Refused> {
-        if let Some(at) = names.get(name) {
-            return Ok(Vec::from([*at]));
-        }
-        if let Some(members) = groups.get(name) {
-            return Ok(members.clone());
-        }
-        let hint = suggestion(name, names.keys().chain(groups.keys()).map(String::as_str));
-        let message = format!("{who} refers to `{name}`, but the flow has no task or group with that name{hint}");
-        Err(Refused { is_open: self.has_open_list, ..Refused::new(*place, message) })
+        })
     }
 
     fn fill(&mut self, task: &'a Task, name: String, each: Option<(Node, usize)>) -> Result<Filled<'a>, Refused> {
@@ -348,8 +274,13 @@ impl<'a> Planner<'a> {
         fields.push(Field { place: task.place, name: "name".to_owned(), value: name_node });
         let mut request = Node { place: task.place, kind: Kind::Map(fields) };
         keep_message(&mut request);
-        Ok(Filled { task, name, request, uses })
+        Ok(Filled { task, name, request, uses, ids: Vec::new() })
     }
+}
+
+fn check_count(tasks: usize, place: Place) -> Result<(), Refused> {
+    let too_many = || Refused::new(place, format!("the flow has at least {tasks} tasks; the limit is {TASKS_MAX}"));
+    (tasks <= TASKS_MAX).then_some(()).ok_or_else(too_many)
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! The fields of a batch that travel with its first task.
+//! The fields of a batch that travel with its tasks.
 
 use super::WORD_BYTES_MAX;
 use super::number::{Invalid, text};
+use crate::base::text::mentions;
 use rc_scheduler::TaskSpec;
 use serde::{Deserialize, Serialize};
 
@@ -47,5 +48,27 @@ impl BatchHead {
             batch: BatchHead,
         }
         serde_json::from_slice::<Extra>(&spec.extra).map(|extra| extra.batch).unwrap_or_default()
+    }
+}
+
+/// Tells the [barriers](crate::plan::flow::Planned::is_barrier) of a flow from the user's tasks. They have the last
+/// places of their batch, and are left out of its counts and lists.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct BarrierMarks {
+    /// In a barrier: the number of the user's tasks that were submitted before it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) barrier: Option<u32>,
+    /// In the first task of a flow: the number of its barriers, if it has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) barriers: Option<u32>,
+}
+
+impl BarrierMarks {
+    pub(crate) fn of(spec: &TaskSpec) -> Self {
+        mentions(&spec.extra, b"\"barrier")
+            .then(|| serde_json::from_slice(&spec.extra).ok())
+            .flatten()
+            .unwrap_or_default()
     }
 }

@@ -35,19 +35,41 @@ impl Links {
     }
 }
 
-/// Resolves the dependencies of each task of a request. `at` adds the task's index to an error.
-pub(crate) fn link(tasks: &mut [TaskRequest], at: &dyn Fn(Invalid, usize) -> Invalid) -> Result<(), Invalid> {
-    // `None` marks a name that several tasks have.
-    let mut earlier: BTreeMap<String, Option<u32>> = BTreeMap::new();
-    for (index, task) in tasks.iter_mut().enumerate() {
-        if !task.after.is_empty() || !earlier.is_empty() {
-            task.links = of(task, &earlier).map_err(|error| at(error, index))?;
+/// Most dependencies of all tasks that the scheduler gets at once. It sends no heartbeats while it takes them in.
+pub(crate) const DEPENDENCIES_MAX: usize = 250_000;
+
+/// The number of dependencies of these tasks.
+pub(crate) fn dependencies(tasks: &[TaskRequest]) -> usize {
+    tasks.iter().map(|task| task.links.ids.len() + task.links.new.len()).sum()
+}
+
+/// Resolves the dependencies of the tasks of a request, which may come in several lots.
+#[derive(Default)]
+pub(crate) struct TaskLinker {
+    /// `None` marks a name that several tasks have.
+    earlier: BTreeMap<String, Option<u32>>,
+    tasks: u32,
+}
+
+impl TaskLinker {
+    /// Resolves the next tasks. `at` adds the task's index in the request to an error.
+    pub(crate) fn link(
+        &mut self,
+        tasks: &mut [TaskRequest],
+        at: &dyn Fn(Invalid, usize) -> Invalid,
+    ) -> Result<(), Invalid> {
+        for task in tasks {
+            if !task.after.is_empty() || !self.earlier.is_empty() {
+                task.links = of(task, &self.earlier).map_err(|error| at(error, self.tasks as usize))?;
+                task.after = Vec::new();
+            }
+            if let Some(name) = &task.name {
+                self.earlier.entry(composed(name)).and_modify(|place| *place = None).or_insert(Some(self.tasks));
+            }
+            self.tasks += 1;
         }
-        if let (Some(name), Ok(place)) = (&task.name, u32::try_from(index)) {
-            earlier.entry(composed(name)).and_modify(|place| *place = None).or_insert(Some(place));
-        }
+        Ok(())
     }
-    Ok(())
 }
 
 fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<Links, Invalid> {

@@ -87,6 +87,10 @@ pub(crate) struct RequirementsRequest {
 }
 
 impl RequirementsRequest {
+    pub(crate) const fn has_timeout(&self) -> bool {
+        self.timeout_seconds.is_some()
+    }
+
     /// The time limit of one attempt.
     pub(crate) fn timeout(&self) -> Result<Span, Invalid> {
         let given = seconds("requirements.timeout_seconds", self.timeout_seconds, true)?;

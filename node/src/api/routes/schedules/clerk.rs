@@ -6,10 +6,9 @@ use super::work::submit;
 use crate::api::model::ScheduledWork;
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
-use crate::api::routes::batches::{cancel, look};
+use crate::api::routes::batches::{cancel_all, look};
 use crate::api::state::App;
 use crate::base::clock;
-use axum::extract::{Path, State};
 use rc_scheduler::schedule::{SETTLE_MS, Sight, Step};
 use rc_scheduler::{Span, TaskId};
 use std::collections::{BTreeMap, HashMap};
@@ -170,7 +169,7 @@ async fn is_open<N: NodeApi>(app: &App<N>, run: &Run) -> bool {
         return app.node().task(task).await.is_ok_and(|report| !report.status.is_terminal());
     }
     match run.batch.as_ref().map(|batch| batch.parse()) {
-        Some(Ok(batch)) => look(app, batch, Vec::new()).await.is_ok_and(|(_, view)| !view.is_over()),
+        Some(Ok(batch)) => look(app, batch).await.is_ok_and(|view| !view.is_over()),
         _ => false,
     }
 }
@@ -178,8 +177,8 @@ async fn is_open<N: NodeApi>(app: &App<N>, run: &Run) -> bool {
 async fn stop<N: NodeApi>(app: &App<N>, run: &Run) -> Result<(), Problem> {
     if let Some(Ok(task)) = run.task.as_ref().map(|task| task.parse()) {
         app.node().cancel(task).await?;
-    } else if let Some(batch) = &run.batch {
-        drop(cancel(State(app.clone()), Path(batch.clone())).await?);
+    } else if let Some(Ok(batch)) = run.batch.as_ref().map(|batch| batch.parse()) {
+        cancel_all(app, batch).await?;
     }
     Ok(())
 }

@@ -5,11 +5,10 @@ use crate::api::model::{
 };
 use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
-use crate::api::routes::batches::accept_batch;
+use crate::api::routes::batches::{SubmitOptions, accept_batch};
 use crate::api::routes::submit::convert;
 use crate::api::state::App;
 use crate::plan::flow::Refused;
-use axum::http::{HeaderMap, HeaderValue};
 use rc_scheduler::BlobRef;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -106,11 +105,8 @@ pub(super) async fn submit<N: NodeApi>(
     let Requests { mut tasks, head } = requests(name, work)?;
     tasks.iter_mut().for_each(|task| task.fix_devices(&work.devices));
     if let Some(head) = head {
-        let mut headers = HeaderMap::new();
-        if let Some(key) = key.and_then(|key| HeaderValue::from_str(key).ok()) {
-            headers.insert("idempotency-key", key);
-        }
-        let accepted = accept_batch(app, tasks, head, None, &headers, &Invalid::of_tasks).await?;
+        let options = SubmitOptions { key, is_scheduled: true, ..SubmitOptions::default() };
+        let accepted = accept_batch(app, tasks, head, &options, &Invalid::of_tasks).await?;
         return Ok(Submitted::Batch(accepted.batch_id));
     }
     if let Some(key) = key {

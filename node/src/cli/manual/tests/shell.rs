@@ -70,10 +70,11 @@ pub(super) fn ours(words: &[String]) -> Option<Vec<String>> {
     let is_start = |word: &&String| {
         STARTERS.contains(&word.as_str()) || word.split_once('=').is_some_and(|(name, _)| is_name(name))
     };
-    let words = &words[words.iter().take_while(is_start).count()..];
+    let (starters, words) = words.split_at(words.iter().take_while(is_start).count());
     let program = words.first()?;
     if program == "rc-node" || program.ends_with("/rc-node") {
-        return Some(words.to_vec());
+        let added = starters.iter().any(|word| word == "xargs").then(|| "x".to_owned());
+        return Some(words.iter().cloned().chain(added).collect());
     }
     let other = |word: &String| ["--example", "--bin", "-p"].contains(&word.as_str());
     let own = words.iter().position(|word| word == "--")?;

@@ -250,12 +250,7 @@ fn errors_name_the_problem_and_position() {
 #[test]
 fn too_much_is_refused() {
     let many = format!("tasks:\n  a: {{task_type: echo, each: [{}]}}\n", "1,".repeat(TASKS_MAX + 1));
-    assert!(plan_with(&many, &[]).unwrap_err().message.contains("more than 10000 tasks"));
-    let wide = format!(
-        "tasks:\n  a: {{task_type: echo, each: [{}]}}\n  b: {{task_type: echo, after: a}}\n",
-        "1,".repeat(AFTER_MAX + 1)
-    );
-    assert!(plan_with(&wide, &[]).unwrap_err().message.contains("waits for 1025 tasks"));
+    assert!(plan_with(&many, &[]).unwrap_err().message.contains("100001 tasks; the limit is 100000"));
     let placeholders: String = (0..=USES_MAX).map(|n| format!("{{{{tasks.a-{n}.result}}}}")).collect();
     let uses = format!(
         "tasks:\n  a: {{task_type: echo, each: [{}]}}\n  b: {{task_type: echo, payload: '{placeholders}'}}\n",
@@ -308,4 +303,58 @@ fn variables_are_filled_into_the_names_of_fields() {
     let payload = |n| plan_with(flow, &[("n", n)]).map(|plan| plan.tasks[0].request()["payload"].take());
     assert_eq!(payload("3.10").unwrap(), json!({"v3.10": 1, "v2": 2, "{{.Name}}": 3}));
     assert_eq!(payload("2").unwrap_err().message, "with its variables filled in, the table has `v2` twice");
+}
+
+/// The name of each task, and the numbers of the tasks that it waits for, directly or through barriers.
+fn waits_of(plan: &Plan) -> Vec<(&str, BTreeSet<usize>)> {
+    let mut waits: Vec<BTreeSet<usize>> = Vec::new();
+    let mut numbers = Vec::new();
+    for task in &plan.tasks {
+        let through =
+            |dep: &usize| if plan.tasks[*dep].is_barrier { waits[*dep].clone() } else { [numbers[*dep]].into() };
+        waits.push(task.after.iter().flat_map(through).collect());
+        numbers.push(numbers.last().map_or(0, |last| last + usize::from(!task.is_barrier)));
+    }
+    plan.tasks
+        .iter()
+        .zip(waits)
+        .filter(|(task, _)| !task.is_barrier)
+        .map(|(task, waits)| (&*task.name, waits))
+        .collect()
+}
+
+#[test]
+fn many_after_many_costs_a_dependency_for_each_task() {
+    let group = |n: usize| format!("task_type: echo, each: [{}]", "1,".repeat(n));
+    let listed = (0..200).map(|n| format!("a-{n}")).collect::<Vec<_>>().join(",");
+    let singles: String = (0..300).map(|n| format!("  b-{n}: {{task_type: echo, after: [a, a-{n}]}}\n")).collect();
+    for (first, rest, later) in [
+        (300, format!("  b: {{{}, after: a}}\n", group(300)), 300),
+        (300, format!("  b: {{{}}}\n", group(300)), 300),
+        (200, format!("  b: {{{}, after: [{listed}]}}\n", group(300)), 300),
+        (300, singles, 300),
+        (2_500, "  b: {task_type: echo, after: a, payload: '{{tasks.a-7.result}}'}\n".to_owned(), 1),
+    ] {
+        let chains = if rest.contains("after") { "" } else { "chains: [a, b]" };
+        let plan =
+            plan_with(&format!("tasks:\n  a: {{{}}}\n{rest}  z: {{task_type: echo}}\n{chains}", group(first)), &[])
+                .unwrap();
+        let edges: usize = plan.tasks.iter().map(|task| task.after.len()).sum();
+        assert!(edges <= 2 * (first + later), "{edges} dependencies for {later} after {first}");
+        assert!(plan.tasks.iter().all(|task| task.after.len() <= AFTER_MAX));
+        let waits = waits_of(&plan);
+        assert_eq!((waits.len(), waits[first + later].0), (first + later + 1, "z"), "in the order of the file");
+        assert!(waits[first..first + later].iter().all(|(_, waits)| waits.iter().copied().eq(0..first)));
+    }
+}
+
+#[test]
+fn a_task_may_wait_for_any_number_of_groups() {
+    let groups: String =
+        ["a", "b", "c"].map(|name| format!("  {name}: {{task_type: echo, each: [{}]}}\n", "1,".repeat(500))).concat();
+    let plan = plan_with(&format!("tasks:\n{groups}  z: {{task_type: echo, after: [a, b, c]}}\n"), &[]).unwrap();
+    assert!(plan.tasks.iter().all(|task| task.after.len() <= AFTER_MAX));
+    assert_eq!(waits_of(&plan).pop(), Some(("z", (0..1_500).collect())));
+    let circle = plan_with(&format!("tasks:\n{groups}chains: [a, b, a]\n"), &[]).unwrap_err();
+    assert_eq!(circle.message, "these tasks wait for each other: a-0 after b-0 after a-0");
 }

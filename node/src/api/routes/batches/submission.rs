@@ -1,0 +1,98 @@
+//! The steps that every batch takes when it is submitted, whatever its size: options, keys, places, and the answer.
+
+use crate::api::model::{BatchAccepted, BatchHead, DeviceNames, Invalid, TaskRequest};
+use crate::api::node::NodeApi;
+use crate::api::problem::Problem;
+use crate::api::routes::submit;
+use crate::api::routes::unfit::{Kinds, unfit};
+use crate::api::state::App;
+use crate::node::driver::Accepted;
+use crate::observe::trace::{Trace, Traceparent};
+use crate::plan::request::head::BarrierMarks;
+use axum::http::HeaderMap;
+use rc_scheduler::{BatchId, BatchPlace, NewTask, Status};
+
+/// Adds the place of a request to an error.
+pub(in crate::api::routes) type PlaceError<'a> = &'a (dyn Fn(Invalid, usize) -> Invalid + Sync);
+
+/// How a batch is submitted.
+#[derive(Default)]
+pub(in crate::api::routes) struct SubmitOptions<'a> {
+    pub(in crate::api::routes) key: Option<&'a str>,
+    pub(in crate::api::routes) disks: Option<usize>,
+    pub(in crate::api::routes) trace: Option<Traceparent>,
+    /// The client follows the output of the tasks.
+    pub(in crate::api::routes) follows: bool,
+    /// It is a run of a schedule, which the first release never submits.
+    pub(in crate::api::routes) is_scheduled: bool,
+}
+
+impl<'a> SubmitOptions<'a> {
+    pub(in crate::api::routes) fn of(headers: &'a HeaderMap, disks: Option<usize>) -> Result<Self, Problem> {
+        let (key, trace, follows) = (submit::key(headers)?, submit::context(headers), submit::follows(headers));
+        Ok(Self { key, disks, trace, follows, is_scheduled: false })
+    }
+}
+
+/// Counts the user's tasks and the barriers of a batch, and gives them their idempotency keys.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Numbering {
+    pub(super) tasks: u32,
+    pub(super) barriers: u32,
+}
+
+impl Numbering {
+    pub(super) fn add(&mut self, request: &mut TaskRequest, key: Option<&str>) -> Result<(), Invalid> {
+        let (count, kind) = match &mut request.marks.barrier {
+            Some(before) => {
+                *before = self.tasks;
+                (&mut self.barriers, "barrier-")
+            }
+            None => (&mut self.tasks, ""),
+        };
+        *count += 1;
+        key.map_or(Ok(()), |key| request.set_key(&format!("{key}/{kind}{}", *count - 1)))
+    }
+}
+
+pub(super) fn is_barrier(task: &NewTask) -> bool {
+    BarrierMarks::of(&task.spec).barrier.is_some()
+}
+
+/// Gives the tasks their places in a batch, barriers last.
+pub(super) fn place_in(batch: BatchId, tasks: &mut [NewTask]) {
+    let of = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
+    let (barriers, others): (Vec<_>, Vec<_>) = tasks.iter_mut().partition(|task| is_barrier(task));
+    for (index, task) in (0..).zip(others.into_iter().chain(barriers)) {
+        task.spec.batch = Some(BatchPlace { batch, index, of });
+    }
+}
+
+/// The answer about a batch; `accepted` has the ids of the user's tasks, or of the first ones.
+pub(super) async fn answer<N: NodeApi>(
+    app: &App<N>,
+    batch: BatchId,
+    head: BatchHead,
+    accepted: Accepted,
+    kinds: &Kinds,
+    trace: Option<Trace>,
+) -> BatchAccepted {
+    let first = accepted.tasks.first().copied().unwrap_or_default();
+    let trace = trace.unwrap_or_else(|| Trace::of(first, None));
+    let known = app.names().await;
+    BatchAccepted {
+        batch_id: batch.to_string(),
+        name: head.name,
+        total: kinds.tasks(),
+        status: Status::Pending.word().to_owned(),
+        acks: accepted.least,
+        ack_devices: accepted.disks.iter().map(|id| known.name(*id)).collect(),
+        devices_up: submit::up(app, accepted.least).await,
+        devices: Vec::new(),
+        task_ids: accepted.tasks.iter().map(ToString::to_string).collect(),
+        names: Vec::new(),
+        trace_id: trace.id.to_string(),
+        traceresponse: trace.response(first).to_string(),
+        unfit: unfit(app, kinds, &accepted.tasks).await,
+    }
+}
