@@ -15,6 +15,7 @@ mod peers;
 mod sandbox;
 mod shell;
 mod state;
+mod sweep;
 mod watch;
 mod workers;
 
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
         "map" => map::run(args),
         "watch" => watch::run(args),
         "state" => state::run(args),
+        "sweep" => sweep::run(args),
         "blobs" => blobs::run(args),
         "workers" => workers::run(),
         "sandbox" => sandbox::run(args),
@@ -44,7 +46,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose cluster, load, idle, map, watch, state, blobs, workers or sandbox"
+            "unknown benchmark `{what}`; choose cluster, load, idle, map, watch, state, sweep, blobs, workers or sandbox"
         )
         .into()),
     };
