@@ -22,6 +22,8 @@ fn whole(flag: &str, typed: &str, is_recursive: bool) -> Result<String, CliError
     let path = name.strip_prefix("./").unwrap_or(name);
     if let Err(error) = fast_glob::validate(typed) {
         return refuse(&format!("is not a pattern: {error}"), "write \\ before a [ or { that is part of a name");
+    } else if typed.starts_with("*.") && typed.split(['{', '[', '\\']).next().is_some_and(|plain| plain.contains(',')) {
+        return refuse("looks like several patterns", &format!("repeat {flag} for each, or write \\, for a comma"));
     } else if typed.starts_with('!') {
         return refuse("begins with !", "--exclude leaves files out; write \\! for a name that begins with it");
     } else if typed.starts_with('/') || path.split('/').any(|part| ["", ".", ".."].contains(&part)) {
@@ -98,7 +100,7 @@ mod tests {
 
     #[test]
     fn a_pattern_that_can_match_nothing_is_refused() {
-        for typed in ["", "*.{jpg", "[a", "!a", "/in/*.jpg", "../a", "in/*.jpg", "done/"] {
+        for typed in ["", "*.{jpg", "[a", "!a", "/in/*.jpg", "../a", "in/*.jpg", "done/", "*.jpg,*.txt"] {
             assert!(whole("--include", typed, false).is_err(), "{typed}");
         }
         assert!(whole("--include", "**/*.jpg", false).is_ok());
