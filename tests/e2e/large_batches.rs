@@ -59,6 +59,9 @@ fn a_batch_in_parts_goes_on_without_the_device_that_accepted_it() {
         trio.nodes[1].get(&format!("/v1/batches/{id}?tasks=all&from={}&limit=200", 2 * PART - 1)).expect("a page");
     let listed = page["tasks"].as_array().expect("tasks");
     assert!(listed.iter().map(|task| task["index"].clone()).eq(2 * PART - 1..tasks), "{page}");
+    let ids = Vec::from_iter(listed.iter().rev().take(20).map(|task| text(&task["task_id"])));
+    let results = trio.nodes[2].json(&[&["wait"], &ids[..]].concat());
+    assert!(results.as_array().expect("results").iter().map(|result| text(&result["task_id"])).eq(ids), "{results}");
     let last = listed.last().expect("a task");
     assert_eq!(trio.nodes[1].result(text(&last["task_id"]), PATIENCE)["result"], json!({ "n": 1 }));
     assert_eq!(trio.nodes[1].json(&["batch", "ls"]).as_array().map(Vec::len), Some(1), "it is one batch");

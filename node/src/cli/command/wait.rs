@@ -11,6 +11,7 @@ use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::{self, Ended, Limits, ManyEnded};
 use rc_scheduler::{Status, TaskId};
+use std::collections::HashMap;
 
 pub(super) async fn wait(place: &Place, args: WaitArgs) -> Result<u8, CliError> {
     let mut session = Session::daemon(place).await?;
@@ -47,7 +48,8 @@ pub(super) async fn ids(session: &mut Session, typed: &[String]) -> Result<Vec<S
     Ok(ids)
 }
 
-/// Waits for several tasks and prints each result: as they come with `jsonl` and `id`, otherwise all at the end.
+/// Waits for several tasks and prints each result: as they come with `jsonl` and `id`, otherwise all at the end, in
+/// the order of their ids.
 pub(super) async fn many<W: std::io::Write>(
     session: &mut Session,
     ids: &[String],
@@ -87,6 +89,8 @@ pub(super) async fn many<W: std::io::Write>(
         return Err(error);
     }
     if !streams {
+        let places: HashMap<_, _> = ids.iter().zip(0..).collect();
+        views.sort_by_key(|view| places.get(&view.task_id).copied().unwrap_or(usize::MAX));
         output.list(&views)?;
     }
     if is_partial && output.format() != Format::Id {
