@@ -59,7 +59,7 @@ fn best_tasks(mut matches: Vec<AliasMatch>) -> Vec<TaskId> {
 
 fn no_task(text: &str) -> Problem {
     Problem::new(Code::NotFound, format!("no task id starts with {text:?}, and no task has this name or key"))
-        .hint("`rc-node ps` lists the cluster's tasks")
+        .hint("`rc-node ps` lists the cluster's tasks, and `rc-node batch ls` its batches and flows")
 }
 
 fn no_batch(text: &str) -> Problem {

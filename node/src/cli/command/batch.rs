@@ -234,6 +234,8 @@ async fn look(session: &mut Session, id: &str, tasks: Listed, limit: u32) -> Res
 fn print<W: std::io::Write>(output: &mut Output<W>, view: &BatchView) -> Result<(), CliError> {
     if view.more {
         Progress::stderr().notice("there are more tasks; use --limit to show them");
+    } else if view.total > TASKS_MAX && !view.tasks.is_empty() && view.completed + view.failed < view.total {
+        Progress::stderr().notice("the tasks of parts that were not submitted have no ids, and are not listed");
     }
     if output.format() == Format::Id {
         let ids: String = view.tasks.iter().map(|task| format!("{}\n", task.task_id)).collect();

@@ -1,7 +1,7 @@
 //! Accepts the tasks of a batch or flow: in one piece, or as a [large batch](super::large) if they are too many.
 
 use super::large::LargeBatchWriter;
-use super::submission::{Numbering, PlaceError, SubmitOptions, answer, is_barrier, place_in};
+use super::submission::{Numbering, PlaceError, SubmitOptions, answer, is_barrier, place_in, refusal};
 use crate::api::model::{BatchAccepted, BatchHead, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
 use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
@@ -108,7 +108,7 @@ async fn submit_whole<N: NodeApi>(
     let is_users: Vec<_> = tasks.iter().map(|task| !is_barrier(task)).collect();
     let mut kinds = Kinds::default();
     tasks.iter().filter(|task| !is_barrier(task)).for_each(|task| kinds.add(task));
-    let mut accepted = app.node().submit(tasks, options.disks).await?;
+    let mut accepted = app.node().submit(tasks, options.disks).await.map_err(refusal)?;
     accepted.tasks = accepted.tasks.into_iter().zip(is_users).filter_map(|(id, is)| is.then_some(id)).collect();
     Ok(answer(app, batch, head, accepted, &kinds, trace).await)
 }

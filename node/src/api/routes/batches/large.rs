@@ -8,7 +8,7 @@
 use super::parts::{Manifest, PART_BYTES, PartSize, never_run, pack, stored_bytes};
 use super::release::submit_part;
 use super::state::BatchState;
-use super::submission::{PlaceError, SubmitOptions, answer, is_barrier, place_in};
+use super::submission::{PlaceError, SubmitOptions, answer, is_barrier, place_in, refusal};
 use crate::api::model::{BatchAccepted, BatchHead, Invalid, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
@@ -147,9 +147,9 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         for number in 1..=if exists { 0 } else { due_now } {
             let (manifest, keeper) = (accepted.tasks[0], accepted.tasks[number]);
             let part = self.batch.with_part(number as u16);
-            if let Err(refusal) = submit_part(self.app, manifest, keeper, part, self.options.disks).await {
+            if let Err(problem) = submit_part(self.app, manifest, keeper, part, self.options.disks).await {
                 drop(super::cancel_all(self.app, self.batch).await);
-                return Err(refusal);
+                return Err(problem);
             }
         }
         let accepted = Accepted { tasks: self.first_ids, ..accepted };
@@ -161,7 +161,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         let Some(_) = self.options.key else { return Ok(false) };
         match BatchState::first_task(self.app, self.batch).await {
             Ok(first) if Manifest::of(&first).as_ref() == Some(manifest) => Ok(true),
-            Ok(first) => Err(DriverError::Refused(Refusal::KeyConflict { earlier: first.id }).into()),
+            Ok(first) => Err(refusal(DriverError::Refused(Refusal::KeyConflict { earlier: first.id }))),
             // A device that does not answer may have it. Then this one submits the same tasks again.
             Err(problem) if Code::from_word(&problem.code) != Some(Code::Stopping) => Ok(false),
             Err(problem) => Err(problem),

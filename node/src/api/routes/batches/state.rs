@@ -173,7 +173,11 @@ impl BatchState {
                 joined.add(own, tasks);
             }
         }
-        let JoinedParts { found, matching, barriers, silent, .. } = joined;
+        let JoinedParts { mut found, matching, barriers, silent, .. } = joined;
+        // A few retried tasks do not set the pace while others have yet to run for the first time.
+        if found.statuses.iter().zip(&found.rounds).any(|(status, round)| *round == 0 && is_open(*status)) {
+            found.rounds.clear();
+        }
         let now_ms = clock::now().wall_ms;
         // The device that accepted the batch may not have known the time.
         let by_id = Some(batch_wall_ms(batch)).filter(|by_id| clock::are_comparable(*by_id, now_ms)).unwrap_or(0);

@@ -7,10 +7,11 @@ use crate::api::routes::submit;
 use crate::api::routes::unfit::{Kinds, unfit};
 use crate::api::state::App;
 use crate::node::driver::Accepted;
+use crate::observe::reports::DriverError;
 use crate::observe::trace::{Trace, Traceparent};
 use crate::plan::request::head::BarrierMarks;
 use axum::http::HeaderMap;
-use rc_scheduler::{BatchId, BatchPlace, NewTask, Status};
+use rc_scheduler::{BatchId, BatchPlace, NewTask, Refusal, Status};
 
 /// Adds the place of a request to an error.
 pub(in crate::api::routes) type PlaceError<'a> = &'a (dyn Fn(Invalid, usize) -> Invalid + Sync);
@@ -66,6 +67,14 @@ pub(super) fn place_in(batch: BatchId, tasks: &mut [NewTask]) {
     for (index, task) in (0..).zip(others.into_iter().chain(barriers)) {
         task.spec.batch = Some(BatchPlace { batch, index, of });
     }
+}
+
+/// The problem for a refused batch. Its tasks differ from those of another batch even where they are the same command.
+pub(super) fn refusal(error: DriverError) -> Problem {
+    let DriverError::Refused(Refusal::KeyConflict { earlier }) = error else { return error.into() };
+    let detail =
+        format!("the batch of task {earlier} was submitted with this key, and has other tasks than the request");
+    Problem { detail: detail.into(), ..error.into() }.hint("use a new key for a new batch")
 }
 
 /// The answer about a batch; `accepted` has the ids of the user's tasks, or of the first ones.
