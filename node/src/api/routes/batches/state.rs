@@ -9,8 +9,12 @@ use crate::api::state::App;
 use crate::base::clock;
 use crate::observe::reports::{DriverError, TaskReport};
 use crate::plan::request::head::BarrierMarks;
+use futures_util::{StreamExt, stream};
 use rc_scheduler::{BatchFound, BatchId, DeviceId, Status, TaskId};
 use std::collections::BTreeSet;
+
+/// Parts that are asked about at the same time. Each answer waits behind the other work of a busy device.
+const PARTS_AT_ONCE: usize = 12;
 
 /// The tasks whose ids are needed.
 #[derive(Clone, Copy)]
@@ -107,14 +111,26 @@ impl JoinedParts<'_> {
         keepers: &BatchFound,
         manifest: &Manifest,
     ) -> Vec<UnsubmittedPart> {
-        let (mut unsubmitted, mut is_past_last) = (Vec::new(), false);
+        let keeper = |number: u16| keepers.statuses.get(usize::from(number)).copied().flatten();
+        let ask = |number, which: &[Status]| app.node().batch(manifest.batch.with_part(number), which.to_vec());
+        // Parts are submitted in order.
+        let count = manifest.parts.len() as u16;
+        let begun = (1..=count).find(|number| is_open(keeper(*number))).unwrap_or(count);
+        let mut counted = stream::iter(1..=begun).map(|number| ask(number, &[])).buffered(PARTS_AT_ONCE);
+        let mut unsubmitted = Vec::new();
         for (number, &PartSize(tasks, _)) in (1..).zip(&manifest.parts) {
             let (first, batch) = (self.found.statuses.len(), manifest.batch.with_part(number));
-            let needs_ids = self.matching <= self.filter.limit && first as u32 + tasks > self.filter.from;
-            let which = if needs_ids { self.filter.which } else { &[] };
-            let part = if is_past_last { None } else { app.node().batch(batch, which.to_vec()).await.ok() };
-            let keeper = keepers.statuses.get(usize::from(number)).copied().flatten();
-            is_past_last |= part.is_none() && is_open(keeper);
+            let mut part = counted.next().await.and_then(Result::ok);
+            let has_wanted = |(part, _): &(BatchFound, _)| {
+                part.statuses.iter().flatten().any(|status| self.filter.which.contains(status))
+            };
+            if self.matching <= self.filter.limit
+                && first as u32 + tasks > self.filter.from
+                && part.as_ref().is_some_and(has_wanted)
+            {
+                part = ask(number, self.filter.which).await.ok();
+            }
+            let keeper = keeper(number);
             let none =
                 || (BatchFound { batch, statuses: Vec::new(), rounds: Vec::new(), tasks: Vec::new() }, Vec::new());
             let (part, silent) = part.unwrap_or_else(none);
