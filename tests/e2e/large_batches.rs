@@ -98,6 +98,18 @@ fn a_batch_in_parts_is_accepted_as_a_whole_once_and_cancelled_and_retried_as_one
 }
 
 #[test]
+fn a_batch_with_a_key_is_not_cancelled_because_its_first_part_has_no_room() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--queue-max", "40"]);
+    node.start();
+    assert_eq!(node.say(&["policy", "pause"]).code, 0);
+    let accepted = post(&node, "Idempotency-Key: k\r\n", &lines(PART + 1, |_| ("echo", json!({}))));
+    assert_eq!(accepted["total"], PART + 1, "{accepted}");
+    assert_eq!(node.say(&["policy", "resume"]).code, 0);
+    assert_eq!(counts(&node.json(&["batch", "show", "k", "--wait=300s"])), [PART + 1, PART + 1, 0, 0]);
+}
+
+#[test]
 fn one_command_takes_more_points_than_one_request_holds() {
     let trio = Trio::alone();
     let node = &trio.nodes[0];

@@ -148,6 +148,11 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
             let (manifest, keeper) = (accepted.tasks[0], accepted.tasks[number]);
             let part = self.batch.with_part(number as u16);
             if let Err(problem) = submit_part(self.app, manifest, keeper, part, self.options.disks).await {
+                // A repeated request would get the cancelled batch, so this one stays, and its parts follow later.
+                if self.options.key.is_some() && Code::from_word(&problem.code) != Some(Code::KeyConflict) {
+                    self.first_ids.clear();
+                    break;
+                }
                 drop(super::cancel_all(self.app, self.batch).await);
                 return Err(problem);
             }
