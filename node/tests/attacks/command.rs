@@ -30,7 +30,7 @@ async fn commands_that_no_system_can_start_are_refused_before_they_are_tried() {
         json!({"argv": ["true"], "timeout": -1}),
         json!({"argv": ["true"], "user": "root"}),
         json!({"argv": ["true"], "uid": 0}),
-        json!({"argv": vec!["x"; 2_000]}),
+        json!({"argv": vec!["x"; 100_001]}),
         json!("rm -rf /"),
         json!(null),
     ] {

@@ -4,7 +4,7 @@
 use crate::base::blocking::compute;
 use crate::base::pairs::Pairs;
 use crate::running::handlers::{PassedOn, TaskError, TaskHandler, built_in};
-use serde::de::IgnoredAny;
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
 /// Most values that the payload of a built-in type has, besides those that it passes on.
@@ -29,8 +29,9 @@ pub(super) fn parse(payload: &[u8], bytes_max: usize, handler: &dyn TaskHandler)
         _ => serde_json::from_slice(json).map_err(not_json),
     };
     let left_out = || Value::Array(Vec::new());
+    compute(payload.len(), || serde_json::from_slice::<CheckedJson>(payload)).map_err(not_json)?;
     compute(payload.len(), || match (handler.passes_on(), serde_json::from_slice::<Pairs<'_>>(payload)) {
-        (PassedOn::Payload, _) => serde_json::from_slice(payload).map(|IgnoredAny| left_out()).map_err(not_json),
+        (PassedOn::Payload, _) => Ok(left_out()),
         (PassedOn::Field(passed), Ok(Pairs(fields))) if fields.len() <= VALUES_MAX => {
             let is_passed = |name: &str, json: &str| name == passed && json != "null";
             let value =
@@ -39,6 +40,39 @@ pub(super) fn parse(payload: &[u8], bytes_max: usize, handler: &dyn TaskHandler)
         }
         _ => read(payload),
     })
+}
+
+/// JSON that would parse as a [`Value`]. Unlike `IgnoredAny`, it checks depth, numbers and characters.
+struct CheckedJson;
+
+impl<'de> Deserialize<'de> for CheckedJson {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(Self)
+    }
+}
+
+macro_rules! any_scalar {
+    ($($visit:ident($($kind:ty)?)),+) => { $(fn $visit<E>(self $(, _: $kind)?) -> Result<Self, E> { Ok(self) })+ };
+}
+
+impl<'de> Visitor<'de> for CheckedJson {
+    type Value = Self;
+
+    any_scalar!(visit_unit(), visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64), visit_str(&str));
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("JSON")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self, A::Error> {
+        while items.next_element::<Self>()?.is_some() {}
+        Ok(self)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Self, A::Error> {
+        while fields.next_entry::<Self, Self>()?.is_some() {}
+        Ok(self)
+    }
 }
 
 /// The approximate number of values in JSON text.
