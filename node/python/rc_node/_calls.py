@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace, replace
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from typing import Any, Callable, Generic, TypeVar
 from urllib.parse import quote, urlencode
