@@ -44,8 +44,8 @@ use crate::observe::trace::Trace;
 use crate::running::executor::{Executor, ExecutorLimits};
 use crate::running::live::Live;
 use driver::{
-    Driver, Handle, Hosts, Internet, Latest, Owner, Parts, Published, SampleSignal, Watch, first_capacity, read_needs,
-    watch_capacity,
+    Driver, Handle, Hosts, Internet, Latest, Owner, Parts, PublishedCapacity, SampleSignal, Watch, first_capacity,
+    read_needs, watch_capacity,
 };
 use rc_p2p::{Client, Events, Multiaddr, StartError};
 use rc_scheduler::{BlobRef, Config, DeviceId, Role, Span, TaskId};
@@ -110,7 +110,7 @@ impl Node {
         #[cfg(not(unix))]
         let (command, scripts, enforces) = (None, Vec::new(), std::collections::BTreeSet::new());
         let name = DeviceName::new(config.name.clone(), &config.data_dir, config.name_from.take());
-        let published = Published::default();
+        let published = PublishedCapacity::default();
         let types = types::registry(&config, name.clone(), (&latest, &published), &hosts, command, scripts)?;
         let owner = Owner {
             name: config.name.clone(),

@@ -46,7 +46,7 @@ mod weak_handle;
 
 pub use attempts::ResultBody;
 pub(crate) use attempts::with_blobs;
-pub(crate) use capacity::{Latest, Owner, Published};
+pub(crate) use capacity::{Latest, Owner, PublishedCapacity};
 pub(crate) use certified::belongs;
 pub(crate) use device_records::DEVICE_CELL;
 pub use explanation::{Explanation, Placed};

@@ -5,7 +5,7 @@ use super::allowed::PERMISSIONS;
 use super::config::NodeConfig;
 use super::error::NodeError;
 use crate::device::name::DeviceName;
-use crate::node::driver::{Hosts, Latest, Published};
+use crate::node::driver::{Hosts, Latest, PublishedCapacity};
 use crate::running::handlers::echo::Echo;
 use crate::running::handlers::sleep::Sleep;
 use crate::running::handlers::system_info::SystemInfo;
@@ -32,7 +32,7 @@ type Command = Echo;
 pub(super) fn registry(
     config: &NodeConfig,
     name: DeviceName,
-    (latest, published): (&Latest, &Published),
+    (latest, published): (&Latest, &PublishedCapacity),
     hosts: &Arc<Hosts>,
     command: Option<Command>,
     scripts: Vec<Arc<dyn TaskHandler>>,

@@ -11,7 +11,7 @@ const KINDS_MAX: usize = 64;
 
 /// The tasks of a batch, grouped by requirements.
 #[derive(Default)]
-pub(super) struct Kinds {
+pub(super) struct RequirementGroups {
     kinds: Vec<Kind>,
     tasks: usize,
 }
@@ -24,7 +24,7 @@ struct Kind {
     tasks: usize,
 }
 
-impl Kinds {
+impl RequirementGroups {
     pub(super) fn add(&mut self, NewTask { spec, .. }: &NewTask) {
         let is_alike = |kind: &Kind| {
             (&kind.spec.task_type, &kind.spec.requirements, &kind.spec.required_permissions)
@@ -48,7 +48,7 @@ impl Kinds {
 
 /// The groups that no device can run; `tasks` are the ids of the accepted tasks. Includes tasks that wait for others,
 /// because they would wait in vain.
-pub(super) async fn unfit<N: NodeApi>(app: &App<N>, kinds: &Kinds, tasks: &[TaskId]) -> Vec<UnfitView> {
+pub(super) async fn unfit<N: NodeApi>(app: &App<N>, kinds: &RequirementGroups, tasks: &[TaskId]) -> Vec<UnfitView> {
     let mut unfit = Vec::new();
     for kind in &kinds.kinds {
         // The tasks are accepted, whatever this check returns.
@@ -74,7 +74,7 @@ mod tests {
             NewTask::new(spec, b"{}".as_slice().into())
         };
         let tasks = [("echo", None), ("echo", Some("gpu")), ("echo", None), ("wasm", None), ("echo", Some("gpu"))];
-        let mut kinds = Kinds::default();
+        let mut kinds = RequirementGroups::default();
         tasks.into_iter().for_each(|(kind, tag)| kinds.add(&task(kind, tag)));
         let found: Vec<_> = kinds.kinds.iter().map(|kind| (kind.first, kind.tasks)).collect();
         assert_eq!(found, [(0, 2), (1, 2), (3, 1)]);

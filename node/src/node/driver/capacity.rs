@@ -33,9 +33,9 @@ pub(crate) type Latest = Arc<RwLock<Capabilities>>;
 
 /// The record that this device has published last, for the `system_info` task.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Published(Arc<RwLock<Capacity>>);
+pub(crate) struct PublishedCapacity(Arc<RwLock<Capacity>>);
 
-impl Published {
+impl PublishedCapacity {
     pub(crate) fn set(&self, capacity: &Capacity) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).clone_from(capacity);
     }

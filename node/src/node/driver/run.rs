@@ -1,7 +1,7 @@
 //! The main loop: waits for events, feeds them to the scheduler one by one, and carries out all effects after each.
 
 use super::alarm::Alarm;
-use super::capacity::Published;
+use super::capacity::PublishedCapacity;
 use super::certified::Saved;
 use super::disk::Disk;
 use super::handle::Handle;
@@ -74,7 +74,7 @@ pub(crate) struct Parts {
     pub(crate) blobs: Blobs,
     pub(crate) live: Live,
     pub(crate) capacity: Capacity,
-    pub(crate) published: Published,
+    pub(crate) published: PublishedCapacity,
     /// Task types that are offered only while this device is the only member.
     pub(crate) alone: BTreeSet<String>,
     pub(crate) capacity_events: mpsc::Receiver<CapacityUpdate>,
@@ -114,7 +114,7 @@ pub(crate) struct Driver {
     pub(super) live: Live,
     large_events: mpsc::UnboundedReceiver<LargeEvent>,
     pub(super) capacity: Capacity,
-    pub(super) published: Published,
+    pub(super) published: PublishedCapacity,
     pub(super) alone: BTreeSet<String>,
     /// Types from `alone` that have been withdrawn.
     pub(super) withdrawn: BTreeSet<String>,

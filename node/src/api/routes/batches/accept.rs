@@ -1,14 +1,14 @@
 //! Accepts the tasks of a batch or flow: in one piece, or as a [large batch](super::large) if they are too many.
 
 use super::large::LargeBatchWriter;
-use super::submission::{Numbering, PlaceError, SubmitOptions, answer, is_barrier, place_in, refusal};
+use super::submission::{BatchTaskCounter, PlaceError, SubmitOptions, answer, is_barrier, place_in, refusal};
 use crate::api::model::{BatchAccepted, BatchHead, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
 use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::routes::each_device::spread;
 use crate::api::routes::earlier_releases::{OldMembers, as_first_release, exist, without_barriers, without_timeout};
 use crate::api::routes::submit::convert;
-use crate::api::routes::unfit::Kinds;
+use crate::api::routes::unfit::RequirementGroups;
 use crate::api::state::App;
 use crate::base::blocking::compute;
 use crate::base::clock;
@@ -27,7 +27,7 @@ pub(in crate::api::routes) async fn accept_batch<N: NodeApi>(
     let mut spread = spread(app, requests, of).await?;
     let (mut requests, origins) = (std::mem::take(&mut spread.requests), std::mem::take(&mut spread.origins));
     let of = &|error, index: usize| of(error, origins.get(index).copied().unwrap_or(index));
-    let mut numbering = Numbering::default();
+    let mut numbering = BatchTaskCounter::default();
     for (index, request) in requests.iter_mut().enumerate() {
         numbering.add(request, options.key).map_err(|error| of(error, index))?;
         request.followed = options.follows;
@@ -106,7 +106,7 @@ async fn submit_whole<N: NodeApi>(
     let trace = tasks.first().and_then(|task| Trace::told(&task.spec));
     let batch = tasks.first().and_then(|task| Some(task.spec.batch?.batch)).unwrap_or_default();
     let is_users: Vec<_> = tasks.iter().map(|task| !is_barrier(task)).collect();
-    let mut kinds = Kinds::default();
+    let mut kinds = RequirementGroups::default();
     tasks.iter().filter(|task| !is_barrier(task)).for_each(|task| kinds.add(task));
     let mut accepted = app.node().submit(tasks, options.disks).await.map_err(refusal)?;
     accepted.tasks = accepted.tasks.into_iter().zip(is_users).filter_map(|(id, is)| is.then_some(id)).collect();

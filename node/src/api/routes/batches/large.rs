@@ -5,7 +5,7 @@
 //! [`release`](super::release) submits the parts one after the other, each as a batch with an id derived from that of the
 //! whole. All tasks have idempotency keys, so they are the same whichever device submits them.
 
-use super::parts::{Manifest, PART_BYTES, PartSize, never_run, pack, stored_bytes};
+use super::parts::{LargeBatchManifest, PART_BYTES, PartSize, never_run, pack, stored_bytes};
 use super::release::submit_part;
 use super::state::BatchState;
 use super::submission::{PlaceError, SubmitOptions, answer, is_barrier, place_in, refusal};
@@ -13,7 +13,7 @@ use crate::api::model::{BatchAccepted, BatchHead, Invalid, TASKS_PER_REQUEST_MAX
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::routes::submit::convert;
-use crate::api::routes::unfit::Kinds;
+use crate::api::routes::unfit::RequirementGroups;
 use crate::api::state::App;
 use crate::base::blocking::compute;
 use crate::base::clock;
@@ -46,7 +46,7 @@ pub(super) struct LargeBatchWriter<'a, N> {
     /// The number of parts up to the last one with more blobs than a task can keep; they cannot wait.
     due_now: usize,
     pins: Vec<Pinned>,
-    kinds: Kinds,
+    kinds: RequirementGroups,
 }
 
 impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
@@ -133,7 +133,8 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         }
         let mut digest = blake3::Hasher::new();
         compute(usize::MAX, || self.ids.iter().for_each(|id| _ = digest.update(&id.0)));
-        let manifest = Manifest { batch: self.batch, parts: self.sizes.clone(), digest: digest.finalize().to_string() };
+        let manifest =
+            LargeBatchManifest { batch: self.batch, parts: self.sizes.clone(), digest: digest.finalize().to_string() };
         let mut first = manifest.task();
         first.spec.idempotency_key = Some(self.key("batch"));
         first.spec.extra = serde_json::json!({ "batch": self.head }).to_string().into_bytes().into();
@@ -162,10 +163,10 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
     }
 
     /// Whether the batch was submitted before under its key; an error if that one has other tasks.
-    async fn exists(&self, manifest: &Manifest) -> Result<bool, Problem> {
+    async fn exists(&self, manifest: &LargeBatchManifest) -> Result<bool, Problem> {
         let Some(_) = self.options.key else { return Ok(false) };
         match BatchState::first_task(self.app, self.batch).await {
-            Ok(first) if Manifest::of(&first).as_ref() == Some(manifest) => Ok(true),
+            Ok(first) if LargeBatchManifest::of(&first).as_ref() == Some(manifest) => Ok(true),
             Ok(first) => Err(refusal(DriverError::Refused(Refusal::KeyConflict { earlier: first.id }))),
             // A device that does not answer may have it. Then this one submits the same tasks again.
             Err(problem) if Code::from_word(&problem.code) != Some(Code::Stopping) => Ok(false),

@@ -4,7 +4,7 @@
 use super::accept::accept_batch;
 use super::large::LargeBatchWriter;
 use super::parts::PART_BYTES;
-use super::submission::{Numbering, SubmitOptions};
+use super::submission::{BatchTaskCounter, SubmitOptions};
 use crate::api::body::{discard, ends_early};
 use crate::api::model::{
     BATCH_BYTES_MAX, BatchAccepted, BatchHead, Invalid, LARGE_BATCH_TASKS_MAX, TASKS_PER_REQUEST_MAX, TaskRequest,
@@ -77,7 +77,7 @@ async fn accept_lines<N: NodeApi>(
     requests[0].set_head(head.clone());
     clock::confirmed().await;
     let (mut writer, mut numbering) =
-        (LargeBatchWriter::new(app, head, options, &Invalid::of_tasks)?, Numbering::default());
+        (LargeBatchWriter::new(app, head, options, &Invalid::of_tasks)?, BatchTaskCounter::default());
     while !requests.is_empty() {
         for request in &mut requests {
             let index = numbering.tasks as usize;

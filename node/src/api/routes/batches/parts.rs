@@ -16,7 +16,7 @@ const COMPRESSION: u8 = 1;
 
 /// The payload of the first task of a large batch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Manifest {
+pub(super) struct LargeBatchManifest {
     pub(super) batch: BatchId,
     pub(super) parts: Vec<PartSize>,
     /// The hash of the ids of all tasks.
@@ -27,7 +27,7 @@ pub(super) struct Manifest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PartSize(pub(super) u32, pub(super) u32);
 
-impl Manifest {
+impl LargeBatchManifest {
     pub(super) fn of(report: &TaskReport) -> Option<Self> {
         report.spec.as_ref().filter(|spec| spec.task_type == LARGE_BATCH_KEPT_AS)?;
         serde_json::from_slice(&report.payload).ok()

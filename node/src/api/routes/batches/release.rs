@@ -1,7 +1,7 @@
 //! Submits the next part of a [large batch](super::large) when less than one part of it is open. Every device that stores
 //! the manifest watches the batch. The first in line acts at once, the others if nothing happens.
 
-use super::parts::{Manifest, stored_bytes, unpack};
+use super::parts::{LargeBatchManifest, stored_bytes, unpack};
 use super::state::is_open;
 use crate::api::model::Invalid;
 use crate::api::node::NodeApi;
@@ -50,7 +50,7 @@ impl<N: NodeApi> App<N> {
                     continue;
                 }
                 batch.pause = (2 * batch.pause).min(PAUSE_MAX);
-                if let Some(manifest) = Manifest::of(report).filter(|_| here.is_synced)
+                if let Some(manifest) = LargeBatchManifest::of(report).filter(|_| here.is_synced)
                     && let Err(problem) = batch.attend(&self, report.id, &manifest, *turn == 0).await
                 {
                     tracing::warn!(batch = %manifest.batch, error = %problem.detail, "cannot submit more tasks now");
@@ -70,7 +70,7 @@ impl WatchedBatch {
         &mut self,
         app: &App<N>,
         kept_as: TaskId,
-        manifest: &Manifest,
+        manifest: &LargeBatchManifest,
         is_first_in_line: bool,
     ) -> Result<(), Problem> {
         let (keepers, silent) = app.node().batch(manifest.batch, Status::ALL.to_vec()).await?;
@@ -85,7 +85,7 @@ impl WatchedBatch {
         let next = (1..=parts).find(|number| is_open(status(*number))).unwrap_or(parts + 1);
         let before = statuses(app, manifest.batch.with_part(next - 1)).await;
         if status(next - 1).is_none() && before.is_empty() && !silent.is_empty() {
-            // That part may still be waiting on devices that are away.
+            // Offline devices may store the previous part, still unsubmitted.
             return Ok(());
         }
         let mut open = 0.0;

@@ -1,6 +1,6 @@
 //! Collects the state of a batch from all devices. Joins the parts of a large batch, and sets barriers aside.
 
-use super::parts::{Manifest, PartSize};
+use super::parts::{LargeBatchManifest, PartSize};
 use crate::api::model::{BatchHead, BatchView, DeviceNames, batch_wall_ms, began_again, eta_seconds};
 use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
@@ -41,7 +41,7 @@ pub(in crate::api::routes) struct BatchState {
     /// The barriers with one of its statuses.
     pub(in crate::api::routes) barriers: Vec<TaskId>,
     /// The manifest of a large batch, with the task that has it.
-    pub(super) manifest: Option<(TaskId, Manifest)>,
+    pub(super) manifest: Option<(TaskId, LargeBatchManifest)>,
     pub(super) unsubmitted: Vec<UnsubmittedPart>,
 }
 
@@ -109,7 +109,7 @@ impl JoinedParts<'_> {
         &mut self,
         app: &App<N>,
         keepers: &BatchFound,
-        manifest: &Manifest,
+        manifest: &LargeBatchManifest,
     ) -> Vec<UnsubmittedPart> {
         let keeper = |number: u16| keepers.statuses.get(usize::from(number)).copied().flatten();
         let ask = |number, which: &[Status]| app.node().batch(manifest.batch.with_part(number), which.to_vec());
@@ -173,7 +173,7 @@ impl BatchState {
             None => None,
         };
         let spec = first.as_ref().and_then(|first| first.spec.as_ref());
-        let manifest = first.as_ref().and_then(|first| Some((first.id, Manifest::of(first)?)));
+        let manifest = first.as_ref().and_then(|first| Some((first.id, LargeBatchManifest::of(first)?)));
         let found = BatchFound { batch, statuses: Vec::new(), rounds: Vec::new(), tasks: Vec::new() };
         let mut joined =
             JoinedParts { filter, found, matching: 0, barriers: Vec::new(), silent: silent.into_iter().collect() };

@@ -4,7 +4,7 @@ use crate::api::model::{BatchAccepted, BatchHead, DeviceNames, Invalid, TaskRequ
 use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::routes::submit;
-use crate::api::routes::unfit::{Kinds, unfit};
+use crate::api::routes::unfit::{RequirementGroups, unfit};
 use crate::api::state::App;
 use crate::node::driver::Accepted;
 use crate::observe::reports::DriverError;
@@ -37,12 +37,12 @@ impl<'a> SubmitOptions<'a> {
 
 /// Counts the user's tasks and the barriers of a batch, and gives them their idempotency keys.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Numbering {
+pub(super) struct BatchTaskCounter {
     pub(super) tasks: u32,
     pub(super) barriers: u32,
 }
 
-impl Numbering {
+impl BatchTaskCounter {
     pub(super) fn add(&mut self, request: &mut TaskRequest, key: Option<&str>) -> Result<(), Invalid> {
         let (count, kind) = match &mut request.marks.barrier {
             Some(before) => {
@@ -83,7 +83,7 @@ pub(super) async fn answer<N: NodeApi>(
     batch: BatchId,
     head: BatchHead,
     accepted: Accepted,
-    kinds: &Kinds,
+    kinds: &RequirementGroups,
     trace: Option<Trace>,
 ) -> BatchAccepted {
     let first = accepted.tasks.first().copied().unwrap_or_default();

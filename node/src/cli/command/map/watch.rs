@@ -25,8 +25,8 @@ use crate::cli::system::file_id;
 use crate::client::Client;
 use filter::NameFilter;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use inbox::Inbox;
-use notifier::Notifier;
+use inbox::WatchInbox;
+use notifier::ChangeNotifier;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -60,7 +60,7 @@ pub(in crate::cli::command) async fn watch(place: &Place, args: WatchArgs) -> Re
     // The messages of this program may be redirected into the directory.
     let own = [&place.data_dir, Path::new("/dev/stdout"), Path::new("/dev/stderr")];
     let own = own.iter().filter_map(|path| file_id(&path.metadata().ok()?)).collect();
-    let tree = WatchedTree::new(command.here.join(&args.dir), filter, own, Notifier::new());
+    let tree = WatchedTree::new(command.here.join(&args.dir), filter, own, ChangeNotifier::new());
     let mut settings = command.settings();
     settings.extend([delete_setting(command.deletes)]);
     let dir = (&*args.dir, &*real);
@@ -69,13 +69,13 @@ pub(in crate::cli::command) async fn watch(place: &Place, args: WatchArgs) -> Re
     if args.recursive {
         journal.note_subdirectories(&real, || tree.unfiltered())?;
     }
-    let inbox = Inbox::new((args.dir, real), tree, args.existing, args.quiet);
+    let inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
     let work = Work::new(place, command, journal);
     run(&work, &mut session, inbox, args.jobs.map(usize::from)).await.map_err(ours)
 }
 
 /// Runs the command for each new file until a signal arrives.
-async fn run(work: &Work, session: &mut Session, mut inbox: Inbox, jobs: Option<usize>) -> Result<u8, CliError> {
+async fn run(work: &Work, session: &mut Session, mut inbox: WatchInbox, jobs: Option<usize>) -> Result<u8, CliError> {
     let mut interrupt = Interrupt::arm()?;
     let (mut progress, mut output) = (Progress::stderr(), Output::stdout(Format::Table));
     let (mut running, mut jobs_max) = (FuturesUnordered::new(), jobs.unwrap_or(JOBS_MIN));

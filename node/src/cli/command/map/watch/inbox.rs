@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// The watched directory. The paths of files start from it.
 #[derive(Debug)]
-pub(super) struct Inbox {
+pub(super) struct WatchInbox {
     /// As it was typed, and without links.
     pub(super) typed: PathBuf,
     pub(super) real: PathBuf,
@@ -38,7 +38,7 @@ fn is_unchanged(path: &Path, stamp: Digest) -> io::Result<bool> {
     Ok(Digest::stamp(&about) == stamp && file.read(&mut [0])? == 0)
 }
 
-impl Inbox {
+impl WatchInbox {
     pub(super) fn new((typed, real): (PathBuf, PathBuf), tree: WatchedTree, takes_old: bool, quiet: Duration) -> Self {
         Self { typed, real, tree, takes_old, quiet, waiting: VecDeque::new(), under_way: HashMap::new() }
     }
@@ -150,7 +150,7 @@ impl Inbox {
 #[cfg(test)]
 mod tests {
     use super::super::filter::NameFilter;
-    use super::super::notifier::Notifier;
+    use super::super::notifier::ChangeNotifier;
     use super::*;
     use crate::cli::command::map::journal::{Entry, FileState};
     use std::fs;
@@ -164,8 +164,8 @@ mod tests {
         fs::write(&file, "1").unwrap();
         fs::write(real.join(".b"), "1").unwrap();
         fs::create_dir(real.join("c")).unwrap();
-        let tree = WatchedTree::new(real.clone(), NameFilter::default(), Vec::new(), Notifier::default());
-        let mut inbox = Inbox::new((real.clone(), real), tree, false, quiet);
+        let tree = WatchedTree::new(real.clone(), NameFilter::default(), Vec::new(), ChangeNotifier::default());
+        let mut inbox = WatchInbox::new((real.clone(), real), tree, false, quiet);
         inbox.begin(&journal);
         assert_eq!(inbox.take(&journal), None);
         tokio::time::advance(quiet).await;

@@ -9,7 +9,7 @@ pub(super) type WatchId = i32;
 
 /// A source of notifications. The default one has none.
 #[derive(Debug, Default)]
-pub(super) struct Notifier {
+pub(super) struct ChangeNotifier {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     inotify: Option<std::os::fd::OwnedFd>,
     dirs: HashMap<WatchId, PathBuf>,
@@ -17,7 +17,7 @@ pub(super) struct Notifier {
 
 #[cfg(any(target_os = "linux", target_os = "android"))]
 mod inotify {
-    use super::{BTreeSet, HashMap, Notifier, Path, PathBuf, WatchId};
+    use super::{BTreeSet, ChangeNotifier, HashMap, Path, PathBuf, WatchId};
     use rustix::fs::inotify::{self, CreateFlags, ReadFlags, Reader, WatchFlags};
     use std::ffi::OsStr;
     use std::mem::MaybeUninit;
@@ -26,7 +26,7 @@ mod inotify {
     /// Most notifications that are read at a time: the default length of the kernel's queue, and its overflow mark.
     const READ_MAX: usize = 16_385;
 
-    impl Notifier {
+    impl ChangeNotifier {
         pub(in super::super) fn new() -> Self {
             Self { inotify: inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok(), dirs: HashMap::new() }
         }
@@ -71,7 +71,7 @@ mod inotify {
 }
 
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
-impl Notifier {
+impl ChangeNotifier {
     pub(super) fn new() -> Self {
         Self::default()
     }

@@ -6,7 +6,7 @@
 
 use super::budget::{CostMeter, IDLE_PAUSE, PollBudget};
 use super::filter::NameFilter;
-use super::notifier::{Notifier, WatchId};
+use super::notifier::{ChangeNotifier, WatchId};
 use crate::cli::command::map::journal::Digest;
 use crate::cli::system::{FileId, changed_at, file_id, open_current};
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,7 +69,7 @@ pub(super) struct WatchedTree {
     filter: NameFilter,
     /// Files and directories that rc-node itself writes.
     own: Vec<FileId>,
-    notifier: Notifier,
+    notifier: ChangeNotifier,
     /// A directory was dropped or replaced, and is still watched.
     has_spare_watches: bool,
     dirs: BTreeMap<PathBuf, Directory>,
@@ -94,7 +94,7 @@ fn is_hidden(name: &OsStr) -> bool {
 
 impl WatchedTree {
     /// Reads the whole tree: all its files are changes.
-    pub(super) fn new(root: PathBuf, filter: NameFilter, own: Vec<FileId>, notifier: Notifier) -> Self {
+    pub(super) fn new(root: PathBuf, filter: NameFilter, own: Vec<FileId>, notifier: ChangeNotifier) -> Self {
         let (dirs, stale) = ([Default::default()].into(), [PathBuf::new()].into());
         let (round, sweep, changes, outages, filtered, has_spare_watches) = Default::default();
         let mut tree = Self {
@@ -300,7 +300,7 @@ impl WatchedTree {
     /// All files with their stamps, also those that the patterns of the filter leave out.
     pub(super) fn unfiltered(&self) -> Vec<(PathBuf, Digest)> {
         if let Some(filter) = self.filter.without_patterns() {
-            return Self::new(self.root.clone(), filter, self.own.clone(), Notifier::default()).changes;
+            return Self::new(self.root.clone(), filter, self.own.clone(), ChangeNotifier::default()).changes;
         }
         let dirs = self.dirs.iter();
         dirs.flat_map(|(path, dir)| dir.files.iter().map(|(name, (stamp, _))| (path.join(name), *stamp))).collect()

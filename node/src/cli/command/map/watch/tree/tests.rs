@@ -53,7 +53,7 @@ fn every_change_is_reported_with_and_without_notifications() {
         let base = tempfile::tempdir().unwrap();
         let root = base.path().join("in");
         let filter = NameFilter::new(true, &["*.jpg".to_owned()], &["c".to_owned()]).unwrap();
-        let notifier = if seed % 2 == 0 { Notifier::new() } else { Notifier::default() };
+        let notifier = if seed % 2 == 0 { ChangeNotifier::new() } else { ChangeNotifier::default() };
         let mut tree = WatchedTree::new(root.clone(), filter, Vec::new(), notifier);
         let mut reported = BTreeMap::new();
         for round in 0..ROUNDS {
@@ -77,7 +77,7 @@ fn a_new_file_does_not_wait_for_the_sweep() {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir(root.path().join("a")).unwrap();
     let filter = NameFilter::new(true, &[], &[]).unwrap();
-    let mut tree = WatchedTree::new(root.path().to_owned(), filter, Vec::new(), Notifier::default());
+    let mut tree = WatchedTree::new(root.path().to_owned(), filter, Vec::new(), ChangeNotifier::default());
     fs::write(root.path().join("a/new"), "").unwrap();
     while tree.continue_round() {}
     tree.dirs.values_mut().for_each(|dir| dir.listed = None);
