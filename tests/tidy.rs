@@ -1,8 +1,5 @@
 //! Style as a test: what a reviewer would otherwise have to say again and again.
 
-#[path = "tidy/layers.rs"]
-mod layers;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -13,6 +13,7 @@ mod eventually;
 #[cfg(all(test, unix))]
 #[path = "../../tests/rig/executable.rs"]
 mod executable;
+mod model;
 pub mod node;
 mod observe;
 #[cfg(all(test, target_os = "linux"))]

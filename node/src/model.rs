@@ -1,0 +1,1 @@
+//! The types that the node and its clients share. Knows neither the engine nor HTTP.
