@@ -9,7 +9,6 @@ mod hints;
 mod large;
 pub mod model;
 mod modules;
-mod node;
 mod openapi;
 mod page;
 mod problem;
@@ -22,8 +21,8 @@ mod serve;
 mod state;
 mod token;
 
+pub use crate::node::api::NodeApi;
 pub use door::Door;
-pub use node::NodeApi;
 pub use problem::{Code, Problem};
 pub use routes::{door_http, door_socket};
 pub(crate) use serve::TIME_HEADER;

@@ -4,6 +4,7 @@
 //! nor the command line.
 
 mod allowed;
+pub(crate) mod api;
 mod boot;
 pub(crate) mod checkup;
 #[cfg(unix)]

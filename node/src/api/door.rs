@@ -2,9 +2,9 @@
 //! middleware layer, because a layer is cloned and boxed for each request.
 
 use super::hints::explain;
-use super::node::NodeApi;
 use super::problem::{Code, Problem};
 use super::state::App;
+use crate::node::api::NodeApi;
 use axum::Router;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};

@@ -1,9 +1,9 @@
 //! Adds hints to 404 answers: whether the id belongs to something of another kind, and the names of devices that did
 //! not answer.
 
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use axum::response::{IntoResponse, Response};
 
 /// An improved answer for a `problem` with this path, if there is one.

@@ -2,9 +2,9 @@
 //! where an answer holds many results, each is loaded as a whole.
 
 use super::model::ResultView;
-use super::node::NodeApi;
 use super::problem::{Code, Problem};
 use crate::data::blobs::{BlobError, BlobReader, BodyBlobs};
+use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use axum::body::Body;
 use axum::http::header;

@@ -2,8 +2,8 @@
 //! no device runs, so it is stored like any task and means the same on every device.
 
 use super::model::{MODULE_KEPT_AS, Registered};
-use super::node::NodeApi;
 use super::problem::Problem;
+use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use rc_scheduler::Status;
 use std::collections::HashMap;

@@ -1,9 +1,9 @@
 //! Records the node's figures for [`Series`](super::series::Series) while it runs.
 
-use super::node::NodeApi;
 use super::series::{STEP, Step};
 use super::state::App;
 use crate::base::clock;
+use crate::node::api::NodeApi;
 use crate::observe::metrics::MetricsReport;
 use tokio::time::{Instant, MissedTickBehavior};
 

@@ -3,9 +3,9 @@
 //! of request.
 
 use super::model::{BUILT_IN_TYPES, Invalid, TaskRequest, check_type, is_keeper};
-use super::node::NodeApi;
 use super::problem::Problem;
 use super::state::App;
+use crate::node::api::NodeApi;
 
 /// Replaces requests for registered types. A type that some device offers under the same name takes precedence.
 pub(super) async fn resolve<N: NodeApi>(

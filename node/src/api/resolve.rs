@@ -1,9 +1,9 @@
 //! Finds the task or the batch that a text means: an id, `last`, an idempotency key, a name, or the first characters of
 //! an id. A request that only reads gets the best of several matches; one that changes something never guesses.
 
-use super::node::NodeApi;
 use super::problem::{Code, Problem};
 use super::state::{App, only_stores};
+use crate::node::api::NodeApi;
 use crate::observe::aliases::{AliasMatch, AliasQuery, keep_best};
 use crate::observe::reports::TaskReport;
 use rc_scheduler::{BatchId, FOUND_MAX, ID_CHARS, Status, TaskId};

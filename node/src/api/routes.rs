@@ -42,13 +42,13 @@ use super::model::{
 // The types of bodies only describe the routes; their handlers read them.
 #[cfg(test)]
 use super::model::{BatchRequest, PauseRequest, ScheduleRequest, SimulateRequest, TaskRequest, TaskRequests};
-use super::node::NodeApi;
 #[cfg(test)]
 use super::openapi::tests::FlowRequest;
 use super::problem::{Code, Problem};
 use super::state::App;
 use super::token::Token;
 use crate::base::parse_error::reworded;
+use crate::node::api::NodeApi;
 use crate::node::invitations::InvitationReport;
 use crate::observe::reports::Leaving;
 use axum::Router;

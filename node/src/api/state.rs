@@ -2,13 +2,13 @@
 
 use super::model::{DeviceNames, distinct, is_keeper, matching};
 use super::modules::Lookup;
-use super::node::NodeApi;
 use super::page::Page;
 use super::problem::Problem;
 use super::series::Series;
 use crate::base::near::nearest;
 use crate::config::PageReach;
 use crate::data::blobs::{Blobs, StoreLimits};
+use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use rc_scheduler::{BatchId, DeviceId};
 use std::collections::{HashMap, HashSet};

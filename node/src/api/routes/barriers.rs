@@ -2,8 +2,8 @@
 
 use super::concurrently::each;
 use crate::api::model::is_bad_end;
-use crate::api::node::NodeApi;
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use crate::plan::request::head::BarrierMarks;
 use rc_scheduler::{Status, TaskId};
 

@@ -22,11 +22,11 @@ use crate::api::model::{
     BatchAccepted, BatchDone, BatchHead, BatchTaskView, BatchView, Invalid, JSON_LINES, TaskView, batch_wall_ms, input,
     is_bad_end, is_long, parse_batch, shorten,
 };
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
 use crate::base::blocking::compute;
 use crate::base::near::instead;
+use crate::node::api::NodeApi;
 use crate::observe::reports::DriverError;
 use axum::Json;
 use axum::body::Body;

@@ -4,10 +4,10 @@
 use crate::api::body::{discard, ends_early};
 use crate::api::large::chunks;
 use crate::api::model::{BlobView, BlobsView};
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
 use crate::data::blobs::Blobs;
+use crate::node::api::NodeApi;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, State};

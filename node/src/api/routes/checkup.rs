@@ -1,9 +1,9 @@
 //! `GET /v1/checkup`: how the other devices see this one, for `rc-node doctor`.
 
 use crate::api::model::DeviceNames;
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use crate::node::checkup::{Checked, Reached, Report};
 use axum::Json;
 use axum::extract::State;

@@ -1,9 +1,9 @@
 //! The cluster and this node: members, status, health, invitation and shutdown.
 
 use crate::api::model::{ClusterView, PeerView, distinct};
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use crate::node::membership::{Membership, Registrar};
 use axum::Json;
 use axum::extract::State;

@@ -1,11 +1,11 @@
 //! `/openapi.json` describes the API, and `/v1/manual` has the manual. `/docs` shows both in a browser.
 
-use crate::api::node::NodeApi;
 use crate::api::openapi::DOCUMENT;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
 use crate::base::manual::{PAGES, title};
 use crate::base::near::suggestion;
+use crate::node::api::NodeApi;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::header;

@@ -2,10 +2,10 @@
 
 use super::submit::convert;
 use crate::api::model::{DeviceShareView, Invalid, Links, OFFLINE, TaskRequest};
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::App;
 use crate::base::clock;
+use crate::node::api::NodeApi;
 use crate::plan::request::each_device::EachDevice;
 use rc_scheduler::{Blocked, DeviceId, Row, Unmet};
 

@@ -6,8 +6,8 @@
 
 use super::concurrently::each;
 use crate::api::model::{Links, TASKS_PER_REQUEST_MAX, TaskRequest};
-use crate::api::node::NodeApi;
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use crate::node::driver::stage;
 use crate::plan::request::head::BarrierMarks;
 use rc_scheduler::{AFTER_MAX, NewTask, Span, TaskId};

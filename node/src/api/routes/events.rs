@@ -2,10 +2,10 @@
 //! `follow=false`, returns the recorded events and ends.
 
 use crate::api::model::{EventView, Invalid};
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
 use crate::base::near::instead;
+use crate::node::api::NodeApi;
 use crate::observe::events::{Batch, EventId, EventKind, EventReader, EventRow};
 use axum::body::Body;
 use axum::extract::{Query, State, rejection::QueryRejection};

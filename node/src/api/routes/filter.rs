@@ -1,10 +1,10 @@
 //! Which tasks `GET /v1/tasks` lists. The members know only statuses, so the rest is compared here.
 
 use crate::api::model::{Invalid, parse_priority, status_filter};
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::App;
 use crate::base::near::instead;
+use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use crate::observe::trace::{Trace, TraceId, Traceparent};
 use rc_scheduler::{DeviceId, Priority, Status};

@@ -9,10 +9,10 @@ use crate::api::body;
 use crate::api::model::{
     BatchHead, BatchView, ErrorView, FlowTaskView, FlowView, Invalid, TaskView, extra_name, flow_tasks, parse_flow,
 };
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::{App, Names};
 use crate::base::blocking::compute;
+use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use crate::plan::flow::Refused;
 use axum::Json;

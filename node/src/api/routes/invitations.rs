@@ -2,11 +2,11 @@
 
 use super::policy::body;
 use crate::api::model::{Invalid, parse_json};
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
 use crate::base::names::spaced;
 use crate::base::units::parse_duration;
+use crate::node::api::NodeApi;
 use crate::node::invitations::{InvitationReport, Invitations};
 use crate::node::membership::{Membership, MembershipError};
 use axum::Json;

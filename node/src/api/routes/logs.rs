@@ -3,9 +3,9 @@
 //! header `Last-Event-ID`.
 
 use crate::api::model::{Invalid, LogLines, LogPlace, LogView};
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use axum::body::Body;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, StatusCode, header};

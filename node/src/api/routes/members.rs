@@ -3,9 +3,9 @@
 
 use super::policy::{body, named};
 use crate::api::model::{DeviceNames, Invalid, distinct, parse_json};
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use crate::node::membership::{Heard, MembershipError, Registrar};
 use crate::observe::reports::{Leaving, PeerReport};
 use crate::observe::states::DeviceState;

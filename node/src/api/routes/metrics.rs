@@ -1,9 +1,9 @@
 //! `GET /metrics`: this device's metrics in the Prometheus format.
 
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::App;
 use crate::data::blobs::Blobs;
+use crate::node::api::NodeApi;
 use crate::observe::metrics::render;
 use axum::extract::State;
 use axum::http::header;

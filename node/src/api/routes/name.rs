@@ -2,10 +2,10 @@
 
 use super::policy::body;
 use crate::api::model::{Invalid, parse_json};
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
 use crate::device::name::read_name;
+use crate::node::api::NodeApi;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;

@@ -2,10 +2,10 @@
 //! them. They are counted like a batch, among the newest tasks.
 
 use crate::api::model::{BatchHead, BatchTaskView, BatchView, DeviceNames, TaskView, input, noted_batch, shorten};
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::App;
 use crate::base::clock;
+use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use rc_scheduler::{BatchFound, BatchId, Status};
 

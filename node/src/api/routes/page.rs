@@ -2,12 +2,12 @@
 
 use crate::api::guard;
 use crate::api::model::{Invalid, parse_json};
-use crate::api::node::NodeApi;
 use crate::api::page::{CODE_TTL, SESSION_TTL, Session, answer};
 use crate::api::problem::{Code, Problem};
 use crate::api::serve::Near;
 use crate::api::state::App;
 use crate::base::timestamp::rfc3339;
+use crate::node::api::NodeApi;
 use crate::plan::request::or_default;
 use axum::extract::{Path, Request, State};
 use axum::http::{HeaderMap, HeaderValue, header};

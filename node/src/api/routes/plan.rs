@@ -3,9 +3,9 @@
 use super::submit::convert;
 use crate::api::body;
 use crate::api::model::{ExplainView, TaskRequests, parse_tasks};
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;

@@ -3,11 +3,11 @@
 
 use crate::api::body::decoded;
 use crate::api::model::{PolicyView, ReasonView, distinct, matching, parse_limits, parse_pause};
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
 use crate::base::near::instead;
 use crate::device::policy::{DeviceOrder, OrderError, Orders, PolicyHandle};
+use crate::node::api::NodeApi;
 use crate::observe::reports::PeerReport;
 use axum::Json;
 use axum::body::{Body, to_bytes};

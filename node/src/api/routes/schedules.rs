@@ -8,7 +8,6 @@ use crate::api::body;
 use crate::api::model::{
     DeviceNames, Invalid, ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork, parse_json, rfc3339,
 };
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::routes::batches::look;
 use crate::api::routes::concurrently::each;
@@ -17,6 +16,7 @@ use crate::base::clock;
 use crate::base::names;
 use crate::base::near::{instead, nearest};
 use crate::base::timestamp::known;
+use crate::node::api::NodeApi;
 use crate::plan::request::quantities::with_numbers;
 use crate::plan::schedule::{DueTimes, canonical, own_zone};
 use axum::Json;

@@ -1,9 +1,9 @@
 //! `GET /v1/series`: recent values of this device's figures.
 
 use crate::api::model::{Invalid, SeriesView};
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use axum::Json;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use serde::{Deserialize, Serialize};

@@ -3,10 +3,10 @@
 use super::tasks::open;
 use crate::api::body;
 use crate::api::model::{DeviceNames, ForecastView, SimulateRequest, SimulateView, is_keeper, parse_json};
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
 use crate::base::clock;
+use crate::node::api::NodeApi;
 use crate::observe::reports::{PeerReport, TaskReport};
 use crate::plan::forecast::{Asked, Forecast, ForecastError, TASKS_MAX, forecast};
 use axum::Json;

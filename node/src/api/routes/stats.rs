@@ -1,10 +1,10 @@
 //! `GET /v1/stats`: task statistics of a period.
 
 use crate::api::model::{Invalid, StatsView};
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::App;
 use crate::base::units::parse_duration;
+use crate::node::api::NodeApi;
 use crate::observe::stats::{By, StatsAsk};
 use axum::Json;
 use axum::extract::{Query, State, rejection::QueryRejection};

@@ -5,9 +5,9 @@ use crate::api::large;
 use crate::api::model::{
     CancelledView, DeviceNames, ExplainView, HistoryView, Invalid, ResultView, SECONDS_MAX, TaskDetail, TaskView,
 };
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::{App, only_stores};
+use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use crate::observe::trace::Trace;
 use axum::Json;

@@ -2,8 +2,8 @@
 //! ten thousand equal tasks cost one check.
 
 use crate::api::model::UnfitView;
-use crate::api::node::NodeApi;
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use rc_scheduler::{NewTask, Status, TaskId, TaskSpec, nearest};
 
 /// Maximum number of different requirements that are checked.

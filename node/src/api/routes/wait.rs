@@ -1,10 +1,10 @@
 //! `POST /v1/wait`: streams the results of many tasks as they end, one JSON line each.
 
 use crate::api::model::{Invalid, ResultView, parse_json};
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::state::App;
 use crate::api::{body, large};
+use crate::node::api::NodeApi;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};

@@ -2,9 +2,9 @@
 
 use super::slots::{Slot, Slots};
 use crate::api::door::Door;
-use crate::api::node::NodeApi;
 use crate::base::boxed::Duplex;
 use crate::base::clock;
+use crate::node::api::NodeApi;
 use axum::body::Body;
 use hyper::Request;
 use hyper::body::Incoming;

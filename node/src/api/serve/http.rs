@@ -3,9 +3,9 @@
 use super::certificate::Certificate;
 use super::connection::{ACCEPT_PAUSE, Connections};
 use crate::api::door::Door;
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::base::boxed::{self, Duplex};
+use crate::node::api::NodeApi;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;

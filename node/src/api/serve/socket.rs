@@ -2,9 +2,9 @@
 
 use super::connection::{ACCEPT_PAUSE, Connections};
 use crate::api::door::Door;
-use crate::api::node::NodeApi;
 use crate::base::boxed;
 use crate::base::local::Listener;
+use crate::node::api::NodeApi;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};

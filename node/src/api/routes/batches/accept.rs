@@ -3,7 +3,6 @@
 use super::large::LargeBatchWriter;
 use super::submission::{BatchTaskCounter, PlaceError, SubmitOptions, answer, is_barrier, place_in, refusal};
 use crate::api::model::{BatchAccepted, BatchHead, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::routes::each_device::spread;
 use crate::api::routes::earlier_releases::{OldMembers, as_first_release, exist, without_barriers, without_timeout};
@@ -12,6 +11,7 @@ use crate::api::routes::unfit::RequirementGroups;
 use crate::api::state::App;
 use crate::base::blocking::compute;
 use crate::base::clock;
+use crate::node::api::NodeApi;
 use crate::observe::trace::Trace;
 use crate::plan::request::links::{DEPENDENCIES_MAX, dependencies};
 use rc_scheduler::NewTask;

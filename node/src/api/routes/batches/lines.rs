@@ -10,12 +10,12 @@ use crate::api::model::{
     BATCH_BYTES_MAX, BatchAccepted, BatchHead, Invalid, LARGE_BATCH_TASKS_MAX, TASKS_PER_REQUEST_MAX, TaskRequest,
     parse_line,
 };
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::state::App;
 use crate::base::blocking::compute;
 use crate::base::clock;
 use crate::base::units::show_size;
+use crate::node::api::NodeApi;
 use crate::plan::request::links::TaskLinker;
 use axum::body::{Body, BodyDataStream};
 use futures_util::StreamExt;

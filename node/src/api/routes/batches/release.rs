@@ -4,12 +4,12 @@
 use super::parts::{LargeBatchManifest, stored_bytes, unpack};
 use super::state::is_open;
 use crate::api::model::Invalid;
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::routes::concurrently::each;
 use crate::api::routes::submit::up;
 use crate::api::state::App;
 use crate::base::blocking::compute;
+use crate::node::api::NodeApi;
 use crate::observe::reports::DriverError;
 use rc_scheduler::{BatchId, NewTask, Status, TaskId};
 use std::collections::{BTreeMap, BTreeSet};

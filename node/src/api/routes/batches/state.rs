@@ -2,11 +2,11 @@
 
 use super::parts::{LargeBatchManifest, PartSize};
 use crate::api::model::{BatchHead, BatchView, DeviceNames, batch_wall_ms, began_again, eta_seconds};
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::routes::concurrently::each;
 use crate::api::state::App;
 use crate::base::clock;
+use crate::node::api::NodeApi;
 use crate::observe::reports::{DriverError, TaskReport};
 use crate::plan::request::head::BarrierMarks;
 use futures_util::{StreamExt, stream};

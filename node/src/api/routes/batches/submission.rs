@@ -1,11 +1,11 @@
 //! The steps that every batch takes when it is submitted, whatever its size: options, keys, places, and the answer.
 
 use crate::api::model::{BatchAccepted, BatchHead, DeviceNames, Invalid, TaskRequest};
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::routes::submit;
 use crate::api::routes::unfit::{RequirementGroups, unfit};
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use crate::node::driver::Accepted;
 use crate::observe::reports::DriverError;
 use crate::observe::trace::{Trace, Traceparent};

@@ -4,11 +4,11 @@
 use super::stored::{Log, Run, Schedule, logs, newest, read_work};
 use super::work::submit;
 use crate::api::model::ScheduledWork;
-use crate::api::node::NodeApi;
 use crate::api::problem::{Code, Problem};
 use crate::api::routes::batches::{cancel_all, look};
 use crate::api::state::App;
 use crate::base::clock;
+use crate::node::api::NodeApi;
 use rc_scheduler::schedule::{SETTLE_MS, Sight, Step};
 use rc_scheduler::{Span, TaskId};
 use std::collections::{BTreeMap, HashMap};

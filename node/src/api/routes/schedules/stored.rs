@@ -4,10 +4,10 @@
 use crate::api::model::{
     AcceptedView, Invalid, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, ScheduledWork, TaskRequests, parse_tasks,
 };
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::routes::submit::{accept, convert};
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use crate::plan::schedule::DueTimes;
 use rc_scheduler::schedule::{Missed, Overlap};

@@ -3,11 +3,11 @@
 use crate::api::model::{
     BatchHead, Invalid, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_flow, parse_tasks, shorten,
 };
-use crate::api::node::NodeApi;
 use crate::api::problem::Problem;
 use crate::api::routes::batches::{SubmitOptions, accept_batch};
 use crate::api::routes::submit::convert;
 use crate::api::state::App;
+use crate::node::api::NodeApi;
 use crate::plan::flow::Refused;
 use rc_scheduler::BlobRef;
 use std::collections::{BTreeMap, BTreeSet};
