@@ -62,8 +62,13 @@ static APP: LazyLock<String> = LazyLock::new(|| {
 fn as_block(module: &Asset) -> String {
     let (mut block, mut exports) = (String::from("{\n"), Vec::new());
     for line in module.text.lines() {
-        if let Some((names, file)) = line.strip_prefix("import ").and_then(|rest| rest.split_once(" from ")) {
-            block += &format!("const {names} = modules[{file}]");
+        // The formatter spreads a long import over several lines.
+        if line.starts_with("import ") || line.starts_with("} from ") {
+            let line = line.replacen("import ", "const ", 1);
+            block += &match line.split_once(" from ") {
+                Some((names, file)) => format!("{names} = modules[{file}]"),
+                None => line,
+            };
         } else if let Some(item) = line.strip_prefix("export ") {
             exports.extend(item.trim_start_matches("async ").split([' ', '(']).nth(1));
             block += item;
@@ -115,6 +120,10 @@ mod tests {
             as_block(&Asset { name: "y.js", kind: "", text }),
             "{\nconst { a, b } = modules[\"./x.js\"]\nasync function f() {}\nconst own = 1\nconst c = a\n\
              modules[\"./y.js\"] = { f, c }\n}\n"
+        );
+        assert_eq!(
+            as_block(&Asset { name: "y.js", kind: "", text: "import {\n  a,\n} from \"./x.js\"" }),
+            "{\nconst {\n  a,\n} = modules[\"./x.js\"]\nmodules[\"./y.js\"] = {  }\n}\n"
         );
         assert!(!APP.lines().any(|line| line.starts_with("import")), "the first view needs a single script");
     }
