@@ -12,12 +12,31 @@ import { tasks } from "./tasks.js"
 import { language, setLanguage, t } from "./words.js"
 
 const VIEWS = { overview, tasks, batches, schedules, devices, submit, browsers, task, batch }
-const MENU = { overview: "Overview", tasks: "Tasks", batches: "Batches", schedules: "Schedules", devices: "Devices", submit: "Submit", browsers: "Browsers" }
+const MENU = {
+  overview: "Overview",
+  tasks: "Tasks",
+  batches: "Batches",
+  schedules: "Schedules",
+  devices: "Devices",
+  submit: "Submit",
+  browsers: "Browsers",
+}
 const PARENTS = { task: "tasks", batch: "batches" }
 // Without news, for what changes by itself.
 const IDLE_MS = 15000
 
-const NEWS = ["on_submit", "on_schedule", "on_start", "on_progress", "on_complete", "on_error", "attempt.over", "peer.up", "peer.lost", "gap"]
+const NEWS = [
+  "on_submit",
+  "on_schedule",
+  "on_start",
+  "on_progress",
+  "on_complete",
+  "on_error",
+  "attempt.over",
+  "peer.up",
+  "peer.lost",
+  "gap",
+]
 
 // Milliseconds between two updates, however much happens. For a list, the node asks every device for so many rows: the
 // pause keeps a viewer's cost below 1 % of a core (`benchmarks/page.py` of the Python package measures it).
@@ -26,20 +45,34 @@ const pause = (rows = 0) => Math.max(1000, 20 * rows, online * (50 + 3 * rows))
 const main = document.getElementById("main")
 let device = "rc-node"
 let online = 1
-let view, news, timer, last = 0, shown, isBusy, isDue
+let view,
+  news,
+  timer,
+  last = 0,
+  shown,
+  isBusy,
+  isDue
 
 function menu(name) {
   const current = PARENTS[name] ?? name
-  const entry = ([key, label]) => el("a", { href: place({ view: key }), "aria-current": key === current && "page" }, t(label))
+  const entry = ([key, label]) =>
+    el("a", { href: place({ view: key }), "aria-current": key === current && "page" }, t(label))
   const other = language() === "zh" ? ["en", "English"] : ["zh", "中文"]
   const change = () => {
     setLanguage(other[0])
     open(false)
   }
-  fill(document.getElementById("top"),
-    el("a", { class: "brand", href: "/" }, el("img", { src: "/page/icon.svg", alt: "", width: 28, height: 28 }), el("span", {}, device)),
+  fill(
+    document.getElementById("top"),
+    el(
+      "a",
+      { class: "brand", href: "/" },
+      el("img", { src: "/page/icon.svg", alt: "", width: 28, height: 28 }),
+      el("span", {}, device),
+    ),
     el("nav", { "aria-label": t("Views") }, Object.entries(MENU).map(entry), el("a", { href: "/docs" }, t("Manual"))),
-    el("button", { type: "button", lang: other[0], onclick: change }, other[1]))
+    el("button", { type: "button", lang: other[0], onclick: change }, other[1]),
+  )
 }
 
 // Opens the view of the address.
@@ -82,7 +115,8 @@ async function update() {
 
 function plan() {
   clearTimeout(timer)
-  if (shown && !document.hidden && !isBusy) timer = setTimeout(update, Math.max(isDue ? 50 : IDLE_MS, last + pause(view.rows?.()) - Date.now()))
+  if (shown && !document.hidden && !isBusy)
+    timer = setTimeout(update, Math.max(isDue ? 50 : IDLE_MS, last + pause(view.rows?.()) - Date.now()))
 }
 
 function soon() {
@@ -139,13 +173,19 @@ function signedOut() {
   document.title = "rc-node"
   document.documentElement.lang = language()
   fill(document.getElementById("top"))
-  fill(main, el("section", { class: "card welcome" },
-    el("img", { src: "/page/icon.svg", alt: "", width: 64, height: 64 }),
-    el("h1", {}, t("This browser is not signed in")),
-    el("p", {}, t("On a device of the cluster, run:")),
-    el("pre", {}, "rc-node open"),
-    el("p", {}, t("For a phone, this prints a code to scan:")),
-    el("pre", {}, "rc-node open --phone")))
+  fill(
+    main,
+    el(
+      "section",
+      { class: "card welcome" },
+      el("img", { src: "/page/icon.svg", alt: "", width: 64, height: 64 }),
+      el("h1", {}, t("This browser is not signed in")),
+      el("p", {}, t("On a device of the cluster, run:")),
+      el("pre", {}, "rc-node open"),
+      el("p", {}, t("For a phone, this prints a code to scan:")),
+      el("pre", {}, "rc-node open --phone"),
+    ),
+  )
 }
 
 document.addEventListener("signed-out", signedOut)
@@ -169,4 +209,9 @@ document.addEventListener("click", (event) => {
   open()
 })
 
-begin().catch((error) => fill(main, el("section", { class: "card welcome" }, el("h1", {}, t("The node does not answer")), el("p", {}, error.message))))
+begin().catch((error) =>
+  fill(
+    main,
+    el("section", { class: "card welcome" }, el("h1", {}, t("The node does not answer")), el("p", {}, error.message)),
+  ),
+)

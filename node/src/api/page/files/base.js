@@ -15,18 +15,24 @@ function build(node, attributes, children) {
 }
 
 export const el = (name, attributes = {}, ...children) => build(document.createElement(name), attributes, children)
-export const svg = (name, attributes = {}, ...children) => build(document.createElementNS(SVG, name), attributes, children)
+export const svg = (name, attributes = {}, ...children) =>
+  build(document.createElementNS(SVG, name), attributes, children)
 
 // Changes content without taking the focus from somebody who uses the keyboard.
 function change(node, work) {
   const focused = node.contains(document.activeElement) ? document.activeElement : undefined
   work()
   if (!focused || focused.isConnected) return focused?.focus()
-  if (focused.dataset.key) [...node.querySelectorAll("[data-key]")].find((child) => child.dataset.key === focused.dataset.key)?.focus()
+  if (focused.dataset.key)
+    [...node.querySelectorAll("[data-key]")].find((child) => child.dataset.key === focused.dataset.key)?.focus()
 }
 
 export const fill = (node, ...children) =>
-  change(node, () => node.replaceChildren(...children.flat(Infinity).filter((child) => child !== undefined && child !== null && child !== false)))
+  change(node, () =>
+    node.replaceChildren(
+      ...children.flat(Infinity).filter((child) => child !== undefined && child !== null && child !== false),
+    ),
+  )
 
 // Shows a list. What is as before keeps its element, so that a thousand rows cost little when one changes.
 export function keep(node, items, make) {
@@ -46,7 +52,7 @@ export function keep(node, items, make) {
 
 export class Refused extends Error {
   constructor(status, problem) {
-    super(problem.detail ? `${problem.title}: ${problem.detail}` : problem.title ?? String(status))
+    super(problem.detail ? `${problem.title}: ${problem.detail}` : (problem.title ?? String(status)))
     this.status = status
     this.hint = problem.hint
   }
@@ -55,7 +61,12 @@ export class Refused extends Error {
 export async function ask(method, path, body, options = {}) {
   const isJson = body !== undefined && !(body instanceof Blob)
   const headers = { ...(isJson && { "Content-Type": "application/json" }), ...options.headers }
-  const response = await fetch(path, { method, headers, body: isJson ? JSON.stringify(body) : body, signal: options.signal })
+  const response = await fetch(path, {
+    method,
+    headers,
+    body: isJson ? JSON.stringify(body) : body,
+    signal: options.signal,
+  })
   if (response.ok) return response
   const problem = await response.json().catch(() => ({ title: response.statusText }))
   if (response.status === 401) document.dispatchEvent(new Event("signed-out"))
@@ -90,9 +101,29 @@ export function search(query, changed) {
     history.replaceState(null, "", place({ ...query, q: field.value }))
     changed()
   }
-  const field = el("input", { type: "search", value: query.q ?? "", "aria-label": t("Search"), placeholder: t("Search"), oninput })
-  const has = (text) => field.value.toLowerCase().split(/\s+/).every((word) => text.includes(word))
-  return [field, (item) => has(Object.values(item).flat(2).filter((value) => typeof value === "string").join(" ").toLowerCase())]
+  const field = el("input", {
+    type: "search",
+    value: query.q ?? "",
+    "aria-label": t("Search"),
+    placeholder: t("Search"),
+    oninput,
+  })
+  const has = (text) =>
+    field.value
+      .toLowerCase()
+      .split(/\s+/)
+      .every((word) => text.includes(word))
+  return [
+    field,
+    (item) =>
+      has(
+        Object.values(item)
+          .flat(2)
+          .filter((value) => typeof value === "string")
+          .join(" ")
+          .toLowerCase(),
+      ),
+  ]
 }
 
 export function notice(text) {
@@ -120,12 +151,26 @@ export function button(label, action, attributes = {}) {
 }
 
 const WORDS = {
-  pending: "waiting", queued: "waiting", assigned: "starting", suspect: "not responding", dead: "offline", timeout: "timed out",
+  pending: "waiting",
+  queued: "waiting",
+  assigned: "starting",
+  suspect: "not responding",
+  dead: "offline",
+  timeout: "timed out",
 }
 
 // A state with a sign of its own: nobody has to tell colours apart.
 export function state(word) {
-  const sign = { completed: "✓", failed: "✕", timeout: "✕", cancelled: "⊘", running: "▶", working: "▶", idle: "●", dead: "○" }[word]
+  const sign = {
+    completed: "✓",
+    failed: "✕",
+    timeout: "✕",
+    cancelled: "⊘",
+    running: "▶",
+    working: "▶",
+    idle: "●",
+    dead: "○",
+  }[word]
   return el("span", { class: `state ${word}` }, `${sign ?? "…"} ${t(WORDS[word] ?? word)}`)
 }
 
@@ -164,6 +209,9 @@ export function size(bytes) {
   return `${Number((bytes / 1000 ** step).toFixed(step ? 1 : 0))} ${["B", "KB", "MB", "GB", "TB"][step]}`
 }
 
+// biome-ignore lint/suspicious/noControlCharactersInRegex: finding them is the purpose
+const CONTROL_CHARACTERS = /[\u0000-\u0008\u000b-\u001f]/g
+
 // Output for people: control characters have signs, and a progress line that rewrites itself becomes lines.
 export const visible = (text) =>
-  text.replace(/\r\n?/g, "\n").replace(/[\u0000-\u0008\u000b-\u001f]/g, (c) => String.fromCharCode(0x2400 + c.charCodeAt(0)))
+  text.replace(/\r\n?/g, "\n").replace(CONTROL_CHARACTERS, (c) => String.fromCharCode(0x2400 + c.charCodeAt(0)))

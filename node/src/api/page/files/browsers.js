@@ -3,15 +3,33 @@
 import { ago, ask, button, el, fill, get, part } from "./base.js"
 import { t } from "./words.js"
 
-export function browsers(body, query, signal) {
+export function browsers(body, _query, signal) {
   const rows = el("ul", { class: "cards" })
-  body.append(el("h1", {}, t("Signed-in browsers")), el("p", {}, t("`rc-node open --phone` signs in another one.")), rows)
+  body.append(
+    el("h1", {}, t("Signed-in browsers")),
+    el("p", {}, t("`rc-node open --phone` signs in another one.")),
+    rows,
+  )
   const update = async () => {
     const found = await get("/v1/sessions", signal)
-    fill(rows, found.map((session) => el("li", { class: "card" },
-      el("h2", {}, session.browser, session.this && el("small", {}, ` ${t("this browser")}`)),
-      el("p", {}, session.read_only ? t("may only look") : t("may change everything"), " · ", ago(session.signed_in_at)),
-      button(t("Sign out"), () => ask("DELETE", `/v1/sessions/${part(session.id)}`), { "data-key": session.id }))))
+    fill(
+      rows,
+      found.map((session) =>
+        el(
+          "li",
+          { class: "card" },
+          el("h2", {}, session.browser, session.this && el("small", {}, ` ${t("this browser")}`)),
+          el(
+            "p",
+            {},
+            session.read_only ? t("may only look") : t("may change everything"),
+            " · ",
+            ago(session.signed_in_at),
+          ),
+          button(t("Sign out"), () => ask("DELETE", `/v1/sessions/${part(session.id)}`), { "data-key": session.id }),
+        ),
+      ),
+    )
   }
   return { title: t("Signed-in browsers"), update }
 }

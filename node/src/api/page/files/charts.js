@@ -16,12 +16,17 @@ const show = (value, unit) => {
 function lines(values, top) {
   const parts = [[]]
   values.forEach((value, at) => {
-    if (value === null) return parts.at(-1).length && parts.push([])
+    if (value === null) {
+      if (parts.at(-1).length) parts.push([])
+      return
+    }
     const x = values.length > 1 ? (at * WIDTH) / (values.length - 1) : 0
     parts.at(-1).push(`${x.toFixed(1)},${(HEIGHT - 2 - (value / top) * (HEIGHT - 6)).toFixed(1)}`)
   })
   // A line of one point would not be seen.
-  return parts.filter((part) => part.length).map((part) => (part.length > 1 ? part : [part[0], part[0].replace(/^[^,]*/, (x) => +x + 2)]))
+  return parts
+    .filter((part) => part.length)
+    .map((part) => (part.length > 1 ? part : [part[0], part[0].replace(/^[^,]*/, (x) => +x + 2)]))
 }
 
 export const newest = (measure) => measure?.values.findLast((value) => value !== null)
@@ -31,14 +36,22 @@ export function chart({ name, unit, values }, stepSeconds) {
   const most = Math.max(...known, 0)
   const top = unit === "%" ? 100 : most || 1
   const title = t(name)
-  const says = known.length ? `${title}: ${t("now {0}, at most {1}", show(known.at(-1), unit), show(most, unit))}` : `${title}: ${t("unknown")}`
+  const says = known.length
+    ? `${title}: ${t("now {0}, at most {1}", show(known.at(-1), unit), show(most, unit))}`
+    : `${title}: ${t("unknown")}`
   const now = el("span", { class: "now" }, show(known.at(-1), unit))
   const marker = svg("line", { class: "marker", y1: 0, y2: HEIGHT })
-  const picture = svg("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img", "aria-label": says },
+  const picture = svg(
+    "svg",
+    { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img", "aria-label": says },
     lines(values, top).map((part) => [
-      svg("polygon", { points: `${part[0].split(",")[0]},${HEIGHT} ${part.join(" ")} ${part.at(-1).split(",")[0]},${HEIGHT}` }),
+      svg("polygon", {
+        points: `${part[0].split(",")[0]},${HEIGHT} ${part.join(" ")} ${part.at(-1).split(",")[0]},${HEIGHT}`,
+      }),
       svg("polyline", { points: part.join(" ") }),
-    ]), marker)
+    ]),
+    marker,
+  )
   picture.addEventListener("pointermove", (event) => {
     const box = picture.getBoundingClientRect()
     const at = Math.round(((event.clientX - box.left) / box.width) * (values.length - 1))

@@ -23,12 +23,27 @@ export function overview(body, query, signal) {
   const [table, show] = list()
   const none = el("p", {}, t("No tasks yet."), " ", link({ view: "submit" }, t("Submit one")))
   const charts = el("div")
-  const choice = (value, label) => el("a", { href: `/?period=${value}`, "aria-current": value === period && "true" }, t(label))
+  const choice = (value, label) =>
+    el("a", { href: `/?period=${value}`, "aria-current": value === period && "true" }, t(label))
   body.append(
-    el("h1", { class: "quiet" }, t("Overview")), numbers, first,
+    el("h1", { class: "quiet" }, t("Overview")),
+    numbers,
+    first,
     el("section", {}, el("h2", {}, t("Devices")), devices, all),
     el("section", {}, el("h2", {}, t("Newest tasks")), table, none),
-    el("section", {}, el("h2", {}, t("Figures of this device"), " ", el("span", { class: "choice" }, choice("1h", "one hour"), choice("24h", "one day"))), charts))
+    el(
+      "section",
+      {},
+      el(
+        "h2",
+        {},
+        t("Figures of this device"),
+        " ",
+        el("span", { class: "choice" }, choice("1h", "one hour"), choice("24h", "one day")),
+      ),
+      charts,
+    ),
+  )
   let drawn
   const draw = (series) => {
     if (drawn === series) return
@@ -36,19 +51,46 @@ export function overview(body, query, signal) {
     const known = series.series.filter((measure) => measure.values.some((value) => value !== null))
     const of = (name) => series.series.find((measure) => measure.name === name)
     const line = (measure) => chart(measure, series.step_seconds)
-    fill(numbers, figure("queue", newest(of("queue")), "tasks"), figure("ended", newest(of("ended")), "tasks/min"),
-      figure("delay", newest(of("delay")), "s"), figure("errors", newest(of("errors")), "%"))
-    fill(first, FIRST.map(of).filter((measure) => known.includes(measure)).map(line))
-    fill(charts, Object.entries(GROUPS).map(([group, label]) => {
-      const own = known.filter((measure) => measure.group === group && !FIRST.includes(measure.name))
-      return own.length > 0 && el("section", {}, el("h3", {}, t(label)), el("div", { class: "charts" }, own.map(line)))
-    }), !series.to && el("p", {}, t("The first figures come half a minute after the node's start.")))
+    fill(
+      numbers,
+      figure("queue", newest(of("queue")), "tasks"),
+      figure("ended", newest(of("ended")), "tasks/min"),
+      figure("delay", newest(of("delay")), "s"),
+      figure("errors", newest(of("errors")), "%"),
+    )
+    fill(
+      first,
+      FIRST.map(of)
+        .filter((measure) => known.includes(measure))
+        .map(line),
+    )
+    fill(
+      charts,
+      Object.entries(GROUPS).map(([group, label]) => {
+        const own = known.filter((measure) => measure.group === group && !FIRST.includes(measure.name))
+        return (
+          own.length > 0 && el("section", {}, el("h3", {}, t(label)), el("div", { class: "charts" }, own.map(line)))
+        )
+      }),
+      !series.to && el("p", {}, t("The first figures come half a minute after the node's start.")),
+    )
   }
   const update = async () => {
-    const [series, peers, tasks] = await Promise.all([figures(period, signal), get("/v1/peers", signal), get(`/v1/tasks?limit=${TASKS_MAX}`, signal)])
+    const [series, peers, tasks] = await Promise.all([
+      figures(period, signal),
+      get("/v1/peers", signal),
+      get(`/v1/tasks?limit=${TASKS_MAX}`, signal),
+    ])
     draw(series)
-    const rank = (peer) => (peer.me ? 0 : RANKS[peer.state] ?? 2)
-    keep(devices, peers.toSorted((a, b) => rank(a) - rank(b)).slice(0, DEVICES_MAX).map(shown), (device) => card(device))
+    const rank = (peer) => (peer.me ? 0 : (RANKS[peer.state] ?? 2))
+    keep(
+      devices,
+      peers
+        .toSorted((a, b) => rank(a) - rank(b))
+        .slice(0, DEVICES_MAX)
+        .map(shown),
+      (device) => card(device),
+    )
     fill(all, peers.length > DEVICES_MAX && link({ view: "devices" }, t("All {0} devices", peers.length)))
     show(tasks)
     table.hidden = !tasks.length

@@ -12,12 +12,21 @@ const about = (task) => task.name ?? task.command ?? task.task_type ?? task.task
 export function list() {
   const cell = (label, ...content) => el("td", { "data-label": t(label) }, ...content)
   const hasBegun = (task) => task.finished_at || ["running", "assigned"].includes(task.status)
-  const row = (task) => el("tr", {},
-    el("th", { scope: "row" }, link({ view: "task", id: task.task_id }, about(task)), about(task) !== task.task_type && el("small", {}, task.task_type ?? "")),
-    cell("State", state(task.status), task.progress ? ` ${task.progress} %` : ""),
-    cell("Device", task.device ?? "–"),
-    cell("Submitted", ago(task.submitted_at)),
-    cell("Took", hasBegun(task) ? took(task.started_at, task.finished_at) : "–"))
+  const row = (task) =>
+    el(
+      "tr",
+      {},
+      el(
+        "th",
+        { scope: "row" },
+        link({ view: "task", id: task.task_id }, about(task)),
+        about(task) !== task.task_type && el("small", {}, task.task_type ?? ""),
+      ),
+      cell("State", state(task.status), task.progress ? ` ${task.progress} %` : ""),
+      cell("Device", task.device ?? "–"),
+      cell("Submitted", ago(task.submitted_at)),
+      cell("Took", hasBegun(task) ? took(task.started_at, task.finished_at) : "–"),
+    )
   const head = ["Task", "State", "Device", "Submitted", "Took"].map((label) => el("th", { scope: "col" }, t(label)))
   const rows = el("tbody")
   return [el("table", {}, el("thead", {}, el("tr", {}, head)), rows), (tasks) => keep(rows, tasks, row)]
@@ -26,17 +35,34 @@ export function list() {
 export function tasks(body, query, signal) {
   const result = el("div", { role: "region", "aria-live": "off", "aria-label": t("Tasks") })
   const limit = Math.min(MOST, Number(query.limit) || 30)
-  const choose = (name, label, values) => el("label", {}, t(label),
-    el("select", { name, "data-key": name }, el("option", { value: "" }, t("all")),
-      values.map((value) => el("option", { value, selected: value === query[name] }, t(value)))))
-  const text = (name, label) => el("label", {}, t(label), el("input", { name, value: query[name] ?? "", "data-key": name }))
-  const form = el("form", { role: "search", class: "filters" },
+  const choose = (name, label, values) =>
+    el(
+      "label",
+      {},
+      t(label),
+      el(
+        "select",
+        { name, "data-key": name },
+        el("option", { value: "" }, t("all")),
+        values.map((value) => el("option", { value, selected: value === query[name] }, t(value))),
+      ),
+    )
+  const text = (name, label) =>
+    el("label", {}, t(label), el("input", { name, value: query[name] ?? "", "data-key": name }))
+  const form = el(
+    "form",
+    { role: "search", class: "filters" },
     el("label", {}, t("Search"), el("input", { type: "search", name: "q", value: query.q ?? "", "data-key": "q" })),
-    choose("status", "State", STATES), text("type", "Type"), text("device", "Device"),
-    el("button", {}, t("Filter")))
+    choose("status", "State", STATES),
+    text("type", "Type"),
+    text("device", "Device"),
+    el("button", {}, t("Filter")),
+  )
   form.addEventListener("submit", (event) => {
     event.preventDefault()
-    document.dispatchEvent(new CustomEvent("navigate", { detail: place({ view: "tasks", ...Object.fromEntries(new FormData(form)) }) }))
+    document.dispatchEvent(
+      new CustomEvent("navigate", { detail: place({ view: "tasks", ...Object.fromEntries(new FormData(form)) }) }),
+    )
   })
   const [table, show] = list()
   const rest = el("p")
@@ -51,13 +77,18 @@ export function tasks(body, query, signal) {
     const found = await get(`/v1/tasks?${asked}`, signal)
     // The node reads more than it returns: the newest thousand for a type or a device, all open ones for such a state.
     rows = query.type || query.device ? MOST : found.length + (query.status ? 100 : 0)
-    const text = (task) => [task.task_id, task.name, task.command, task.task_type, task.device, task.submitter].join(" ").toLowerCase()
+    const text = (task) =>
+      [task.task_id, task.name, task.command, task.task_type, task.device, task.submitter].join(" ").toLowerCase()
     const fit = found.filter((task) => words.every((word) => text(task).includes(word)))
     table.hidden = !fit.length
     show(fit.slice(0, limit))
     const more = (words.length ? fit.length > limit : found.length === limit) && limit < MOST
-    fill(rest, !fit.length && t("No task fits."), more && link({ ...query, limit: Math.min(MOST, limit * 3) }, t("Show more")),
-      words.length > 0 && found.length === MOST && ` ${t("The newest {0} tasks were searched.", MOST)}`)
+    fill(
+      rest,
+      !fit.length && t("No task fits."),
+      more && link({ ...query, limit: Math.min(MOST, limit * 3) }, t("Show more")),
+      words.length > 0 && found.length === MOST && ` ${t("The newest {0} tasks were searched.", MOST)}`,
+    )
   }
   return { title: t("Tasks"), update, rows: () => rows }
 }
