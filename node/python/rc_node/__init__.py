@@ -24,8 +24,8 @@ from ._errors import (
     StillRunning,
     TaskFailed,
 )
-from ._place import program
-from ._results import Batch, Completed, LogLine, Result
+from ._paths import program
+from ._results import Batch, Completed, CompletedCommand, LogLine, Result, SubmittedBatch, TaskOutcome
 
 if TYPE_CHECKING:
     from ._aio import AsyncClient
@@ -36,6 +36,7 @@ __all__ = [
     "Batch",
     "Client",
     "Completed",
+    "CompletedCommand",
     "ConnectionLost",
     "Error",
     "Executor",
@@ -47,7 +48,9 @@ __all__ = [
     "RequestRefused",
     "Result",
     "StillRunning",
+    "SubmittedBatch",
     "TaskFailed",
+    "TaskOutcome",
     "program",
 ]
 

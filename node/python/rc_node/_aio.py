@@ -11,15 +11,15 @@ from pathlib import Path
 from typing import IO, Any, Callable, TypeVar, cast, overload
 
 from . import _calls, _command
-from ._aio_wire import AioWire
-from ._calls import Call
+from ._aio_wire import AsyncTransport
+from ._calls import ApiCall
 from ._client import Client, still_running
-from ._command import Argv, Files, Gathered, Input, Steps
+from ._command import Argv, Files, Input, OutputCollector, Steps
 from ._errors import ConnectionLost, RequestRefused, StillRunning
 from ._files import whole_file
-from ._place import AnyPath
-from ._results import Batch, Completed, Json, LogLine, Result
-from ._wire import LARGE_SECONDS, PAUSE_SECONDS, READ_BYTES, Address, Patience
+from ._paths import AnyPath
+from ._results import CompletedCommand, Json, LogLine, SubmittedBatch, TaskOutcome
+from ._wire import LARGE_SECONDS, PAUSE_SECONDS, READ_BYTES, NodeAddress, ReconnectBudget
 
 T = TypeVar("T")
 
@@ -36,13 +36,13 @@ class AsyncClient:
         start: bool = True,
         patience: float = 15.0,
     ) -> None:
-        self._wire = AioWire(Address(url, token, data_dir, start, patience))
+        self._wire = AsyncTransport(NodeAddress(url, token, data_dir, start, patience))
 
     @classmethod
     def beside(cls, client: Client) -> AsyncClient:
         """A client of the same node as another one."""
         other = cls.__new__(cls)
-        other._wire = AioWire(client._wire.address.copy())
+        other._wire = AsyncTransport(client._wire.address.copy())
         return other
 
     async def __aenter__(self) -> AsyncClient:
@@ -55,7 +55,7 @@ class AsyncClient:
         """Closes the connections, and ends the node if this program started it and no other client uses it."""
         await self._wire.close()
 
-    async def _call(self, call: Call[T], wait: float = 0) -> T:
+    async def _call(self, call: ApiCall[T], wait: float = 0) -> T:
         return await self._wire.call(call, wait)
 
     # Tasks
@@ -78,7 +78,7 @@ class AsyncClient:
         """Waits for a task and returns its result."""
         return (await self.wait(task_id, timeout)).whole()
 
-    async def wait(self, task_id: str, timeout: float | None = None) -> Result:
+    async def wait(self, task_id: str, timeout: float | None = None) -> TaskOutcome:
         """Waits for a task and returns how it ended. Raises ``StillRunning`` after ``timeout`` seconds."""
         if not _calls.is_id(task_id):
             task_id = (await self.status(task_id)).task_id
@@ -95,7 +95,7 @@ class AsyncClient:
             return await self.status(task_id)
         return result
 
-    async def as_completed(self, task_ids: Iterable[str]) -> AsyncIterator[Result]:
+    async def as_completed(self, task_ids: Iterable[str]) -> AsyncIterator[TaskOutcome]:
         """Yields the result of each task as soon as it has ended."""
         waits = [asyncio.ensure_future(self.wait(task_id)) for task_id in task_ids]
         try:
@@ -105,7 +105,7 @@ class AsyncClient:
             for wait in waits:
                 wait.cancel()
 
-    async def status(self, task_id: str) -> Result:
+    async def status(self, task_id: str) -> TaskOutcome:
         """How a task stands now."""
         return await self._call(_calls.result(task_id))
 
@@ -153,11 +153,12 @@ class AsyncClient:
         timeout: float | None = None,
         on_log: Callable[[LogLine], object] | None = None,
         **fields: Any,
-    ) -> Completed:
+    ) -> CompletedCommand:
         """Runs a command on the best device, see ``Client.run``. Cancelling the call cancels the command."""
         payload, fields = _command.payload(argv, env, cwd, out), _command.fields(fields, timeout)
         return cast(
-            Completed, await self._take(_command.run(payload, input, files, Path(out_dir), backup, on_log, fields))
+            CompletedCommand,
+            await self._take(_command.run(payload, input, files, Path(out_dir), backup, on_log, fields)),
         )
 
     async def _take(self, steps: Steps) -> Any:
@@ -177,9 +178,9 @@ class AsyncClient:
     async def _work(self, work: Callable[..., T], *args: Any) -> T:
         return await _in_thread(work, *args)
 
-    async def _gather(self, task_id: str, gathered: Gathered) -> None:
+    async def _gather(self, task_id: str, gathered: OutputCollector) -> None:
         """Reads a task's log to its end."""
-        patience = Patience(self._wire.address.patience)
+        patience = ReconnectBudget(self._wire.address.patience)
         while not gathered.ended:
             try:
                 async for line in self.logs(task_id):
@@ -204,13 +205,13 @@ class AsyncClient:
         name: str | None = None,
         description: str | None = None,
         idempotency_key: str | None = None,
-    ) -> Batch:
+    ) -> SubmittedBatch:
         """Submits up to 1,000,000 tasks as one batch; ``task_ids`` has at most the first 10,000."""
         return await self._call(_calls.submit_batch(tasks, name, description, idempotency_key))
 
     async def submit_flow(
         self, flow: Mapping[str, Any], *, idempotency_key: str | None = None, **variables: Any
-    ) -> Batch:
+    ) -> SubmittedBatch:
         """Submits tasks that use each other's results: a flow as the manual describes it, and its variables."""
         return await self._call(_calls.submit_flow(flow, variables, idempotency_key))
 
@@ -307,7 +308,7 @@ class AsyncClient:
     ) -> AsyncIterator[Json]:
         """Yields events of tasks and devices, also after the node was away. Filters: ``task``, ``type``, ``device``,
         ``kind`` (one or a list)."""
-        patience = Patience(self._wire.address.patience)
+        patience = ReconnectBudget(self._wire.address.patience)
         while True:
             try:
                 async for event in self._wire.lines(_calls.events(follow, last_event_id, filters)):

@@ -10,10 +10,10 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any, TypeVar
 
 from . import _calls
-from ._calls import Call
+from ._calls import ApiCall
 from ._errors import ConnectionLost, Error, NoNode, RequestRefused
-from ._results import Result
-from ._wire import ANSWER_SECONDS, PAUSE_SECONDS, READ_BYTES, Address, Patience, lives, lost
+from ._results import TaskOutcome
+from ._wire import ANSWER_SECONDS, PAUSE_SECONDS, READ_BYTES, NodeAddress, ReconnectBudget, lives, lost
 
 T = TypeVar("T")
 Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -24,7 +24,7 @@ _CONNECTIONS = 64
 _WAITS = 8
 
 
-class Answer:
+class StreamedResponse:
     """An answer whose head has been read."""
 
     def __init__(self, reader: asyncio.StreamReader, status: int, headers: Mapping[str, str]) -> None:
@@ -69,14 +69,14 @@ class Answer:
         return b"".join([part async for part in self.parts()])
 
 
-class AioWire:
+class AsyncTransport:
     """Sends requests; belongs to one event loop."""
 
-    def __init__(self, address: Address) -> None:
+    def __init__(self, address: NodeAddress) -> None:
         self.address = address
         self._room: asyncio.Semaphore | None = None
         self._idle: list[Stream] = []
-        self._waits = Waits(self)
+        self._waits = WaitMultiplexer(self)
 
     async def close(self) -> None:
         await self._waits.close()
@@ -112,7 +112,7 @@ class AioWire:
     @asynccontextmanager
     async def ask(
         self, method: str, path: str, body: Any, headers: Mapping[str, str], wait: float | None
-    ) -> AsyncIterator[Answer]:
+    ) -> AsyncIterator[StreamedResponse]:
         """Sends a request. ``body`` is bytes or an asynchronous iterator of them."""
         self._room = self._room or asyncio.Semaphore(_CONNECTIONS)
         async with self._room:
@@ -147,7 +147,7 @@ class AioWire:
         path: str,
         body: Any,
         headers: Mapping[str, str],
-    ) -> Answer:
+    ) -> StreamedResponse:
         is_stream = hasattr(body, "__aiter__")
         length = {"Transfer-Encoding": "chunked"} if is_stream else {"Content-Length": len(body or b"")}
         fields = {**self.address.headers, **headers, **length}
@@ -173,8 +173,8 @@ class AioWire:
             sending.cancel()
             await asyncio.gather(answering, sending, return_exceptions=True)
 
-    async def call(self, call: Call[T], wait: float = 0) -> T:
-        patience = Patience(self.address.patience)
+    async def call(self, call: ApiCall[T], wait: float = 0) -> T:
+        patience = ReconnectBudget(self.address.patience)
         while True:
             try:
                 async with self.ask(call.method, call.path, call.body, call.headers, ANSWER_SECONDS + wait) as answer:
@@ -189,7 +189,7 @@ class AioWire:
                     raise
             await asyncio.sleep(PAUSE_SECONDS)
 
-    async def lines(self, call: Call[T]) -> AsyncIterator[T]:
+    async def lines(self, call: ApiCall[T]) -> AsyncIterator[T]:
         """Yields the lines of an answer as they come."""
         async with self.ask(call.method, call.path, call.body, call.headers, None) as answer:
             rest = b""
@@ -200,21 +200,21 @@ class AioWire:
             if rest:
                 raise ConnectionLost("the node went away in the middle of an answer")
 
-    async def wait(self, task_id: str) -> Result:
+    async def wait(self, task_id: str) -> TaskOutcome:
         """Waits for a task; thousands may wait at once."""
         return await self._waits.wait(task_id)
 
 
-class Waits:
+class WaitMultiplexer:
     """Waits for any number of tasks over a few connections."""
 
-    def __init__(self, wire: AioWire) -> None:
+    def __init__(self, wire: AsyncTransport) -> None:
         self._wire = wire
-        self._futures: dict[str, asyncio.Future[Result]] = {}
+        self._futures: dict[str, asyncio.Future[TaskOutcome]] = {}
         self._new: set[str] = set()
         self._streams: set[asyncio.Task[None]] = set()
 
-    async def wait(self, task_id: str) -> Result:
+    async def wait(self, task_id: str) -> TaskOutcome:
         future = self._futures.get(task_id)
         if future is None or future.cancelled():
             future = self._futures[task_id] = asyncio.get_running_loop().create_future()
@@ -237,7 +237,7 @@ class Waits:
         stream.add_done_callback(self._streams.discard)
 
     async def _follow(self, rest: set[str]) -> None:
-        patience = Patience(self._wire.address.patience)
+        patience = ReconnectBudget(self._wire.address.patience)
         while rest:
             try:
                 async for result in self._wire.lines(_calls.wait(rest)):
@@ -252,7 +252,7 @@ class Waits:
                     return
                 await asyncio.sleep(PAUSE_SECONDS)
 
-    def _settle(self, task_id: str, end: Result | Error) -> None:
+    def _settle(self, task_id: str, end: TaskOutcome | Error) -> None:
         future = self._futures.pop(task_id, None)
         if future is None or future.done():
             return
@@ -284,7 +284,7 @@ async def _send(writer: asyncio.StreamWriter, body: AsyncIterator[bytes]) -> Non
         await writer.drain()
 
 
-async def _answer(reader: asyncio.StreamReader) -> Answer:
+async def _answer(reader: asyncio.StreamReader) -> StreamedResponse:
     """Reads the head of an answer."""
     line = (await reader.readline()).split(None, 2)
     if len(line) < 2:
@@ -293,7 +293,7 @@ async def _answer(reader: asyncio.StreamReader) -> Answer:
     while True:
         name, colon, value = (await reader.readline()).decode("latin-1").partition(":")
         if not colon:
-            return Answer(reader, int(line[1]), fields)
+            return StreamedResponse(reader, int(line[1]), fields)
         fields[name.strip().lower()] = value.strip()
 
 

@@ -11,7 +11,7 @@ from typing import Any, Callable, Generic, TypeVar
 from urllib.parse import quote, urlencode
 
 from ._errors import Error, RequestRefused
-from ._results import Batch, Json, LogLine, Result
+from ._results import Json, LogLine, SubmittedBatch, TaskOutcome
 
 T = TypeVar("T")
 
@@ -28,7 +28,7 @@ _JSON_TASKS_MAX = 10_000
 
 
 @dataclass(frozen=True)
-class Call(Generic[T]):
+class ApiCall(Generic[T]):
     """A request, and how to read its answer."""
 
     method: str
@@ -104,18 +104,18 @@ def query(**values: Any) -> str:
     return f"?{urlencode(given)}" if given else ""
 
 
-def request(method: str, path: str, body: Any = None) -> Call[Any]:
+def request(method: str, path: str, body: Any = None) -> ApiCall[Any]:
     data = None if body is None else encode(body)
     headers = {"Content-Type": "application/json"}
-    return Call(method, path, lambda answer: answer, data, headers, repeatable=method == "GET")
+    return ApiCall(method, path, lambda answer: answer, data, headers, repeatable=method == "GET")
 
 
-def _post(path: str, body: Any, read: Callable[[Any], T], key: str | None = None) -> Call[T]:
+def _post(path: str, body: Any, read: Callable[[Any], T], key: str | None = None) -> ApiCall[T]:
     headers = {"Content-Type": "application/json"}
     if key is not None:
         headers["Idempotency-Key"] = key
     # With a key, sending it again has no second effect.
-    return Call("POST", path, read, encode(body), headers, repeatable=key is not None)
+    return ApiCall("POST", path, read, encode(body), headers, repeatable=key is not None)
 
 
 def task(task_type: str, payload: Any = None, **fields: Any) -> Json:
@@ -124,99 +124,99 @@ def task(task_type: str, payload: Any = None, **fields: Any) -> Json:
     return {"task_type": task_type, "payload": {} if payload is None else payload, **given}
 
 
-def submit(task: Mapping[str, Any]) -> Call[Json]:
+def submit(task: Mapping[str, Any]) -> ApiCall[Json]:
     return _post("/v1/tasks", task, dict, key=task.get("idempotency_key"))
 
 
-def submit_to_follow(task: Mapping[str, Any]) -> Call[Json]:
+def submit_to_follow(task: Mapping[str, Any]) -> ApiCall[Json]:
     """The command's output waits for this client."""
     call = submit(task)
     return replace(call, headers={**call.headers, "Prefer": "follow"})
 
 
-def submit_and_wait(task: Mapping[str, Any]) -> Call[Result]:
+def submit_and_wait(task: Mapping[str, Any]) -> ApiCall[TaskOutcome]:
     path = f"/v1/tasks{query(wait=FIRST_WAIT_SECONDS)}"
-    return _post(path, task, Result.read, key=task.get("idempotency_key"))
+    return _post(path, task, TaskOutcome.read, key=task.get("idempotency_key"))
 
 
-def submit_all(tasks: Iterable[Mapping[str, Any]]) -> Call[list[str]]:
+def submit_all(tasks: Iterable[Mapping[str, Any]]) -> ApiCall[list[str]]:
     return _post("/v1/tasks", list(tasks), lambda views: [view["task_id"] for view in views])
 
 
-def result(task_id: str, wait: float = 0) -> Call[Result]:
-    return Call("GET", f"/v1/tasks/{part(task_id)}/result{query(wait=wait or None)}", Result.read)
+def result(task_id: str, wait: float = 0) -> ApiCall[TaskOutcome]:
+    return ApiCall("GET", f"/v1/tasks/{part(task_id)}/result{query(wait=wait or None)}", TaskOutcome.read)
 
 
-def cancel(task_id: str) -> Call[str]:
-    return Call("DELETE", f"/v1/tasks/{part(task_id)}", lambda view: str(view["status"]))
+def cancel(task_id: str) -> ApiCall[str]:
+    return ApiCall("DELETE", f"/v1/tasks/{part(task_id)}", lambda view: str(view["status"]))
 
 
-def retry(task_id: str) -> Call[str]:
+def retry(task_id: str) -> ApiCall[str]:
     return _post(f"/v1/tasks/{part(task_id)}/retry", {}, lambda view: str(view["status"]))
 
 
-def wait(ids: Iterable[str]) -> Call[Result]:
+def wait(ids: Iterable[str]) -> ApiCall[TaskOutcome]:
     body = encode({"ids": list(ids)})
-    return Call("POST", "/v1/wait", Result.read, body, {"Content-Type": "application/json"})
+    return ApiCall("POST", "/v1/wait", TaskOutcome.read, body, {"Content-Type": "application/json"})
 
 
-def logs(task_id: str, follow: bool) -> Call[LogLine]:
-    return Call("GET", f"/v1/tasks/{part(task_id)}/logs{query(follow=follow)}", LogLine.read)
+def logs(task_id: str, follow: bool) -> ApiCall[LogLine]:
+    return ApiCall("GET", f"/v1/tasks/{part(task_id)}/logs{query(follow=follow)}", LogLine.read)
 
 
-def events(follow: bool, last: str | None, filters: Mapping[str, Any]) -> Call[Json]:
+def events(follow: bool, last: str | None, filters: Mapping[str, Any]) -> ApiCall[Json]:
     kind = filters.get("kind")
     words = {**filters, "kind": ",".join(kind) if isinstance(kind, (list, tuple)) else kind}
     path = f"/v1/events{query(follow=follow, last_event_id=last, **words)}"
-    return Call("GET", path, dict, headers={"Accept": "application/jsonl"})
+    return ApiCall("GET", path, dict, headers={"Accept": "application/jsonl"})
 
 
 def submit_batch(
     tasks: Iterable[Mapping[str, Any]], name: str | None, description: str | None, key: str | None
-) -> Call[Batch]:
+) -> ApiCall[SubmittedBatch]:
     fields: dict[str, Any] = {"name": name, "description": description, "tasks": list(tasks)}
     given = {field: value for field, value in fields.items() if value is not None}
     if len(given["tasks"]) <= _JSON_TASKS_MAX:
-        return _post("/v1/batches", given, Batch.read, key=key)
+        return _post("/v1/batches", given, SubmittedBatch.read, key=key)
     lines = [encode(task) for task in given.pop("tasks")]
-    call = _post("/v1/batches", given, Batch.read, key=key)
+    call = _post("/v1/batches", given, SubmittedBatch.read, key=key)
     headers = {**call.headers, "Content-Type": "application/jsonl"}
     return replace(call, body=b"\n".join([encode(given), *lines]), headers=headers)
 
 
-def submit_flow(flow: Mapping[str, Any], values: Mapping[str, Any], key: str | None) -> Call[Batch]:
+def submit_flow(flow: Mapping[str, Any], values: Mapping[str, Any], key: str | None) -> ApiCall[SubmittedBatch]:
     body = {**flow, "set": dict(values)} if values else dict(flow)
-    return _post("/v1/flows", body, Batch.read, key=key)
+    return _post("/v1/flows", body, SubmittedBatch.read, key=key)
 
 
-def batch(batch_id: str, tasks: str, limit: int) -> Call[Json]:
-    return Call("GET", f"/v1/batches/{part(batch_id)}{query(tasks=tasks, limit=limit)}", dict)
+def batch(batch_id: str, tasks: str, limit: int) -> ApiCall[Json]:
+    return ApiCall("GET", f"/v1/batches/{part(batch_id)}{query(tasks=tasks, limit=limit)}", dict)
 
 
-def cancel_batch(batch_id: str) -> Call[Json]:
-    return Call("DELETE", f"/v1/batches/{part(batch_id)}", dict)
+def cancel_batch(batch_id: str) -> ApiCall[Json]:
+    return ApiCall("DELETE", f"/v1/batches/{part(batch_id)}", dict)
 
 
-def retry_batch(batch_id: str, cancelled: bool) -> Call[Json]:
+def retry_batch(batch_id: str, cancelled: bool) -> ApiCall[Json]:
     return _post(f"/v1/batches/{part(batch_id)}/retry-failed{query(cancelled=cancelled)}", {}, dict)
 
 
-def add_schedule(name: str, when: str, task: Mapping[str, Any], terms: Mapping[str, Any]) -> Call[Json]:
+def add_schedule(name: str, when: str, task: Mapping[str, Any], terms: Mapping[str, Any]) -> ApiCall[Json]:
     given = {key: value for key, value in terms.items() if value is not None}
     return _post("/v1/schedules", {"name": name, "when": when, "task": task, **given}, dict)
 
 
-def remove_schedule(name: str) -> Call[Json]:
-    return Call("DELETE", f"/v1/schedules/{part(name)}", dict)
+def remove_schedule(name: str) -> ApiCall[Json]:
+    return ApiCall("DELETE", f"/v1/schedules/{part(name)}", dict)
 
 
-def plan(task: Mapping[str, Any]) -> Call[Json]:
+def plan(task: Mapping[str, Any]) -> ApiCall[Json]:
     return _post("/v1/plan", dict(task), dict)
 
 
-def tasks(status: str | None, limit: int, filters: Mapping[str, Any]) -> Call[list[Json]]:
-    return Call("GET", f"/v1/tasks{query(status=status, limit=limit, **filters)}", list)
+def tasks(status: str | None, limit: int, filters: Mapping[str, Any]) -> ApiCall[list[Json]]:
+    return ApiCall("GET", f"/v1/tasks{query(status=status, limit=limit, **filters)}", list)
 
 
-def stats(period: str, by: str) -> Call[Json]:
-    return Call("GET", f"/v1/stats{query(period=period, by=by)}", dict)
+def stats(period: str, by: str) -> ApiCall[Json]:
+    return ApiCall("GET", f"/v1/stats{query(period=period, by=by)}", dict)

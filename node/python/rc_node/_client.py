@@ -10,13 +10,13 @@ from pathlib import Path
 from typing import IO, Any, Callable, TypeVar, cast, overload
 
 from . import _calls, _command
-from ._calls import Call
-from ._command import Argv, Files, Gathered, Input, Steps
+from ._calls import ApiCall
+from ._command import Argv, Files, Input, OutputCollector, Steps
 from ._errors import ConnectionLost, RequestRefused, StillRunning
 from ._files import whole_file
-from ._place import AnyPath
-from ._results import Batch, Completed, Json, LogLine, Result
-from ._wire import PAUSE_SECONDS, Address, Patience, Wire
+from ._paths import AnyPath
+from ._results import CompletedCommand, Json, LogLine, SubmittedBatch, TaskOutcome
+from ._wire import PAUSE_SECONDS, NodeAddress, ReconnectBudget, SyncTransport
 
 T = TypeVar("T")
 
@@ -40,7 +40,7 @@ class Client:
         start: bool = True,
         patience: float = 15.0,
     ) -> None:
-        self._wire = Wire(Address(url, token, data_dir, start, patience))
+        self._wire = SyncTransport(NodeAddress(url, token, data_dir, start, patience))
 
     def __enter__(self) -> Client:
         return self
@@ -52,7 +52,7 @@ class Client:
         """Closes the connections, and ends the node if this program started it and no other client uses it."""
         self._wire.close()
 
-    def _call(self, call: Call[T], wait: float = 0) -> T:
+    def _call(self, call: ApiCall[T], wait: float = 0) -> T:
         return self._wire.call(call, wait)
 
     # Tasks
@@ -75,7 +75,7 @@ class Client:
         """Waits for a task and returns its result. Raises ``TaskFailed``, or ``StillRunning`` after ``timeout``."""
         return self.wait(task_id, timeout).whole()
 
-    def wait(self, task_id: str, timeout: float | None = None) -> Result:
+    def wait(self, task_id: str, timeout: float | None = None) -> TaskOutcome:
         """Waits for a task and returns how it ended. Raises ``StillRunning`` after ``timeout`` seconds."""
         end = None if timeout is None else time.monotonic() + timeout
         while True:
@@ -88,10 +88,10 @@ class Client:
             # A name may mean a newer task in the meantime.
             task_id = result.task_id
 
-    def as_completed(self, task_ids: Iterable[str]) -> Iterator[Result]:
+    def as_completed(self, task_ids: Iterable[str]) -> Iterator[TaskOutcome]:
         """Yields the result of each task as soon as it has ended."""
         rest = dict.fromkeys(name if _calls.is_id(name) else self.status(name).task_id for name in task_ids)
-        patience = Patience(self._wire.address.patience)
+        patience = ReconnectBudget(self._wire.address.patience)
         while rest:
             try:
                 for result in self._wire.lines(_calls.wait(rest)):
@@ -104,7 +104,7 @@ class Client:
                     raise
                 time.sleep(PAUSE_SECONDS)
 
-    def status(self, task_id: str) -> Result:
+    def status(self, task_id: str) -> TaskOutcome:
         """How a task stands now."""
         return self._call(_calls.result(task_id))
 
@@ -152,7 +152,7 @@ class Client:
         timeout: float | None = None,
         on_log: Callable[[LogLine], object] | None = None,
         **fields: Any,
-    ) -> Completed:
+    ) -> CompletedCommand:
         """Runs a command on the best device, as ``subprocess.run`` does here; a text is a line for the shell.
 
         ``input`` is text, bytes or the path of a file. ``files`` go with the command: paths, or a mapping from names to
@@ -161,7 +161,9 @@ class Client:
         wait is interrupted, the command is cancelled.
         """
         payload, fields = _command.payload(argv, env, cwd, out), _command.fields(fields, timeout)
-        return cast(Completed, self._take(_command.run(payload, input, files, Path(out_dir), backup, on_log, fields)))
+        return cast(
+            CompletedCommand, self._take(_command.run(payload, input, files, Path(out_dir), backup, on_log, fields))
+        )
 
     def _take(self, steps: Steps) -> Any:
         """Takes steps to their end."""
@@ -180,9 +182,9 @@ class Client:
     def _work(self, work: Callable[..., T], *args: Any) -> T:
         return work(*args)
 
-    def _gather(self, task_id: str, gathered: Gathered) -> None:
+    def _gather(self, task_id: str, gathered: OutputCollector) -> None:
         """Reads a task's log to its end."""
-        patience = Patience(self._wire.address.patience)
+        patience = ReconnectBudget(self._wire.address.patience)
         while not gathered.ended:
             try:
                 for line in self.logs(task_id):
@@ -207,11 +209,13 @@ class Client:
         name: str | None = None,
         description: str | None = None,
         idempotency_key: str | None = None,
-    ) -> Batch:
+    ) -> SubmittedBatch:
         """Submits up to 1,000,000 tasks as one batch; ``task_ids`` has at most the first 10,000."""
         return self._call(_calls.submit_batch(tasks, name, description, idempotency_key))
 
-    def submit_flow(self, flow: Mapping[str, Any], *, idempotency_key: str | None = None, **variables: Any) -> Batch:
+    def submit_flow(
+        self, flow: Mapping[str, Any], *, idempotency_key: str | None = None, **variables: Any
+    ) -> SubmittedBatch:
         """Submits tasks that use each other's results: a flow as the manual describes it, and its variables."""
         return self._call(_calls.submit_flow(flow, variables, idempotency_key))
 
@@ -300,7 +304,7 @@ class Client:
     def events(self, *, follow: bool = True, last_event_id: str | None = None, **filters: Any) -> Iterator[Json]:
         """Yields events of tasks and devices, also after the node was away. Filters: ``task``, ``type``, ``device``,
         ``kind`` (one or a list)."""
-        patience = Patience(self._wire.address.patience)
+        patience = ReconnectBudget(self._wire.address.patience)
         while True:
             try:
                 for event in self._wire.lines(_calls.events(follow, last_event_id, filters)):
@@ -322,7 +326,7 @@ class Client:
         return self._call(_calls.request(method, path, body))
 
 
-def still_running(result: Result) -> StillRunning:
+def still_running(result: TaskOutcome) -> StillRunning:
     why = result.raw.get("detail") or result.raw.get("reason")
     text = f"task {result.task_id} is {result.status}" + (f": {why}" if why else "")
     return StillRunning(text, task_id=result.task_id)

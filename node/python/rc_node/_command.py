@@ -15,7 +15,7 @@ from typing import Any, Callable, Union
 from . import _calls
 from ._errors import NoDevice
 from ._files import FileSaver, SentFile, list_files
-from ._results import Completed, Json, LogLine, Result
+from ._results import CompletedCommand, Json, LogLine, TaskOutcome
 
 Argv = Union[str, Sequence[Union[str, "os.PathLike[str]"]]]
 Input = Union[None, str, bytes, "os.PathLike[str]"]
@@ -41,7 +41,7 @@ def run(
     on_log: Callable[[LogLine], object] | None,
     fields: Json,
 ) -> Steps:
-    """Runs a command and returns a ``Completed``. If it is interrupted, it cancels the command."""
+    """Runs a command and returns a ``CompletedCommand``. If it is interrupted, it cancels the command."""
     text = text_input(input) if isinstance(input, (str, bytes)) else None
     if text is not None:
         payload["stdin"] = text
@@ -55,7 +55,7 @@ def run(
     list_files(payload, sent, bool(fields.get("idempotency_key")))
     accepted = yield step("_call", _calls.submit_to_follow(_calls.task("command", payload, **fields)))
     task_id = str(accepted["task_id"])
-    gathered = Gathered(on_log)
+    gathered = OutputCollector(on_log)
     try:
         if accepted.get("reason"):
             yield from check_device(task_id)
@@ -85,7 +85,7 @@ def check_device(task_id: str) -> Steps:
             raise NoDevice(f"no device can run this now: {why}", task_id)
 
 
-def _fetch(result: Result, directory: Path, sent: Sequence[SentFile], backup: bool) -> Steps:
+def _fetch(result: TaskOutcome, directory: Path, sent: Sequence[SentFile], backup: bool) -> Steps:
     """Writes the files that came back; returns the names of those that were in an archive."""
     value = result.value if isinstance(result.value, dict) else {}
     saver, names = FileSaver(value, directory, sent, backup), []
@@ -148,7 +148,7 @@ def sources(files: Files) -> list[tuple[str, Source]]:
     return [(name, content if isinstance(content, bytes) else Path(content)) for name, content in pairs]
 
 
-class Gathered:
+class OutputCollector:
     """Collects the output of the attempt that counts. After a lost connection the log comes from its beginning again,
     and what was seen is skipped."""
 
@@ -191,7 +191,7 @@ class Gathered:
         self._ends[line.stream] = max(at, offset + len(line.data))
         return line if offset >= at else replace(line, data=line.data[at - offset :])
 
-    def completed(self, result: Result) -> Completed:
+    def completed(self, result: TaskOutcome) -> CompletedCommand:
         """The command's end; raises ``TaskFailed`` if it did not end by itself."""
         value = result.value if isinstance(result.value, dict) else {}
         code = value.get("return_code")
@@ -203,4 +203,4 @@ class Gathered:
             # The log may have lost its beginning, of which the result has a part.
             streams = {name: max(data, getattr(result, name), key=len) for name, data in streams.items()}
         files = [entry["path"] for entry in value.get("files") or []]
-        return Completed(int(code or 0), streams["stdout"], streams["stderr"], files, not is_whole, result)
+        return CompletedCommand(int(code or 0), streams["stdout"], streams["stderr"], files, not is_whole, result)

@@ -13,13 +13,13 @@ import threading
 from pathlib import Path
 
 from ._errors import NoNode
-from ._place import program
+from ._paths import program
 
 # Time for a node to write what it knows to its disk.
 _END_SECONDS = 10.0
 
 
-class _Node:
+class _EmbeddedNode:
     def __init__(self) -> None:
         self.lock = threading.Lock()
         self.users = 0
@@ -27,16 +27,16 @@ class _Node:
         self.pid = os.getpid()
 
 
-_nodes: dict[Path, _Node] = {}
+_nodes: dict[Path, _EmbeddedNode] = {}
 _nodes_lock = threading.Lock()
 
 
-def _node(data: Path) -> _Node:
+def _node(data: Path) -> _EmbeddedNode:
     with _nodes_lock:
         node = _nodes.get(data)
         # A forked child has the parent's records, but only the parent may end the parent's node.
         if node is None or node.pid != os.getpid():
-            node = _nodes[data] = _Node()
+            node = _nodes[data] = _EmbeddedNode()
         return node
 
 
@@ -67,7 +67,7 @@ def ensure(data: Path) -> None:
         _start(node, data)
 
 
-def _start(node: _Node, data: Path) -> None:
+def _start(node: _EmbeddedNode, data: Path) -> None:
     name = program()
     command = [name, "--data-dir", str(data), "embedded"]
     with tempfile.TemporaryFile() as said:
@@ -94,7 +94,7 @@ def _start(node: _Node, data: Path) -> None:
     raise NoNode(f"the node did not start: {why or 'it said nothing'}")
 
 
-def _end(node: _Node) -> None:
+def _end(node: _EmbeddedNode) -> None:
     process, node.process = node.process, None
     if process is None:
         return

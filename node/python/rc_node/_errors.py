@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from ._results import Result
+    from ._results import TaskOutcome
 
 
 class Error(Exception):
@@ -61,7 +61,7 @@ class RequestRefused(Error):
 class TaskFailed(Error):
     """A task ended without success. ``code`` is the error's class, ``result`` all that is known."""
 
-    def __init__(self, message: str, *, code: str, result: Result) -> None:
+    def __init__(self, message: str, *, code: str, result: TaskOutcome) -> None:
         super().__init__(message, code=code, hint=f"rc-node show {result.task_id}")
         self.result = result
 

@@ -19,10 +19,10 @@ from concurrent.futures import Future
 from contextlib import suppress
 from typing import Any, Callable, TypeVar
 
-from . import _calls, _command, _parcel
+from . import _calls, _command, _serialize
 from ._client import Client
 from ._errors import Error, NoDevice, RemoteError, TaskFailed
-from ._results import Json, Result
+from ._results import Json, TaskOutcome
 
 T = TypeVar("T")
 
@@ -40,13 +40,13 @@ _UNFIT_SECONDS = 600.0
 _AT_WORK = ("idle", "working")
 
 
-class _Call(Future[Any]):
+class _CallFuture(Future[Any]):
     """A future that can be cancelled until its result is there."""
 
     def __init__(self, function: bytes, args: bytes) -> None:
         super().__init__()
         self.function, self.args = function, args
-        self.task: _Task | None = None
+        self.task: _CallBatch | None = None
         self._end = threading.RLock()
 
     def running(self) -> bool:
@@ -76,10 +76,10 @@ class _Call(Future[Any]):
             self.set_exception(error)
 
 
-class _Task:
+class _CallBatch:
     """Calls that went to a device together."""
 
-    def __init__(self, client: Client, calls: list[_Call]) -> None:
+    def __init__(self, client: Client, calls: list[_CallFuture]) -> None:
         self._client, self.calls = client, calls
         self.modules: frozenset[str] = frozenset()
         self._id: str | None = None
@@ -134,9 +134,9 @@ class Executor(BaseExecutor):
         self._python, self._fields, self._most = python, fields, max_workers
         self._most_calls = min(max_tasks_per_child or _CALLS_MAX, _CALLS_MAX)
         self._lock = threading.Condition()
-        self._queue: deque[_Call] = deque()
+        self._queue: deque[_CallFuture] = deque()
         self._lanes = 0
-        self._tasks: set[_Task] = set()
+        self._tasks: set[_CallBatch] = set()
         self._width = (1, -math.inf)
         self._mean = 0.0
         self._is_shut = False
@@ -207,12 +207,12 @@ class Executor(BaseExecutor):
 
     def _pickled(self, function: Callable[..., Any]) -> bytes | Exception:
         try:
-            data = _parcel.dumps(function)
+            data = _serialize.dumps(function)
         except Exception as error:
             return error
         with self._lock:
             # Modules that are imported in another way follow when they are missed.
-            self._modules |= _parcel.reachable(function)
+            self._modules |= _serialize.reachable(function)
         return data
 
     def _enqueue(self, fn: Callable[..., Any], calls: Iterable[tuple[Any, Any]]) -> list[Future[Any]]:
@@ -222,12 +222,12 @@ class Executor(BaseExecutor):
         made: list[Future[Any]] = []
         ready = []
         for args in calls:
-            call = _Call(b"", b"")
+            call = _CallFuture(b"", b"")
             made.append(call)
             try:
                 if isinstance(function, Exception):
                     raise function
-                call.function, call.args = function, _parcel.dumps(args)
+                call.function, call.args = function, _serialize.dumps(args)
                 ready.append(call)
             except Exception as error:
                 call.settle(error=error)
@@ -249,13 +249,13 @@ class Executor(BaseExecutor):
             threading.Thread(target=self._lane, name="rc-node-executor").start()
 
     def _lane(self) -> None:
-        task: _Task | None = None
+        task: _CallBatch | None = None
         try:
             while True:
                 self._measure()
                 with self._lock:
                     self._start_lanes()
-                    task = _Task(self._client, self._take())
+                    task = _CallBatch(self._client, self._take())
                     if not task.calls:
                         return
                     self._tasks.add(task)
@@ -289,13 +289,13 @@ class Executor(BaseExecutor):
             slots = sum(device.get("max_concurrent_tasks") or 1 for device in able if device["state"] in _AT_WORK)
         self._width = (min(max(slots, 1), self._most or _LANES_MAX, _LANES_MAX), time.monotonic())
 
-    def _take(self) -> list[_Call]:
+    def _take(self) -> list[_CallFuture]:
         """So many calls that all lanes end at the same time."""
         left = len(self._queue) + sum(task.left(self._mean) for task in self._tasks)
         share = math.ceil(left / self._width[0])
         if self._mean > 0:
             share = min(share, math.ceil(_SECONDS / self._mean))
-        calls: list[_Call] = []
+        calls: list[_CallFuture] = []
         size = 0
         while self._queue and len(calls) < min(max(share, 1), self._most_calls) and size < _BYTES_MAX:
             call = self._queue.popleft()
@@ -304,7 +304,7 @@ class Executor(BaseExecutor):
                 size += len(call.args)
         return calls
 
-    def _run(self, task: _Task) -> None:
+    def _run(self, task: _CallBatch) -> None:
         if self._able and self._able <= self._unfit.keys():
             raise self._nowhere()
         accepted = self._client._call(_calls.submit(self._request(task)))
@@ -325,10 +325,10 @@ class Executor(BaseExecutor):
             self._queue.extendleft(reversed(left))
             self._start_lanes()
 
-    def _request(self, task: _Task) -> Json:
-        data, has_bytecode = _parcel.job([(call.function, call.args) for call in task.calls], _SECONDS)
+    def _request(self, task: _CallBatch) -> Json:
+        data, has_bytecode = _serialize.job([(call.function, call.args) for call in task.calls], _SECONDS)
         task.modules, archive = self._modules_blob({"cloudpickle"} if has_bytecode else set())
-        payload = _parcel.payload(self._client, self._python, data, archive)
+        payload = _serialize.payload(self._client, self._python, data, archive)
         fields = {"name": "python", **self._fields}
         if self._unfit:
             wanted = dict(fields.get("requirements") or {})
@@ -341,17 +341,17 @@ class Executor(BaseExecutor):
             self._modules |= more
             names = frozenset(self._modules)
             if names != self._archive[0]:
-                self._archive = (names, self._client.put_blob(_parcel.pack(names)))
+                self._archive = (names, self._client.put_blob(_serialize.pack(names)))
             return self._archive
 
     # Reading results.
 
-    def _settle(self, task: _Task, result: Result) -> list[_Call]:
+    def _settle(self, task: _CallBatch, result: TaskOutcome) -> list[_CallFuture]:
         """Settles the calls that the device has answered; returns those that must be sent again."""
         calls = task.calls
         value = result.value if isinstance(result.value, dict) else {}
         answered: set[int] = set()
-        for kind, *report in _parcel.reports(self._client, result):
+        for kind, *report in _serialize.reports(self._client, result):
             if kind == "unfit":
                 return self._send_elsewhere(task, result, *report)
             number, seconds, data = report
@@ -375,12 +375,12 @@ class Executor(BaseExecutor):
         rest[0].settle(error=failure)
         return rest[1:]
 
-    def _send_elsewhere(self, task: _Task, result: Result, kind: str, what: str) -> list[_Call]:
+    def _send_elsewhere(self, task: _CallBatch, result: TaskOutcome, kind: str, what: str) -> list[_CallFuture]:
         device = result.device or "a device"
         mine = "{}.{}".format(*sys.version_info[:2])
         if kind == "module":
             name = what.partition(".")[0]
-            if name not in task.modules and _parcel.own_source(name) is not None:
+            if name not in task.modules and _serialize.own_source(name) is not None:
                 with self._lock:
                     self._modules.add(name)
                 return [call for call in task.calls if not call.cancelled()]
@@ -399,14 +399,14 @@ class Executor(BaseExecutor):
         )
 
 
-def _settle_one(call: _Call, kind: str, data: Any, device: str | None) -> None:
+def _settle_one(call: _CallFuture, kind: str, data: Any, device: str | None) -> None:
     if kind == "value":
         try:
             call.settle(pickle.loads(data))
         except Exception as error:
             call.settle(error=error)
         return
-    call.settle(error=_parcel.raised(data, device))
+    call.settle(error=_serialize.raised(data, device))
 
 
 def _bar() -> Any:

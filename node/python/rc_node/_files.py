@@ -18,7 +18,7 @@ from pathlib import Path, PurePosixPath
 from typing import IO, Callable
 
 from ._errors import Error, TaskFailed
-from ._results import Json, Result
+from ._results import Json, TaskOutcome
 
 #: Holds the details of the files in ``env``, where older devices accept them.
 _DETAILS = "RCNODE_FILES"
@@ -207,7 +207,7 @@ class FileSaver:
                 names.append(member.name)
         return names
 
-    def end(self, result: Result) -> None:
+    def end(self, result: TaskOutcome) -> None:
         """Makes the directories, and tells what is missing."""
         for path, details in self._new_directories:
             path.mkdir(parents=True, exist_ok=True)

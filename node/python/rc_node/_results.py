@@ -22,7 +22,7 @@ def _stream(fields: Mapping[str, Any], name: str) -> bytes:
 
 
 @dataclass(frozen=True)
-class Result:
+class TaskOutcome:
     """How a task stands or ended."""
 
     task_id: str
@@ -43,7 +43,7 @@ class Result:
     raw: Json = field(default_factory=dict, repr=False)
 
     @classmethod
-    def read(cls, raw: Json) -> Result:
+    def read(cls, raw: Json) -> TaskOutcome:
         error = raw.get("error") or {}
         problem = raw.get("problem") or {}
         value = raw.get("result")
@@ -92,7 +92,7 @@ class Result:
 
 
 @dataclass(frozen=True)
-class Batch:
+class SubmittedBatch:
     """An accepted batch or flow."""
 
     batch_id: str
@@ -102,7 +102,7 @@ class Batch:
     raw: Json = field(default_factory=dict, repr=False)
 
     @classmethod
-    def read(cls, raw: Json) -> Batch:
+    def read(cls, raw: Json) -> SubmittedBatch:
         ids = list(raw["task_ids"])
         return cls(raw["batch_id"], ids, dict(zip(raw.get("names") or [], ids)), raw)
 
@@ -132,7 +132,7 @@ class LogLine:
 
 
 @dataclass(frozen=True)
-class Completed:
+class CompletedCommand:
     """A command that ended by itself."""
 
     returncode: int
@@ -142,14 +142,20 @@ class Completed:
     files: list[str]
     #: Whether the cluster kept only a part of the output.
     truncated: bool
-    result: Result = field(repr=False)
+    result: TaskOutcome = field(repr=False)
 
     @property
     def text(self) -> str:
         """The standard output as text; what is not UTF-8 becomes U+FFFD."""
         return self.stdout.decode("utf-8", "replace")
 
-    def check(self) -> Completed:
+    def check(self) -> CompletedCommand:
         """Returns itself, or raises ``TaskFailed`` if the command's exit code is not 0."""
         self.result.check()
         return self
+
+
+# Other names of the same classes, which programs and their pickles use.
+Result = TaskOutcome
+Batch = SubmittedBatch
+Completed = CompletedCommand

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import IO, Any, Callable, TypeVar, Union
 from urllib.parse import urlsplit
 
-from . import _calls, _embedded, _place
-from ._calls import Call
+from . import _calls, _embedded, _paths
+from ._calls import ApiCall
 from ._errors import ConnectionLost, NoNode, RequestRefused
 
 T = TypeVar("T")
@@ -31,11 +31,11 @@ READ_BYTES = 256 * 1024
 PAUSE_SECONDS = 0.05
 
 
-class Address:
+class NodeAddress:
     """Where the node is, and what to do if it does not answer. Shared by both clients."""
 
     def __init__(
-        self, url: str | None, token: str | None, data_dir: _place.AnyPath | None, start: bool, patience: float
+        self, url: str | None, token: str | None, data_dir: _paths.AnyPath | None, start: bool, patience: float
     ) -> None:
         self.host: tuple[str, int] | None = None
         self.is_tls = False
@@ -46,7 +46,7 @@ class Address:
         self._answered = False
         self._open = False
         if url is None:
-            self.data = _place.data_dir(data_dir)
+            self.data = _paths.data_dir(data_dir)
             _embedded.enter(self.data)
             self._open = True
             return
@@ -58,14 +58,14 @@ class Address:
         self.headers["Host"] = parts.netloc.rpartition("@")[2]
         if token is None and parts.hostname in ("127.0.0.1", "::1", "localhost"):
             # This user's token is for this device only.
-            token = _place.token(_place.data_dir(data_dir))
+            token = _paths.token(_paths.data_dir(data_dir))
         if token:
             self.headers["Authorization"] = f"Bearer {token}"
 
     def __str__(self) -> str:
-        return _place.socket_path(self.data) if self.data else "{}:{}".format(*(self.host or ("", 0)))
+        return _paths.socket_path(self.data) if self.data else "{}:{}".format(*(self.host or ("", 0)))
 
-    def copy(self) -> Address:
+    def copy(self) -> NodeAddress:
         """The same for one more client."""
         other = copy.copy(self)
         if other.data:
@@ -101,7 +101,7 @@ class Address:
         time.sleep(0.01)
 
 
-class Patience:
+class ReconnectBudget:
     """Decides how often to try again after a connection was lost. One that lasted begins a new count."""
 
     def __init__(self, seconds: float) -> None:
@@ -116,10 +116,10 @@ class Patience:
         return now - self._since < self._seconds
 
 
-class _Connection(http.client.HTTPConnection):
+class _TcpConnection(http.client.HTTPConnection):
     """Sends long bodies as slowly as the node reads them, as long as it lives."""
 
-    address: Address | None = None
+    address: NodeAddress | None = None
 
     def send(self, data: Any) -> None:
         if self.sock is None or not isinstance(data, bytes):
@@ -134,11 +134,11 @@ class _Connection(http.client.HTTPConnection):
                     raise
 
 
-class _TlsConnection(_Connection, http.client.HTTPSConnection):
+class _TlsConnection(_TcpConnection, http.client.HTTPSConnection):
     pass
 
 
-class _UnixConnection(_Connection):
+class _UnixConnection(_TcpConnection):
     def __init__(self, path: str, timeout: float | None) -> None:
         super().__init__("localhost", timeout=timeout, blocksize=READ_BYTES)
         self._path = path
@@ -153,14 +153,14 @@ class _UnixConnection(_Connection):
             raise
 
 
-def _new(address: Address, timeout: float | None) -> _Connection:
+def _new(address: NodeAddress, timeout: float | None) -> _TcpConnection:
     if address.host is None:
         return _UnixConnection(str(address), timeout)
-    kind = _TlsConnection if address.is_tls else _Connection
+    kind = _TlsConnection if address.is_tls else _TcpConnection
     return kind(*address.host, timeout=timeout, blocksize=READ_BYTES)
 
 
-def lives(address: Address) -> bool:
+def lives(address: NodeAddress) -> bool:
     """Whether the node answers a request that needs nothing."""
     connection = _new(address, ALIVE_SECONDS)
     try:
@@ -173,10 +173,10 @@ def lives(address: Address) -> bool:
     return True
 
 
-class Wire:
+class SyncTransport:
     """Sends requests; may be used by several threads at once."""
 
-    def __init__(self, address: Address) -> None:
+    def __init__(self, address: NodeAddress) -> None:
         self.address = address
         self._idle: list[http.client.HTTPConnection] = []
         self._lock = threading.Lock()
@@ -243,7 +243,7 @@ class Wire:
 
     def _again(self, attempt: Callable[[], T], repeatable: bool) -> T:
         """Repeats what a node that went away did not answer, or has not done because it stops."""
-        patience = Patience(self.address.patience)
+        patience = ReconnectBudget(self.address.patience)
         while True:
             try:
                 return attempt()
@@ -269,7 +269,7 @@ class Wire:
                 self._idle.append(connection)
         return body
 
-    def call(self, call: Call[T], wait: float = 0) -> T:
+    def call(self, call: ApiCall[T], wait: float = 0) -> T:
         """Sends a request that the node answers after at most ``wait`` seconds more than usual."""
 
         def attempt() -> bytes:
@@ -277,7 +277,7 @@ class Wire:
 
         return call.read(_calls.decode(self._again(attempt, call.repeatable)))
 
-    def lines(self, call: Call[T]) -> Iterator[T]:
+    def lines(self, call: ApiCall[T]) -> Iterator[T]:
         """Yields the lines of an answer as they come."""
         connection, response = self._ask(call.method, call.path, call.body, call.headers, None)
         try:

@@ -1,7 +1,7 @@
 """Runs the tasks of a Celery application on the cluster.
 
-With the setting ``worker_pool = "rc_node.celery:Pool"``, ``celery -A APP worker`` takes tasks from the broker as ever,
-keeps their states and results in the backend, and decides on retries. Only the functions run elsewhere.
+With the setting ``worker_pool = "rc_node.celery:ClusterPool"``, ``celery -A APP worker`` takes tasks from the broker
+as ever, keeps their states and results in the backend, and decides on retries. Only the functions run elsewhere.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _PAUSE_SECONDS = 1.0
 _REQUEST = ("id", "retries", "root_id", "parent_id", "group", "correlation_id", "eta", "expires", "delivery_info")
 
 
-class _Module:
+class _ModuleReference:
     """Pickles as a module, which the device imports."""
 
     def __init__(self, name: str) -> None:
@@ -41,7 +41,7 @@ class _Module:
         return import_module, (self._name,)
 
 
-class _Call:
+class _CallReference:
     """Pickles as ``celery.call``, which only the package has that stands for Celery on the device."""
 
     def __init__(self, module: str) -> None:
@@ -52,10 +52,10 @@ class _Call:
         raise NotImplementedError
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return getattr, (_Module("celery"), "call")
+        return getattr, (_ModuleReference("celery"), "call")
 
 
-class _Job:
+class _PoolJob:
     """A task that the worker has given to the pool."""
 
     def __init__(self, limits: tuple[float | None, float | None] = (None, None)) -> None:
@@ -84,7 +84,7 @@ class _Job:
             call.cancel()
 
 
-class Pool(TaskPool):  # type: ignore[misc]
+class ClusterPool(TaskPool):  # type: ignore[misc]
     """A pool for Celery's worker. ``--concurrency`` is how many tasks the cluster gets at once.
 
     ``fields`` are those of the tasks on the cluster, e.g. ``requirements``; a Celery task adds its own ones with the
@@ -99,7 +99,7 @@ class Pool(TaskPool):  # type: ignore[misc]
         # Devices may have Celery itself, which would look for the broker.
         self._modules = {"celery"}
         self._lock = threading.Lock()
-        self._jobs: set[_Job] = set()
+        self._jobs: set[_PoolJob] = set()
         self._thread = threading.local()
         for task in self.app.tasks.values():
             # Celery's own tasks send others.
@@ -118,8 +118,8 @@ class Pool(TaskPool):  # type: ignore[misc]
         soft_timeout: float | None = None,
         timeout: float | None = None,
         **_: Any,
-    ) -> _Job:
-        job = _Job((soft_timeout, timeout))
+    ) -> _PoolJob:
+        job = _PoolJob((soft_timeout, timeout))
         request = getattr(accept_callback, "__self__", None)
 
         def work() -> None:
@@ -161,13 +161,15 @@ class Pool(TaskPool):  # type: ignore[misc]
             return self._executors[key]
 
     def _run(self, task: Any, *args: Any, **kwargs: Any) -> Any:
-        job = getattr(self._thread, "job", None) or _Job()
+        job = getattr(self._thread, "job", None) or _PoolJob()
         executor = self._executor(task)
         request = {name: getattr(task.request, name, None) for name in _REQUEST}
         module = task.__module__
         is_waiting = False
         while True:
-            call = executor.submit(_Call(module), _Module(module), task.name, request, job.limits, args, kwargs)
+            call = executor.submit(
+                _CallReference(module), _ModuleReference(module), task.name, request, job.limits, args, kwargs
+            )
             try:
                 return job.result(call)
             except Retry as error:
@@ -180,3 +182,7 @@ class Pool(TaskPool):  # type: ignore[misc]
                 time.sleep(_PAUSE_SECONDS)
         # Sends the task again and raises, or raises what `self.retry` got if that was the last try.
         return task.retry(**getattr(asked, "asked", {}))
+
+
+#: Another name, which settings of workers use.
+Pool = ClusterPool

@@ -22,8 +22,8 @@ _FINAL = ("invalid_payload", "permission_denied", "unsupported_operation")
 _BUSY = (429, 503)
 
 
-class Activities:
-    """Holds the client that the activity uses: ``Worker(…, activities=[Activities(client).run_task])``."""
+class TaskActivities:
+    """Holds the client that the activity uses: ``Worker(…, activities=[TaskActivities(client).run_task])``."""
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
@@ -66,3 +66,7 @@ def _is_unwanted() -> bool:
     """Whether nobody wants the result. Otherwise, for example when this worker stops, another one goes on."""
     details = activity.cancellation_details()
     return details is None or details.cancel_requested or details.not_found
+
+
+#: Another name, which programs use.
+Activities = TaskActivities

@@ -48,7 +48,7 @@ class Application(NodeCase):
         variables = {
             **environment(cls.home),
             "RC_NODE_DATA_DIR": str(cls.node.data),
-            "CELERY_CUSTOM_WORKER_POOL": "rc_node.celery:Pool",
+            "CELERY_CUSTOM_WORKER_POOL": "rc_node.celery:ClusterPool",
             "PYTHONPATH": os.pathsep.join([str(cls.home), str(HERE), str(HERE.parent)]),
         }
         command = [sys.executable, "-m", "celery", "-A", "shop", "worker", "--pool", "custom", "--include", "warehouse"]

@@ -15,7 +15,7 @@ import rc_node
 from rc_node import _aio_wire, _wire
 from rc_node._blake3 import blake3_hex
 from rc_node._errors import ConnectionLost
-from rc_node._place import socket_path
+from rc_node._paths import socket_path
 from support import PATIENCE, NodeCase
 
 

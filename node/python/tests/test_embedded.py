@@ -9,7 +9,7 @@ from pathlib import Path
 from unittest import mock
 
 import rc_node
-from rc_node._place import data_dir, socket_path
+from rc_node._paths import data_dir, socket_path
 from support import environment, run_script
 
 MANUAL = Path(__file__).parents[2] / "docs/python.md"

@@ -9,7 +9,7 @@ from unittest import mock
 
 import calls
 import rc_node
-from rc_node import _parcel
+from rc_node import _serialize
 from support import PATIENCE, Node, NodeCase, needs
 
 SCRIPT = """
@@ -111,12 +111,12 @@ class Functions(NodeCase):
     def test_a_lambda_needs_the_same_version_of_python(self):
         needs("cloudpickle")
         self.assertEqual(self.executor().submit(lambda: 42).result(PATIENCE), 42)
-        with mock.patch.object(_parcel, "sys", mock.Mock(modules=sys.modules, version_info=(3, 0))):
+        with mock.patch.object(_serialize, "sys", mock.Mock(modules=sys.modules, version_info=(3, 0))):
             error = self.executor().submit(lambda: 42).exception(PATIENCE)
         self.assertIn("one has Python 3.", str(error))
 
     def test_what_the_devices_lack_is_named(self):
-        with mock.patch.object(_parcel, "own_source", return_value=None):
+        with mock.patch.object(_serialize, "own_source", return_value=None):
             error = self.executor().submit(calls.square, 1).exception(PATIENCE)
         self.assertIn("one has no module 'calls'", str(error))
         error = self.executor(requirements={"required_tags": ["fast"]}).submit(abs, 1).exception(PATIENCE)
@@ -157,7 +157,7 @@ for line in client.logs("last"):
 if __name__ == "__main__":
     needed()
 """
-        kept = _parcel.definitions(source, {"needed"})
+        kept = _serialize.definitions(source, {"needed"})
         # Tracebacks name the lines of the script.
         self.assertEqual(len(kept.split("\n")), len(source.split("\n")))
         left = [line for line in source.split("\n") if line not in kept.split("\n")]

@@ -25,7 +25,7 @@ if needs("temporalio"):
     from temporalio.testing import ActivityEnvironment
     from temporalio.worker import Replayer, Worker
 
-    from rc_node.temporal import Activities
+    from rc_node.temporal import TaskActivities
     from retire_cluster.tasks._temporal import RUN, RunTask, activity_for
 
 
@@ -77,7 +77,7 @@ class Temporal(NodeCase):
     def run_with_client(self, work):
         async def main():
             async with self.node.aio() as client:
-                await asyncio.wait_for(work(client, Activities(client).run_task), PATIENCE)
+                await asyncio.wait_for(work(client, TaskActivities(client).run_task), PATIENCE)
 
         asyncio.run(main())
 

@@ -50,7 +50,7 @@ class FailoverHandler:
         """A task has failed for good."""
 
 
-class Hooks:
+class HookDispatcher:
     """Follows the node's events in a thread of its own."""
 
     def __init__(self, client: rc_node.Client) -> None:

@@ -50,15 +50,15 @@ class TaskResult:
         return self.status == TaskStatus.COMPLETED
 
     @classmethod
-    def read(cls, client: rc_node.Client, end: rc_node.Result) -> TaskResult:
+    def read(cls, client: rc_node.Client, end: rc_node.TaskOutcome) -> TaskResult:
         result = cls(end.task_id, TaskStatus(end.status), end.value, end.error_message, end.error_class, end.device)
         result.execution_time = seconds_between(end.raw.get("started_at"), end.raw.get("finished_at"))
         if not end.stdout.startswith(HEADER):
             return result
         # The result of a handler in Python.
-        from rc_node import _parcel as parcel
+        from rc_node import _serialize
 
-        for kind, *_, data in parcel.reports(client, end):
+        for kind, *_, data in _serialize.reports(client, end):
             if kind == "value":
                 result.result_data = pickle.loads(data)
             elif kind == "error":

@@ -12,7 +12,7 @@ import rc_node
 
 from ._batches import BatchProgress, TaskBatch, Workflow
 from ._handlers import task_registry
-from ._hooks import Hooks
+from ._hooks import HookDispatcher
 from ._model import Task, TaskStatus
 from ._results import TaskResult, TaskState
 
@@ -26,7 +26,7 @@ class TaskScheduler:
     def __init__(self, client: rc_node.Client | None = None) -> None:
         self._given = client
         self._lock = threading.Lock()
-        self._hooks: Hooks | None = None
+        self._hooks: HookDispatcher | None = None
 
     @property
     def client(self) -> rc_node.Client:
@@ -46,7 +46,7 @@ class TaskScheduler:
         ``TaskLifecycleHandler`` and ``FailoverHandler``."""
         client = self.client
         with self._lock:
-            self._hooks = self._hooks or Hooks(client)
+            self._hooks = self._hooks or HookDispatcher(client)
             self._hooks.add(handler)
 
     def _telling(self, tasks: list[Task]) -> AbstractContextManager[None]:

@@ -10,7 +10,7 @@ from temporalio import activity, workflow
 from temporalio.exceptions import ApplicationError
 
 import rc_node
-from rc_node.temporal import Activities
+from rc_node.temporal import TaskActivities
 
 RUN = "retire_cluster.run"
 # An activity that is silent for longer is given to another worker, which goes on with the same task.
@@ -35,7 +35,7 @@ workflow.defn(name=RUN, sandboxed=False)(RunTask)
 
 def activity_for(client: rc_node.AsyncClient) -> Callable[[str, Any], Awaitable[Any]]:
     """An activity that runs a task on the cluster of this client."""
-    run_task = Activities(client).run_task
+    run_task = TaskActivities(client).run_task
 
     async def run(task_type: str, payload: Any) -> Any:
         try:

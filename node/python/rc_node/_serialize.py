@@ -24,7 +24,7 @@ from typing import IO, TYPE_CHECKING, Any, Callable
 
 from ._errors import RemoteError, RemoteTraceback
 from ._remote import HEADER, MODULES, RESULTS
-from ._results import Json, Result
+from ._results import Json, TaskOutcome
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -75,14 +75,14 @@ def main_source(pickles: Sequence[bytes]) -> bytes | None:
     sys.modules.setdefault("__mp_main__", sys.modules["__main__"])
     names: set[str] = set()
     for data in wanting:
-        reader = _Names(io.BytesIO(data))
+        reader = _MainNameCollector(io.BytesIO(data))
         reader.load()
         names |= reader.names
     with tokenize.open(path) as file:
         return definitions(file.read(), names).encode()
 
 
-class _Names(pickle.Unpickler):
+class _MainNameCollector(pickle.Unpickler):
     """Collects what a pickle takes from the running script."""
 
     def __init__(self, file: IO[bytes]) -> None:
@@ -168,7 +168,7 @@ def payload(client: Client, python: str, data: bytes, modules: str) -> Json:
     return fields
 
 
-def reports(client: Client, result: Result) -> Iterator[tuple[Any, ...]]:
+def reports(client: Client, result: TaskOutcome) -> Iterator[tuple[Any, ...]]:
     """Yields the reports of a process: ``("value" | "error", number, seconds, data)`` or ``("unfit", kind, what)``."""
     if not result.stdout.startswith(HEADER):
         return
