@@ -21,11 +21,11 @@ mod serve;
 mod state;
 mod token;
 
+pub use crate::config::paths::TOKEN_FILE;
 pub use crate::node::api::NodeApi;
 pub use door::Door;
 pub use problem::{Code, Problem};
 pub use routes::{door_http, door_socket};
-pub(crate) use serve::TIME_HEADER;
 pub use serve::{Certificate, HttpServer, SocketServer, serve_http, serve_https, serve_socket};
 pub use state::App;
-pub use token::{TOKEN_FILE, Token, TokenError};
+pub use token::{Token, TokenError};

@@ -5,12 +5,11 @@ mod advice;
 mod args;
 mod bulk;
 mod command;
-mod daemon;
-mod engine;
 mod error;
 mod files;
 mod input;
 mod interrupt;
+pub(crate) mod launcher;
 mod logs;
 mod manual;
 mod name_lists;
@@ -26,22 +25,24 @@ mod stored;
 mod system;
 mod watch;
 
-pub use engine::EngineError;
+pub use crate::daemon::main;
 pub use error::{CliError, Exit};
+pub use launcher::EngineError;
 
 use clap::error::ErrorKind;
 use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
+use launcher::NodeLauncher;
 use std::io::Write;
 use std::process::ExitCode;
 
-/// Runs the program with the process's arguments.
+/// Runs the command line with the process's arguments.
 #[must_use]
-pub fn main() -> ExitCode {
+pub(crate) fn run_with(launcher: &'static dyn NodeLauncher) -> ExitCode {
     #[cfg(unix)]
     crate::running::sandbox::survive_refusals();
     let done = match manual::asked_for(std::env::args_os().skip(1)) {
         Some(page) => manual::print(page),
-        None => parse().and_then(command::dispatch),
+        None => parse().and_then(|cli| command::dispatch(cli, launcher)),
     };
     match done {
         Ok(code) => ExitCode::from(code),

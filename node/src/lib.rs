@@ -5,6 +5,7 @@ mod base;
 pub mod cli;
 pub mod client;
 pub mod config;
+mod daemon;
 mod data;
 mod device;
 #[cfg(test)]

@@ -9,7 +9,6 @@ mod boot;
 pub(crate) mod checkup;
 #[cfg(unix)]
 mod command;
-mod config;
 pub mod driver;
 mod error;
 mod hooks;
@@ -20,12 +19,10 @@ mod streams;
 mod types;
 
 use crate::base::boxed;
+pub use crate::config::{Hooks, INTERNET_PROBE_DEFAULT, NodeConfig, OwnerSays};
 use checkup::Checkup;
-pub use config::{INTERNET_PROBE_DEFAULT, NodeConfig, OwnerSays};
-pub(crate) use config::{KEEP_TASKS_DEFAULT, RETENTION_DEFAULT, ROLE_DEFAULT, tasks_default};
 use driver::ports::Ports;
 pub use error::NodeError;
-pub use hooks::Hooks;
 use invitations::Invitations;
 use membership::Registrar;
 

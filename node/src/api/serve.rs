@@ -9,6 +9,5 @@ mod socket;
 
 pub use certificate::Certificate;
 pub(super) use connection::Near;
-pub(crate) use connection::TIME_HEADER;
 pub use http::{HttpServer, serve_http, serve_https};
 pub use socket::{SocketServer, serve_socket};

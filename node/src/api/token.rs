@@ -1,13 +1,11 @@
 //! The secret token for the TCP port: 256 random bits in a file that only the node's owner can read.
 
+use crate::config::paths::TOKEN_FILE;
 use crate::device::identity::write_private;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// The token's file in the data directory.
-pub const TOKEN_FILE: &str = "http-token";
 
 /// Longest token file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 256;

@@ -47,15 +47,16 @@ mod wait;
 
 use super::args::{Cli, Verb};
 use super::error::CliError;
+use super::launcher::{NodeLauncher, no_runtime};
 use super::name_lists;
-use super::session::{Place, no_runtime};
+use super::session::Place;
 use crate::config::Layer;
 use futures_util::FutureExt;
 use std::future::Future;
 use std::pin::Pin;
 
 /// Runs the verb and returns the exit code.
-pub(super) fn dispatch(cli: Cli) -> Result<u8, CliError> {
+pub(super) fn dispatch(cli: Cli, launcher: &'static dyn NodeLauncher) -> Result<u8, CliError> {
     let Cli { global, run, mut verb } = cli;
     if run != Layer::default() && !matches!(verb, None | Some(Verb::Run(_))) {
         return Err(CliError::usage(
@@ -63,7 +64,7 @@ pub(super) fn dispatch(cli: Cli) -> Result<u8, CliError> {
             "put options after the command; `rc-node COMMAND --help` lists them",
         ));
     }
-    let place = Place::of(&global);
+    let place = Place::of(&global, launcher);
     let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
     if let (Ok(place), false) = (&place, lists.is_empty()) {
         block(name_lists::rejoin(place, lists).map(|()| Ok(0)))?;

@@ -2,8 +2,8 @@
 //! one in this process.
 
 use super::args::Global;
-use super::daemon::{Daemon, IN_USE};
 use super::error::{CliError, Exit};
+use super::launcher::{EngineError, LaunchError, NodeLauncher, no_runtime};
 use super::system;
 use crate::base::text::without_number;
 use crate::client::{Client, ClientError};
@@ -27,6 +27,8 @@ pub(super) struct Place {
     config: Option<PathBuf>,
     /// Whether `--data-dir` named the directory, so that the next command needs it, too.
     by_flag: bool,
+    /// Starts the node of this directory in this process.
+    pub(super) launcher: &'static dyn NodeLauncher,
 }
 
 fn env(name: &'static str) -> Option<OsString> {
@@ -35,7 +37,7 @@ fn env(name: &'static str) -> Option<OsString> {
 
 impl Place {
     /// Determines them from flags and environment.
-    pub(super) fn of(global: &Global) -> Result<Self, CliError> {
+    pub(super) fn of(global: &Global, launcher: &'static dyn NodeLauncher) -> Result<Self, CliError> {
         let given = |name| env(name).filter(|v| !v.is_empty()).map(PathBuf::from);
         let data_dir = global
             .data_dir
@@ -50,7 +52,7 @@ impl Place {
             CliError::new(Exit::Failed, "cannot place the node's socket", without_number(&error), hint)
         })?;
         let config = global.config.clone().or_else(|| given("RC_NODE_CONFIG"));
-        Ok(Self { data_dir, socket, config, by_flag: global.data_dir.is_some() })
+        Ok(Self { data_dir, socket, config, by_flag: global.data_dir.is_some(), launcher })
     }
 
     /// The command that starts the node of this directory.
@@ -143,16 +145,17 @@ impl Session {
                 Err(ClientError::NoDaemon { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
-            match Embedded::start(place, needs_command, policy_on).await {
+            let settings = embedded_settings(place, needs_command, policy_on)?;
+            match Embedded::start(place, settings).await? {
                 Ok(embedded) => {
                     HAS_NODE.store(true, Ordering::Relaxed);
                     return Ok(Self { client, embedded: Some(embedded) });
                 }
                 // Another process holds the directory: soon its socket will answer or the directory will be free.
-                Err(error) if attempt < RETRIES && error.what.starts_with(IN_USE) => {
+                Err(LaunchError::Engine(EngineError::InUse(_))) if attempt < RETRIES => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
-                Err(error) => return Err(error),
+                Err(error) => return Err(error.explain(&place.data_dir)),
             }
         }
         Ok(Self { client, embedded: None })
@@ -174,18 +177,23 @@ impl Session {
     }
 }
 
+/// The settings of a temporary node.
+fn embedded_settings(place: &Place, needs_command: bool, policy_on: bool) -> Result<Settings, CliError> {
+    let mut settings = place.settings(Layer::default())?;
+    settings.http = Http::Off;
+    settings.policy_on = policy_on;
+    // The user may run commands on their own device. Other members may not, so the permission ends when one appears.
+    if needs_command {
+        settings.allow_alone.insert("command".to_owned());
+    }
+    Ok(settings)
+}
+
 impl Embedded {
-    /// Starts a node on a thread of its own, because the verb's runtime has only one.
-    async fn start(place: &Place, needs_command: bool, policy_on: bool) -> Result<Self, CliError> {
-        let mut settings = place.settings(Layer::default())?;
-        settings.http = Http::Off;
-        settings.policy_on = policy_on;
-        // The user may run commands on their own device. Other members may not, so the permission ends when one
-        // appears.
-        if needs_command {
-            settings.allow_alone.insert("command".to_owned());
-        }
-        let socket = place.socket.clone();
+    /// Starts a node on a thread of its own, because the verb's runtime has only one. The outer error is a failure of
+    /// that thread.
+    async fn start(place: &Place, settings: Settings) -> Result<Result<Self, LaunchError>, CliError> {
+        let (launcher, socket) = (place.launcher, place.socket.clone());
         let (started, start) = oneshot::channel();
         let (stop, stopped) = oneshot::channel::<()>();
         let thread = std::thread::Builder::new()
@@ -195,19 +203,19 @@ impl Embedded {
                 let runtime = match runtime {
                     Ok(runtime) => runtime,
                     Err(error) => {
-                        let _ = started.send(Err(no_runtime(&error)));
+                        let _ = started.send(Err(LaunchError::Threads(error)));
                         return;
                     }
                 };
                 runtime.block_on(async {
-                    match Daemon::start(&settings, socket).await {
-                        Ok(mut daemon) => {
+                    match launcher.start(&settings, &socket).await {
+                        Ok(mut node) => {
                             let _ = started.send(Ok(()));
                             tokio::select! {
                                 _ = stopped => {}
-                                _ = daemon.stopped.changed() => {}
+                                () = node.stop_requested() => {}
                             }
-                            daemon.stop().await;
+                            node.stop().await;
                         }
                         Err(error) => {
                             let _ = started.send(Err(error));
@@ -217,20 +225,10 @@ impl Embedded {
                 runtime.shutdown_timeout(Duration::from_secs(2));
             })
             .map_err(|error| no_runtime(&error))?;
-        match start.await {
-            Ok(Ok(())) => Ok(Self { stop, thread }),
-            Ok(Err(error)) => Err(error),
-            Err(_) => Err(CliError::new(
-                Exit::Failed,
-                "the node did not start",
-                "its thread ended unexpectedly",
-                "run `rc-node` to see its log",
-            )),
-        }
+        let started = start.await.map_err(|_| {
+            let hint = "run `rc-node` to see its log";
+            CliError::new(Exit::Failed, "the node did not start", "its thread ended unexpectedly", hint)
+        })?;
+        Ok(started.map(|()| Self { stop, thread }))
     }
-}
-
-pub(super) fn no_runtime(error: &std::io::Error) -> CliError {
-    let hint = "check the limits on processes and open files: ulimit -a";
-    CliError::new(Exit::Failed, "cannot start threads", without_number(error), hint)
 }

@@ -1,9 +1,10 @@
 //! A connection to the node, opened when needed and kept open.
 
+use crate::api::Problem;
 use crate::api::endpoint::Call;
-use crate::api::{Problem, TIME_HEADER};
 use crate::base::boxed::{self, Duplex};
 use crate::base::{clock, local};
+use crate::model::headers::TIME_HEADER;
 use crate::observe::trace::Traceparent;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};

@@ -5,6 +5,9 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The file in the data directory with the token for the HTTP port.
+pub const TOKEN_FILE: &str = "http-token";
+
 /// Characters of a hash that name the socket of a data directory.
 const HASH_CHARS: usize = 24;
 

@@ -2,6 +2,10 @@
 
 use super::http::{Http, PageReach};
 use super::layer::{HandlerLayer, Layer};
+use super::node::{
+    INTERNET_PROBE_DEFAULT, KEEP_TASKS_DEFAULT, OwnerSays, RETENTION_DEFAULT, ROLE_DEFAULT, tasks_default,
+};
+use super::telemetry::{BadCollector, Collector, LogFormat};
 use crate::base::names::composed;
 use crate::base::near::instead;
 use crate::base::switch::is_off;
@@ -9,11 +13,6 @@ use crate::base::units::{self, UnitError, parse_duration, parse_size};
 use crate::data::blobs::StoreLimits;
 use crate::device::name::{read_name, saved_name};
 use crate::device::policy::{Key, Limits, Rules};
-use crate::node::{
-    INTERNET_PROBE_DEFAULT, KEEP_TASKS_DEFAULT, OwnerSays, RETENTION_DEFAULT, ROLE_DEFAULT, tasks_default,
-};
-use crate::observe::telemetry::LogFormat;
-use crate::observe::telemetry::otlp::{BadCollector, Collector};
 use rc_scheduler::{QUEUE_MAX, Role};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,8 +1,8 @@
 //! Prepares the task type `command`: the sandbox for programs, a directory for their files, and the permissions that
 //! the owner grants.
 
-use super::config::NodeConfig;
 use super::error::NodeError;
+use crate::config::NodeConfig;
 use crate::running::handlers::ask::FILESYSTEM;
 use crate::running::handlers::command::{Command, CommandGrants, is_closed, sweep_work_root};
 use crate::running::handlers::script::Script;

@@ -2,8 +2,8 @@
 //! go with them.
 
 use super::allowed::PERMISSIONS;
-use super::config::NodeConfig;
 use super::error::NodeError;
+use crate::config::NodeConfig;
 use crate::device::name::DeviceName;
 use crate::node::driver::{Hosts, Latest, PublishedCapacity};
 use crate::running::handlers::echo::Echo;

@@ -5,6 +5,8 @@ mod json;
 pub mod otlp;
 mod target;
 
+pub use crate::config::LogFormat;
+
 use std::io::IsTerminal;
 use std::sync::OnceLock;
 use tracing_subscriber::EnvFilter;
@@ -52,13 +54,4 @@ pub fn init(format: LogFormat) {
     };
     // A program that embeds the node may have set up its own subscriber.
     drop(started);
-}
-
-/// Log formats.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogFormat {
-    /// Short lines for people.
-    Text,
-    /// One JSON object per line.
-    Json,
 }

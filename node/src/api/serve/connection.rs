@@ -4,6 +4,7 @@ use super::slots::{Slot, Slots};
 use crate::api::door::Door;
 use crate::base::boxed::Duplex;
 use crate::base::clock;
+use crate::model::headers::TIME_HEADER;
 use crate::node::api::NodeApi;
 use axum::body::Body;
 use hyper::Request;
@@ -20,8 +21,6 @@ use tokio::sync::watch;
 const HEAD_TIME_MAX: Duration = Duration::from_secs(30);
 const HEADERS_MAX: usize = 64;
 const HEAD_BYTES_MAX: usize = 64 * 1024;
-/// The time in milliseconds since 1970, if the system's clock is wrong.
-pub(crate) const TIME_HEADER: &str = "rc-time-ms";
 /// Pause after a failed accept, e.g. without free file descriptors, so that the listener does not spin.
 pub(super) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

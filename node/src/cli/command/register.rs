@@ -53,15 +53,12 @@ pub(super) async fn register(
         let hint = "compile the module first, e.g. cargo build --target wasm32-wasip1, or wat2wasm FILE";
         return Err(CliError::usage(format!("{} is not a WebAssembly module", file.display()), hint));
     }
-    #[cfg(all(unix, feature = "wasm"))]
-    {
-        let whole = std::io::Read::chain(&begin[..], module);
-        crate::running::handlers::wasm::check_module(whole, function.as_deref(), params.len()).map_err(|why| {
-            let hint =
-                "name a function of the module with --function, and a field for each of its parameters with --params";
-            CliError::new(Exit::Usage, format!("{} cannot be registered like this", file.display()), why, hint)
-        })?;
-    }
+    let mut whole = std::io::Read::chain(&begin[..], module);
+    place.launcher.check_module(&mut whole, function.as_deref(), params.len()).map_err(|why| {
+        let hint =
+            "name a function of the module with --function, and a field for each of its parameters with --params";
+        CliError::new(Exit::Usage, format!("{} cannot be registered like this", file.display()), why, hint)
+    })?;
     let module = blob::put(place, file).await?.blob.to_string();
     let older = names(&mut session, MODULE_KEPT_AS).await?;
     let task = serde_json::json!({

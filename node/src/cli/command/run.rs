@@ -1,17 +1,15 @@
 //! `run`: runs a node until it is stopped.
 
-use crate::cli::daemon::Daemon;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::interrupt::Interrupt;
+use crate::cli::launcher::{RunningNode, no_runtime};
 use crate::cli::output::{Format, Output, address as shown};
-use crate::cli::session::{Place, Session, no_runtime};
-use crate::config::{Layer, Settings, unknown_variables};
-use crate::observe::telemetry;
-use crate::observe::telemetry::LogFormat;
+use crate::cli::session::{Place, Session};
+use crate::config::{Layer, LogFormat, Settings, paths, unknown_variables};
 
 pub(super) fn run(place: &Place, flags: Layer) -> Result<u8, CliError> {
     let settings = place.settings(flags)?;
-    telemetry::init(settings.log_format);
+    place.launcher.start_logging(settings.log_format);
     for unknown in unknown_variables(std::env::vars_os().map(|(name, _)| name)) {
         tracing::warn!("{unknown}");
     }
@@ -58,24 +56,25 @@ async fn serve(place: &Place, settings: &Settings) -> Result<u8, CliError> {
     }
     // Handle signals before anything starts, so that none can interrupt the start half-way.
     let mut interrupt = Interrupt::arm()?;
-    let mut daemon = Daemon::start(settings, place.socket.clone()).await?;
+    let started = place.launcher.start(settings, &place.socket).await;
+    let mut daemon = started.map_err(|error| error.explain(&place.data_dir))?;
     #[cfg(target_os = "linux")]
     crate::running::sandbox::keep_pages_small();
     match settings.log_format {
         LogFormat::Text => {
-            if let Err(error) = greet(&daemon, settings).await {
+            if let Err(error) = greet(&*daemon, settings).await {
                 // A full disk behind the log, or a closed pipe, must not keep the node from running.
                 error.print();
             }
         }
-        LogFormat::Json => log_start(&daemon).await,
+        LogFormat::Json => log_start(&*daemon).await,
     }
-    for notice in std::mem::take(&mut daemon.notices) {
+    for notice in daemon.notices() {
         tracing::warn!("{notice}");
     }
     tokio::select! {
         () = interrupt.hit() => {}
-        _ = daemon.stopped.changed() => {}
+        () = daemon.stop_requested() => {}
     }
     tracing::info!("stopping: notifying the other devices, then closing the storage");
     tokio::select! {
@@ -93,36 +92,35 @@ fn prints_to_journal() -> bool {
     false
 }
 
-async fn log_start(daemon: &Daemon) {
-    if let Ok(status) = daemon.handle.status().await {
+async fn log_start(daemon: &dyn RunningNode) {
+    if let Some(status) = daemon.status().await {
         let listening = status.listening.join(" ");
-        let http = daemon.http.as_ref().map(|http| http.address().to_string());
+        let http = daemon.http_address().map(|address| address.to_string());
         tracing::info!(name = status.name, listening, http, "the node is running");
     }
 }
 
-async fn greet(daemon: &Daemon, settings: &Settings) -> Result<(), CliError> {
+async fn greet(daemon: &dyn RunningNode, settings: &Settings) -> Result<(), CliError> {
     let mut text = String::new();
-    if let Ok(status) = daemon.handle.status().await {
+    if let Some(status) = daemon.status().await {
         text.push_str(&format!("rc-node {}: {} ({})\n", env!("CARGO_PKG_VERSION"), status.name, status.id));
         for address in &status.listening {
             text.push_str(&format!("  listening  {}\n", shown(address)));
         }
     }
-    if let Some(http) = &daemon.http {
-        let token = settings.data_dir.join(crate::api::TOKEN_FILE);
-        let url = format!("http://{}", http.address());
-        text.push_str(&format!("  http       {url} (token in {})\n", token.display()));
+    if let Some(address) = daemon.http_address() {
+        let token = settings.data_dir.join(paths::TOKEN_FILE);
+        text.push_str(&format!("  http       http://{address} (token in {})\n", token.display()));
     }
     text.push_str(&format!("  data       {}\n", settings.data_dir.display()));
-    if daemon.handle.registrar().is_certified() {
+    if daemon.is_certified() {
         text.push_str(
             "to add a device, run `rc-node invite` on a device whose CLUSTER ROLE in `rc-node peers` is member\n",
         );
     } else if prints_to_journal() {
         // Other users may read the journal.
         text.push_str("to add a device, run `rc-node invite`\n");
-    } else if let Ok(ticket) = daemon.handle.invite().await {
+    } else if let Some(ticket) = daemon.ticket().await {
         text.push_str(&format!("to add a device, run this on it (the ticket is a secret):\n  rc-node join {ticket}\n"));
     }
     text.push_str("Ctrl-C stops the node\n");

@@ -8,6 +8,7 @@
 mod send;
 mod spans;
 
-pub use send::{BadCollector, Collector, Exporter};
+pub use crate::config::telemetry::{BadCollector, Collector};
+pub use send::Exporter;
 pub use spans::Span;
 pub(crate) use spans::{of_submit, of_task};

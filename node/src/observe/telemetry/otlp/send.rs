@@ -6,17 +6,16 @@ mod plain;
 use super::spans::Span;
 use crate::base::boxed;
 use crate::base::outgoing::{Answer, jittered};
+use crate::config::telemetry::Collector;
 #[cfg(feature = "http")]
 use crate::running::handlers::http::Poster;
 use bytes::Bytes;
-use hyper::Uri;
 #[cfg(not(feature = "http"))]
 use plain::Poster;
 use rc_scheduler::DeviceId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::fmt::Display;
-use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -35,68 +34,15 @@ const TIME_MAX: Duration = Duration::from_secs(10);
 const PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(4), Duration::ZERO];
 /// Longest answer in bytes.
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
-/// The port of a collector on the local network. One behind `https` has the port of that scheme.
-const PORT_DEFAULT: u16 = 4318;
-const PORT_DEFAULT_TLS: u16 = 443;
-const PATH_DEFAULT: &str = "/v1/traces";
 
-/// The address of a collector.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Collector {
-    /// Whether to use TLS.
-    secure: bool,
-    host: String,
-    port: u16,
-    path: String,
+#[cfg(feature = "http")]
+fn poster(Collector { secure, host, port, path, .. }: &Collector) -> Result<Poster, String> {
+    Poster::new(&format!("{}://{host}:{port}{path}", if *secure { "https" } else { "http" }))
 }
 
-/// An unusable collector address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum BadCollector {
-    /// The text is not an HTTP URL, or contains a user name.
-    #[error(
-        "write http://HOST[:PORT][/PATH], or https://; for other protocols, run a collector on this device or network"
-    )]
-    Text,
-    /// The URL requires TLS, but this program was built without it.
-    #[error(
-        "this program was built without TLS; write http://HOST[:PORT][/PATH], of a collector on this device or network"
-    )]
-    Tls,
-}
-
-impl FromStr for Collector {
-    type Err = BadCollector;
-
-    fn from_str(text: &str) -> Result<Self, BadCollector> {
-        let uri: Uri = text.parse().map_err(|_| BadCollector::Text)?;
-        let plain = uri.authority().is_some_and(|authority| !authority.as_str().contains('@'));
-        let host = uri.host().filter(|host| !host.is_empty()).ok_or(BadCollector::Text)?;
-        let secure = uri.scheme_str() == Some("https");
-        if !(secure || uri.scheme_str() == Some("http")) || !plain {
-            return Err(BadCollector::Text);
-        }
-        if secure && !cfg!(feature = "http") {
-            return Err(BadCollector::Tls);
-        }
-        let path = uri.path_and_query().map_or("/", |path| path.as_str());
-        let path = if path == "/" { PATH_DEFAULT } else { path }.to_owned();
-        let port_default = if secure { PORT_DEFAULT_TLS } else { PORT_DEFAULT };
-        Ok(Self { secure, host: host.to_owned(), port: uri.port_u16().unwrap_or(port_default), path })
-    }
-}
-
-impl Collector {
-    #[cfg(feature = "http")]
-    fn poster(&self) -> Result<Poster, String> {
-        let Self { secure, host, port, path } = self;
-        Poster::new(&format!("{}://{host}:{port}{path}", if *secure { "https" } else { "http" }))
-    }
-
-    #[cfg(not(feature = "http"))]
-    fn poster(&self) -> Result<Poster, String> {
-        Ok(Poster(self.clone()))
-    }
+#[cfg(not(feature = "http"))]
+fn poster(collector: &Collector) -> Result<Poster, String> {
+    Ok(Poster(collector.clone()))
 }
 
 /// Queues spans for export; cheap to clone.
@@ -113,7 +59,7 @@ impl Exporter {
     pub fn start(collector: Collector, device: DeviceId, name: impl Display + Send + Sync + 'static) -> Self {
         let (queue, queued) = mpsc::channel(QUEUE_MAX);
         let dropped = Arc::<AtomicU64>::default();
-        match collector.poster() {
+        match poster(&collector) {
             Ok(poster) => drop(boxed::spawn(send(poster, collector, device, name, queued, Arc::clone(&dropped)))),
             // Without the other end of the queue, all spans count as dropped.
             Err(why) => tracing::warn!(why, host = collector.host, "cannot use the collector; dropping all spans"),

@@ -2,27 +2,12 @@
 
 use super::*;
 
-#[test]
-fn a_collector_is_named_by_a_plain_url() {
-    let of = |text: &str| text.parse::<Collector>().map(|to| (to.secure, to.host, to.port, to.path));
-    let named = |host: &str, port, path: &str| Ok((false, host.to_owned(), port, path.to_owned()));
-    assert_eq!(of("http://collector"), named("collector", 4318, "/v1/traces"));
-    assert_eq!(of("http://[::1]:9/"), named("[::1]", 9, "/v1/traces"));
-    assert_eq!(of("http://c:80/otlp/v1/traces?k=v"), named("c", 80, "/otlp/v1/traces?k=v"));
-    let secure = (true, "collector".to_owned(), 443, "/v1/traces".to_owned());
-    let expected = if cfg!(feature = "http") { Ok(secure) } else { Err(BadCollector::Tls) };
-    assert_eq!(of("https://collector"), expected);
-    for bad in ["", "collector:4318", "http://", "http://user:secret@collector", "grpc://c"] {
-        assert_eq!(of(bad), Err(BadCollector::Text), "{bad}");
-    }
-}
-
 #[tokio::test]
 async fn an_answer_counts_even_if_the_server_then_closes_the_connection() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let to: Collector = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
-    let poster = to.poster().unwrap();
+    let poster = poster(&to).unwrap();
     let answers = [
         ("HTTP/1.0 200 OK\r\n\r\n{}", true),
         ("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}", true),
@@ -75,7 +60,7 @@ async fn spans_are_sent_over_tls_only_to_a_trusted_collector() {
     });
     let to: Collector = format!("https://localhost:{port}").parse().unwrap();
     let body = Bytes::from_static(b"spans of a task");
-    let mut poster = to.poster().unwrap();
+    let mut poster = poster(&to).unwrap();
     let error = poster.ask(body.clone(), 0).await.unwrap_err();
     assert!(error.contains("TLS"), "the certificate is not trusted: {error}");
     let mut roots = rustls::RootCertStore::empty();
@@ -143,13 +128,13 @@ async fn a_throttled_batch_waits_as_long_as_the_collector_says() {
     let body = Bytes::from_static(b"spans");
     let (to, serving) =
         collector(&["HTTP/1.0 429 Slow down\r\nRetry-After: 2\r\n\r\n", "HTTP/1.0 200 OK\r\n\r\n{}"]).await;
-    let (fate, pause) = deliver(&to.poster().unwrap(), &body).await;
+    let (fate, pause) = deliver(&poster(&to).unwrap(), &body).await;
     assert_eq!((fate, pause), (Fate::Accepted { rejected: 0, message: String::new() }, Duration::ZERO));
     let times = serving.await.unwrap();
     assert!(times[1] - times[0] >= Duration::from_secs(2), "{times:?}");
 
     let (to, serving) = collector(&["HTTP/1.0 400 Bad Request\r\n\r\n"]).await;
-    let (fate, _) = deliver(&to.poster().unwrap(), &body).await;
+    let (fate, _) = deliver(&poster(&to).unwrap(), &body).await;
     assert_eq!(fate, Fate::Refused { why: "HTTP status 400".to_owned() });
     assert_eq!(serving.await.unwrap().len(), 1, "asked once");
 }

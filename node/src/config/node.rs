@@ -1,9 +1,9 @@
 //! The configuration of a node. Does not know where the values come from (flags, files).
 
 use super::hooks::Hooks;
+use super::telemetry::Collector;
 use crate::data::blobs::StoreLimits;
 use crate::device::policy::Limits;
-use crate::observe::telemetry::otlp::Collector;
 use crate::running::handlers::{TaskHandler, offered};
 use rc_p2p::Multiaddr;
 use rc_scheduler::Role;
@@ -21,18 +21,18 @@ pub const INTERNET_PROBE_DEFAULT: [SocketAddr; 3] = [
 ];
 
 /// How long ended tasks are kept, and how many of them.
-pub(crate) const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3_600);
-pub(crate) const KEEP_TASKS_DEFAULT: u32 = 100_000;
+pub(super) const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3_600);
+pub(super) const KEEP_TASKS_DEFAULT: u32 = 100_000;
 
 /// The role of a device whose owner names none.
-pub(crate) const ROLE_DEFAULT: Role = if cfg!(target_os = "android") { Role::Mobile } else { Role::Worker };
+pub(super) const ROLE_DEFAULT: Role = if cfg!(target_os = "android") { Role::Mobile } else { Role::Worker };
 
 /// The number of tasks at once that a device with this role runs.
-pub(crate) fn tasks_default(role: Role) -> u32 {
+pub(super) fn tasks_default(role: Role) -> u32 {
     if role == Role::Mobile { 2 } else { 5 }
 }
 
-/// Everything [`Node::start`](super::Node::start) needs.
+/// Everything `Node::start` needs.
 #[derive(Clone)]
 pub struct NodeConfig {
     /// Directory of identity, cluster secret and log. Created for this user only, if it does not exist.
@@ -93,13 +93,13 @@ pub struct NodeConfig {
     pub alert_webhook: Option<String>,
     /// Further task types; they need not be in `allow`.
     pub handlers: Vec<Arc<dyn TaskHandler>>,
-    /// Further task types, each implemented by a program with arguments, see [`script`](crate::running::handlers::script).
+    /// Further task types, each implemented by a program with arguments, see `rc_node::handlers::script`.
     pub scripts: BTreeMap<String, Vec<String>>,
     /// Notified of events of tasks. A node with hooks runs until it is stopped; dropping it is not enough.
     pub hooks: Option<Arc<dyn Hooks>>,
     /// Receives the trace spans of tasks accepted here. Default: none.
     pub otlp: Option<Collector>,
-    /// The program to start for worker processes and commands; it must call [`crate::worker_main`]. Default: this
+    /// The program to start for worker processes and commands; it must call `rc_node::worker_main`. Default: this
     /// program.
     pub worker_program: Option<PathBuf>,
 }
