@@ -1,6 +1,15 @@
-//! Total and available bytes of the file system that contains a path.
+//! Total and available bytes of the file system that contains a path, and how many of them a node leaves free.
 
 use std::path::Path;
+
+/// Free space that large data leaves for the task log.
+pub(crate) const BLOB_SPARE_BYTES: u64 = 256 << 20;
+/// Free space that must remain on the file system of a command's work directory, whichever program filled it.
+pub(crate) const COMMAND_SPARE_BYTES: u64 = 64 << 20;
+/// A command whose files take more than this must leave [`LARGE_COMMAND_SPARE_BYTES`].
+pub(crate) const COMMAND_LARGE_BYTES: u64 = 1_000_000_000;
+/// Free space that a command with large files leaves to the device's other users.
+pub(crate) const LARGE_COMMAND_SPARE_BYTES: u64 = 1 << 30;
 
 #[cfg(unix)]
 pub(crate) fn file_system_space(path: &Path) -> Option<(u64, u64)> {

@@ -224,7 +224,6 @@ pub fn show_size(bytes: u64) -> String {
 }
 
 /// Formats a limit as it was probably typed, with the largest unit that gives a whole number: `512 MiB`, `1 MB`.
-#[cfg(any(unix, test))]
 pub(crate) fn show_limit(bytes: u64) -> String {
     const UNITS: [(&str, u64); 6] =
         [("GiB", 1 << 30), ("GB", 1_000_000_000), ("MiB", 1 << 20), ("MB", 1_000_000), ("KiB", 1 << 10), ("kB", 1_000)];

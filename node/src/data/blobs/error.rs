@@ -23,7 +23,7 @@ pub enum BlobError {
     /// The disk has too little free space.
     #[error(
         "the disk is nearly full: {} are free, {} are needed, and {} must stay free for the task log",
-        show_size(*.free), show_size(*.asked), show_size(super::store::SPARE_BYTES)
+        show_size(*.free), show_size(*.asked), show_size(crate::base::disk_space::BLOB_SPARE_BYTES)
     )]
     NoSpace {
         /// Bytes free.

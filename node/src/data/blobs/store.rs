@@ -16,6 +16,7 @@ pub(super) use writer::BlobWriter;
 use super::error::BlobError;
 use super::refs::Refs;
 use super::tree;
+use crate::base::disk_space::BLOB_SPARE_BYTES;
 use rc_scheduler::{BlobHash, BlobRef, TaskId};
 use room::Worth;
 use std::collections::BTreeMap;
@@ -26,8 +27,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Space that stays free on the disk for tasks and their results.
-pub(super) const SPARE_BYTES: u64 = 256 << 20;
 /// Least size counted for a blob, because even a short file uses disk space.
 const BLOB_BYTES_MIN: u64 = 4096;
 /// How long a blob stays after its last record was removed: that removal must reach the disk first.
@@ -247,7 +246,7 @@ impl Store {
     fn reserve(self: &Arc<Self>, bytes: u64) -> Result<Reserved, BlobError> {
         let free = free_bytes(&self.dir)?;
         let asked = weight(bytes);
-        if asked.saturating_add(SPARE_BYTES) > free {
+        if asked.saturating_add(BLOB_SPARE_BYTES) > free {
             return Err(BlobError::NoSpace { free, asked: bytes });
         }
         let (used, limit) = (self.index().used, self.limits.bytes_max);

@@ -1,15 +1,13 @@
 //! Checks that need no node: the disk, and what an installed node will need.
 
 use super::finding::Finding;
-use crate::base::disk_space::file_system_space;
+use crate::base::disk_space::{BLOB_SPARE_BYTES, COMMAND_SPARE_BYTES, file_system_space};
 use crate::base::text::without_number;
 use crate::base::units::show_size;
 use crate::device::identity::write_private;
 use std::io;
 use std::path::Path;
 
-/// The node keeps this much free, so that tasks cannot write files when there is less.
-const FREE_BYTES_MIN: u64 = 1 << 30;
 /// Replaced and removed again at each check.
 const TRIAL_FILE: &str = "doctor";
 
@@ -46,12 +44,10 @@ pub(super) fn disk(data_dir: &Path, written: io::Result<()>, free: Option<u64>) 
         };
         return Some(Finding::problem("disk", cause, advice));
     }
-    let free = free.filter(|free| *free < FREE_BYTES_MIN)?;
+    // The files of a command arrive and leave as blobs.
+    let needed = BLOB_SPARE_BYTES.max(COMMAND_SPARE_BYTES);
+    let free = free.filter(|free| *free < needed)?;
     let cause =
         format!("the disk with {dir} has only {} free, which leaves no room for the files of tasks", show_size(free));
-    Some(Finding::problem(
-        "disk",
-        cause,
-        format!("free some space: tasks need more than {}", show_size(FREE_BYTES_MIN)),
-    ))
+    Some(Finding::problem("disk", cause, format!("free some space: tasks need more than {}", show_size(needed))))
 }

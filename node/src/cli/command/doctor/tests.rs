@@ -246,6 +246,8 @@ fn a_disk_that_refuses_writes_or_is_full_is_found() {
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "nothing is left behind");
     let found = |written, free| here::disk(Path::new("/data"), written, free);
     assert_eq!(found(Ok(()), Some(1 << 40)), None);
+    assert_eq!(found(Ok(()), Some(300 << 20)), None, "small commands and their files still fit");
+    assert!(found(Ok(()), Some(200 << 20)).unwrap().advice.ends_with("more than 256.0 MiB"));
     for (kind, part) in [
         (io::ErrorKind::StorageFull, "free some space"),
         (io::ErrorKind::PermissionDenied, "right to write"),

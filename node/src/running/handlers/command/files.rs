@@ -13,8 +13,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::super::{ErrorClass, TaskContext, TaskError};
 use super::payload::{CommandPayload, InputFile, path_below};
-use super::watch::{DISK_LIMIT, FREE_BYTES_MIN};
+use super::watch::DISK_LIMIT;
 use crate::base::archive::{self, Entry};
+use crate::base::disk_space::COMMAND_SPARE_BYTES;
 use crate::base::file_details::{MODE_BITS, from_nanoseconds, to_nanoseconds};
 use crate::base::units::show_size;
 use crate::running::sandbox::TaskUser;
@@ -143,7 +144,7 @@ impl Inputs {
             return Err(TaskError::new(ErrorClass::ResourceExhausted, message));
         }
         let room = rustix::fs::statvfs(&self.work).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-        if bytes.saturating_add(FREE_BYTES_MIN) > room {
+        if bytes.saturating_add(COMMAND_SPARE_BYTES) > room {
             return Err(not_copied(io::ErrorKind::StorageFull.into()));
         }
         Ok(())

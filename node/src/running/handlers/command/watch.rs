@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
 use crate::base::units::show_limit;
 use crate::running::sandbox::{MemoryKills, TreeUsage};
 
@@ -15,12 +16,6 @@ const INTERVAL: Duration = Duration::from_millis(200);
 const SHARE: u32 = 20;
 /// Most files and directories of one program. Too many are as harmful as too many bytes.
 const FILES_MAX: u64 = 100_000;
-/// Free space that must remain on the file system of the work directory, whichever program filled it.
-pub(super) const FREE_BYTES_MIN: u64 = 64 << 20;
-/// Space that a program may fill to the last [`FREE_BYTES_MIN`]. One that takes more must leave [`RESERVE_BYTES`].
-const MODEST_BYTES: u64 = 1_000_000_000;
-/// Free space that large programs leave to the device's other users.
-const RESERVE_BYTES: u64 = 1 << 30;
 /// Explains a limit on disk space.
 pub(super) const DISK_LIMIT: &str = "is the most that the device's owner allows (--max-task-disk)";
 
@@ -111,7 +106,7 @@ fn excess_on_disk(bounds: &Bounds) -> Option<String> {
     // Checks free space too, because deleted files that are still open do not show up in the directory.
     let system = rustix::fs::statvfs(&bounds.work).ok()?;
     let free = system.f_bavail.saturating_mul(system.f_frsize);
-    let keep = if bytes > MODEST_BYTES { RESERVE_BYTES } else { FREE_BYTES_MIN };
+    let keep = if bytes > COMMAND_LARGE_BYTES { LARGE_COMMAND_SPARE_BYTES } else { COMMAND_SPARE_BYTES };
     (free < keep && bytes > 0).then(|| format!("its files took {bytes} bytes, and the device's disk is nearly full"))
 }
 
