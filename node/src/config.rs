@@ -1,5 +1,7 @@
 //! The node's configuration: merges flags, environment, file and defaults, and validates them once. Starts nothing.
 
+mod daemon;
+mod defaults;
 mod file;
 mod hooks;
 mod http;
@@ -8,17 +10,22 @@ mod limits;
 mod node;
 pub mod paths;
 mod settings;
+mod sources;
 pub(crate) mod telemetry;
+mod values;
 
 #[cfg(test)]
 mod tests;
 
 pub use crate::base::units;
+pub(crate) use daemon::DaemonConfig;
 pub use file::{FileError, read_file};
 pub use hooks::Hooks;
 pub use http::{Http, PageReach};
-pub use layer::{EnvError, HandlerLayer, Layer, read_env, unknown_variables};
+pub use layer::{EnvError, Layer, read_env, unknown_variables};
 pub use node::{INTERNET_PROBE_DEFAULT, NodeConfig, OwnerSays};
-pub(crate) use settings::addresses;
-pub use settings::{Settings, SettingsError};
+pub use settings::Settings;
+pub(crate) use sources::{LoadError, load_config};
 pub use telemetry::LogFormat;
+pub(crate) use values::addresses;
+pub use values::{HandlerLayer, SettingsError};

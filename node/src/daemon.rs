@@ -5,12 +5,12 @@ use crate::api::{
 };
 use crate::base::text::without_number;
 use crate::cli::launcher::{EngineError, LaunchError, NodeLauncher, RunningNode};
-use crate::config::{Http, LogFormat, NodeConfig, Settings, paths};
+use crate::config::{DaemonConfig, Http, LogFormat, paths};
 use crate::node::driver::Handle;
 use crate::node::{Node, NodeError};
 use crate::observe::reports::NodeStatus;
 use futures_util::future::LocalBoxFuture;
-use rc_p2p::{Multiaddr, StartError};
+use rc_p2p::StartError;
 use std::io::Read;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -33,7 +33,7 @@ struct DaemonLauncher;
 impl NodeLauncher for DaemonLauncher {
     fn start<'a>(
         &self,
-        settings: &'a Settings,
+        settings: &'a DaemonConfig,
         socket: &'a Path,
     ) -> LocalBoxFuture<'a, Result<Box<dyn RunningNode>, LaunchError>> {
         Box::pin(async move { Ok(Box::new(NodeDaemon::start(settings, socket).await?) as Box<dyn RunningNode>) })
@@ -64,10 +64,9 @@ struct NodeDaemon {
 }
 
 impl NodeDaemon {
-    async fn start(settings: &Settings, socket: &Path) -> Result<Self, LaunchError> {
-        paths::make_private_dir(&settings.data_dir).map_err(LaunchError::DataDir)?;
-        let config = node_config(settings).map_err(LaunchError::Engine)?;
-        let handle = Node::start(config).await.map_err(launch_error)?.handle();
+    async fn start(settings: &DaemonConfig, socket: &Path) -> Result<Self, LaunchError> {
+        paths::make_private_dir(&settings.node.data_dir).map_err(LaunchError::DataDir)?;
+        let handle = Node::start(settings.node.clone()).await.map_err(launch_error)?.handle();
         let (app, stopped) = App::new(handle.clone());
         let server = match serve_socket(socket, door_socket(app.clone()), stopped.clone()).await {
             Ok(server) => server,
@@ -87,11 +86,11 @@ impl NodeDaemon {
         Ok(daemon)
     }
 
-    async fn open_http(&mut self, settings: &Settings, app: App<Handle>) -> Result<(), LaunchError> {
+    async fn open_http(&mut self, settings: &DaemonConfig, app: App<Handle>) -> Result<(), LaunchError> {
         let Http::On { address, chosen } = settings.http else {
             return Ok(());
         };
-        let token = Token::load_or_create(&settings.data_dir);
+        let token = Token::load_or_create(&settings.node.data_dir);
         let token = token.map_err(|error| LaunchError::HttpPort(error.to_string()))?;
         let token = token.open_tasks(settings.tasks_without_token);
         let certificate = match &settings.page_cert[..] {
@@ -101,7 +100,7 @@ impl NodeDaemon {
         let is_encrypted = certificate.is_some();
         match serve_https(address, door_http(app.clone(), token), self.stopped.clone(), certificate).await {
             Ok(server) => {
-                app.open_page(settings.page, server.address(), is_encrypted, &settings.data_dir);
+                app.open_page(settings.page, server.address(), is_encrypted, &settings.node.data_dir);
                 self.http = Some(server);
             }
             Err(error) if chosen => return Err(LaunchError::HttpPort(format!("{address}: {error}"))),
@@ -163,39 +162,4 @@ fn launch_error(error: NodeError) -> LaunchError {
         NodeError::Network(StartError::AddressInUse(address)) => LaunchError::ListenAddressInUse(address.to_string()),
         _ => LaunchError::Engine(EngineError::Failed(error.to_string())),
     }
-}
-
-fn node_config(settings: &Settings) -> Result<NodeConfig, EngineError> {
-    let mut config = NodeConfig::new(&settings.data_dir, &settings.name);
-    config.name_from.clone_from(&settings.name_from);
-    config.role = settings.role;
-    config.tags.clone_from(&settings.tags);
-    config.sensors.clone_from(&settings.sensors);
-    config.bandwidth_mbps = settings.bandwidth_mbps;
-    config.listen = addresses(&settings.listen)?;
-    config.peers = addresses(&settings.peers)?;
-    config.mdns = settings.mdns;
-    config.allow.extend(settings.allow.iter().cloned());
-    config.allowed_paths.clone_from(&settings.allowed_paths);
-    config.software.clone_from(&settings.software);
-    config.allow_alone.clone_from(&settings.allow_alone);
-    config.http_allow.clone_from(&settings.http_allow);
-    config.internet_probe.clone_from(&settings.internet_probe);
-    config.alert_webhook.clone_from(&settings.alert_webhook);
-    config.scripts.clone_from(&settings.scripts);
-    config.max_concurrent_tasks = settings.max_concurrent_tasks;
-    config.max_task_time = settings.max_task_time;
-    config.max_task_disk = settings.max_task_disk;
-    config.policy = settings.policy_on.then(|| settings.policy.clone());
-    config.blobs = settings.blobs;
-    config.retention = settings.retention;
-    config.otlp.clone_from(&settings.otlp);
-    config.keep_tasks = settings.keep_tasks as usize;
-    config.queue_max = settings.queue_max as usize;
-    Ok(config)
-}
-
-fn addresses(texts: &[String]) -> Result<Vec<Multiaddr>, EngineError> {
-    let parse = |text: &String| text.parse().map_err(|error| EngineError::Failed(format!("{text}: {error}")));
-    texts.iter().map(parse).collect()
 }

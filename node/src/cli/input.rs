@@ -95,7 +95,7 @@ impl InputText {
         }
         let limit = match Session::daemon(place).await {
             Ok(mut session) => session.client.call(BLOBS.call()).await?.payload_max_bytes.unwrap_or(usual),
-            Err(_) => place.settings(Layer::default())?.blobs.payload_bytes_max,
+            Err(_) => place.settings(Layer::default())?.node.blobs.payload_bytes_max,
         };
         if !self.fits(limit + rest)? {
             let error = self.too_large(limit);

@@ -3,7 +3,7 @@
 use super::error::{CliError, Exit};
 use super::output::address as shown;
 use crate::base::text::without_number;
-use crate::config::{LogFormat, Settings};
+use crate::config::{DaemonConfig, LogFormat};
 use crate::observe::reports::NodeStatus;
 use futures_util::future::LocalBoxFuture;
 use std::io;
@@ -15,7 +15,7 @@ pub(crate) trait NodeLauncher: std::fmt::Debug + Sync {
     /// Starts a node with its servers; its API answers at `socket`.
     fn start<'a>(
         &self,
-        settings: &'a Settings,
+        settings: &'a DaemonConfig,
         socket: &'a Path,
     ) -> LocalBoxFuture<'a, Result<Box<dyn RunningNode>, LaunchError>>;
 

@@ -44,7 +44,7 @@ pub(super) async fn rejoin(place: &Place, lists: Vec<&mut Vec<String>>) {
             let others = [peer.distinct_name.into_iter().collect(), peer.tags, peer.sensors.unwrap_or_default()];
             known.extend(others.into_iter().flatten().chain([peer.name]));
         }
-    } else if let Ok(own) = place.settings(crate::config::Layer::default()) {
+    } else if let Ok(own) = place.settings(crate::config::Layer::default()).map(|settings| settings.node) {
         known.extend(own.tags.into_iter().chain(own.sensors).chain([own.name]));
     }
     let known: Vec<_> = known.iter().map(String::as_str).filter(|name| name.contains(',')).collect();

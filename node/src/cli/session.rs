@@ -7,7 +7,7 @@ use super::launcher::{EngineError, LaunchError, NodeLauncher, no_runtime};
 use super::system;
 use crate::base::text::without_number;
 use crate::client::{Client, ClientError};
-use crate::config::{self, Http, Layer, Settings, paths};
+use crate::config::{DaemonConfig, Http, Layer, LoadError, load_config, paths};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -66,31 +66,17 @@ impl Place {
         self.config.as_deref()
     }
 
-    /// Merges the settings: flags override the environment, which overrides the config file, which overrides defaults.
-    pub(super) fn settings(&self, flags: Layer) -> Result<Settings, CliError> {
-        let bad = |why: String, hint: &str| CliError::new(Exit::Usage, "invalid setting", why, hint);
-        let vars = config::read_env(&env).map_err(|error| bad(error.to_string(), "correct or unset the variable"))?;
-        let path = self.config.clone().or_else(|| paths::config_file(&env));
-        let file = match &path {
-            Some(path) => config::read_file(path, self.config.is_some())
-                .map_err(|error| bad(error.to_string(), "see `rc-node help configuration`"))?,
-            None => Layer::default(),
-        };
-        let host = system::host_name();
-        let host = host.as_deref().and_then(|name| name.split('.').next()).filter(|name| !name.is_empty());
-        // A binary built for Linux also runs in Termux, so the environment tells whether this is a phone.
-        let phone = env("ANDROID_ROOT").is_some_and(|root| !root.is_empty());
-        let guess = Layer { role: phone.then(|| "mobile".to_owned()), ..Layer::default() };
-        let name_from = match (&flags.name, &vars.name, &file.name) {
-            (Some(_), ..) => Some("the option --name".to_owned()),
-            (_, Some(_), _) => Some("the variable RC_NODE_NAME".to_owned()),
-            (.., Some(_)) => path.map(|path| path.display().to_string()),
-            _ => None,
-        };
-        let layer = flags.over(vars).over(file).over(guess);
-        let settings = Settings::resolve(layer, self.data_dir.clone(), host.map(str::to_owned))
-            .map_err(|error| bad(error.to_string(), "see `rc-node run --help`"))?;
-        Ok(Settings { name_from, ..settings })
+    /// The settings in effect with these flags.
+    pub(super) fn settings(&self, flags: Layer) -> Result<DaemonConfig, CliError> {
+        let host_name = system::host_name();
+        load_config(flags, &env, self.config(), self.data_dir.clone(), host_name.as_deref()).map_err(|error| {
+            let hint = match error {
+                LoadError::Variable(_) => "correct or unset the variable",
+                LoadError::File(_) => "see `rc-node help configuration`",
+                LoadError::Value(_) => "see `rc-node run --help`",
+            };
+            CliError::new(Exit::Usage, "invalid setting", error.to_string(), hint)
+        })
     }
 }
 
@@ -178,13 +164,15 @@ impl Session {
 }
 
 /// The settings of a temporary node.
-fn embedded_settings(place: &Place, needs_command: bool, policy_on: bool) -> Result<Settings, CliError> {
+fn embedded_settings(place: &Place, needs_command: bool, policy_on: bool) -> Result<DaemonConfig, CliError> {
     let mut settings = place.settings(Layer::default())?;
     settings.http = Http::Off;
-    settings.policy_on = policy_on;
+    if !policy_on {
+        settings.node.policy = None;
+    }
     // The user may run commands on their own device. Other members may not, so the permission ends when one appears.
     if needs_command {
-        settings.allow_alone.insert("command".to_owned());
+        settings.node.allow_alone.insert("command".to_owned());
     }
     Ok(settings)
 }
@@ -192,7 +180,7 @@ fn embedded_settings(place: &Place, needs_command: bool, policy_on: bool) -> Res
 impl Embedded {
     /// Starts a node on a thread of its own, because the verb's runtime has only one. The outer error is a failure of
     /// that thread.
-    async fn start(place: &Place, settings: Settings) -> Result<Result<Self, LaunchError>, CliError> {
+    async fn start(place: &Place, settings: DaemonConfig) -> Result<Result<Self, LaunchError>, CliError> {
         let (launcher, socket) = (place.launcher, place.socket.clone());
         let (started, start) = oneshot::channel();
         let (stop, stopped) = oneshot::channel::<()>();

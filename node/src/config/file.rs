@@ -3,6 +3,7 @@
 use super::layer::Layer;
 use crate::base::parse_error::{pasted, reworded};
 use crate::base::text;
+use clap::{Args, Command};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -80,9 +81,9 @@ fn instead(message: &str) -> Option<String> {
         "a string" => {
             // The message begins with the line in question.
             let line = place.lines().find_map(|line| line.split_once(" | ")).map_or("", |(_, line)| line);
-            let (what, unit) = match line.split('=').next().unwrap_or_default().trim() {
-                "retention" | "blobs_grace" | "max_task_time" => ("this is a duration and needs a unit", "h"),
-                "blobs_max_bytes" | "payload_max_bytes" | "max_task_disk" => ("this is a size and needs a unit", "GiB"),
+            let (what, unit) = match value_name(line.split('=').next().unwrap_or_default().trim()).as_deref() {
+                Some("DURATION") => ("this is a duration and needs a unit", "h"),
+                Some("SIZE") => ("this is a size and needs a unit", "GiB"),
                 _ => ("this is text", ""),
             };
             format!("{what}; write \"{}{unit}\"", number?)
@@ -90,6 +91,13 @@ fn instead(message: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!("{place}{advice}"))
+}
+
+/// The placeholder for the value of a key in the help of its flag.
+fn value_name(key: &str) -> Option<String> {
+    let flags = Layer::augment_args(Command::new("run"));
+    let flag = flags.get_arguments().find(|flag| flag.get_id() == key)?;
+    flag.get_value_names()?.first().map(ToString::to_string)
 }
 
 /// Replaces a word of a command with an absolute path if it names a file next to the configuration file, because

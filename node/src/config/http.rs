@@ -33,31 +33,42 @@ pub enum PageReach {
 
 impl PageReach {
     /// Reads `--page`. The error says what is allowed.
-    pub(super) fn read(text: Option<&str>) -> Result<Self, &'static str> {
-        match text.map(|text| text.trim().to_ascii_lowercase()).as_deref() {
-            None | Some("device") => Ok(Self::Device),
-            Some("lan") => Ok(Self::Lan),
-            Some(text) if is_off(text) => Ok(Self::Off),
-            Some(_) => Err("use device, lan or off"),
+    pub(super) fn read(text: &str) -> Result<Self, &'static str> {
+        let text = text.trim().to_ascii_lowercase();
+        let named = [Self::Device, Self::Lan].into_iter().find(|reach| reach.word() == text);
+        named.or_else(|| is_off(&text).then_some(Self::Off)).ok_or("use device, lan or off")
+    }
+
+    pub(super) const fn word(self) -> &'static str {
+        match self {
+            Self::Off => "off",
+            Self::Device => "device",
+            Self::Lan => "lan",
         }
+    }
+
+    /// The address of the HTTP port without `--http`.
+    pub(super) fn default_address(self) -> SocketAddr {
+        let ip = if self == Self::Lan { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
+        SocketAddr::new(IpAddr::V4(ip), PORT_DEFAULT)
     }
 }
 
 impl Http {
-    /// Reads `--http`. A page for the network needs an address that other devices reach. The error says what is allowed.
+    /// Reads `--http`. A page for the network needs an address that other devices reach. The error says what is
+    /// allowed.
     pub(super) fn read(text: Option<&str>, page: PageReach) -> Result<Self, &'static str> {
-        let is_open = page == PageReach::Lan;
-        let ip = IpAddr::V4(if is_open { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST });
+        let default = page.default_address();
         let (address, chosen) = match text.map(str::trim) {
-            None => (SocketAddr::new(ip, PORT_DEFAULT), false),
+            None => (default, false),
             Some(text) if is_off(text) => return Ok(Self::Off),
             Some(text) => {
-                let port = text.parse().map(|port| SocketAddr::new(ip, port));
+                let port = text.parse().map(|port| SocketAddr::new(default.ip(), port));
                 let address = port.or_else(|_| text.replacen("localhost:", "127.0.0.1:", 1).parse());
                 (address.map_err(|_| "write ADDR:PORT, e.g. 127.0.0.1:8081, or off")?, true)
             }
         };
-        if is_open && address.ip().is_loopback() {
+        if page == PageReach::Lan && address.ip().is_loopback() {
             return Err(
                 "`--page lan` needs an address that other devices can reach; give --http only a port, e.g. --http 8081",
             );

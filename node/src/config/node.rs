@@ -20,19 +20,15 @@ pub const INTERNET_PROBE_DEFAULT: [SocketAddr; 3] = [
     SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2606, 0x4700, 0x4700, 0, 0, 0, 0, 0x1111)), 443),
 ];
 
-/// How long ended tasks are kept, and how many of them.
-pub(super) const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3_600);
-pub(super) const KEEP_TASKS_DEFAULT: u32 = 100_000;
-
 /// The role of a device whose owner names none.
-pub(super) const ROLE_DEFAULT: Role = if cfg!(target_os = "android") { Role::Mobile } else { Role::Worker };
+const ROLE_DEFAULT: Role = if cfg!(target_os = "android") { Role::Mobile } else { Role::Worker };
 
 /// The number of tasks at once that a device with this role runs.
 pub(super) fn tasks_default(role: Role) -> u32 {
     if role == Role::Mobile { 2 } else { 5 }
 }
 
-/// Everything `Node::start` needs.
+/// Everything `Node::start` needs. [`NodeConfig::new`] has the defaults, which `rc-node --help` shows.
 #[derive(Clone)]
 pub struct NodeConfig {
     /// Directory of identity, cluster secret and log. Created for this user only, if it does not exist.
@@ -68,7 +64,7 @@ pub struct NodeConfig {
     /// Addresses that `http_request` may reach besides public ones: `192.168.1.0/24:8080`, `127.0.0.1:9000`,
     /// `[fd00::]/8`.
     pub http_allow: Vec<String>,
-    /// Number of tasks at once. Default 5, on a mobile device 2.
+    /// Number of tasks at once.
     pub max_concurrent_tasks: u32,
     /// Longest run of a task on this device, whatever the task says. Default: no limit.
     pub max_task_time: Option<Duration>,
@@ -79,11 +75,11 @@ pub struct NodeConfig {
     pub policy: Option<OwnerSays>,
     /// Disk space and storage time of large data.
     pub blobs: StoreLimits,
-    /// How long ended tasks that this device accepted are kept, measured in its running time. Default: seven days.
+    /// How long ended tasks that this device accepted are kept, measured in its running time.
     pub retention: Duration,
-    /// Most ended tasks kept; beyond that, the oldest are removed early. Default: 100,000.
+    /// Most ended tasks kept; beyond that, the oldest are removed early.
     pub keep_tasks: usize,
-    /// Most open tasks on this device, its own and replicas; beyond that, it accepts no new ones. Default: 1,000,000.
+    /// Most open tasks on this device, its own and replicas; beyond that, it accepts no new ones.
     pub queue_max: usize,
     /// Addresses used to check for Internet access while a task requires it: only a TCP handshake is made. If empty,
     /// nothing is checked and no task that requires the Internet runs here.
@@ -138,8 +134,8 @@ impl NodeConfig {
             max_task_disk: None,
             policy: Some(OwnerSays::default()),
             blobs: StoreLimits::default(),
-            retention: RETENTION_DEFAULT,
-            keep_tasks: KEEP_TASKS_DEFAULT as usize,
+            retention: Duration::from_secs(7 * 24 * 3_600),
+            keep_tasks: 100_000,
             queue_max: rc_scheduler::QUEUE_MAX as usize,
             internet_probe: INTERNET_PROBE_DEFAULT.to_vec(),
             alert_webhook: None,

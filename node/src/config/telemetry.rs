@@ -17,6 +17,15 @@ pub enum LogFormat {
     Json,
 }
 
+impl LogFormat {
+    pub(super) const fn word(self) -> &'static str {
+        match self {
+            Self::Text => "text",
+            Self::Json => "json",
+        }
+    }
+}
+
 /// The address of a collector.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]

@@ -1,6 +1,7 @@
-//! Tests of the order of the layers and of the messages about invalid settings.
+//! Tests of the order of the layers, of the defaults, and of the messages about invalid settings.
 
 use super::*;
+use clap::{Args, Command, FromArgMatches};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -40,6 +41,70 @@ fn flags_win_over_environment_over_file_over_defaults() {
 }
 
 #[test]
+fn the_sources_are_loaded_in_their_order() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("config.toml");
+    std::fs::write(&file, "name = \"by-file\"\nallow = [\"command\"]").unwrap();
+    let load =
+        |flags, vars, file| load_config(flags, &env(vars), file, dir.path().into(), Some("attic.lan")).unwrap().node;
+    let named = |node: NodeConfig| (node.name, node.name_from.unwrap_or_default());
+    let name = |name: &str, from: &str| (name.to_owned(), from.to_owned());
+    let (flag, vars) = (Layer { name: Some("by-flag".into()), ..Layer::default() }, &[("RC_NODE_NAME", "by-env")]);
+    assert_eq!(named(load(flag, vars, Some(&file))), name("by-flag", "the option --name"));
+    assert_eq!(named(load(Layer::default(), vars, Some(&file))), name("by-env", "the variable RC_NODE_NAME"));
+    assert_eq!(named(load(Layer::default(), &[], Some(&file))), name("by-file", &file.display().to_string()));
+    assert_eq!(named(load(Layer::default(), &[], None)), name("attic", ""));
+
+    let phone = load(Layer::default(), &[("ANDROID_ROOT", "/system")], Some(&file));
+    assert_eq!((phone.role, phone.max_concurrent_tasks), (rc_scheduler::Role::Mobile, 2));
+    assert!(phone.allow.contains("command") && phone.allow.contains("echo"), "`allow` adds to the default");
+}
+
+/// Settings whose default is not a value. The help and the manual describe it in their own words.
+const DESCRIBED: [&str; 10] = [
+    "name",
+    "role",
+    "sensors",
+    "bandwidth",
+    "listen",
+    "no_mdns",
+    "max_task_time",
+    "page_cert",
+    "tasks_without_token",
+    "otlp",
+];
+/// Settings whose default cannot be typed: it has several parts, or typing it makes the port mandatory.
+const COMPOUND: [&str; 4] = ["internet_probe", "max_concurrent_tasks", "max_task_disk", "http"];
+
+#[test]
+fn the_help_and_the_manual_show_the_defaults_in_effect() {
+    let (_, manual) = crate::base::manual::PAGES.iter().find(|(topic, _)| *topic == "configuration").unwrap();
+    let defaults = resolve(Layer::default()).unwrap();
+    let command = Layer::augment_args(Command::new("run"));
+    for arg in command.get_arguments() {
+        let (key, flag) = (arg.get_id().as_str(), format!("--{}", arg.get_long().unwrap()));
+        let row = manual.lines().find(|line| line.starts_with(&format!("| `{flag}` |")));
+        let row = row.unwrap_or_else(|| panic!("configuration.md lacks {flag}"));
+        let cells: Vec<_> = row.split('|').map(|cell| cell.trim().trim_matches(['`', '[', ']'])).collect();
+        assert_eq!(cells[2], key, "the key of {flag}");
+        if DESCRIBED.contains(&key) {
+            continue;
+        }
+        let help = arg.get_help().unwrap().to_string();
+        let shown = help.split_once(" [default: ").map_or("", |(_, default)| default.trim_end_matches(']'));
+        assert_eq!(cells[3], shown, "the default of {flag}");
+        if !shown.is_empty() && !COMPOUND.contains(&key) {
+            let typed = command.clone().try_get_matches_from(["run", &flag, shown]).unwrap();
+            assert_eq!(resolve(Layer::from_arg_matches(&typed).unwrap()).unwrap(), defaults, "{flag} {shown}");
+        }
+    }
+    assert_eq!(defaults.http, Http::On { address: "127.0.0.1:8081".parse().unwrap(), chosen: false });
+    assert_eq!((defaults.bandwidth_mbps, defaults.max_task_time, defaults.max_task_disk), (None, None, None));
+    assert!(defaults.mdns && !defaults.tasks_without_token && defaults.otlp.is_none());
+    assert!(defaults.sensors.is_empty() && defaults.listen.is_empty() && defaults.page_cert.is_empty());
+}
+
+#[test]
 fn an_invalid_setting_is_named() {
     let layer = |set: &dyn Fn(&mut Layer)| {
         let mut layer = Layer::default();
@@ -55,6 +120,7 @@ fn an_invalid_setting_is_named() {
     assert!(layer(&|l| l.queue_max = Some(0)).contains("1 to 1000000"));
     assert!(layer(&|l| l.bandwidth = Some(0)).starts_with("bandwidth \"0\": must be 1 to 1000000"));
     assert!(layer(&|l| l.peers = Some(vec!["attic".into()])).starts_with("peer \"attic\""));
+    assert!(layer(&|l| l.listen = Some(vec!["/ip4/attic".into()])).starts_with("listen \"/ip4/attic\": "));
     assert!(layer(&|l| l.name = text("")).starts_with("name \"\""));
     let unknown = toml::from_str::<Layer>("nmae = \"x\"").expect_err("typo").to_string();
     assert!(unknown.contains("unknown field `nmae`"), "{unknown}");

@@ -98,7 +98,8 @@ fn alone(place: &Place) -> Vec<Finding> {
     }
     match place.settings(Layer::default()) {
         Ok(settings) => {
-            let port = settings.listen.iter().find_map(|address| address.rsplit('/').next()?.parse().ok());
+            let port =
+                settings.node.listen.iter().find_map(|address| address.to_string().rsplit('/').next()?.parse().ok());
             found.extend(network::firewall_hint(Firewall::find(), port.filter(|port| *port > 0)));
         }
         Err(error) => {

@@ -87,7 +87,7 @@ fn read_statements(root: Key, bytes: &[u8]) -> Result<Statements, CliError> {
 /// Looks for the device that gives the invitation, and asks it to let this one in.
 async fn by_words(place: &Place, args: &JoinArgs, invitation: Invitation) -> Result<Welcome, CliError> {
     let Invitation { words, inviter, addresses } = invitation;
-    let peers = config::addresses("peer", Some(args.peers.clone()))
+    let peers = config::addresses("peer", &args.peers)
         .map_err(|error| CliError::usage(error.to_string(), "write e.g. --peer 192.168.1.7:4001"))?;
     // The invitation is for one device, so everything else is checked first.
     identity::may_join(&place.data_dir).map_err(refused)?;

@@ -28,7 +28,7 @@ pub(super) async fn name(place: &Place, args: NameArgs) -> Result<u8, CliError> 
         }
         (Some(mut node), None) => unchanged(node.call(CLUSTER.call()).await?.name),
         (None, Some(name)) => save(place, name)?,
-        (None, None) => unchanged(place.settings(Layer::default())?.name),
+        (None, None) => unchanged(place.settings(Layer::default())?.node.name),
     };
     match args.output.output {
         Format::Table | Format::Wide | Format::Id => {
@@ -45,7 +45,7 @@ pub(super) async fn name(place: &Place, args: NameArgs) -> Result<u8, CliError> 
 
 /// Renames the device for the next start.
 fn save(place: &Place, name: String) -> Result<Named, CliError> {
-    let settings = place.settings(Layer::default())?;
+    let settings = place.settings(Layer::default())?.node;
     let saved = paths::make_private_dir(&place.data_dir).and_then(|()| save_name(&place.data_dir, &name));
     saved.map_err(|error| {
         let hint = "free some space, or check who may write to the data directory";

@@ -5,7 +5,7 @@ use crate::cli::interrupt::Interrupt;
 use crate::cli::launcher::{RunningNode, no_runtime};
 use crate::cli::output::{Format, Output, address as shown};
 use crate::cli::session::{Place, Session};
-use crate::config::{Layer, LogFormat, Settings, paths, unknown_variables};
+use crate::config::{DaemonConfig, Layer, LogFormat, paths, unknown_variables};
 
 pub(super) fn run(place: &Place, flags: Layer) -> Result<u8, CliError> {
     let settings = place.settings(flags)?;
@@ -13,11 +13,11 @@ pub(super) fn run(place: &Place, flags: Layer) -> Result<u8, CliError> {
     for unknown in unknown_variables(std::env::vars_os().map(|(name, _)| name)) {
         tracing::warn!("{unknown}");
     }
-    for path in settings.allowed_paths.iter().filter(|path| !path.exists()) {
+    for path in settings.node.allowed_paths.iter().filter(|path| !path.exists()) {
         let what = "this allowed path does not exist; tasks can use it once it does and the node is restarted";
         tracing::warn!(path = %path.display(), "{what}");
     }
-    for path in settings.software.iter().filter(|path| !path.exists()) {
+    for path in settings.node.software.iter().filter(|path| !path.exists()) {
         let what = "this --software directory does not exist yet; commands can use it once it does";
         tracing::warn!(path = %path.display(), "{what}");
     }
@@ -45,7 +45,7 @@ fn raise_open_files() {
     let _ = setrlimit(Resource::Nofile, files);
 }
 
-async fn serve(place: &Place, settings: &Settings) -> Result<u8, CliError> {
+async fn serve(place: &Place, settings: &DaemonConfig) -> Result<u8, CliError> {
     if Session::daemon(place).await.is_ok() {
         return Err(CliError::new(
             Exit::Failed,
@@ -100,7 +100,7 @@ async fn log_start(daemon: &dyn RunningNode) {
     }
 }
 
-async fn greet(daemon: &dyn RunningNode, settings: &Settings) -> Result<(), CliError> {
+async fn greet(daemon: &dyn RunningNode, settings: &DaemonConfig) -> Result<(), CliError> {
     let mut text = String::new();
     if let Some(status) = daemon.status().await {
         text.push_str(&format!("rc-node {}: {} ({})\n", env!("CARGO_PKG_VERSION"), status.name, status.id));
@@ -109,10 +109,10 @@ async fn greet(daemon: &dyn RunningNode, settings: &Settings) -> Result<(), CliE
         }
     }
     if let Some(address) = daemon.http_address() {
-        let token = settings.data_dir.join(paths::TOKEN_FILE);
+        let token = settings.node.data_dir.join(paths::TOKEN_FILE);
         text.push_str(&format!("  http       http://{address} (token in {})\n", token.display()));
     }
-    text.push_str(&format!("  data       {}\n", settings.data_dir.display()));
+    text.push_str(&format!("  data       {}\n", settings.node.data_dir.display()));
     if daemon.is_certified() {
         text.push_str(
             "to add a device, run `rc-node invite` on a device whose CLUSTER ROLE in `rc-node peers` is member\n",

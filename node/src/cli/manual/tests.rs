@@ -4,7 +4,7 @@ mod shell;
 
 use super::*;
 use crate::cli::args::{Cli, Verb};
-use crate::config::{Layer, Settings};
+use crate::config::Layer;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
 use std::collections::BTreeSet;
@@ -125,7 +125,7 @@ fn refused(command: &mut Command, words: &[String], is_named: bool) -> Option<St
         Some(_) if run != Layer::default() => return Some("a flag of `run` stands before another verb".to_owned()),
         Some(_) => return None,
     };
-    Settings::resolve(layer, PathBuf::new(), None).err().map(|error| error.to_string())
+    layer.resolve(PathBuf::new(), None).err().map(|error| error.to_string())
 }
 
 #[test]
