@@ -3,18 +3,17 @@
 
 mod body;
 mod door;
-pub(crate) mod endpoint;
 mod guard;
 mod hints;
 mod large;
 pub mod model;
 mod modules;
-mod openapi;
 mod page;
-mod problem;
+pub(crate) mod problem;
 mod recorder;
 mod registered;
 mod resolve;
+mod route_table;
 pub(crate) mod routes;
 mod series;
 mod serve;

@@ -4,7 +4,7 @@
 mod blobs;
 mod connection;
 
-pub use crate::api::endpoint::path_part;
+pub use crate::model::endpoint::path_part;
 pub(crate) use blobs::post_pieces;
 pub use blobs::{TransferError, download, get_blob, put_blob, upload};
 pub use connection::{Answer, Client, ClientError};

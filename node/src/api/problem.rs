@@ -24,7 +24,7 @@ macro_rules! codes {
 
         impl Code {
             #[cfg(test)]
-            pub(super) const ALL: &[Self] = &[$(Self::$variant),+];
+            pub(crate) const ALL: &[Self] = &[$(Self::$variant),+];
 
             /// The word in JSON.
             #[must_use]

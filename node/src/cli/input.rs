@@ -4,11 +4,11 @@
 use super::args::SubmitArgs;
 use super::error::{CliError, Exit};
 use super::session::{Place, Session};
-use crate::api::routes::BLOBS;
 use crate::base::text::{self, NotText};
 use crate::base::units::show_size;
 use crate::config::Layer;
 use crate::data::blobs::StoreLimits;
+use crate::model::routes::BLOBS;
 use serde::de::IgnoredAny;
 use std::fs::File;
 use std::io::{self, Read};

@@ -5,9 +5,8 @@ use super::outlet::Outlet;
 use super::output::plain;
 use super::progress::Progress;
 use crate::api::model::LogView;
-use crate::api::routes::LOGS;
-use crate::api::routes::logs::LogsQuery;
 use crate::client::Client;
+use crate::model::routes::{LOGS, LogsQuery};
 use rc_scheduler::ErrorClass;
 
 /// The state of a printed log.

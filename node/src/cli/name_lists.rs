@@ -3,8 +3,8 @@
 
 use super::args::{BatchVerb, PeersVerb, SchedVerb, ScheduleVerb, Verb};
 use super::session::{Place, Session};
-use crate::api::routes::PEERS;
 use crate::base::names::rejoined;
+use crate::model::routes::PEERS;
 
 /// The lists of names in a verb's flags that have several parts.
 pub(super) fn of(verb: &mut Verb) -> Vec<&mut Vec<String>> {

@@ -4,10 +4,9 @@
 use super::error::CliError;
 use super::output::{Format, Output, Row, Style};
 use super::progress::Progress;
-use crate::api::routes::EVENTS;
-use crate::api::routes::events::EventsQuery;
 use crate::base::boxed;
 use crate::client::{Client, ClientError};
+use crate::model::routes::{EVENTS, EventsQuery};
 use std::collections::HashMap;
 use std::io::IsTerminal;
 use std::sync::Arc;

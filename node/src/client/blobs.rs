@@ -3,8 +3,8 @@
 use super::connection::{Answer, ClientError, connect, read};
 use crate::api::Problem;
 use crate::api::model::BlobView;
-use crate::api::routes::{GET_BLOB, PUT_BLOB};
 use crate::base::boxed::{self, Duplex};
+use crate::model::routes::{GET_BLOB, PUT_BLOB};
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use http_body_util::combinators::UnsyncBoxBody;

@@ -1,7 +1,7 @@
 //! A connection to the node, opened when needed and kept open.
 
 use crate::api::Problem;
-use crate::api::endpoint::Call;
+use crate::model::endpoint::Call;
 use crate::base::boxed::{self, Duplex};
 use crate::base::{clock, local};
 use crate::model::headers::TIME_HEADER;

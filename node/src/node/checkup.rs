@@ -7,6 +7,7 @@
 
 use crate::base::clock;
 use crate::base::network::{device_id, read_json, write_json};
+use crate::model::routes::Reached;
 use futures_util::future::join_all;
 use rc_p2p::multiaddr::Protocol;
 use rc_p2p::{Client, Multiaddr, Multicast, PeerId};
@@ -39,19 +40,6 @@ const ASKED_MAX: usize = 16;
 struct Question {
     /// The ports on which the asking device listens.
     ports: Vec<u16>,
-}
-
-/// Whether a device could connect to a port of this one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum Reached {
-    /// It was connected.
-    Open,
-    /// The host refused, or something before it.
-    Refused,
-    /// Nothing came back.
-    Silent,
 }
 
 /// The view of another device.

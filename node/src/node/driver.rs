@@ -44,12 +44,12 @@ mod waiters;
 mod watch;
 mod weak_handle;
 
+pub use crate::model::explanation::{Explanation, Placed};
 pub use attempts::ResultBody;
 pub(crate) use attempts::with_blobs;
 pub(crate) use capacity::{Latest, Owner, PublishedCapacity};
 pub(crate) use certified::belongs;
 pub(crate) use device_records::DEVICE_CELL;
-pub use explanation::{Explanation, Placed};
 pub use handle::*;
 pub(crate) use hosts::Hosts;
 pub(crate) use internet::Internet;

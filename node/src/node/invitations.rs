@@ -5,6 +5,7 @@
 
 use crate::base::boxed;
 use crate::base::clock;
+pub use crate::model::routes::InvitationReport;
 use crate::node::membership::{Membership, MembershipError, Registrar};
 use rc_p2p::multiaddr::{Multiaddr, Protocol};
 use rc_p2p::{Client, Guest, Guests, PeerId, Phrase, Secret, Ticket, Welcome, WordsTicket, random_words};
@@ -17,26 +18,6 @@ use tokio::sync::watch;
 
 /// How often the end of an invitation is checked. The clock goes on while the device sleeps; the runtime's timers do not.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-
-/// The invitation of this device.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct InvitationReport {
-    /// The words, separated by spaces.
-    pub words: String,
-    /// The same for devices that multicast DNS does not reach: in a certified cluster it ends with the words, in another
-    /// one it is valid for ever.
-    pub ticket: String,
-    /// The role of the devices that join, in a certified cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub role: Option<String>,
-    /// The number of devices that may join.
-    pub devices: u32,
-    /// How many have.
-    pub joined: u32,
-    /// Seconds until it ends.
-    pub expires_s: u64,
-}
 
 #[derive(Debug)]
 struct Open {

@@ -9,11 +9,12 @@
 mod ask;
 mod exchange;
 mod histogram;
+mod report;
 mod row;
 mod tally;
 
-pub use ask::{StatsAsk, StatsReport};
 pub(crate) use exchange::{Counter, EndedTasks, KIND, hear};
 pub use histogram::Histogram;
+pub use report::{StatsAsk, StatsReport};
 pub(crate) use row::{EndedPart, EndedRow};
 pub use tally::{By, Counts, Tally};

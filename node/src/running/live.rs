@@ -18,9 +18,8 @@ mod wire;
 #[cfg(test)]
 mod tests;
 
-pub use book::LiveState;
 pub(crate) use journal::Piece;
-pub use log_event::LogEvent;
+pub use log_event::{LiveState, LogEvent};
 pub(crate) use wire::{Frame, Request, hear};
 
 use crate::base::boxed;

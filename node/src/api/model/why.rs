@@ -2,7 +2,7 @@
 
 use super::cluster::{TermsView, unit};
 use super::{DeviceNames, ErrorView, rfc3339};
-use crate::node::driver::Explanation;
+use crate::model::explanation::Explanation;
 use rc_scheduler::{Blocked, Contention, DeviceId, Remedy, Row, Unmet, shell_word};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;

@@ -15,7 +15,6 @@ pub(super) use submission::SubmitOptions;
 
 use super::concurrently::each;
 use super::noted;
-use super::submit::SubmitQuery;
 use super::tasks::{TRACERESPONSE, open};
 use crate::api::body;
 use crate::api::model::{
@@ -23,9 +22,11 @@ use crate::api::model::{
     is_bad_end, is_long, parse_batch, shorten,
 };
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::base::blocking::compute;
 use crate::base::near::instead;
+use crate::model::routes::{self, BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, RetryQuery, SubmitQuery};
 use crate::node::api::NodeApi;
 use crate::observe::reports::DriverError;
 use axum::Json;
@@ -38,27 +39,17 @@ use serde::{Deserialize, Serialize};
 const LIST_DEFAULT: u32 = 20;
 const LIST_MAX: u32 = 200;
 const TASKS_DEFAULT: usize = 100;
-/// Most tasks in one answer.
-pub(crate) const TASKS_MAX: usize = 10_000;
 /// Most tasks that one request retries, because open tasks take memory.
 const RETRIED_MAX: usize = 50_000;
 
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ListQuery {
-    pub(crate) limit: Option<u32>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ShowQuery {
-    /// `failed` (default), `cancelled`, `open`, `all` or `none`.
-    pub(crate) tasks: Option<String>,
-    pub(crate) limit: Option<usize>,
-    /// Leaves out the tasks before this index.
-    pub(crate) from: Option<u32>,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::BATCHES, list::<N>);
+    table.add(routes::BATCH, show::<N>);
+    table.add(routes::SUBMIT_BATCH, submit::<N>);
+    table.add(routes::CANCEL_BATCH, cancel::<N>);
+    table.add(routes::RETRY_BATCH, retry_failed::<N>);
+    table.add(routes::CANCEL_FLOW, cancel::<N>);
+    table.add(routes::RETRY_FLOW, retry_failed::<N>);
 }
 
 pub(super) async fn submit<N: NodeApi>(
@@ -86,7 +77,7 @@ pub(super) fn accepted_reply(accepted: BatchAccepted) -> AcceptedReply {
 
 pub(super) async fn list<N: NodeApi>(
     State(app): State<App<N>>,
-    query: Result<Query<ListQuery>, QueryRejection>,
+    query: Result<Query<BatchListQuery>, QueryRejection>,
 ) -> Result<Json<Vec<BatchView>>, Problem> {
     Ok(Json(views(&app, query?.0, |_| true).await?))
 }
@@ -94,7 +85,7 @@ pub(super) async fn list<N: NodeApi>(
 /// The newest batches for which `which` is true.
 pub(super) async fn views<N: NodeApi>(
     app: &App<N>,
-    query: ListQuery,
+    query: BatchListQuery,
     which: impl Fn(&BatchView) -> bool,
 ) -> Result<Vec<BatchView>, Problem> {
     let limit = query.limit.unwrap_or(LIST_DEFAULT);
@@ -127,12 +118,12 @@ pub(super) async fn views<N: NodeApi>(
 pub(super) async fn show<N: NodeApi>(
     State(app): State<App<N>>,
     Path(id): Path<String>,
-    query: Result<Query<ShowQuery>, QueryRejection>,
+    query: Result<Query<BatchQuery>, QueryRejection>,
 ) -> Result<Json<BatchView>, Problem> {
     let Query(query) = query?;
     let limit = query.limit.unwrap_or(TASKS_DEFAULT);
-    if !(1..=TASKS_MAX).contains(&limit) {
-        return Err(Invalid::new("limit", format!("must be 1 to {TASKS_MAX}")).into());
+    if !(1..=BATCH_TASKS_SHOWN_MAX).contains(&limit) {
+        return Err(Invalid::new("limit", format!("must be 1 to {BATCH_TASKS_SHOWN_MAX}")).into());
     }
     let which = match query.tasks.as_deref().unwrap_or("failed") {
         "failed" => Status::ALL.iter().copied().filter(|status| is_bad_end(*status)).collect(),
@@ -227,16 +218,6 @@ pub(super) async fn cancel_all<N: NodeApi>(app: &App<N>, batch: BatchId) -> Resu
     let answers =
         each(tasks.into_iter().rev(), |(task, counts)| async move { (counts, app.node().cancel(task).await) }).await;
     Ok(done_to(state.view, answers))
-}
-
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct RetryQuery {
-    /// Also retry cancelled tasks.
-    #[serde(default)]
-    #[serde(deserialize_with = "crate::base::switch::switch")]
-    pub(crate) cancelled: bool,
 }
 
 /// Retries failed and timed-out tasks; cancelled ones only on request, because cancelling was intended. In order, so

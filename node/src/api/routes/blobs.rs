@@ -5,8 +5,10 @@ use crate::api::body::{discard, ends_early};
 use crate::api::large::chunks;
 use crate::api::model::{BlobView, BlobsView};
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::data::blobs::Blobs;
+use crate::model::routes::{self, BLOBS_LISTED_MAX};
 use crate::node::api::NodeApi;
 use axum::Json;
 use axum::body::Body;
@@ -19,7 +21,13 @@ use std::io;
 use std::ops::Range;
 use tokio_util::io::StreamReader;
 
-pub(crate) const LIST_MAX: usize = 10_000;
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::BLOBS, list::<N>);
+    table.add(routes::PUT_BLOB, put::<N>);
+    table.add(routes::PUT_BLOB_BY_PUT, put::<N>);
+    table.add(routes::GET_BLOB, get::<N>);
+    table.add(routes::RELEASE_BLOB, release::<N>);
+}
 
 /// The node's blob storage, or an error if it has none.
 pub(super) fn of<N: NodeApi>(app: &App<N>) -> Result<&Blobs, Problem> {
@@ -48,7 +56,7 @@ pub(super) async fn put<N: NodeApi>(
 
 pub(super) async fn list<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<BlobsView>, Problem> {
     let blobs = of(&app)?;
-    let view = BlobsView::new(&blobs.list(LIST_MAX), blobs.stats());
+    let view = BlobsView::new(&blobs.list(BLOBS_LISTED_MAX), blobs.stats());
     Ok(Json(BlobsView { payload_max_bytes: Some(blobs.payload_bytes_max()), ..view }))
 }
 

@@ -2,59 +2,19 @@
 
 use crate::api::model::DeviceNames;
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
+use crate::model::routes::{self, CheckedView, CheckupView, HeardView};
 use crate::node::api::NodeApi;
-use crate::node::checkup::{Checked, Reached, Report};
+use crate::node::checkup::{Checked, Report};
 use axum::Json;
 use axum::extract::State;
 use rc_scheduler::DeviceId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How the other devices see this one.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(default)]
-pub(crate) struct CheckupView {
-    /// Whether this device looks for others by multicast DNS.
-    pub(crate) multicast: bool,
-    /// The system's error, if that does not work.
-    pub(crate) multicast_problem: Option<String>,
-    /// The devices whose announcements arrive, of this cluster and of others.
-    pub(crate) heard: Vec<HeardView>,
-    /// Addresses of devices that do not let this one in.
-    pub(crate) rejected_by: BTreeSet<String>,
-    /// The connected devices.
-    pub(crate) devices: Vec<CheckedView>,
-}
-
-/// A device whose announcements arrive.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct HeardView {
-    pub(crate) device_id: String,
-    pub(crate) addresses: BTreeSet<String>,
-}
-
-/// A connected device, and what it has answered.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(default)]
-pub(crate) struct CheckedView {
-    pub(crate) device: String,
-    pub(crate) device_id: String,
-    /// It is connected only through another device.
-    pub(crate) relayed: bool,
-    /// The version of its program; `null` if it has not answered.
-    pub(crate) version: Option<String>,
-    /// How far its clock is ahead of this device's.
-    pub(crate) clock_ahead_seconds: Option<f64>,
-    /// Whether it hears this device's announcements; `null` if it does not listen for any.
-    pub(crate) hears: Option<bool>,
-    /// For each port of this device, whether that device could connect to it.
-    pub(crate) ports: BTreeMap<u16, Reached>,
-    /// Whether it sees two hosts with the identity of this device.
-    pub(crate) twins: bool,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::CHECKUP, show::<N>);
 }
 
 pub(super) async fn show<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<CheckupView>, Problem> {

@@ -2,7 +2,9 @@
 
 use crate::api::model::{ClusterView, PeerView, distinct};
 use crate::api::problem::Problem;
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
+use crate::model::routes::{self, TicketView};
 use crate::node::api::NodeApi;
 use crate::node::membership::{Membership, Registrar};
 use axum::Json;
@@ -10,6 +12,15 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::INVITE, invite::<N>);
+    table.add(routes::SHUTDOWN, shutdown::<N>);
+    table.add(routes::PEERS, peers::<N>);
+    table.add(routes::CLUSTER, status::<N>);
+    table.add(routes::HEALTH, healthz::<N>);
+    table.add(routes::READINESS, readyz::<N>);
+}
 
 pub(super) async fn peers<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<Vec<PeerView>>, Problem> {
     app.node().look().await;
@@ -37,22 +48,15 @@ pub(super) async fn status<N: NodeApi>(State(app): State<App<N>>) -> Result<Json
     }))
 }
 
-/// A ticket for another device.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Ticket {
-    pub(crate) ticket: String,
-}
-
-pub(super) async fn invite<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<Ticket>, Problem> {
+pub(super) async fn invite<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<TicketView>, Problem> {
     if let Some(invitations) = app.node().invitations()
         && app.node().registrar().is_some_and(Registrar::is_certified)
     {
         // The secret alone lets nobody in, but an invitation does.
         let invited = invitations.invite(1, super::invitations::TIME_DEFAULT, Membership::default(), None)?;
-        return Ok(Json(Ticket { ticket: invited.ticket }));
+        return Ok(Json(TicketView { ticket: invited.ticket }));
     }
-    Ok(Json(Ticket { ticket: app.node().invite().await? }))
+    Ok(Json(TicketView { ticket: app.node().invite().await? }))
 }
 
 pub(super) async fn shutdown<N: NodeApi>(State(app): State<App<N>>) -> (StatusCode, Json<Value>) {

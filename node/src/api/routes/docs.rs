@@ -1,10 +1,12 @@
 //! `/openapi.json` describes the API, and `/v1/manual` has the manual. `/docs` shows both in a browser.
 
-use crate::api::openapi::DOCUMENT;
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::base::manual::{PAGES, title};
 use crate::base::near::suggestion;
+use crate::model::openapi::DOCUMENT;
+use crate::model::routes::{self, TopicView};
 use crate::node::api::NodeApi;
 use axum::Json;
 use axum::extract::{Path, State};
@@ -12,12 +14,10 @@ use axum::http::header;
 use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 
-/// A page of the manual.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct TopicView {
-    topic: String,
-    title: String,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::OPENAPI, openapi::<N>);
+    table.add(routes::MANUAL, topics::<N>);
+    table.add(routes::MANUAL_PAGE, page::<N>);
 }
 
 pub(super) async fn openapi<N: NodeApi>(_: State<App<N>>) -> impl IntoResponse {

@@ -7,6 +7,7 @@
 use super::concurrently::each;
 use crate::api::model::{Links, TASKS_PER_REQUEST_MAX, TaskRequest};
 use crate::api::state::App;
+use crate::model::routes::FIRST_RELEASE;
 use crate::node::api::NodeApi;
 use crate::node::driver::stage;
 use crate::plan::request::head::BarrierMarks;
@@ -15,8 +16,6 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The version of the first release, as its devices are listed.
-pub(crate) const FIRST_RELEASE: &str = "0.1.0+fd43b88";
 /// The beginning of the versions that know no barriers.
 const WITHOUT_BARRIERS: &str = "0.1.0";
 /// The timeout that the first release gives a task without one.

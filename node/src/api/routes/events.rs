@@ -3,8 +3,10 @@
 
 use crate::api::model::{EventView, Invalid};
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::base::near::instead;
+use crate::model::routes::{self, EventsQuery};
 use crate::node::api::NodeApi;
 use crate::observe::events::{Batch, EventId, EventKind, EventReader, EventRow};
 use axum::body::Body;
@@ -20,22 +22,6 @@ use std::time::Duration;
 
 /// After this long without an event, a comment is sent, so that the connection does not look dead.
 const QUIET_MAX: Duration = Duration::from_secs(30);
-
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct EventsQuery {
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::base::switch::switch")]
-    pub(crate) follow: Option<bool>,
-    pub(crate) task: Option<String>,
-    #[serde(rename = "type")]
-    pub(crate) task_type: Option<String>,
-    pub(crate) device: Option<String>,
-    /// Event kinds, separated by commas.
-    pub(crate) kind: Option<String>,
-    /// Where to start, for clients that cannot set the header `Last-Event-ID`, which takes precedence.
-    pub(crate) last_event_id: Option<String>,
-}
 
 /// The requested events.
 #[derive(Debug, Default)]
@@ -58,6 +44,10 @@ impl Filter {
 
 /// The notice about missed events, which every listener gets. It has no [`EventKind`], because it is never recorded.
 const GAP: &str = "gap";
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::EVENTS, events::<N>);
+}
 
 fn kinds(text: &str) -> Result<Vec<EventKind>, Invalid> {
     let kind = |word: &str| {

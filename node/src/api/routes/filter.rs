@@ -4,26 +4,12 @@ use crate::api::model::{Invalid, parse_priority, status_filter};
 use crate::api::problem::Problem;
 use crate::api::state::App;
 use crate::base::near::instead;
+use crate::model::routes::TaskListQuery;
 use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use crate::observe::trace::{Trace, TraceId, Traceparent};
 use rc_scheduler::{DeviceId, Priority, Status};
 use serde::{Deserialize, Serialize};
-
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ListQuery {
-    pub(crate) limit: Option<u32>,
-    pub(crate) status: Option<String>,
-    /// Only tasks of this type that have not ended.
-    pub(crate) open_of: Option<String>,
-    #[serde(rename = "type")]
-    pub(crate) task_type: Option<String>,
-    pub(crate) device: Option<String>,
-    pub(crate) priority: Option<String>,
-    pub(crate) trace: Option<String>,
-}
 
 /// The requested tasks. `None` allows any.
 pub(super) struct Filter {
@@ -37,7 +23,7 @@ pub(super) struct Filter {
 
 impl Filter {
     /// Checks the query's words.
-    pub(super) async fn new<N: NodeApi>(app: &App<N>, query: ListQuery) -> Result<Self, Problem> {
+    pub(super) async fn new<N: NodeApi>(app: &App<N>, query: TaskListQuery) -> Result<Self, Problem> {
         let status = |word: String| {
             status_filter(&word).ok_or_else(|| {
                 let words: Vec<_> = Status::ALL.iter().map(|status| status.word()).collect();

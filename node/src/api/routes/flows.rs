@@ -1,17 +1,16 @@
 //! `/v1/flows`: submits flows as batches, and shows the state of their tasks.
 
-use super::batches::{
-    AcceptedReply, BatchState, ListQuery, SubmitOptions, TASKS_MAX, TaskFilter, accept_batch, accepted_reply, views,
-};
+use super::batches::{AcceptedReply, BatchState, SubmitOptions, TaskFilter, accept_batch, accepted_reply, views};
 use super::concurrently::each;
-use super::submit::SubmitQuery;
 use crate::api::body;
 use crate::api::model::{
     BatchHead, BatchView, ErrorView, FlowTaskView, FlowView, Invalid, TaskView, extra_name, flow_tasks, parse_flow,
 };
 use crate::api::problem::Problem;
+use crate::api::route_table::RouteTable;
 use crate::api::state::{App, Names};
 use crate::base::blocking::compute;
+use crate::model::routes::{self, BATCH_TASKS_SHOWN_MAX, BatchListQuery, SubmitQuery};
 use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use crate::plan::flow::Refused;
@@ -21,6 +20,12 @@ use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::HeaderMap;
 use rc_scheduler::{Status, TaskId};
 use std::collections::BTreeMap;
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::FLOWS, list::<N>);
+    table.add(routes::FLOW, show::<N>);
+    table.add(routes::RUN_FLOW, run::<N>);
+}
 
 pub(super) async fn run<N: NodeApi>(
     State(app): State<App<N>>,
@@ -47,7 +52,7 @@ pub(super) async fn run<N: NodeApi>(
 
 pub(super) async fn list<N: NodeApi>(
     State(app): State<App<N>>,
-    query: Result<Query<ListQuery>, QueryRejection>,
+    query: Result<Query<BatchListQuery>, QueryRejection>,
 ) -> Result<Json<Vec<BatchView>>, Problem> {
     Ok(Json(views(&app, query?.0, |view| view.kind == "flow").await?))
 }
@@ -58,8 +63,8 @@ pub(super) async fn show<N: NodeApi>(
 ) -> Result<Json<FlowView>, Problem> {
     let batch = app.resolve_batch(&id).await?;
     let BatchState { found, mut view, wanted, barriers, .. } =
-        BatchState::of(&app, batch, TaskFilter::first(TASKS_MAX, Status::ALL)).await?;
-    view.more = view.total > TASKS_MAX;
+        BatchState::of(&app, batch, TaskFilter::first(BATCH_TASKS_SHOWN_MAX, Status::ALL)).await?;
+    view.more = view.total > BATCH_TASKS_SHOWN_MAX;
     let report = |task| app.node().task(task);
     let reports = each(wanted.iter().copied(), |(_, task)| report(task)).await;
     let barriers = each(barriers.into_iter(), report).await;
@@ -68,7 +73,7 @@ pub(super) async fn show<N: NodeApi>(
     let mut reports: BTreeMap<u32, (TaskId, Option<TaskReport>)> =
         wanted.into_iter().zip(reports).map(|((index, task), report)| (index, (task, report.ok()))).collect();
     let names = app.names().await;
-    let tasks = (0..).zip(&found.statuses).take(TASKS_MAX).map(|(index, status)| {
+    let tasks = (0..).zip(&found.statuses).take(BATCH_TASKS_SHOWN_MAX).map(|(index, status)| {
         let (task, report) = reports.remove(&index).map_or((None, None), |(task, report)| (Some(task), report));
         row(task, *status, report.as_ref(), &called, &names)
     });

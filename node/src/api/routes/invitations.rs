@@ -3,9 +3,11 @@
 use super::policy::body;
 use crate::api::model::{Invalid, parse_json};
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::base::names::spaced;
 use crate::base::units::parse_duration;
+use crate::model::routes::{self, InviteRequest};
 use crate::node::api::NodeApi;
 use crate::node::invitations::{InvitationReport, Invitations};
 use crate::node::membership::{Membership, MembershipError};
@@ -21,6 +23,12 @@ pub(super) const TIME_DEFAULT: Duration = Duration::from_secs(15 * 60);
 const TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 const DEVICES_MAX: u32 = 1_000;
 
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::OPEN_INVITATION, invite::<N>);
+    table.add(routes::INVITATION, show::<N>);
+    table.add(routes::END_INVITATION, end::<N>);
+}
+
 /// The role that a request names, or the default.
 pub(super) fn role(word: Option<&str>) -> Result<Membership, Invalid> {
     let Some(word) = word else { return Ok(Membership::default()) };
@@ -35,25 +43,6 @@ pub(super) fn phrase(text: Option<&str>) -> Result<Option<Phrase>, Invalid> {
         .map_err(|error: PhraseError| Invalid::new("phrase", error.to_string()))
 }
 
-/// An invitation to open.
-#[derive(Serialize, Deserialize, Default)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Invite {
-    /// How many devices may join; one, if not given.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) devices: Option<u32>,
-    /// How long, as text or in seconds; a quarter of an hour, if not given.
-    #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
-    pub(crate) time: Option<Value>,
-    /// In a certified cluster: the role of the devices that join; `worker`, if not given.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) role: Option<String>,
-    /// The recovery phrase, for what this device may not decide by itself.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) phrase: Option<String>,
-}
-
 fn invitations<N: NodeApi>(app: &App<N>) -> Result<&Invitations, Problem> {
     app.node().invitations().ok_or_else(|| Problem::new(Code::NoRoute, "this node invites nobody"))
 }
@@ -63,7 +52,7 @@ pub(super) async fn invite<N: NodeApi>(
     from: Body,
 ) -> Result<Json<InvitationReport>, Problem> {
     let invite = match body(from).await?.trim_ascii() {
-        b"" => Invite::default(),
+        b"" => InviteRequest::default(),
         text => parse_json(text)?,
     };
     let devices = invite.devices.unwrap_or(1);

@@ -5,8 +5,10 @@ use super::submit::{accept, context, convert};
 use super::tasks::whole_id;
 use crate::api::model::{Invalid, ResultView, TaskRequests, parse_tasks};
 use crate::api::problem::Problem;
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::api::{body, large};
+use crate::model::routes::{self, LegacyCancelled, LegacySubmitted, LegacyTask};
 use crate::node::api::NodeApi;
 use axum::Json;
 use axum::body::Body;
@@ -16,38 +18,17 @@ use rc_scheduler::Status;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-#[derive(Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Submitted {
-    task_id: String,
-    status: &'static str,
-}
-
-#[derive(Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Shown {
-    task_id: String,
-    status: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "Option<serde_json::Value>"))]
-    result: Option<Box<RawValue>>,
-    /// Why it failed, in words.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<String>,
-}
-
-#[derive(Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Cancelled {
-    task_id: String,
-    cancelled: bool,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::LEGACY_TASK, show::<N>);
+    table.add(routes::LEGACY_CANCEL, cancel::<N>);
+    table.add(routes::LEGACY_SUBMIT, submit::<N>);
 }
 
 pub(super) async fn submit<N: NodeApi>(
     State(app): State<App<N>>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<Submitted>, Problem> {
+) -> Result<Json<LegacySubmitted>, Problem> {
     let TaskRequests::One(request) = parse_tasks(&body::read(&headers, body, app.payload_bytes_max()).await?)? else {
         return Err(Invalid::new("body", "must be a JSON object with one task; send lists to /v1/tasks").into());
     };
@@ -55,25 +36,28 @@ pub(super) async fn submit<N: NodeApi>(
     let tasks = chosen(&app, convert(&app, vec![*request], &|error, _| error).await?, unset).await;
     let task_id =
         accept(&app, tasks, None, context(&headers)).await?.pop().map_or_else(String::new, |view| view.task_id);
-    Ok(Json(Submitted { task_id, status: "submitted" }))
+    Ok(Json(LegacySubmitted { task_id, status: "submitted" }))
 }
 
 pub(super) async fn show<N: NodeApi>(
     State(app): State<App<N>>,
     Path(id): Path<String>,
-) -> Result<Json<Shown>, Problem> {
+) -> Result<Json<LegacyTask>, Problem> {
     let mut report = app.node().task(whole_id(&id)?).await?;
     large::whole(app.node(), &mut report).await?;
     let view = ResultView::new(&report, &app.names().await);
     let error = view.error.map(|error| error.message);
-    Ok(Json(Shown { task_id: view.task_id, status: view.status, result: view.result, error }))
+    Ok(Json(LegacyTask { task_id: view.task_id, status: view.status, result: view.result, error }))
 }
 
 pub(super) async fn cancel<N: NodeApi>(
     State(app): State<App<N>>,
     Path(id): Path<String>,
-) -> Result<Json<Cancelled>, Problem> {
+) -> Result<Json<LegacyCancelled>, Problem> {
     let id = whole_id(&id)?;
     let status = app.node().cancel(id).await?;
-    Ok(Json(Cancelled { task_id: id.to_string(), cancelled: matches!(status, Status::Cancelled | Status::Cancelling) }))
+    Ok(Json(LegacyCancelled {
+        task_id: id.to_string(),
+        cancelled: matches!(status, Status::Cancelled | Status::Cancelling),
+    }))
 }

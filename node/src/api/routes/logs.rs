@@ -4,7 +4,9 @@
 
 use crate::api::model::{Invalid, LogLines, LogPlace, LogView};
 use crate::api::problem::Problem;
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
+use crate::model::routes::{self, LogsQuery};
 use crate::node::api::NodeApi;
 use axum::body::Body;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
@@ -18,13 +20,8 @@ use std::convert::Infallible;
 /// Lines that are ready are sent together, up to about this many bytes.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct LogsQuery {
-    #[serde(default)]
-    #[serde(deserialize_with = "crate::base::switch::switch")]
-    pub(crate) follow: bool,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::LOGS, logs::<N>);
 }
 
 pub(super) async fn logs<N: NodeApi>(

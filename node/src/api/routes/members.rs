@@ -4,7 +4,11 @@
 use super::policy::{body, named};
 use crate::api::model::{DeviceNames, Invalid, distinct, parse_json};
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
+use crate::model::routes::{
+    self, CertifiedView, CertifyRequest, ForgottenDevice, LeaveQuery, MemberChangeRequest, MembershipUpdate,
+};
 use crate::node::api::NodeApi;
 use crate::node::membership::{Heard, MembershipError, Registrar};
 use crate::observe::reports::{Leaving, PeerReport};
@@ -18,18 +22,19 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 
-/// A device that is no longer a member.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Forgotten {
-    pub(crate) id: String,
-    pub(crate) name: String,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::CERTIFY, certify::<N>);
+    table.add(routes::REVOKE, revoke::<N>);
+    table.add(routes::APPROVE, approve::<N>);
+    table.add(routes::SET_ROLE, role::<N>);
+    table.add(routes::LEAVE, leave::<N>);
+    table.add(routes::FORGET, forget::<N>);
 }
 
 pub(super) async fn forget<N: NodeApi>(
     State(app): State<App<N>>,
     Path(device): Path<String>,
-) -> Result<Json<Forgotten>, Problem> {
+) -> Result<Json<ForgottenDevice>, Problem> {
     let (id, name, me) = named(&app, &device).await?;
     if me {
         let problem = Problem::new(Code::DeviceOnline, "it is this device");
@@ -47,17 +52,7 @@ pub(super) async fn forget<N: NodeApi>(
         }
         None => app.node().forget(id).await?,
     }
-    Ok(Json(Forgotten { id: id.to_string(), name }))
-}
-
-#[derive(Serialize, Deserialize, Default)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct LeaveQuery {
-    /// Leave although no other device has some of the tasks.
-    #[serde(default)]
-    #[serde(deserialize_with = "crate::base::switch::switch")]
-    pub(crate) force: bool,
+    Ok(Json(ForgottenDevice { id: id.to_string(), name }))
 }
 
 /// Begins to leave, and reports what is still missing. The client repeats this until nothing is, and then stops the
@@ -68,52 +63,6 @@ pub(super) async fn leave<N: NodeApi>(
 ) -> Result<Json<Leaving>, Problem> {
     let Query(LeaveQuery { force }) = query?;
     Ok(Json(app.node().leave(force).await?))
-}
-
-/// How to certify the cluster. Devices are named or given by their ids.
-#[derive(Serialize, Deserialize, Default)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct Certify {
-    /// The devices that become workers; the others become members.
-    pub(crate) workers: Vec<String>,
-    /// The devices that do not belong to the cluster any more.
-    pub(crate) without: Vec<String>,
-}
-
-/// A certified cluster.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Certified {
-    /// The recovery phrase. It is shown once and stored nowhere.
-    pub(crate) phrase: String,
-}
-
-/// A change to the membership of one device.
-#[derive(Serialize, Deserialize, Default)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct Change {
-    /// For `revoke`: of the devices that this one had let in, those that stay.
-    pub(crate) keep: Vec<String>,
-    /// For `role`: `member`, `worker`, `submit-only` or `worker-only`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) role: Option<String>,
-    /// The recovery phrase, for what this device may not decide by itself.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) phrase: Option<String>,
-}
-
-/// A changed device, and the devices that have heard of it.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Told {
-    pub(crate) id: String,
-    pub(crate) name: String,
-    /// These devices know.
-    pub(crate) heard: Vec<String>,
-    /// These will hear it from the first device that they meet.
-    pub(crate) not_yet: Vec<String>,
 }
 
 fn registrar<N: NodeApi>(app: &App<N>) -> Result<&Registrar, Problem> {
@@ -149,8 +98,8 @@ async fn names<N: NodeApi>(app: &App<N>) -> Result<Names, Problem> {
     Ok(Names(distinct(peers.iter().map(|peer| (peer.id, peer.name())))))
 }
 
-pub(super) async fn certify<N: NodeApi>(State(app): State<App<N>>, from: Body) -> Result<Json<Certified>, Problem> {
-    let Certify { workers, without } = read(from).await?;
+pub(super) async fn certify<N: NodeApi>(State(app): State<App<N>>, from: Body) -> Result<Json<CertifiedView>, Problem> {
+    let CertifyRequest { workers, without } = read(from).await?;
     let (mut workers, without) = (ids(&app, &workers).await?, ids(&app, &without).await?);
     let peers = app.node().peers().await?;
     // A phone leaves the house, and may be lost.
@@ -160,12 +109,17 @@ pub(super) async fn certify<N: NodeApi>(State(app): State<App<N>>, from: Body) -
     let names = names(&app).await?;
     let phrase =
         registrar(&app)?.certify(&members, &workers, &without).await.map_err(|error| explain(error, &names))?;
-    Ok(Json(Certified { phrase: phrase.to_string() }))
+    Ok(Json(CertifiedView { phrase: phrase.to_string() }))
 }
 
 /// `POST /v1/peers/{device}/{change}`, where the change is `revoke`, `approve` or `role`.
-async fn change<N: NodeApi>(app: &App<N>, device: &str, from: Body, what: &str) -> Result<Json<Told>, Problem> {
-    let Change { keep, role, phrase } = read(from).await?;
+async fn change<N: NodeApi>(
+    app: &App<N>,
+    device: &str,
+    from: Body,
+    what: &str,
+) -> Result<Json<MembershipUpdate>, Problem> {
+    let MemberChangeRequest { keep, role, phrase } = read(from).await?;
     let names = names(app).await?;
     // A device that was revoked is not listed any more, but has an id.
     let id = match device.parse() {
@@ -184,14 +138,14 @@ async fn change<N: NodeApi>(app: &App<N>, device: &str, from: Body, what: &str) 
     };
     let Heard { heard, not_yet } = told.map_err(|error| explain(error, &names))?;
     let list = |devices: BTreeSet<DeviceId>| devices.into_iter().map(|device| names.name(device)).collect();
-    Ok(Json(Told { id: id.to_string(), name: names.name(id), heard: list(heard), not_yet: list(not_yet) }))
+    Ok(Json(MembershipUpdate { id: id.to_string(), name: names.name(id), heard: list(heard), not_yet: list(not_yet) }))
 }
 
 pub(super) async fn revoke<N: NodeApi>(
     State(app): State<App<N>>,
     Path(device): Path<String>,
     from: Body,
-) -> Result<Json<Told>, Problem> {
+) -> Result<Json<MembershipUpdate>, Problem> {
     change(&app, &device, from, "revoke").await
 }
 
@@ -199,7 +153,7 @@ pub(super) async fn approve<N: NodeApi>(
     State(app): State<App<N>>,
     Path(device): Path<String>,
     from: Body,
-) -> Result<Json<Told>, Problem> {
+) -> Result<Json<MembershipUpdate>, Problem> {
     change(&app, &device, from, "approve").await
 }
 
@@ -207,7 +161,7 @@ pub(super) async fn role<N: NodeApi>(
     State(app): State<App<N>>,
     Path(device): Path<String>,
     from: Body,
-) -> Result<Json<Told>, Problem> {
+) -> Result<Json<MembershipUpdate>, Problem> {
     change(&app, &device, from, "role").await
 }
 

@@ -1,13 +1,19 @@
 //! `GET /metrics`: this device's metrics in the Prometheus format.
 
 use crate::api::problem::Problem;
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::data::blobs::Blobs;
+use crate::model::routes;
 use crate::node::api::NodeApi;
 use crate::observe::metrics::render;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::METRICS, metrics::<N>);
+}
 
 pub(super) async fn metrics<N: NodeApi>(State(app): State<App<N>>) -> Result<impl IntoResponse, Problem> {
     let report = app.node().metrics().await?;

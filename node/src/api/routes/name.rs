@@ -3,8 +3,10 @@
 use super::policy::body;
 use crate::api::model::{Invalid, parse_json};
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::device::name::read_name;
+use crate::model::routes::{self, DeviceNameView, RenameRequest};
 use crate::node::api::NodeApi;
 use axum::Json;
 use axum::body::Body;
@@ -16,30 +18,13 @@ use std::time::Duration;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 const LOOKS_MAX: u32 = 60;
 
-/// The new name of a device.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Rename {
-    pub(crate) name: String,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::RENAME, rename::<N>);
 }
 
-/// The name of this device.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Named {
-    pub(crate) name: String,
-    /// The name from the next start on, if a setting decides that it is another one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) name_at_next_start: Option<String>,
-    /// This setting.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) decided_by: Option<String>,
-}
-
-pub(super) async fn rename<N: NodeApi>(State(app): State<App<N>>, from: Body) -> Result<Json<Named>, Problem> {
+pub(super) async fn rename<N: NodeApi>(State(app): State<App<N>>, from: Body) -> Result<Json<DeviceNameView>, Problem> {
     let own = app.node().name().ok_or_else(|| Problem::new(Code::NoRoute, "this node cannot be renamed"))?;
-    let Rename { name } = parse_json(&body(from).await?)?;
+    let RenameRequest { name } = parse_json(&body(from).await?)?;
     let name = read_name(&name).map_err(|error| Invalid::new("name", error.to_string()))?;
     let (saved, new) = (own.clone(), name.clone());
     let saved = tokio::task::spawn_blocking(move || saved.change(&new)).await.map_err(std::io::Error::other);
@@ -58,5 +43,5 @@ pub(super) async fn rename<N: NodeApi>(State(app): State<App<N>>, from: Body) ->
     }
     app.forget_names().await;
     let (name_at_next_start, decided_by) = own.returns_to().unzip();
-    Ok(Json(Named { name, name_at_next_start, decided_by }))
+    Ok(Json(DeviceNameView { name, name_at_next_start, decided_by }))
 }

@@ -4,9 +4,11 @@ use crate::api::guard;
 use crate::api::model::{Invalid, parse_json};
 use crate::api::page::{CODE_TTL, SESSION_TTL, Session, answer};
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::serve::Near;
 use crate::api::state::App;
 use crate::base::timestamp::rfc3339;
+use crate::model::routes::{self, CodeRequest, SessionView, SignInLink, SignInRequest};
 use crate::node::api::NodeApi;
 use crate::plan::request::or_default;
 use axum::extract::{Path, Request, State};
@@ -18,43 +20,14 @@ use serde::{Deserialize, Serialize};
 /// Longest request to sign in, in bytes.
 const BODY_BYTES_MAX: usize = 1_024;
 
-/// The address that signs one browser in.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Started {
-    pub(crate) url: String,
-    pub(crate) expires_seconds: u64,
-    pub(crate) read_only: bool,
-}
-
-/// A signed-in browser.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct SessionView {
-    pub(crate) id: String,
-    pub(crate) browser: String,
-    pub(crate) read_only: bool,
-    pub(crate) signed_in_at: String,
-    /// Whether the request came from this browser.
-    pub(crate) this: bool,
-}
-
-/// The request of `rc-node open`.
-#[derive(Default, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields, default)]
-pub(super) struct CodeRequest {
-    /// For a browser on another device.
-    #[serde(deserialize_with = "or_default")]
-    phone: bool,
-    #[serde(deserialize_with = "or_default")]
-    read_only: bool,
-}
-
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(super) struct SignInRequest {
-    code: String,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::OPEN_PAGE, codes::<N>);
+    table.add(routes::SESSIONS, list::<N>);
+    table.add(routes::END_SESSION, end::<N>);
+    table.add(routes::PAGE, index::<N>);
+    table.add(routes::DOCS_PAGE, docs::<N>);
+    table.add(routes::PAGE_FILE, file::<N>);
+    table.add(routes::SIGN_IN, sign_in::<N>);
 }
 
 pub(super) async fn index<N: NodeApi>(state: State<App<N>>, request: Request) -> Result<Response, Problem> {
@@ -76,7 +49,7 @@ pub(super) async fn file<N: NodeApi>(
 }
 
 /// `POST /v1/page/codes`, for the owner: an address with a code that signs one browser in.
-pub(super) async fn codes<N: NodeApi>(State(app): State<App<N>>, body: String) -> Result<Json<Started>, Problem> {
+pub(super) async fn codes<N: NodeApi>(State(app): State<App<N>>, body: String) -> Result<Json<SignInLink>, Problem> {
     let wanted: CodeRequest = if body.trim().is_empty() { CodeRequest::default() } else { read(&body)? };
     let open = app.page().reached(true)?;
     let host = if wanted.phone { open.in_network(&app.node().status().await?.listening)? } else { open.on_device() };
@@ -85,7 +58,7 @@ pub(super) async fn codes<N: NodeApi>(State(app): State<App<N>>, body: String) -
     let scheme = if open.is_encrypted { "https" } else { "http" };
     // After `#`, the code appears in no log, and in no request before the page sends it.
     let url = format!("{scheme}://{host}/#{code}");
-    Ok(Json(Started { url, expires_seconds: CODE_TTL.as_secs(), read_only: wanted.read_only }))
+    Ok(Json(SignInLink { url, expires_seconds: CODE_TTL.as_secs(), read_only: wanted.read_only }))
 }
 
 /// `POST /v1/session`: signs a browser in with a code.

@@ -4,13 +4,19 @@ use super::submit::convert;
 use crate::api::body;
 use crate::api::model::{ExplainView, TaskRequests, parse_tasks};
 use crate::api::problem::Problem;
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
+use crate::model::routes;
 use crate::node::api::NodeApi;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::PLAN, plan::<N>);
+}
 
 pub(super) async fn plan<N: NodeApi>(
     State(app): State<App<N>>,

@@ -4,9 +4,11 @@
 use crate::api::body::decoded;
 use crate::api::model::{PolicyView, ReasonView, distinct, matching, parse_limits, parse_pause};
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::base::near::instead;
 use crate::device::policy::{DeviceOrder, OrderError, Orders, PolicyHandle};
+use crate::model::routes::{self, OrderOutcome};
 use crate::node::api::NodeApi;
 use crate::observe::reports::PeerReport;
 use axum::Json;
@@ -22,6 +24,14 @@ const BODY_BYTES_MAX: usize = 16 * 1024;
 /// How often, and how many times, this device looks for the effect of an order.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 const LOOKS_MAX: u32 = 60;
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::ORDER, order::<N>);
+    table.add(routes::POLICY, show::<N>);
+    table.add(routes::SET_POLICY, set::<N>);
+    table.add(routes::PAUSE, pause::<N>);
+    table.add(routes::RESUME, resume::<N>);
+}
 
 fn policy<N: NodeApi>(app: &App<N>) -> Result<(&PolicyHandle, &Orders), Problem> {
     app.node().policy().ok_or_else(|| Problem::new(Code::NoRoute, "this node has no policy"))
@@ -51,22 +61,12 @@ pub(super) async fn resume<N: NodeApi>(State(app): State<App<N>>) -> Result<Json
     Ok(Json(policy(&app)?.0.resume().await?.into()))
 }
 
-/// A device after an order.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Ordered {
-    pub(crate) id: String,
-    pub(crate) name: String,
-    /// Why it accepts no work; empty if it does.
-    pub(crate) reasons: Vec<ReasonView>,
-}
-
 /// `POST /v1/peers/{device}/{order}`, where the order is `pause`, `resume`, `drain` or `undrain`.
 pub(super) async fn order<N: NodeApi>(
     State(app): State<App<N>>,
     Path((device, order)): Path<(String, String)>,
     from: Body,
-) -> Result<Json<Ordered>, Problem> {
+) -> Result<Json<OrderOutcome>, Problem> {
     let bytes = body(from).await?;
     let order = match order.as_str() {
         "pause" => DeviceOrder::Pause { ms: parse_pause(&bytes)?.map(Span::as_ms) },
@@ -96,7 +96,7 @@ pub(super) async fn order<N: NodeApi>(
         blocked.into_iter().map(|(by, text)| ReasonView { by, text }).collect()
     };
     heard(&app, id, &blocked).await;
-    Ok(Json(Ordered { id: id.to_string(), name, reasons: blocked }))
+    Ok(Json(OrderOutcome { id: id.to_string(), name, reasons: blocked }))
 }
 
 /// Waits until this device has heard of an order's effect, so that the next command here does not find the old state.

@@ -9,6 +9,7 @@ use crate::api::model::{
     DeviceNames, Invalid, ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork, parse_json, rfc3339,
 };
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::routes::batches::look;
 use crate::api::routes::concurrently::each;
 use crate::api::state::App;
@@ -16,6 +17,7 @@ use crate::base::clock;
 use crate::base::names;
 use crate::base::near::{instead, nearest};
 use crate::base::timestamp::known;
+use crate::model::routes;
 use crate::node::api::NodeApi;
 use crate::plan::request::quantities::with_numbers;
 use crate::plan::schedule::{DueTimes, canonical, own_zone};
@@ -32,6 +34,17 @@ use work::{Submitted, check, devices, submit};
 const NEXT_SHOWN: usize = 5;
 /// Most schedules of a cluster; a device lists at most 1,000 tasks of one type.
 const SCHEDULES_MAX: usize = 500;
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::SCHEDULES, list::<N>);
+    table.add(routes::SCHEDULE, show::<N>);
+    table.add(routes::REMOVE_SCHEDULE, remove::<N>);
+    table.add(routes::PAUSE_SCHEDULE, pause::<N>);
+    table.add(routes::RESUME_SCHEDULE, resume::<N>);
+    table.add(routes::SCHEDULE_HISTORY, history::<N>);
+    table.add(routes::ADD_SCHEDULE, add::<N>);
+    table.add(routes::RUN_SCHEDULE, run::<N>);
+}
 
 /// The name in its one Unicode form.
 fn checked_name(name: &str) -> Result<String, Invalid> {

@@ -2,18 +2,16 @@
 
 use crate::api::model::{Invalid, SeriesView};
 use crate::api::problem::Problem;
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
+use crate::model::routes::{self, SeriesQuery};
 use crate::node::api::NodeApi;
 use axum::Json;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use serde::{Deserialize, Serialize};
 
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct SeriesQuery {
-    /// `1h` or `24h`.
-    period: Option<String>,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::SERIES, series::<N>);
 }
 
 pub(super) async fn series<N: NodeApi>(

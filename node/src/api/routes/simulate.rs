@@ -4,8 +4,10 @@ use super::tasks::open;
 use crate::api::body;
 use crate::api::model::{DeviceNames, ForecastView, SimulateRequest, SimulateView, is_keeper, parse_json};
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::base::clock;
+use crate::model::routes;
 use crate::node::api::NodeApi;
 use crate::observe::reports::{PeerReport, TaskReport};
 use crate::plan::forecast::{Asked, Forecast, ForecastError, TASKS_MAX, forecast};
@@ -22,6 +24,10 @@ use tokio::sync::Semaphore;
 static TURN: Semaphore = Semaphore::const_new(1);
 /// Longest request in bytes.
 const BYTES_MAX: u64 = 64 * 1024;
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::SIMULATE, simulate::<N>);
+}
 
 pub(super) async fn simulate<N: NodeApi>(
     State(app): State<App<N>>,

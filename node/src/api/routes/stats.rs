@@ -2,8 +2,10 @@
 
 use crate::api::model::{Invalid, StatsView};
 use crate::api::problem::Problem;
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::base::units::parse_duration;
+use crate::model::routes::{self, StatsQuery};
 use crate::node::api::NodeApi;
 use crate::observe::stats::{By, StatsAsk};
 use axum::Json;
@@ -13,13 +15,8 @@ use std::time::Duration;
 
 const PERIOD_DEFAULT: Duration = Duration::from_secs(24 * 3_600);
 
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct StatsQuery {
-    /// A duration, e.g. `24h`.
-    pub(crate) period: Option<String>,
-    pub(crate) by: Option<By>,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::STATS, stats::<N>);
 }
 
 pub(super) async fn stats<N: NodeApi>(

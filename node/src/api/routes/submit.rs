@@ -3,14 +3,15 @@
 use super::concurrently::each;
 use super::earlier_releases::{self, without_timeout};
 use super::tasks::{TRACERESPONSE, patience, result_within};
-use super::wait::Unreported;
 use super::{BODY_PAUSE_MAX, within};
 use crate::api::body;
 use crate::api::model::{AcceptedView, DeviceNames, Invalid, PlacementView, TaskRequest, TaskRequests, parse_tasks};
 use crate::api::problem::{Code, Problem};
 use crate::api::registered;
+use crate::api::route_table::RouteTable;
 use crate::api::state::{App, Names};
 use crate::base::blocking::compute;
+use crate::model::routes::{self, DISKS_MAX, SubmitQuery, UnreportedTask};
 use crate::node::api::NodeApi;
 use crate::node::membership::{Membership, Registrar};
 use crate::observe::reports::DriverError;
@@ -26,36 +27,9 @@ use std::collections::BTreeMap;
 
 /// Up to this many tasks, the answer includes their placement.
 const PLACED_MAX: usize = 16;
-const DISKS_MAX: usize = 1_000;
 
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct SubmitQuery {
-    pub(crate) disks: Option<usize>,
-    /// For a single task: wait this many seconds for its result.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::base::units::seconds")]
-    pub(crate) wait: Option<f64>,
-}
-
-impl SubmitQuery {
-    /// The number of disks, if it is valid.
-    fn checked(&self) -> Result<Option<usize>, Invalid> {
-        match self.disks {
-            Some(disks) if !(1..=DISKS_MAX).contains(&disks) => {
-                Err(Invalid::new("disks", format!("must be 1 to {DISKS_MAX}")))
-            }
-            disks => Ok(disks),
-        }
-    }
-
-    /// Like [`Self::checked`], for requests with many tasks.
-    pub(super) fn of_many(&self) -> Result<Option<usize>, Invalid> {
-        match self.wait {
-            Some(_) => Err(Invalid::new("wait", "works for a single task only; for many, use POST /v1/wait")),
-            None => self.checked(),
-        }
-    }
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::SUBMIT, tasks::<N>);
 }
 
 pub(super) async fn tasks<N: NodeApi>(
@@ -90,7 +64,7 @@ pub(super) async fn tasks<N: NodeApi>(
         app.node().trace(&mut tasks, context);
         let id = app.node().submit(tasks, disks).await?.tasks.first().copied().unwrap_or_default();
         // The task is accepted, whatever happens now, and only this answer can tell the client its id.
-        let unreported = |problem| (StatusCode::ACCEPTED, Json(Unreported::new(id, problem))).into_response();
+        let unreported = |problem| (StatusCode::ACCEPTED, Json(UnreportedTask::new(id, problem))).into_response();
         return Ok(result_within(&app, id, wait).await.unwrap_or_else(unreported));
     }
     let views = accept(&app, tasks, disks, context).await?;

@@ -1,12 +1,14 @@
 //! `/v1/tasks`: lists tasks; shows a task, its result, its history and its placement; cancels and retries.
 
-use super::filter::{Filter, ListQuery};
+use super::filter::Filter;
 use crate::api::large;
 use crate::api::model::{
     CancelledView, DeviceNames, ExplainView, HistoryView, Invalid, ResultView, SECONDS_MAX, TaskDetail, TaskView,
 };
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::{App, only_stores};
+use crate::model::routes::{self, ResultQuery, TaskListQuery, TaskQuery};
 use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use crate::observe::trace::Trace;
@@ -21,12 +23,14 @@ use std::time::Duration;
 const LIST_DEFAULT: u32 = 100;
 const LIST_MAX: u32 = 1_000;
 
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ResultQuery {
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::base::units::seconds")]
-    pub(crate) wait: Option<f64>,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::TASKS, list::<N>);
+    table.add(routes::TASK, show::<N>);
+    table.add(routes::CANCEL, cancel::<N>);
+    table.add(routes::RETRY, retry::<N>);
+    table.add(routes::HISTORY, history::<N>);
+    table.add(routes::EXPLAIN, explain::<N>);
+    table.add(routes::RESULT, result::<N>);
 }
 
 /// Lists tasks. The header `rc-more` says that there are more; `rc-silent` names members that did not answer;
@@ -34,7 +38,7 @@ pub(crate) struct ResultQuery {
 /// names are left out.
 pub(super) async fn list<N: NodeApi>(
     State(app): State<App<N>>,
-    query: Result<Query<ListQuery>, QueryRejection>,
+    query: Result<Query<TaskListQuery>, QueryRejection>,
 ) -> Result<(HeaderMap, Json<Vec<TaskView>>), Problem> {
     let Query(mut query) = query?;
     let limit = query.limit.unwrap_or(LIST_DEFAULT);
@@ -93,22 +97,11 @@ async fn list_of<N: NodeApi>(
     Ok(listed)
 }
 
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ShowQuery {
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "crate::base::switch::switch")]
-    pub(crate) live: Option<bool>,
-}
-
-/// Asks for a task without its progress.
-pub(crate) const NOT_LIVE: ShowQuery = ShowQuery { live: Some(false) };
-
 /// Shows a task. With `live=false`, the device that runs the task is not asked for its progress.
 pub(super) async fn show<N: NodeApi>(
     State(app): State<App<N>>,
     Path(id): Path<String>,
-    query: Result<Query<ShowQuery>, QueryRejection>,
+    query: Result<Query<TaskQuery>, QueryRejection>,
 ) -> Result<([(&'static str, String); 1], Json<TaskDetail>), Problem> {
     let Query(query) = query?;
     let id = app.resolve(&id).await?;

@@ -2,8 +2,10 @@
 
 use crate::api::model::{Invalid, ResultView, parse_json};
 use crate::api::problem::{Code, Problem};
+use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::api::{body, large};
+use crate::model::routes::{self, UnreportedTask, WaitRequest};
 use crate::node::api::NodeApi;
 use axum::body::Body;
 use axum::extract::State;
@@ -19,20 +21,8 @@ const IDS_MAX: usize = 50_000;
 /// Lines that are ready are sent together, up to about this many bytes.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-#[derive(Default, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct WaitRequest {
-    pub(crate) ids: Vec<String>,
-}
-
-/// A task whose end could not be determined.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(in crate::api) struct Unreported {
-    task_id: String,
-    status: &'static str,
-    problem: Problem,
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::WAIT, wait::<N>);
 }
 
 pub(super) async fn wait<N: NodeApi>(
@@ -65,7 +55,7 @@ pub(super) async fn wait<N: NodeApi>(
                     }
                     line(&mut chunk, &ResultView::new(&report, &names));
                 }
-                Err(error) => line(&mut chunk, &Unreported::new(id, error.into())),
+                Err(error) => line(&mut chunk, &UnreportedTask::new(id, error.into())),
             }
             if chunk.len() >= CHUNK_BYTES {
                 break;
@@ -87,12 +77,5 @@ fn line(chunk: &mut Vec<u8>, value: &impl Serialize) {
         chunk.truncate(start);
     } else {
         chunk.push(b'\n');
-    }
-}
-
-impl Unreported {
-    pub(super) fn new(id: TaskId, problem: Problem) -> Self {
-        let is_gone = Code::from_word(&problem.code) == Some(Code::NotFound);
-        Self { task_id: id.to_string(), status: if is_gone { "not_found" } else { "unknown" }, problem }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::verbs::{OutputArgs, duration, id};
 use super::{BackupFlag, CommandFlags, TaskFlags};
-use crate::api::routes::submit::SubmitQuery;
+use crate::model::routes::SubmitQuery;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,12 +1,11 @@
 //! `attach`: shows a command that runs already as `exec` does, and exits with its code.
 
 use super::exec::{Watched, ours, see_through};
-use crate::api::routes::TASK;
-use crate::api::routes::tasks::NOT_LIVE;
 use crate::cli::args::AttachArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::interrupt::Interrupt;
 use crate::cli::session::{Place, Session};
+use crate::model::routes::{NOT_LIVE, TASK};
 
 pub(super) async fn attach(place: &Place, args: AttachArgs) -> Result<u8, CliError> {
     let mut session = Session::daemon(place).await.map_err(ours)?;

@@ -1,12 +1,7 @@
 //! `batch`: submits many tasks at once, shows their progress, and cancels or retries them.
 
 use super::submit::{stored, warn_no_fit, warn_of_old_timeout};
-use crate::api::endpoint::{Call, Endpoint};
 use crate::api::model::{BatchAccepted, BatchDone, BatchView, JSON_LINES, WAITING};
-use crate::api::routes::batches::{ListQuery, RetryQuery, ShowQuery, TASKS_MAX};
-use crate::api::routes::submit::SubmitQuery;
-use crate::api::routes::tasks::NOT_LIVE;
-use crate::api::routes::{BATCH, BATCHES, CANCEL_BATCH, RESULT, RETRY_BATCH, SUBMIT_BATCH, TASK};
 use crate::cli::args::{BackupFlag, BatchArgs, BatchSubmitArgs, BatchVerb, Listed, SubmissionFlags};
 use crate::cli::bulk::{self, BatchFiles, BatchInput};
 use crate::cli::error::{CliError, Exit};
@@ -18,6 +13,11 @@ use crate::cli::request;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::{NO_DATA, NO_DEVICE, NO_FIT_AFTER, WAITS_FOR_TASKS};
 use crate::client::post_pieces;
+use crate::model::endpoint::{Call, Endpoint};
+use crate::model::routes::{
+    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, CANCEL_BATCH, NOT_LIVE, RESULT, RETRY_BATCH,
+    RetryQuery, SUBMIT_BATCH, SubmitQuery, TASK,
+};
 use crate::observe::trace::Traceparent;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_scheduler::Status;
@@ -95,13 +95,13 @@ pub(super) async fn batch(place: &Place, args: BatchArgs) -> Result<u8, CliError
 /// Lists batches or flows.
 pub(super) async fn list(
     session: &mut Session,
-    route: Endpoint<Vec<BatchView>, ListQuery>,
+    route: Endpoint<Vec<BatchView>, BatchListQuery>,
     limit: u32,
     format: Format,
 ) -> Result<u8, CliError> {
     // One more tells whether there are more.
     let mut batches =
-        session.client.call(route.call().query(&ListQuery { limit: Some((limit + 1).min(BATCHES_MAX)) })).await?;
+        session.client.call(route.call().query(&BatchListQuery { limit: Some((limit + 1).min(BATCHES_MAX)) })).await?;
     let more = match batches.len() {
         found if found > limit as usize => "there are more; use --limit to show them".to_owned(),
         found if found == BATCHES_MAX as usize => format!("a list has at most the newest {BATCHES_MAX}"),
@@ -215,9 +215,9 @@ pub(super) fn report_accepted<W: std::io::Write>(
 
 /// The batch with some of its tasks, which may take several requests.
 async fn look(session: &mut Session, id: &str, tasks: Listed, limit: u32) -> Result<BatchView, CliError> {
-    let query = |listed: usize, from| ShowQuery {
+    let query = |listed: usize, from| BatchQuery {
         tasks: Some(tasks.word().to_owned()),
-        limit: Some(TASKS_MAX.min(limit as usize - listed)),
+        limit: Some(BATCH_TASKS_SHOWN_MAX.min(limit as usize - listed)),
         from,
     };
     let mut view = session.client.call(BATCH.of(id).query(&query(0, None))).await?;
@@ -234,7 +234,8 @@ async fn look(session: &mut Session, id: &str, tasks: Listed, limit: u32) -> Res
 fn print<W: std::io::Write>(output: &mut Output<W>, view: &BatchView) -> Result<(), CliError> {
     if view.more {
         Progress::stderr().notice("there are more tasks; use --limit to show them");
-    } else if view.total > TASKS_MAX && !view.tasks.is_empty() && view.completed + view.failed < view.total {
+    } else if view.total > BATCH_TASKS_SHOWN_MAX && !view.tasks.is_empty() && view.completed + view.failed < view.total
+    {
         Progress::stderr().notice("the tasks of parts that were not submitted have no ids, and are not listed");
     }
     if output.format() == Format::Id {
@@ -389,7 +390,7 @@ pub(super) async fn wait_over(
         let asked = Instant::now();
         view = look(session, &id, Listed::None, 1).await?;
         // Counting a million tasks is work for every device.
-        if view.total > TASKS_MAX {
+        if view.total > BATCH_TASKS_SHOWN_MAX {
             pause = pause.max(asked.elapsed() * LOOK_PAUSE_FACTOR);
         }
     }

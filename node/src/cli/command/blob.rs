@@ -1,8 +1,6 @@
 //! `blob`: stores and fetches large files. Streams the data, so that a file need not fit into memory.
 
 use crate::api::model::{BlobView, BlobsView};
-use crate::api::routes::BLOBS;
-use crate::api::routes::blobs::LIST_MAX;
 use crate::base::units::show_size;
 use crate::cli::args::{BlobArgs, BlobVerb};
 use crate::cli::error::{CliError, Exit};
@@ -13,6 +11,7 @@ use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::cli::stored::store;
 use crate::client::{download, upload};
+use crate::model::routes::{BLOBS, BLOBS_LISTED_MAX};
 use std::io;
 use std::path::{Path, PathBuf};
 use tokio::fs::File;
@@ -39,8 +38,9 @@ pub(super) async fn blob(place: &Place, args: BlobArgs) -> Result<u8, CliError> 
                 }
                 Format::Table | Format::Wide => out.text(&table(&view))?,
             }
-            if view.blobs.len() == LIST_MAX {
-                Progress::stderr().notice(&format!("a list has at most {LIST_MAX} blobs; the size is that of all"));
+            if view.blobs.len() == BLOBS_LISTED_MAX {
+                Progress::stderr()
+                    .notice(&format!("a list has at most {BLOBS_LISTED_MAX} blobs; the size is that of all"));
             }
         }
     }

@@ -1,14 +1,13 @@
 //! `cancel`: cancels tasks, and waits a moment for the devices that run them to confirm it.
 
 use crate::api::model::CancelledView;
-use crate::api::routes::tasks::ResultQuery;
-use crate::api::routes::{CANCEL, RESULT};
 use crate::cli::args::CancelArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::Output;
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::is_end;
+use crate::model::routes::{CANCEL, RESULT, ResultQuery};
 use rc_scheduler::Status;
 use std::time::{Duration, Instant};
 

@@ -3,13 +3,12 @@
 mod nodes;
 
 use crate::api::model::{AcceptedView, DeviceState, PeerView};
-use crate::api::routes::tasks::ResultQuery;
-use crate::api::routes::{PEERS, RESULT, SUBMIT};
 use crate::cli::args::DemoArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::interrupt::Interrupt;
 use crate::cli::output::{Format, Output};
 use crate::client::Client;
+use crate::model::routes::{PEERS, RESULT, ResultQuery, SUBMIT};
 use nodes::{NAMES, Nodes};
 use rc_scheduler::Status;
 use serde_json::json;

@@ -12,7 +12,6 @@ mod tests;
 mod work;
 
 use crate::api::model::{ClusterView, PeerView};
-use crate::api::routes::{CHECKUP, CLUSTER, PEERS};
 use crate::cli::args::DoctorArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Format, Output, Style};
@@ -20,6 +19,7 @@ use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::config::Layer;
 use crate::device::identity;
+use crate::model::routes::{CHECKUP, CLUSTER, PEERS};
 use crate::observe::states::DeviceState;
 pub(super) use devices::{DUPLICATE, ONE_EACH};
 use facts::{Facts, Firewall};

@@ -2,14 +2,13 @@
 
 use super::register::notice_mistyped;
 use crate::api::model::EventView;
-use crate::api::routes::EVENTS;
-use crate::api::routes::events::EventsQuery;
 use crate::cli::args::EventsArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Format, Output, Paint, Row, Style, plain};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::client::ClientError;
+use crate::model::routes::{EVENTS, EventsQuery};
 use std::time::Duration;
 
 /// Pause between attempts to reconnect to the node.

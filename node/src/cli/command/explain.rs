@@ -1,12 +1,12 @@
 //! `explain`: shows why a task runs where it does, or why it waits.
 
 use crate::api::model::{ExplainRowView, ExplainView, OpenAttempt, WouldRunView};
-use crate::api::routes::EXPLAIN;
 use crate::cli::args::IdArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Format, Output, Style, columns, plain, shown_lines};
 use crate::cli::session::{Place, Session, next};
 use crate::cli::watch::{WAITS_FOR_TASKS, is_end, waits_for_device};
+use crate::model::routes::EXPLAIN;
 use rc_scheduler::Status;
 use std::io::Write;
 

@@ -3,7 +3,6 @@
 use super::batch::{Waited, accepted_code, over_code, report_accepted, send_batch, wait_over, wait_silently};
 use super::register;
 use crate::api::model::{self, BUILT_IN_TYPES, FlowView, flow_tasks};
-use crate::api::routes::{FLOW, FLOWS, RUN_FLOW};
 use crate::cli::args::{FlowArgs, FlowVerb, RunFlags, SetFlags};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::input::{FLOW_BYTES_MAX, InputText};
@@ -11,6 +10,7 @@ use crate::cli::output::{Format as Printed, Output};
 use crate::cli::progress::Progress;
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
+use crate::model::routes::{FLOW, FLOWS, RUN_FLOW};
 use crate::plan::flow::plan::{set_of, without};
 use crate::plan::flow::tree::{Field, Kind};
 use crate::plan::flow::{Definition, Format, Node, Plan, Planned, Refused, graph, spelling};

@@ -2,14 +2,13 @@
 
 use super::{members, qr};
 use crate::api::Code;
-use crate::api::routes::invitations::Invite;
-use crate::api::routes::{END_INVITATION, INVITATION, INVITE, OPEN_INVITATION};
 use crate::cli::args::InviteArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Format, Output, prose_for_stderr};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::client::ClientError;
+use crate::model::routes::{END_INVITATION, INVITATION, INVITE, InviteRequest, OPEN_INVITATION};
 use crate::node::invitations::InvitationReport;
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
@@ -91,7 +90,7 @@ async fn open(session: &mut Session, args: &InviteArgs) -> Result<Option<Invitat
     }
     let phrase = if args.phrase { Some(members::read_phrase()?) } else { None };
     let time = args.time.map(|time| Value::from(time.as_secs_f64()));
-    let invite = Invite { devices: args.devices, time, role: args.role.clone(), phrase };
+    let invite = InviteRequest { devices: args.devices, time, role: args.role.clone(), phrase };
     let body = serde_json::to_vec(&invite).unwrap_or_default();
     let invited = session.client.call(OPEN_INVITATION.call().body(body)).await?;
     if let Some(InvitationReport { words, .. }) = before {

@@ -1,14 +1,13 @@
 //! `leave`: takes this device out of its cluster, after the other devices have everything that it stores.
 
 use super::members::is_out;
-use crate::api::routes::members::LeaveQuery;
-use crate::api::routes::{LEAVE, PEERS, SHUTDOWN};
 use crate::base::text::without_number;
 use crate::cli::args::LeaveArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::device::identity::{self, LeaveError};
+use crate::model::routes::{LEAVE, LeaveQuery, PEERS, SHUTDOWN};
 use crate::observe::reports::Leaving;
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -1,13 +1,13 @@
 //! `logs`: prints a task's output.
 
 use super::result::{ALL_OF_IT, command_output};
-use crate::api::routes::RESULT;
 use crate::cli::args::LogsArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::logs::{self, Seen};
 use crate::cli::output::Format;
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
+use crate::model::routes::RESULT;
 use rc_scheduler::Status;
 
 pub(super) async fn logs(place: &Place, args: LogsArgs) -> Result<u8, CliError> {

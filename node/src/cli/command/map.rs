@@ -17,8 +17,6 @@ mod work;
 
 use super::explain::advice;
 use crate::api::model::PeerView;
-use crate::api::routes::tasks::NOT_LIVE;
-use crate::api::routes::{BLOBS, CANCEL, PEERS, TASK};
 use crate::cli::args::MapArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::interrupt::Interrupt;
@@ -28,6 +26,7 @@ use crate::cli::request;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER};
 use crate::client::Client;
+use crate::model::routes::{BLOBS, CANCEL, NOT_LIVE, PEERS, TASK};
 use crate::observe::states::DeviceState;
 use crate::observe::trace::Traceparent;
 use futures_util::stream::{FuturesUnordered, StreamExt};

@@ -1,23 +1,24 @@
 //! The verbs of `peers` that decide who belongs to a certified cluster.
 
-use crate::api::endpoint::Endpoint;
 use crate::api::model::PeerView;
-use crate::api::routes::members::{Certify, Change, Told};
-use crate::api::routes::{APPROVE, CERTIFY, PEERS, REVOKE, SCHEDULES, SET_ROLE};
 use crate::cli::args::ChangeArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Format, Output};
 use crate::cli::progress::Progress;
 use crate::cli::session::Session;
+use crate::model::endpoint::Endpoint;
+use crate::model::routes::{
+    APPROVE, CERTIFY, CertifyRequest, MemberChangeRequest, MembershipUpdate, PEERS, REVOKE, SCHEDULES, SET_ROLE,
+};
 use std::io::{BufRead, IsTerminal, Write};
 
-pub(super) async fn certify(session: &mut Session, certify: &Certify) -> Result<u8, CliError> {
+pub(super) async fn certify(session: &mut Session, certify: &CertifyRequest) -> Result<u8, CliError> {
     if std::io::stdin().is_terminal() {
         let except = if certify.workers.is_empty() { "" } else { " and the workers that you name" };
         let what = format!(
             "All devices but phones{except} become full members, which may invite and revoke others. This cannot be undone."
         );
-        if !is_yes(&format!("{what} Certify the cluster?"))? {
+        if !is_yes(&format!("{what} CertifyRequest the cluster?"))? {
             return Err(CliError::new(Exit::Failed, "nothing was changed", "", ""));
         }
     }
@@ -58,7 +59,9 @@ pub(super) async fn revoke(session: &mut Session, args: &ChangeArgs, keep: Vec<S
         [] if !let_in.is_empty() => ask_whom_to_keep(name, &let_in)?,
         _ => keep,
     };
-    let code = change(session, &REVOKE, args, Change { keep, ..Change::default() }, "was revoked").await?;
+    let code =
+        change(session, &REVOKE, args, MemberChangeRequest { keep, ..MemberChangeRequest::default() }, "was revoked")
+            .await?;
     // The device is revoked already, so an error here must not change the exit code.
     if !session.client.call(SCHEDULES.call()).await.unwrap_or_default().is_empty() {
         let notice = "schedules go on, also those that were added on that device; to see them: rc-node schedule ls";
@@ -102,23 +105,24 @@ fn is_yes(question: &str) -> Result<bool, CliError> {
 }
 
 pub(super) async fn approve(session: &mut Session, args: &ChangeArgs) -> Result<u8, CliError> {
-    change(session, &APPROVE, args, Change::default(), "belongs to the cluster").await
+    change(session, &APPROVE, args, MemberChangeRequest::default(), "belongs to the cluster").await
 }
 
 pub(super) async fn role(session: &mut Session, args: &ChangeArgs, role: String) -> Result<u8, CliError> {
     let done = format!("is a {role}");
-    change(session, &SET_ROLE, args, Change { role: Some(role), ..Change::default() }, &done).await
+    change(session, &SET_ROLE, args, MemberChangeRequest { role: Some(role), ..MemberChangeRequest::default() }, &done)
+        .await
 }
 
 async fn change(
     session: &mut Session,
-    to: &Endpoint<Told>,
+    to: &Endpoint<MembershipUpdate>,
     args: &ChangeArgs,
-    change: Change,
+    change: MemberChangeRequest,
     done: &str,
 ) -> Result<u8, CliError> {
     let phrase = if args.phrase { Some(read_phrase()?) } else { None };
-    let body = serde_json::to_vec(&Change { phrase, ..change }).unwrap_or_default();
+    let body = serde_json::to_vec(&MemberChangeRequest { phrase, ..change }).unwrap_or_default();
     let told = session.client.call(to.of(&args.device.device).body(body)).await?;
     match args.device.output.output {
         Format::Table | Format::Wide => {

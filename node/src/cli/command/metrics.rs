@@ -1,9 +1,9 @@
 //! `metrics`: prints this device's metrics in the Prometheus format.
 
-use crate::api::routes::METRICS;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Format, Output};
 use crate::cli::session::{Place, Session};
+use crate::model::routes::METRICS;
 
 pub(super) async fn metrics(place: &Place) -> Result<u8, CliError> {
     let mut session = Session::daemon(place).await?;

@@ -1,7 +1,5 @@
 //! `name`: renames this device, or prints its name. Works with and without a running node.
 
-use crate::api::routes::name::{Named, Rename};
-use crate::api::routes::{CLUSTER, RENAME};
 use crate::base::text::without_number;
 use crate::cli::args::NameArgs;
 use crate::cli::error::{CliError, Exit};
@@ -10,6 +8,7 @@ use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::config::{Layer, paths};
 use crate::device::name::{read_name, save_name};
+use crate::model::routes::{CLUSTER, DeviceNameView, RENAME, RenameRequest};
 
 pub(super) async fn name(place: &Place, args: NameArgs) -> Result<u8, CliError> {
     // A name of several words needs no quotes.
@@ -21,10 +20,10 @@ pub(super) async fn name(place: &Place, args: NameArgs) -> Result<u8, CliError> 
         Err(error) if error.exit == Exit::NoDaemon => None,
         session => Some(session?.client),
     };
-    let unchanged = |name| Named { name, name_at_next_start: None, decided_by: None };
+    let unchanged = |name| DeviceNameView { name, name_at_next_start: None, decided_by: None };
     let named = match (node, new) {
         (Some(mut node), Some(name)) => {
-            node.call(RENAME.call().body(serde_json::json!(Rename { name }).to_string().into_bytes())).await?
+            node.call(RENAME.call().body(serde_json::json!(RenameRequest { name }).to_string().into_bytes())).await?
         }
         (Some(mut node), None) => unchanged(node.call(CLUSTER.call()).await?.name),
         (None, Some(name)) => save(place, name)?,
@@ -44,7 +43,7 @@ pub(super) async fn name(place: &Place, args: NameArgs) -> Result<u8, CliError> 
 }
 
 /// Renames the device for the next start.
-fn save(place: &Place, name: String) -> Result<Named, CliError> {
+fn save(place: &Place, name: String) -> Result<DeviceNameView, CliError> {
     let settings = place.settings(Layer::default())?.node;
     let saved = paths::make_private_dir(&place.data_dir).and_then(|()| save_name(&place.data_dir, &name));
     saved.map_err(|error| {
@@ -53,5 +52,5 @@ fn save(place: &Place, name: String) -> Result<Named, CliError> {
     })?;
     let fixed = settings.name_from.filter(|_| settings.name != name).map(|by| (settings.name, by));
     let (name_at_next_start, decided_by) = fixed.unzip();
-    Ok(Named { name, name_at_next_start, decided_by })
+    Ok(DeviceNameView { name, name_at_next_start, decided_by })
 }

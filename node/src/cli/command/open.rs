@@ -1,12 +1,12 @@
 //! `open`: opens the node's web page in a browser that is signed in by it, or signs in a phone with a QR code.
 
 use super::qr;
-use crate::api::routes::{END_SESSION, OPEN_PAGE, SESSIONS};
 use crate::cli::args::OpenArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Format, Output, Row, Style, prose_for_stderr};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
+use crate::model::routes::{END_SESSION, OPEN_PAGE, SESSIONS};
 use serde::Serialize;
 use serde_json::json;
 use std::io::{IsTerminal, Write};
@@ -70,9 +70,9 @@ fn launch(url: &str) -> bool {
     !is_headless && open::that_detached(url).is_ok()
 }
 
-impl From<crate::api::routes::page::SessionView> for BrowserRow {
-    fn from(view: crate::api::routes::page::SessionView) -> Self {
-        let crate::api::routes::page::SessionView { id, browser, read_only, signed_in_at, .. } = view;
+impl From<crate::model::routes::SessionView> for BrowserRow {
+    fn from(view: crate::model::routes::SessionView) -> Self {
+        let crate::model::routes::SessionView { id, browser, read_only, signed_in_at, .. } = view;
         Self { id, browser, signed_in_at, read_only }
     }
 }

@@ -3,10 +3,6 @@
 use super::doctor::{DUPLICATE, ONE_EACH};
 use super::{doctor, members};
 use crate::api::model::{PeerView, ReasonView};
-use crate::api::routes::events::EventsQuery;
-use crate::api::routes::members::{Certify, Forgotten};
-use crate::api::routes::policy::Ordered;
-use crate::api::routes::{FORGET, ORDER, PEERS};
 use crate::base::units::parse_duration;
 use crate::cli::args::{DeviceArgs, PeersArgs, PeersVerb};
 use crate::cli::error::{CliError, Exit};
@@ -15,6 +11,7 @@ use crate::cli::progress::Progress;
 use crate::cli::screen::{self, Watched};
 use crate::cli::session::{Place, Session};
 use crate::client::Client;
+use crate::model::routes::{CertifyRequest, EventsQuery, FORGET, ForgottenDevice, ORDER, OrderOutcome, PEERS};
 use rc_scheduler::{Blocked, shell_word};
 use serde_json::json;
 use std::time::Duration;
@@ -55,7 +52,7 @@ pub(super) async fn peers(place: &Place, args: PeersArgs) -> Result<u8, CliError
         Some(PeersVerb::Resume(device)) => order(&mut session, &device, "resume", Vec::new()).await,
         Some(PeersVerb::Drain(device)) => order(&mut session, &device, "drain", Vec::new()).await,
         Some(PeersVerb::Certify { workers, without }) => {
-            members::certify(&mut session, &Certify { workers, without }).await
+            members::certify(&mut session, &CertifyRequest { workers, without }).await
         }
         Some(PeersVerb::Revoke { change, keep }) => members::revoke(&mut session, &change, keep).await,
         Some(PeersVerb::Approve(change)) => members::approve(&mut session, &change).await,
@@ -64,7 +61,7 @@ pub(super) async fn peers(place: &Place, args: PeersArgs) -> Result<u8, CliError
             let forgotten = session.client.call(FORGET.of(&args.device)).await?;
             match args.output.output {
                 Format::Table | Format::Wide => {
-                    let Forgotten { id, name } = &forgotten;
+                    let ForgottenDevice { id, name } = &forgotten;
                     Progress::stderr().notice(&format!(
                         "{name} ({id}) was removed; to use the device again, run `rc-node leave --force` on it, and let it join again"
                     ));
@@ -83,7 +80,7 @@ fn changes(peer: &PeerView) -> String {
     format!("{name} {state} {active_tasks:?} {queued_tasks:?} {max_concurrent_tasks:?} {}", peer.why_blocked())
 }
 
-impl Card for Ordered {
+impl Card for OrderOutcome {
     fn id(&self) -> String {
         self.id.clone()
     }

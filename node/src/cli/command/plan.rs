@@ -2,7 +2,6 @@
 
 use super::{explain, wait};
 use crate::api::model::ExplainView;
-use crate::api::routes::PLAN;
 use crate::cli::args::SubmitArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::Files;
@@ -11,6 +10,7 @@ use crate::cli::output::{Format, Output};
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::fits_nowhere;
+use crate::model::routes::PLAN;
 
 pub(super) async fn plan(place: &Place, args: SubmitArgs) -> Result<u8, CliError> {
     let files = Files::open(&args.files, false)?;

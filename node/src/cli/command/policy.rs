@@ -2,13 +2,13 @@
 
 use super::peers::{pause_body, say, say_what_ends, say_whether_it_works};
 use crate::api::model::{LimitView, PeerView, PolicyView};
-use crate::api::routes::{PAUSE, PEERS, POLICY, RESUME, SET_POLICY};
 use crate::cli::args::{PolicyArgs, PolicyVerb};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Card, Cell, Format, Output, Paint, Row, Style};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::device::policy::{Key, Rules};
+use crate::model::routes::{PAUSE, PEERS, POLICY, RESUME, SET_POLICY};
 use serde_json::{Map, Value};
 
 pub(super) async fn policy(place: &Place, args: PolicyArgs) -> Result<u8, CliError> {

@@ -2,9 +2,6 @@
 
 use super::register::notice_mistyped;
 use crate::api::model::TaskView;
-use crate::api::routes::TASKS;
-use crate::api::routes::events::EventsQuery;
-use crate::api::routes::filter::ListQuery;
 use crate::cli::args::PsArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::Output;
@@ -12,6 +9,7 @@ use crate::cli::progress::Progress;
 use crate::cli::screen::{self, Shown, Watched};
 use crate::cli::session::{Place, Session};
 use crate::client::{Client, ClientError};
+use crate::model::routes::{EventsQuery, TASKS, TaskListQuery};
 use std::time::Duration;
 
 /// Refresh interval for tasks that this device has no record of, and therefore gets no events for.
@@ -19,7 +17,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 pub(super) async fn ps(place: &Place, args: PsArgs) -> Result<u8, CliError> {
     let mut session = Session::daemon(place).await?;
-    let query = ListQuery {
+    let query = TaskListQuery {
         limit: Some(args.limit),
         status: args.status,
         open_of: None,
@@ -45,7 +43,7 @@ pub(super) async fn ps(place: &Place, args: PsArgs) -> Result<u8, CliError> {
     Ok(Exit::Ok.code())
 }
 
-async fn list(client: &mut Client, query: &ListQuery) -> Result<Shown<TaskView>, ClientError> {
+async fn list(client: &mut Client, query: &TaskListQuery) -> Result<Shown<TaskView>, ClientError> {
     let call = TASKS.call().query(query);
     let answer = client.request(call.method, &call.uri, None).await?;
     let header = |name| answer.headers.get(name).and_then(|value| value.to_str().ok());

@@ -5,20 +5,19 @@
 
 use super::blob;
 use crate::api::model::{BUILT_IN_TYPES, MODULE_KEPT_AS, PeerView, Registered, check_type};
-use crate::api::routes::filter::ListQuery;
-use crate::api::routes::{CANCEL, PEERS, SUBMIT, TASKS};
 use crate::base::near::nearest;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::waits_for_device;
+use crate::model::routes::{CANCEL, PEERS, SUBMIT, TASKS, TaskListQuery};
 use crate::running::handlers::is_type_name;
 use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Names stored as tasks of type `kept_as`, each with its task's id; newest first.
 pub(super) async fn names(session: &mut Session, kept_as: &str) -> Result<Vec<(String, String)>, CliError> {
-    let query = ListQuery { open_of: Some(kept_as.to_owned()), limit: Some(1_000), ..ListQuery::default() };
+    let query = TaskListQuery { open_of: Some(kept_as.to_owned()), limit: Some(1_000), ..TaskListQuery::default() };
     let open = session.client.call(TASKS.call().query(&query)).await?;
     let mut names: Vec<_> = open
         .into_iter()

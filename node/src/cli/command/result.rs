@@ -1,7 +1,6 @@
 //! `result`: prints how a task ended. Other verbs print results with the same functions.
 
 use crate::api::model::ResultView;
-use crate::api::routes::RESULT;
 use crate::cli::args::ResultArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::{OutputFiles, Saver, why_none};
@@ -11,6 +10,7 @@ use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session, next};
 use crate::cli::watch::is_end;
 use crate::client::{Client, download};
+use crate::model::routes::RESULT;
 use crate::running::handlers::STREAM_BYTES_MAX;
 use data_encoding::BASE64;
 use rc_scheduler::Status;

@@ -1,10 +1,10 @@
 //! `retry`: retries tasks that ended without a result; they keep their ids.
 
-use crate::api::routes::RETRY;
 use crate::cli::args::CancelArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::Output;
 use crate::cli::session::{Place, Session};
+use crate::model::routes::RETRY;
 
 pub(super) async fn retry(place: &Place, args: CancelArgs) -> Result<u8, CliError> {
     let mut session = Session::daemon(place).await?;

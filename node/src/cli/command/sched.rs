@@ -1,7 +1,6 @@
 //! `sched simulate`: simulates adding or removing devices, and replays past tasks.
 
 use crate::api::model::{ForecastView, SimulateRequest, SimulateView, TaskForecastView};
-use crate::api::routes::SIMULATE;
 use crate::base::names::padded;
 use crate::base::units::show_duration;
 use crate::cli::args::{SchedArgs, SchedVerb, SimulateArgs};
@@ -9,6 +8,7 @@ use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Format, Output, Paint, Row, Style, plain};
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
+use crate::model::routes::SIMULATE;
 use std::time::Duration;
 use unicode_width::UnicodeWidthStr;
 

@@ -2,10 +2,6 @@
 
 use super::{flow, submit, template};
 use crate::api::model::{Invalid, ScheduleRequest, ScheduleRunView, ScheduleView, parse_rfc3339};
-use crate::api::routes::{
-    ADD_SCHEDULE, PAUSE_SCHEDULE, PLAN, REMOVE_SCHEDULE, RESUME_SCHEDULE, RUN_SCHEDULE, SCHEDULE, SCHEDULE_HISTORY,
-    SCHEDULES,
-};
 use crate::base::clock;
 use crate::cli::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs};
 use crate::cli::error::{CliError, Exit};
@@ -16,6 +12,10 @@ use crate::cli::progress::Progress;
 use crate::cli::request::{self, Object};
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::fits_nowhere;
+use crate::model::routes::{
+    ADD_SCHEDULE, PAUSE_SCHEDULE, PLAN, REMOVE_SCHEDULE, RESUME_SCHEDULE, RUN_SCHEDULE, SCHEDULE, SCHEDULE_HISTORY,
+    SCHEDULES,
+};
 use crate::plan::schedule::{DueTimes, canonical, own_zone, show_here};
 use serde_json::json;
 use serde_json::value::RawValue;

@@ -1,12 +1,12 @@
 //! `show`: prints a task and its attempts.
 
 use crate::api::model::{AttemptView, OpenAttempt, TaskDetail};
-use crate::api::routes::TASK;
 use crate::cli::args::IdArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Format, Output, Row, Style};
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::waits_for_device;
+use crate::model::routes::TASK;
 use rc_scheduler::Status;
 use serde::Serialize;
 

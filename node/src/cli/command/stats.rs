@@ -1,14 +1,13 @@
 //! `stats`: summarises the tasks of a period.
 
 use crate::api::model::{PercentilesView, StatsRowView};
-use crate::api::routes::STATS;
-use crate::api::routes::stats::StatsQuery;
 use crate::base::units::show_duration;
 use crate::cli::args::StatsArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Format, Output, Row, Style};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
+use crate::model::routes::{STATS, StatsQuery};
 use crate::observe::stats::By;
 use std::time::Duration;
 

@@ -1,11 +1,11 @@
 //! `status`: prints the state of the node on this device.
 
 use super::{doctor, members};
-use crate::api::routes::CLUSTER;
 use crate::cli::args::StatusArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Format, Output};
 use crate::cli::session::{Place, Session};
+use crate::model::routes::CLUSTER;
 
 pub(super) async fn status(place: &Place, args: StatusArgs) -> Result<u8, CliError> {
     let mut session = Session::daemon(place).await?;

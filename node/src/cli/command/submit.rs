@@ -2,9 +2,6 @@
 
 use super::{result, wait};
 use crate::api::model::AcceptedView;
-use crate::api::routes::earlier_releases::FIRST_RELEASE;
-use crate::api::routes::submit::SubmitQuery;
-use crate::api::routes::{PEERS, SUBMIT};
 use crate::base::text::mentions;
 use crate::cli::args::SubmitArgs;
 use crate::cli::error::{CliError, Exit};
@@ -16,6 +13,8 @@ use crate::cli::progress::Progress;
 use crate::cli::request::{self, Body};
 use crate::cli::session::{Place, Session, next};
 use crate::cli::watch::{self, Ended, Limits, NO_FIT_AFTER};
+use crate::model::routes::FIRST_RELEASE;
+use crate::model::routes::{PEERS, SUBMIT, SubmitQuery};
 use std::time::Duration;
 
 pub(super) async fn submit(place: &Place, args: SubmitArgs) -> Result<u8, CliError> {

@@ -2,11 +2,11 @@
 
 use super::register;
 use crate::api::model::{DeviceState, MODULE_KEPT_AS, PeerView};
-use crate::api::routes::PEERS;
 use crate::cli::args::{TaskArgs, TaskVerb};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Output, Paint, Row, Style, plain};
 use crate::cli::session::{Place, Session};
+use crate::model::routes::PEERS;
 use crate::running::handlers::{BUILT_IN, built_in};
 use rc_scheduler::WhyNot;
 use serde::Serialize;

@@ -1,8 +1,6 @@
 //! `wait`: waits for tasks and prints their results.
 
 use super::result;
-use crate::api::routes::TASK;
-use crate::api::routes::tasks::NOT_LIVE;
 use crate::cli::args::WaitArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::interrupt::Interrupt;
@@ -10,6 +8,7 @@ use crate::cli::output::{Format, Output};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::{self, Ended, Limits, ManyEnded};
+use crate::model::routes::{NOT_LIVE, TASK};
 use rc_scheduler::{Status, TaskId};
 use std::collections::HashMap;
 

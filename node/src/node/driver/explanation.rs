@@ -3,8 +3,9 @@
 
 use super::handle::{DriverError, Handle};
 use super::request::Request;
+use crate::model::explanation::Explanation;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use rc_scheduler::{Bytes, DeviceId, Epoch, ErrorClass, NewTask, PAYLOAD_BYTES_MAX, Reason, Row, Status, TaskId};
+use rc_scheduler::{Bytes, NewTask, PAYLOAD_BYTES_MAX, Status, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of tasks whose status is queried at once.
@@ -13,52 +14,6 @@ const ASKED_AT_ONCE: usize = 32;
 /// The results of the tasks that others depend on; `None` if no device knows the task. Tasks that are missing have not
 /// ended.
 pub(crate) type DependencyEnds = BTreeMap<TaskId, Option<Status>>;
-
-/// Why a task is where it is.
-#[derive(Clone, Debug)]
-pub struct Explanation {
-    /// The task; `None` for a planned one.
-    pub task: Option<TaskId>,
-    /// Its task type.
-    pub task_type: String,
-    /// The submitter whose turn it uses, if the task names one; otherwise it counts for the device that accepted it.
-    pub submitter: Option<String>,
-    /// The device that accepted it.
-    pub accepted_by: Option<DeviceId>,
-    /// The current status.
-    pub status: Status,
-    /// Why it does not continue.
-    pub reason: Option<Reason>,
-    /// The reason in words.
-    pub detail: Option<String>,
-    /// Earliest start of the next attempt in milliseconds since 1970, by the clock of the device whose attempt failed.
-    pub not_before_wall_ms: Option<u64>,
-    /// Why it failed, if it did.
-    pub error: Option<(ErrorClass, String)>,
-    /// Its last placement, or the one that led to its result.
-    pub placed: Option<Placed>,
-    /// Hash of the view that the explanation is based on.
-    pub view_hash: u64,
-    /// How well each device fits the task now, the best first.
-    pub rows: Vec<Row>,
-}
-
-/// A placement as it was decided.
-#[derive(Clone, Debug)]
-pub struct Placed {
-    /// The chosen device.
-    pub device: DeviceId,
-    /// The coordinator that decided.
-    pub guardian: DeviceId,
-    /// The epoch of the lease.
-    pub epoch: Epoch,
-    /// The number of the attempt.
-    pub attempt: u32,
-    /// The device's score at that time, in parts per million. Its terms are not stored.
-    pub score_ppm: u32,
-    /// The result of the attempt.
-    pub outcome: String,
-}
 
 impl Handle {
     /// Explains the placement of a task.

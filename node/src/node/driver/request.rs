@@ -1,9 +1,10 @@
 //! The requests that a [`Handle`](super::Handle) sends to the driver, each with the channel for its answer.
 
-use super::explanation::{DependencyEnds, Explanation};
+use super::explanation::DependencyEnds;
 use super::handle::{Accepted, BatchList, DriverError, HistoryRow, NodeStatus, PeerReport, TaskReport};
 use super::schedules::Schedules;
 use super::waiters::{Ended, Waiter};
+use crate::model::explanation::Explanation;
 use crate::observe::metrics::MetricsReport;
 use crate::observe::reports::Leaving;
 use crate::observe::stats::EndedPart;

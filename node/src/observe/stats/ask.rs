@@ -1,7 +1,7 @@
 //! Asks all devices that are online for their share of the counts, and merges the answers.
 
 use super::exchange::{Counter, Share, ShareAsk};
-use super::tally::{By, Counts};
+use super::report::{StatsAsk, StatsReport};
 use crate::base::clock;
 use crate::observe::reports::{DriverError, PeerReport};
 use crate::observe::states::DeviceState;
@@ -12,35 +12,6 @@ use tokio::task::JoinSet;
 
 /// Number of rounds: if a device is lost in the first one, the others are asked again, so that they count its share.
 const ROUNDS: usize = 2;
-
-/// The parameters of a report.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StatsAsk {
-    /// The length of the period, which ends now.
-    pub period: Duration,
-    /// How to group the rows.
-    pub by: By,
-}
-
-/// The statistics of a period.
-#[derive(Debug, Clone, Default)]
-pub struct StatsReport {
-    /// Start of the period, in milliseconds since 1970.
-    pub from_wall_ms: u64,
-    /// End of the period, in milliseconds since 1970.
-    pub to_wall_ms: u64,
-    /// How the rows are grouped.
-    pub by: By,
-    /// The counts.
-    pub counts: Counts,
-    /// Members that did not answer. Tasks that only they have a record of are not counted.
-    pub silent: Vec<DeviceId>,
-    /// Devices that had too many tasks to count in time; only their newest are counted.
-    pub partial: Vec<DeviceId>,
-    /// For each device that answered: the slot time that it had in the period, in milliseconds, i.e. its running time
-    /// multiplied by its number of slots.
-    pub slot_ms: BTreeMap<DeviceId, u64>,
-}
 
 /// A device that has run for less than the period only had slots for that time.
 fn slot_ms(slots: u32, ran_ms: Option<u64>, period_ms: u64) -> u64 {

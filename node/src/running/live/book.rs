@@ -2,6 +2,7 @@
 //! bytes: copies and journals of ended attempts are dropped first, then the oldest output of the largest journals.
 
 use super::journal::{Journal, Piece};
+use super::log_event::LiveState;
 use super::readers::Readers;
 use crate::base::usage::ResourceUsage;
 use crate::running::handlers::Stream;
@@ -33,19 +34,6 @@ impl Default for Bounds {
     fn default() -> Self {
         Self { attempt_bytes: 256 << 10, bytes: 4 << 20, attempts: 1024 }
     }
-}
-
-/// The state of a running attempt.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-pub struct LiveState {
-    /// Progress in percent, as the task reports it.
-    pub percent: Option<u8>,
-    /// The task's own status text.
-    pub text: String,
-    /// Processor time so far, in microseconds.
-    pub cpu_micros: Option<u64>,
-    /// Peak memory so far, in bytes.
-    pub memory_bytes_max: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -283,14 +271,6 @@ impl Book {
         let Some(gone) = oldest.and_then(|key| self.attempts.remove(&key)) else { return false };
         self.cost -= gone.journal.cost();
         true
-    }
-}
-
-impl LiveState {
-    /// Updates the resource usage with the known values.
-    pub(super) fn uses(&mut self, usage: ResourceUsage) {
-        self.cpu_micros = usage.cpu_micros.or(self.cpu_micros);
-        self.memory_bytes_max = usage.memory_bytes_max.max(self.memory_bytes_max);
     }
 }
 

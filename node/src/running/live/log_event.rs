@@ -1,8 +1,9 @@
 //! The events that a follower of a task's output receives.
 
-use super::book::LiveState;
+use crate::base::usage::ResourceUsage;
 use crate::running::handlers::Stream;
 use rc_scheduler::{DeviceId, Epoch, Status};
+use serde::{Deserialize, Serialize};
 
 /// An event of a task that is followed.
 #[derive(Debug, Clone, PartialEq)]
@@ -55,4 +56,25 @@ pub enum LogEvent {
     },
     /// The node can no longer follow the task.
     Broken(String),
+}
+
+/// The state of a running attempt.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub struct LiveState {
+    /// Progress in percent, as the task reports it.
+    pub percent: Option<u8>,
+    /// The task's own status text.
+    pub text: String,
+    /// Processor time so far, in microseconds.
+    pub cpu_micros: Option<u64>,
+    /// Peak memory so far, in bytes.
+    pub memory_bytes_max: Option<u64>,
+}
+
+impl LiveState {
+    /// Updates the resource usage with the known values.
+    pub(super) fn uses(&mut self, usage: ResourceUsage) {
+        self.cpu_micros = usage.cpu_micros.or(self.cpu_micros);
+        self.memory_bytes_max = usage.memory_bytes_max.max(self.memory_bytes_max);
+    }
 }

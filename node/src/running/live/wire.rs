@@ -2,8 +2,9 @@
 //! of several. After that, frames flow in one direction, from the device that has the output. Numbers are big-endian;
 //! every length is checked before reading.
 
-use super::book::{Key, LiveState};
+use super::book::Key;
 use super::journal::{PIECE_BYTES_MAX, Piece};
+use super::log_event::LiveState;
 use crate::running::handlers::Stream;
 use rc_scheduler::{Epoch, TaskId};
 use std::io;

@@ -1,10 +1,10 @@
 //! The nodes of `demo`: child processes that end with this one, in a temporary directory.
 
-use crate::api::routes::{INVITE, SHUTDOWN};
 use crate::cli::command::join;
 use crate::cli::error::{CliError, Exit};
 use crate::client::Client;
 use crate::config::paths;
+use crate::model::routes::{INVITE, SHUTDOWN};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;

@@ -1,7 +1,7 @@
 //! The state of this device and its cluster, from which the checks draw their findings.
 
 use crate::api::model::{ClusterView, PeerView};
-use crate::api::routes::checkup::{CheckedView, CheckupView};
+use crate::model::routes::{CheckedView, CheckupView};
 
 /// The answers of the running node.
 #[derive(Debug, Clone, Default)]

@@ -4,7 +4,7 @@ use super::devices::WAITING;
 use super::facts::{Facts, Firewall};
 use super::finding::{Finding, names};
 use crate::api::model::PeerView;
-use crate::node::checkup::Reached;
+use crate::model::routes::Reached;
 use crate::observe::states::DeviceState;
 use std::net::SocketAddr;
 

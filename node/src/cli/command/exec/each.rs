@@ -2,9 +2,6 @@
 
 use super::RETRY_ON;
 use crate::api::model::{BatchAccepted, DeviceShareView, LogView, OFFLINE, ResultView};
-use crate::api::routes::logs::LogsQuery;
-use crate::api::routes::tasks::NOT_LIVE;
-use crate::api::routes::{CANCEL, CANCEL_BATCH, LOGS, SUBMIT_BATCH, TASK};
 use crate::base::names::padded;
 use crate::base::units::show_duration;
 use crate::cli::args::ExecArgs;
@@ -19,6 +16,7 @@ use crate::cli::request::Object;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, end_of};
 use crate::client::Client;
+use crate::model::routes::{CANCEL, CANCEL_BATCH, LOGS, LogsQuery, NOT_LIVE, SUBMIT_BATCH, TASK};
 use futures_util::future::join_all;
 use rc_scheduler::{ErrorClass, Status};
 use serde::Serialize;

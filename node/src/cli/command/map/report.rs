@@ -2,7 +2,6 @@
 
 use super::job::Finished;
 use super::journal::Entry;
-use crate::api::routes::RESULT;
 use crate::base::units::show_duration;
 use crate::cli::command::result::{CommandOutput, command_output, print_streams};
 use crate::cli::error::{CliError, Exit};
@@ -10,6 +9,7 @@ use crate::cli::notices::{Notice, Notices};
 use crate::cli::output::{Format, Output, blocks};
 use crate::cli::progress::Progress;
 use crate::client::Client;
+use crate::model::routes::RESULT;
 use std::collections::BTreeMap;
 use std::io::Stdout;
 use std::time::Duration;

@@ -5,10 +5,10 @@ use super::journal::{Digest, Entry, FileState, KnownFile, Verdict};
 use super::layout::real_file;
 use super::report::Report;
 use super::work::Work;
-use crate::api::routes::RESULT;
 use crate::cli::command::result::command_output;
 use crate::cli::notices::NoticeKind;
 use crate::client::Client;
+use crate::model::routes::RESULT;
 use std::ffi::OsStr;
 use std::path::Path;
 

@@ -1,10 +1,10 @@
 //! Stores the files of the commands under way as blobs, and releases each blob when no command needs it any more.
 
 use super::journal::Digest;
-use crate::api::routes::RELEASE_BLOB;
 use crate::cli::session::Place;
 use crate::cli::stored::store;
 use crate::client::{Client, TransferError};
+use crate::model::routes::RELEASE_BLOB;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fs::{File, Metadata};

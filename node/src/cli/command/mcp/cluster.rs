@@ -1,10 +1,10 @@
 //! The connection to the cluster: through the node of this device, or through one in this process if none runs.
 
 use super::folders::Folders;
-use crate::api::routes::CANCEL;
 use crate::cli::error::CliError;
 use crate::cli::session::{Place, Session};
 use crate::client::{Client, ClientError};
+use crate::model::routes::CANCEL;
 use std::collections::BTreeSet;
 use std::io;
 use std::pin::Pin;

@@ -4,12 +4,11 @@ use super::Reply;
 use super::cluster::Cluster;
 use super::part::{Reader, Window, bounded};
 use crate::api::model::LogView;
-use crate::api::routes::filter::ListQuery;
-use crate::api::routes::{EXPLAIN, LOGS, PEERS, TASKS};
 use crate::cli::command::explain;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Format, Output, Style};
 use crate::client::{Client, TransferError, download};
+use crate::model::routes::{EXPLAIN, LOGS, PEERS, TASKS, TaskListQuery};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::io;
@@ -126,7 +125,7 @@ pub(super) async fn devices(cluster: &Cluster, args: DevicesArgs) -> Result<Repl
 
 pub(super) async fn tasks(cluster: &Cluster, args: TasksArgs) -> Result<Reply, CliError> {
     let (status, device, limit) = (args.status, args.device, args.limit.or(Some(TASKS_DEFAULT)));
-    let call = TASKS.call().query(&ListQuery { limit, status, device, ..ListQuery::default() });
+    let call = TASKS.call().query(&TaskListQuery { limit, status, device, ..TaskListQuery::default() });
     let tasks: Vec<Map<String, Value>> = cluster.client().await?.get(&call.uri).await?;
     if tasks.is_empty() {
         return Ok(Reply::new("there are no such tasks"));

@@ -2,9 +2,10 @@
 //! attempt is known to have started. Nothing else is used, not even a clock, so two devices with the same view give the
 //! same answer.
 
-use super::super::explanation::{DependencyEnds, Explanation, Placed};
+use super::super::explanation::DependencyEnds;
 use super::status_now::StatusNow;
 use super::{attempts, error, status_now};
+use crate::model::explanation::{Explanation, Placed};
 use rc_scheduler::{
     ErrorClass, Fact, Leased, LiveState, NewTask, Reason, Record, State, Status, TaskId, TaskSpec, View,
 };

@@ -1,35 +1,37 @@
-//! Makes the document from the table of routes and the types in it. What the types do not say stands here.
+//! Makes the document from the routes and their types, and adds what the types do not say.
 
 use super::DOCUMENT;
 use crate::api::problem::{Code, Problem};
-use crate::api::routes::{large, open, owner, patient, quick, site};
+use crate::model::endpoint::RouteClass;
+use crate::model::routes::{self, UnreportedTask};
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use schemars::{JsonSchema, Schema};
 use serde_json::{Map, Value, json};
 use std::fs;
 
 /// The schema of a type. Types that it uses become definitions.
-pub(in crate::api) type Shape = fn(&mut SchemaGenerator) -> Schema;
+pub(in crate::model) type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 
-pub(in crate::api) fn shape<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
+pub(in crate::model) fn shape<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
     generator.subschema_for::<T>()
 }
 
-/// A row of the table of routes.
-pub(in crate::api) struct Row {
-    pub(in crate::api) about: &'static str,
-    pub(in crate::api) method: &'static str,
-    pub(in crate::api) path: &'static str,
-    pub(in crate::api) query: Option<Shape>,
-    pub(in crate::api) body: Option<Shape>,
-    pub(in crate::api) answer: Shape,
+/// A route with the schemas of its types.
+pub(in crate::model) struct RouteDescription {
+    pub(in crate::model) about: &'static str,
+    pub(in crate::model) class: RouteClass,
+    pub(in crate::model) method: String,
+    pub(in crate::model) path: &'static str,
+    pub(in crate::model) query: Option<SchemaFn>,
+    pub(in crate::model) body: Option<SchemaFn>,
+    pub(in crate::model) answer: SchemaFn,
 }
 
 /// A flow, as in a flow file. `Definition` reads it by hand, because it keeps the places of what it reads.
 #[derive(JsonSchema)]
 #[schemars(deny_unknown_fields)]
 #[expect(dead_code, reason = "only describes the fields")]
-pub(in crate::api) struct FlowRequest {
+pub(in crate::model) struct FlowRequest {
     name: Option<String>,
     description: Option<String>,
     /// The variables and their values; `null` if `set` must give one.
@@ -138,12 +140,12 @@ fn query(schema: &Schema) -> Vec<Value> {
 }
 
 fn operation(
-    row: &Row,
+    row: &RouteDescription,
     queries: &mut SchemaGenerator,
     requests: &mut SchemaGenerator,
     answers: &mut SchemaGenerator,
 ) -> Value {
-    let Row { method, path, .. } = *row;
+    let (method, path) = (row.method.as_str(), row.path);
     let mut parameters: Vec<_> = path.split(['{', '}']).skip(1).step_by(2).map(|name| part(name, path)).collect();
     parameters.extend(row.query.iter().flat_map(|shape| query(&shape(queries))));
     parameters.extend(headers(method, path));
@@ -221,27 +223,19 @@ fn document() -> Value {
     let (mut requests, mut answers) =
         (settings.clone().for_deserialize().into_generator(), settings.for_serialize().into_generator());
     let mut paths = json!({});
-    let token = json!([{"token": []}, {"browser": []}]);
-    let groups = [
-        (quick::rows(), token.clone()),
-        (patient::rows(), token.clone()),
-        (large::rows(), token),
-        (open::rows(), json!([])),
-        (site::rows(), json!([])),
-        (owner::rows(), json!([])),
-    ];
-    for (rows, security) in groups {
-        for row in rows {
-            let mut operation = operation(&row, &mut queries, &mut requests, &mut answers);
-            operation["security"] = security.clone();
-            paths[row.path][row.method] = operation;
+    for row in routes::all() {
+        let mut operation = operation(&row, &mut queries, &mut requests, &mut answers);
+        operation["security"] = match row.class {
+            RouteClass::Quick | RouteClass::Waiting | RouteClass::Bulk => json!([{"token": []}, {"browser": []}]),
+            RouteClass::Open | RouteClass::Site | RouteClass::Owner => json!([]),
+        };
+        if row.class == RouteClass::Owner {
+            operation["tags"] = json!(["owner"]);
+            operation["description"] = "Only over the unix socket `node.sock` in the data directory.".into();
         }
+        paths[row.path][row.method] = operation;
     }
-    for row in owner::rows() {
-        let operation = &mut paths[row.path][row.method];
-        operation["tags"] = json!(["owner"]);
-        operation["description"] = "Only over the unix socket `node.sock` in the data directory.".into();
-    }
+
     let json = |paths: &mut Value, path: &str, method: &str, status: &str| {
         std::mem::take(&mut paths[path][method]["responses"][status]["content"][JSON]["schema"])
     };
@@ -249,7 +243,7 @@ fn document() -> Value {
         (json(&mut paths, "/v1/tasks", "post", "202"), json(&mut paths, "/v1/plan", "post", "200"));
     or_list(&mut accepted);
     or_list(&mut planned);
-    let unreported = answers.subschema_for::<crate::api::routes::wait::Unreported>().to_value();
+    let unreported = answers.subschema_for::<UnreportedTask>().to_value();
     accepted["anyOf"].as_array_mut().expect("a list").push(unreported.clone());
     paths["/v1/plan"]["post"]["responses"]["200"]["content"][JSON]["schema"] = planned;
     let submitted = &mut paths["/v1/tasks"]["post"]["responses"];

@@ -1,8 +1,8 @@
 //! The document that describes the API, for clients and for programs that write clients. The tests make it from the
-//! table of routes and the types in it, so the node only serves a file.
+//! routes and their types, so the node only serves a file.
 
 #[cfg(test)]
 pub(super) mod tests;
 
 /// The document, in OpenAPI 3.2.
-pub(super) static DOCUMENT: &str = include_str!("openapi.json");
+pub(crate) static DOCUMENT: &str = include_str!("openapi.json");
