@@ -12,7 +12,6 @@ mod interrupt;
 pub(crate) mod launcher;
 mod logs;
 mod manual;
-mod name_lists;
 mod notices;
 mod outlet;
 mod output;
@@ -54,12 +53,12 @@ pub(crate) fn run_with(launcher: &'static dyn NodeLauncher) -> ExitCode {
 }
 
 /// Reads the command line. Prints help and mistakes, and ends the program after them.
-fn parse() -> Result<args::Cli, CliError> {
-    if let Ok(frequent) = args::Frequent::try_parse() {
+fn parse() -> Result<command::Cli, CliError> {
+    if let Ok(frequent) = command::Frequent::try_parse() {
         return Ok(frequent.into());
     }
     let parsed = manual::with_topics(grammar()).try_get_matches();
-    match parsed.and_then(|matches| args::Cli::from_arg_matches(&matches)) {
+    match parsed.and_then(|matches| command::Cli::from_arg_matches(&matches)) {
         Ok(cli) => Ok(cli),
         Err(error) if error.kind() == ErrorKind::InvalidUtf8 => Err(advice::not_text(std::env::args_os().skip(1))),
         Err(error) => {
@@ -93,7 +92,7 @@ const ONLY_THESE: &str = "Fetch only files whose names match, e.g. 'small-*', hi
 
 /// The verbs and their flags. Some verbs share flags that mean something else there, or nothing.
 fn grammar() -> Command {
-    args::Cli::command()
+    command::Cli::command()
         .mut_subcommand("submit", |submit| submit.mut_arg("outs", kept_until("rc-node result --out DIR")))
         .mut_subcommand("plan", |plan| {
             let plan = plan.mut_arg("outs", kept_until("rc-node result --out DIR"));

@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn no_command_is_listed_as_missing() {
-        let cli = super::super::args::Cli::command();
+        let cli = crate::cli::command::Cli::command();
         for (known, _) in ELSEWHERE {
             let mut found = Some(&cli);
             for word in known.split(' ') {

@@ -10,7 +10,6 @@ use crate::node::membership::{Membership, MembershipError, Registrar};
 use rc_p2p::multiaddr::{Multiaddr, Protocol};
 use rc_p2p::{Client, Guest, Guests, PeerId, Phrase, Secret, Ticket, Welcome, WordsTicket, random_words};
 use rc_scheduler::{Mono, Span};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

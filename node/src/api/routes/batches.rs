@@ -34,7 +34,6 @@ use axum::body::Body;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, StatusCode, header};
 use rc_scheduler::{BatchFound, BatchId, Status, TaskId};
-use serde::{Deserialize, Serialize};
 
 const LIST_DEFAULT: u32 = 20;
 const LIST_MAX: u32 = 200;

@@ -10,8 +10,6 @@ use crate::node::checkup::{Checked, Report};
 use axum::Json;
 use axum::extract::State;
 use rc_scheduler::DeviceId;
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::CHECKUP, show::<N>);

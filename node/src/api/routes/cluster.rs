@@ -10,7 +10,6 @@ use crate::node::membership::{Membership, Registrar};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {

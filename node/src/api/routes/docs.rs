@@ -12,7 +12,6 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::header;
 use axum::response::IntoResponse;
-use serde::{Deserialize, Serialize};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::OPENAPI, openapi::<N>);

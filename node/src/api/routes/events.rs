@@ -16,7 +16,6 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream;
 use rc_scheduler::{DeviceId, TaskId};
-use serde::{Deserialize, Serialize};
 use std::convert::Infallible;
 use std::time::Duration;
 

@@ -9,7 +9,6 @@ use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
 use crate::observe::trace::{Trace, TraceId, Traceparent};
 use rc_scheduler::{DeviceId, Priority, Status};
-use serde::{Deserialize, Serialize};
 
 /// The requested tasks. `None` allows any.
 pub(super) struct Filter {

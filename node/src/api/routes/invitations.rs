@@ -15,7 +15,6 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use rc_p2p::{Phrase, PhraseError};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::time::Duration;
 

@@ -15,8 +15,6 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use rc_scheduler::Status;
-use serde::Serialize;
-use serde_json::value::RawValue;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::LEGACY_TASK, show::<N>);

@@ -19,7 +19,6 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use rc_scheduler::{DeviceId, Role, shell_word};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {

@@ -11,7 +11,6 @@ use crate::node::api::NodeApi;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// How often, and how many times, this device looks whether its own lists show the new name.

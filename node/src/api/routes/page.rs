@@ -10,12 +10,10 @@ use crate::api::state::App;
 use crate::base::timestamp::rfc3339;
 use crate::model::routes::{self, CodeRequest, SessionView, SignInLink, SignInRequest};
 use crate::node::api::NodeApi;
-use crate::plan::request::or_default;
 use axum::extract::{Path, Request, State};
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use serde::{Deserialize, Serialize};
 
 /// Longest request to sign in, in bytes.
 const BODY_BYTES_MAX: usize = 1_024;

@@ -15,7 +15,6 @@ use axum::Json;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Path, State};
 use rc_scheduler::{Blocked, DeviceId, Span};
-use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Longest body in bytes; it holds a few words.

@@ -8,7 +8,6 @@ use crate::model::routes::{self, SeriesQuery};
 use crate::node::api::NodeApi;
 use axum::Json;
 use axum::extract::{Query, State, rejection::QueryRejection};
-use serde::{Deserialize, Serialize};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::SERIES, series::<N>);

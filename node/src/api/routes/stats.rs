@@ -7,10 +7,9 @@ use crate::api::state::App;
 use crate::base::units::parse_duration;
 use crate::model::routes::{self, StatsQuery};
 use crate::node::api::NodeApi;
-use crate::observe::stats::{By, StatsAsk};
+use crate::observe::stats::StatsAsk;
 use axum::Json;
 use axum::extract::{Query, State, rejection::QueryRejection};
-use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 const PERIOD_DEFAULT: Duration = Duration::from_secs(24 * 3_600);

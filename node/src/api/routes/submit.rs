@@ -11,7 +11,7 @@ use crate::api::registered;
 use crate::api::route_table::RouteTable;
 use crate::api::state::{App, Names};
 use crate::base::blocking::compute;
-use crate::model::routes::{self, DISKS_MAX, SubmitQuery, UnreportedTask};
+use crate::model::routes::{self, SubmitQuery, UnreportedTask};
 use crate::node::api::NodeApi;
 use crate::node::membership::{Membership, Registrar};
 use crate::observe::reports::DriverError;
@@ -22,7 +22,6 @@ use axum::extract::{Query, Request, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, StatusCode, request::Parts};
 use axum::response::{IntoResponse, Response};
 use rc_scheduler::{NewTask, Status, TaskId};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Up to this many tasks, the answer includes their placement.

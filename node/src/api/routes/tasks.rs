@@ -17,7 +17,6 @@ use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use rc_scheduler::{DeviceId, Status, TaskId};
-use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 const LIST_DEFAULT: u32 = 100;

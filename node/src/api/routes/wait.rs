@@ -1,7 +1,7 @@
 //! `POST /v1/wait`: streams the results of many tasks as they end, one JSON line each.
 
 use crate::api::model::{Invalid, ResultView, parse_json};
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::Problem;
 use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::api::{body, large};
@@ -13,8 +13,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream;
-use rc_scheduler::TaskId;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::convert::Infallible;
 
 const IDS_MAX: usize = 50_000;

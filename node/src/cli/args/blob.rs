@@ -5,6 +5,14 @@ use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node blob put video.mkv          print its hash; `-` is standard input
+  rc-node submit echo --blob HASH     keep it with a task, on the task's devices
+  rc-node blob get HASH -f copy.mkv   from this device or any that has it
+  rc-node blob ls
+A blob (a stored file) is kept as long as the record of a task that uses it. If no task uses it, it \
+is deleted after 24 hours (see `rc-node run --blobs-grace`).")]
 pub(in crate::cli) struct BlobArgs {
     #[command(subcommand)]
     pub(in crate::cli) verb: BlobVerb,

@@ -1,9 +1,20 @@
-//! The flags of `events` and `stats`.
+//! The flags of `events`.
 
 use super::verbs::OutputArgs;
 use clap::Args;
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node events -f
+  rc-node events -f --kind on_error,alert,peer.lost -o jsonl
+  rc-node events -f --task last
+Kinds: on_submit, on_schedule, on_start, on_progress, on_complete, on_error, attempt.over, \
+task.speculated, peer.up, peer.lost, peer.twins, device.woke, device.overloaded, cluster.add_device, \
+member.joined, member.revoked, member.waits, alert, gap, other.
+`rc-node help watching` says what each kind means.
+Without -f, prints the events recorded so far: a node records events only \
+while somebody follows them, and for ten minutes after that.")]
 pub(in crate::cli) struct EventsArgs {
     /// Keep printing new events until Ctrl-C, also across restarts of the node
     #[arg(short, long)]
@@ -20,18 +31,6 @@ pub(in crate::cli) struct EventsArgs {
     /// Show only these kinds of events, separated by commas; they are listed below
     #[arg(long = "kind", value_name = "KIND", value_delimiter = ',')]
     pub(in crate::cli) kinds: Vec<String>,
-    #[command(flatten)]
-    pub(in crate::cli) output: OutputArgs,
-}
-
-#[derive(Args, Debug)]
-pub(in crate::cli) struct StatsArgs {
-    /// Include tasks that ended within this time, e.g. 90m or 7d
-    #[arg(long, value_name = "DURATION", default_value = "24h")]
-    pub(in crate::cli) period: String,
-    /// Group by device or by task type
-    #[arg(long, value_name = "WORD", default_value = "device", value_parser = ["device", "type"])]
-    pub(in crate::cli) by: String,
     #[command(flatten)]
     pub(in crate::cli) output: OutputArgs,
 }

@@ -7,6 +7,20 @@ use crate::plan::flow::graph::Picture;
 use clap::{Args, Subcommand, ValueEnum};
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node flow run count.toml --set dir=/etc --wait
+  rc-node flow validate count.toml
+  rc-node flow graph count.toml -o mermaid
+  rc-node flow show last
+A flow is also a batch: rc-node batch cancel ID, rc-node batch retry-failed ID.
+A small flow, count.toml:
+  [tasks.list]
+  task_type = \"command\"
+  payload = { argv = [\"ls\", \"{{dir}}\"] }
+  [tasks.count]
+  task_type = \"python_eval\"
+  payload = { expression = \"len('''{{tasks.list.result.stdout}}'''.split())\" }")]
 pub(in crate::cli) struct FlowArgs {
     #[command(subcommand)]
     pub(in crate::cli) verb: FlowVerb,
@@ -74,6 +88,13 @@ pub(in crate::cli) enum FlowVerb {
 }
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node template add count count.toml
+  rc-node template run count --set dir=/etc --wait
+  rc-node template ls
+  rc-node template rm count
+`rc-node flow --help` shows such a file.")]
 pub(in crate::cli) struct TemplateArgs {
     #[command(subcommand)]
     pub(in crate::cli) verb: TemplateVerb,

@@ -22,6 +22,17 @@ pub(in crate::cli) struct EachFileFlags {
 }
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node map 'convert {} -resize 800x small-{/}' photos/*.jpg
+  rc-node map --resume 'convert {} -resize 800x small-{/}' photos/*.jpg
+  find . -name '*.wav' -print0 | rc-node map -0 'flac {}'
+In the command, {} stands for a file, {.} for the same without its extension, {/} for its name, {//} \
+for its directory, {/.} for its name without extension, and {#} for its number.
+Each file goes to the device that works on it, with the other files that the command names, and what the command writes \
+comes back to the place where it would be if the command had run here. With --out, only the files that match come back, \
+also from a command that failed.
+Exits with the number of files that failed, 101 if more than 100 did, 125 if rc-node failed.")]
 pub(in crate::cli) struct MapArgs {
     /// Skip the files that earlier runs of this command in this directory have done, unless they, --in or --env have changed or a result is gone
     #[arg(long)]
@@ -46,6 +57,16 @@ pub(in crate::cli) struct MapArgs {
 }
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node watch scans -- ocrmypdf {} done/{/}
+  rc-node watch photos --recursive --include '*.jpg' -- convert {} {.}.webp
+  rc-node watch inbox --existing -- 'wc -l < {} > counts/{/.}.txt'
+A single quoted argument after -- is run by the shell. Every command may have the replacement strings of `map`, \
+except {#}, and its results come back in the same way.
+Create the directories for the results first. The command runs once for each file, even if it fails; to run it again, change or `touch` \
+the file. Ctrl-C ends `watch`; when it is started again, it \
+continues with the files that arrived in the meantime.")]
 pub(in crate::cli) struct WatchArgs {
     /// The directory
     #[arg(value_name = "DIR")]

@@ -4,6 +4,12 @@ use clap::Args;
 use std::path::PathBuf;
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples, as an assistant starts it:
+  rc-node mcp
+  rc-node mcp --read-only
+  rc-node mcp --files ~/project
+`rc-node help assistants` shows how to set up an assistant.")]
 pub(in crate::cli) struct McpArgs {
     /// Offer only tools that change nothing: listing devices and tasks, reading results and output
     #[arg(long)]

@@ -100,6 +100,9 @@ If it was stolen, and the cluster is not certified, `rc-node help security` says
 }
 
 #[derive(Args, Debug)]
+#[command(
+    after_help = "Examples:\n  rc-node policy show\n  rc-node policy set battery.min=30\n  rc-node policy pause 30m\n  rc-node policy resume"
+)]
 pub(in crate::cli) struct PolicyArgs {
     #[command(subcommand)]
     pub(in crate::cli) verb: PolicyVerb,

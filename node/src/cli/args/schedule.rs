@@ -7,6 +7,13 @@ use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node schedule add backup '0 2 * * *' --in backup.sh -- sh backup.sh
+  rc-node schedule add check 'every 15m' --type http_request -p url=http://nas.local/
+  rc-node schedule ls
+  rc-node schedule history backup
+`rc-node help schedules` says what happens when devices are off, or a run takes too long.")]
 pub(in crate::cli) struct ScheduleArgs {
     #[command(subcommand)]
     pub(in crate::cli) verb: ScheduleVerb,

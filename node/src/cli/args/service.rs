@@ -6,6 +6,12 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches, Subcommand};
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node service install --name attic --allow command
+  rc-node service status
+  rc-node service logs -f
+  rc-node service remove")]
 pub(in crate::cli) struct ServiceArgs {
     #[command(subcommand)]
     pub(in crate::cli) verb: ServiceVerb,
@@ -121,7 +127,7 @@ fn typed(matches: &ArgMatches) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::cli::args::{Cli, Verb};
+    use crate::cli::command::{Cli, Verb};
     use clap::{CommandFactory, Parser};
 
     use super::*;

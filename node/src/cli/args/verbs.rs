@@ -1,9 +1,8 @@
-//! The flags of each verb.
+//! The arguments of the verbs that are about tasks.
 
-use super::{BackupFlag, CommandFlags, PeersVerb, TaskFlags};
+use super::{BackupFlag, CommandFlags, TaskFlags};
 use crate::base::units;
 use crate::cli::output::Format;
-use crate::node::membership::Membership;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -25,110 +24,7 @@ pub(in crate::cli) struct OutputArgs {
 }
 
 #[derive(Args, Debug)]
-pub(in crate::cli) struct DemoArgs {
-    /// Keep the nodes running until Ctrl-C
-    #[arg(long)]
-    pub(in crate::cli) keep: bool,
-}
-
-#[derive(Args, Debug)]
-pub(in crate::cli) struct InviteArgs {
-    /// Print no QR code, even on a terminal
-    #[arg(long)]
-    pub(in crate::cli) no_qr: bool,
-    /// Print only the three words, for scripts
-    #[arg(long)]
-    pub(in crate::cli) words: bool,
-    /// The role of the new devices in a certified cluster [default: worker]
-    #[arg(long, value_name = "ROLE", value_parser = Membership::ALL.map(Membership::word))]
-    pub(in crate::cli) role: Option<String>,
-    /// Use the recovery phrase, the twelve words that `peers certify` printed; they are read from standard input
-    #[arg(long)]
-    pub(in crate::cli) phrase: bool,
-    /// How many devices may join with the words [default: 1]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
-    pub(in crate::cli) devices: Option<u32>,
-    /// How long the words are valid, e.g. 2h [default: 15m]
-    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
-    pub(in crate::cli) time: Option<Duration>,
-    /// End the invitation: its words stop working
-    #[arg(long, conflicts_with_all = ["words", "role", "phrase", "devices", "time"])]
-    pub(in crate::cli) end: bool,
-}
-
-#[derive(Args, Debug)]
-pub(in crate::cli) struct OpenArgs {
-    /// Print a QR code for a browser on another device
-    #[arg(long)]
-    pub(in crate::cli) phone: bool,
-    /// Let the browser look, but change nothing
-    #[arg(long)]
-    pub(in crate::cli) read_only: bool,
-    /// Print the address instead of opening a browser
-    #[arg(long)]
-    pub(in crate::cli) print: bool,
-    /// List the signed-in browsers
-    #[arg(long, conflicts_with_all = ["phone", "read_only", "print"])]
-    pub(in crate::cli) list: bool,
-    /// Sign out the browser with this id, or `all`
-    #[arg(long, value_name = "ID", conflicts_with_all = ["phone", "read_only", "print", "list"])]
-    pub(in crate::cli) end: Option<String>,
-    #[command(flatten)]
-    pub(in crate::cli) output: OutputArgs,
-}
-
-#[derive(Args, Debug)]
-pub(in crate::cli) struct JoinArgs {
-    /// The three words or the ticket that `rc-node invite` printed; without them, or with -, they are read from standard
-    /// input, so that neither the shell's history nor the list of processes shows them
-    #[arg(value_name = "WORDS|TICKET|-")]
-    pub(in crate::cli) ticket: Vec<String>,
-    /// The address of the device that invited this one, if the words alone do not find it, e.g. 192.168.1.7:4001
-    #[arg(long = "peer", value_name = "ADDR", value_delimiter = ',')]
-    pub(in crate::cli) peers: Vec<String>,
-}
-
-#[derive(Args, Debug)]
-pub(in crate::cli) struct LeaveArgs {
-    /// Leave now: stop running tasks, and lose the tasks that no other device has
-    #[arg(long)]
-    pub(in crate::cli) force: bool,
-}
-
-#[derive(Args, Debug)]
-pub(in crate::cli) struct NameArgs {
-    /// The new name; without it, the command prints the present one
-    #[arg(value_name = "NAME")]
-    pub(in crate::cli) name: Vec<String>,
-    #[command(flatten)]
-    pub(in crate::cli) output: OutputArgs,
-}
-
-#[derive(Args, Debug)]
-pub(in crate::cli) struct DoctorArgs {
-    #[command(flatten)]
-    pub(in crate::cli) output: OutputArgs,
-}
-
-#[derive(Args, Debug)]
-pub(in crate::cli) struct StatusArgs {
-    #[command(flatten)]
-    pub(in crate::cli) output: OutputArgs,
-}
-
-#[derive(Args, Debug)]
-#[command(args_conflicts_with_subcommands = true)]
-pub(in crate::cli) struct PeersArgs {
-    #[command(subcommand)]
-    pub(in crate::cli) verb: Option<PeersVerb>,
-    /// Refresh the list when something changes, until Ctrl-C
-    #[arg(short, long)]
-    pub(in crate::cli) watch: bool,
-    #[command(flatten)]
-    pub(in crate::cli) output: OutputArgs,
-}
-
-#[derive(Args, Debug)]
+#[command(after_help = "Examples:\n  rc-node task types\n  rc-node task types -o json")]
 pub(in crate::cli) struct TaskArgs {
     #[command(subcommand)]
     pub(in crate::cli) verb: TaskVerb,
@@ -167,6 +63,9 @@ pub(in crate::cli) enum TaskVerb {
 }
 
 #[derive(Args, Debug)]
+#[command(
+    after_help = "Examples:\n  rc-node ps\n  rc-node ps --status failed --limit 10 -o wide\n  rc-node ps --device attic --priority high"
+)]
 pub(in crate::cli) struct PsArgs {
     /// Show only tasks with this status: pending, queued, assigned, running, retrying, cancelling, completed, failed,
     /// timeout or cancelled
@@ -204,6 +103,9 @@ pub(in crate::cli) struct IdArgs {
 }
 
 #[derive(Args, Debug)]
+#[command(
+    after_help = "Examples:\n  rc-node result last\n  rc-node result 01kakz -o json\nExits with 6 if the task has not ended."
+)]
 pub(in crate::cli) struct ResultArgs {
     /// Write the files that the command left (see `submit --out`) to this directory
     #[arg(long, value_name = "DIR")]
@@ -215,6 +117,13 @@ pub(in crate::cli) struct ResultArgs {
 }
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node logs last
+  rc-node logs -f 01kakz      on any device, also if the task moves to another
+  rc-node logs -f last -o jsonl
+The task's standard output goes to standard output, everything else to standard error.
+With -f, exits with 1 if the task did not complete.")]
 pub(in crate::cli) struct LogsArgs {
     /// Follow the output until the task ends
     #[arg(short, long)]
@@ -224,6 +133,7 @@ pub(in crate::cli) struct LogsArgs {
 }
 
 #[derive(Args, Debug)]
+#[command(after_help = "Examples:\n  rc-node wait last --timeout 90s\n  rc-node wait 01kakz 01kam0 -o jsonl")]
 pub(in crate::cli) struct WaitArgs {
     /// The tasks: ids or their starts, names, idempotency keys, or `last`: the last one submitted here
     #[arg(value_name = "ID", required = true, value_parser = id)]
@@ -286,6 +196,18 @@ pub(in crate::cli) struct SubmitArgs {
 }
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node exec -- uname -a
+  rc-node exec --required-arch aarch64 --timeout 90s -- sh -c 'nproc; uptime'
+  rc-node exec --in a.mkv --out '*.png' -- ffmpeg -i a.mkv -frames 1 still.png
+  sort names.txt | rc-node exec -i -- uniq -c
+  rc-node exec --all --required-tags nas -- df -h /usr
+  rc-node attach $(rc-node exec --detach -- make)
+A command sees the host name rc-node on every device; `rc-node show last` names the device that ran it. \
+On a terminal, Ctrl-C asks whether to cancel the command or to leave it running; otherwise it cancels the command. \
+Exits with the command's own exit code, 124 if it timed out, 125 if rc-node failed, 128+n for signal n. \
+With --all, exits with 0 if the command failed on no device, 1 if it failed on all, 9 if it failed on some.")]
 pub(in crate::cli) struct ExecArgs {
     #[command(flatten)]
     pub(in crate::cli) task: TaskFlags,
@@ -320,6 +242,11 @@ pub(in crate::cli) struct ExecArgs {
 }
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node attach last
+  rc-node attach 01kakz              on any device
+On a terminal, Ctrl-C asks whether to cancel the command; otherwise it leaves it running.")]
 pub(in crate::cli) struct AttachArgs {
     /// The task: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
     #[arg(value_name = "ID", value_parser = id)]
@@ -327,6 +254,11 @@ pub(in crate::cli) struct AttachArgs {
 }
 
 #[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node sched simulate
+  rc-node sched simulate --without pixel --add like=nas
+  rc-node sched simulate --replay 6h --add cpu_cores=8,memory_gb=16")]
 pub(in crate::cli) struct SchedArgs {
     #[command(subcommand)]
     pub(in crate::cli) verb: SchedVerb,

@@ -1,7 +1,8 @@
 //! Tests of the requests for batches.
 
 use super::*;
-use crate::cli::args::{BatchVerb, Cli, Verb};
+use crate::cli::args::BatchVerb;
+use crate::cli::command::{Cli, Verb};
 use clap::Parser;
 use serde_json::{Value, json};
 

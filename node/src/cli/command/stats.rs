@@ -2,14 +2,34 @@
 
 use crate::api::model::{PercentilesView, StatsRowView};
 use crate::base::units::show_duration;
-use crate::cli::args::StatsArgs;
+use crate::cli::args::OutputArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Format, Output, Row, Style};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::model::routes::{STATS, StatsQuery};
 use crate::observe::stats::By;
+use clap::Args;
 use std::time::Duration;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node stats
+  rc-node stats --period 1h --by type -o wide
+DELAY is the time from submission to the start of the attempt whose result was recorded, RUN the \
+duration of that attempt, RESPONSE the sum of both. USED is the share of the devices' task slots that was busy. \
+P50/P90/P99: 50, 90 and 99 percent of the tasks took no longer.")]
+pub(in crate::cli) struct StatsArgs {
+    /// Include tasks that ended within this time, e.g. 90m or 7d
+    #[arg(long, value_name = "DURATION", default_value = "24h")]
+    period: String,
+    /// Group by device or by task type
+    #[arg(long, value_name = "WORD", default_value = "device", value_parser = ["device", "type"])]
+    by: String,
+    #[command(flatten)]
+    output: OutputArgs,
+}
 
 pub(super) async fn stats(place: &Place, args: StatsArgs) -> Result<u8, CliError> {
     let mut session = Session::daemon(place).await?;

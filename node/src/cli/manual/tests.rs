@@ -3,7 +3,7 @@
 mod shell;
 
 use super::*;
-use crate::cli::args::{Cli, Verb};
+use crate::cli::command::{Cli, Verb};
 use crate::config::Layer;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};

@@ -5,9 +5,7 @@ use super::report::{StatsAsk, StatsReport};
 use crate::base::clock;
 use crate::observe::reports::{DriverError, PeerReport};
 use crate::observe::states::DeviceState;
-use rc_scheduler::DeviceId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// Number of rounds: if a device is lost in the first one, the others are asked again, so that they count its share.

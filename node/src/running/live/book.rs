@@ -4,11 +4,9 @@
 use super::journal::{Journal, Piece};
 use super::log_event::LiveState;
 use super::readers::Readers;
-use crate::base::usage::ResourceUsage;
 use crate::running::handlers::Stream;
 use foldhash::HashMap;
 use rc_scheduler::{DeviceId, Epoch, TaskId};
-use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::sync::watch;
 

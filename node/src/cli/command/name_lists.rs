@@ -1,9 +1,10 @@
 //! Flags take lists of devices, tags and sensors with commas between them, and a name may have a comma, too. This module
 //! asks the node for the cluster's names and joins the parts of such a name again.
 
-use super::args::{BatchVerb, PeersVerb, SchedVerb, ScheduleVerb, Verb};
-use super::session::{Place, Session};
+use super::Verb;
 use crate::base::names::rejoined;
+use crate::cli::args::{BatchVerb, PeersVerb, SchedVerb, ScheduleVerb};
+use crate::cli::session::{Place, Session};
 use crate::model::routes::PEERS;
 
 /// The lists of names in a verb's flags that have several parts.
