@@ -5,7 +5,7 @@ use hyper::Method;
 use rc_node::client::{Client, ClientError};
 use serde_json::{Value, json};
 
-const API: &str = include_str!("../../src/api/openapi.json");
+const API: &str = include_str!("../../src/model/openapi.json");
 
 fn wrong_values() -> Vec<Value> {
     vec![json!("x"), json!(-1), json!(1.5), json!(1_u64 << 40), json!(true), json!([[1]]), json!({"x": {}})]

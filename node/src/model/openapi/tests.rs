@@ -302,7 +302,7 @@ fn lines(value: &Value, depth: usize) -> String {
 fn the_document_describes_the_routes_as_they_are() {
     let document = document();
     if std::env::var_os("UPDATE_OPENAPI").is_some() {
-        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/api/openapi.json");
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/model/openapi.json");
         fs::write(file, lines(&document, 0) + "\n").expect("a writable file");
         return;
     }
@@ -315,7 +315,7 @@ fn the_document_describes_the_routes_as_they_are() {
         let changed: Vec<_> = names.filter(|name| differs(at, name)).collect();
         assert!(
             changed.is_empty(),
-            "{changed:?} changed: `UPDATE_OPENAPI=1 cargo test -p rc-node openapi` writes node/src/api/openapi.json anew"
+            "{changed:?} changed: `UPDATE_OPENAPI=1 cargo test -p rc-node openapi` writes node/src/model/openapi.json anew"
         );
     }
 }
