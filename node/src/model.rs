@@ -1,7 +1,12 @@
 //! The types that the node and its clients share. Knows neither the engine nor HTTP.
 
-pub(crate) mod headers;
 pub(crate) mod endpoint;
 pub(crate) mod explanation;
+pub(crate) mod handler;
+pub(crate) mod headers;
 pub(crate) mod openapi;
+pub(crate) mod payload_fields;
 pub(crate) mod routes;
+pub(crate) mod task_error;
+pub(crate) mod task_limits;
+pub(crate) mod task_types;

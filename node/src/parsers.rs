@@ -18,7 +18,7 @@ pub const ALL: &[(&str, Parser)] = &[
     ("log_frames", crate::data::storage::hear),
     #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
     ("worker_reply", crate::running::handlers::workers::fuzz_frames),
-    ("payloads", crate::running::handlers::fuzz_payloads),
+    ("payloads", crate::model::task_types::fuzz_payloads),
     #[cfg(all(unix, feature = "wasm"))]
     ("wasm_module", crate::running::handlers::wasm::fuzz_module),
     #[cfg(feature = "http")]

@@ -1,7 +1,8 @@
 //! The words that an owner may write after `--allow`, and a suggestion for one that is none of them.
 
 use crate::base::near::nearest;
-use crate::running::handlers::{Permission, offered};
+use crate::model::handler::Permission;
+use crate::model::task_types::offered;
 
 pub(crate) const PERMISSIONS: [Permission; 4] =
     [Permission::ReadFiles, Permission::WriteFiles, Permission::NetworkAccess, Permission::SystemCommands];

@@ -5,11 +5,9 @@ use super::allowed::PERMISSIONS;
 use super::error::NodeError;
 use crate::config::NodeConfig;
 use crate::device::name::DeviceName;
+use crate::model::task_types::{BUILT_IN, built_in};
 use crate::node::driver::{Hosts, Latest, PublishedCapacity};
-use crate::running::handlers::echo::Echo;
-use crate::running::handlers::sleep::Sleep;
-use crate::running::handlers::system_info::SystemInfo;
-use crate::running::handlers::{BUILT_IN, Permission, Registry, TaskHandler, built_in};
+use crate::running::handlers::{HandlerSetup, Permission, Registry, SetupError, TaskHandler, built_in_handlers};
 use rc_scheduler::{TEXT_BYTES_MAX, WhyNot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -26,7 +24,7 @@ pub(super) struct Types {
 type Command = crate::running::handlers::command::Command;
 /// The handler that runs programs, if this system supports it.
 #[cfg(not(unix))]
-type Command = Echo;
+type Command = crate::running::handlers::echo::Echo;
 
 /// Collects all handlers, including `command`, if available, and the owner's scripts.
 pub(super) fn registry(
@@ -46,13 +44,17 @@ pub(super) fn registry(
         published.settings().into_iter().for_each(|(field, setting)| value[field] = setting);
         value
     };
-    let mut handlers: Vec<Arc<dyn TaskHandler>> =
-        vec![Arc::new(Echo), Arc::new(Sleep), Arc::new(SystemInfo::new(Arc::new(source)))];
-    handlers.extend(command.map(|command| Arc::new(command) as Arc<dyn TaskHandler>));
-    handlers.extend(processes(config)?);
-    handlers.extend(http(config, hosts)?);
-    handlers.extend(files(config)?);
-    handlers.retain(|handler| config.allow.contains(handler.task_type()));
+    let hosts = Arc::clone(hosts);
+    let mut handlers = built_in_handlers(&HandlerSetup {
+        allow: &config.allow,
+        data_dir: &config.data_dir,
+        allowed_paths: &config.allowed_paths,
+        http_allow: &config.http_allow,
+        worker_program: config.worker_program.as_deref(),
+        describe_device: Arc::new(source),
+        is_member: Arc::new(move |host| hosts.contains(host)),
+        command: command.map(|command| Arc::new(command) as Arc<dyn TaskHandler>),
+    })?;
     handlers.extend(scripts);
     handlers.extend(config.handlers.iter().cloned());
     for word in &config.allow {
@@ -73,6 +75,19 @@ pub(super) fn registry(
     Ok(Types { registry, permissions })
 }
 
+impl From<SetupError> for NodeError {
+    fn from(error: SetupError) -> Self {
+        match error {
+            SetupError::DataDir { path, source } => Self::DataDir { path, source },
+            #[cfg(all(unix, feature = "files"))]
+            SetupError::Files(error) => Self::Files(error),
+            #[cfg(feature = "http")]
+            SetupError::HttpAllow(error) => Self::HttpAllow(error),
+            SetupError::Workers(error) => Self::Workers(error),
+        }
+    }
+}
+
 /// The known task types that this device does not offer, with the reason.
 pub(super) fn lacks(registry: &Registry) -> BTreeMap<String, WhyNot> {
     let lacks = BUILT_IN.iter().filter(|known| registry.get(known.name).is_none());
@@ -91,96 +106,6 @@ pub(super) fn granted_paths(allowed: &[PathBuf], permissions: &BTreeSet<String>)
     let text = |path: PathBuf| path.into_os_string().into_string().ok().filter(|text| text.len() <= TEXT_BYTES_MAX);
     let paths: BTreeSet<String> = real.flatten().map(text).collect::<Option<_>>()?;
     (paths.len() <= PATHS_MAX && paths.iter().map(String::len).sum::<usize>() <= BYTES_MAX).then_some(paths)
-}
-
-/// Access to files in the node's own directory and below the paths that the owner allows.
-#[cfg(all(unix, feature = "files"))]
-fn files(config: &NodeConfig) -> Result<Option<Arc<dyn TaskHandler>>, NodeError> {
-    use crate::running::handlers::files::FileOperation;
-    if !config.allow.contains("file_operation") {
-        return Ok(None);
-    }
-    Ok(Some(Arc::new(FileOperation::new(Arc::new(roots(config)?)))))
-}
-
-/// The directories that tasks may access.
-#[cfg(all(unix, feature = "files"))]
-fn roots(config: &NodeConfig) -> Result<crate::running::handlers::files::Roots, NodeError> {
-    let home = config.data_dir.join("files");
-    crate::device::identity::make_dir(&home).map_err(|source| NodeError::DataDir { path: home.clone(), source })?;
-    let mut roots = crate::running::handlers::files::Roots::new(&home).map_err(NodeError::Files)?;
-    for path in &config.allowed_paths {
-        // A missing path, such as an unplugged disk, must not keep the node from starting.
-        if let Err(error) = roots.allow(path) {
-            tracing::debug!(%error, "an allowed path does not exist: tasks cannot use it until a restart");
-        }
-    }
-    Ok(roots)
-}
-
-/// Access to files in the node's own directory and below the paths that the owner allows.
-#[cfg(not(all(unix, feature = "files")))]
-fn files(_: &NodeConfig) -> Result<Option<Arc<dyn TaskHandler>>, NodeError> {
-    Ok(None)
-}
-
-/// Requests to the Internet, and to other addresses that the owner allows.
-#[cfg(feature = "http")]
-fn http(config: &NodeConfig, hosts: &Arc<Hosts>) -> Result<Option<Arc<dyn TaskHandler>>, NodeError> {
-    use crate::running::handlers::http::HttpRequest;
-    let allowed = config.http_allow.iter().map(|text| text.parse()).collect::<Result<_, _>>();
-    let hosts = Arc::clone(hosts);
-    let handler = HttpRequest::new(allowed.map_err(NodeError::HttpAllow)?, Arc::new(move |host| hosts.contains(host)));
-    Ok(Some(Arc::new(handler)))
-}
-
-/// Requests to the Internet, and to other addresses that the owner allows.
-#[cfg(not(feature = "http"))]
-fn http(_: &NodeConfig, _: &Arc<Hosts>) -> Result<Option<Arc<dyn TaskHandler>>, NodeError> {
-    Ok(None)
-}
-
-/// The task types that run in separate worker processes.
-#[cfg(all(unix, any(feature = "python", feature = "wasm")))]
-fn processes(config: &NodeConfig) -> Result<Vec<Arc<dyn TaskHandler>>, NodeError> {
-    use crate::running::handlers::workers::{PoolLimits, WorkerPool};
-    use crate::running::sandbox::{Launcher, PlainLauncher};
-    let wants = |task_type: &str| config.allow.contains(task_type);
-    let mut handlers: Vec<Arc<dyn TaskHandler>> = Vec::new();
-    if !wants("python_eval") && !wants("wasm") {
-        return Ok(handlers);
-    }
-    let launcher: Arc<dyn Launcher> = Arc::new(PlainLauncher::new().map_err(NodeError::Workers)?);
-    let program = match &config.worker_program {
-        Some(program) => program.clone(),
-        None => WorkerPool::own_executable().map_err(NodeError::Workers)?,
-    };
-    let pool = |kind, limits: PoolLimits| WorkerPool::new(kind, Arc::clone(&launcher), program.clone(), limits);
-    #[cfg(feature = "python")]
-    if wants("python_eval") {
-        use crate::running::handlers::python::{PythonEval, WORKER_KIND};
-        handlers.push(Arc::new(PythonEval::new(pool(WORKER_KIND, PoolLimits::default()))));
-    }
-    #[cfg(feature = "wasm")]
-    if wants("wasm") {
-        use crate::running::handlers::wasm::{WORKER_KIND, Wasm};
-        let wasm = Wasm::new(pool(WORKER_KIND, Wasm::pool_limits()));
-        #[cfg(feature = "files")]
-        let wasm = if wants("file_operation") || wants(Permission::ReadFiles.as_str()) {
-            let roots = roots(config)?;
-            wasm.with_files(Arc::new(move |path, bytes_max| roots.read(path, bytes_max)))
-        } else {
-            wasm
-        };
-        handlers.push(Arc::new(wasm));
-    }
-    Ok(handlers)
-}
-
-/// The task types that run in separate worker processes.
-#[cfg(not(all(unix, any(feature = "python", feature = "wasm"))))]
-fn processes(_: &NodeConfig) -> Result<Vec<Arc<dyn TaskHandler>>, NodeError> {
-    Ok(Vec::new())
 }
 
 #[cfg(test)]

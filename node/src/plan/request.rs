@@ -15,7 +15,7 @@ pub(crate) mod requirements;
 pub(crate) mod sandbox;
 
 use crate::base::parse_error::json_cause;
-use crate::running::handlers::{TYPE_NAME_BYTES_MAX, built_in, is_type_name};
+use crate::model::task_types::{TYPE_NAME_BYTES_MAX, built_in, is_type_name};
 use crate::running::spelling::keep_spelling;
 use blob::BlobRequest;
 use each_device::EachDeviceRequest;

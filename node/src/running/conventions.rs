@@ -2,9 +2,9 @@
 //! names of the built-in types, the timeout that stands for none, the blobs in a payload, and how a task is treated
 //! that is not kept for long.
 
-use super::handlers::BUILT_IN;
 use crate::base::file_details::{DETAILS_VARIABLE, InputDetails};
 use crate::base::text::mentions;
+use crate::model::task_types::BUILT_IN;
 use rc_scheduler::{BlobHash, Span, TaskSpec};
 use serde::Deserialize;
 

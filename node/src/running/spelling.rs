@@ -1,8 +1,8 @@
 //! Keeps numbers as they were typed where a payload holds text: `3.10` as an argument must not become `3.1`. Devices
 //! read payloads as values and would write such a number in their own way, so it becomes text before that.
 
-use super::handlers::built_in;
 use crate::base::pairs::{Pairs, spliced};
+use crate::model::task_types::built_in;
 use serde_json::Value;
 use serde_json::value::RawValue;
 

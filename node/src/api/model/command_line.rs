@@ -1,7 +1,7 @@
 //! A text by which people recognise a task: its command line, or the beginning of its payload.
 
 use crate::base::pairs::Pairs;
-use crate::running::handlers::built_in;
+use crate::model::task_types::built_in;
 use rc_scheduler::{TaskSpec, shell_word};
 use serde_json::Value;
 use std::borrow::Cow;

@@ -1,11 +1,11 @@
 //! The request and the answer of a simulation.
 
 use super::DeviceNames;
+use crate::model::task_types::offered;
 use crate::plan::forecast::{Asked, Basis, Extra, Forecast};
 use crate::plan::request::number::{Invalid, scaled, scaled_u32, seconds, text, texts, word};
 use crate::plan::request::requirements::{GB_BYTES, MBPS_MAX, arch, platform};
 use crate::plan::request::{WORD_BYTES_MAX, or_default};
-use crate::running::handlers::offered;
 use rc_scheduler::{Capacity, DeviceId, Role};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -2,7 +2,7 @@
 //! two chunks goes into the second line.
 
 use super::{DeviceNames, Usage};
-use crate::running::handlers::Stream;
+use crate::model::handler::Stream;
 use crate::running::live::LogEvent;
 use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};

@@ -11,7 +11,7 @@ use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::waits_for_device;
 use crate::model::routes::{CANCEL, PEERS, SUBMIT, TASKS, TaskListQuery};
-use crate::running::handlers::is_type_name;
+use crate::model::task_types::is_type_name;
 use std::collections::BTreeSet;
 use std::path::Path;
 

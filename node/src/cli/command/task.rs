@@ -7,7 +7,7 @@ use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Output, Paint, Row, Style, plain};
 use crate::cli::session::{Place, Session};
 use crate::model::routes::PEERS;
-use crate::running::handlers::{BUILT_IN, built_in};
+use crate::model::task_types::{BUILT_IN, built_in};
 use rc_scheduler::WhyNot;
 use serde::Serialize;
 use std::collections::BTreeSet;

@@ -3,7 +3,8 @@
 
 use crate::base::shell::{ShellLine, line_of};
 use crate::base::text::mentions;
-use crate::running::handlers::{Names, SandboxAsk, built_in};
+use crate::model::task_limits::SandboxAsk;
+use crate::model::task_types::{PayloadNeeds, built_in};
 use rc_scheduler::{Needs, TaskSpec};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -39,13 +40,13 @@ pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> Needs {
     let names_paths = mentions(&spec.extra, PATHS_MARK);
     let asked = if names_paths { SandboxAsk::of(&spec.extra).allowed_paths } else { Vec::new() };
     let mut paths: Vec<_> = asked.iter().filter_map(|path| path.to_str().map(str::to_owned)).collect();
-    let names = built_in(&spec.task_type).map_or(Names::Nothing, |known| known.names);
+    let names = built_in(&spec.task_type).map_or(PayloadNeeds::Nothing, |known| known.needs);
     let read = || serde_json::from_slice::<Payload<'_>>(payload).unwrap_or_default();
     let program = match names {
-        Names::Nothing => None,
-        Names::Program => Some(programs(&read())),
-        Names::Host => read().url.map(|url| url.split('/').take(3).collect::<Vec<_>>().join("/")),
-        Names::Files => {
+        PayloadNeeds::Nothing => None,
+        PayloadNeeds::Program => Some(programs(&read())),
+        PayloadNeeds::Host => read().url.map(|url| url.split('/').take(3).collect::<Vec<_>>().join("/")),
+        PayloadNeeds::Files => {
             let payload = read();
             let named = payload.path.into_iter().chain(payload.destination);
             paths.extend(named.filter(|path| path.starts_with('/')));

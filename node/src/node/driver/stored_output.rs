@@ -2,8 +2,8 @@
 //! longer one.
 
 use crate::data::blobs::BodyBlobs;
+use crate::model::handler::{STREAM_BYTES_MAX, Stream};
 use crate::node::driver::{Handle, TaskReport};
-use crate::running::handlers::{STREAM_BYTES_MAX, Stream};
 use data_encoding::BASE64;
 use rc_scheduler::BlobRef;
 use serde::Deserialize;

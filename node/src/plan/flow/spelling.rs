@@ -4,7 +4,7 @@
 
 use super::tree::{Field, Format, Kind, Node, Refused};
 use crate::base::names::composed;
-use crate::running::handlers::built_in;
+use crate::model::task_types::built_in;
 use crate::running::placeholder::{Part, parts};
 use crate::running::spelling::holds_text;
 use serde_json::Value;

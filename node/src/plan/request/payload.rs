@@ -1,7 +1,7 @@
 //! Refuses payloads that every device would refuse, before a task is accepted that can only fail.
 
 use super::number::Invalid;
-use crate::running::handlers::built_in;
+use crate::model::task_types::built_in;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;

@@ -3,9 +3,9 @@
 use super::number::{Invalid, count, scaled, text};
 use super::or_default;
 use crate::base::units;
+use crate::model::task_limits::{NETWORK, SandboxAsk};
+use crate::model::task_types::built_in;
 use crate::running::conventions::SECONDS_MAX;
-use crate::running::handlers::ask::NETWORK;
-use crate::running::handlers::{SandboxAsk, built_in};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

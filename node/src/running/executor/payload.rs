@@ -3,7 +3,8 @@
 
 use crate::base::blocking::compute;
 use crate::base::pairs::Pairs;
-use crate::running::handlers::{PassedOn, TaskError, TaskHandler, built_in};
+use crate::model::task_types::built_in;
+use crate::running::handlers::{PassedOn, TaskError, TaskHandler};
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 

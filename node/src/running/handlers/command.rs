@@ -16,18 +16,12 @@ mod files;
 mod missing;
 mod output;
 mod outputs;
-mod payload;
 mod search;
 mod software;
 mod supervise;
 mod watch;
 mod whole;
 mod workdir;
-
-/// Checks a payload without running it.
-pub(super) fn check_payload(payload: &Value) -> Result<(), TaskError> {
-    CommandPayload::read(payload).map(drop)
-}
 
 #[cfg(test)]
 mod tests;
@@ -44,12 +38,12 @@ use serde_json::{Value, json};
 use super::{DeviceFault, ErrorClass, Permission, TaskContext, TaskError, TaskHandler, ask};
 use crate::base::text::without_number;
 use crate::base::units::show_duration;
+use crate::model::task_types::command::{CheckedCommand, CommandStdin, InputFile};
 use crate::running::sandbox::{
     Group, GroupLimits, Hold, LaunchError, PRIVATE_UMASK, ProcessLimits, Program, Shelter, Tier,
 };
 use files::Inputs;
 use output::Feed;
-use payload::{CommandPayload, Input, InputFile};
 use software::Software;
 pub(crate) use software::is_closed;
 use supervise::{Why, supervise};
@@ -116,7 +110,7 @@ impl Command {
 
     /// `grouped`: a control group limits the memory that the program uses. A second limit, on the memory that it
     /// reserves, would stop it earlier and in another way.
-    fn program(&self, ctx: &TaskContext, payload: &CommandPayload, dir: &Path, grouped: bool) -> Program {
+    fn program(&self, ctx: &TaskContext, payload: &CheckedCommand, dir: &Path, grouped: bool) -> Program {
         let limits = ctx.limits();
         let seen = self.shelter.work_seen(dir);
         let mut argv = payload.argv.iter().map(OsString::from);
@@ -209,7 +203,7 @@ impl TaskHandler for Command {
     }
 
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
-        let mut payload = CommandPayload::read(&payload)?;
+        let mut payload = CheckedCommand::read(&payload)?;
         software::choose_shell(&mut payload.argv, &self.path);
         // Files in the owner's directories are private unless the submitter's shell would make them otherwise.
         let is_private = payload.output_globs.is_empty() || ctx.limits().sandbox.writes;
@@ -228,7 +222,7 @@ impl TaskHandler for Command {
 }
 
 impl Command {
-    async fn run(&self, ctx: &TaskContext, payload: CommandPayload, inputs: Inputs) -> Result<Value, TaskError> {
+    async fn run(&self, ctx: &TaskContext, payload: CheckedCommand, inputs: Inputs) -> Result<Value, TaskError> {
         let dir = &inputs.work;
         let mut hold = self.hold(ctx, dir)?;
         let group = self.group(ctx)?;
@@ -252,8 +246,8 @@ impl Command {
             memory_kills: group.as_ref().map(Group::memory_kills).unwrap_or_default(),
         };
         let stdin = match payload.stdin {
-            Some(Input::Blob(hash)) => Some(Feed::File(ctx.blob(hash).await?)),
-            Some(Input::Text(text)) => Some(Feed::Bytes(text.into_bytes())),
+            Some(CommandStdin::Blob(hash)) => Some(Feed::File(ctx.blob(hash).await?)),
+            Some(CommandStdin::Text(text)) => Some(Feed::Bytes(text.into_bytes())),
             None => None,
         };
         let (memory_max, memory_kills) = (bounds.memory_bytes, bounds.memory_kills.clone());

@@ -6,7 +6,6 @@
 //! atomic.
 
 mod operations;
-mod payload;
 mod roots;
 
 pub use roots::{Roots, RootsError};
@@ -17,8 +16,8 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use super::{DeviceFault, ErrorClass, Permission, TaskContext, TaskError, TaskHandler};
+use crate::model::task_types::files::{FileAction, FileContent, FilePayload};
 use operations::Read;
-use payload::{Content, FilePayload, Operation};
 use roots::{Place, failed};
 
 /// Longest file whose content is part of the result, bytes; a longer one becomes a blob.
@@ -61,33 +60,33 @@ impl TaskHandler for FileOperation {
             (!asked.allowed_paths.is_empty()).then(|| self.roots.narrowed(&asked.allowed_paths)).transpose()?;
         let roots = narrowed.as_ref().unwrap_or(&self.roots);
         let place = roots.place(&path)?;
-        if let Operation::Copy { to, .. } | Operation::Move { to, .. } = &operation {
+        if let FileAction::Copy { to, .. } | FileAction::Move { to, .. } = &operation {
             roots.place(to)?;
         }
         ctx.set_device_fault(None);
         let done = match operation {
-            Operation::Read { base64 } => return read(&ctx, &place, &path, base64).await,
-            Operation::Write(content) => {
+            FileAction::Read { base64 } => return read(&ctx, &place, &path, base64).await,
+            FileAction::Write(content) => {
                 let content = ready(&ctx, content).await?;
                 operations::write(&place, &mut content.open()?.0, &ctx)
             }
-            Operation::Append(content) => {
+            FileAction::Append(content) => {
                 let content = ready(&ctx, content).await?;
                 let (mut source, bytes) = content.open()?;
                 operations::append(&place, &mut source, bytes, &ctx)
             }
-            Operation::List => operations::list(&place),
-            Operation::Stat => operations::stat(&place),
-            Operation::Exists => operations::exists(&place),
-            Operation::Mkdir { recursive } => operations::mkdir(&place, recursive),
-            Operation::Copy { to, overwrite } => {
+            FileAction::List => operations::list(&place),
+            FileAction::Stat => operations::stat(&place),
+            FileAction::Exists => operations::exists(&place),
+            FileAction::Mkdir { recursive } => operations::mkdir(&place, recursive),
+            FileAction::Copy { to, overwrite } => {
                 operations::copy(&place, &roots.place(&to)?, overwrite, &ctx).map(|done| with(done, &to))
             }
-            Operation::Move { to, overwrite } => {
+            FileAction::Move { to, overwrite } => {
                 operations::rename(&place, &roots.place(&to)?, overwrite, &ctx).map(|done| with(done, &to))
             }
-            Operation::Delete { recursive } => operations::delete(&place, recursive),
-            Operation::Hash => operations::hash(&place, &ctx),
+            FileAction::Delete { recursive } => operations::delete(&place, recursive),
+            FileAction::Hash => operations::hash(&place, &ctx),
         };
         let mut done = done.map_err(|error| failed(&path, &error))?;
         done["path"] = path.into();
@@ -122,10 +121,10 @@ fn with(mut done: Value, destination: &str) -> Value {
 }
 
 /// Fetches the content to write.
-async fn ready(ctx: &TaskContext, content: Content) -> Result<Ready, TaskError> {
+async fn ready(ctx: &TaskContext, content: FileContent) -> Result<Ready, TaskError> {
     match content {
-        Content::Bytes(bytes) => Ok(Ready::Bytes(bytes)),
-        Content::Blob(hash) => ctx.blob(hash).await.map(Ready::File),
+        FileContent::Bytes(bytes) => Ok(Ready::Bytes(bytes)),
+        FileContent::Blob(hash) => ctx.blob(hash).await.map(Ready::File),
     }
 }
 
@@ -144,11 +143,6 @@ async fn read(ctx: &TaskContext, place: &Place<'_>, path: &str, base64: bool) ->
             Ok(json!({"path": path, "content": null, "size": blob.bytes, "hash": hash, "blob": hash}))
         }
     }
-}
-
-/// Checks a payload without running it.
-pub(super) fn check_payload(payload: &Value) -> Result<(), TaskError> {
-    payload::FilePayload::read(payload).map(drop)
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@ mod address;
 mod body;
 mod dial;
 mod exchange;
-mod payload;
 mod post;
 
 pub use address::{AllowedError, AllowedTarget};
@@ -25,8 +24,8 @@ use serde_json::Value;
 use super::{ErrorClass, Permission, TaskContext, TaskError, TaskHandler};
 use crate::base::pairs::written_field;
 use crate::base::units::show_duration;
+use crate::model::task_types::http::HttpPayload;
 use dial::Dialler;
-use payload::HttpPayload;
 
 /// Time for the whole request if the payload sets no `timeout`.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
@@ -95,11 +94,6 @@ impl TaskHandler for HttpRequest {
             }
         }
     }
-}
-
-/// Checks a payload without running it.
-pub(super) fn check_payload(payload: &Value) -> Result<(), TaskError> {
-    HttpPayload::read(payload).map(drop)
 }
 
 pub(crate) use exchange::fuzz_response;

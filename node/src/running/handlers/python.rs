@@ -15,16 +15,13 @@ pub use worker::serve as serve_worker;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::payload::missing;
 use super::workers::{Frame, RUN_MAX, WorkerPool, explained, memory_limit};
-use super::{ErrorClass, Fields, ResourceUsage, Stream, TaskContext, TaskError, TaskHandler};
+use super::{ErrorClass, ResourceUsage, Stream, TaskContext, TaskError, TaskHandler};
+use crate::model::task_types::python::expression;
 use message::{Failure, Reply, Request};
 
 /// The kind of these workers, as passed to [`crate::worker_main`].
 pub const WORKER_KIND: &str = "python";
-
-/// Longest expression, bytes.
-const EXPRESSION_BYTES_MAX: usize = 256 * 1024;
 
 /// The handler of `python_eval`.
 pub struct PythonEval {
@@ -41,16 +38,6 @@ impl PythonEval {
     pub fn pool(&self) -> &WorkerPool {
         &self.pool
     }
-}
-
-/// The expression in a payload.
-pub(super) fn expression(payload: &Value) -> Result<&str, TaskError> {
-    let fields = Fields::new(payload, &["expression"])?;
-    let expression = fields.string("expression")?.ok_or_else(|| missing("expression"))?;
-    if expression.len() > EXPRESSION_BYTES_MAX {
-        return Err(TaskError::invalid(format!("`expression` is longer than {EXPRESSION_BYTES_MAX} bytes")));
-    }
-    Ok(expression)
 }
 
 #[async_trait]

@@ -4,15 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::TaskHandler;
-
-/// Longest name of a task type, in bytes. Every device record carries these names.
-pub(crate) const TYPE_NAME_BYTES_MAX: usize = 64;
-
-/// Whether a task type can have this name.
-pub(crate) fn is_type_name(name: &str) -> bool {
-    let legal = |c: char| c.is_ascii_alphanumeric() || "_-.:".contains(c);
-    (1..=TYPE_NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(legal)
-}
+use crate::model::task_types::is_type_name;
 
 /// A handler cannot be registered. The registry is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -5,21 +5,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::payload::missing;
-use super::{Fields, TaskContext, TaskError, TaskHandler};
-
-/// One year. A longer duration is most likely a mistake in units.
-const SLEEP_SECONDS_MAX: f64 = 31_536_000.0;
+use super::{TaskContext, TaskError, TaskHandler};
+use crate::model::task_types::sleep::seconds;
 
 /// The handler of `sleep`.
 #[derive(Debug, Default)]
 pub struct Sleep;
-
-/// The duration in a payload.
-pub(super) fn seconds(payload: &Value) -> Result<f64, TaskError> {
-    let fields = Fields::new(payload, &["duration"])?;
-    fields.seconds("duration", SLEEP_SECONDS_MAX)?.ok_or_else(|| missing("duration"))
-}
 
 #[async_trait]
 impl TaskHandler for Sleep {

@@ -10,7 +10,6 @@
 mod engine;
 mod memo;
 mod message;
-mod payload;
 mod wasi;
 mod worker;
 
@@ -26,9 +25,9 @@ use tokio::io::AsyncReadExt;
 
 use super::workers::{Frame, PoolLimits, RUN_MAX, WorkerPool, explained, memory_limit};
 use super::{Captured, DeviceFault, ErrorClass, ResourceUsage, Stream, TaskContext, TaskError, TaskHandler};
+use crate::model::task_types::wasm::{MODULE_BYTES_MAX, ModuleSource, WasmCall, WasmPayload};
 use memo::{Key, Memo, Remembered};
 use message::{Bounds, End, Failure, Reply, Request};
-use payload::{MODULE_BYTES_MAX, Source, WasmPayload};
 
 /// The kind of these workers, as passed to [`crate::worker_main`].
 pub const WORKER_KIND: &str = "wasm";
@@ -79,10 +78,10 @@ impl Wasm {
         self.recalled.load(Ordering::Relaxed)
     }
 
-    async fn load(&self, ctx: &TaskContext, source: &Source) -> Result<Vec<u8>, TaskError> {
+    async fn load(&self, ctx: &TaskContext, source: &ModuleSource) -> Result<Vec<u8>, TaskError> {
         match source {
-            Source::Bytes(bytes) => Ok(bytes.clone()),
-            Source::Blob(hash) => {
+            ModuleSource::Bytes(bytes) => Ok(bytes.clone()),
+            ModuleSource::Blob(hash) => {
                 let path = ctx.blob(*hash).await?;
                 let unread = |e| TaskError::new(ErrorClass::ResourceExhausted, format!("cannot read the module: {e}"));
                 let file = tokio::fs::File::open(&path).await.map_err(unread)?;
@@ -93,7 +92,7 @@ impl Wasm {
                 }
                 Ok(bytes)
             }
-            Source::File(path) => {
+            ModuleSource::File(path) => {
                 let Some(files) = &self.files else {
                     let message =
                         format!("`module` is the path {path:?}, but the device does not let tasks read files");
@@ -270,11 +269,6 @@ fn result(end: End, stdout: &[u8], stderr: &[u8], more: [bool; 2]) -> Result<Val
     }
 }
 
-/// Checks a payload without running it.
-pub(super) fn check_payload(payload: &Value) -> Result<(), TaskError> {
-    payload::WasmPayload::read(payload).map(drop)
-}
-
 /// Checks, without running it, that a module has this function, and that `fields` are as many as its parameters if
 /// there are any. Without a function, the module has to be a program.
 pub(crate) fn check_module(module: impl std::io::Read, function: Option<&str>, fields: usize) -> Result<(), String> {
@@ -308,10 +302,10 @@ fn load_and_run_in(interpreter: &engine::Interpreter, bytes: &[u8]) {
     let names: Vec<String> = module.exports().take(4).map(|export| export.name().to_owned()).collect();
     for name in names {
         for args in [vec![], vec![Value::from(-1)], vec![Value::from(1), Value::from(0)]] {
-            interpreter.run(&module, &message::Call::Function(name.clone(), args), FUZZ_BOUNDS, fuzz_wasi());
+            interpreter.run(&module, &WasmCall::Function(name.clone(), args), FUZZ_BOUNDS, fuzz_wasi());
         }
     }
-    interpreter.run(&module, &message::Call::Program(Vec::new()), FUZZ_BOUNDS, fuzz_wasi());
+    interpreter.run(&module, &WasmCall::Program(Vec::new()), FUZZ_BOUNDS, fuzz_wasi());
 }
 
 /// Fuzz target: calls a function of a module. `None` if it does not return.
@@ -320,7 +314,7 @@ pub fn fuzz_call(module: &[u8], function: &str, args: &[i64]) -> Option<Vec<Valu
     FUZZ_INTERPRETER.with(|interpreter| {
         let module = interpreter.load(module).ok()?;
         let args = args.iter().map(|arg| Value::from(*arg)).collect();
-        let call = message::Call::Function(function.to_owned(), args);
+        let call = WasmCall::Function(function.to_owned(), args);
         match interpreter.run(&module, &call, FUZZ_BOUNDS, fuzz_wasi()).0 {
             message::End::Returned(values) => Some(values),
             _ => None,

@@ -1,7 +1,7 @@
 //! The events that a follower of a task's output receives.
 
 use crate::base::usage::ResourceUsage;
-use crate::running::handlers::Stream;
+use crate::model::handler::Stream;
 use rc_scheduler::{DeviceId, Epoch, Status};
 use serde::{Deserialize, Serialize};
 

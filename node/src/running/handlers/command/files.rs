@@ -12,12 +12,12 @@ use rustix::fs::Stat;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::super::{ErrorClass, TaskContext, TaskError};
-use super::payload::{CommandPayload, InputFile, path_below};
 use super::watch::DISK_LIMIT;
 use crate::base::archive::{self, Entry};
 use crate::base::disk_space::COMMAND_SPARE_BYTES;
 use crate::base::file_details::{MODE_BITS, from_nanoseconds, to_nanoseconds};
 use crate::base::units::show_size;
+use crate::model::task_types::command::{CheckedCommand, InputFile, path_below};
 use crate::running::sandbox::TaskUser;
 
 /// How much older a copy without a date is made than it is. The system's clock for files moves in steps, and within one
@@ -101,7 +101,7 @@ fn not_copied(error: io::Error) -> TaskError {
 pub(super) async fn copy_inputs(
     ctx: &TaskContext,
     work: &Path,
-    payload: &CommandPayload,
+    payload: &CheckedCommand,
     user: Option<TaskUser>,
     umask: u32,
 ) -> Result<Inputs, TaskError> {

@@ -2,8 +2,8 @@
 //! have it.
 
 use super::super::TaskContext;
-use super::payload::InputFile;
 use crate::base::shell::{ShellLine, ShellWord, WordRole, line_of};
+use crate::model::task_types::command::InputFile;
 use std::path::Path;
 
 /// The exit code of shells, `env`, `xargs` and the dynamic linker for a program that is not there.

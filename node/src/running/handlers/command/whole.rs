@@ -11,7 +11,8 @@ use tokio::io::{AsyncWriteExt, DuplexStream};
 use tokio::sync::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::super::{STREAM_BYTES_MAX, Stream, TaskContext, TaskError};
+use super::super::{Stream, TaskContext, TaskError};
+use crate::model::handler::STREAM_BYTES_MAX;
 
 /// Size of the buffer between the output and the blob.
 const PIPE_BYTES: usize = 64 * 1024;

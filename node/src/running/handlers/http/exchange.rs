@@ -19,7 +19,7 @@ use url::{Position, Url};
 
 use super::body;
 use super::dial::Dialler;
-use super::payload::{HttpPayload, check};
+use crate::model::task_types::http::{HttpPayload, check_url};
 use crate::running::handlers::{DeviceFault, ErrorClass, TaskContext, TaskError};
 
 const REDIRECTS_MAX: u32 = 5;
@@ -196,7 +196,7 @@ impl Hop {
         let bad = |why: String| TaskError::task(format!("cannot follow the redirect: {why}"));
         let location = location.to_str().map_err(|e| bad(e.to_string()))?;
         let url = self.url.join(location).map_err(|e| bad(e.to_string()))?;
-        check(&url).map_err(bad)?;
+        check_url(&url).map_err(bad)?;
         if self.url.scheme() == "https" && url.scheme() == "http" {
             return Err(bad("it leads from https to http".to_owned()));
         }

@@ -4,8 +4,8 @@
 use super::address::AllowedTarget;
 use super::dial::Dialler;
 use super::exchange::ask;
-use super::payload::check;
 use crate::base::outgoing::{Answer, Post};
+use crate::model::task_types::http::check_url;
 use bytes::Bytes;
 use hyper::Method;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
@@ -22,7 +22,7 @@ impl Poster {
     /// Checks the URL.
     pub(crate) fn new(url: &str) -> Result<Self, String> {
         let url = Url::parse(url).map_err(|error| error.to_string())?;
-        check(&url)?;
+        check_url(&url)?;
         let everything = ["0.0.0.0/0", "[::]/0"].map(str::parse::<AllowedTarget>);
         let everything = everything.into_iter().collect::<Result<_, _>>().map_err(|error| error.to_string())?;
         Ok(Self { url, dialler: Dialler::new(everything, Arc::new(|_| false)) })

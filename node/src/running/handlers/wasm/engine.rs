@@ -12,8 +12,9 @@ use wasmi::{
 };
 use wasmi_core::LimiterError;
 
-use super::message::{Bounds, Call, End, Failure};
+use super::message::{Bounds, End, Failure};
 use super::wasi::{self, TimeUp, Wasi};
+use crate::model::task_types::wasm::WasmCall;
 
 /// Fuel between two checks of the clock: one or two milliseconds.
 const SLICE_FUEL: u64 = 1_000_000;
@@ -122,7 +123,7 @@ impl Interpreter {
     }
 
     /// Runs a module. The returned [`Wasi`] holds its output; the last value says whether it was refused more memory.
-    pub(super) fn run(&self, module: &Module, call: &Call, bounds: Bounds, wasi: Wasi) -> (End, Wasi, bool) {
+    pub(super) fn run(&self, module: &Module, call: &WasmCall, bounds: Bounds, wasi: Wasi) -> (End, Wasi, bool) {
         let store = StoreLimitsBuilder::new()
             .memory_size(bounds.memory_bytes)
             .table_elements(TABLE_ELEMENTS_MAX)
@@ -153,7 +154,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    fn start(&mut self, linker: &Linker<State>, module: &Module, call: &Call) -> Result<End, Failed> {
+    fn start(&mut self, linker: &Linker<State>, module: &Module, call: &WasmCall) -> Result<End, Failed> {
         check_imports(module)?;
         self.store.data_mut().wasi.set_deadline(self.deadline);
         // The start function runs without checks of the clock. If it takes too long, the pool kills this worker.
@@ -172,7 +173,7 @@ impl Run<'_> {
             return Ok(end);
         }
         match call {
-            Call::Program(_) => {
+            WasmCall::Program(_) => {
                 let start = self.export(&instance, module, START)?;
                 let ty = start.ty(&*self.store);
                 if !ty.params().is_empty() || !ty.results().is_empty() {
@@ -180,7 +181,7 @@ impl Run<'_> {
                 }
                 Ok(self.call(start, &[], &mut [])?.err().unwrap_or(End::Exited(0)))
             }
-            Call::Function(name, args) => {
+            WasmCall::Function(name, args) => {
                 let function = self.export(&instance, module, name)?;
                 let ty = function.ty(&*self.store);
                 let inputs = parameters(name, ty.params(), args)?;

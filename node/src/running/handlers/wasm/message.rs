@@ -1,6 +1,7 @@
 //! Messages between the node and a `wasm` worker. The tail of a request is the module followed by the standard input;
 //! the tail of a reply is stdout followed by stderr.
 
+use crate::model::task_types::wasm::WasmCall;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -11,7 +12,7 @@ pub(super) struct Request {
     pub(super) module: [u8; 32],
     /// Length of the module in the tail.
     pub(super) module_bytes: usize,
-    pub(super) call: Call,
+    pub(super) call: WasmCall,
     /// Environment variables of the program.
     pub(super) env: Vec<(String, String)>,
     pub(super) bounds: Bounds,
@@ -19,15 +20,6 @@ pub(super) struct Request {
     pub(super) seed: [u8; 32],
     /// Whether clocks count calls instead of time, so that the run depends only on the request.
     pub(super) reproducible: bool,
-}
-
-/// The function to call.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) enum Call {
-    /// A WASI program, with its arguments without the program name.
-    Program(Vec<String>),
-    /// An exported function, with its parameters as given in the payload.
-    Function(String, Vec<Value>),
 }
 
 /// Limits of one run.

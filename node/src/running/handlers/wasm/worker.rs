@@ -7,8 +7,9 @@ use std::process::ExitCode;
 use wasmi::Module;
 
 use super::engine::Interpreter;
-use super::message::{Call, End, Failure, Reply, Request};
+use super::message::{End, Failure, Reply, Request};
 use super::wasi::{Wasi, Written};
+use crate::model::task_types::wasm::WasmCall;
 use crate::running::handlers::workers::{self, Frame};
 use crate::running::sandbox::own_usage;
 
@@ -67,8 +68,8 @@ impl Worker {
         };
         drop(bytes);
         let args = match &request.call {
-            Call::Program(args) => args.as_slice(),
-            Call::Function(..) => &[],
+            WasmCall::Program(args) => args.as_slice(),
+            WasmCall::Function(..) => &[],
         };
         let cap = request.bounds.output_bytes_max;
         let mut wasi = Wasi::new(args, &request.env, stdin, cap, &request.seed, request.reproducible);

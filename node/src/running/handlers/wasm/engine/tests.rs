@@ -56,7 +56,7 @@ fn wasi(stdin: &[u8], reproducible: bool) -> Wasi {
     Wasi::new(&args, &env, stdin.to_vec(), BOUNDS.output_bytes_max, &[7; 32], reproducible)
 }
 
-fn run(text: &str, call: &Call, bounds: Bounds, wasi: Wasi) -> (End, Wasi) {
+fn run(text: &str, call: &WasmCall, bounds: Bounds, wasi: Wasi) -> (End, Wasi) {
     let interpreter = Interpreter::new();
     match interpreter.load(&wat::parse_str(text).unwrap()) {
         Ok(module) => {
@@ -69,7 +69,7 @@ fn run(text: &str, call: &Call, bounds: Bounds, wasi: Wasi) -> (End, Wasi) {
 
 fn call(name: &str, args: serde_json::Value, bounds: Bounds) -> End {
     let args = args.as_array().unwrap().clone();
-    run(NUMBERS, &Call::Function(name.to_owned(), args), bounds, wasi(b"", true)).0
+    run(NUMBERS, &WasmCall::Function(name.to_owned(), args), bounds, wasi(b"", true)).0
 }
 
 fn returned(values: serde_json::Value) -> End {
@@ -130,19 +130,19 @@ fn fuel_time_memory_and_depth_are_bounded() {
         assert_eq!(failed(call(name, json!([]), BOUNDS)).0, Failure::Trapped);
     }
     let large = "(module (memory 60000) (func (export \"f\")))";
-    let (failure, _) = failed(run(large, &Call::Function("f".into(), vec![]), BOUNDS, wasi(b"", true)).0);
+    let (failure, _) = failed(run(large, &WasmCall::Function("f".into(), vec![]), BOUNDS, wasi(b"", true)).0);
     assert_eq!(failure, Failure::Trapped, "memory that it wants at once");
     let table = "(module (table 100000000 funcref) (func (export \"f\")))";
-    let (failure, _) = failed(run(table, &Call::Function("f".into(), vec![]), BOUNDS, wasi(b"", true)).0);
+    let (failure, _) = failed(run(table, &WasmCall::Function("f".into(), vec![]), BOUNDS, wasi(b"", true)).0);
     assert_eq!(failure, Failure::Trapped, "a table of millions");
     let start = "(module (func $s (loop br 0)) (start $s) (func (export \"f\")))";
-    let end = run(start, &Call::Function("f".into(), vec![]), fuel(1_000_000), wasi(b"", true)).0;
+    let end = run(start, &WasmCall::Function("f".into(), vec![]), fuel(1_000_000), wasi(b"", true)).0;
     assert_eq!(failed(end).0, Failure::Trapped, "a start function");
 }
 
 #[test]
 fn a_program_has_its_streams_arguments_and_variables() {
-    let (end, wasi) = run(PROGRAM, &Call::Program(vec![]), BOUNDS, wasi("grüße".as_bytes(), true));
+    let (end, wasi) = run(PROGRAM, &WasmCall::Program(vec![]), BOUNDS, wasi("grüße".as_bytes(), true));
     assert_eq!(end, End::Exited(2));
     assert_eq!(wasi.stdout.bytes, "grüße".as_bytes());
     assert_eq!(wasi.stderr.bytes, b"firstA=b");
@@ -151,7 +151,7 @@ fn a_program_has_its_streams_arguments_and_variables() {
 
 #[test]
 fn output_beyond_the_cap_is_counted_and_dropped() {
-    let (_, wasi) = run(PROGRAM, &Call::Program(vec![]), BOUNDS, wasi(&[b'x'; 4000], true));
+    let (_, wasi) = run(PROGRAM, &WasmCall::Program(vec![]), BOUNDS, wasi(&[b'x'; 4000], true));
     assert_eq!((wasi.stdout.bytes.len(), wasi.stdout.more), (BOUNDS.output_bytes_max, true));
 }
 
@@ -169,10 +169,10 @@ fn invalid_modules_and_imports_are_rejected() {
         bent[index] ^= 1 << (index % 8);
         if let Ok(module) = interpreter.load(&bent) {
             let bounds = Bounds { fuel: Some(100_000), ..BOUNDS };
-            interpreter.run(&module, &Call::Function("fib".into(), vec![json!(5)]), bounds, wasi(b"", true));
+            interpreter.run(&module, &WasmCall::Function("fib".into(), vec![json!(5)]), bounds, wasi(b"", true));
         }
     }
-    let main = || Call::Program(vec![]);
+    let main = || WasmCall::Program(vec![]);
     for (text, words) in [
         ("(module (import \"env\" \"system\" (func)))", "imports `system` from `env`"),
         ("(module (import \"wasi_snapshot_preview1\" \"path_exec\" (func)))", "imports `path_exec`"),
@@ -225,7 +225,7 @@ fn bad_pointers_are_errors_of_the_call() {
             // Over the rounds, each pair of neighbouring parameters gets every combination of extreme values.
             let pick = |n: usize| extremes[(round / [1, 10, 7, 3][n % 4] + n * n) % extremes.len()];
             let args = (0..types.len()).map(|n| json!(pick(n))).collect();
-            let call = Call::Function("f".into(), args);
+            let call = WasmCall::Function("f".into(), args);
             let (end, ..) = interpreter.run(&module, &call, BOUNDS, wasi(b"input", true));
             let End::Returned(values) = end else { panic!("{name}: {end:?}") };
             assert!(values[0].as_i64().is_some_and(|errno| (0..77).contains(&errno)), "{name}: {values:?}");
@@ -233,7 +233,7 @@ fn bad_pointers_are_errors_of_the_call() {
     }
     let bare = "(module (import \"wasi_snapshot_preview1\" \"random_get\" (func $f (param i32 i32) (result i32)))
         (func (export \"f\") (result i32) i32.const 0 i32.const 1 call $f))";
-    let (end, _) = run(bare, &Call::Function("f".into(), vec![]), BOUNDS, wasi(b"", true));
+    let (end, _) = run(bare, &WasmCall::Function("f".into(), vec![]), BOUNDS, wasi(b"", true));
     assert_eq!(end, returned(json!([21])), "no memory at all");
 }
 
@@ -259,7 +259,7 @@ const ORACLE: &str = r#"(module
 #[test]
 fn a_reproducible_run_sees_no_time_and_the_random_bytes_of_its_seed() {
     let once = |wasi| {
-        let (end, wasi) = run(ORACLE, &Call::Program(vec![]), BOUNDS, wasi);
+        let (end, wasi) = run(ORACLE, &WasmCall::Program(vec![]), BOUNDS, wasi);
         assert_eq!(end, End::Exited(0));
         wasi.stdout.bytes
     };
@@ -272,6 +272,6 @@ fn a_reproducible_run_sees_no_time_and_the_random_bytes_of_its_seed() {
 #[test]
 fn a_sleep_ends_with_the_time_of_the_run() {
     let bounds = Bounds { time_ms: 30, ..BOUNDS };
-    let (end, _) = run(ORACLE, &Call::Program(vec![]), bounds, wasi(b"", false));
+    let (end, _) = run(ORACLE, &WasmCall::Program(vec![]), bounds, wasi(b"", false));
     assert_eq!(failed(end).0, Failure::TimeUp);
 }

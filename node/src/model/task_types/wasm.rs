@@ -2,16 +2,16 @@
 
 use data_encoding::BASE64;
 use rc_scheduler::BlobHash;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::message::Call;
-use crate::running::handlers::payload::missing;
-use crate::running::handlers::{Fields, TaskError};
+use crate::model::payload_fields::{Fields, missing};
+use crate::model::task_error::TaskError;
 
 const FIELDS: [&str; 7] = ["module", "function", "args", "stdin", "env", "fuel", "pure"];
 
 /// Longest module, bytes.
-pub(super) const MODULE_BYTES_MAX: usize = 16 << 20;
+pub(crate) const MODULE_BYTES_MAX: usize = 16 << 20;
 
 /// Longest standard input, bytes.
 const STDIN_BYTES_MAX: usize = 16 << 20;
@@ -25,42 +25,62 @@ const MAGIC_BASE64: &str = "AGFzb";
 
 /// Where to get the module.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(crate) enum ModuleSource {
+    /// The module itself.
     Bytes(Vec<u8>),
+    /// A blob.
     Blob(BlobHash),
     /// A path on the device that runs the task.
     File(String),
 }
 
+/// The function to call.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum WasmCall {
+    /// A WASI program, with its arguments without the program name.
+    Program(Vec<String>),
+    /// An exported function, with its parameters as given in the payload.
+    Function(String, Vec<Value>),
+}
+
 /// A checked payload.
 #[derive(Debug, PartialEq)]
-pub(super) struct WasmPayload {
-    pub(super) module: Source,
-    pub(super) call: Call,
-    pub(super) stdin: Vec<u8>,
-    pub(super) env: Vec<(String, String)>,
-    pub(super) fuel: Option<u64>,
+pub(crate) struct WasmPayload {
+    /// The module.
+    pub(crate) module: ModuleSource,
+    /// The function and its arguments.
+    pub(crate) call: WasmCall,
+    /// The standard input.
+    pub(crate) stdin: Vec<u8>,
+    /// Environment variables.
+    pub(crate) env: Vec<(String, String)>,
+    /// A limit on instructions, about one unit each.
+    pub(crate) fuel: Option<u64>,
     /// Whether the sender states that the result depends only on the module and its input.
-    pub(super) pure: bool,
+    pub(crate) pure: bool,
 }
 
 impl WasmPayload {
-    pub(super) fn read(payload: &Value) -> Result<Self, TaskError> {
+    /// Reads and checks a payload.
+    ///
+    /// # Errors
+    /// The message names the field that is wrong.
+    pub(crate) fn read(payload: &Value) -> Result<Self, TaskError> {
         let fields = Fields::new(payload, &FIELDS)?;
         let module = source(fields.value("module").ok_or_else(|| missing("module"))?)?;
         let call = match fields.string("function")? {
-            Some(name) => Call::Function(name.to_owned(), list(fields.value("args"))?),
+            Some(name) => WasmCall::Function(name.to_owned(), list(fields.value("args"))?),
             None => {
                 let args: Vec<String> =
                     fields.strings("args")?.unwrap_or_default().into_iter().map(str::to_owned).collect();
                 check("args", args.len(), args.iter().map(String::len).sum())?;
-                Call::Program(args)
+                WasmCall::Program(args)
             }
         };
         let env: Vec<_> =
             fields.string_map("env")?.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         check("env", env.len(), env.iter().map(|(name, value)| name.len() + value.len()).sum())?;
-        let args: &[String] = if let Call::Program(args) = &call { args } else { &[] };
+        let args: &[String] = if let WasmCall::Program(args) = &call { args } else { &[] };
         let texts = args.iter().chain(env.iter().flat_map(|(name, value)| [name, value]));
         if texts.into_iter().any(|text| text.contains('\0')) {
             return Err(TaskError::invalid("an argument or a variable contains a NUL character"));
@@ -98,14 +118,14 @@ fn check(field: &str, entries: usize, bytes: usize) -> Result<(), TaskError> {
     Ok(())
 }
 
-fn source(module: &Value) -> Result<Source, TaskError> {
+fn source(module: &Value) -> Result<ModuleSource, TaskError> {
     let text = match module {
         Value::String(text) => text,
         Value::Array(bytes) if bytes.len() <= MODULE_BYTES_MAX => {
             let byte = |value: &Value| value.as_u64().and_then(|byte| u8::try_from(byte).ok());
             let bytes: Option<Vec<u8>> = bytes.iter().map(byte).collect();
             let wrong = || TaskError::invalid("`module` as a list must be bytes: numbers from 0 to 255");
-            return bytes.map(Source::Bytes).ok_or_else(wrong);
+            return bytes.map(ModuleSource::Bytes).ok_or_else(wrong);
         }
         _ => {
             let forms = "the hash of a blob, the module in base64, a list of bytes, or a path on the device";
@@ -113,16 +133,16 @@ fn source(module: &Value) -> Result<Source, TaskError> {
         }
     };
     if let Ok(hash) = text.parse() {
-        return Ok(Source::Blob(hash));
+        return Ok(ModuleSource::Blob(hash));
     }
     if text.starts_with(MAGIC_BASE64) {
         let bytes = BASE64.decode(text.as_bytes());
-        return bytes.map(Source::Bytes).map_err(|e| TaskError::invalid(format!("`module` is not base64: {e}")));
+        return bytes.map(ModuleSource::Bytes).map_err(|e| TaskError::invalid(format!("`module` is not base64: {e}")));
     }
     if text.is_empty() || text.len() > 4096 || text.contains('\0') {
         return Err(TaskError::invalid("`module` is not a valid path"));
     }
-    Ok(Source::File(text.clone()))
+    Ok(ModuleSource::File(text.clone()))
 }
 
 #[cfg(test)]
@@ -133,10 +153,10 @@ mod tests {
     #[test]
     fn module_forms_are_distinguished() {
         let read = |module: Value| WasmPayload::read(&json!({"module": module})).unwrap().module;
-        assert_eq!(read(json!("AGFzbQEAAAA=")), Source::Bytes(b"\0asm\x01\0\0\0".to_vec()));
-        assert_eq!(read(json!([0, 97])), Source::Bytes(vec![0, 97]));
-        assert_eq!(read(json!("0b".repeat(32))), Source::Blob(BlobHash([11; 32])));
-        assert_eq!(read(json!("tools/fib.wasm")), Source::File("tools/fib.wasm".to_owned()));
+        assert_eq!(read(json!("AGFzbQEAAAA=")), ModuleSource::Bytes(b"\0asm\x01\0\0\0".to_vec()));
+        assert_eq!(read(json!([0, 97])), ModuleSource::Bytes(vec![0, 97]));
+        assert_eq!(read(json!("0b".repeat(32))), ModuleSource::Blob(BlobHash([11; 32])));
+        assert_eq!(read(json!("tools/fib.wasm")), ModuleSource::File("tools/fib.wasm".to_owned()));
     }
 
     #[test]

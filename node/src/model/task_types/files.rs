@@ -4,44 +4,82 @@ use data_encoding::BASE64;
 use rc_scheduler::BlobHash;
 use serde_json::Value;
 
-use crate::running::handlers::payload::missing;
-use crate::running::handlers::{Fields, TaskError};
+use crate::model::payload_fields::{Fields, missing};
+use crate::model::task_error::TaskError;
 
 const OPERATIONS: [&str; 11] =
     ["read", "write", "append", "list", "stat", "exists", "mkdir", "copy", "move", "delete", "hash"];
 
 /// The operation, with its own fields.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Operation {
-    Read { base64: bool },
-    Write(Content),
-    Append(Content),
+pub(crate) enum FileAction {
+    /// Reads a file.
+    Read {
+        /// Whether the content is returned in base64.
+        base64: bool,
+    },
+    /// Replaces a file.
+    Write(FileContent),
+    /// Adds to the end of a file.
+    Append(FileContent),
+    /// Lists a directory.
     List,
+    /// Returns the metadata of a path.
     Stat,
+    /// Returns whether a path exists.
     Exists,
-    Mkdir { recursive: bool },
-    Copy { to: String, overwrite: bool },
-    Move { to: String, overwrite: bool },
-    Delete { recursive: bool },
+    /// Creates a directory.
+    Mkdir {
+        /// Whether missing parents are created, too.
+        recursive: bool,
+    },
+    /// Copies a file.
+    Copy {
+        /// The destination.
+        to: String,
+        /// Whether an existing destination is replaced.
+        overwrite: bool,
+    },
+    /// Moves a file or a directory.
+    Move {
+        /// The destination.
+        to: String,
+        /// Whether an existing destination is replaced.
+        overwrite: bool,
+    },
+    /// Deletes a file or a directory.
+    Delete {
+        /// Whether a directory is deleted with its content.
+        recursive: bool,
+    },
+    /// Returns the hash of a file.
     Hash,
 }
 
 /// Content to write.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Content {
+pub(crate) enum FileContent {
+    /// Given in the payload.
     Bytes(Vec<u8>),
+    /// Stored as a blob.
     Blob(BlobHash),
 }
 
 /// A checked payload.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct FilePayload {
-    pub(super) operation: Operation,
-    pub(super) path: String,
+pub(crate) struct FilePayload {
+    /// The operation.
+    pub(crate) operation: FileAction,
+    /// The file or directory that the operation acts on.
+    pub(crate) path: String,
 }
 
 impl FilePayload {
-    pub(super) fn read(payload: &Value) -> Result<Self, TaskError> {
+    /// Reads and checks a payload.
+    ///
+    /// # Errors
+    /// The message names the field that is wrong.
+    pub(crate) fn read(payload: &Value) -> Result<Self, TaskError> {
         let all = ["operation", "path", "content", "blob", "encoding", "destination", "overwrite", "recursive"];
         let fields = Fields::new(payload, &all)?;
         let name = fields.string("operation")?.ok_or_else(|| missing("operation"))?;
@@ -60,17 +98,17 @@ impl FilePayload {
         let flag = |name| fields.boolean(name).map(Option::unwrap_or_default);
         let to = || fields.string("destination")?.map(str::to_owned).ok_or_else(|| missing("destination"));
         let operation = match name {
-            "read" => Operation::Read { base64: base64(&fields)? },
-            "write" => Operation::Write(content(&fields)?),
-            "append" => Operation::Append(content(&fields)?),
-            "list" => Operation::List,
-            "stat" => Operation::Stat,
-            "exists" => Operation::Exists,
-            "mkdir" => Operation::Mkdir { recursive: flag("recursive")? },
-            "copy" => Operation::Copy { to: to()?, overwrite: flag("overwrite")? },
-            "move" => Operation::Move { to: to()?, overwrite: flag("overwrite")? },
-            "delete" => Operation::Delete { recursive: flag("recursive")? },
-            "hash" => Operation::Hash,
+            "read" => FileAction::Read { base64: base64(&fields)? },
+            "write" => FileAction::Write(content(&fields)?),
+            "append" => FileAction::Append(content(&fields)?),
+            "list" => FileAction::List,
+            "stat" => FileAction::Stat,
+            "exists" => FileAction::Exists,
+            "mkdir" => FileAction::Mkdir { recursive: flag("recursive")? },
+            "copy" => FileAction::Copy { to: to()?, overwrite: flag("overwrite")? },
+            "move" => FileAction::Move { to: to()?, overwrite: flag("overwrite")? },
+            "delete" => FileAction::Delete { recursive: flag("recursive")? },
+            "hash" => FileAction::Hash,
             _ => return Err(TaskError::invalid(format!("`operation` must be one of {}", OPERATIONS.join(", ")))),
         };
         let path = fields.string("path")?.ok_or_else(|| missing("path"))?;
@@ -86,19 +124,19 @@ fn base64(fields: &Fields<'_>) -> Result<bool, TaskError> {
     }
 }
 
-fn content(fields: &Fields<'_>) -> Result<Content, TaskError> {
+fn content(fields: &Fields<'_>) -> Result<FileContent, TaskError> {
     let base64 = base64(fields)?;
     match (fields.string("content")?, fields.string("blob")?) {
         (Some(_), Some(_)) => Err(TaskError::invalid("give `content` or `blob`, not both")),
         (None, None) => Err(missing("content")),
         (Some(text), None) if base64 => {
             let bytes = BASE64.decode(text.as_bytes());
-            bytes.map(Content::Bytes).map_err(|e| TaskError::invalid(format!("`content` is not base64: {e}")))
+            bytes.map(FileContent::Bytes).map_err(|e| TaskError::invalid(format!("`content` is not base64: {e}")))
         }
-        (Some(text), None) => Ok(Content::Bytes(text.as_bytes().to_vec())),
+        (Some(text), None) => Ok(FileContent::Bytes(text.as_bytes().to_vec())),
         (None, Some(hash)) => {
             let hash = hash.parse().map_err(|_| TaskError::invalid("`blob` must be the hash of a blob"))?;
-            Ok(Content::Blob(hash))
+            Ok(FileContent::Blob(hash))
         }
     }
 }

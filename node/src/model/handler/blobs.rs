@@ -1,7 +1,8 @@
 //! Lets handlers read blobs and store output that is too long for a result.
 
-use super::{ErrorClass, TaskContext, TaskError};
+use super::context::TaskContext;
 use crate::data::blobs::{BlobError, Blobs};
+use crate::model::task_error::{ErrorClass, TaskError};
 use async_trait::async_trait;
 use rc_scheduler::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef};
 use std::path::PathBuf;
@@ -71,7 +72,7 @@ impl TaskContext {
 
     /// Leaves a blob that this device has already, as [`put_blob`](Self::put_blob) does with a new one.
     #[cfg(unix)]
-    pub(super) fn leave_blob(&self, blob: BlobRef) -> Result<BlobRef, TaskError> {
+    pub(crate) fn leave_blob(&self, blob: BlobRef) -> Result<BlobRef, TaskError> {
         self.check_room()?;
         self.made().push(blob);
         Ok(blob)

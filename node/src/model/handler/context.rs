@@ -12,9 +12,9 @@ use rc_scheduler::{BlobRef, DeviceFault};
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
-use super::ask::SandboxAsk;
 use super::blobs::BlobAccess;
 use super::suspension::Suspension;
+use crate::model::task_limits::TaskLimits;
 
 /// Longest output stream of a command that is stored as a whole, bytes. Results hold only the beginning.
 pub(crate) const STREAM_BYTES_MAX: u64 = 8 << 20;
@@ -27,49 +27,6 @@ pub enum Stream {
     Stdout,
     /// Standard error.
     Stderr,
-}
-
-/// Limits for one task. The executor enforces the timeout; handlers that start processes enforce the rest.
-#[derive(Debug, Clone, PartialEq)]
-pub struct TaskLimits {
-    /// Longest run, from the start of the attempt. Default 300 s.
-    pub timeout: Duration,
-    /// Time between asking a task to stop and killing it. Default 2 s.
-    pub stop_grace: Duration,
-    /// Bytes kept of each output stream. Default 64 KiB, because the result is copied to several devices.
-    pub output_bytes_max: usize,
-    /// Private memory of each process of the task; `None` means no limit but the device's memory.
-    pub memory_bytes_max: Option<u64>,
-    /// Largest file that a process of the task may write. Default: no limit but
-    /// [`disk_bytes_max`](Self::disk_bytes_max).
-    pub file_bytes_max: u64,
-    /// Open files per process of the task. Default 1024, as most systems have it.
-    pub open_files_max: u64,
-    /// Processes and threads of the task at any one time, on systems that can count them. Default 512: a Java
-    /// program or a parallel build has more than a hundred.
-    pub processes_max: u64,
-    /// Total size of all files in the task's work directory. Default: no limit but the free space of the device, of
-    /// which some is kept.
-    pub disk_bytes_max: u64,
-    /// The task's wishes for its sandbox. Where it also asks for one of the limits above, the tighter value is in the
-    /// field above.
-    pub sandbox: SandboxAsk,
-}
-
-impl Default for TaskLimits {
-    fn default() -> Self {
-        Self {
-            timeout: Duration::from_secs(300),
-            stop_grace: Duration::from_secs(2),
-            output_bytes_max: 64 * 1024,
-            memory_bytes_max: None,
-            file_bytes_max: u64::MAX,
-            open_files_max: 1024,
-            processes_max: 512,
-            disk_bytes_max: u64::MAX,
-            sandbox: SandboxAsk::default(),
-        }
-    }
 }
 
 /// Identifies the attempt that a handler runs.
@@ -208,7 +165,7 @@ impl TaskContext {
     /// Shares the suspension of another context of the same attempt. Has an effect only before the context is cloned.
     #[must_use]
     #[cfg(unix)]
-    pub(super) fn with_suspension_of(mut self, other: &Self) -> Self {
+    pub(crate) fn with_suspension_of(mut self, other: &Self) -> Self {
         if let Some(shared) = Arc::get_mut(&mut self.shared) {
             shared.suspension = Arc::clone(&other.shared.suspension);
         }
@@ -222,16 +179,17 @@ impl TaskContext {
     }
 
     /// The payload as it was written, if there is an executor.
-    pub(super) fn written_payload(&self) -> Option<&str> {
+    pub(crate) fn written_payload(&self) -> Option<&str> {
         std::str::from_utf8(self.shared.payload.get()?).ok()
     }
 
     /// Keeps the result as a program wrote it, as JSON text, for the same reason.
-    pub(super) fn set_written_result(&self, json: String) {
+    pub(crate) fn set_written_result(&self, json: String) {
         // There is one result.
         let _ = self.shared.written_result.set(json);
     }
 
+    /// The result as a program wrote it, if the handler has kept it.
     pub(crate) fn written_result(&self) -> Option<&str> {
         self.shared.written_result.get().map(String::as_str)
     }
@@ -241,11 +199,13 @@ impl TaskContext {
         &self.shared.suspension
     }
 
-    pub(super) fn blobs(&self) -> Option<&Arc<dyn BlobAccess>> {
+    /// Access to the blobs, if the attempt runs in a node.
+    pub(crate) fn blobs(&self) -> Option<&Arc<dyn BlobAccess>> {
         self.shared.blobs.as_ref()
     }
 
-    pub(super) fn made(&self) -> MutexGuard<'_, Vec<BlobRef>> {
+    /// The list of the blobs that the attempt has stored, for adding to it.
+    pub(crate) fn made(&self) -> MutexGuard<'_, Vec<BlobRef>> {
         self.shared.made.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -325,7 +285,7 @@ impl TaskContext {
     /// Marks output of which a worker kept as much as this context does, and says so to those who read it live.
     #[cfg(unix)]
     #[cfg(any(feature = "python", feature = "wasm"))]
-    pub(super) fn output_cut(&self, stream: Stream) {
+    pub(crate) fn output_cut(&self, stream: Stream) {
         // One more byte than is kept.
         self.output(stream, b"\n");
         let notice =

@@ -1,4 +1,4 @@
-//! Reads what a task asks of its sandbox: the `sandbox` object of its specification, with sizes in bytes.
+//! The limits of a task: those that it asks of its sandbox, with sizes in bytes, and those that apply to an attempt.
 //!
 //! A device that cannot enforce every restriction a task asks for does not get the task. Whether it can is decided
 //! elsewhere.
@@ -8,7 +8,48 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::TaskLimits;
+/// Limits for one task. The executor enforces the timeout; handlers that start processes enforce the rest.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TaskLimits {
+    /// Longest run, from the start of the attempt. Default 300 s.
+    pub timeout: Duration,
+    /// Time between asking a task to stop and killing it. Default 2 s.
+    pub stop_grace: Duration,
+    /// Bytes kept of each output stream. Default 64 KiB, because the result is copied to several devices.
+    pub output_bytes_max: usize,
+    /// Private memory of each process of the task; `None` means no limit but the device's memory.
+    pub memory_bytes_max: Option<u64>,
+    /// Largest file that a process of the task may write. Default: no limit but
+    /// [`disk_bytes_max`](Self::disk_bytes_max).
+    pub file_bytes_max: u64,
+    /// Open files per process of the task. Default 1024, as most systems have it.
+    pub open_files_max: u64,
+    /// Processes and threads of the task at any one time, on systems that can count them. Default 512: a Java
+    /// program or a parallel build has more than a hundred.
+    pub processes_max: u64,
+    /// Total size of all files in the task's work directory. Default: no limit but the free space of the device, of
+    /// which some is kept.
+    pub disk_bytes_max: u64,
+    /// The task's wishes for its sandbox. Where it also asks for one of the limits above, the tighter value is in the
+    /// field above.
+    pub sandbox: SandboxAsk,
+}
+
+impl Default for TaskLimits {
+    fn default() -> Self {
+        Self {
+            timeout: Duration::from_secs(300),
+            stop_grace: Duration::from_secs(2),
+            output_bytes_max: 64 * 1024,
+            memory_bytes_max: None,
+            file_bytes_max: u64::MAX,
+            open_files_max: 1024,
+            processes_max: 512,
+            disk_bytes_max: u64::MAX,
+            sandbox: SandboxAsk::default(),
+        }
+    }
+}
 
 /// Names of the restrictions that a device can enforce, as the device record lists them.
 pub const NETWORK: &str = "network";
@@ -68,7 +109,7 @@ impl SandboxAsk {
 
     /// Whether the task's own limits let it read a file. It reads the disk, to follow links.
     #[cfg(all(unix, feature = "wasm"))]
-    pub(super) fn admits(&self, file: &std::path::Path) -> bool {
+    pub(crate) fn admits(&self, file: &std::path::Path) -> bool {
         let real = file.canonicalize().ok().filter(|_| file.is_absolute());
         let has = |allowed: &PathBuf| {
             allowed.canonicalize().ok().zip(real.as_ref()).is_some_and(|(dir, real)| real.starts_with(dir))

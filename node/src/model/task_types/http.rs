@@ -8,8 +8,8 @@ use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
 use url::Url;
 
-use crate::running::handlers::payload::missing;
-use crate::running::handlers::{Fields, TaskError};
+use crate::model::payload_fields::{Fields, missing};
+use crate::model::task_error::TaskError;
 
 const FIELDS: [&str; 6] = ["url", "method", "headers", "data", "json", "timeout"];
 const METHODS: [Method; 7] =
@@ -37,16 +37,25 @@ const RESERVED: [&str; 12] = [
 
 /// A checked payload.
 #[derive(Debug)]
-pub(super) struct HttpPayload {
-    pub(super) url: Url,
-    pub(super) method: Method,
-    pub(super) headers: HeaderMap,
-    pub(super) body: Bytes,
-    pub(super) timeout: Option<Duration>,
+pub(crate) struct HttpPayload {
+    /// The target of the first request.
+    pub(crate) url: Url,
+    /// By default POST with a body, otherwise GET.
+    pub(crate) method: Method,
+    /// The headers of the payload, and the content type of the body.
+    pub(crate) headers: HeaderMap,
+    /// Empty if the payload has none.
+    pub(crate) body: Bytes,
+    /// Time for the whole request.
+    pub(crate) timeout: Option<Duration>,
 }
 
 impl HttpPayload {
-    pub(super) fn read(payload: &Value) -> Result<Self, TaskError> {
+    /// Reads and checks a payload.
+    ///
+    /// # Errors
+    /// The message names the field that is wrong.
+    pub(crate) fn read(payload: &Value) -> Result<Self, TaskError> {
         let fields = Fields::new(payload, &FIELDS)?;
         let mut headers = headers(&fields.string_map("headers")?)?;
         let (kind, body) = body(&fields)?;
@@ -69,17 +78,17 @@ impl HttpPayload {
 }
 
 /// Parses a URL and checks everything that does not need the network.
-pub(super) fn target(text: &str) -> Result<Url, TaskError> {
+fn target(text: &str) -> Result<Url, TaskError> {
     if text.len() > URL_BYTES_MAX {
         return Err(TaskError::invalid(format!("`url` is longer than {URL_BYTES_MAX} bytes")));
     }
     let url = Url::parse(text).map_err(|e| TaskError::invalid(format!("`url` is not a valid URL: {e}")))?;
-    check(&url).map_err(TaskError::invalid)?;
+    check_url(&url).map_err(TaskError::invalid)?;
     Ok(url)
 }
 
 /// Checks a URL; used for the first request and for every redirect.
-pub(super) fn check(url: &Url) -> Result<(), String> {
+pub(crate) fn check_url(url: &Url) -> Result<(), String> {
     if !matches!(url.scheme(), "http" | "https") {
         let scheme: String = url.scheme().chars().take(32).collect();
         return Err(format!("`url` must begin with http:// or https://, not {scheme}:"));

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 use std::borrow::Cow;
 
-use super::TaskError;
+use super::task_error::TaskError;
 use crate::base::near::nearest;
 
 /// The fields of a payload that is a JSON object.
@@ -145,7 +145,7 @@ impl<'a> Fields<'a> {
 }
 
 /// An error for a required field that is absent.
-pub(super) fn missing(name: &str) -> TaskError {
+pub(crate) fn missing(name: &str) -> TaskError {
     TaskError::invalid(format!("payload field `{name}` is missing"))
 }
 
@@ -182,6 +182,7 @@ pub enum PassedOn {
 }
 
 impl PassedOn {
+    /// Whether a payload is so long that the part which is passed on is not parsed.
     pub(crate) const fn is_long(payload: &[u8]) -> bool {
         payload.len() > rc_scheduler::PAYLOAD_BYTES_MAX
     }

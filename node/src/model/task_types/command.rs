@@ -12,8 +12,9 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use super::super::{Fields, TaskError};
 use crate::base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
+use crate::model::payload_fields::Fields;
+use crate::model::task_error::TaskError;
 
 const FIELDS: [&str; 10] = ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "out"];
 
@@ -34,46 +35,57 @@ const TIMEOUT_SECONDS_MAX: f64 = 31_536_000.0;
 
 /// A checked payload.
 #[derive(Debug, PartialEq)]
-pub(super) struct CommandPayload {
+pub(crate) struct CheckedCommand {
     /// Program and arguments; never empty.
-    pub(super) argv: Vec<String>,
+    pub(crate) argv: Vec<String>,
     /// Absolute, or relative to the work directory.
-    pub(super) cwd: Option<PathBuf>,
-    pub(super) env: Vec<(String, String)>,
-    pub(super) stdin: Option<Input>,
+    pub(crate) cwd: Option<PathBuf>,
+    /// Environment variables.
+    pub(crate) env: Vec<(String, String)>,
+    /// The standard input.
+    pub(crate) stdin: Option<CommandStdin>,
     /// Applies in addition to the task's own timeout.
-    pub(super) timeout: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
     /// Files to copy into the work directory.
-    pub(super) input_files: Vec<InputFile>,
+    pub(crate) input_files: Vec<InputFile>,
     /// Patterns of files to store after the command ended.
-    pub(super) output_globs: Vec<String>,
+    pub(crate) output_globs: Vec<String>,
     /// An archive to unpack in the work directory.
-    pub(super) input_archive: Option<BlobHash>,
+    pub(crate) input_archive: Option<BlobHash>,
     /// Directories to make in it, in order, with their modes.
-    pub(super) directories: Vec<(PathBuf, Option<u32>)>,
+    pub(crate) directories: Vec<(PathBuf, Option<u32>)>,
     /// The submitter's umask.
-    pub(super) umask: Option<u32>,
+    pub(crate) umask: Option<u32>,
 }
 
 /// Data for the standard input.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Input {
+pub(crate) enum CommandStdin {
+    /// Given in the payload.
     Text(String),
+    /// Stored as a blob.
     Blob(BlobHash),
 }
 
 /// A file to copy into the work directory.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct InputFile {
+pub(crate) struct InputFile {
     /// Relative to the work directory.
-    pub(super) path: PathBuf,
-    pub(super) blob: BlobHash,
-    pub(super) executable: bool,
-    pub(super) details: FileDetails,
+    pub(crate) path: PathBuf,
+    /// The content.
+    pub(crate) blob: BlobHash,
+    /// Whether the file may be run.
+    pub(crate) executable: bool,
+    /// Its mode and date.
+    pub(crate) details: FileDetails,
 }
 
-impl CommandPayload {
-    pub(super) fn read(payload: &Value) -> Result<Self, TaskError> {
+impl CheckedCommand {
+    /// Reads and checks a payload.
+    ///
+    /// # Errors
+    /// The message names the field that is wrong.
+    pub(crate) fn read(payload: &Value) -> Result<Self, TaskError> {
         let fields = Fields::new(payload, &FIELDS)?;
         let shell = fields.boolean("shell")?;
         let argv = match (fields.string("command")?, fields.words("argv")?) {
@@ -138,12 +150,12 @@ impl CommandPayload {
     }
 }
 
-fn input(fields: &Fields<'_>) -> Result<Option<Input>, TaskError> {
+fn input(fields: &Fields<'_>) -> Result<Option<CommandStdin>, TaskError> {
     match (fields.string("stdin")?, fields.string("stdin_blob")?) {
         (Some(_), Some(_)) => Err(TaskError::invalid("give `stdin` or `stdin_blob`, not both")),
-        (text, None) => Ok(text.map(|text| Input::Text(text.to_owned()))),
+        (text, None) => Ok(text.map(|text| CommandStdin::Text(text.to_owned()))),
         (None, Some(hash)) => match hash.parse() {
-            Ok(hash) => Ok(Some(Input::Blob(hash))),
+            Ok(hash) => Ok(Some(CommandStdin::Blob(hash))),
             Err(_) => Err(TaskError::invalid("`stdin_blob` must be the hash of a blob")),
         },
     }
@@ -191,7 +203,7 @@ fn relative_path(text: &str) -> Option<PathBuf> {
 }
 
 /// As [`relative_path`], for any bytes and any length.
-pub(super) fn path_below(bytes: &[u8]) -> Option<PathBuf> {
+pub(crate) fn path_below(bytes: &[u8]) -> Option<PathBuf> {
     let path = Path::new(OsStr::from_bytes(bytes));
     let plain = path.components().all(|part| matches!(part, Component::Normal(_)));
     (plain && !bytes.is_empty() && !bytes.contains(&0) && !bytes.ends_with(b"/")).then(|| path.components().collect())
@@ -251,17 +263,17 @@ mod tests {
 
     #[test]
     fn both_forms_are_read() {
-        let read = CommandPayload::read(&json!({"command": "echo $HOME", "shell": true})).unwrap();
+        let read = CheckedCommand::read(&json!({"command": "echo $HOME", "shell": true})).unwrap();
         assert_eq!(read.argv, ["/bin/sh", "-c", "echo $HOME"]);
         let full = json!({
             "argv": ["cat", "-", 1.5, true], "cwd": "sub", "env": {"A": "b", "N": 7}, "stdin": "text", "timeout": 1.5, "shell": false,
             "in": [{"path": "d/x", "blob": "ab".repeat(32), "bytes": 7, "executable": true}], "out": ["*.png"]
         });
-        let expected = CommandPayload {
+        let expected = CheckedCommand {
             argv: ["cat", "-", "1.5", "true"].map(String::from).to_vec(),
             cwd: Some("sub".into()),
             env: vec![("A".into(), "b".into()), ("N".into(), "7".into())],
-            stdin: Some(Input::Text("text".into())),
+            stdin: Some(CommandStdin::Text("text".into())),
             timeout: Some(Duration::from_millis(1500)),
             input_files: vec![InputFile {
                 path: "d/x".into(),
@@ -274,7 +286,7 @@ mod tests {
             umask: None,
             output_globs: vec!["*.png".into()],
         };
-        assert_eq!(CommandPayload::read(&full).unwrap(), expected);
+        assert_eq!(CheckedCommand::read(&full).unwrap(), expected);
     }
 
     #[test]
@@ -312,7 +324,7 @@ mod tests {
             (json!({"argv": vec!["x"; ENTRIES_MAX + 1]}), "`argv` has 100001 entries; the limit is 100000"),
         ];
         for (payload, expected) in cases {
-            let error = CommandPayload::read(&payload).unwrap_err();
+            let error = CheckedCommand::read(&payload).unwrap_err();
             assert!(error.message.contains(expected), "{expected}: {}", error.message);
         }
     }
