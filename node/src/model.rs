@@ -9,4 +9,5 @@ pub(crate) mod payload_fields;
 pub(crate) mod routes;
 pub(crate) mod task_error;
 pub(crate) mod task_limits;
+pub(crate) mod task_metadata;
 pub(crate) mod task_types;

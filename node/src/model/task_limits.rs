@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// Limits for one task. The executor enforces the timeout; handlers that start processes enforce the rest.
 #[derive(Debug, Clone, PartialEq)]
@@ -63,26 +63,29 @@ pub const MEMORY: &str = "memory";
 pub const CPU: &str = "cpu";
 
 /// A task's wishes for its sandbox. `None` means the device's default.
-#[derive(Debug, Clone, PartialEq, Default, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SandboxAsk {
     /// Whether the task may reach the network. `Some(false)` demands a device that can block it.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub allow_network: Option<bool>,
     /// Whether the task may reach files. `Some(false)` demands a device that can block them.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub allow_filesystem: Option<bool>,
     /// Files and directories the task asks for; if empty, all that the owner lets tasks use.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allowed_paths: Vec<PathBuf>,
     /// Largest file that the task may write, bytes.
-    #[serde(rename = "max_file_size")]
+    #[serde(rename = "max_file_size", skip_serializing_if = "Option::is_none")]
     pub file_bytes: Option<u64>,
     /// Longest run, seconds.
-    #[serde(rename = "max_execution_time")]
+    #[serde(rename = "max_execution_time", skip_serializing_if = "Option::is_none")]
     pub seconds: Option<f64>,
     /// Memory of all the task's processes together, bytes.
-    #[serde(rename = "memory_limit")]
+    #[serde(rename = "memory_limit", skip_serializing_if = "Option::is_none")]
     pub memory_bytes: Option<u64>,
     /// CPU time, in percent of one core.
-    #[serde(rename = "cpu_limit")]
+    #[serde(rename = "cpu_limit", skip_serializing_if = "Option::is_none")]
     pub cpu_percent: Option<f64>,
     /// Whether the task asks to change files too, not only to read them: its permission `write_files`.
     #[serde(skip)]
@@ -90,18 +93,6 @@ pub struct SandboxAsk {
 }
 
 impl SandboxAsk {
-    /// Reads the `sandbox` object from the handler's part of a specification. Invalid JSON counts as an empty object,
-    /// because the specification was checked when the task was accepted.
-    pub fn of(extra: &[u8]) -> Self {
-        #[derive(Deserialize, Default)]
-        struct Extra {
-            #[serde(default)]
-            sandbox: Option<SandboxAsk>,
-        }
-        let extra: Extra = serde_json::from_slice(extra).unwrap_or_default();
-        extra.sandbox.unwrap_or_default()
-    }
-
     /// Whether the task asks for files outside its work directory.
     pub fn wants_files(&self) -> bool {
         self.allow_filesystem != Some(false) && (self.allow_filesystem == Some(true) || !self.allowed_paths.is_empty())

@@ -6,6 +6,7 @@
 use crate::base::names::{composed, is_same};
 use crate::base::network::{Network, Stream, read_json, write_json};
 use crate::base::text::mentions;
+use crate::model::task_metadata::TaskMetadata;
 use crate::running::conventions::is_keeper;
 use futures_util::future::join_all;
 use rc_scheduler::{DeviceId, FOUND_MAX, Fact, TaskId, TaskSpec, wire};
@@ -34,20 +35,14 @@ enum AliasKind {
 
 /// The aliases of a task.
 fn aliases(spec: &TaskSpec) -> impl Iterator<Item = (AliasKind, String)> + use<> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Extra {
-        name: Option<String>,
-        batch: Option<Box<Self>>,
-    }
-    let extra: Extra = serde_json::from_slice(&spec.extra).unwrap_or_default();
+    let metadata = TaskMetadata::of(spec);
     let key = spec.idempotency_key.as_deref();
     let batch_key = spec.batch.filter(|place| place.index == 0).and_then(|_| key?.strip_suffix("/0"));
     let all = [
         (AliasKind::TaskKey, key.map(str::to_owned)),
-        (AliasKind::TaskName, extra.name),
+        (AliasKind::TaskName, metadata.name.read()),
         (AliasKind::BatchKey, batch_key.map(str::to_owned)),
-        (AliasKind::BatchName, extra.batch.and_then(|batch| batch.name)),
+        (AliasKind::BatchName, metadata.batch.read().and_then(|batch| batch.name)),
     ];
     let is_users = !is_keeper(&spec.task_type);
     all.into_iter().filter_map(move |(kind, text)| Some((kind, text.filter(|_| is_users)?)))

@@ -11,12 +11,10 @@ mod ids;
 pub use context::{BadTraceparent, SpanId, TraceId, Traceparent};
 pub use ids::TraceIds;
 
+use crate::model::task_metadata::TaskMetadata;
 use rc_scheduler::{Bytes, Epoch, NewTask, TaskId, TaskSpec};
 use std::fmt;
 use std::str::FromStr;
-
-/// The last field of a specification's `extra`; it holds the trace.
-const FIELD: &str = "\"trace\":\"";
 
 /// The trace of a task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -96,44 +94,21 @@ pub fn stamp(task: &mut NewTask, trace: impl FnOnce() -> Trace) -> bool {
     if spec.idempotency_key.is_some() || named(&spec.extra).is_some() {
         return false;
     }
-    let rest = match spec.extra.as_slice() {
-        [] => "",
-        [b'{', rest @ .., b'}'] => match std::str::from_utf8(rest) {
-            Ok(rest) => rest,
-            Err(_) => return false,
-        },
-        // A program that embeds the node stored its own data here, which stays unchanged.
-        _ => return false,
-    };
-    let comma = if rest.trim().is_empty() { "" } else { "," };
-    spec.extra = Bytes::from(format!("{{{rest}{comma}{FIELD}{}\"}}", trace()).into_bytes());
+    let Some(extra) = TaskMetadata::append_trace(&spec.extra, trace) else { return false };
+    spec.extra = extra;
     true
 }
 
 /// The trace that a specification names.
 #[must_use]
 pub fn named(extra: &[u8]) -> Option<Trace> {
-    find(extra).map(|(_, trace)| trace)
+    TaskMetadata::trace(extra)
 }
 
 /// Splits a specification's `extra` into the JSON text without the trace, and the trace.
 #[must_use]
 pub fn split(extra: &[u8]) -> (Bytes, Option<Trace>) {
-    match find(extra) {
-        Some(("{", trace)) => (Bytes::default(), Some(trace)),
-        Some((rest, trace)) => (format!("{rest}}}").into_bytes().into(), Some(trace)),
-        None => (extra.into(), None),
-    }
-}
-
-/// Looks only at the end, because users' own data may contain a field of the same name. The returned rest has no
-/// closing brace.
-fn find(extra: &[u8]) -> Option<(&str, Trace)> {
-    let text = std::str::from_utf8(extra).ok()?;
-    let (rest, value) = text.strip_suffix("\"}")?.rsplit_once(FIELD)?;
-    let trace = value.parse().ok()?;
-    let rest = rest.strip_suffix(',').or_else(|| (rest == "{").then_some(rest))?;
-    Some((rest, trace))
+    TaskMetadata::split_trace(extra)
 }
 
 #[cfg(test)]

@@ -15,6 +15,8 @@ pub(crate) mod requirements;
 pub(crate) mod sandbox;
 
 use crate::base::parse_error::json_cause;
+use crate::model::task_limits::SandboxAsk;
+use crate::model::task_metadata::TaskMetadata;
 use crate::model::task_types::{TYPE_NAME_BYTES_MAX, built_in, is_type_name};
 use crate::running::spelling::keep_spelling;
 use blob::BlobRequest;
@@ -30,7 +32,7 @@ use rc_scheduler::{
 };
 use requirements::RequirementsRequest;
 use sandbox::{SandboxRequest, enforced};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -121,43 +123,10 @@ pub(crate) struct RetryRequest {
     crash_limit: Option<u32>,
 }
 
-/// Information for people and handlers that the scheduler does not need.
-#[derive(Serialize)]
-struct Extra {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    name: Option<String>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    labels: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    metadata: Option<serde_json::Map<String, serde_json::Value>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    batch_id: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    sandbox: Option<SandboxRequest>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    batch: Option<BatchHead>,
-    /// See [`keeps_files`](crate::running::conventions::keeps_files). Older versions keep them in any case.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    keep_files: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    start_before: Option<u64>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    followed: bool,
-    /// The names in the payload of the tasks whose results it uses, in the order of `TaskSpec::uses`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    uses: Vec<String>,
-    #[serde(flatten)]
-    marks: BarrierMarks,
-}
-
 /// The batch that a single task names in `batch_id`.
 #[must_use]
 pub fn noted_batch(spec: &TaskSpec) -> Option<String> {
-    #[derive(Deserialize)]
-    struct Noted {
-        batch_id: Option<String>,
-    }
-    serde_json::from_slice::<Noted>(&spec.extra).ok()?.batch_id
+    TaskMetadata::of(spec).batch_id.read()
 }
 
 /// Reads `null` as a field that is not set.
@@ -254,23 +223,27 @@ impl TaskRequest {
         let key = self.idempotency_key.map(|key| text("idempotency_key", key, WORD_BYTES_MAX)).transpose()?;
         let mut permissions = permissions(self.required_permissions)?;
         permissions.extend(self.sandbox.iter().flat_map(SandboxRequest::permissions).map(str::to_owned));
-        let extra = Extra {
-            name: word_of("name", self.name)?,
-            labels: labels(self.labels)?,
-            metadata: metadata(self.metadata)?,
-            batch_id: word_of("batch_id", self.batch_id)?,
-            sandbox: self.sandbox.map(SandboxRequest::checked).transpose()?,
-            batch: self.head,
-            keep_files,
-            start_before: self.start_before,
+        let (name, labels) = (word_of("name", self.name)?, labels(self.labels)?);
+        let (metadata, batch_id) = (metadata(self.metadata)?, word_of("batch_id", self.batch_id)?);
+        let sandbox = self.sandbox.map(SandboxRequest::checked).transpose()?;
+        let needs = sandbox.as_ref().map(SandboxAsk::needs).unwrap_or_default();
+        let extra = TaskMetadata {
+            name: name.into(),
+            labels: Some(labels).filter(|labels| !labels.is_empty()).into(),
+            metadata: metadata.into(),
+            batch_id: batch_id.into(),
+            sandbox: sandbox.into(),
+            batch: self.head.into(),
+            keep_files: keep_files.into(),
+            start_before: self.start_before.into(),
             // The same key must give the same task, whether or not somebody follows it.
-            followed: self.followed && key.is_none(),
-            uses: self.links.names,
-            marks: self.marks,
+            followed: (self.followed && key.is_none()).then_some(true).into(),
+            uses: Some(self.links.names).filter(|names| !names.is_empty()).into(),
+            barrier: self.marks.barrier.into(),
+            barriers: self.marks.barriers.into(),
         };
-        let extra = encode(&extra)?;
         let mut requirements = self.requirements.resolve(device)?;
-        requirements.enforced = enforced(&task_type, &extra)?;
+        requirements.enforced = enforced(&task_type, &needs)?;
         let side_effects = !self.idempotent && built_in(&task_type).is_none_or(|known| known.side_effects);
         if self.speculative {
             check_speculative(&task_type, side_effects, requirements.exclusive)?;
@@ -287,7 +260,7 @@ impl TaskRequest {
             after: self.links.ids,
             uses: self.links.uses,
             idempotency_key: key,
-            extra,
+            extra: extra.encode(),
             payload_blob: None,
             blobs: blobs.iter().map(BlobRequest::reference).collect(),
             batch: None,
@@ -367,11 +340,6 @@ fn metadata(written: Option<Box<RawValue>>) -> Result<Option<Metadata>, Invalid>
         bytes if bytes > METADATA_BYTES_MAX => Err(too_long(bytes)),
         _ => Ok(Some(map).filter(|map| !map.is_empty())),
     }
-}
-
-fn encode(extra: &Extra) -> Result<rc_scheduler::Bytes, Invalid> {
-    let bytes = serde_json::to_vec(extra).map_err(|error| Invalid::new("metadata", error.to_string()))?;
-    Ok(if bytes == b"{}" { rc_scheduler::Bytes::default() } else { bytes.into() })
 }
 
 fn retry(asked: RetryRequest, of_requirements: Option<u32>) -> Result<RetryPolicy, Invalid> {

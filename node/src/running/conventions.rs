@@ -4,6 +4,7 @@
 
 use crate::base::file_details::{DETAILS_VARIABLE, InputDetails};
 use crate::base::text::mentions;
+use crate::model::task_metadata::TaskMetadata;
 use crate::model::task_types::BUILT_IN;
 use rc_scheduler::{BlobHash, Span, TaskSpec};
 use serde::Deserialize;
@@ -68,20 +69,11 @@ pub const SECONDS_MAX: f64 = 31_536_000.0;
 /// The timeout of a task without one: a year, the longest that every version accepts.
 pub const NO_TIMEOUT: Span = Span::from_secs(SECONDS_MAX as u64);
 
-/// The part of a specification that the scheduler does not read, as far as devices act on it.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Extra {
-    keep_files: Option<bool>,
-    followed: bool,
-    start_before: Option<u64>,
-}
-
 /// Whether the files of a task are kept with its record. Otherwise whoever submitted it has the input, waits for its
 /// end, and fetches the output at once.
 #[must_use]
 pub fn keeps_files(spec: &TaskSpec) -> bool {
-    serde_json::from_slice::<Extra>(&spec.extra).ok().and_then(|extra| extra.keep_files).unwrap_or(true)
+    TaskMetadata::of(spec).keep_files.read().unwrap_or(true)
 }
 
 /// The blobs that a built-in task type reads for this payload, whether the task names them or not. An invalid payload has
@@ -115,15 +107,13 @@ pub(crate) fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
 /// Whether the submitter of a task has announced that it follows the output.
 #[must_use]
 pub(crate) fn is_followed(spec: &TaskSpec) -> bool {
-    mentions(&spec.extra, b"\"followed\"")
-        && serde_json::from_slice::<Extra>(&spec.extra).is_ok_and(|extra| extra.followed)
+    TaskMetadata::mentioning(spec, b"\"followed\"").followed.read().unwrap_or(false)
 }
 
 /// The time after which the task must not start any more, in milliseconds since 1970.
 #[must_use]
 pub fn start_before(spec: &TaskSpec) -> Option<u64> {
-    let extra = may_have_start_before(&spec.extra).then(|| serde_json::from_slice::<Extra>(&spec.extra).ok());
-    extra.flatten()?.start_before
+    may_have_start_before(&spec.extra).then(|| TaskMetadata::of(spec).start_before.read())?
 }
 
 /// Whether a specification, or the part with that time, may have one. Almost none has, and reading each would take time.

@@ -5,6 +5,7 @@
 
 use super::placeholder::{Malformed, Part, Reference, Step, escaped, original, parts, portable};
 use crate::base::pairs::spliced;
+use crate::model::task_metadata::TaskMetadata;
 use rc_scheduler::TaskSpec;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -276,14 +277,7 @@ fn step_into<'a>(value: &'a RawValue, step: &Step) -> Result<&'a RawValue, Strin
 /// The names in a task's payload of the tasks whose results it uses, in the order of [`TaskSpec::uses`].
 #[must_use]
 pub fn used_names(spec: &TaskSpec) -> Vec<String> {
-    #[derive(Deserialize)]
-    struct Used {
-        #[serde(default)]
-        uses: Vec<String>,
-    }
-    serde_json::from_slice::<Used>(&spec.extra)
-        .map(|extra| extra.uses.iter().map(|name| original(name)).collect())
-        .unwrap_or_default()
+    TaskMetadata::of(spec).uses.read().unwrap_or_default().iter().map(|name| original(name)).collect()
 }
 
 #[cfg(test)]

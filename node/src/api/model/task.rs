@@ -3,6 +3,7 @@
 use super::command_line::command_line;
 use super::{DeviceNames, ErrorView, Usage, rfc3339};
 use crate::base::timestamp::known;
+use crate::model::task_metadata::TaskMetadata;
 use crate::observe::reports::{AttemptReport, HistoryRow, TaskReport};
 use crate::observe::trace::{self, Trace};
 use crate::plan::request::requirements::RequirementsRequest;
@@ -215,12 +216,7 @@ pub struct HistoryView {
 /// The name that the submitter gave the task.
 #[must_use]
 pub fn extra_name(report: &TaskReport) -> Option<String> {
-    #[derive(Deserialize)]
-    struct Named {
-        name: Option<String>,
-    }
-    let extra = &report.spec.as_ref()?.extra;
-    serde_json::from_slice::<Named>(extra).ok()?.name
+    TaskMetadata::of(report.spec.as_ref()?).name.read()
 }
 
 fn submitter(report: &TaskReport, names: &dyn DeviceNames) -> Option<String> {

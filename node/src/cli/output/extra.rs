@@ -1,5 +1,6 @@
 //! Splits what a task was given besides its work into the parts that people read and the rest.
 
+use crate::model::task_metadata::TaskMetadata;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
@@ -16,9 +17,9 @@ impl Extra {
     pub(super) fn of(extra: Option<&RawValue>) -> Self {
         let fields = extra.and_then(|extra| serde_json::from_str(extra.get()).ok());
         let mut fields: BTreeMap<&str, &RawValue> = fields.unwrap_or_default();
-        let name = fields.remove("name").and_then(|name| serde_json::from_str(name.get()).ok());
-        let labels = fields.remove("labels").and_then(|labels| serde_json::from_str(labels.get()).ok());
-        let labels: BTreeMap<String, String> = labels.unwrap_or_default();
+        fields.retain(|field, _| !["name", "labels"].contains(field));
+        let metadata = TaskMetadata::decode(extra.map_or("", RawValue::get).as_bytes());
+        let (name, labels) = (metadata.name.read(), metadata.labels.read().unwrap_or_default());
         let labels: Vec<_> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let rest: Vec<_> = fields.iter().map(|(field, value)| format!("\"{field}\":{}", value.get())).collect();
         let rest = if rest.is_empty() { String::new() } else { format!("{{{}}}", rest.join(",")) };

@@ -2,8 +2,7 @@
 //! files that it uses. Mistakes do no harm, because the device that runs a task decides by itself.
 
 use crate::base::shell::{ShellLine, line_of};
-use crate::base::text::mentions;
-use crate::model::task_limits::SandboxAsk;
+use crate::model::task_metadata::TaskMetadata;
 use crate::model::task_types::{PayloadNeeds, built_in};
 use rc_scheduler::{Needs, TaskSpec};
 use serde::Deserialize;
@@ -37,8 +36,7 @@ fn programs(payload: &Payload<'_>) -> String {
 
 /// The needs of a task; see [`rc_scheduler::Config::read_needs`].
 pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> Needs {
-    let names_paths = mentions(&spec.extra, PATHS_MARK);
-    let asked = if names_paths { SandboxAsk::of(&spec.extra).allowed_paths } else { Vec::new() };
+    let asked = TaskMetadata::mentioning(spec, PATHS_MARK).sandbox.read().unwrap_or_default().allowed_paths;
     let mut paths: Vec<_> = asked.iter().filter_map(|path| path.to_str().map(str::to_owned)).collect();
     let names = built_in(&spec.task_type).map_or(PayloadNeeds::Nothing, |known| known.needs);
     let read = || serde_json::from_slice::<Payload<'_>>(payload).unwrap_or_default();

@@ -4,6 +4,7 @@
 use super::cluster::{Arrival, Cluster, Machine};
 use super::times::{Times, name_of};
 use super::{Basis, DEVICES_MAX, Forecast, ForecastError, TASKS_MAX, TaskForecast};
+use crate::model::task_metadata::TaskMetadata;
 use crate::observe::reports::{PeerReport, TaskReport};
 use crate::observe::states::DeviceState;
 use rc_scheduler::{Capacity, DeviceId, NewTask, Reason, Span, TaskId};
@@ -81,7 +82,7 @@ pub(crate) fn forecast(
         };
         // Recorded running times are looked up by this name.
         if let Some(name) = name_of(report) {
-            spec.extra = serde_json::json!({ "name": name }).to_string().into_bytes().into();
+            spec.extra = TaskMetadata { name: Some(name).into(), ..TaskMetadata::default() }.encode();
         }
         let mut ran = Span(0);
         let runs_at = report.attempts.last().filter(|_| asked.replay.is_none()).and_then(|attempt| {

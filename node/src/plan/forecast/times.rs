@@ -1,6 +1,7 @@
 //! Estimates how long tasks run, from the records of successful ones.
 
 use super::Basis;
+use crate::model::task_metadata::TaskMetadata;
 use crate::observe::reports::TaskReport;
 use rc_scheduler::{DeviceId, Span, Status, TaskSpec};
 use serde::Deserialize;
@@ -41,7 +42,7 @@ impl Times {
     /// The estimated running time of a task on a device, and its source.
     pub(super) fn run(&self, spec: &TaskSpec, device: DeviceId) -> (Span, Basis) {
         let median = |runs: &Vec<u64>| Span(runs[runs.len() / 2]);
-        let kinds = kinds(&spec.task_type, given_name(spec));
+        let kinds = kinds(&spec.task_type, TaskMetadata::of(spec).name.read());
         for kind in &kinds {
             if let Some(runs) = self.by_device.get(&(kind.clone(), device)) {
                 return (median(runs), Basis::There(runs.len()));
@@ -62,15 +63,6 @@ fn kinds(task_type: &str, name: Option<String>) -> Vec<Kind> {
     named.into_iter().chain([(task_type.to_owned(), None)]).collect()
 }
 
-/// The name in a task's specification.
-fn given_name(spec: &TaskSpec) -> Option<String> {
-    #[derive(Deserialize)]
-    struct Named {
-        name: Option<String>,
-    }
-    serde_json::from_slice::<Named>(&spec.extra).ok()?.name
-}
-
 /// The name that similar tasks share: the given one, else the program that a command starts. Two commands have nothing
 /// in common but their type.
 pub(super) fn name_of(report: &TaskReport) -> Option<String> {
@@ -79,7 +71,7 @@ pub(super) fn name_of(report: &TaskReport) -> Option<String> {
         argv: Vec<String>,
     }
     let spec = report.spec.as_ref()?;
-    given_name(spec).or_else(|| {
+    TaskMetadata::of(spec).name.read().or_else(|| {
         let command: Command = serde_json::from_slice(&report.payload).ok()?;
         command.argv.into_iter().next().filter(|_| spec.task_type == "command")
     })

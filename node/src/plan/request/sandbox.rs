@@ -6,7 +6,7 @@ use crate::base::units;
 use crate::model::task_limits::{NETWORK, SandboxAsk};
 use crate::model::task_types::built_in;
 use crate::running::conventions::SECONDS_MAX;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use std::collections::BTreeSet;
 
 const PATHS_MAX: usize = 64;
@@ -19,7 +19,7 @@ const FILE_BYTES_MIN: u64 = 1_000;
 const CPU_PERCENT_MIN: f64 = 1.0;
 
 /// A size: a number of bytes, or a text such as `100MB`.
-#[derive(Debug, Clone, Deserialize, Serialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "write a number of bytes, or a size such as \"100MB\"")]
 enum Size {
@@ -27,30 +27,24 @@ enum Size {
     Text(String),
 }
 
-/// The sandbox settings as they are stored with the task.
-#[derive(Debug, Clone, Default, Deserialize, Serialize)]
+/// The sandbox settings of a request.
+#[derive(Debug, Clone, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct SandboxRequest {
-    #[serde(skip_serializing_if = "Option::is_none")]
     allow_network: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     allow_filesystem: Option<bool>,
-    #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "or_default")]
     allowed_paths: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     max_file_size: Option<Size>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     max_execution_time: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     memory_limit: Option<Size>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     cpu_limit: Option<f64>,
 }
 
 impl SandboxRequest {
     /// Validates the settings and converts sizes to bytes.
-    pub(crate) fn checked(mut self) -> Result<Self, Invalid> {
+    pub(crate) fn checked(self) -> Result<SandboxAsk, Invalid> {
         count("sandbox.allowed_paths", self.allowed_paths.len(), PATHS_MAX)?;
         for path in &self.allowed_paths {
             text("sandbox.allowed_paths", path.clone(), PATH_BYTES_MAX)?;
@@ -71,24 +65,31 @@ impl SandboxRequest {
         if let Some(path) = self.allowed_paths.iter().find(|path| !path.starts_with('/')) {
             return Err(Invalid::new("sandbox.allowed_paths", format!("{path:?} is not an absolute path")));
         }
-        self.max_file_size = bytes("sandbox.max_file_size", self.max_file_size)?;
-        if let Some(Size::Bytes(bytes @ 1..FILE_BYTES_MIN)) = self.max_file_size {
+        let file_bytes = bytes("sandbox.max_file_size", self.max_file_size)?;
+        if let Some(bytes @ 1..FILE_BYTES_MIN) = file_bytes {
             let why = format!("{bytes} bytes are too few for most files; did you mean {bytes}MB?");
             return Err(Invalid::new("sandbox.max_file_size", why));
         }
-        self.memory_limit = bytes("sandbox.memory_limit", self.memory_limit)?;
-        if let Some(Size::Bytes(bytes @ ..MEMORY_BYTES_MIN)) = self.memory_limit {
+        let memory_bytes = bytes("sandbox.memory_limit", self.memory_limit)?;
+        if let Some(bytes @ ..MEMORY_BYTES_MIN) = memory_bytes {
             let why = match bytes {
                 0 => "no program can run without memory; leave the limit out to have none".to_owned(),
                 _ => format!("{bytes} bytes are too few for any program; did you mean {bytes}MB?"),
             };
             return Err(Invalid::new("sandbox.memory_limit", why));
         }
-        Ok(self)
+        Ok(SandboxAsk {
+            allow_network: self.allow_network,
+            allow_filesystem: self.allow_filesystem,
+            allowed_paths: self.allowed_paths.into_iter().map(Into::into).collect(),
+            file_bytes,
+            seconds: self.max_execution_time,
+            memory_bytes,
+            cpu_percent: self.cpu_limit,
+            writes: false,
+        })
     }
-}
 
-impl SandboxRequest {
     /// The permissions that these settings imply, in addition to those that the task names.
     pub(crate) fn permissions(&self) -> impl Iterator<Item = &'static str> {
         let network = self.allow_network == Some(true);
@@ -102,12 +103,11 @@ impl SandboxRequest {
 
 /// The limits that a device must be able to enforce for a task of this type. Built-in interpreters and clients enforce
 /// their own limits on every device, so they need none; those that they cannot enforce are refused.
-pub(crate) fn enforced(task_type: &str, sandbox: &[u8]) -> Result<BTreeSet<String>, Invalid> {
-    let needs = || SandboxAsk::of(sandbox).needs().into_iter();
+pub(crate) fn enforced(task_type: &str, needs: &[&str]) -> Result<BTreeSet<String>, Invalid> {
     let Some(known) = built_in(task_type).filter(|known| known.own_limits) else {
-        return Ok(needs().map(str::to_owned).collect());
+        return Ok(needs.iter().copied().map(str::to_owned).collect());
     };
-    match known.refuses.iter().find(|limit| needs().any(|need| need == **limit)) {
+    match known.refuses.iter().find(|limit| needs.contains(limit)) {
         None => Ok(BTreeSet::new()),
         Some(&NETWORK) => {
             Err(Invalid::new("sandbox.allow_network", format!("is false, but `{task_type}` needs the network")))
@@ -121,12 +121,10 @@ pub(crate) fn enforced(task_type: &str, sandbox: &[u8]) -> Result<BTreeSet<Strin
     }
 }
 
-fn bytes(field: &str, size: Option<Size>) -> Result<Option<Size>, Invalid> {
+fn bytes(field: &str, size: Option<Size>) -> Result<Option<u64>, Invalid> {
     size.map(|size| match size {
-        Size::Bytes(bytes) => Ok(Size::Bytes(bytes)),
-        Size::Text(text) => {
-            units::parse_size(&text).map(Size::Bytes).map_err(|error| Invalid::new(field, error.to_string()))
-        }
+        Size::Bytes(bytes) => Ok(bytes),
+        Size::Text(text) => units::parse_size(&text).map_err(|error| Invalid::new(field, error.to_string())),
     })
     .transpose()
 }

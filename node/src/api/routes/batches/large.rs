@@ -137,7 +137,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
             LargeBatchManifest { batch: self.batch, parts: self.sizes.clone(), digest: digest.finalize().to_string() };
         let mut first = manifest.task();
         first.spec.idempotency_key = Some(self.key("batch"));
-        first.spec.extra = serde_json::json!({ "batch": self.head }).to_string().into_bytes().into();
+        first.spec.extra = self.head.encode_sorted();
         let mut keepers: Vec<_> = [first].into_iter().chain(std::mem::take(&mut self.keepers)).collect();
         place_in(self.batch, &mut keepers);
         let due_now = if all_now { self.sizes.len() } else { self.due_now };
