@@ -1,63 +1,90 @@
 //! The driver connects the scheduler with the outside world: one task owns the scheduler, feeds it inputs and carries
-//! out its effects.
+//! out its effects. It makes no decisions about tasks.
 //!
-//! `run` is the loop; `inputs` turns events of the network, disk and executor into inputs, and `effects` does the
-//! reverse; `requests` and `replies` handle the questions from a [`Handle`]. `report` prepares tasks and the cluster
-//! for display. The driver makes no decisions about tasks.
+//! `state` lists its parts. Four files connect them, each using only those after it: `run` is the loop, `requests`
+//! handles what a [`Handle`] sends, `inputs` the events of network, disk and executor, and `effects` the scheduler's
+//! output. `queries` has the questions of a [`Handle`]; `report` prepares tasks and the cluster for display.
 
 mod alarm;
+mod answer;
 mod attempts;
+mod blob_staging;
+mod boot_summary;
 mod capacity;
-mod certified;
 mod device_records;
 mod disk;
 mod effects;
 mod ended_tasks;
 mod event_rows;
-mod explanation;
 pub(crate) mod follow;
 mod handle;
 mod hosts;
 mod inputs;
 mod internet;
 mod keys;
-mod large;
 mod leave;
+mod links;
+mod local_attempts;
+mod log_fields;
 mod long_runs;
-mod meter;
+mod membership;
 mod needs;
 mod overdue;
+mod own_capacity;
 mod peers;
+mod pending;
 mod placeholders;
 pub(crate) mod ports;
-mod replies;
+mod queries;
 mod report;
 mod request;
 mod requests;
 mod run;
 mod schedules;
-mod stop;
+mod shutdown;
+mod state;
+mod status;
 pub(crate) mod stored_output;
 mod submit;
+mod task_index;
+mod telemetry;
+mod timed_scheduler;
 mod users;
 mod waiters;
+mod waits;
 mod watch;
 mod weak_handle;
 
 pub use crate::model::explanation::{Explanation, Placed};
+pub use crate::observe::reports::{
+    AttemptReport, DriverError, HistoryRow, Leaving, NodeStatus, PeerReport, TaskReport,
+};
 pub use attempts::ResultBody;
 pub(crate) use attempts::with_blobs;
+pub(crate) use blob_staging::BlobStaging;
+pub(crate) use boot_summary::BootSummary;
 pub(crate) use capacity::{Latest, Owner, PublishedCapacity};
-pub(crate) use certified::belongs;
 pub(crate) use device_records::DEVICE_CELL;
-pub use handle::*;
+pub(crate) use disk::Disk;
+pub use handle::Handle;
 pub(crate) use hosts::Hosts;
 pub(crate) use internet::Internet;
 pub(crate) use keys::{CLOCK_CELL, PURGED_CELL, decode_clock, decode_member, decode_purged, decode_record};
-pub(crate) use meter::ALERT_CELL;
+pub(crate) use links::PeerLinks;
+pub(crate) use local_attempts::LocalAttempts;
+pub(crate) use membership::{OwnMembership, belongs};
 pub(crate) use needs::read_needs;
-pub(crate) use peers::{PEER_CELL, VERSION_CELL, decode_addresses, decode_peer, decode_version};
-pub(crate) use run::{Driver, Parts};
+pub(crate) use own_capacity::OwnCapacity;
+pub(crate) use peers::{PEER_CELL, Peers, VERSION_CELL, decode_addresses, decode_peer, decode_version};
+pub use pending::Accepted;
+pub(crate) use pending::PendingRequests;
+pub use queries::BatchList;
+pub(crate) use run::{DriverLoop, EventSources};
 pub use schedules::Schedules;
+pub(crate) use shutdown::ShutdownState;
+pub(crate) use state::Driver;
 pub(crate) use submit::stage;
-pub(crate) use watch::{SampleSignal, Watch, first_capacity, watch as watch_capacity};
+pub(crate) use task_index::TaskIndex;
+pub(crate) use telemetry::{ALERT_CELL, DriverTelemetry};
+pub(crate) use timed_scheduler::TimedScheduler;
+pub(crate) use watch::{CapacityUpdate, SampleSignal, Watch, first_capacity, watch as watch_capacity};

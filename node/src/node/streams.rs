@@ -1,15 +1,15 @@
 //! Dispatches the streams that peers open, by their first byte. Does not know what they carry.
 
+use super::services::NodeServices;
 use crate::base::boxed;
 use crate::base::clock;
 use crate::base::network::device_id;
-use crate::data::blobs::Blobs;
-use crate::device::policy::{EXCHANGE_KIND, PolicyHandle, serve_order};
-use crate::node::checkup::{self, Checkup};
-use crate::node::membership::{self, Registrar};
-use crate::observe::aliases::{self, AliasFinder};
-use crate::observe::stats::{self, Counter};
-use crate::running::live::{self, Live};
+use crate::device::policy::{EXCHANGE_KIND, serve_order};
+use crate::node::checkup;
+use crate::node::membership;
+use crate::observe::aliases;
+use crate::observe::stats;
+use crate::running::live;
 use rc_p2p::{Incoming, PeerId, Stream};
 use std::io::Cursor;
 use std::time::Duration;
@@ -20,17 +20,14 @@ use tokio_util::compat::FuturesAsyncReadCompatExt;
 const FIRST_BYTE_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Passes each stream to its service, until the network ends.
-pub(super) async fn serve(mut incoming: Incoming, services: Services) {
+pub(super) async fn serve(mut incoming: Incoming, services: NodeServices) {
     while let Some((peer, stream)) = incoming.next().await {
         boxed::spawn(hand_over(peer, stream, services.clone()));
     }
 }
 
-/// The services that accept streams.
-type Services = (Blobs, Live, PolicyHandle, Counter, Registrar, Checkup, AliasFinder);
-
-async fn hand_over(peer: PeerId, stream: Stream, services: Services) {
-    let (blobs, live, policy, counter, registrar, checkup, finder) = services;
+async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices) {
+    let NodeServices { blobs, live, policy, counter, registrar, checkup, aliases: finder, .. } = services;
     let mut stream = stream.compat();
     let device = device_id(&peer);
     match tokio::time::timeout(FIRST_BYTE_TIME_MAX, stream.read_u8()).await {

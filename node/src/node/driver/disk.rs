@@ -55,7 +55,7 @@ enum Mode {
 
 /// Writes the scheduler's entries to disk.
 #[derive(Debug)]
-pub(super) struct Disk<W = Writer> {
+pub(crate) struct Disk<W = Writer> {
     writer: W,
     next_number: u64,
     next_place: u64,
@@ -83,7 +83,7 @@ pub(super) struct Disk<W = Writer> {
 }
 
 /// The part of the writer used here; tests replace it.
-pub(super) trait Submit {
+pub(crate) trait Submit {
     /// Queues all batches or none. Numbers must increase.
     fn submit(&self, batches: Numbered) -> Result<(), SubmitError<Numbered>>;
 
@@ -103,7 +103,7 @@ impl Submit for Writer {
 
 impl<W: Submit> Disk<W> {
     /// Starts without any pending writes.
-    pub(super) fn new(writer: W) -> Self {
+    pub(crate) fn new(writer: W) -> Self {
         Self {
             writer,
             next_number: 1,

@@ -1,10 +1,11 @@
 //! Follows a task's output from device to device: reads from the device that runs it, or from a copy if that device is
 //! gone, and continues with the next attempt. Output that no device has any more is taken from the result.
 
+use super::handle::Handle;
 use super::stored_output::StoredOutput;
 use crate::base::boxed;
 use crate::base::network::Stream as NetworkStream;
-use crate::node::driver::{AttemptReport, DriverError, Handle, TaskReport};
+use crate::observe::reports::{AttemptReport, DriverError, TaskReport};
 use crate::observe::states::OpenAttempt;
 use crate::running::handlers::Stream;
 use crate::running::live::{Frame, LiveState, LogEvent, Piece, Request};

@@ -1,16 +1,18 @@
 //! Turns events of the network, disk, executor and sampler into inputs of the scheduler.
 
+use super::answer::Answer;
+use super::blob_staging::StagingEvent;
 use super::device_records::{self, DEVICE_CELL};
-use super::leave::{LEAVING, accept_nothing};
-use super::run::Driver;
+use super::keys;
+use super::links::log_rejection;
+use super::membership::accept_nothing;
+use super::state::Driver;
 use super::watch::CapacityUpdate;
-use super::{attempts, keys};
 use crate::base::clock;
 use crate::base::network::device_id;
 use crate::data::storage;
-use crate::device::identity::SEEDS_CELL;
 use crate::running::executor::ExecutorEvent;
-use rc_scheduler::{AttemptEvent, Blocked, Capacity, DeviceId, Epoch, Input, Message, TaskId, WhyNot, wire};
+use rc_scheduler::{Blocked, Capacity, DeviceId, Input, Message, TaskId, wire};
 
 impl Driver {
     pub(super) fn handle_disk(&mut self, event: storage::Event) {
@@ -30,7 +32,7 @@ impl Driver {
         let update = self.disk.handle(clock::now().mono, event);
         if let Some(healthy) = update.healthy {
             self.feed(Input::Storage { healthy });
-            let mut capacity = self.capacity.clone();
+            let mut capacity = self.capacity.current().clone();
             capacity.blocked.remove(&Blocked::Storage);
             self.publish(capacity);
         }
@@ -39,16 +41,21 @@ impl Driver {
         }
     }
 
-    pub(super) fn handle_capacity(&mut self, update: CapacityUpdate) {
-        let CapacityUpdate { mut capacity, own_cpu_ppm, gives_up } = update;
-        if self.stopping.is_some() {
-            capacity.stops();
-        } else if let Some(why) = self.leaving.then_some(LEAVING).or(self.certified.out()) {
-            accept_nothing(&mut capacity, why);
+    pub(super) fn handle_executor(&mut self, event: ExecutorEvent) {
+        if let Some(input) = self.attempts.handle_executor(event, self.core.view()) {
+            self.feed(input);
         }
-        capacity.task_types.retain(|name| !self.withdrawn.contains(name));
-        capacity.lacks.extend(self.withdrawn.iter().map(|name| (name.clone(), WhyNot::NotAllowed)));
-        self.publish(capacity);
+    }
+
+    pub(super) fn handle_staging(&mut self, event: StagingEvent) {
+        if let Some(input) = self.attempts.handle_staging(event, self.core.view(), self.capacity.current()) {
+            self.feed(input);
+        }
+    }
+
+    pub(super) fn handle_capacity(&mut self, update: CapacityUpdate) {
+        let CapacityUpdate { capacity, own_cpu_ppm, gives_up } = update;
+        self.update_capacity(capacity);
         if let Some(cpu_ppm) = own_cpu_ppm {
             self.feed(Input::OwnUsage { cpu_ppm });
         }
@@ -57,144 +64,74 @@ impl Driver {
         }
     }
 
-    /// Tells the scheduler what this device can do, which is nothing while its disk does not work.
-    fn publish(&mut self, mut capacity: Capacity) {
-        if !self.core.view().is_storage_healthy() {
-            capacity.blocked.insert(Blocked::Storage);
+    /// Tells the scheduler a capacity, without the work that the state of the node rules out.
+    pub(super) fn update_capacity(&mut self, mut capacity: Capacity) {
+        if self.shutdown.has_begun() {
+            capacity.stops();
+        } else if let Some(why) = self.membership.why_draining() {
+            accept_nothing(&mut capacity, why);
         }
-        self.published.set(&capacity);
-        self.capacity = capacity.clone();
-        self.feed(Input::Capacity(Box::new(capacity)));
+        self.capacity.remove_withdrawn(&mut capacity);
+        self.publish(capacity);
     }
 
-    /// Another member has joined: withdraws the task types that are only offered to this device's own user, before any
-    /// message from that member is handled.
-    fn withdraw_local_types(&mut self) {
-        if self.alone.is_empty() {
-            return;
-        }
-        tracing::info!(
-            types = ?self.alone,
-            "another device joined, so these task types no longer run here; to allow them, add them to --allow"
-        );
-        self.withdrawn.append(&mut self.alone);
-        self.handle_capacity(CapacityUpdate { capacity: self.capacity.clone(), own_cpu_ppm: None, gives_up: false });
-    }
-
-    pub(super) fn handle_executor(&mut self, event: ExecutorEvent) {
-        let named = |task: &str, epoch| task.parse::<TaskId>().ok().map(|task| (task, Epoch(epoch)));
-        match event {
-            ExecutorEvent::Started { task, epoch } => {
-                let Some((task, epoch)) = named(&task, epoch) else { return };
-                self.attempts.insert((task, epoch), clock::now().mono);
-                self.began(task, epoch);
-                self.feed(Input::Attempt { task, epoch, event: AttemptEvent::Started });
-            }
-            ExecutorEvent::Progress { task, epoch, percent, text } => {
-                let Some((task, epoch)) = named(&task, epoch) else { return };
-                let event = AttemptEvent::Progress { percent: Some(percent), text };
-                self.feed(Input::Attempt { task, epoch, event });
-            }
-            ExecutorEvent::Finished { task, epoch, outcome } => {
-                let Some((task, epoch)) = named(&task, epoch) else { return };
-                self.live.end(task, epoch);
-                let now = clock::now();
-                let began = self.attempts.get(&(task, epoch)).copied().unwrap_or(now.mono);
-                // The wall clock may have been corrected since the start.
-                let began = now.wall_ms.saturating_sub(now.mono.since(began).as_ms());
-                let made = outcome.blobs.clone();
-                let outcome = attempts::outcome(outcome, began, now.wall_ms, self.large.blobs().payload_bytes_max());
-                self.ended(task, epoch, outcome, made);
-            }
-        }
+    fn publish(&mut self, capacity: Capacity) {
+        self.capacity.set(capacity, self.core.view().is_storage_healthy());
+        self.feed(self.capacity.input());
     }
 
     pub(super) fn handle_network(&mut self, event: rc_p2p::Event) {
-        use rc_p2p::{Event as News, RejectReason};
+        use rc_p2p::Event as News;
         match event {
             News::Up { peer, address } => {
                 tracing::info!(%peer, %address, "connected");
-                self.withdraw_local_types();
-                let device = self.peers.up(peer, address);
-                self.large.blobs().peer_up(device);
-                if std::mem::take(&mut self.has_seeds) {
-                    self.disk.delete_cell(SEEDS_CELL);
+                // Must come before any message from that member is handled.
+                if self.capacity.withdraw_local_types() {
+                    self.update_capacity(self.capacity.current().clone());
                 }
-                self.registrar.greet(peer);
+                let device = self.links.up(peer, address, &mut self.disk);
+                self.attempts.blobs().peer_up(device);
+                self.membership.greet(peer);
                 self.feed(Input::PeerUp(device));
             }
             News::Down { peer } => {
                 tracing::info!(%peer, "disconnected");
-                let device = self.peers.down(&peer);
-                self.large.blobs().peer_down(device);
+                let device = self.links.down(&peer);
+                self.attempts.blobs().peer_down(device);
                 self.feed(Input::PeerDown(device));
             }
             News::Refused { peer } => {
-                self.large.blobs().peer_stopped(device_id(&peer));
+                self.attempts.blobs().peer_stopped(device_id(&peer));
                 self.feed(Input::PeerRefused(device_id(&peer)));
             }
             News::Unreachable { peer } => tracing::debug!(%peer, "cannot reach this device"),
-            News::Frame { from, bytes } => match wire::decode(&bytes) {
-                Ok(message) => {
-                    let about = match &message {
-                        Message::Record(record) => Some(record.device),
-                        _ => None,
-                    };
-                    let input = Input::Message { from: device_id(&from), message };
-                    match about {
-                        Some(device) => self.handle_record(device, input),
-                        None => self.feed(input),
-                    }
-                }
-                Err(error) => {
-                    self.bad_messages += 1;
-                    tracing::debug!(peer = %from, %error, "ignored an invalid message");
-                }
-            },
-            News::Gossip { via, bytes } => match wire::decode_record(&bytes) {
-                Ok(record) => self.handle_record(record.device, Input::Device(Box::new(record))),
-                Err(error) => {
-                    self.bad_messages += 1;
-                    tracing::debug!(%via, %error, "ignored an invalid device record");
-                }
-            },
-            News::Addresses { peer, addresses } => {
-                let version = self.client.version(&peer).and_then(|version| self.peers.learn_version(&peer, version));
-                for (name, value) in self.peers.learn(peer, addresses).into_iter().chain(version) {
-                    self.disk.put_cell(&name, value.as_bytes());
+            News::Frame { from, bytes } => {
+                let Some(message) = self.links.decode_message(from, &bytes) else { return };
+                let about = match &message {
+                    Message::Record(record) => Some(record.device),
+                    _ => None,
+                };
+                let input = Input::Message { from: device_id(&from), message };
+                match about {
+                    Some(device) => self.handle_record(device, input),
+                    None => self.feed(input),
                 }
             }
-            News::Listening(address) => {
-                tracing::info!(%address, "listening");
-                if let Some(value) = self.ports.learn(&address) {
-                    self.disk.put_cell(crate::node::driver::ports::PORTS_CELL, &value);
+            News::Gossip { via, bytes } => {
+                if let Some(record) = self.links.decode_record(via, &bytes) {
+                    self.handle_record(record.device, Input::Device(Box::new(record)));
                 }
-                self.listening.send_modify(|list| {
-                    if !list.contains(&address) {
-                        list.push(address);
-                    }
-                });
             }
-            News::NotListening { address, reason } => {
-                tracing::warn!(%address, reason, "cannot listen on this address");
-                self.listening.send_modify(|list| list.retain(|other| *other != address));
-            }
+            News::Addresses { peer, addresses } => self.links.learn_addresses(peer, addresses, &mut self.disk),
+            News::Listening(address) => self.links.listener_opened(address, &mut self.disk),
+            News::NotListening { address, reason } => self.links.listener_closed(&address, &reason),
             News::NoMdns { reason } => {
                 tracing::warn!(
                     reason,
                     "cannot search the local network for devices: pass the address of one with --peer"
                 );
             }
-            News::Rejected { address, reason } => {
-                let why = match reason {
-                    RejectReason::NotAMember => {
-                        "it belongs to another cluster, has removed this device, or takes no tickets from before it was \
-                         certified: run `rc-node invite` there, then `rc-node leave` (if it refuses: `--force`) and `rc-node join` here"
-                    }
-                    RejectReason::FrameTooLarge => "it sent a message above the size limit",
-                };
-                tracing::warn!(%address, ?reason, "disconnected from a device: {why}");
-            }
+            News::Rejected { address, reason } => log_rejection(&address, reason),
         }
     }
 
@@ -205,9 +142,7 @@ impl Driver {
             |driver: &Self| driver.core.view().device(device).map(|record| device_records::lasting(&record.capacity));
         let before = lasting(self);
         self.feed(input);
-        if self.nameless.remove(&device) {
-            self.log_online(device);
-        }
+        self.telemetry.device_named(device, self.core.view());
         if lasting(self) != before
             && let Some(record) = self.core.view().device(device)
         {
@@ -215,8 +150,28 @@ impl Driver {
         }
     }
 
-    pub(super) fn network_ended(&mut self) {
-        tracing::error!("the network stopped unexpectedly; stopping the node");
-        self.begin_stop(None);
+    /// Handles new statements: the network has already closed the connections to devices that are out.
+    pub(super) fn statements_changed(&mut self) {
+        let (client, events) = (self.links.client(), self.telemetry.events());
+        let Some(belongs) = self.membership.save_statements(client, &mut self.disk, events, self.core.view()) else {
+            return;
+        };
+        self.feed(Input::Belongs(belongs));
+        if let Some(capacity) = self.membership.judge_itself(&self.links.client().me(), self.capacity.current()) {
+            let gives_up = self.membership.why_draining().is_some();
+            self.handle_capacity(CapacityUpdate { capacity, own_cpu_ppm: None, gives_up });
+        }
+    }
+
+    /// Accepts nothing new and stops running attempts. The loop continues until they have ended.
+    pub(super) fn begin_stop(&mut self, caller: Option<Answer<()>>) {
+        if !self.shutdown.begin(caller) {
+            return;
+        }
+        self.capacity.stop();
+        self.feed(self.capacity.input());
+        // Running and waiting tasks are given back, so that other devices can continue them while this one is still
+        // stopping.
+        self.feed(Input::Reclaim);
     }
 }

@@ -1,9 +1,6 @@
 //! Notices attempts that have run for an hour and have no timeout. Nothing else ends a command that hangs, and it keeps
 //! a task slot. Its device says so once, in its log and as an event, and every device where it shows the task.
 
-use super::run::Driver;
-use crate::base::clock;
-use crate::observe::events::{EventKind, EventRow};
 use crate::running::conventions::NO_TIMEOUT;
 use rc_scheduler::{Epoch, LiveState, Mono, Span, TaskId, TaskSpec};
 
@@ -15,8 +12,15 @@ const LONG: Span = Span::from_secs(3_600);
 pub(super) struct LongRuns(Vec<(TaskId, Epoch, Mono)>);
 
 impl LongRuns {
+    /// An attempt has started.
+    pub(super) fn began(&mut self, task: TaskId, epoch: Epoch, spec: Option<&TaskSpec>, now: Mono) {
+        if spec.is_some_and(|spec| spec.timeout >= NO_TIMEOUT) {
+            self.0.push((task, epoch, now));
+        }
+    }
+
     /// Takes out the attempts that are due; `runs` tells whether an attempt still runs.
-    fn take(&mut self, now: Mono, runs: impl Fn(TaskId, Epoch) -> bool) -> Vec<(TaskId, Epoch)> {
+    pub(super) fn take(&mut self, now: Mono, runs: impl Fn(TaskId, Epoch) -> bool) -> Vec<(TaskId, Epoch)> {
         let mut due = Vec::new();
         self.0.retain(|(task, epoch, since)| {
             let (runs, long) = (runs(*task, *epoch), now.since(*since) >= LONG);
@@ -39,27 +43,6 @@ pub(super) fn note(spec: Option<&TaskSpec>, live: Option<&LiveState>, now_wall_m
     (LONG..PLAUSIBLE)
         .contains(&ran)
         .then(|| format!("has run for {hours} h and has no timeout; if it hangs, cancel it"))
-}
-
-impl Driver {
-    /// An attempt has started.
-    pub(super) fn began(&mut self, task: TaskId, epoch: Epoch) {
-        if self.core.view().spec(task).is_some_and(|spec| spec.timeout >= NO_TIMEOUT) {
-            self.long_runs.0.push((task, epoch, clock::now().mono));
-        }
-    }
-
-    /// Reports attempts that have run for long. Called when the device is measured anyway.
-    pub(super) fn notice_long_runs(&mut self, now: Mono) {
-        for (task, epoch) in self.long_runs.take(now, |task, epoch| self.attempts.contains_key(&(task, epoch))) {
-            let text = format!("has run for an hour and has no timeout; if it hangs: rc-node cancel {task}");
-            tracing::warn!(%task, trace_id = %self.trace_id(task), "{text}");
-            self.log.offer(now, || {
-                let row = self.attempt_row(EventKind::Alert, task, epoch, clock::now().wall_ms);
-                Some(EventRow { device: Some(self.core.view().me()), text, ..row })
-            });
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,13 +1,10 @@
 //! Tasks that must not start after some time, because they waited for a device that was away. The device that accepted
 //! one cancels it then. If that one is away, too, the device that would run the task does not start it.
 
-use super::request::Pending;
-use super::run::Driver;
 use crate::base::clock;
 use crate::running::conventions::{may_have_start_before, start_before};
-use rc_scheduler::{Command, Fact, Status, TaskId, TaskSpec, View, wire};
+use rc_scheduler::{Fact, TaskId, TaskSpec, View, wire};
 use std::collections::BTreeMap;
-use tokio::sync::oneshot;
 
 /// The tasks that this device accepted, with the time in milliseconds since 1970.
 #[derive(Debug, Default)]
@@ -47,24 +44,10 @@ impl Overdue {
     }
 
     /// Takes out the tasks whose time has passed.
-    fn take(&mut self, now_ms: u64) -> Vec<TaskId> {
+    pub(super) fn take(&mut self, now_ms: u64) -> Vec<TaskId> {
         let past: Vec<_> = self.0.iter().filter(|(_, time)| is_past(**time, now_ms)).map(|(task, _)| *task).collect();
         past.iter().for_each(|task| _ = self.0.remove(task));
         past
-    }
-}
-
-impl Driver {
-    /// Cancels tasks that have not started in time. Called when the device is measured anyway.
-    pub(super) fn cancel_overdue(&mut self) {
-        for task in self.overdue.take(clock::now().wall_ms) {
-            if matches!(self.core.view().status(task), Some(Status::Pending | Status::Queued)) {
-                tracing::info!(%task, trace_id = %self.trace_id(task), "cancelling: it has not started in time");
-                // Nobody waits for the answer.
-                let (answer, _) = oneshot::channel();
-                self.command(Command::Cancel(task), Pending::Cancel(answer));
-            }
-        }
     }
 }
 

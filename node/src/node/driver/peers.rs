@@ -18,7 +18,7 @@ const ADDRESSES_MAX: usize = 8;
 
 /// The members as the network knows them.
 #[derive(Debug, Default)]
-pub(super) struct Peers {
+pub(crate) struct Peers {
     names: BTreeMap<DeviceId, PeerId>,
     links: BTreeMap<DeviceId, Multiaddr>,
     addresses: BTreeMap<PeerId, BTreeSet<Multiaddr>>,
@@ -28,7 +28,7 @@ pub(super) struct Peers {
 
 impl Peers {
     /// Starts with the saved addresses and versions.
-    pub(super) fn new(
+    pub(crate) fn new(
         known: &[(PeerId, Vec<Multiaddr>)],
         versions: BTreeMap<DeviceId, String>,
         hosts: Arc<Hosts>,

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// Why the payload of an attempt could not be prepared.
 #[derive(Debug)]
-pub(super) enum PayloadError {
+pub(crate) enum PayloadError {
     /// A blob is unavailable.
     Blob(FetchError),
     /// A placeholder cannot be filled.

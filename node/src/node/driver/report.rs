@@ -12,13 +12,13 @@ mod times;
 
 pub(super) use attempts::{NO_DATA, holder, released};
 pub(super) use cluster::peers;
-pub(super) use explanation::{explain, plan};
+pub(super) use explanation::{DependencyEnds, explain, plan};
 pub(super) use history::history;
 pub(super) use times::newest_first;
 
-use super::handle::TaskReport;
 use super::long_runs;
 use crate::data::blobs::BodyBlobs;
+use crate::observe::reports::TaskReport;
 use rc_scheduler::{Bytes, ErrorClass, Found, LiveState, Now, Record, State, TaskId, TaskSpec, Verdict, View, wire};
 
 /// Reports a task whose record is on this device.

@@ -1,14 +1,13 @@
 //! Lists the schedules or the large batches whose records are on this device, with its place in line for each.
 //! `api/routes` acts on them.
 
-use super::handle::{DriverError, Handle, TaskReport};
+use super::answer::{Answer, answer};
 use super::report;
-use super::request::{Answer, Request, answer};
-use super::run::Driver;
+use super::users::Keepers;
 use crate::base::clock;
-use crate::running::conventions::{LARGE_BATCH_KEPT_AS, SCHEDULE_KEPT_AS};
+use crate::observe::reports::TaskReport;
 use rc_scheduler::schedule::turn;
-use rc_scheduler::{DeviceId, Incarnation, Liveness, Mono};
+use rc_scheduler::{DeviceId, Incarnation, Liveness, Mono, View};
 
 /// The schedules that this device stores.
 #[derive(Debug)]
@@ -30,39 +29,39 @@ pub(super) struct ScheduleWatch {
     since: Option<(Incarnation, Mono)>,
 }
 
-impl Driver {
+impl ScheduleWatch {
     /// Answers as soon as this device stores a schedule, so that a device without one is not woken to look for it.
-    pub(super) fn wait_for_schedules(&mut self, task_type: &'static str, to: Answer<Schedules>) {
-        let here = self.schedules(task_type);
+    pub(super) fn wait(&mut self, task_type: &'static str, to: Answer<Schedules>, view: View<'_>, keepers: &Keepers) {
+        let here = self.schedules(task_type, view, keepers);
         if here.stored.is_empty() {
-            self.schedule_watch.waits.push((task_type, to));
+            self.waits.push((task_type, to));
         } else {
             answer(to, Ok(here));
         }
     }
 
     /// A task that only stores something has arrived; it may be a schedule.
-    pub(super) fn keeper_arrived(&mut self) {
-        for (task_type, to) in std::mem::take(&mut self.schedule_watch.waits) {
+    pub(super) fn keeper_arrived(&mut self, view: View<'_>, keepers: &Keepers) {
+        for (task_type, to) in std::mem::take(&mut self.waits) {
             if !to.is_closed() {
-                self.wait_for_schedules(task_type, to);
+                self.wait(task_type, to, view, keepers);
             }
         }
     }
 
-    fn schedules(&mut self, task_type: &str) -> Schedules {
-        let (view, now) = (self.core.view(), clock::now());
+    fn schedules(&mut self, task_type: &str, view: View<'_>, keepers: &Keepers) -> Schedules {
+        let now = clock::now();
         let incarnation = view.incarnation();
-        let since = match self.schedule_watch.since {
+        let since = match self.since {
             Some((of, since)) if of == incarnation => since,
             _ => now.mono,
         };
-        self.schedule_watch.since = Some((incarnation, since));
+        self.since = Some((incarnation, since));
         let is_online = |device: DeviceId| {
             let mut peers = view.peers();
             peers.any(|peer| peer.device == device && peer.liveness == Liveness::Online)
         };
-        let reports = self.keepers.of_type(view, task_type).filter_map(|task| report::kept(view, task, now));
+        let reports = keepers.of_type(view, task_type).filter_map(|task| report::kept(view, task, now));
         let open: Vec<_> = reports.filter(|report| !report.status.is_terminal()).collect();
         // Most devices store no schedule, and need not look at the others.
         let others: Vec<_> = match open[..] {
@@ -75,17 +74,5 @@ impl Driver {
         };
         let stored = open.into_iter().map(place).collect();
         Schedules { stored, since, is_synced: view.is_synced() }
-    }
-}
-
-impl Handle {
-    /// The schedules that this device stores; waits until there is one.
-    pub async fn schedules(&self) -> Result<Schedules, DriverError> {
-        self.ask(|answer| Request::Schedules { task_type: SCHEDULE_KEPT_AS, answer }).await
-    }
-
-    /// The same for the large batches that have not ended.
-    pub(crate) async fn large_batches(&self) -> Result<Schedules, DriverError> {
-        self.ask(|answer| Request::Schedules { task_type: LARGE_BATCH_KEPT_AS, answer }).await
     }
 }

@@ -1,9 +1,10 @@
 //! The output stored in a task's result: the beginning of each stream, up to a limit, and the blobs that hold all of a
 //! longer one.
 
+use super::handle::Handle;
 use crate::data::blobs::BodyBlobs;
 use crate::model::handler::{STREAM_BYTES_MAX, Stream};
-use crate::node::driver::{Handle, TaskReport};
+use crate::observe::reports::TaskReport;
 use data_encoding::BASE64;
 use rc_scheduler::BlobRef;
 use serde::Deserialize;

@@ -1,10 +1,12 @@
 //! Submits tasks: stores payloads that are too large for facts as blobs, and copies all named blobs to as many disks as
 //! requested before the tasks are accepted.
 
-use super::handle::{Accepted, DriverError, Handle};
+use super::handle::Handle;
+use super::pending::Accepted;
 use super::request::Request;
 use crate::base::clock;
 use crate::data::blobs::{Blobs, Pinned};
+use crate::observe::reports::DriverError;
 use crate::observe::telemetry::otlp::of_submit;
 use crate::observe::trace::{self, Trace, Traceparent};
 use crate::running::conventions::blobs_read;

@@ -1,7 +1,6 @@
 //! Tells the tasks of users from those that the product creates for itself to store something, such as templates. The
 //! latter are part of no count, event, metric, trace or alert.
 
-use super::run::Driver;
 use crate::running::conventions::is_keeper;
 use rc_scheduler::{Event, TaskId, View};
 use std::collections::BTreeSet;
@@ -20,6 +19,20 @@ pub(super) struct KeeperCounts {
 }
 
 impl Keepers {
+    /// Looks through the tasks that the last run of the node left.
+    pub(super) fn of(view: View<'_>) -> Self {
+        Self(view.tasks().filter(|task| !is_users(view, *task)).collect())
+    }
+
+    /// Adds a task if it only stores something; returns whether it is new here.
+    pub(super) fn note(&mut self, view: View<'_>, task: TaskId) -> bool {
+        !is_users(view, task) && self.0.insert(task)
+    }
+
+    pub(super) fn contains(&self, task: TaskId) -> bool {
+        self.0.contains(&task)
+    }
+
     /// The record of a task was removed from this device.
     pub(super) fn forget(&mut self, task: TaskId) {
         self.0.remove(&task);
@@ -41,26 +54,8 @@ impl Keepers {
     }
 }
 
-impl Driver {
-    /// Looks through the tasks that the last run of the node left.
-    pub(super) fn tell_users_tasks(&mut self) {
-        let view = self.core.view();
-        self.last_accepted = newest_of_user(view);
-        self.keepers.0 = view.tasks().filter(|task| !is_users(view, *task)).collect();
-    }
-
-    /// Whether an event is about a task that only stores something.
-    pub(super) fn is_about_keeper(&mut self, event: &Event) -> bool {
-        let Some(task) = task_of(event) else { return false };
-        if !is_users(self.core.view(), task) && self.keepers.0.insert(task) {
-            self.keeper_arrived();
-        }
-        self.keepers.0.contains(&task)
-    }
-}
-
 /// The task that an event is about. Contradictory records concern people whatever the task is for.
-const fn task_of(event: &Event) -> Option<TaskId> {
+pub(super) const fn task_of(event: &Event) -> Option<TaskId> {
     match event {
         Event::Submitted { task }
         | Event::Leased { task, .. }
@@ -80,7 +75,7 @@ pub(super) fn is_users(view: View<'_>, task: TaskId) -> bool {
 }
 
 /// The newest task that a user submitted here, as far as it is known after a start.
-fn newest_of_user(view: View<'_>) -> Option<TaskId> {
+pub(super) fn newest_of_user(view: View<'_>) -> Option<TaskId> {
     let is_mine = |task: &TaskId| {
         let submitted = view.record(*task).and_then(|record| record.resolve().submitted);
         submitted.is_some_and(|submitted| submitted.by == view.me()) && is_users(view, *task)

@@ -1,13 +1,13 @@
 //! Requests that wait for tasks to end. Each is answered once, when the end may be reported.
 
-use super::handle::{DriverError, TaskReport};
-use super::request::Answer;
+use super::answer::Answer;
+use crate::observe::reports::{DriverError, TaskReport};
 use foldhash::HashMap;
 use rc_scheduler::TaskId;
 use tokio::sync::mpsc;
 
 /// The result for one of several tasks.
-pub(super) type Ended = (TaskId, Result<TaskReport, DriverError>);
+type Ended = (TaskId, Result<TaskReport, DriverError>);
 
 /// With fewer tasks than this, abandoned waiters are not searched for.
 const SWEEP_MIN: usize = 1024;

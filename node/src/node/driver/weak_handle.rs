@@ -1,51 +1,80 @@
 //! A handle to the driver that does not keep the node running, for services that the driver itself uses.
 
-use super::handle::DriverError;
+use super::answer::{Answer, answer};
+use super::ended_tasks::ended_part;
+use super::report;
 use super::request::Request;
+use super::state::Driver;
 use crate::node::checkup::Identities;
+use crate::observe::reports::DriverError;
 use crate::observe::stats::{EndedPart, EndedTasks};
 use crate::running::live::Leases;
 use async_trait::async_trait;
-use rc_scheduler::{DeviceId, EndedAsk, Epoch, TaskId};
+use rc_scheduler::{DeviceId, EndedAsk, Epoch, TaskId, View};
 use tokio::sync::{mpsc, oneshot};
 
 /// A [`Handle`](super::Handle) that does not keep the node running.
 #[derive(Clone, Debug)]
 pub(super) struct WeakHandle(pub(super) mpsc::WeakSender<Request>);
 
+impl WeakHandle {
+    /// Runs a closure in the driver that answers by itself. No answer counts as [`DriverError::Busy`].
+    async fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Driver, Answer<T>) + Send + 'static,
+    ) -> Result<T, DriverError> {
+        let (answer, answered) = oneshot::channel();
+        let requests = self.0.upgrade().ok_or(DriverError::Stopping)?;
+        requests.send(Request::call(answer, call)).await.map_err(|_| DriverError::Stopping)?;
+        answered.await.map_err(|_| DriverError::Busy)?
+    }
+
+    /// Reads the scheduler's state; `None` if the node is stopping.
+    async fn read<T: Send + 'static>(&self, read: impl FnOnce(View<'_>) -> T + Send + 'static) -> Option<T> {
+        self.call(move |driver, to| answer(to, Ok(read(driver.core.view())))).await.ok()
+    }
+}
+
 #[async_trait]
 impl Identities for WeakHandle {
     async fn is_duplicate(&self, device: DeviceId) -> Option<bool> {
-        let (answer, answered) = oneshot::channel();
-        self.0.upgrade()?.send(Request::Peers { answer }).await.ok()?;
-        Some(answered.await.ok()?.ok()?.iter().any(|peer| peer.id == device && peer.twins))
+        let peers = self.call(|driver, to| answer(to, Ok(driver.peers()))).await.ok()?;
+        Some(peers.iter().any(|peer| peer.id == device && peer.twins))
     }
 }
 
 #[async_trait]
 impl Leases for WeakHandle {
     async fn holder(&self, task: TaskId, epoch: Epoch) -> Option<DeviceId> {
-        let (answer, answered) = oneshot::channel();
-        self.0.upgrade()?.send(Request::Holder { task, epoch, answer }).await.ok()?;
-        answered.await.ok()?.ok()?
+        self.read(move |view| report::holder(view.record(task)?, epoch)).await?
     }
 
     async fn copies(&self, task: TaskId) -> Vec<DeviceId> {
-        let (answer, answered) = oneshot::channel();
-        let Some(requests) = self.0.upgrade() else { return Vec::new() };
-        if requests.send(Request::Copies { task, answer }).await.is_err() {
-            return Vec::new();
-        }
-        answered.await.ok().and_then(Result::ok).unwrap_or_default()
+        self.read(move |view| copies(view, task)).await.unwrap_or_default()
     }
 }
 
 #[async_trait]
 impl EndedTasks for WeakHandle {
     async fn ended(&self, ask: EndedAsk) -> Result<EndedPart, DriverError> {
-        let (answer, answered) = oneshot::channel();
-        let requests = self.0.upgrade().ok_or(DriverError::Stopping)?;
-        requests.send(Request::Ended { ask, answer }).await.map_err(|_| DriverError::Stopping)?;
-        answered.await.map_err(|_| DriverError::Busy)?
+        self.call(move |driver, to| {
+            let view = driver.core.view();
+            ended_part(view, &driver.disk, driver.boot.ran(view), &ask, to);
+        })
+        .await
     }
+}
+
+/// The devices that get copies of an attempt's live output: those that granted and accepted it, or otherwise one
+/// that stores its record.
+fn copies(view: View<'_>, task: TaskId) -> Vec<DeviceId> {
+    let Some(state) = view.record(task).map(rc_scheduler::Record::resolve) else { return Vec::new() };
+    let mut devices: Vec<_> = state.lease.iter().map(|lease| lease.by).collect();
+    devices.extend(state.submitted.iter().map(|submitted| submitted.by));
+    devices.retain(|device| *device != view.me());
+    devices.dedup();
+    if devices.is_empty() {
+        devices.extend(view.replica_set(task).into_iter().find(|device| *device != view.me()));
+    }
+    devices
 }

@@ -1,6 +1,6 @@
 //! Lists every lease of a task and its result.
 
-use super::super::handle::AttemptReport;
+use crate::observe::reports::AttemptReport;
 use crate::observe::states::OpenAttempt;
 use rc_scheduler::{
     Close, Closed, DeviceId, Epoch, Fact, Grounds, Leased, LiveState, Outcome, Record, Released, State, Status, Verdict,

@@ -1,7 +1,7 @@
 //! Lists the members as this device sees them.
 
-use super::super::handle::PeerReport;
 use super::super::peers::Peers;
+use crate::observe::reports::PeerReport;
 use crate::observe::states::DeviceState;
 use rc_scheduler::{Blocked, DeviceId, DeviceRecord, Liveness, Mono, PeerView, View};
 

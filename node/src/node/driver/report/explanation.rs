@@ -2,13 +2,17 @@
 //! attempt is known to have started. Nothing else is used, not even a clock, so two devices with the same view give the
 //! same answer.
 
-use super::super::explanation::DependencyEnds;
 use super::status_now::StatusNow;
 use super::{attempts, error, status_now};
 use crate::model::explanation::{Explanation, Placed};
 use rc_scheduler::{
     ErrorClass, Fact, Leased, LiveState, NewTask, Reason, Record, State, Status, TaskId, TaskSpec, View,
 };
+use std::collections::BTreeMap;
+
+/// The results of the tasks that others depend on; `None` if no device knows the task. Tasks that are missing have not
+/// ended.
+pub(crate) type DependencyEnds = BTreeMap<TaskId, Option<Status>>;
 
 /// The detail for a task that depends on others in the same request, which have no ids yet.
 const WAITS_FOR_OTHERS: &str = "waits for other tasks of this request";

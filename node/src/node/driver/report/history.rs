@@ -1,7 +1,7 @@
 //! Lists a task's facts in causal order, and adds losses that follow from missing facts.
 
-use super::super::handle::{AttemptReport, HistoryRow};
 use super::attempts::{attempts, holder, is_late, released};
+use crate::observe::reports::{AttemptReport, HistoryRow};
 use crate::observe::states::OpenAttempt;
 use rc_scheduler::{Close, Closed, DeviceId, Epoch, Fact, Outcome, Record, Reopened, Settled, State, Verdict};
 

@@ -1,7 +1,7 @@
 //! Removes times that a device recorded before its clock was set; they would read as 56 years ago.
 
-use super::super::handle::TaskReport;
 use crate::base::clock::are_comparable;
+use crate::observe::reports::TaskReport;
 use std::cmp::Reverse;
 
 /// The order of a list. An open task whose submission is unknown counts as new, so that it is not overlooked.

@@ -1,0 +1,57 @@
+//! The stop of the driver: its time limit, the callers that wait for it, and the closing of network and log.
+
+use super::answer::{Answer, answer};
+use super::disk::Disk;
+use crate::base::clock;
+use rc_p2p::{Client, Events};
+use rc_scheduler::{Mono, Span};
+
+/// Time limit for stopping. Attempts that do not end by then, and writes that a full disk refuses, are abandoned.
+const STOP_TIME_MAX: Span = Span::from_secs(6);
+
+/// Whether the driver stops, and who waits for that.
+#[derive(Debug, Default)]
+pub(crate) struct ShutdownState {
+    /// Set when the stop begins.
+    deadline: Option<Mono>,
+    callers: Vec<Answer<()>>,
+}
+
+impl ShutdownState {
+    /// Begins the stop; `false` if it has begun before.
+    pub(super) fn begin(&mut self, caller: Option<Answer<()>>) -> bool {
+        self.callers.extend(caller);
+        if self.has_begun() {
+            return false;
+        }
+        tracing::debug!("stopping");
+        self.deadline = Some(clock::now().mono + STOP_TIME_MAX);
+        true
+    }
+
+    pub(super) const fn has_begun(&self) -> bool {
+        self.deadline.is_some()
+    }
+
+    pub(super) const fn deadline(&self) -> Option<Mono> {
+        self.deadline
+    }
+
+    /// Sends queued messages, disconnects, and closes the log.
+    pub(super) async fn close(self, client: Client, mut events: Events, disk: Disk) {
+        if !disk.is_idle() {
+            tracing::error!(writes = disk.unsafe_writes(), "stopping with records that could not be written to disk");
+        }
+        // The network can only end after its last events have been read.
+        tokio::join!(client.shutdown(), async { while events.next().await.is_some() {} });
+        let writer = disk.into_writer();
+        // It may also be cancelled, because the process ends.
+        if tokio::task::spawn_blocking(move || drop(writer)).await.is_err_and(|error| error.is_panic()) {
+            tracing::error!("the thread that writes to disk failed");
+        }
+        tracing::info!("stopped");
+        for caller in self.callers {
+            answer(caller, Ok(()));
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! The state of the driver: a list of parts. Each has private fields, and its module does not import `Driver`.
+
+use super::boot_summary::BootSummary;
+use super::disk::Disk;
+use super::links::PeerLinks;
+use super::local_attempts::LocalAttempts;
+use super::membership::OwnMembership;
+use super::own_capacity::OwnCapacity;
+use super::pending::PendingRequests;
+use super::shutdown::ShutdownState;
+use super::task_index::TaskIndex;
+use super::telemetry::DriverTelemetry;
+use super::timed_scheduler::TimedScheduler;
+
+/// The scheduler, and the parts that carry out its effects.
+pub(crate) struct Driver {
+    /// Makes all decisions about tasks.
+    pub(crate) core: TimedScheduler,
+    /// Writes the scheduler's entries and the cells of the other parts.
+    pub(crate) disk: Disk,
+    /// The connections to other devices.
+    pub(crate) links: PeerLinks,
+    /// The attempts that run on this device.
+    pub(crate) attempts: LocalAttempts,
+    /// The work that this device offers to do.
+    pub(crate) capacity: OwnCapacity,
+    /// Whether this device belongs to the cluster.
+    pub(crate) membership: OwnMembership,
+    /// Log messages, events, metrics, spans and alerts.
+    pub(crate) telemetry: DriverTelemetry,
+    /// The requests that have no answer yet.
+    pub(crate) requests: PendingRequests,
+    /// Finds tasks by properties that the scheduler does not know.
+    pub(crate) tasks: TaskIndex,
+    /// The start of this node, for reports.
+    pub(crate) boot: BootSummary,
+    /// The stop in progress, if there is one.
+    pub(crate) shutdown: ShutdownState,
+}
