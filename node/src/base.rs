@@ -17,6 +17,7 @@ pub(crate) mod parse_error;
 #[cfg(unix)]
 pub(crate) mod processes;
 pub(crate) mod shell;
+pub(crate) mod side_protocol;
 pub(crate) mod switch;
 pub(crate) mod text;
 pub(crate) mod time_of_day;

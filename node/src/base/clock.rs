@@ -4,7 +4,7 @@ mod ask;
 mod confirmation;
 mod correction;
 
-pub(crate) use ask::{KIND, learn, serve};
+pub(crate) use ask::{learn, serve};
 pub use correction::SET_MS;
 
 use confirmation::Confirmation;

@@ -4,10 +4,8 @@
 use async_trait::async_trait;
 use rc_p2p::{Client, PeerId};
 use rc_scheduler::DeviceId;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::io;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// A stream to or from another device.
@@ -36,25 +34,6 @@ impl Network for Client {
         let stream = Self::open(self, peer).await.map_err(io::Error::other)?;
         Ok(Box::new(stream.compat()))
     }
-}
-
-/// Writes a value as JSON, behind its length in two bytes.
-pub(crate) async fn write_json<W: AsyncWrite + Unpin + ?Sized>(
-    stream: &mut W,
-    value: &(impl Serialize + Sync),
-) -> io::Result<()> {
-    let bytes = serde_json::to_vec(value)?;
-    let length = u16::try_from(bytes.len()).map_err(io::Error::other)?;
-    stream.write_u16(length).await?;
-    stream.write_all(&bytes).await?;
-    stream.flush().await
-}
-
-/// Reads a value of at most 64 KiB, which is the limit of the two length bytes.
-pub(crate) async fn read_json<T: DeserializeOwned, R: AsyncRead + Unpin + ?Sized>(stream: &mut R) -> io::Result<T> {
-    let mut bytes = vec![0; usize::from(stream.read_u16().await?)];
-    stream.read_exact(&mut bytes).await?;
-    Ok(serde_json::from_slice(&bytes)?)
 }
 
 /// The id of a device in tasks and in the interface: the first 16 bytes of the hash of its peer id.

@@ -1,12 +1,12 @@
 //! Finds out how the other devices see this one: whether they can connect to it, whether they hear its announcements,
 //! what time they have, and which version they run.
 //!
-//! A request has its kind ([`KIND`], one byte), a length (two bytes, big-endian) and a [`Question`] in JSON. The answer
-//! has a length and an [`Answer`] in JSON. Older versions close the stream. The asked device connects only to the host
-//! that asks, so that no device can make another one connect to a third.
+//! A request is a [`Question`], and the answer an [`Answer`]. Older versions close the stream. The asked device connects
+//! only to the host that asks, so that no device can make another one connect to a third.
 
 use crate::base::clock;
-use crate::base::network::{device_id, read_json, write_json};
+use crate::base::network::{Stream, device_id};
+use crate::base::side_protocol::{JsonProtocol, StreamKind};
 use crate::model::routes::Reached;
 use futures_util::future::join_all;
 use rc_p2p::multiaddr::Protocol;
@@ -18,16 +18,12 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::AsyncRead;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
-use tokio_util::compat::FuturesAsyncReadCompatExt;
 
-/// The first byte of a request.
-pub(crate) const KIND: u8 = 10;
-/// Time for a device to answer.
-const TIME_MAX: Duration = Duration::from_secs(8);
+const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::Checkup, Duration::from_secs(8));
 /// Time for a connection on a LAN. A firewall that drops packets lets it pass.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
 /// Ports that are tried; a node listens on one, or on a few that its owner chose.
@@ -151,14 +147,8 @@ impl Checkup {
     }
 
     async fn ask(&self, peer: PeerId, question: &Question) -> Option<Checked> {
-        let exchange = async {
-            let mut stream = self.client.open(peer).await.map_err(io::Error::other)?.compat();
-            stream.write_u8(KIND).await?;
-            write_json(&mut stream, question).await?;
-            read_json::<Answer, _>(&mut stream).await
-        };
-        match timeout(TIME_MAX, exchange).await {
-            Ok(Ok(Answer { version, wall_ms, hears, ports, twins })) => {
+        match PROTOCOL.ask(&self.client, device_id(&peer), question).await {
+            Ok(Answer { version, wall_ms, hears, ports, twins }) => {
                 let ahead = |ms: u64| i64::try_from(ms).ok()?.checked_sub_unsigned(clock::system_ms());
                 Some(Checked {
                     device: device_id(&peer),
@@ -169,23 +159,17 @@ impl Checkup {
                     twins,
                 })
             }
-            Ok(Err(error)) => {
+            Err(error) => {
                 tracing::debug!(%peer, %error, "a device did not answer a check-up");
                 None
             }
-            Err(_) => None,
         }
     }
 
     /// Answers a request; its kind has already been read.
-    pub(super) async fn serve(self, peer: PeerId, mut stream: impl AsyncRead + AsyncWrite + Unpin) {
-        let exchange = async {
-            let question: Question = read_json(&mut stream).await?;
-            write_json(&mut stream, &self.answer(peer, question).await).await
-        };
-        if !matches!(timeout(TIME_MAX, exchange).await, Ok(Ok(()))) {
-            tracing::debug!(%peer, "could not answer the check-up of another device");
-        }
+    pub(super) async fn serve(self, peer: PeerId, stream: Box<dyn Stream>) {
+        let answer = |question| async move { Ok(self.answer(peer, question).await) };
+        PROTOCOL.serve(device_id(&peer), stream, answer).await;
     }
 
     async fn answer(&self, peer: PeerId, question: Question) -> Answer {
@@ -236,8 +220,8 @@ fn socket(address: &Multiaddr) -> Option<SocketAddr> {
 
 /// Fuzz target: reads a question and an answer.
 pub(crate) async fn hear<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
-    read_json::<Question, _>(stream).await?;
-    read_json::<Answer, _>(stream).await.map(drop)
+    PROTOCOL.request.read_json::<Question, _>(stream).await?;
+    PROTOCOL.answer.read_json::<Answer, _>(stream).await.map(drop)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ mod role;
 mod tell;
 
 pub use role::Membership;
-pub(crate) use tell::{KIND, fuzz, serve};
+pub(crate) use tell::{fuzz, serve};
 
 use crate::base::boxed;
 use crate::base::network::device_id;

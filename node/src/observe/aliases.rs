@@ -1,10 +1,11 @@
 //! Finds tasks and batches by their names and idempotency keys. Each device has an index of the records that it stores,
 //! and answers the others over a protocol of its own. Does not choose among several matches.
 //!
-//! A request is [`KIND`] and an [`AliasQuery`], the answer a list of [`AliasMatch`]; both are JSON behind their length.
+//! A request is an [`AliasQuery`], the answer a list of [`AliasMatch`].
 
 use crate::base::names::{composed, is_same};
-use crate::base::network::{Network, Stream, read_json, write_json};
+use crate::base::network::{Network, Stream};
+use crate::base::side_protocol::{JsonProtocol, StreamKind};
 use crate::base::text::mentions;
 use crate::model::task_metadata::TaskMetadata;
 use crate::running::conventions::is_keeper;
@@ -16,13 +17,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::io::AsyncRead;
 
-/// The first byte of a request.
-pub(crate) const KIND: u8 = 12;
-/// Time for another device to answer.
-const TIME_MAX: Duration = Duration::from_secs(2);
+const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::Aliases, Duration::from_secs(2));
 
 /// The ways to refer to a task other than by its id. The first task of a batch stands for the batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -146,36 +143,22 @@ impl AliasFinder {
 
     /// The best matches of each device that is connected, and whether all have answered. Older versions do not.
     pub(crate) async fn search(&self, query: &AliasQuery) -> (Vec<AliasMatch>, bool) {
-        let asked = self.network.linked().into_iter().map(|device| timeout(TIME_MAX, self.ask(device, query)));
-        let answers: Vec<_> = join_all(asked).await.into_iter().map(|answer| answer.ok()?.ok()).collect();
+        let asked = self.network.linked().into_iter().map(|device| PROTOCOL.ask(&*self.network, device, query));
+        let answers: Vec<Option<Vec<AliasMatch>>> = join_all(asked).await.into_iter().map(Result::ok).collect();
         let is_complete = answers.iter().all(Option::is_some);
         (answers.into_iter().flatten().flatten().chain(self.index().search(query)).collect(), is_complete)
     }
 
-    async fn ask(&self, device: DeviceId, query: &AliasQuery) -> io::Result<Vec<AliasMatch>> {
-        let mut stream = self.network.open(device).await?;
-        stream.write_u8(KIND).await?;
-        write_json(&mut *stream, query).await?;
-        read_json(&mut *stream).await
-    }
-
     /// Answers one request of another member, whose kind was already read.
-    pub(crate) async fn serve(self, peer: DeviceId, mut stream: Box<dyn Stream>) {
-        let answered = timeout(TIME_MAX, async {
-            let query = read_json(&mut *stream).await?;
-            let matches = self.index().search(&query);
-            write_json(&mut *stream, &matches).await
-        });
-        if let Ok(Err(error)) = answered.await {
-            tracing::debug!(%peer, %error, "could not answer a search for a name");
-        }
+    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn Stream>) {
+        PROTOCOL.serve(peer, stream, |query: AliasQuery| std::future::ready(Ok(self.index().search(&query)))).await;
     }
 }
 
 /// Entry point for the fuzz targets: reads a request and an answer.
 pub(crate) async fn hear<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
-    AliasIndex::default().search(&read_json(stream).await?);
-    keep_best(&mut read_json(stream).await?);
+    AliasIndex::default().search(&PROTOCOL.request.read_json(stream).await?);
+    keep_best(&mut PROTOCOL.answer.read_json(stream).await?);
     Ok(())
 }
 

@@ -13,7 +13,7 @@ mod report;
 mod row;
 mod tally;
 
-pub(crate) use exchange::{Counter, EndedTasks, KIND, hear};
+pub(crate) use exchange::{Counter, EndedTasks, hear};
 pub use histogram::Histogram;
 pub use report::{StatsAsk, StatsReport};
 pub(crate) use row::{EndedPart, EndedRow};

@@ -24,6 +24,7 @@ pub(crate) use wire::{Frame, Request, hear};
 
 use crate::base::boxed;
 use crate::base::network::{Network, Stream as NetworkStream};
+use crate::base::side_protocol::StreamKind;
 use crate::base::usage::ResourceUsage;
 use crate::running::handlers::{Stream, TaskSink};
 use async_trait::async_trait;
@@ -37,9 +38,6 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::{Notify, Semaphore, watch};
-
-/// The first byte of a stream that carries live data; streams for blobs start with another.
-pub(crate) const SERVICE: u8 = 2;
 
 /// Longest wait for a follower that does not read.
 pub(crate) const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -178,7 +176,7 @@ impl Live {
             self.serve_stream(device, Box::new(far));
             Box::new(near)
         } else {
-            first.push(SERVICE);
+            first.push(StreamKind::LiveOutput.byte());
             self.0.network.open(device).await?
         };
         first.extend(request.encode());

@@ -1,17 +1,16 @@
 //! Tells other devices the time, and asks them for it, because this device's clock may be wrong.
 //!
-//! A request is one byte ([`KIND`]). The answer is the time in milliseconds since 1970, eight bytes, big-endian; 0 if
+//! A request is one byte ([`StreamKind::Clock`]). The answer is the time in milliseconds since 1970, eight bytes, big-endian; 0 if
 //! the asked device does not know it either. Older versions close the stream.
 
 use crate::base::network::{Network, Stream};
+use crate::base::side_protocol::{StreamKind, within};
 use futures_util::future::join_all;
 use std::sync::Weak;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-/// The first byte of a request.
-pub(crate) const KIND: u8 = 8;
 /// Time limit for an exchange.
 const TIME_MAX: Duration = Duration::from_secs(5);
 /// Pause while no member is connected, or none knows the time; it grows.
@@ -29,7 +28,7 @@ pub(crate) async fn serve(mut stream: Box<dyn Stream>) {
         stream.write_u64(super::known_ms().unwrap_or_default()).await?;
         stream.shutdown().await
     };
-    if !matches!(timeout(TIME_MAX, answer).await, Ok(Ok(()))) {
+    if within(TIME_MAX, answer).await.is_err() {
         tracing::debug!("could not tell another device the time");
     }
 }
@@ -68,12 +67,11 @@ async fn ask(network: &dyn Network) -> Vec<u64> {
     let exchange = |device| async move {
         let exchange = async {
             let mut stream = network.open(device).await?;
-            stream.write_u8(KIND).await?;
-            stream.flush().await?;
+            StreamKind::Clock.begin(&mut stream, &[]).await?;
             stream.read_u64().await
         };
-        match timeout(TIME_MAX, exchange).await {
-            Ok(Ok(wall_ms @ super::SET_MS..)) => Some((wall_ms, Instant::now())),
+        match within(TIME_MAX, exchange).await {
+            Ok(wall_ms @ super::SET_MS..) => Some((wall_ms, Instant::now())),
             _ => None,
         }
     };
@@ -102,7 +100,7 @@ mod tests {
         async fn open(&self, device: DeviceId) -> io::Result<Box<dyn Stream>> {
             let (near, mut far) = tokio::io::duplex(64);
             tokio::spawn(async move {
-                assert_eq!(far.read_u8().await.unwrap(), KIND);
+                assert_eq!(far.read_u8().await.unwrap(), StreamKind::Clock.byte());
                 match device.0[0] {
                     1 => drop(far),
                     2 => far.write_u64(0).await.unwrap(),

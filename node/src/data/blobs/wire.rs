@@ -7,12 +7,13 @@
 //! answer is a status, sent once the blob is on the peer's disk or cannot be stored.
 
 use super::tree;
+use crate::base::side_protocol::StreamKind;
 use rc_scheduler::{BlobHash, BlobRef};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-const VERSION: u8 = 1;
+const VERSION: u8 = StreamKind::Blobs.byte();
 const GET: u8 = 1;
 const HOLD: u8 = 2;
 /// Sent instead of a group's length when the group can no longer be read.

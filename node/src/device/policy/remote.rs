@@ -2,23 +2,19 @@
 //! member may also submit work to the device. The owner's rules on the device still apply: no other device can change
 //! them.
 //!
-//! A request has its kind ([`KIND`], one byte), a length (two bytes, big-endian) and a [`DeviceOrder`] in JSON. The
-//! answer has a length and JSON.
+//! A request is a [`DeviceOrder`], and the answer an [`Answer`].
 
 use super::controller::{Ask, PolicyError, PolicyHandle, PolicyReport};
-use crate::base::network::{Network, Stream, read_json, write_json};
+use crate::base::network::{Network, Stream};
+use crate::base::side_protocol::{ExchangeError, JsonProtocol, StreamKind};
 use rc_scheduler::{DeviceId, Span};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::io::AsyncRead;
 
-/// The first byte of a stream with an order.
-pub(crate) const KIND: u8 = 3;
-/// Time limit for the whole exchange.
-const TIME_MAX: Duration = Duration::from_secs(10);
+const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::PolicyOrder, Duration::from_secs(10));
 /// Longest pause that one device may request from another.
 const PAUSE_MAX: Span = Span::from_secs(365 * 24 * 3_600);
 
@@ -109,18 +105,11 @@ impl Orders {
     /// # Errors
     /// See [`OrderError`].
     pub async fn give(&self, device: DeviceId, order: DeviceOrder) -> Result<Vec<(String, String)>, OrderError> {
-        let ask = async {
-            let mut stream = self.0.open(device).await.map_err(|_| OrderError::Unreachable)?;
-            let broken = |error: io::Error| OrderError::Broken(error.to_string());
-            stream.write_u8(KIND).await.map_err(broken)?;
-            write_json(&mut *stream, &order).await.map_err(broken)?;
-            read_json(&mut *stream).await.map_err(broken)
-        };
-        match timeout(TIME_MAX, ask).await {
-            Ok(Ok(Answer::Blocked(blocked))) => Ok(blocked),
-            Ok(Ok(Answer::Refused(why))) => Err(OrderError::Refused(why)),
-            Ok(Err(error)) => Err(error),
-            Err(_) => Err(OrderError::Broken("no answer in time".to_owned())),
+        match PROTOCOL.ask(&*self.0, device, &order).await {
+            Ok(Answer::Blocked(blocked)) => Ok(blocked),
+            Ok(Answer::Refused(why)) => Err(OrderError::Refused(why)),
+            Err(ExchangeError::Unreachable(_)) => Err(OrderError::Unreachable),
+            Err(ExchangeError::Broken(error)) => Err(OrderError::Broken(error.to_string())),
         }
     }
 }
@@ -131,31 +120,27 @@ pub(crate) async fn obey(policy: &PolicyHandle, order: DeviceOrder) -> Result<Po
 }
 
 /// Answers one request of a member; the kind has already been read.
-pub(crate) async fn serve(policy: PolicyHandle, peer: DeviceId, mut stream: Box<dyn Stream>) {
-    let answered = timeout(TIME_MAX, async {
-        let order: DeviceOrder = read_json(&mut *stream).await?;
+pub(crate) async fn serve(policy: PolicyHandle, peer: DeviceId, stream: Box<dyn Stream>) {
+    let answer = |order: DeviceOrder| async move {
         tracing::info!(%peer, "another device told this one to {}", order.words());
-        let answer = match obey(&policy, order).await {
+        Ok(match obey(&policy, order).await {
             Ok(report) => {
                 let blocked = report.reasons.iter().map(|reason| (reason.by.word().to_owned(), reason.text.clone()));
                 Answer::Blocked(blocked.collect())
             }
             Err(error) => Answer::Refused(error.to_string()),
-        };
-        write_json(&mut *stream, &answer).await
-    });
-    if let Ok(Err(error)) = answered.await {
-        tracing::debug!(%peer, %error, "failed to answer an order");
-    }
+        })
+    };
+    PROTOCOL.serve(peer, stream, answer).await;
 }
 
 /// Fuzz target: reads an order and an answer.
 pub(crate) async fn hear<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
-    let order: DeviceOrder = read_json(stream).await?;
+    let order: DeviceOrder = PROTOCOL.request.read_json(stream).await?;
     if let Ask::Pause(Some(span)) = order.ask() {
         assert!(span <= PAUSE_MAX, "a pause exceeds its longest length");
     }
     let again: DeviceOrder = serde_json::from_slice(&serde_json::to_vec(&order)?)?;
     assert_eq!(again, order, "an order must survive encoding");
-    read_json::<Answer, _>(stream).await.map(drop)
+    PROTOCOL.answer.read_json::<Answer, _>(stream).await.map(drop)
 }

@@ -1,6 +1,6 @@
 //! Tells other devices about changes to the membership, over a separate stream each.
 //!
-//! A request has its kind ([`KIND`], one byte) and one of these:
+//! A request has its kind ([`StreamKind::Membership`], one byte) and one of these:
 //!
 //! | byte | then | answer |
 //! |---|---|---|
@@ -10,46 +10,36 @@
 
 use super::Registrar;
 use crate::base::boxed;
+use crate::base::side_protocol::{FrameFormat, StreamKind, within};
 use rc_p2p::statements::{Key, Statements};
 use rc_p2p::{Client, PeerId, Stream};
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
-/// The first byte of a stream about the membership.
-pub(crate) const KIND: u8 = 9;
 const AGREE: u8 = 1;
 const STATEMENTS: u8 = 2;
 const SIGN_OUT: u8 = 3;
 
 /// Time for a device to answer.
 const TIME_MAX: Duration = Duration::from_secs(5);
-/// Most bytes of statements: thousands of devices.
-const BYTES_MAX: u32 = 4 << 20;
+/// The frame with all statements has room for thousands of devices.
+const STATEMENTS_FRAME: FrameFormat = FrameFormat::Long { bytes_max: 4 << 20 };
 /// After a change that another device has told, the others have this long to hear of it from there.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Opens a stream and sends the request.
 async fn ask(client: &Client, peer: PeerId, request: &[u8]) -> io::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
     let mut stream = client.open(peer).await.map_err(io::Error::other)?.compat();
-    stream.write_u8(KIND).await?;
-    stream.write_all(request).await?;
-    stream.flush().await?;
+    StreamKind::Membership.begin(&mut stream, request).await?;
     Ok(stream)
 }
 
 async fn in_time<T>(answer: impl Future<Output = io::Result<T>>) -> Option<T> {
-    match timeout(TIME_MAX, answer).await {
-        Ok(Ok(answer)) => Some(answer),
-        Ok(Err(error)) => {
-            tracing::debug!(%error, "a device did not answer a question about the membership");
-            None
-        }
-        Err(_) => None,
-    }
+    let log = |error: &io::Error| tracing::debug!(%error, "a device did not answer a question about the membership");
+    within(TIME_MAX, answer).await.inspect_err(log).ok()
 }
 
 /// Asks a device to agree to this root key; `None` if it does not answer.
@@ -66,10 +56,7 @@ pub(super) async fn statements(client: &Client, peer: PeerId) -> bool {
         if stream.read_u8().await? == 1 {
             return Ok(true);
         }
-        let all = client.tell_statements();
-        stream.write_u32(u32::try_from(all.len()).map_err(io::Error::other)?).await?;
-        stream.write_all(&all).await?;
-        stream.flush().await?;
+        STATEMENTS_FRAME.write(&mut stream, &client.tell_statements()).await?;
         Ok(stream.read_u8().await? == 1)
     };
     in_time(told).await.unwrap_or(false)
@@ -109,13 +96,7 @@ async fn answer(
             if !has_all {
                 stream.write_u8(0).await?;
                 stream.flush().await?;
-                let length = stream.read_u32().await?;
-                if length > BYTES_MAX {
-                    return Err(io::Error::new(io::ErrorKind::InvalidData, "too many statements"));
-                }
-                let mut told = Vec::new();
-                // Grows with what arrives, so that a length alone takes no memory.
-                (&mut stream).take(length.into()).read_to_end(&mut told).await?;
+                let told = STATEMENTS_FRAME.read(&mut stream).await?;
                 let before = client.statements().map(|all| all.hash());
                 client.hear_statements(peer, &told);
                 if client.statements().map(|all| all.hash()) != before {

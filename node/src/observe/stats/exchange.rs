@@ -1,11 +1,12 @@
 //! Counts this device's share of the tasks, for itself and for other devices, over a protocol of its own.
 //!
-//! A request consists of the kind ([`KIND`], one byte), a length (four bytes, big-endian) and a [`ShareAsk`] in JSON.
-//! The answer is a length and a [`Share`] in JSON; if the device has no time for it, the stream ends without an answer.
+//! A request is a [`ShareAsk`] and the answer a [`Share`]; if the device has no time for it, the stream ends without an
+//! answer.
 
 use super::row::EndedPart;
 use super::tally::{By, Counts};
 use crate::base::network::{Network, Stream};
+use crate::base::side_protocol::{FrameFormat, JsonProtocol, StreamKind};
 use crate::observe::reports::DriverError;
 use async_trait::async_trait;
 use rc_scheduler::{DeviceId, EndedAsk, Span};
@@ -14,16 +15,12 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncRead;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-/// The first byte of a request.
-pub(crate) const KIND: u8 = 5;
 /// Time limit for counting a share; after it, the partial counts are returned.
 const COUNT_TIME_MAX: Duration = Duration::from_secs(20);
-/// Time limit for the whole exchange.
-const TIME_MAX: Duration = Duration::from_secs(30);
 /// Maximum number of shares counted at once, so that the disk stays available for other work.
 const AT_ONCE_MAX: usize = 2;
 /// Number of records read at a time.
@@ -32,10 +29,13 @@ const PART: usize = 128;
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
 /// How much the devices' clocks are expected to differ.
 const CLOCKS_DIFFER: Span = Span::from_secs(600);
-/// Longest answer in bytes: enough for two hundred types with broad histograms.
-const ANSWER_BYTES_MAX: u32 = 16 << 20;
-/// Longest request in bytes: enough for a thousand devices.
-const ASK_BYTES_MAX: u32 = 64 << 10;
+/// A request has room for a thousand devices, an answer for two hundred types with broad histograms.
+const PROTOCOL: JsonProtocol = JsonProtocol {
+    kind: StreamKind::Stats,
+    request: FrameFormat::Long { bytes_max: 64 << 10 },
+    answer: FrameFormat::Long { bytes_max: 16 << 20 },
+    time_max: Duration::from_secs(30),
+};
 
 /// A request for a device's share.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,14 +101,7 @@ impl Counter {
         if device == self.0.me {
             return self.share(ask).await;
         }
-        let exchange = async {
-            let mut stream = self.0.network.open(device).await?;
-            stream.write_u8(KIND).await?;
-            send(&mut *stream, ask).await?;
-            receive(&mut *stream, ANSWER_BYTES_MAX).await
-        };
-        let answer: io::Result<Share> = timeout(TIME_MAX, exchange).await.unwrap_or_else(|late| Err(late.into()));
-        answer.map_err(|_| DriverError::Unknown(vec![device]))
+        PROTOCOL.ask(&*self.0.network, device, ask).await.map_err(|_| DriverError::Unknown(vec![device]))
     }
 
     /// Counts this device's share.
@@ -143,47 +136,19 @@ impl Counter {
     }
 
     /// Answers one request of another member, whose kind was already read.
-    pub(crate) async fn serve(self, peer: DeviceId, mut stream: Box<dyn Stream>) {
-        let answered = timeout(TIME_MAX, async {
-            let ask: ShareAsk = receive(&mut *stream, ASK_BYTES_MAX).await?;
-            let share = self.share(&ask).await.map_err(io::Error::other)?;
-            send(&mut *stream, &share).await
-        });
-        if let Ok(Err(error)) = answered.await {
-            tracing::debug!(%peer, %error, "could not send counts to another device");
-        }
+    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn Stream>) {
+        let answer = |ask: ShareAsk| async move { self.share(&ask).await.map_err(io::Error::other) };
+        PROTOCOL.serve(peer, stream, answer).await;
     }
-}
-
-async fn send(stream: &mut dyn Stream, what: &impl Serialize) -> io::Result<()> {
-    let bytes = serde_json::to_vec(what)?;
-    let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
-    stream.write_u32(length).await?;
-    stream.write_all(&bytes).await?;
-    stream.flush().await
 }
 
 /// Entry point for the fuzz targets: reads a request and a share, and merges the share with itself.
 pub(crate) async fn hear<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
-    let ask: ShareAsk = receive(stream, ASK_BYTES_MAX).await?;
+    let ask: ShareAsk = PROTOCOL.request.read_json(stream).await?;
     let again: ShareAsk = serde_json::from_slice(&serde_json::to_vec(&ask)?)?;
     assert_eq!(again, ask, "the request changed");
-    let share: Share = receive(stream, ANSWER_BYTES_MAX).await?;
+    let share: Share = PROTOCOL.answer.read_json(stream).await?;
     let mut sum = share.counts.clone();
     sum.merge(&share.counts);
     Ok(())
-}
-
-async fn receive<T: for<'de> Deserialize<'de>, R: AsyncRead + Unpin + ?Sized>(
-    stream: &mut R,
-    bytes_max: u32,
-) -> io::Result<T> {
-    let length = stream.read_u32().await?;
-    if length > bytes_max {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "too long"));
-    }
-    // Allocate as the bytes arrive; the announced length may be wrong.
-    let mut bytes = Vec::new();
-    stream.take(u64::from(length)).read_to_end(&mut bytes).await?;
-    Ok(serde_json::from_slice(&bytes)?)
 }

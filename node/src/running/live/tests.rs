@@ -30,7 +30,7 @@ impl Network for Wire {
         let me = self.0;
         tokio::spawn(async move {
             use tokio::io::AsyncReadExt;
-            assert_eq!(far.read_u8().await.unwrap(), SERVICE);
+            assert_eq!(far.read_u8().await.unwrap(), StreamKind::LiveOutput.byte());
             live.serve_stream(me, Box::new(far));
         });
         Ok(Box::new(near))

@@ -5,6 +5,7 @@
 use super::book::Key;
 use super::journal::{PIECE_BYTES_MAX, Piece};
 use super::log_event::LiveState;
+use crate::base::side_protocol::FrameFormat;
 use crate::running::handlers::Stream;
 use rc_scheduler::{Epoch, TaskId};
 use std::io;
@@ -13,8 +14,8 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 const FOLLOW: u8 = 1;
 const COPY: u8 = 2;
 
-/// Longest encoded state in bytes.
-const STATE_BYTES_MAX: usize = 1024;
+const PIECE_FRAME: FrameFormat = FrameFormat::Long { bytes_max: PIECE_BYTES_MAX };
+const STATE_FRAME: FrameFormat = FrameFormat::Long { bytes_max: 1024 };
 /// Longest status text in bytes.
 const TEXT_BYTES_MAX: usize = 256;
 
@@ -102,7 +103,7 @@ impl Frame {
                 out.push(if piece.stream == Stream::Stdout { STDOUT } else { STDERR });
                 out.extend_from_slice(&piece.at.to_be_bytes());
                 out.extend_from_slice(&piece.offset.to_be_bytes());
-                put_bytes(out, &piece.bytes);
+                put_bytes(PIECE_FRAME, out, &piece.bytes);
             }
             Self::State(state) => {
                 let mut text = state.text.clone();
@@ -111,7 +112,7 @@ impl Frame {
                 // Writing plain data to memory cannot fail.
                 let _ = ciborium::into_writer(&LiveState { text, ..state.clone() }, &mut bytes);
                 out.push(STATE);
-                put_bytes(out, &bytes);
+                put_bytes(STATE_FRAME, out, &bytes);
             }
             Self::End(at) => put_place(out, END, *at),
             Self::Open(at) => put_place(out, OPEN, *at),
@@ -128,12 +129,12 @@ impl Frame {
             ABSENT => Self::Absent,
             kind @ (STDOUT | STDERR) => {
                 let (at, offset) = (stream.read_u64().await?, stream.read_u64().await?);
-                let bytes = bytes(stream, PIECE_BYTES_MAX).await?;
+                let bytes = PIECE_FRAME.read(stream).await?;
                 let stream = if kind == STDOUT { Stream::Stdout } else { Stream::Stderr };
                 Self::Output(Piece { at, stream, offset, bytes })
             }
             STATE => {
-                let bytes = bytes(stream, STATE_BYTES_MAX).await?;
+                let bytes = STATE_FRAME.read(stream).await?;
                 let mut state: LiveState =
                     ciborium::from_reader(bytes.as_slice()).map_err(|_| invalid("invalid attempt state"))?;
                 state.percent = state.percent.map(|percent| percent.min(100));
@@ -175,20 +176,9 @@ fn put_place(out: &mut Vec<u8>, kind: u8, at: u64) {
     out.extend_from_slice(&at.to_be_bytes());
 }
 
-fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    // The cast is safe: pieces and states are far shorter than 4 GiB.
-    out.extend_from_slice(&(bytes.len() as u32).to_be_bytes());
-    out.extend_from_slice(bytes);
-}
-
-async fn bytes<R: AsyncRead + Unpin>(stream: &mut R, max: usize) -> io::Result<Vec<u8>> {
-    let length = stream.read_u32().await? as usize;
-    if length > max {
-        return Err(invalid("the data is longer than allowed"));
-    }
-    let mut bytes = vec![0; length];
-    stream.read_exact(&mut bytes).await?;
-    Ok(bytes)
+fn put_bytes(format: FrameFormat, out: &mut Vec<u8>, bytes: &[u8]) {
+    let fits = format.append(out, bytes);
+    debug_assert!(fits.is_ok(), "pieces and states are far shorter than 4 GiB");
 }
 
 #[cfg(test)]
