@@ -26,14 +26,21 @@ macro_rules! node_api {
             $($(#[$meta])* fn $name(&self, $($arg: $type),*) -> impl Future<Output = Result<$out, DriverError>> + Send;)+
             /// Stops the node.
             fn shutdown(&self) -> impl Future<Output = ()> + Send;
+            /// The handle of a real node, for everything that has no function here; `None` for an imitation. The
+            /// functions below use it.
+            fn driver_handle(&self) -> Option<&Handle> {
+                None
+            }
             /// Storage for large data; `None` if the node has none.
             fn blobs(&self) -> Option<&Blobs> {
-                None
+                self.driver_handle().map(Handle::blobs)
             }
             /// Puts tasks into a trace. Without `context`, each task gets a trace of its own, if the node creates
             /// traces.
             fn trace(&self, tasks: &mut [NewTask], context: Option<Traceparent>) {
-                if let Some(context) = context {
+                if let Some(handle) = self.driver_handle() {
+                    handle.trace(tasks, context);
+                } else if let Some(context) = context {
                     for task in tasks {
                         stamp(task, || Trace::from(context));
                     }
@@ -41,51 +48,58 @@ macro_rules! node_api {
             }
             /// The schedules that this device stores, as soon as there is one. An error if there will never be one.
             fn schedules(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
-                std::future::ready(Err(DriverError::Stopping))
+                async { self.driver_handle().ok_or(DriverError::Stopping)?.schedules().await }
             }
             /// The same for the large batches that have not ended.
             fn large_batches(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
-                std::future::ready(Err(DriverError::Stopping))
+                async { self.driver_handle().ok_or(DriverError::Stopping)?.large_batches().await }
             }
             /// Whether the readings in [`Self::peers`] are current.
             fn has_readings(&self) -> impl Future<Output = bool> + Send {
-                std::future::ready(true)
+                async {
+                    let Some(handle) = self.driver_handle() else { return true };
+                    handle.has_readings().await
+                }
             }
             /// Makes them current, because somebody looks at them.
             fn look(&self) -> impl Future<Output = ()> + Send {
-                std::future::ready(())
+                async {
+                    if let Some(handle) = self.driver_handle() {
+                        handle.look().await;
+                    }
+                }
             }
             /// Searches for names and keys; `None` if the node can only list its tasks.
             fn aliases(&self) -> Option<&AliasFinder> {
-                None
+                self.driver_handle().map(Handle::aliases)
             }
             /// Recent events; `None` if the node records none.
             fn events(&self) -> Option<&EventLog> {
-                None
+                self.driver_handle().map(Handle::events)
             }
             /// How well this device isolates commands; `None` if that is unknown.
             fn sandbox(&self) -> Option<&SandboxReport> {
-                None
+                self.driver_handle().map(Handle::sandbox)
             }
             /// The owner policy, and a way to send orders to other devices; `None` if the node has no policy.
             fn policy(&self) -> Option<(&PolicyHandle, &Orders)> {
-                None
+                self.driver_handle().map(|handle| (handle.policy(), handle.orders()))
             }
             /// This device's name; `None` if it cannot be changed.
             fn name(&self) -> Option<&DeviceName> {
-                None
+                self.driver_handle().map(Handle::name)
             }
             /// Asks the other devices how they see this one; `None` if the node cannot.
             fn checkup(&self) -> Option<&Checkup> {
-                None
+                self.driver_handle().map(Handle::checkup)
             }
             /// Signs who belongs to the cluster; `None` if the node cannot.
             fn registrar(&self) -> Option<&Registrar> {
-                None
+                self.driver_handle().map(Handle::registrar)
             }
             /// Invites other devices; `None` if the node cannot.
             fn invitations(&self) -> Option<&Invitations> {
-                None
+                self.driver_handle().map(Handle::invitations)
             }
         }
 
@@ -96,47 +110,8 @@ macro_rules! node_api {
             fn shutdown(&self) -> impl Future<Output = ()> + Send {
                 Handle::shutdown(self)
             }
-            fn blobs(&self) -> Option<&Blobs> {
-                Some(Handle::blobs(self))
-            }
-            fn trace(&self, tasks: &mut [NewTask], context: Option<Traceparent>) {
-                Handle::trace(self, tasks, context);
-            }
-            fn schedules(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
-                Handle::schedules(self)
-            }
-            fn large_batches(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
-                Handle::large_batches(self)
-            }
-            fn has_readings(&self) -> impl Future<Output = bool> + Send {
-                Handle::has_readings(self)
-            }
-            fn look(&self) -> impl Future<Output = ()> + Send {
-                Handle::look(self)
-            }
-            fn aliases(&self) -> Option<&AliasFinder> {
-                Some(Handle::aliases(self))
-            }
-            fn events(&self) -> Option<&EventLog> {
-                Some(Handle::events(self))
-            }
-            fn sandbox(&self) -> Option<&SandboxReport> {
-                Some(Handle::sandbox(self))
-            }
-            fn policy(&self) -> Option<(&PolicyHandle, &Orders)> {
-                Some((Handle::policy(self), Handle::orders(self)))
-            }
-            fn name(&self) -> Option<&DeviceName> {
-                Some(Handle::name(self))
-            }
-            fn checkup(&self) -> Option<&Checkup> {
-                Some(Handle::checkup(self))
-            }
-            fn registrar(&self) -> Option<&Registrar> {
-                Some(Handle::registrar(self))
-            }
-            fn invitations(&self) -> Option<&Invitations> {
-                Some(Handle::invitations(self))
+            fn driver_handle(&self) -> Option<&Handle> {
+                Some(self)
             }
         }
     };
