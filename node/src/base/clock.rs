@@ -3,12 +3,14 @@
 mod ask;
 mod confirmation;
 mod correction;
+mod local_time;
 
 pub(crate) use ask::{learn, serve};
 pub use correction::SET_MS;
 
 use confirmation::Confirmation;
 use correction::{Correction, OFF_MS_MAX, Reading, agreed};
+pub use local_time::Local;
 use rc_scheduler::{Mono, Now};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

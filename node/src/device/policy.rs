@@ -25,11 +25,12 @@ mod windows;
 #[cfg(test)]
 mod tests;
 
+pub use crate::base::clock::Local;
 pub use crate::base::clock::Moment;
 pub(crate) use controller::{Asked, Controller};
 pub use controller::{Limit, PolicyError, PolicyHandle, PolicyReport, Source};
 pub use judge::{Policy, Reason, Verdict};
-pub use moment::{Local, Power, Readings};
+pub use moment::{Power, Readings};
 pub use order::{Order, Pause};
 pub use remembered::Remembered;
 pub use remote::{DeviceOrder, OrderError, Orders};

@@ -3,6 +3,7 @@
 //! Knows nothing about tasks. The rules are in `rc_membership`, the network refuses devices by itself, and the driver saves
 //! the statements and tells the scheduler.
 
+mod problem;
 mod recent;
 mod role;
 mod tell;

@@ -80,7 +80,7 @@ pub(super) async fn sign_in<N: NodeApi>(State(app): State<App<N>>, request: Requ
         SESSION_TTL.as_secs(),
         if is_encrypted { "; Secure" } else { "" },
     );
-    let mut response = Json(SessionView::new(&session, Some(&session))).into_response();
+    let mut response = Json(session_view(&session, Some(&session))).into_response();
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {
         response.headers_mut().insert(header::SET_COOKIE, cookie);
     }
@@ -96,7 +96,7 @@ pub(super) async fn list<N: NodeApi>(
     let own = app.page().session(&headers, near.is_some());
     // The guard has let the request in; over the unix socket, it comes from this device.
     let all = app.page().reached(true)?.sessions().all();
-    Ok(Json(all.iter().map(|session| SessionView::new(session, own.as_ref())).collect()))
+    Ok(Json(all.iter().map(|session| session_view(session, own.as_ref())).collect()))
 }
 
 /// `DELETE /v1/sessions/{id}`: signs a browser out, or `all`.
@@ -109,18 +109,16 @@ pub(super) async fn end<N: NodeApi>(
     if ended == 0 && id != "all" {
         return Err(Invalid::new("id", format!("no signed-in browser has the id {id:?}")).into());
     }
-    Ok(Json(open.sessions().all().iter().map(|session| SessionView::new(session, None)).collect()))
+    Ok(Json(open.sessions().all().iter().map(|session| session_view(session, None)).collect()))
 }
 
-impl SessionView {
-    fn new(session: &Session, own: Option<&Session>) -> Self {
-        Self {
-            id: session.id.clone(),
-            browser: session.browser.clone(),
-            read_only: session.read_only,
-            signed_in_at: rfc3339(session.since_ms),
-            this: own.is_some_and(|own| own.id == session.id),
-        }
+fn session_view(session: &Session, own: Option<&Session>) -> SessionView {
+    SessionView {
+        id: session.id.clone(),
+        browser: session.browser.clone(),
+        read_only: session.read_only,
+        signed_in_at: rfc3339(session.since_ms),
+        this: own.is_some_and(|own| own.id == session.id),
     }
 }
 

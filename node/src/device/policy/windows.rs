@@ -1,6 +1,6 @@
 //! `windows`: the hours in which the device works, in local time: `22:00-07:00, sat-sun 00:00-24:00`.
 
-use super::moment::Local;
+use crate::base::clock::Local;
 use crate::base::time_of_day::{DAY_MINUTES as DAY, DAYS, clock, parse_days, parse_hours, with_plain_dashes};
 use std::fmt;
 use std::str::FromStr;

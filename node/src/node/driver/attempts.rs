@@ -4,7 +4,7 @@ use crate::base::usage::ResourceUsage;
 use crate::data::blobs::BodyBlobs;
 use crate::observe::trace::Trace;
 use crate::running::executor::{self, Assignment, Listener};
-use crate::running::handlers::{self, Permission, SandboxAsk};
+use crate::running::handlers::{ErrorClass as HandlerErrorClass, Permission, SandboxAsk};
 use data_encoding::BASE64;
 use rc_scheduler::{Bytes, DeviceFault, ErrorClass, Outcome, Span, Start, StopReason};
 use serde::Serialize;
@@ -171,8 +171,8 @@ pub(super) fn stop_reason(why: StopReason) -> executor::StopReason {
     }
 }
 
-fn class(class: handlers::ErrorClass) -> ErrorClass {
-    use handlers::ErrorClass as From;
+fn class(class: HandlerErrorClass) -> ErrorClass {
+    use HandlerErrorClass as From;
     match class {
         From::NetworkError => ErrorClass::Network,
         From::TimeoutError => ErrorClass::Timeout,
