@@ -16,6 +16,9 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+/// The text of [`Event::Alarm`].
+pub const CONFLICTING_FACTS: &str = "two values for one key";
+
 /// The result of [`crate::Scheduler::poll`].
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {

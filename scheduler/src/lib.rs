@@ -47,7 +47,9 @@ pub use config::Config;
 #[expect(deprecated, reason = "the names of the first release")]
 pub use deprecated::{Buried, Kept, Stable, Tomb};
 pub use device::{Blocked, Capacity, DeviceRecord, OVERLOAD_LOOKS, OVERLOAD_PPM, STOPPING, TEXT_BYTES_MAX, WhyNot};
-pub use effect::{BatchFound, Effect, Entry, Event, Found, Output, Refusal, Reply, Start, StopReason, Tombstone};
+pub use effect::{
+    BatchFound, CONFLICTING_FACTS, Effect, Entry, Event, Found, Output, Refusal, Reply, Start, StopReason, Tombstone,
+};
 pub use handler::{FOUND_MAX, Restore, RestoreError};
 pub use id::{BatchId, DeviceId, Epoch, ID_CHARS, Incarnation, ParseIdError, TaskId, Term};
 pub use input::{AttemptEvent, Command, CommandId, Durable, Input, NewTask};
@@ -55,8 +57,8 @@ pub use invariant::Violation;
 pub use member::{Member, Members, Rights};
 pub use message::*;
 pub use placement::{
-    Candidate, Contention, Demand, GB_BYTES, PPM, Pick, QUEUE_MAX, Remedy, Requirements, Row, Supply, Terms, Unmet,
-    contention, explain, fits, namesakes, nearest, pick, rank, refusal, score, unmet, view_hash,
+    Candidate, Contention, Demand, GB_BYTES, PPM, Pick, QUEUE_MAX, Remedy, Requirements, Row, Shortfall, Supply, Terms,
+    Unmet, contention, explain, fits, namesakes, nearest, nearest_row, pick, rank, refusal, score, unmet, view_hash,
 };
 pub use queue::Waiting;
 pub use record::{
@@ -72,4 +74,4 @@ pub use task::{
 };
 pub use time::{Mono, Now, Span};
 pub use view::{EndedAsk, Liveness, PeerView, View};
-pub use why::{Explained, why_it_waits};
+pub use why::{DeviceWait, Explained, why_it_waits};

@@ -18,11 +18,11 @@ mod view;
 
 pub use candidate::Candidate;
 pub use contention::{Contention, Demand, Supply, contention};
-pub use explain::{Row, explain, nearest};
+pub use explain::{Row, explain, nearest, nearest_row};
 pub use filter::{QUEUE_MAX, Requirements, fits, refusal, unmet};
 pub use names::namesakes;
 pub use pick::{Pick, pick, rank};
 pub use remedy::Remedy;
 pub use score::{PPM, Terms, score};
-pub use unmet::{GB_BYTES, Unmet};
+pub use unmet::{GB_BYTES, Shortfall, Unmet};
 pub use view::view_hash;

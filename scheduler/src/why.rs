@@ -21,13 +21,36 @@ pub struct Explained {
     pub rows: Vec<Row>,
 }
 
+/// Why a task waits although devices fit it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DeviceWait {
+    /// None of them has a free slot.
+    AllBusy,
+    /// Some have a free slot, but a busy one may finish the task sooner.
+    BusyMayBeSooner,
+    /// All have a free slot, and none has accepted the task yet.
+    NotAcceptedYet,
+}
+
+impl DeviceWait {
+    /// The case in which `fit` devices fit the task, of which `free` have a free slot.
+    #[must_use]
+    pub const fn of(fit: usize, free: usize) -> Self {
+        match free {
+            0 => Self::AllBusy,
+            _ if free < fit => Self::BusyMayBeSooner,
+            _ => Self::NotAcceptedYet,
+        }
+    }
+}
+
 /// Why a task waits when `fit` devices fit it, of which `free` have a free slot.
 #[must_use]
 pub const fn why_it_waits(fit: usize, free: usize) -> &'static str {
-    match free {
-        0 => "every device that fits is busy",
-        _ if free < fit => "no free device has taken it yet: a busy one may end it sooner",
-        _ => "no device that fits has taken it yet",
+    match DeviceWait::of(fit, free) {
+        DeviceWait::AllBusy => "every device that fits is busy",
+        DeviceWait::BusyMayBeSooner => "no free device has taken it yet: a busy one may end it sooner",
+        DeviceWait::NotAcceptedYet => "no device that fits has taken it yet",
     }
 }
 

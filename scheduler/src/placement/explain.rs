@@ -79,11 +79,17 @@ pub fn explain<'a>(
     rows
 }
 
+/// The device that comes closest to fitting; `None` if a device fits, or none is known.
+#[must_use]
+pub fn nearest_row(rows: &[Row]) -> Option<&Row> {
+    rows.iter().min_by_key(|row| (Unmet::distance(&row.unmet), row.device)).filter(|row| !row.unmet.is_empty())
+}
+
 /// The device that comes closest to fitting, as text with everything that rules it out, and the reason to show for a
 /// task that waits for it. `None` if a device fits, or none is known.
 #[must_use]
 pub fn nearest(rows: &[Row]) -> Option<(Reason, String)> {
-    let nearest = rows.iter().min_by_key(|row| (Unmet::distance(&row.unmet), row.device))?;
+    let nearest = nearest_row(rows)?;
     // A lack of the device decides, because the task would still wait after the rest has passed.
     let lasting = nearest.unmet.iter().find(|unmet| !unmet.passes());
     let reason = lasting.or(nearest.unmet.first())?.reason();

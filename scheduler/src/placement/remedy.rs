@@ -25,6 +25,22 @@ pub enum Remedy {
     Never,
 }
 
+/// Begins a [`Remedy::Ask`] that leaves a flag out.
+const WITHOUT: &str = "without ";
+
+impl Remedy {
+    fn without(flag: &str) -> Self {
+        Self::Ask(format!("{WITHOUT}{flag}"))
+    }
+
+    /// The flag that the task has to leave out, with its value, if that is the remedy.
+    #[must_use]
+    pub fn dropped_flag(&self) -> Option<&str> {
+        let Self::Ask(change) = self else { return None };
+        change.strip_prefix(WITHOUT)
+    }
+}
+
 impl Unmet {
     /// The change that would remove this obstacle on the device of `record`.
     #[must_use]
@@ -59,10 +75,10 @@ impl Unmet {
             Self::TaskType { needed, .. } => Remedy::Owner(format!("--allow {} there", needed.escape_debug())),
             Self::Permissions { missing } => Remedy::Owner(format!("--allow {} there", list(missing))),
             Self::Sandbox { missing, .. } => match missing.as_slice() {
-                [only] if only == "cpu" => Remedy::Ask("without --cpu-limit".to_owned()),
+                [only] if only == "cpu" => Remedy::without("--cpu-limit"),
                 _ => Remedy::Never,
             },
-            Self::ExcludeDevices => Remedy::Ask(format!("without --exclude-devices {}", name())),
+            Self::ExcludeDevices => Remedy::without(&format!("--exclude-devices {}", name())),
             Self::OnlyDevices => Remedy::Ask(format!("--only-devices {}", name())),
             // Most Wi-Fi does not report its speed, but the owner may know it.
             Self::Bandwidth { needed_kbps, actual_kbps: None } => {
@@ -83,10 +99,10 @@ impl Lack<'_> {
             }
             Self::More(unit, _, actual) => actual.map(|actual| thousandths(unit.on_flag(actual, true))),
             Self::Other(_, actual) => actual.map(|actual| one_name(actual).escape_debug().to_string()),
-            Self::Words(missing, _) => return Remedy::Ask(format!("without {flag} {}", list(missing))),
+            Self::Words(missing, _) => return Remedy::without(&format!("{flag} {}", list(missing))),
             Self::Thing(_) => None,
         };
-        Remedy::Ask(instead.map_or_else(|| format!("without {flag}"), |instead| format!("{flag} {instead}")))
+        instead.map_or_else(|| Remedy::without(&flag), |instead| Remedy::Ask(format!("{flag} {instead}")))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::device::{Blocked, WhyNot};
 use crate::task::{Reason, Role};
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt::{self, Display};
 
@@ -268,42 +268,73 @@ impl Unmet {
     }
 }
 
+/// The two values of a requirement that a device misses, as text in the units of the request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Shortfall {
+    /// The field of the request.
+    pub field: &'static str,
+    /// The task's value.
+    pub needed: String,
+    /// The device's value, if it is known.
+    pub actual: Option<String>,
+}
+
+impl Unmet {
+    /// The values of an unmet requirement that asks for an amount or a name.
+    #[must_use]
+    pub fn shortfall(&self) -> Option<Shortfall> {
+        let (field, lack) = self.requirement()?;
+        let (needed, actual) = lack.values()?;
+        Some(Shortfall { field, needed, actual })
+    }
+}
+
 impl Lack<'_> {
+    /// The needed and the actual value.
+    fn values(&self) -> Option<(String, Option<String>)> {
+        match self {
+            Self::Less(unit, needed, actual) | Self::More(unit, needed, actual) => Some(unit.values(*needed, *actual)),
+            // Written by peers and users: escaped, so that a terminal does not interpret them.
+            Self::Other(needed, actual) => Some(texts(needed.escape_debug(), actual.map(str::escape_debug))),
+            Self::Words(..) | Self::Thing(_) => None,
+        }
+    }
+
     fn write(&self, f: &mut fmt::Formatter<'_>, field: &str) -> fmt::Result {
         let no = |known: &bool| if *known { "no" } else { "unknown" };
-        match self {
-            Self::Less(unit, needed, actual) => unit.write(f, field, *needed, ">", *actual),
-            Self::More(unit, max, actual) => unit.write(f, field, *max, "<", *actual),
-            // Written by peers and users: escaped, so that a terminal does not interpret them.
-            Self::Other(needed, actual) => {
-                line(f, field, needed.escape_debug(), "≠", actual.map(str::escape_debug), "")
-            }
-            Self::Words(missing, known) => write!(f, "{field} {}: {}", List(missing), no(known)),
-            Self::Thing(known) => write!(f, "{field}: {}", no(known)),
-        }
+        let (sign, noun) = match self {
+            Self::Less(Unit::Bytes, ..) => (">", " available"),
+            Self::Less(..) => (">", ""),
+            Self::More(..) => ("<", ""),
+            Self::Other(..) => ("≠", ""),
+            Self::Words(missing, known) => return write!(f, "{field} {}: {}", List(missing), no(known)),
+            Self::Thing(known) => return write!(f, "{field}: {}", no(known)),
+        };
+        self.values().map_or(Ok(()), |(needed, actual)| match actual {
+            Some(actual) => write!(f, "{field} {needed} {sign} {actual}{noun}"),
+            None => write!(f, "{field} {needed}: unknown"),
+        })
     }
 }
 
 impl Unit {
-    fn write(
-        self,
-        f: &mut fmt::Formatter<'_>,
-        field: &str,
-        needed: u64,
-        sign: &str,
-        actual: Option<u64>,
-    ) -> fmt::Result {
+    fn values(self, needed: u64, actual: Option<u64>) -> (String, Option<String>) {
         match self {
-            Self::Milli => line(f, field, milli(needed), sign, actual.map(milli), ""),
-            Self::Ppm => line(f, field, Percent(needed), sign, actual.map(Percent), ""),
+            Self::Milli => texts(milli(needed), actual.map(milli)),
+            Self::Ppm => texts(Percent(needed), actual.map(Percent)),
             Self::Bytes => {
                 // Three decimals are enough to read, unless they make a shortage of a few bytes look like none; ten
                 // distinguish any two amounts.
                 let digits = if actual.is_some_and(|actual| gb(actual, 3) == gb(needed, 3)) { 10 } else { 3 };
-                line(f, field, gb(needed, digits), sign, actual.map(|actual| gb(actual, digits)), " available")
+                texts(gb(needed, digits), actual.map(|actual| gb(actual, digits)))
             }
         }
     }
+}
+
+fn texts<T: Display>(needed: T, actual: Option<T>) -> (String, Option<String>) {
+    (needed.to_string(), actual.as_ref().map(T::to_string))
 }
 
 fn blocked(f: &mut fmt::Formatter<'_>, by: Blocked, why: &str) -> fmt::Result {
@@ -320,21 +351,6 @@ fn blocked(f: &mut fmt::Formatter<'_>, by: Blocked, why: &str) -> fmt::Result {
         // Written by a peer: escaped, so that a terminal does not interpret it.
         (Blocked::Paused, _) => write!(f, " {}", why.escape_debug()),
         _ => write!(f, ": {}", why.escape_debug()),
-    }
-}
-
-/// `name needed sign actual`, or `name needed: unknown`.
-fn line<T: Display>(
-    f: &mut fmt::Formatter<'_>,
-    name: &str,
-    needed: T,
-    sign: &str,
-    actual: Option<T>,
-    noun: &str,
-) -> fmt::Result {
-    match actual {
-        Some(actual) => write!(f, "{name} {needed} {sign} {actual}{noun}"),
-        None => write!(f, "{name} {needed}: unknown"),
     }
 }
 

@@ -165,7 +165,7 @@ impl Scheduler {
             self.disk.stage_fact(Placed { task, slot: slot as u8, key }, DiskEntry::Fact(task, fact.clone()));
         }
         self.agenda.count_conflict();
-        self.agenda.notify(Event::Alarm { task, what: "two values for one key" });
+        self.agenda.notify(Event::Alarm { task, what: crate::effect::CONFLICTING_FACTS });
         self.agenda.recheck(task);
     }
 
