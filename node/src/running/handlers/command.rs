@@ -47,7 +47,7 @@ use output::Feed;
 use software::Software;
 pub(crate) use software::is_closed;
 use supervise::{Why, supervise};
-use watch::{Bounds, over_file_size, over_memory};
+use watch::{Bounds, ExceededLimit};
 use workdir::WorkDir;
 pub use workdir::sweep_work_root;
 
@@ -261,12 +261,12 @@ impl Command {
         if matches!(ended.why, Why::Exited) {
             if killed {
                 // The exit code says nothing: a shell goes on without the process that was killed.
-                ended.why = Why::OverLimit(over_memory(memory_max));
+                ended.why = Why::OverLimit(ExceededLimit::Memory(memory_max));
             } else if let limit = ctx.limits().file_bytes_max
                 && limit < u64::MAX
                 && code == 128 + libc::SIGXFSZ
             {
-                ended.why = Why::OverLimit(over_file_size(Some(limit)));
+                ended.why = Why::OverLimit(ExceededLimit::FileSize(limit));
             }
         }
         let (stdout, stderr) = ctx.captured();
@@ -304,7 +304,12 @@ impl Command {
             Why::OverLimit(what) => {
                 // An owner's limit may be higher elsewhere, but not the task's own.
                 let own = &ctx.limits().sandbox;
-                if what == over_memory(own.memory_bytes) || what == over_file_size(own.file_bytes) {
+                let is_own = match what {
+                    ExceededLimit::Memory(limit) => limit == own.memory_bytes,
+                    ExceededLimit::FileSize(limit) => Some(limit) == own.file_bytes,
+                    _ => false,
+                };
+                if is_own {
                     ctx.set_over_own_limit();
                 } else {
                     ctx.set_device_fault(Some(DeviceFault::Killed));

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 
 use super::super::{ErrorClass, ResourceUsage, TaskContext, TaskError};
 use super::output::{Feed, Pumps};
-use super::watch::{Bounds, Peak, watch};
+use super::watch::{Bounds, ExceededLimit, Peak, watch};
 use super::whole::Whole;
 use crate::running::sandbox::{Exit, Process, Tier};
 
@@ -22,7 +22,7 @@ pub(super) enum Why {
     Exited,
     Stopped,
     TimedOut(Duration),
-    OverLimit(String),
+    OverLimit(ExceededLimit),
 }
 
 /// Runs a process to its end: feeds its stdin, collects its output, stops it when needed and kills all its descendants.

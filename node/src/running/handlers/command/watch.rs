@@ -29,14 +29,21 @@ pub(super) struct Bounds {
     pub(super) memory_kills: MemoryKills,
 }
 
-/// Explains a limit on memory.
-pub(super) fn over_memory(limit: Option<u64>) -> String {
-    format!("its processes used more than {} of memory (--memory-limit)", show_limit(limit.unwrap_or(0)))
-}
-
-/// Explains a limit on the size of each file.
-pub(super) fn over_file_size(limit: Option<u64>) -> String {
-    format!("it wrote a file of more than {} (--max-file-size)", show_limit(limit.unwrap_or(0)))
+/// The limit for which a program was stopped; amounts are bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(super) enum ExceededLimit {
+    #[error("its processes used more than {} of memory (--memory-limit)", show_limit(.0.unwrap_or(0)))]
+    Memory(Option<u64>),
+    #[error("it wrote a file of more than {} (--max-file-size)", show_limit(*.0))]
+    FileSize(u64),
+    #[error("its directories were nested too deeply to measure")]
+    Depth,
+    #[error("its files took more than {}, which {}", show_limit(*.0), DISK_LIMIT)]
+    DiskSpace(u64),
+    #[error("it had more than {} files", FILES_MAX)]
+    FileCount,
+    #[error("its files took {0} bytes, and the device's disk is nearly full")]
+    FreeSpace(u64),
 }
 
 /// The highest values measured.
@@ -53,7 +60,7 @@ pub(super) async fn watch(
     bounds: Bounds,
     peak: &mut Peak,
     report: impl Fn(&Peak),
-) -> String {
+) -> ExceededLimit {
     let mut pause = FIRST;
     loop {
         tokio::time::sleep(pause).await;
@@ -62,7 +69,8 @@ pub(super) async fn watch(
             let begin = used();
             let usage = sample();
             let killed = bounds.memory_kills.count() > 0;
-            let excess = killed.then(|| over_memory(bounds.memory_bytes)).or_else(|| excess_on_disk(&bounds));
+            let excess =
+                killed.then_some(ExceededLimit::Memory(bounds.memory_bytes)).or_else(|| excess_on_disk(&bounds));
             (usage, excess, used().saturating_sub(begin), bounds)
         });
         // An error means that the runtime is shutting down.
@@ -73,7 +81,7 @@ pub(super) async fn watch(
             peak.cpu_micros = peak.cpu_micros.max(usage.cpu_micros);
             report(peak);
             if bounds.memory_bytes.is_some_and(|limit| usage.memory_bytes > limit) {
-                return over_memory(bounds.memory_bytes);
+                return ExceededLimit::Memory(bounds.memory_bytes);
             }
         }
         if let Some(excess) = excess {
@@ -92,22 +100,22 @@ fn used() -> Duration {
 /// Takes one measurement; `None` if it fails.
 pub(super) type Measure = Box<dyn FnOnce() -> Option<TreeUsage> + Send>;
 
-fn excess_on_disk(bounds: &Bounds) -> Option<String> {
+fn excess_on_disk(bounds: &Bounds) -> Option<ExceededLimit> {
     let (mut bytes, mut files) = (0_u64, 0_u64);
     if !add_up(&bounds.work, &mut bytes, &mut files, bounds.disk_bytes) {
-        return Some("its directories were nested too deeply to measure".to_owned());
+        return Some(ExceededLimit::Depth);
     }
     if bytes > bounds.disk_bytes {
-        return Some(format!("its files took more than {}, which {DISK_LIMIT}", show_limit(bounds.disk_bytes)));
+        return Some(ExceededLimit::DiskSpace(bounds.disk_bytes));
     }
     if files > FILES_MAX {
-        return Some(format!("it had more than {FILES_MAX} files"));
+        return Some(ExceededLimit::FileCount);
     }
     // Checks free space too, because deleted files that are still open do not show up in the directory.
     let system = rustix::fs::statvfs(&bounds.work).ok()?;
     let free = system.f_bavail.saturating_mul(system.f_frsize);
     let keep = if bytes > COMMAND_LARGE_BYTES { LARGE_COMMAND_SPARE_BYTES } else { COMMAND_SPARE_BYTES };
-    (free < keep && bytes > 0).then(|| format!("its files took {bytes} bytes, and the device's disk is nearly full"))
+    (free < keep && bytes > 0).then_some(ExceededLimit::FreeSpace(bytes))
 }
 
 /// Adds up the files below a directory, until a limit is exceeded. Returns `false` if some lie too deep to have a path.
