@@ -15,8 +15,6 @@ use axum::response::{IntoResponse, Response};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-const WRONG_TOKEN: &str = "the token is wrong";
-
 /// The secrets that let requests in, and what they are for.
 #[derive(Clone)]
 pub(super) struct Keys {
@@ -31,8 +29,9 @@ pub(super) async fn check(State(keys): State<Keys>, request: Request, next: Next
     match allow(&keys, &request) {
         Ok(()) => next.run(request).await,
         Err(mut problem) => {
-            let has_wrong_token = &*problem.detail == WRONG_TOKEN;
-            if &*problem.code == Code::Unauthorized.word() && is_near(&request) {
+            let is_unauthorized = &*problem.code == Code::Unauthorized.word();
+            let has_wrong_token = is_unauthorized && matches!(bearer_token(request.headers()), Ok(Some(_)));
+            if is_unauthorized && is_near(&request) {
                 problem = problem.hint(advice::with_token(&keys.token, request).await);
             }
             let mut response = problem.into_response();
@@ -99,13 +98,11 @@ fn allow_browser(session: &Session, request: &Request, questions: &[&str]) -> Re
 fn allow(Keys { token, page, questions }: &Keys, request: &Request) -> Result<(), Problem> {
     from_here(request)?;
     let headers = request.headers();
-    let shown = one(headers, &header::AUTHORIZATION)?
-        .and_then(|value| value.split_once(' '))
-        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+    let shown = bearer_token(headers)?;
     let is_open = token.opens_tasks() && is_older(request.uri().path()) && is_near(request);
     let why = match shown {
-        Some((_, text)) if token.matches(text.trim()) => return Ok(()),
-        Some(_) => WRONG_TOKEN,
+        Some(text) if token.matches(text.trim()) => return Ok(()),
+        Some(_) => "the token is wrong",
         None if is_open => return Ok(()),
         None => match page.session(headers, is_near(request)) {
             Some(session) => return allow_browser(&session, request, questions),
@@ -114,6 +111,11 @@ fn allow(Keys { token, page, questions }: &Keys, request: &Request) -> Result<()
     };
     Err(Problem::new(Code::Unauthorized, why)
         .hint(format!("the token is in the file `{}` of the node's data directory", super::TOKEN_FILE)))
+}
+
+fn bearer_token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
+    let credentials = one(headers, &header::AUTHORIZATION)?.and_then(|value| value.split_once(' '));
+    Ok(credentials.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, token)| token))
 }
 
 fn one<'a>(headers: &'a HeaderMap, name: &header::HeaderName) -> Result<Option<&'a str>, Problem> {

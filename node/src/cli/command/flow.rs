@@ -92,13 +92,10 @@ pub(super) fn read(file: &str, set: &SetFlags) -> Result<(Node, Plan), CliError>
     Ok((root, plan))
 }
 
-/// Begins the message about a variable that is set and that the flow does not have, which has no place in the file.
-const NO_VARIABLE: &str = "the flow has no variable";
-
 /// Says what is wrong with a flow, or with the variables that were set for it. `why` is the message with its place.
 fn refused(refused: &Refused, why: &str) -> CliError {
     match refused {
-        Refused { message, .. } if message.starts_with(NO_VARIABLE) => {
+        Refused { message, .. } if refused.is_unknown_variable() => {
             CliError::new(Exit::Usage, "--set has an unknown variable", message.as_str(), "correct its name")
         }
         // The message ends with what to do.

@@ -116,7 +116,7 @@ impl Plan {
         if let Some(typo) = set.keys().find(|name| !known(name)) {
             let all: BTreeSet<_> = definition.variables.keys().chain(&planner.used).map(String::as_str).collect();
             let all: Vec<_> = all.into_iter().collect();
-            return Err(Refused::new(Place { line: 1, column: 1 }, no_variable(typo, &all)));
+            return Err(no_variable(typo, &all));
         }
         Ok(plan)
     }
