@@ -6,6 +6,7 @@ pub(crate) mod handler;
 pub(crate) mod headers;
 pub(crate) mod openapi;
 pub(crate) mod payload_fields;
+pub(crate) mod reasons;
 pub(crate) mod routes;
 pub(crate) mod task_error;
 pub(crate) mod task_limits;

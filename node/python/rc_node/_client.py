@@ -327,6 +327,6 @@ class Client:
 
 
 def still_running(result: TaskOutcome) -> StillRunning:
-    why = result.raw.get("detail") or result.raw.get("reason")
+    why = result.why_waiting
     text = f"task {result.task_id} is {result.status}" + (f": {why}" if why else "")
     return StillRunning(text, task_id=result.task_id)

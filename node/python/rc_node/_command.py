@@ -81,8 +81,7 @@ def check_device(task_id: str) -> Steps:
         if status.status != "pending" or status.raw.get("reason") in (None, "WaitingDependency"):
             return
         if time.monotonic() > end:
-            why = status.raw.get("detail") or status.raw.get("reason")
-            raise NoDevice(f"no device can run this now: {why}", task_id)
+            raise NoDevice(f"no device can run this now: {status.why_waiting}", task_id)
 
 
 def _fetch(result: TaskOutcome, directory: Path, sent: Sequence[SentFile], backup: bool) -> Steps:

@@ -21,6 +21,11 @@ def _stream(fields: Mapping[str, Any], name: str) -> bytes:
     return str(fields.get(name) or "").encode("utf-8", "surrogatepass")
 
 
+def _detail(raw: Json) -> str:
+    """Why a task waits, in plain words. A node of an older release sends only ``detail``."""
+    return str((raw.get("cause") or {}).get("text") or raw.get("detail") or "")
+
+
 @dataclass(frozen=True)
 class TaskOutcome:
     """How a task stands or ended."""
@@ -55,7 +60,7 @@ class TaskOutcome:
             status=raw["status"],
             value=value,
             error_class=error.get("class") or problem.get("code"),
-            error_message=error.get("message") or problem.get("detail") or raw.get("detail") or "",
+            error_message=error.get("message") or problem.get("detail") or _detail(raw),
             device=raw.get("device"),
             attempt=raw.get("attempt"),
             stdout=_stream(streams, "stdout"),
@@ -67,6 +72,11 @@ class TaskOutcome:
     @property
     def ended(self) -> bool:
         return self.status in ENDED
+
+    @property
+    def why_waiting(self) -> str:
+        """Why the task does not run, in the words of the command line; ``raw["cause"]`` has the code."""
+        return _detail(self.raw) or str(self.raw.get("reason") or "")
 
     @property
     def ok(self) -> bool:

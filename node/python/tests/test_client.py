@@ -16,7 +16,7 @@ from rc_node import _aio_wire, _wire
 from rc_node._blake3 import blake3_hex
 from rc_node._errors import ConnectionLost
 from rc_node._paths import socket_path
-from support import PATIENCE, NodeCase
+from support import PATIENCE, NodeCase, environment
 
 
 class Tasks(NodeCase):
@@ -224,6 +224,21 @@ class Commands(NodeCase):
     def test_a_command_that_fits_nowhere_is_refused(self):
         with self.assertRaises(rc_node.NoDevice):
             self.client.run(["true"], requirements={"required_tags": ["none"]})
+
+    def test_json_the_command_line_and_python_give_the_same_reason(self):
+        requirements = {"required_tags": ["fast"]}
+        words = f'closest match is {self.node.name}: lacks the tag "fast"'
+        task = self.client.submit("echo", requirements=requirements)
+        self.addCleanup(self.client.cancel, task)
+        answer = self.client.request("GET", f"/v1/tasks/{task}")
+        self.assertEqual(answer["detail"], f"nearest is {self.node.name}: required_tags fast: no")
+        self.assertEqual((answer["cause"]["code"], answer["cause"]["text"]), ("closest_device", words))
+        shown = subprocess.check_output(self.node.command("show", task), env=environment(self.node.home), text=True)
+        self.assertIn(words, " ".join(shown.split()))
+        with self.assertRaisesRegex(rc_node.StillRunning, words):
+            self.client.wait(task, timeout=0.1)
+        with self.assertRaisesRegex(rc_node.NoDevice, words):
+            self.client.run(["true"], requirements=requirements)
 
     def test_blobs_are_files(self):
         source, copy = self.directory / "source", self.directory / "copy"

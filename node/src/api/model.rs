@@ -26,6 +26,7 @@ mod tests;
 
 pub use crate::base::parse_error::without_place;
 pub use crate::base::timestamp::{parse_rfc3339, rfc3339};
+pub use crate::model::reasons::{AttemptEnd, CodedReason, ReasonKind};
 pub use crate::observe::states::{DeviceState, OpenAttempt};
 pub use crate::plan::request::head::BatchHead;
 pub use crate::plan::request::links::Links;

@@ -2,10 +2,10 @@
 
 use super::error::{CliError, Exit};
 use super::outlet::Outlet;
-use super::output::plain;
 use super::progress::Progress;
 use crate::api::model::LogView;
 use crate::client::Client;
+use crate::model::reasons::AttemptEnd;
 use crate::model::routes::{LOGS, LogsQuery};
 use rc_scheduler::ErrorClass;
 
@@ -129,7 +129,8 @@ impl Seen {
             }
             LogView::Over { device, outcome, .. } => {
                 self.attempts += 1;
-                let text = format!("the attempt on {device} did not complete: {}", plain(outcome));
+                let how = AttemptEnd::from_outcome(outcome).map_or(outcome.as_str(), |end| end.words());
+                let text = format!("the attempt on {device} did not complete: {how}");
                 match self.command && ErrorClass::from_word(outcome).is_some() {
                     true => self.failed = Some(text),
                     false => notice(progress, &text),

@@ -14,7 +14,7 @@ pub(super) use rows::result_card;
 pub(super) use style::{Cell, Paint, Style};
 pub(super) use table::shown_lines;
 pub(super) use width::{clip, columns, prose_for_stderr, width};
-pub(super) use words::{address, error_line, plain};
+pub(super) use words::{address, error_line};
 
 use super::error::{CliError, Exit};
 use clap::ValueEnum;

@@ -2,12 +2,12 @@
 
 use super::error::{CliError, Exit};
 use super::interrupt::Interrupt;
-use super::output::plain;
 use super::progress::Progress;
 use crate::api::Problem;
 use crate::api::model::{ResultView, TaskDetail, status_filter};
 use crate::base::units::show_duration;
 use crate::client::Client;
+use crate::model::reasons::{CodedReason, ReasonKind, failed_attempt, optional_words};
 use crate::model::routes::{NOT_LIVE, RESULT, ResultQuery, TASK, WAIT, WaitRequest};
 use rc_scheduler::{Reason, Status};
 use serde::Deserialize;
@@ -52,12 +52,85 @@ pub(super) struct Limits {
 pub(super) enum Ended {
     /// The task ended.
     Settled(Box<ResultView>),
-    /// The time limit passed; holds the task's state in words.
-    TimedOut(String),
-    /// No device is suitable; holds the reason in words.
-    NoFit(String),
+    /// The time limit passed; holds the task's last known state.
+    TimedOut(WatchedState),
+    /// No device is suitable.
+    NoFit(NoFitReason),
     /// Ctrl-C or another signal.
     Interrupted,
+}
+
+/// Why no device is suitable for a task.
+#[derive(Debug, Default)]
+pub(super) struct NoFitReason {
+    pub(super) words: String,
+    /// The closest device has never heard of the task's type.
+    pub(super) is_type_unknown: bool,
+}
+
+impl NoFitReason {
+    pub(super) fn new(cause: Option<&CodedReason>, detail: Option<&String>) -> Self {
+        let is_unknown = |unmet: &CodedReason| matches!(unmet.kind(), ReasonKind::TypeUnknown { .. });
+        let is_type_unknown = match cause.map(CodedReason::kind) {
+            Some(ReasonKind::ClosestDevice { unmet, .. }) => unmet.iter().any(is_unknown),
+            _ => false,
+        };
+        let words = optional_words(cause, detail).unwrap_or("no device meets its requirements");
+        Self { words: words.to_owned(), is_type_unknown }
+    }
+}
+
+/// The state of a task that has not ended, for messages.
+#[derive(Debug, Default)]
+pub(super) struct WatchedState {
+    status: Option<Status>,
+    /// Status, device, progress and reason.
+    pub(super) words: String,
+    /// The words from the progress on; empty if the task reports none.
+    progress: String,
+    /// The reason, if the task is pending and nothing else is known.
+    only_reason: Option<String>,
+    /// The words without the time until the next attempt, and that time in seconds.
+    retry: Option<(String, u64)>,
+}
+
+impl WatchedState {
+    fn new(task: &TaskDetail) -> Self {
+        let status = Status::from_word(&task.status);
+        let on = task.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
+        let done = task.progress.map(|percent| format!("{percent} % done"));
+        let after_comma = done.as_ref().map_or_else(String::new, |done| format!(", {done}"));
+        let said = task.progress_text.as_ref().map_or_else(String::new, |said| format!(" ({said})"));
+        let head = format!("{}{on}{after_comma}{said}", task.status);
+        let reason = optional_words(task.cause.as_ref(), task.detail.as_ref().or(task.reason.as_ref()));
+        let why = reason.map_or_else(String::new, |why| format!(": {why}"));
+        Self {
+            status,
+            words: format!("{head}{why}"),
+            progress: done.map_or_else(String::new, |done| format!("{done}{said}{why}")),
+            only_reason: reason.filter(|_| head == Status::Pending.word()).map(str::to_owned),
+            retry: match task.cause.as_ref().map(CodedReason::kind) {
+                Some(ReasonKind::RetryIn { attempt, error, seconds }) => {
+                    Some((format!("{head}: {}", failed_attempt(*attempt, error.as_deref())), *seconds))
+                }
+                _ => None,
+            },
+        }
+    }
+
+    /// The state of a task for which no device is suitable.
+    pub(super) fn pending(why: &NoFitReason) -> Self {
+        Self { status: Some(Status::Pending), words: format!("{}: {}", Status::Pending, why.words), ..Self::default() }
+    }
+
+    /// Separates the state from what changes with every look at it: the time until the next attempt, or else the time
+    /// that has passed.
+    fn countdown(&self, passed: Duration) -> (&str, String) {
+        match &self.retry {
+            Some((words, seconds)) => (words, format!("(next attempt in {seconds} s)")),
+            None => (&self.words, format!("({})", show_duration(passed))),
+        }
+    }
 }
 
 /// Whether a status is final.
@@ -70,14 +143,13 @@ pub(super) fn waits_for_device(status: &str) -> bool {
     matches!(Status::from_word(status), Some(Status::Pending | Status::Queued | Status::Retrying))
 }
 
-/// The error for a task that has not ended within the time limit; `state` is its state in words.
-pub(super) fn timed_out(state: String, hint: String) -> CliError {
-    let status = state.split([' ', ':', ',']).next().unwrap_or_default();
-    let (had, why) = match Status::from_word(status) {
-        Some(Status::Pending | Status::Queued | Status::Assigned) => ("had not started", state.as_str()),
-        Some(Status::Retrying) => ("was waiting for its next attempt", state.as_str()),
+/// The error for a task that has not ended within the time limit.
+pub(super) fn timed_out(state: &WatchedState, hint: String) -> CliError {
+    let (had, why) = match state.status {
+        Some(Status::Pending | Status::Queued | Status::Assigned) => ("had not started", state.words.as_str()),
+        Some(Status::Retrying) => ("was waiting for its next attempt", state.words.as_str()),
         // Nothing but its progress explains why it still runs.
-        _ => ("was still running", state.split_once(", ").map_or("", |(_, progress)| progress)),
+        _ => ("was still running", state.progress.as_str()),
     };
     CliError::new(Exit::WaitTimedOut, format!("the task {had} when the wait ended"), why, hint)
 }
@@ -107,7 +179,7 @@ pub(super) async fn one(
     let mut tick = tokio::time::interval_at(start + FIRST_POLL, POLL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut no_fit_since = None;
-    let mut state = String::from("its state is unknown");
+    let mut state = WatchedState { words: "its state is unknown".to_owned(), ..WatchedState::default() };
     let mut no_fit = None;
     let mut waiting = Waiting::default();
     // One look at least: on a busy machine the time may be over before the first one.
@@ -133,14 +205,14 @@ pub(super) async fn one(
             // The end is not final yet: it is stored on one disk only.
             continue;
         }
-        state = describe(&task);
+        state = WatchedState::new(&task);
         waiting.note(&task, &state, progress);
-        let (now, ticking) = countdown(&state, start.elapsed());
+        let (now, ticking) = state.countdown(start.elapsed());
         progress.tell(&format!("{} {now}", task.task_id), &ticking);
         let reason = task.reason.as_deref();
         let no_device = reason == Some(NO_DEVICE);
         no_fit = (no_device || fits_nowhere(&task.status, reason))
-            .then(|| task.detail.map_or_else(|| "no device meets its requirements".to_owned(), |why| plain(&why)));
+            .then(|| NoFitReason::new(task.cause.as_ref(), task.detail.as_ref()));
         // Only this reason has a time limit; a busy or paused device becomes available again. So may the device that
         // went offline with the task.
         let no_device = no_device && task.attempts.is_empty();
@@ -162,26 +234,17 @@ struct Waiting {
 }
 
 impl Waiting {
-    fn note(&mut self, task: &TaskDetail, state: &str, progress: &mut Progress) {
+    fn note(&mut self, task: &TaskDetail, state: &WatchedState, progress: &mut Progress) {
         if !waits_for_device(&task.status) {
             *self = Self::default();
             return;
         }
         let since = *self.since.get_or_insert_with(Instant::now);
         if progress.is_mute() && since.elapsed() >= SAY_AFTER && self.said != task.reason {
-            let why = state.strip_prefix("pending: ").unwrap_or(state);
+            let why = state.only_reason.as_ref().unwrap_or(&state.words);
             progress.notice(&format!("rc-node: waiting: {why}"));
             self.said.clone_from(&task.reason);
         }
-    }
-}
-
-/// Separates a state from what changes with every look at it: the time until the next attempt, or else the time that has
-/// passed.
-fn countdown(state: &str, passed: Duration) -> (&str, String) {
-    match state.rsplit_once("; the next one begins in ") {
-        Some((state, left)) => (state, format!("(next attempt in {left})")),
-        None => (state, format!("({})", show_duration(passed))),
     }
 }
 
@@ -190,24 +253,6 @@ async fn sleep_until(deadline: Option<Instant>) {
         Some(deadline) => tokio::time::sleep_until(deadline).await,
         None => std::future::pending().await,
     }
-}
-
-fn describe(task: &TaskDetail) -> String {
-    let mut text = task.status.clone();
-    if let Some(device) = &task.device {
-        text.push_str(&format!(" on {device}"));
-    }
-    if let Some(progress) = task.progress {
-        text.push_str(&format!(", {progress} % done"));
-    }
-    if let Some(said) = &task.progress_text {
-        text.push_str(&format!(" ({said})"));
-    }
-    match (&task.detail, &task.reason) {
-        (Some(why), _) | (None, Some(why)) => text.push_str(&format!(": {}", plain(why))),
-        (None, None) => {}
-    }
-    text
 }
 
 /// A task whose end the node could not report.
@@ -281,20 +326,36 @@ pub(super) async fn many(
 
 #[cfg(test)]
 mod tests {
-    use super::countdown;
-    use std::time::Duration;
+    use super::*;
+    use serde_json::json;
+
+    fn state(status: &str, progress: Option<u8>, cause: Option<ReasonKind>) -> WatchedState {
+        let task = json!({
+            "task_id": "t", "status": status, "device": "pixel", "progress": progress, "attempts": [], "disks": 0,
+            "cause": cause.map(CodedReason::from), "trace_id": "", "requirements": null, "retry": null,
+            "required_permissions": [],
+        });
+        WatchedState::new(&serde_json::from_str(&task.to_string()).unwrap())
+    }
 
     #[test]
     fn a_state_stays_the_same_while_its_countdown_runs() {
-        let told =
-            |left| format!("retrying on pixel: attempt 1 failed (task_error: x); the next one begins in {left} s");
-        let (long, short) = (told(3), told(1));
-        let (first, second) = (countdown(&long, Duration::ZERO), countdown(&short, Duration::ZERO));
+        let retry = |seconds| ReasonKind::RetryIn { attempt: 1, error: Some("task_error: x".to_owned()), seconds };
+        let (long, short) = (state("retrying", None, Some(retry(3))), state("retrying", None, Some(retry(1))));
+        let (first, second) = (long.countdown(Duration::ZERO), short.countdown(Duration::ZERO));
         assert_eq!(first.0, second.0);
         assert_eq!(
             (first.0, &*first.1),
             ("retrying on pixel: attempt 1 failed (task_error: x)", "(next attempt in 3 s)")
         );
-        assert_eq!(countdown("running on pixel", Duration::from_secs(20)), ("running on pixel", "(20 s)".to_owned()));
+        let running = state("running", None, None);
+        assert_eq!(running.countdown(Duration::from_secs(20)), ("running on pixel", "(20 s)".to_owned()));
+    }
+
+    #[test]
+    fn only_progress_explains_a_task_that_still_runs() {
+        let why = |progress, cause| timed_out(&state("running", progress, cause), String::new()).why;
+        assert_eq!(why(Some(40), None), "40 % done");
+        assert_eq!(why(None, Some(ReasonKind::LongRun { hours: 2 })), "");
     }
 }

@@ -1,5 +1,6 @@
 //! The reasons why a task is where it is, as the node reports them.
 
+use crate::model::reasons::CodedReason;
 use rc_scheduler::{DeviceId, Epoch, ErrorClass, Reason, Row, Status, TaskId};
 
 /// Why a task is where it is.
@@ -19,6 +20,8 @@ pub struct Explanation {
     pub reason: Option<Reason>,
     /// The reason in words.
     pub detail: Option<String>,
+    /// The reason with its code, in plain words.
+    pub cause: Option<CodedReason>,
     /// Earliest start of the next attempt in milliseconds since 1970, by the clock of the device whose attempt failed.
     pub not_before_wall_ms: Option<u64>,
     /// Why it failed, if it did.

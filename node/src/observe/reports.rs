@@ -1,6 +1,7 @@
 //! The state of tasks, devices and a node, or why it cannot be told. Plain data, which the driver fills in.
 
 use crate::data::blobs::BlobError;
+use crate::model::reasons::CodedReason;
 use rc_scheduler::{
     BatchId, DeviceId, DeviceRecord, Epoch, ErrorClass, Incarnation, Outcome, Priority, Reason, Refusal, Status,
     TaskId, TaskSpec, Waiting,
@@ -23,6 +24,8 @@ pub struct TaskReport {
     pub reason: Option<Reason>,
     /// The reason in words, e.g. which requirement no device meets.
     pub detail: Option<String>,
+    /// The reason with its code, in plain words.
+    pub cause: Option<CodedReason>,
     /// The device that accepted the task.
     pub acceptor: Option<DeviceId>,
     /// Submission time in milliseconds since 1970.
@@ -100,6 +103,8 @@ pub struct HistoryRow {
     pub attempt: Option<u32>,
     /// Further details in words.
     pub text: String,
+    /// The same details as a value, unless the text needs no other words.
+    pub cause: Option<CodedReason>,
     /// The fact had no effect, because another lease or settlement won.
     pub superseded: bool,
 }
@@ -169,6 +174,8 @@ pub struct NodeStatus {
     pub storage_found: Vec<String>,
     /// Why this device accepts no work, in words; empty if it does.
     pub blocked: Vec<String>,
+    /// The same with codes, in plain words.
+    pub blocked_causes: Vec<CodedReason>,
     /// The last batch that this device accepted, also before a restart, if it is still stored.
     pub last_batch: Option<BatchId>,
     /// Seconds since the start.

@@ -15,6 +15,7 @@ mod times;
 pub use setup::{Asked, Extra};
 pub(crate) use setup::{extra_of, forecast};
 
+use crate::model::reasons::CodedReason;
 use rc_scheduler::{DeviceId, TaskId};
 use std::time::Duration;
 
@@ -64,6 +65,8 @@ pub struct TaskForecast {
     pub runs: Option<(DeviceId, u64, u64)>,
     /// Why it would not run, for people.
     pub misfit: Option<String>,
+    /// The same as a value, if it waits for a device.
+    pub cause: Option<CodedReason>,
     /// The source of its running time.
     pub basis: Basis,
 }

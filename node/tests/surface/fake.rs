@@ -105,6 +105,7 @@ impl Fake {
             status: Status::Running,
             reason: None,
             detail: None,
+            cause: None,
             acceptor: Some(ATTIC),
             submitted_wall_ms: 1_700_000_000_000,
             device: Some(CELLAR),
@@ -262,6 +263,7 @@ impl NodeApi for Fake {
             epoch: None,
             attempt: None,
             text: text.to_owned(),
+            cause: None,
             superseded: false,
         };
         Ok(vec![row("submitted", ATTIC, "accepted"), row("leased", ATTIC, "to cellar")])
@@ -338,6 +340,7 @@ impl NodeApi for Fake {
             waiting: [(Priority::High, waiting)].into(),
             storage_healthy: true,
             storage_found: Vec::new(),
+            blocked_causes: Vec::new(),
             blocked: Vec::new(),
             uptime_s: 61,
             last_batch: self.last_batch(),
@@ -420,6 +423,7 @@ fn explanation(task_type: &str) -> Explanation {
         status: Status::Pending,
         reason: None,
         detail: None,
+        cause: None,
         not_before_wall_ms: None,
         error: None,
         placed: None,

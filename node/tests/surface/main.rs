@@ -13,5 +13,6 @@ mod fake;
 mod hostile;
 mod metrics;
 mod page;
+mod reasons;
 mod stats;
 mod wrong_types;

@@ -2,6 +2,7 @@
 
 use super::ErrorView;
 use crate::base::timestamp::known;
+use crate::model::reasons::CodedReason;
 use crate::plan::request::TaskRequest;
 use crate::plan::request::head::BatchHead;
 use crate::plan::request::number::Invalid;
@@ -84,6 +85,9 @@ pub struct DeviceShareView {
     /// Why it is left out, or runs the task only later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
+    /// The reason with its code, in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
 }
 
 /// Accepted tasks with the same requirements, which no device meets now.
@@ -96,6 +100,9 @@ pub struct UnfitView {
     pub tasks: usize,
     /// The requirements that the closest device does not meet.
     pub why: String,
+    /// The reason with its code, in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
 }
 
 /// The progress of a batch.

@@ -1,10 +1,11 @@
 //! Devices and the state of this node, as the API shows them. An unknown value is `null`, never a number.
 
 use super::distinct;
+use crate::model::reasons::CodedReason;
 use crate::observe::reports::{NodeStatus, PeerReport};
 use crate::plan::request::requirements::GB_BYTES;
 use crate::running::sandbox::SandboxReport;
-use rc_scheduler::{Priority, Span, Waiting};
+use rc_scheduler::{Blocked, Priority, Span, Waiting};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,6 +70,9 @@ pub struct PeerView {
     pub blocked: Vec<String>,
     /// Details about the entries of `blocked`, where there are any.
     pub blocked_why: BTreeMap<String, String>,
+    /// `blocked` and `blocked_why` with codes, in plain words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub blocked_causes: Vec<CodedReason>,
     pub incarnation: Option<String>,
     /// The version of rc-node; for an offline device, the last known one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -108,6 +112,9 @@ pub struct ClusterView {
     pub storage_found: Vec<String>,
     /// Why it accepts no work; empty if it does.
     pub blocked: Vec<String>,
+    /// The same with codes, in plain words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub blocked_causes: Vec<CodedReason>,
     /// How well it isolates commands, as in [`PeerView`]; `None` if it runs none.
     pub sandbox_level: Option<u8>,
     /// The sandbox's shortcomings, with their causes.
@@ -206,7 +213,8 @@ impl PeerView {
     #[must_use]
     pub fn why_blocked(&self) -> String {
         let say = |by: &String| match self.blocked_why.get(by) {
-            Some(why) if why.starts_with("until ") => format!("{by} {}", why.escape_debug()),
+            // The detail of a pause is its end.
+            Some(why) if by == Blocked::Paused.word() => format!("{by} {}", why.escape_debug()),
             Some(why) => format!("{by}: {}", why.escape_debug()),
             None => by.clone(),
         };
@@ -266,6 +274,7 @@ impl PeerView {
             sandbox_level: Some(capacity.sandbox_level),
             enforces: list(&capacity.enforces),
             blocked: list(&capacity.blocked),
+            blocked_causes: CodedReason::all_blocking(capacity),
             blocked_why: capacity.blocked_why.iter().map(|(by, why)| (by.to_string(), why.clone())).collect(),
             protocol: Some(record.protocol),
             incarnation: Some(record.incarnation.to_string()),
@@ -306,6 +315,7 @@ impl From<NodeStatus> for ClusterView {
             storage_healthy: status.storage_healthy,
             storage_found: status.storage_found,
             blocked: status.blocked,
+            blocked_causes: status.blocked_causes,
             uptime_s: status.uptime_s,
             disk_syncs: status.disk_syncs,
             frames_out: status.frames_out,

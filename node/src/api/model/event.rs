@@ -1,7 +1,9 @@
 //! Events as lines of JSON.
 
 use super::{DeviceNames, ErrorView, rfc3339};
-use crate::observe::events::{EventId, EventRow};
+use crate::model::reasons::{CodedReason, ReasonKind};
+use crate::observe::events::{EventId, EventKind, EventRow};
+use rc_scheduler::CONFLICTING_FACTS;
 use serde::{Deserialize, Serialize};
 
 /// The event for a gap in the list.
@@ -46,6 +48,9 @@ pub struct EventView {
     pub error: Option<ErrorView>,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub text: String,
+    /// The text with a code, in plain words, for gaps, conflicts and attempts that were given back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
     /// For `gap`: number of missing events; left out if unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missed: Option<u64>,
@@ -72,6 +77,11 @@ impl EventView {
             run_seconds: row.run_ms.map(|ms| ms as f64 / 1_000.0),
             error: error.map(|(class, text)| ErrorView { class: class.word().to_owned(), message: text.clone() }),
             text: row.text.clone(),
+            cause: match row.kind {
+                EventKind::Attempt => CodedReason::of_outcome(&row.text),
+                EventKind::Alert if row.text == CONFLICTING_FACTS => Some(ReasonKind::ConflictingRecords.into()),
+                _ => None,
+            },
             missed: None,
         }
     }
@@ -83,6 +93,7 @@ impl EventView {
             Some(missed) => format!("{missed} events are not to be had any more"),
             None => "the device has started anew; what it told before that may be incomplete".to_owned(),
         };
-        Self { event: GAP.to_owned(), text, missed, ..Self::default() }
+        let cause = missed.map_or(ReasonKind::NodeRestarted, |count| ReasonKind::EventsMissed { count });
+        Self { event: GAP.to_owned(), text, cause: Some(cause.into()), missed, ..Self::default() }
     }
 }

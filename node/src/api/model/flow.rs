@@ -3,6 +3,7 @@
 use super::body::JSON_DEPTH_MAX;
 use super::{BatchView, ErrorView, TaskRequests, parse_tasks, unseen_device};
 use crate::base::parse_error::without_place;
+use crate::model::reasons::CodedReason;
 use crate::plan::flow::plan::{set_of_table, without};
 use crate::plan::flow::{Definition, Format, Node, Plan, Planned, Refused};
 use crate::plan::request::TaskRequest;
@@ -36,6 +37,9 @@ pub struct FlowTaskView {
     pub reason: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
+    /// The reason with its code, in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
     pub device: Option<String>,
     /// The tasks that it depends on: names within the flow, ids of other tasks.
     pub after: Vec<String>,

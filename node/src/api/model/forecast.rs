@@ -1,6 +1,7 @@
 //! The request and the answer of a simulation.
 
 use super::DeviceNames;
+use crate::model::reasons::{CodedReason, ReasonKind};
 use crate::model::task_types::offered;
 use crate::plan::forecast::{Asked, Basis, Extra, Forecast};
 use crate::plan::request::number::{Invalid, scaled, scaled_u32, seconds, text, texts, word};
@@ -187,8 +188,14 @@ pub struct TaskForecastView {
     pub ends: Option<f64>,
     /// Why it would never run.
     pub misfit: Option<String>,
+    /// The reason with its code, in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
     /// The source of its running time.
     pub run_time_from: String,
+    /// The same with its code, in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_time_basis: Option<CodedReason>,
 }
 
 impl ForecastView {
@@ -207,6 +214,8 @@ impl ForecastView {
                 starts: task.runs.map(|(_, from, _)| seconds(from)),
                 ends: task.runs.map(|(.., until)| seconds(until)),
                 misfit: task.misfit.clone(),
+                cause: task.cause.clone(),
+                run_time_basis: task.runs.map(|_| run_time_basis(task.basis).into()),
                 run_time_from: match task.basis {
                     _ if task.runs.is_none() => String::new(),
                     Basis::Own => "its own run".to_owned(),
@@ -219,6 +228,15 @@ impl ForecastView {
         let waits: Vec<_> = tasks.iter().filter_map(|task| Some((task.starts? - task.submitted).max(0.0))).collect();
         let wait_mean = if waits.is_empty() { 0.0 } else { waits.iter().sum::<f64>() / waits.len() as f64 };
         Self { makespan: seconds(forecast.makespan_ms), wait_mean, fit: waits.len(), tasks }
+    }
+}
+
+const fn run_time_basis(basis: Basis) -> ReasonKind {
+    match basis {
+        Basis::Own => ReasonKind::OwnRun,
+        Basis::There(runs) => ReasonKind::RunsThere { runs },
+        Basis::Elsewhere(runs) => ReasonKind::RunsElsewhere { runs },
+        Basis::Timeout => ReasonKind::NoRuns,
     }
 }
 

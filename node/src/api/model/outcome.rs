@@ -4,6 +4,7 @@
 use super::DeviceNames;
 use crate::base::timestamp::known;
 use crate::data::blobs::BodyBlobs;
+use crate::model::reasons::CodedReason;
 use crate::observe::reports::TaskReport;
 use crate::running::live::LiveState;
 use rc_scheduler::{BlobRef, Outcome};
@@ -71,6 +72,9 @@ pub struct ResultView {
     /// The reason as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
+    /// The reason with its code, in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
 }
 
 /// Why a task failed.
@@ -155,6 +159,7 @@ impl ResultView {
             blobs: refs.made,
             reason: report.reason.map(|reason| reason.word().to_owned()),
             detail: report.detail.clone(),
+            cause: report.cause.clone(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Schedules in requests and answers.
 
+use crate::model::reasons::CodedReason;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
@@ -99,4 +100,7 @@ pub struct ScheduleRunView {
     pub device: Option<String>,
     /// Why there is no run, or why it failed.
     pub detail: Option<String>,
+    /// Why its task waits, with a code and in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
 }

@@ -3,6 +3,7 @@
 use super::command_line::command_line;
 use super::{DeviceNames, ErrorView, Usage, rfc3339};
 use crate::base::timestamp::known;
+use crate::model::reasons::CodedReason;
 use crate::model::task_metadata::TaskMetadata;
 use crate::observe::reports::{AttemptReport, HistoryRow, TaskReport};
 use crate::observe::trace::{self, Trace};
@@ -47,6 +48,9 @@ pub struct AcceptedView {
     pub reason: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
+    /// The reason with its code, in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
 }
 
 /// The device that a task was placed on.
@@ -74,6 +78,9 @@ pub struct TaskView {
     pub status: String,
     pub reason: Option<String>,
     pub detail: Option<String>,
+    /// The reason with its code, in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
     pub device: Option<String>,
     pub device_id: Option<String>,
     pub priority: Option<String>,
@@ -102,6 +109,9 @@ pub struct TaskDetail {
     pub status: String,
     pub reason: Option<String>,
     pub detail: Option<String>,
+    /// The reason with its code, in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
     pub device: Option<String>,
     pub device_id: Option<String>,
     pub acceptor: Option<String>,
@@ -167,6 +177,9 @@ pub struct AttemptView {
     pub started_at: Option<String>,
     pub finished_at: Option<String>,
     pub outcome: String,
+    /// How it ended, if it has neither a result nor an error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
     pub late: bool,
     /// For a copy of a slow attempt: the epoch of that attempt's lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -209,6 +222,9 @@ pub struct HistoryView {
     pub attempt: Option<u32>,
     /// Details as text.
     pub text: String,
+    /// The details with a code, in plain words; without the device in `to`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
     /// Whether another lease or end took precedence.
     pub superseded: bool,
 }
@@ -251,6 +267,7 @@ impl TaskView {
             status: report.status.word().to_owned(),
             reason: report.reason.map(|reason| reason.word().to_owned()),
             detail: report.detail.clone(),
+            cause: report.cause.clone(),
             device: report.device.map(|device| names.name(device)),
             device_id: report.device.map(|device| device.to_string()),
             priority: spec.map(|spec| spec.priority.word().to_owned()),
@@ -283,6 +300,7 @@ impl TaskDetail {
             status: report.status.word().to_owned(),
             reason: report.reason.map(|reason| reason.word().to_owned()),
             detail: report.detail.clone(),
+            cause: report.cause.clone(),
             device: report.device.map(|device| names.name(device)),
             device_id: report.device.map(|device| device.to_string()),
             acceptor: report.acceptor.map(|device| names.name(device)),
@@ -356,6 +374,7 @@ impl AttemptView {
             started_at: attempt.started_wall_ms.and_then(known),
             finished_at: attempt.finished_wall_ms.and_then(known),
             outcome: attempt.outcome.clone(),
+            cause: CodedReason::of_outcome(&attempt.outcome),
             late: attempt.late,
             beside: attempt.beside.map(|epoch| epoch.0),
         }
@@ -379,6 +398,7 @@ impl HistoryView {
                 Some(to) => format!("to {}: {}", names.name(to), row.text),
                 None => row.text.clone(),
             },
+            cause: row.cause.clone(),
             superseded: row.superseded,
         }
     }

@@ -3,6 +3,7 @@
 use super::cluster::{TermsView, unit};
 use super::{DeviceNames, ErrorView, rfc3339};
 use crate::model::explanation::Explanation;
+use crate::model::reasons::CodedReason;
 use rc_scheduler::{Blocked, Contention, DeviceId, Remedy, Row, Unmet, shell_word};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -43,6 +44,9 @@ pub struct ExplainedView {
     pub reason: Option<String>,
     /// The same as text.
     pub detail: Option<String>,
+    /// The reason with its code, in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
     /// Earliest start of the next attempt.
     pub not_before: Option<String>,
     /// Why it failed.
@@ -64,6 +68,9 @@ pub struct DecidedView {
     /// From 0 to 1.05.
     pub score: f64,
     pub outcome: String,
+    /// How the attempt ended, if it has neither a result nor an error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CodedReason>,
 }
 
 /// How one device compares.
@@ -76,6 +83,9 @@ pub struct ExplainRowView {
     pub device_id: String,
     /// Requirements that it does not meet, as text.
     pub unmet: Vec<String>,
+    /// The same with codes, in plain words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub causes: Vec<CodedReason>,
     /// Changes that would make the task run there; `null` if it is suitable and has room.
     pub would_run: Option<WouldRunView>,
     /// The terms of the score, from 0 to 1.
@@ -138,6 +148,9 @@ pub struct WouldRunView {
     /// Events without a known time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub when: Vec<String>,
+    /// `when`, `owner` and `flags` with codes, in plain words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remedies: Vec<CodedReason>,
     /// Nothing would help.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub never: bool,
@@ -184,6 +197,7 @@ impl ExplainRowView {
             device: name,
             device_id: row.device.to_string(),
             unmet: row.unmet.iter().map(ToString::to_string).collect(),
+            causes: row.unmet.iter().map(CodedReason::from).collect(),
             would_run,
             terms: TermsView::new([t.cpu, t.memory, t.load, t.network, t.affinity]),
             score: unit(row.total),
@@ -197,6 +211,9 @@ impl ExplainRowView {
         };
         if view.is_full() {
             view.would_run.get_or_insert_default().when.push("a task there has ended".to_owned());
+        }
+        if let Some(would_run) = &mut view.would_run {
+            would_run.remedies = CodedReason::remedies(row);
         }
         view
     }
@@ -227,6 +244,7 @@ impl ExplainView {
             attempt: placed.attempt,
             score: unit(placed.score_ppm),
             outcome: placed.outcome.clone(),
+            cause: CodedReason::of_outcome(&placed.outcome),
         };
         let error = explanation.error.as_ref();
         Self {
@@ -237,6 +255,7 @@ impl ExplainView {
                 status: explanation.status.word().to_owned(),
                 reason: explanation.reason.map(|reason| reason.word().to_owned()),
                 detail: explanation.detail.clone(),
+                cause: explanation.cause.clone(),
                 not_before: explanation.not_before_wall_ms.map(rfc3339),
                 error: error
                     .map(|(class, message)| ErrorView { class: class.word().to_owned(), message: message.clone() }),
@@ -288,6 +307,7 @@ mod tests {
                 status: rc_scheduler::Status::Queued,
                 reason: None,
                 detail: None,
+                cause: None,
                 not_before_wall_ms: None,
                 error: None,
                 placed: None,

@@ -5,6 +5,7 @@ use crate::api::model::{DeviceShareView, Invalid, Links, OFFLINE, TaskRequest};
 use crate::api::problem::Problem;
 use crate::api::state::App;
 use crate::base::clock;
+use crate::model::reasons::{CodedReason, ReasonKind};
 use crate::node::api::NodeApi;
 use crate::plan::request::each_device::EachDevice;
 use rc_scheduler::{Blocked, DeviceId, Row, Unmet};
@@ -26,9 +27,11 @@ pub(super) struct Spread {
 enum Part {
     Now,
     /// It would, if this were over.
-    Away(String),
+    Away(Unmet),
     /// Its owner does not allow it, or it cannot.
-    Refuses(String),
+    Refuses(Unmet),
+    /// Nothing is known about the device.
+    NeverSeen,
     /// The task asks for other devices.
     NotMeant,
 }
@@ -37,12 +40,9 @@ fn part(unmet: &[Unmet]) -> Part {
     let mut part = Part::Now;
     for unmet in unmet {
         let next = match unmet {
-            Unmet::TaskType { .. } | Unmet::Permissions { .. } | Unmet::Sandbox { .. } => {
-                Part::Refuses(unmet.to_string())
-            }
-            Unmet::Unreachable => Part::Away(OFFLINE.to_owned()),
-            Unmet::Blocked { by: Blocked::Paused | Blocked::Draining | Blocked::Policy, .. } => {
-                Part::Away(unmet.to_string())
+            Unmet::TaskType { .. } | Unmet::Permissions { .. } | Unmet::Sandbox { .. } => Part::Refuses(unmet.clone()),
+            Unmet::Unreachable | Unmet::Blocked { by: Blocked::Paused | Blocked::Draining | Blocked::Policy, .. } => {
+                Part::Away(unmet.clone())
             }
             // It waits for a moment.
             Unmet::Blocked { .. } | Unmet::Refused | Unmet::QueueFull { .. } => continue,
@@ -109,7 +109,7 @@ async fn devices<N: NodeApi>(
     let mut all: Vec<_> = rows.map(known).collect();
     for peer in app.node().peers().await? {
         if !all.iter().any(|(device, ..)| *device == peer.id) {
-            all.push((peer.id, peer.id.to_string(), Part::Refuses("offline since this device started".to_owned())));
+            all.push((peer.id, peer.id.to_string(), Part::NeverSeen));
         }
     }
     all.sort_by(|(one, a, _), (other, b, _)| (a, one).cmp(&(b, other)));
@@ -135,15 +135,21 @@ impl Spread {
         let until = how.later_seconds.map(|seconds| now_ms.saturating_add((seconds * 1_000.0) as u64));
         let (mut placed, mut wave, mut before) = (Vec::new(), Vec::new(), Vec::new());
         for (device, name, part) in all {
-            let (runs, why) = match part {
+            let (runs, why, cause) = match part {
                 Part::NotMeant => continue,
-                Part::Now => (true, None),
-                Part::Away(why) => (until.is_some(), Some(why)),
-                Part::Refuses(why) => (false, Some(why)),
+                Part::Now => (true, None, None),
+                Part::Away(Unmet::Unreachable) => {
+                    (until.is_some(), Some(OFFLINE.to_owned()), Some(ReasonKind::Offline.into()))
+                }
+                Part::Away(unmet) => (until.is_some(), Some(unmet.to_string()), Some(CodedReason::from(&unmet))),
+                Part::Refuses(unmet) => (false, Some(unmet.to_string()), Some(CodedReason::from(&unmet))),
+                Part::NeverSeen => (false, Some(ReasonKind::NeverSeen.words()), Some(ReasonKind::NeverSeen.into())),
             };
             let at = runs.then_some(self.requests.len());
-            self.devices
-                .push((at.map(|at| at - self.barriers), DeviceShareView { device: name.clone(), task_id: None, why }));
+            self.devices.push((
+                at.map(|at| at - self.barriers),
+                DeviceShareView { device: name.clone(), task_id: None, why, cause },
+            ));
             let Some(at) = at else { continue };
             if how.rolling.is_some_and(|most| wave.len() >= most as usize) {
                 before = std::mem::take(&mut wave);
@@ -203,12 +209,12 @@ mod tests {
         let refuses = Unmet::Permissions { missing: vec!["network_access".to_owned()] };
         let paused = Unmet::Blocked { by: Blocked::Paused, why: String::new() };
         let busy = Unmet::Blocked { by: Blocked::Busy, why: String::new() };
-        let no = Part::Refuses(refuses.to_string());
+        let no = Part::Refuses(refuses.clone());
         for (unmet, expected) in [
             (vec![], Part::Now),
             (vec![busy], Part::Now),
-            (vec![Unmet::Unreachable, paused.clone()], Part::Away(OFFLINE.to_owned())),
-            (vec![paused.clone()], Part::Away(paused.to_string())),
+            (vec![Unmet::Unreachable, paused.clone()], Part::Away(Unmet::Unreachable)),
+            (vec![paused.clone()], Part::Away(paused)),
             (vec![Unmet::Unreachable, refuses.clone()], no.clone()),
             (vec![refuses.clone(), Unmet::Unreachable], no),
             (vec![refuses, Unmet::RequiredTags { missing: vec!["nas".to_owned()] }], Part::NotMeant),
@@ -223,7 +229,7 @@ mod tests {
             let names = ["a", "b", "c", "d", "e"];
             let device = |(n, name): (u8, &str)| (DeviceId([n; 16]), name.to_owned(), Part::Now);
             let mut all: Vec<_> = (0..).zip(names).map(device).collect();
-            all[1].2 = Part::Away(OFFLINE.to_owned());
+            all[1].2 = Part::Away(Unmet::Unreachable);
             all
         };
         let mut spread = Spread::default();

@@ -158,6 +158,7 @@ async fn run_view<N: NodeApi>(app: &App<N>, run: &Run) -> ScheduleRunView {
         batch_id: run.batch.clone(),
         device: None,
         detail: None,
+        cause: None,
     };
     if let Some((status, why)) = &run.none {
         (view.status, view.detail) = (status.clone(), Some(why.clone()).filter(|why| !why.is_empty()));
@@ -167,6 +168,7 @@ async fn run_view<N: NodeApi>(app: &App<N>, run: &Run) -> ScheduleRunView {
         let names = app.names().await;
         view.status = report.status.word().to_owned();
         view.device = report.device.map(|device| names.name(device));
+        view.cause = report.cause.filter(|_| report.error.is_none());
         view.detail = report.error.map(|(class, message)| format!("{class}: {message}")).or(report.detail);
     } else if let Some(Ok(batch)) = run.batch.as_ref().map(|batch| batch.parse())
         && let Ok(batch) = look(app, batch).await

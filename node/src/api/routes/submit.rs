@@ -151,6 +151,7 @@ pub(super) async fn accept<N: NodeApi>(
             traceresponse: trace.response(*task).to_string(),
             reason: None,
             detail: None,
+            cause: None,
         };
         if accepted.tasks.len() <= PLACED_MAX {
             place(app, *task, &mut view, &names).await;
@@ -185,6 +186,7 @@ async fn place<N: NodeApi>(app: &App<N>, task: TaskId, view: &mut AcceptedView, 
     view.status = report.status.word().to_owned();
     view.reason = report.reason.map(|reason| reason.word().to_owned());
     view.detail = report.detail;
+    view.cause = report.cause;
     view.placement =
         report.device.map(|device| PlacementView { device: names.name(device), device_id: device.to_string() });
 }

@@ -3,6 +3,7 @@
 
 use crate::api::model::UnfitView;
 use crate::api::state::App;
+use crate::model::reasons::CodedReason;
 use crate::node::api::NodeApi;
 use rc_scheduler::{NewTask, Status, TaskId, TaskSpec, nearest};
 
@@ -56,7 +57,8 @@ pub(super) async fn unfit<N: NodeApi>(app: &App<N>, kinds: &RequirementGroups, t
         let Ok(found) = app.node().explain(*task).await else { continue };
         let waits = matches!(found.status, Status::Pending | Status::Queued);
         if let Some((_, why)) = nearest(&found.rows).filter(|_| waits) {
-            unfit.push(UnfitView { task_id: task.to_string(), tasks: kind.tasks, why });
+            let cause = CodedReason::closest_device(&found.rows);
+            unfit.push(UnfitView { task_id: task.to_string(), tasks: kind.tasks, why, cause });
         }
     }
     unfit

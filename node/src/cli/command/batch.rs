@@ -7,13 +7,14 @@ use crate::cli::bulk::{self, BatchFiles, BatchInput};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::Saver;
 use crate::cli::interrupt::{Interrupt, fetched};
-use crate::cli::output::{Done, Format, Output, bar, plain};
+use crate::cli::output::{Done, Format, Output, bar};
 use crate::cli::progress::Progress;
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
-use crate::cli::watch::{NO_DATA, NO_DEVICE, NO_FIT_AFTER, WAITS_FOR_TASKS};
+use crate::cli::watch::{NO_DATA, NO_DEVICE, NO_FIT_AFTER, NoFitReason, WAITS_FOR_TASKS};
 use crate::client::post_pieces;
 use crate::model::endpoint::{Call, Endpoint};
+use crate::model::reasons::optional_words;
 use crate::model::routes::{
     BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, CANCEL_BATCH, NOT_LIVE, RESULT, RETRY_BATCH,
     RetryQuery, SUBMIT_BATCH, SubmitQuery, TASK,
@@ -198,11 +199,11 @@ pub(super) fn report_accepted<W: std::io::Write>(
     let stored = stored(accepted.acks, &accepted.ack_devices, accepted.devices_up, flags.ack);
     progress.notice(&format!("{} {tasks}, {stored}", accepted.total));
     for unfit in accepted.unfit.iter().take(UNFIT_SHOWN) {
-        let mut why = plain(&unfit.why);
+        let mut why = NoFitReason::new(unfit.cause.as_ref(), Some(&unfit.why));
         if unfit.tasks < accepted.total {
-            why.push_str(&format!(" ({} of {} tasks)", unfit.tasks, accepted.total));
+            why.words.push_str(&format!(" ({} of {} tasks)", unfit.tasks, accepted.total));
         }
-        warn_no_fit(&unfit.task_id, Some(&why), &mut progress);
+        warn_no_fit(&unfit.task_id, &why, &mut progress);
     }
     match output.format() {
         Format::Id => output.text(&format!("{}\n", accepted.batch_id))?,
@@ -333,7 +334,10 @@ impl Stuck {
         for task in &tasks.tasks {
             let Ok(task) = session.client.call(TASK.of(&task.task_id).query(&NOT_LIVE)).await else { return };
             match task.reason.as_deref() {
-                Some(NO_DEVICE | NO_DATA) => why = why.or(task.detail.map(|why| (task.task_id, why))),
+                Some(NO_DEVICE | NO_DATA) => {
+                    let words = optional_words(task.cause.as_ref(), task.detail.as_ref());
+                    why = why.or(words.map(|words| (task.task_id, words.to_owned())));
+                }
                 Some(WAITS_FOR_TASKS) => {}
                 _ => return,
             }
@@ -341,8 +345,8 @@ impl Stuck {
         if let Some((task, why)) = why {
             let rest = if open == 1 { "the remaining task".to_owned() } else { format!("the {open} remaining tasks") };
             progress.notice(&format!(
-                "no device can run {rest} now: {}\nwaiting for one; Ctrl-C stops waiting; see: rc-node explain {task}",
-                plain(&why)
+                "no device can run {rest} now: {why}\n\
+                 waiting for one; Ctrl-C stops waiting; see: rc-node explain {task}"
             ));
         }
     }

@@ -4,10 +4,11 @@ use super::register::notice_mistyped;
 use crate::api::model::EventView;
 use crate::cli::args::EventsArgs;
 use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Cell, Format, Output, Paint, Row, Style, plain};
+use crate::cli::output::{Cell, Format, Output, Paint, Row, Style};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
 use crate::client::ClientError;
+use crate::model::reasons::words_or;
 use crate::model::routes::{EVENTS, EventsQuery};
 use std::time::Duration;
 
@@ -114,7 +115,7 @@ fn note(view: &EventView) -> String {
     let progress = view.progress.map(|progress| format!("{progress} %"));
     let status = view.status.clone().filter(|_| view.event == "on_error");
     let error = view.error.as_ref().map(|error| format!("{}: {}", error.class, error.message));
-    let text = Some(plain(&view.text)).filter(|text| !text.is_empty());
+    let text = Some(words_or(view.cause.as_ref(), &view.text).to_owned()).filter(|text| !text.is_empty());
     let said = [attempt, status, progress, error, text, run];
     said.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }

@@ -18,7 +18,7 @@ use crate::cli::progress::Progress;
 use crate::cli::request::{self, Body, Object};
 use crate::cli::session::{Place, Session};
 use crate::cli::system;
-use crate::cli::watch::{self, Ended, Limits, NO_FIT_AFTER, fits_nowhere};
+use crate::cli::watch::{self, Ended, Limits, NO_FIT_AFTER, NoFitReason, WatchedState, fits_nowhere};
 use crate::client::Client;
 use crate::model::routes::CANCEL;
 use choice::{Choice, ask};
@@ -147,7 +147,7 @@ fn detached(accepted: &AcceptedView) -> Result<u8, CliError> {
     if !fits_nowhere(&accepted.status, accepted.reason.as_deref()) {
         return Ok(Exit::Ok.code());
     }
-    warn_no_fit(id, accepted.detail.as_deref(), &mut Progress::stderr());
+    warn_no_fit(id, &NoFitReason::new(accepted.cause.as_ref(), accepted.detail.as_ref()), &mut Progress::stderr());
     Ok(Exit::NoFit.code())
 }
 
@@ -229,7 +229,9 @@ pub(super) async fn see_through(
                 _ => Ok(code),
             }
         }
-        Left::Ended(Ended::NoFit(why) | Ended::TimedOut(why)) => {
+        Left::Ended(
+            Ended::NoFit(NoFitReason { words: why, .. }) | Ended::TimedOut(WatchedState { words: why, .. }),
+        ) => {
             let hint = advice(session, id).await;
             cancel(session, id).await;
             Err(CliError::new(Exit::ExecOurs, "no device can run this command; it was cancelled", why, hint))

@@ -3,9 +3,10 @@
 use crate::api::model::{ExplainRowView, ExplainView, OpenAttempt, WouldRunView};
 use crate::cli::args::IdArgs;
 use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Format, Output, Style, columns, plain, shown_lines};
+use crate::cli::output::{Format, Output, Style, columns, shown_lines};
 use crate::cli::session::{Place, Session, next};
 use crate::cli::watch::{WAITS_FOR_TASKS, is_end, waits_for_device};
+use crate::model::reasons::{ReasonKind, optional_words, words_or};
 use crate::model::routes::EXPLAIN;
 use rc_scheduler::Status;
 use std::io::Write;
@@ -85,8 +86,9 @@ fn head(view: &ExplainView) -> String {
             };
             let mut line = format!("{id} ({}) {is}", task.task_type);
             let error = task.error.as_ref().map(|error| format!("{}: {}", error.class, error.message));
-            if let Some(why) = error.as_ref().or(task.detail.as_ref()).or(task.reason.as_ref()) {
-                line.push_str(&format!(": {}", plain(why)));
+            let reason = optional_words(task.cause.as_ref(), task.detail.as_ref().or(task.reason.as_ref()));
+            if let Some(why) = error.as_deref().or(reason) {
+                line.push_str(&format!(": {why}"));
             }
             lines.push(line);
         }
@@ -94,12 +96,12 @@ fn head(view: &ExplainView) -> String {
             let error = task.error.iter().map(|error| format!("{}: {}", error.class, error.message));
             return format!("This {} task would fail: {}\n", task.task_type, error.collect::<String>());
         }
-        None => lines.extend(match (&view.chosen, &task.detail) {
+        None => lines.extend(match (&view.chosen, optional_words(task.cause.as_ref(), task.detail.as_ref())) {
             (Some(_), Some(first)) if task.reason.as_deref() == Some(WAITS_FOR_TASKS) => {
                 Some(format!("This {} task first {first}", task.task_type))
             }
             (Some(_), _) => None,
-            (None, Some(why)) => Some(format!("This {} task would wait: {}", task.task_type, plain(why))),
+            (None, Some(why)) => Some(format!("This {} task would wait: {why}", task.task_type)),
             (None, None) => Some(format!("This {} task would wait", task.task_type)),
         }),
     }
@@ -115,7 +117,7 @@ fn head(view: &ExplainView) -> String {
             format!("Attempt {} went to {device}, chosen by {by} with a score of {:.3}", place.attempt, place.score);
         // The first line says more about an attempt that has not ended.
         if !OpenAttempt::goes_on(&place.outcome) {
-            line.push_str(&format!("; outcome: {}", plain(&place.outcome)));
+            line.push_str(&format!("; outcome: {}", words_or(place.cause.as_ref(), &place.outcome)));
         }
         lines.push(line);
     }
@@ -166,50 +168,32 @@ fn how(would: &WouldRunView, style: &Style) -> Option<String> {
     // A device that went offline while it was paused does not tell when that was over.
     let until = would.at.iter().filter(|at| !style.is_past(at));
     let mut parts: Vec<_> = until.map(|at| format!("at {}{sooner}", style.clock(at))).collect();
-    parts.extend(would.when.iter().map(|what| format!("when {}", plain(what))));
-    // One restart of the node can grant all permissions.
-    let allow: Vec<_> = would.owner.iter().filter_map(|what| allowed(what)).collect();
-    if !allow.is_empty() {
-        parts.push(owner(&format!("--allow {} there", allow.join(","))));
+    let (mut with, mut without) = (Vec::new(), Vec::new());
+    for remedy in &would.remedies {
+        match remedy.kind() {
+            ReasonKind::WithFlag { flag } => with.push(flag.as_str()),
+            ReasonKind::WithoutFlag { .. } => without.push(remedy.text().to_owned()),
+            _ => parts.push(remedy.text().to_owned()),
+        }
     }
-    parts.extend(would.owner.iter().filter(|what| allowed(what).is_none()).map(|what| owner(what)));
-    if parts.is_empty() {
+    if would.remedies.is_empty() {
+        // A node of an older release sends only texts.
+        parts.extend(would.when.iter().map(|what| format!("when {what}")).chain(would.owner.iter().cloned()));
+        without.clone_from(&would.flags);
+    }
+    let is_now = parts.is_empty();
+    if is_now {
         parts.push("now".to_owned());
     }
-    let (without, with): (Vec<_>, Vec<_>) = would.flags.iter().cloned().partition(|flag| flag.starts_with("without "));
-    let with = (!with.is_empty()).then(|| format!("with {}", with.join(" ")));
+    let with = (!with.is_empty()).then(|| ReasonKind::WithFlag { flag: with.join(" ") }.words());
     let flags: Vec<_> = with.into_iter().chain(without).collect();
     let (parts, flags) = (parts.join(" and "), flags.join(" and "));
-    Some(match (flags.is_empty(), parts == "now") {
+    Some(match (flags.is_empty(), is_now) {
         (true, _) => parts,
         (false, true) => format!("now, {flags}"),
         // The flags are the task's, and the owner may have to set others.
         (false, false) => format!("{flags}, {parts}"),
     })
-}
-
-/// The permission that the device's owner has to give, if the task waits for one.
-fn allowed(what: &str) -> Option<&str> {
-    what.strip_prefix("--allow ")?.strip_suffix(" there")
-}
-
-/// Says what the device's owner has to do: a command, a flag of the node, or a setting.
-fn owner(what: &str) -> String {
-    if what.starts_with("rc-node ") {
-        return format!("after `{what}`");
-    }
-    match (allowed(what), what.strip_suffix(" there"), what.strip_suffix(" in its configuration")) {
-        // The permission alone opens no file.
-        (Some(permission), ..) if permission.contains("read_files") || permission.contains("write_files") => {
-            format!(
-                "once its node is restarted with `{permission}` added to --allow, and with --allowed-path DIRECTORY"
-            )
-        }
-        (Some(permission), ..) => format!("once its node is restarted with `{permission}` added to --allow"),
-        (_, Some(flag), _) => format!("once its node is restarted with {flag}"),
-        (.., Some(setting)) => format!("once its configuration file has {setting}"),
-        _ => format!("once its owner sets {what}"),
-    }
 }
 
 #[cfg(test)]
@@ -219,34 +203,32 @@ mod tests {
     #[test]
     fn remedies_are_short_sentences() {
         let style = Style::of_stdout();
-        let flags = |flags: &[&str]| flags.iter().map(|flag| (*flag).to_owned()).collect::<Vec<_>>();
-        let say = |would: WouldRunView| how(&would, &style);
-        let none = WouldRunView::default;
-        assert_eq!(
-            say(WouldRunView { flags: flags(&["--min-memory-gb 3"]), ..none() }).as_deref(),
-            Some("now, with --min-memory-gb 3")
-        );
-        assert_eq!(
-            say(WouldRunView { flags: flags(&["without --requires-gpu"]), ..none() }).as_deref(),
-            Some("now, without --requires-gpu")
-        );
-        let owner = flags(&["--allow command there"]);
+        let say = |remedies: &[ReasonKind]| {
+            let remedies = remedies.iter().cloned().map(Into::into).collect();
+            how(&WouldRunView { remedies, ..WouldRunView::default() }, &style).unwrap()
+        };
+        let with = |flag: &str| ReasonKind::WithFlag { flag: flag.to_owned() };
+        let without = || ReasonKind::WithoutFlag { flag: "--requires-gpu".to_owned() };
+        let allow = || ReasonKind::OnceAllowed { allow: vec!["command".to_owned()] };
+        assert_eq!(say(&[with("--min-memory-gb 3")]), "now, with --min-memory-gb 3");
+        assert_eq!(say(&[without()]), "now, without --requires-gpu");
         let once = "once its node is restarted with `command` added to --allow";
-        assert_eq!(say(WouldRunView { owner: owner.clone(), ..none() }).as_deref(), Some(once));
-        let two = flags(&["--allow command there", "--allow network_access there"]);
-        let both = once.replace("command", "command,network_access");
-        assert_eq!(say(WouldRunView { owner: two, ..none() }), Some(both));
-        let files = flags(&["--allow read_files there"]);
-        let paths = "once its node is restarted with `read_files` added to --allow, and with --allowed-path DIRECTORY";
-        assert_eq!(say(WouldRunView { owner: files, ..none() }).as_deref(), Some(paths));
-        let (when, flags) = (flags(&["it is heard again"]), flags(&["--min-cpu-cores 2", "without --requires-gpu"]));
-        let all = format!("with --min-cpu-cores 2 and without --requires-gpu, when it is online again and {once}");
-        assert_eq!(say(WouldRunView { when, owner, flags, ..none() }), Some(all));
-        let resume = ["rc-node peers resume attic".to_owned()].to_vec();
+        assert_eq!(say(&[allow()]), once);
+        let flags = "with --min-cpu-cores 2 --min-memory-gb 3 and without --requires-gpu";
         assert_eq!(
-            say(WouldRunView { owner: resume, ..none() }).as_deref(),
-            Some("after `rc-node peers resume attic`")
+            say(&[ReasonKind::WhenOnline, allow(), with("--min-cpu-cores 2"), without(), with("--min-memory-gb 3")]),
+            format!("{flags}, when it is online again and {once}")
         );
-        assert_eq!(say(WouldRunView { never: true, ..none() }), None);
+        assert_eq!(how(&WouldRunView { never: true, ..WouldRunView::default() }, &style), None);
+    }
+
+    #[test]
+    fn remedies_of_an_older_node_are_shown_as_they_are() {
+        let would =
+            r#"{"flags": ["--min-cpu-cores 2"], "when": ["it is heard again"], "owner": ["--allow wasm there"]}"#;
+        assert_eq!(
+            how(&serde_json::from_str(would).unwrap(), &Style::of_stdout()).unwrap(),
+            "--min-cpu-cores 2, when it is heard again and --allow wasm there"
+        );
     }
 }

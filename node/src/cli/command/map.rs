@@ -21,10 +21,9 @@ use crate::cli::args::MapArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::interrupt::Interrupt;
 use crate::cli::notices::NoticeKind;
-use crate::cli::output::plain;
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
-use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER};
+use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, NoFitReason};
 use crate::client::Client;
 use crate::model::routes::{BLOBS, CANCEL, NOT_LIVE, PEERS, TASK};
 use crate::observe::states::DeviceState;
@@ -257,7 +256,7 @@ impl Stuck {
         if task.reason.as_deref() != Some(NO_DEVICE) || !task.attempts.is_empty() {
             return Ok(());
         }
-        let why = task.detail.map_or_else(|| "no device meets its requirements".to_owned(), |why| plain(&why));
+        let why = NoFitReason::new(task.cause.as_ref(), task.detail.as_ref()).words;
         if report.ended() == 0 {
             let hint = advice(session, &task.task_id).await;
             return Err(CliError::new(Exit::ExecOurs, "no device can run this command", why, hint));

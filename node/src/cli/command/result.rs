@@ -5,12 +5,13 @@ use crate::cli::args::ResultArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::{OutputFiles, Saver, why_none};
 use crate::cli::interrupt::fetched;
-use crate::cli::output::{Format, Output, plain, result_card};
+use crate::cli::output::{Format, Output, result_card};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session, next};
 use crate::cli::watch::is_end;
 use crate::client::{Client, download};
 use crate::model::handler::STREAM_BYTES_MAX;
+use crate::model::reasons::optional_words;
 use crate::model::routes::RESULT;
 use data_encoding::BASE64;
 use rc_scheduler::Status;
@@ -245,8 +246,8 @@ pub(super) async fn print<W: Write>(
 }
 
 fn not_ended(view: &ResultView) -> CliError {
-    let why = match view.detail.as_ref().or(view.reason.as_ref()) {
-        Some(why) => format!("it is {}: {}", view.status, plain(why)),
+    let why = match optional_words(view.cause.as_ref(), view.detail.as_ref().or(view.reason.as_ref())) {
+        Some(why) => format!("it is {}: {why}", view.status),
         None => format!("it is {}", view.status),
     };
     CliError::new(

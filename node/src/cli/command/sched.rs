@@ -5,9 +5,10 @@ use crate::base::names::padded;
 use crate::base::units::show_duration;
 use crate::cli::args::{SchedArgs, SchedVerb, SimulateArgs};
 use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Cell, Format, Output, Paint, Row, Style, plain};
+use crate::cli::output::{Cell, Format, Output, Paint, Row, Style};
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
+use crate::model::reasons::{ReasonKind, optional_words, words_or};
 use crate::model::routes::SIMULATE;
 use std::time::Duration;
 use unicode_width::UnicodeWidthStr;
@@ -71,7 +72,8 @@ fn summary(view: &SimulateView, asked: &SimulateRequest) -> String {
     }
     let width = lines.iter().map(|(what, _)| what.width()).max().unwrap_or(0);
     let mut text: String = lines.iter().map(|(what, says)| format!("{}  {says}\n", padded(what, width))).collect();
-    if view.as_it_is.tasks.iter().any(|task| task.run_time_from.starts_with("no record")) {
+    let mut bases = view.as_it_is.tasks.iter().filter_map(|task| task.run_time_basis.as_ref());
+    if bases.any(|basis| *basis.kind() == ReasonKind::NoRuns) {
         text.push_str(
             "Some tasks have no past runs to compare with; for them, the timeout counts as the running time, or 5 minutes.\n",
         );
@@ -112,7 +114,10 @@ impl Row for Both<'_> {
         let task = self.now;
         let device = match (&task.device, &task.misfit) {
             (Some(device), _) => Cell::new(device),
-            (None, why) => Cell { text: format!("none: {}", plain(why.as_deref().unwrap_or("?"))), paint: Paint::Bad },
+            (None, why) => Cell {
+                text: format!("none: {}", optional_words(task.cause.as_ref(), why.as_ref()).unwrap_or("?")),
+                paint: Paint::Bad,
+            },
         };
         let before = self.before.map(|before| match (&before.device, before.ends) {
             (Some(device), Some(ends)) => format!("{} on {device}", span(ends)),
@@ -125,17 +130,8 @@ impl Row for Both<'_> {
             Cell::some(task.starts.map(span)),
             Cell::some(task.ends.map(span)),
             Cell::some(before),
-            Cell::new(run_time_from(&task.run_time_from)),
+            Cell::new(words_or(task.run_time_basis.as_ref(), &task.run_time_from)),
         ]
-    }
-}
-
-/// The source of a running time in plain words: `3 runs there` are those on the same device.
-fn run_time_from(text: &str) -> String {
-    match text {
-        "no record: its timeout" => "assumed (no past runs)".to_owned(),
-        "its own run" => "its recorded run".to_owned(),
-        text => text.replace(" there", " on that device").replace(" elsewhere", " on other devices"),
     }
 }
 

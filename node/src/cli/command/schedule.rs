@@ -7,11 +7,12 @@ use crate::cli::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::Files;
 use crate::cli::input::SubmitInput;
-use crate::cli::output::{Card, Cell, Format, Output, Row, Style, plain};
+use crate::cli::output::{Card, Cell, Format, Output, Row, Style};
 use crate::cli::progress::Progress;
 use crate::cli::request::{self, Object};
 use crate::cli::session::{Place, Session};
-use crate::cli::watch::fits_nowhere;
+use crate::cli::watch::{NoFitReason, fits_nowhere};
+use crate::model::reasons::optional_words;
 use crate::model::routes::{
     ADD_SCHEDULE, PAUSE_SCHEDULE, PLAN, REMOVE_SCHEDULE, RESUME_SCHEDULE, RUN_SCHEDULE, SCHEDULE, SCHEDULE_HISTORY,
     SCHEDULES,
@@ -100,7 +101,8 @@ async fn warn_if_no_device_fits(session: &mut Session, task: &RawValue) {
     let call = PLAN.call().body(task.get().as_bytes().to_vec());
     let Ok(view) = session.client.call(call).await else { return };
     if fits_nowhere(&view.task.status, view.task.reason.as_deref()) {
-        Progress::stderr().notice(&submit::no_fit_now(view.task.detail.as_deref()));
+        let why = NoFitReason::new(view.task.cause.as_ref(), view.task.detail.as_ref());
+        Progress::stderr().notice(&submit::no_fit_now(&why));
     }
 }
 
@@ -248,7 +250,7 @@ impl Row for ScheduleRunView {
             Cell::new(due),
             Cell::state(&self.status),
             Cell::some(self.device.as_ref()),
-            Cell::some(self.detail.as_deref().map(plain).as_ref()),
+            Cell::some(optional_words(self.cause.as_ref(), self.detail.as_ref())),
             Cell::some(self.at.as_ref()),
         ]
     }

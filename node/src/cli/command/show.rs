@@ -85,6 +85,7 @@ mod tests {
             started_at: None,
             finished_at: None,
             outcome: outcome.to_owned(),
+            cause: crate::model::reasons::CodedReason::of_outcome(outcome),
             late: false,
             beside,
         };

@@ -8,11 +8,11 @@ use crate::cli::error::{CliError, Exit};
 use crate::cli::files::Files;
 use crate::cli::input::SubmitInput;
 use crate::cli::interrupt::Interrupt;
-use crate::cli::output::{Format, Output, plain};
+use crate::cli::output::{Format, Output};
 use crate::cli::progress::Progress;
 use crate::cli::request::{self, Body};
 use crate::cli::session::{Place, Session, next};
-use crate::cli::watch::{self, Ended, Limits, NO_FIT_AFTER};
+use crate::cli::watch::{self, Ended, Limits, NO_FIT_AFTER, NoFitReason};
 use crate::model::routes::FIRST_RELEASE;
 use crate::model::routes::{PEERS, SUBMIT, SubmitQuery};
 use std::time::Duration;
@@ -114,10 +114,11 @@ fn notices(session: &Session, args: &SubmitArgs, accepted: &[AcceptedView], prog
         return;
     }
     for view in accepted.iter().filter(|view| no_fit(view)).take(3) {
+        let why = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref());
         match session.is_embedded() {
             // When this process stops waiting, it prints what happens to the task.
-            true => progress.notice(&no_fit_now(view.detail.as_deref())),
-            false => warn_no_fit(&view.task_id, view.detail.as_deref(), progress),
+            true => progress.notice(&no_fit_now(&why)),
+            false => warn_no_fit(&view.task_id, &why, progress),
         }
     }
 }
@@ -146,7 +147,7 @@ fn stored_on(acks: usize, disks: &[String], up: Option<usize>) -> String {
 }
 
 /// Says that a task is accepted and that no device can run it now.
-pub(super) fn warn_no_fit(task: &str, why: Option<&str>, progress: &mut Progress) {
+pub(super) fn warn_no_fit(task: &str, why: &NoFitReason, progress: &mut Progress) {
     let now = no_fit_now(why);
     progress.notice(&format!("{now}\nthe task starts when a device becomes available; see: rc-node explain {task}"));
     if let Some(hint) = misspelt(task, why) {
@@ -155,14 +156,13 @@ pub(super) fn warn_no_fit(task: &str, why: Option<&str>, progress: &mut Progress
 }
 
 /// Advice for a task whose type no device has ever offered, so it may be a typing error.
-fn misspelt(task: &str, why: Option<&str>) -> Option<String> {
+fn misspelt(task: &str, why: &NoFitReason) -> Option<String> {
     let hint = format!("if the type is misspelt: rc-node cancel {task}; for the types: rc-node task types");
-    why.is_some_and(|why| why.contains("is unknown to the device")).then_some(hint)
+    why.is_type_unknown.then_some(hint)
 }
 
-pub(super) fn no_fit_now(why: Option<&str>) -> String {
-    let why = why.map_or_else(|| "no device meets its requirements".to_owned(), plain);
-    format!("no suitable device now: {why}")
+pub(super) fn no_fit_now(why: &NoFitReason) -> String {
+    format!("no suitable device now: {}", why.words)
 }
 
 fn no_fit(view: &AcceptedView) -> bool {
@@ -194,14 +194,14 @@ async fn wait_for<W: std::io::Write>(
     match watch::one(&mut session.client, id, limits, interrupt, progress).await? {
         Ended::Settled(view) => result::print(&session.client, output, &view).await,
         Ended::TimedOut(state) => {
-            Err(watch::timed_out(state, next(&format!("rc-node wait {id}"), "the task continues")))
+            Err(watch::timed_out(&state, next(&format!("rc-node wait {id}"), "the task continues")))
         }
         Ended::NoFit(why) => {
             let explain = next(&format!("rc-node explain {id}"), "the task starts when a device becomes available");
-            let misspelt = misspelt(id, Some(&why)).filter(|_| !session.is_embedded());
+            let misspelt = misspelt(id, &why).filter(|_| !session.is_embedded());
             let hint = [Some(explain), misspelt].into_iter().flatten().collect::<Vec<_>>().join("\n");
             let what = format!("task {id} is accepted, but no device is suitable now");
-            Err(CliError::new(Exit::NoFit, what, why, hint))
+            Err(CliError::new(Exit::NoFit, what, why.words, hint))
         }
         Ended::Interrupted if session.is_embedded() => {
             progress.notice(STORED_HERE);

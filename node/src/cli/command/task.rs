@@ -4,7 +4,7 @@ use super::register;
 use crate::api::model::{DeviceState, MODULE_KEPT_AS, PeerView};
 use crate::cli::args::{TaskArgs, TaskVerb};
 use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Cell, Output, Paint, Row, Style, plain};
+use crate::cli::output::{Cell, Output, Paint, Row, Style};
 use crate::cli::session::{Place, Session};
 use crate::model::routes::PEERS;
 use crate::model::task_types::{BUILT_IN, built_in};
@@ -16,7 +16,61 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Without {
     device: String,
-    why: String,
+    why: UnavailableReason,
+}
+
+/// Why a device takes no tasks of a type now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum UnavailableReason {
+    NotKnownYet,
+    /// The device's own word, and the type if `--allow` would help.
+    NotOffered(String, Option<String>),
+    NotConfigured,
+    OlderVersion,
+    OnlySubmits,
+    NotResponding,
+    Blocked(String),
+}
+
+impl UnavailableReason {
+    /// The reason in plain words; `owner` is how to speak of the owner of one device or of several.
+    fn words(&self, owner: &str) -> String {
+        match self {
+            Self::NotKnownYet => "not known yet".to_owned(),
+            Self::NotOffered(why, allow) => {
+                let is_by_owner = why == WhyNot::NotAllowed.word();
+                with_allow(&if is_by_owner { format!("not allowed by {owner}") } else { why.clone() }, allow.as_ref())
+            }
+            Self::NotConfigured => "not configured there (see `rc-node help task-types`)".to_owned(),
+            Self::OlderVersion => "not offered, and its older version gives no reason".to_owned(),
+            Self::OnlySubmits => "may only submit tasks".to_owned(),
+            Self::NotResponding => "not responding".to_owned(),
+            Self::Blocked(why) => format!("accepts no new work: {why}"),
+        }
+    }
+
+    /// The fixed text in JSON.
+    fn field(&self) -> String {
+        match self {
+            Self::NotKnownYet => "nothing is known of it yet".to_owned(),
+            Self::NotOffered(why, allow) => with_allow(why, allow.as_ref()),
+            Self::NotConfigured => "not declared there (handlers)".to_owned(),
+            Self::OlderVersion => "its version does not say why".to_owned(),
+            Self::OnlySubmits => "may only submit tasks".to_owned(),
+            Self::NotResponding => "does not answer".to_owned(),
+            Self::Blocked(why) => format!("takes no new work: {why}"),
+        }
+    }
+}
+
+impl Serialize for UnavailableReason {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.field())
+    }
+}
+
+fn with_allow(why: &str, allow: Option<&String>) -> String {
+    allow.map_or_else(|| why.to_owned(), |task_type| format!("{why} (--allow {task_type})"))
 }
 
 /// A task type and the devices that offer it.
@@ -68,28 +122,28 @@ fn rows(peers: &[PeerView]) -> Vec<TypeRow> {
     types.into_iter().map(row).collect()
 }
 
-/// Why a device takes no tasks of a type now; `None` if it does. These texts are also JSON output.
-fn why_not(peer: &PeerView, task_type: &str) -> Option<String> {
+/// Why a device takes no tasks of a type now; `None` if it does.
+fn why_not(peer: &PeerView, task_type: &str) -> Option<UnavailableReason> {
     if !peer.task_types.iter().any(|offered| offered == task_type) {
         let known = built_in(task_type);
         let why = match peer.lacks.get(task_type) {
-            _ if peer.platform.is_none() => "nothing is known of it yet".to_owned(),
-            Some(why) if why == WhyNot::NotAllowed.word() && known.is_some_and(|known| !known.by_default) => {
-                format!("{why} (--allow {task_type})")
+            _ if peer.platform.is_none() => UnavailableReason::NotKnownYet,
+            Some(why) => {
+                let needs_flag = why == WhyNot::NotAllowed.word() && known.is_some_and(|known| !known.by_default);
+                UnavailableReason::NotOffered(why.clone(), needs_flag.then(|| task_type.to_owned()))
             }
-            Some(why) => why.clone(),
-            None if known.is_none() => "not declared there (handlers)".to_owned(),
-            None => "its version does not say why".to_owned(),
+            None if known.is_none() => UnavailableReason::NotConfigured,
+            None => UnavailableReason::OlderVersion,
         };
         return Some(why);
     }
     if peer.only_submits() {
-        return Some("may only submit tasks".to_owned());
+        return Some(UnavailableReason::OnlySubmits);
     }
     if !DeviceState::answers(&peer.state) {
-        return Some("does not answer".to_owned());
+        return Some(UnavailableReason::NotResponding);
     }
-    (!peer.blocked.is_empty()).then(|| format!("takes no new work: {}", peer.why_blocked()))
+    (!peer.blocked.is_empty()).then(|| UnavailableReason::Blocked(peer.why_blocked()))
 }
 
 impl Row for TypeRow {
@@ -108,16 +162,16 @@ impl Row for TypeRow {
 
 /// Names each reason once, after all devices that it holds for.
 fn by_reason(without: &[Without]) -> String {
-    let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
+    let mut reasons: Vec<(&UnavailableReason, Vec<&str>)> = Vec::new();
     for Without { device, why } in without {
-        match reasons.iter_mut().find(|(known, _)| known == why) {
+        match reasons.iter_mut().find(|(known, _)| *known == why) {
             Some((_, devices)) => devices.push(device),
-            None => reasons.push((why.as_str(), vec![device.as_str()])),
+            None => reasons.push((why, vec![device.as_str()])),
         }
     }
-    let say = |(why, devices): (&str, Vec<&str>)| match &devices[..] {
-        [device] => format!("{device}: {}", plain(why)),
-        _ => format!("{}: {}", devices.join(", "), plain(why).replace("its owner", "their owners")),
+    let say = |(why, devices): (&UnavailableReason, Vec<&str>)| match &devices[..] {
+        [device] => format!("{device}: {}", why.words("its owner")),
+        _ => format!("{}: {}", devices.join(", "), why.words("their owners")),
     };
     reasons.into_iter().map(say).collect::<Vec<_>>().join("; ")
 }
@@ -128,8 +182,9 @@ mod tests {
 
     #[test]
     fn devices_with_the_same_reason_share_it() {
-        let without = |device: &str, why: &str| Without { device: device.to_owned(), why: why.to_owned() };
-        let (owner, gone) = ("not allowed by its owner (--allow command)", "does not answer");
+        let without = |device: &str, why: &UnavailableReason| Without { device: device.to_owned(), why: why.clone() };
+        let owner = &UnavailableReason::NotOffered(WhyNot::NotAllowed.word().to_owned(), Some("command".to_owned()));
+        let gone = &UnavailableReason::NotResponding;
         let table = [
             (vec![without("a", owner)], "a: not allowed by its owner (--allow command)"),
             (
@@ -158,7 +213,7 @@ mod tests {
         let peers = [nas, paused, peer("old", &["echo"], "dead"), guest];
         let rows = rows(&peers);
         let row = |name: &str| rows.iter().find(|row| row.task_type == name).unwrap();
-        let why = |row: &TypeRow| row.without.iter().map(|without| without.why.clone()).collect::<Vec<_>>();
+        let why = |row: &TypeRow| row.without.iter().map(|without| without.why.field()).collect::<Vec<_>>();
         assert_eq!(row("echo").devices, ["nas"]);
         assert_eq!(why(row("echo")), ["takes no new work: battery", "does not answer", "may only submit tasks"]);
         assert_eq!(row("command").devices, ["nas"]);

@@ -7,7 +7,7 @@ use crate::cli::interrupt::Interrupt;
 use crate::cli::output::{Format, Output};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session};
-use crate::cli::watch::{self, Ended, Limits, ManyEnded};
+use crate::cli::watch::{self, Ended, Limits, ManyEnded, WatchedState};
 use crate::model::routes::{NOT_LIVE, TASK};
 use rc_scheduler::{Status, TaskId};
 use std::collections::HashMap;
@@ -26,11 +26,12 @@ pub(super) async fn wait(place: &Place, args: WaitArgs) -> Result<u8, CliError> 
         return match ended {
             Ended::Settled(view) => result::print(&session.client, &mut output, &view).await,
             Ended::TimedOut(state) => {
-                Err(watch::timed_out(state, format!("rc-node explain {id} (the task continues)")))
+                Err(watch::timed_out(&state, format!("rc-node explain {id} (the task continues)")))
             }
-            Ended::NoFit(why) => {
-                Err(watch::timed_out(format!("pending: {why}"), format!("rc-node explain {id} (the task continues)")))
-            }
+            Ended::NoFit(why) => Err(watch::timed_out(
+                &WatchedState::pending(&why),
+                format!("rc-node explain {id} (the task continues)"),
+            )),
             Ended::Interrupted => Ok(interrupt.code()),
         };
     }

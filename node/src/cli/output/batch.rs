@@ -1,8 +1,10 @@
 //! Table columns of batches, flows and their tasks.
 
-use super::{Card, Cell, Paint, Row, Style, error_line, plain};
+use super::{Card, Cell, Paint, Row, Style, error_line};
 use crate::api::model::{BatchDone, BatchTaskView, BatchView, FORGOTTEN, FlowTaskView};
 use crate::base::units::show_duration;
+use crate::model::reasons::optional_words;
+use rc_scheduler::Reason;
 use serde::Serialize;
 use std::time::Duration;
 
@@ -103,7 +105,9 @@ impl Row for FlowTaskView {
         const AFTER_SHOWN: usize = 4;
         let error = self.error.as_ref().map(error_line);
         // The column AFTER already shows what the task waits for.
-        let detail = self.detail.as_deref().filter(|_| self.reason.as_deref() != Some("WaitingDependency")).map(plain);
+        let detail = optional_words(self.cause.as_ref(), self.detail.as_ref())
+            .filter(|_| self.reason.as_deref() != Some(Reason::WaitingDependency.word()))
+            .map(str::to_owned);
         let mut after: Vec<_> = self.after.iter().take(AFTER_SHOWN).cloned().collect();
         if self.after.len() > AFTER_SHOWN {
             after.push(format!("{} more", self.after.len() - AFTER_SHOWN));

@@ -1,12 +1,13 @@
 //! Table columns of tasks, devices, results and the node itself.
 
 use super::extra::Extra;
-use super::{Card, Cell, Paint, Row, Style, address, error_line, plain};
+use super::{Card, Cell, Paint, Row, Style, address, error_line};
 use crate::api::model::{
     AcceptedView, AttemptView, CancelledView, ClusterView, DeviceState, ExplainRowView, HistoryView, PeerView,
     QueueView, ResultView, SECONDS_MAX, TaskDetail, TaskView, Usage,
 };
 use crate::base::units::show_duration;
+use crate::model::reasons::{CodedReason, ReasonKind, listed_words, optional_words, words_or};
 use rc_scheduler::Priority;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,8 +15,8 @@ use std::time::Duration;
 type Head = (&'static [&'static str], &'static [&'static str]);
 
 /// The most useful detail about a task besides its status.
-fn note(reason: Option<&String>, detail: Option<&String>, error: Option<String>) -> String {
-    error.or_else(|| Some(plain(detail.or(reason)?))).unwrap_or_default()
+fn note(cause: Option<&CodedReason>, text: Option<&String>, error: Option<String>) -> String {
+    error.or_else(|| optional_words(cause, text).map(str::to_owned)).unwrap_or_default()
 }
 
 /// The API's `gb` are units of 2^30 bytes.
@@ -60,7 +61,7 @@ impl Row for TaskView {
     }
     fn cells(&self, style: &Style) -> Vec<Cell> {
         let error = self.error.as_ref().map(error_line);
-        let note = note(self.reason.as_ref(), self.detail.as_ref(), error);
+        let note = note(self.cause.as_ref(), self.detail.as_ref().or(self.reason.as_ref()), error);
         vec![
             Cell::new(&self.task_id),
             Cell::some(self.task_type.as_ref()),
@@ -140,13 +141,6 @@ impl Row for PeerView {
     }
 }
 
-/// Writes a score in parts per million as it appears elsewhere.
-fn share(text: &str) -> String {
-    let score =
-        text.split_once("score ").and_then(|(before, rest)| Some((before, rest.strip_suffix(" ppm")?.parse().ok()?)));
-    score.map_or_else(|| text.to_owned(), |(before, ppm): (_, f64)| format!("{before}score {:.3}", ppm / 1e6))
-}
-
 impl Row for HistoryView {
     const HEAD: Head = (&["STEP", "TIME", "DEVICE", "ATTEMPT", "DETAILS"], &["EPOCH", "ID"]);
     fn id(&self) -> String {
@@ -154,9 +148,10 @@ impl Row for HistoryView {
     }
     fn cells(&self, _: &Style) -> Vec<Cell> {
         let lost = if self.superseded { " (superseded)" } else { "" };
-        let details = match self.fact.as_str() {
-            "reopened" => "attempts are counted from 1 again".to_owned(),
-            _ => plain(&share(&self.text)),
+        let details = match (&self.cause, &self.to) {
+            _ if self.fact == "reopened" => "attempts are counted from 1 again".to_owned(),
+            (Some(cause), Some(to)) => format!("to {to}: {}", cause.text()),
+            (cause, _) => words_or(cause.as_ref(), &self.text).to_owned(),
         };
         vec![
             Cell::new(super::words::step(&self.fact)),
@@ -192,10 +187,7 @@ impl Row for ExplainRowView {
                 Cell::new(format!("only if no other device is suitable{why}"))
             }
             (_, true) => Cell::new("suitable"),
-            _ => Cell {
-                text: self.unmet.iter().map(|unmet| plain(unmet)).collect::<Vec<_>>().join("; "),
-                paint: Paint::Bad,
-            },
+            _ => Cell { text: listed_words(&self.causes, &self.unmet).join("; "), paint: Paint::Bad },
         };
         vec![
             Cell::new(&self.device),
@@ -223,7 +215,7 @@ impl Row for AttemptView {
         vec![
             Cell::new(format!("{}{}", self.attempt, if self.beside.is_some() { " copy" } else { "" })),
             Cell::new(&self.device),
-            Cell { text: plain(&self.outcome), ..Cell::state(&self.outcome) },
+            Cell { text: words_or(self.cause.as_ref(), &self.outcome).to_owned(), ..Cell::state(&self.outcome) },
             Cell::some(self.started_at.as_ref()),
             Cell::some(self.finished_at.as_ref()),
             Cell::new(self.epoch.to_string()),
@@ -330,7 +322,8 @@ impl Card for ClusterView {
         ];
         lines.extend(self.sandbox_lacks.iter().map(|why| ("sandbox lacks", Cell::new(why))));
         lines.push(("to improve it", Cell::some(self.sandbox_advice.as_ref())));
-        lines.extend(self.blocked.iter().map(|why| ("accepts no work", Cell::new(plain(why)))));
+        let blocked = listed_words(&self.blocked_causes, &self.blocked);
+        lines.extend(blocked.into_iter().map(|why| ("accepts no work", Cell::new(why))));
         lines.extend(self.storage_found.iter().map(|found| ("found at start", Cell::new(found))));
         lines
     }
@@ -342,7 +335,7 @@ impl Card for TaskDetail {
     }
     fn lines(&self, wide: bool, style: &Style) -> Vec<(&'static str, Cell)> {
         let error = self.error.as_ref().map(|error| format!("{}: {}", error.class, error.message));
-        let note = note(self.reason.as_ref(), self.detail.as_ref(), error);
+        let note = note(self.cause.as_ref(), self.detail.as_ref().or(self.reason.as_ref()), error);
         let extra = Extra::of(self.extra.as_deref());
         let mut lines = vec![
             ("task", Cell::new(&self.task_id)),
@@ -360,7 +353,7 @@ impl Card for TaskDetail {
             ("priority", Cell::some(self.priority.as_ref())),
             ("submitter", Cell::some(self.submitter.as_ref())),
             // Known only once the task has ended.
-            ("stored", Cell::some((self.disks > 0).then(|| plain(&format!("on {} disks", self.disks))))),
+            ("stored", Cell::some((self.disks > 0).then(|| ReasonKind::Stored { disks: self.disks }.words()))),
             ("after", Cell::new(after(&self.after))),
             (
                 "batch",

@@ -2,6 +2,7 @@
 
 use super::report;
 use crate::base::clock;
+use crate::model::reasons::AttemptEnd;
 use crate::observe::events::{EventKind, EventRow};
 use crate::observe::trace::Trace;
 use rc_scheduler::{Close, Epoch, Event, Fact, Status, TaskId, View};
@@ -95,13 +96,13 @@ fn closed_row(view: View<'_>, task: TaskId, epoch: Epoch, at: u64) -> Option<Eve
     let row = attempt_row(view, EventKind::Attempt, task, epoch, at);
     match close {
         Close::Finished(outcome) if outcome.waits_for_data() => {
-            Some(EventRow { text: report::NO_DATA.to_owned(), ..row })
+            Some(EventRow { text: AttemptEnd::NoData.outcome().to_owned(), ..row })
         }
         Close::Finished(outcome) => {
             let error = Some(outcome.error.clone()?);
             Some(EventRow { error, run_ms: Some(outcome.run.as_ms()), ..row })
         }
-        Close::Released(why) => Some(EventRow { text: report::released(*why).to_owned(), ..row }),
+        Close::Released(why) => Some(EventRow { text: AttemptEnd::from(*why).outcome().to_owned(), ..row }),
     }
 }
 

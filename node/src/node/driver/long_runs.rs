@@ -1,6 +1,7 @@
 //! Notices attempts that have run for an hour and have no timeout. Nothing else ends a command that hangs, and it keeps
 //! a task slot. Its device says so once, in its log and as an event, and every device where it shows the task.
 
+use crate::model::reasons::ReasonKind;
 use crate::running::conventions::NO_TIMEOUT;
 use rc_scheduler::{Epoch, LiveState, Mono, Span, TaskId, TaskSpec};
 
@@ -34,15 +35,13 @@ impl LongRuns {
 }
 
 /// Says that a running task has run for long, by the clocks of two devices.
-pub(super) fn note(spec: Option<&TaskSpec>, live: Option<&LiveState>, now_wall_ms: u64) -> Option<String> {
+pub(super) fn note(spec: Option<&TaskSpec>, live: Option<&LiveState>, now_wall_ms: u64) -> Option<ReasonKind> {
     /// A longer run means that one of the clocks is not set.
     const PLAUSIBLE: Span = Span::from_secs(366 * 24 * 3_600);
     let began = live?.started_wall_ms.filter(|_| spec.is_some_and(|spec| spec.timeout >= NO_TIMEOUT))?;
     let ran = Span::from_ms(now_wall_ms.checked_sub(began)?);
     let hours = ran.as_ms() / LONG.as_ms();
-    (LONG..PLAUSIBLE)
-        .contains(&ran)
-        .then(|| format!("has run for {hours} h and has no timeout; if it hangs, cancel it"))
+    (LONG..PLAUSIBLE).contains(&ran).then_some(ReasonKind::LongRun { hours })
 }
 
 #[cfg(test)]
@@ -53,7 +52,9 @@ mod tests {
     fn a_long_run_is_noted_unless_a_clock_is_wrong() {
         let spec = |timeout| TaskSpec { timeout, ..TaskSpec::default() };
         let live = LiveState { epoch: Epoch(1), started_wall_ms: Some(1_000), percent: None, text: String::new() };
-        let after = |hours: u64, timeout| note(Some(&spec(timeout)), Some(&live), 1_000 + hours * LONG.as_ms());
+        let after = |hours: u64, timeout| {
+            note(Some(&spec(timeout)), Some(&live), 1_000 + hours * LONG.as_ms()).map(|kind| kind.words())
+        };
         assert_eq!(after(0, NO_TIMEOUT), None);
         assert!(after(3, NO_TIMEOUT).is_some_and(|text| text.starts_with("has run for 3 h")));
         assert_eq!(after(3, Span::from_secs(86_400)), None);

@@ -10,7 +10,7 @@ mod status_now;
 mod tests;
 mod times;
 
-pub(super) use attempts::{NO_DATA, holder, released};
+pub(super) use attempts::holder;
 pub(super) use cluster::peers;
 pub(super) use explanation::{DependencyEnds, explain, plan};
 pub(super) use history::history;
@@ -51,7 +51,8 @@ fn build(
 ) -> TaskReport {
     let state = record.resolve();
     let live = live.filter(|live| status_now::is_current(&state, live));
-    let status_now = status_now::of(view, id, record, live.as_ref(), spec.as_ref(), now);
+    let status_now = status_now::of(view, id, record, live.as_ref(), spec.as_ref(), now)
+        .or_note(|| long_runs::note(spec.as_ref(), live.as_ref(), now.wall_ms));
     let reportable = state.is_reportable();
     let decided = state.settled.filter(|_| reportable).and_then(|settled| settled.verdict.epoch());
     let holder = decided.and_then(|epoch| attempts::holder(record, epoch));
@@ -62,7 +63,8 @@ fn build(
         payload: state.submitted.map_or_else(Bytes::default, |submitted| submitted.payload.clone()),
         status: status_now.status,
         reason: status_now.reason,
-        detail: status_now.detail.or_else(|| long_runs::note(spec.as_ref(), live.as_ref(), now.wall_ms)),
+        detail: status_now.detail,
+        cause: status_now.cause,
         acceptor: state.submitted.map(|submitted| submitted.by),
         submitted_wall_ms: state.submitted.map_or(0, |submitted| submitted.wall_ms),
         device: holder.or_else(|| state.lease.map(|lease| lease.to)),

@@ -4,6 +4,7 @@ use super::handle::Handle;
 use super::report;
 use super::state::Driver;
 use crate::base::clock;
+use crate::model::reasons::CodedReason;
 use crate::observe::metrics::MetricsReport;
 use crate::observe::reports::{DriverError, NodeStatus};
 use crate::observe::telemetry::otlp::Exporter;
@@ -48,6 +49,7 @@ fn status(driver: &Driver, name: String) -> NodeStatus {
         storage_healthy: view.is_storage_healthy(),
         storage_found: driver.boot.disk_found().to_vec(),
         blocked: blocked(driver.capacity.current()),
+        blocked_causes: CodedReason::all_blocking(driver.capacity.current()),
         last_batch: view.newest_batch(),
         uptime_s: driver.boot.uptime_s(),
         disk_syncs: driver.disk.syncs(),

@@ -2,9 +2,11 @@
 //! attempts take their estimated time.
 
 use super::{Basis, ForecastError, WORK_TIME_MAX};
+use crate::model::reasons::{CodedReason, ReasonKind};
 use rc_scheduler::{
-    AttemptEvent, Bytes, Capacity, Command, Config, DeviceId, Durable, Effect, Entry, Epoch, ErrorClass, Fact, FactKey,
-    Incarnation, Input, Member, Mono, NewTask, Now, Outcome, Output, Refusal, Reply, Scheduler, Span, TaskId,
+    AttemptEvent, Bytes, Capacity, Command, Config, DeviceId, DeviceWait, Durable, Effect, Entry, Epoch, ErrorClass,
+    Fact, FactKey, Incarnation, Input, Member, Mono, NewTask, Now, Outcome, Output, Reason, Refusal, Reply, Scheduler,
+    Span, TaskId,
 };
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -52,6 +54,7 @@ pub(super) struct Prediction {
     /// The device, and the start and end of the run in milliseconds after the start.
     pub(super) runs: Option<(DeviceId, u64, u64)>,
     pub(super) misfit: Option<String>,
+    pub(super) cause: Option<CodedReason>,
 }
 
 enum Event {
@@ -359,6 +362,10 @@ impl Cluster {
             if prediction.runs.is_none() && self.open_dependencies[*index] == 0 {
                 let replica = self.devices.values().find(|device| device.core.view().record(*task).is_some());
                 let why = replica.and_then(|device| device.core.view().waiting_reason(*task));
+                prediction.cause = match replica.filter(|_| why.is_some()) {
+                    Some(device) => device.why_no_device(*task),
+                    None => Some(ReasonKind::NoDevice.into()),
+                };
                 prediction.misfit = Some(why.map_or_else(|| "no device fits".to_owned(), |(_, why)| why));
             }
         }
@@ -371,6 +378,16 @@ impl Cluster {
 }
 
 impl Device {
+    /// Why no device takes a task; `None` while it waits for other tasks.
+    fn why_no_device(&self, task: TaskId) -> Option<CodedReason> {
+        let view = self.core.view();
+        view.waiting_reason(task).filter(|(reason, _)| *reason != Reason::WaitingDependency)?;
+        let rows = view.rows(task, view.spec(task)?, view.record(task)?);
+        let fit = || rows.iter().filter(|row| row.unmet.is_empty());
+        let free = fit().filter(|row| row.active_tasks < row.max_concurrent_tasks).count();
+        Some(CodedReason::closest_device(&rows).unwrap_or_else(|| DeviceWait::of(fit().count(), free).into()))
+    }
+
     fn store(&mut self, entry: Entry) {
         match entry {
             Entry::Fact(task, fact) | Entry::Ended(task, fact, _) => {

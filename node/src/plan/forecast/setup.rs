@@ -139,6 +139,7 @@ pub(crate) fn forecast(
             submitted_ms: arrival.at.as_ms(),
             runs: prediction.runs,
             misfit: prediction.misfit,
+            cause: prediction.cause,
             basis,
         }
     });

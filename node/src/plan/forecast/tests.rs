@@ -37,6 +37,7 @@ fn task(number: u8, task_type: &str) -> TaskReport {
         status: Status::Pending,
         reason: None,
         detail: None,
+        cause: None,
         acceptor: Some(DeviceId([1; 16])),
         submitted_wall_ms: NOW - 1_000 + u64::from(number),
         device: None,

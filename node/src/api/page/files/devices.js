@@ -32,7 +32,7 @@ export const shown = (peer) => ({
   kind: [peer.platform, peer.arch, peer.version && `· rc-node ${peer.version}`].filter(Boolean).join(" "),
   facts: facts(peer),
   types: peer.task_types,
-  why: peer.blocked.map((by) => peer.blocked_why[by] ?? by).join("; "),
+  why: (peer.blocked_causes ?? []).map((cause) => cause.text).join("; "),
 })
 
 // A device; `more` has what only its own page shows.

@@ -14,13 +14,13 @@ export function schedules(body, query, signal) {
   body.append(el("h1", {}, t("Schedules")), filter, cards, none)
   const time = (at) =>
     el("time", { datetime: at }, new Date(at).toLocaleString([], { dateStyle: "medium", timeStyle: "short" }))
-  const run = ({ status, task_id: task, batch_id: batch, at, detail }) => [
+  const run = ({ status, task_id: task, batch_id: batch, at, detail, cause }) => [
     task || batch
       ? link(task ? { view: "task", id: task } : { view: "batch", id: batch }, state(status))
       : state(status),
     " ",
     ago(at),
-    detail && el("small", {}, ` ${detail}`),
+    detail && el("small", {}, ` ${cause?.text ?? detail}`),
   ]
   const card = (schedule) => {
     const order = (label, method, path = "") =>

@@ -31,15 +31,16 @@ function timeline(task) {
         {},
         el("span", {}, `${attempt.attempt}. ${attempt.device}`),
         bar,
-        el("span", {}, `${t(attempt.outcome)} · `, took(attempt.started_at, attempt.finished_at)),
+        el(
+          "span",
+          {},
+          `${attempt.cause?.text ?? t(attempt.outcome)} · `,
+          took(attempt.started_at, attempt.finished_at),
+        ),
       )
     }),
   )
 }
-
-// "required_tags ghost: no" as people say it.
-const lack = (text) =>
-  text?.replace(/(\w+) ([^:;]+): no\b/g, "$1 $2 is missing").replace(/(\w+): no\b/g, "$1 is missing")
 
 // Why the task is where it is, in one sentence.
 function reason({ task, placement, chosen, runner_up: next, rows }) {
@@ -56,7 +57,7 @@ function reason({ task, placement, chosen, runner_up: next, rows }) {
     return next
       ? t("{0} comes first, with a score of {1}; then {2}, with {3}.", chosen, score(chosen), next, score(next))
       : t("Only {0} can run it now.", chosen)
-  return lack(task.detail) ?? t("No device can run it now.")
+  return task.cause?.text ?? t("No device can run it now.")
 }
 
 function why(explained) {
@@ -65,7 +66,11 @@ function why(explained) {
       "tr",
       {},
       el("th", { scope: "row" }, device.device, device.chosen && ` ✓`),
-      el("td", { "data-label": t("Fits") }, device.unmet.length ? lack(device.unmet.join("; ")) : t("yes")),
+      el(
+        "td",
+        { "data-label": t("Fits") },
+        device.unmet.length ? device.causes.map((cause) => cause.text).join("; ") : t("yes"),
+      ),
       el("td", { "data-label": t("Score") }, device.score.toFixed(2)),
       el("td", { "data-label": t("Slots") }, `${device.active_tasks} / ${device.max_concurrent_tasks}`),
     )
@@ -225,7 +230,7 @@ export function task(body, query, signal) {
       head,
       el("h1", {}, extra.name ?? now.task_type ?? now.task_id),
       el("p", {}, state(now.status), now.progress ? ` ${now.progress} % ${now.progress_text ?? ""}` : ""),
-      now.detail && el("p", { class: "why" }, lack(now.detail)),
+      now.cause && el("p", { class: "why" }, now.cause.text),
       el(
         "p",
         { class: "small" },

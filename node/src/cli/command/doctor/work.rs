@@ -17,9 +17,10 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
 fn blocked(facts: &Facts) -> impl Iterator<Item = Finding> {
     facts.me().into_iter().flat_map(|me| {
         me.blocked.iter().map(|by| {
-            let why = me.blocked_why.get(by).map_or_else(String::new, |why| match why.strip_prefix("until ") {
-                Some(time) => format!(" until {time}"),
-                None => format!(": {why}"),
+            let why = me.blocked_why.get(by).map_or_else(String::new, |why| match by == Blocked::Paused.word() {
+                // The detail of a pause is its end.
+                true => format!(" {why}"),
+                false => format!(": {why}"),
             });
             let name = shell_word(me.shown_name());
             let (check, cause, advice) = match Blocked::from_word(by) {

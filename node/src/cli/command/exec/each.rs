@@ -10,12 +10,13 @@ use crate::cli::command::result::command_output;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::{Saver, patterns};
 use crate::cli::interrupt::Interrupt;
-use crate::cli::output::{Format, Output, plain};
+use crate::cli::output::{Format, Output};
 use crate::cli::progress::Progress;
 use crate::cli::request::Object;
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, end_of};
 use crate::client::Client;
+use crate::model::reasons::words_or;
 use crate::model::routes::{CANCEL, CANCEL_BATCH, LOGS, LogsQuery, NOT_LIVE, SUBMIT_BATCH, TASK};
 use futures_util::future::join_all;
 use rc_scheduler::{ErrorClass, Status};
@@ -233,18 +234,18 @@ impl Summary {
         match &view.error {
             None if view.status == Status::Completed.word() => self.done += 1,
             Some(error) if error.class == ErrorClass::DependencyFailed.word() => self.untried.push(device.to_owned()),
-            Some(error) => self.failed.push(format!("{device} ({})", plain(&error.message))),
+            Some(error) => self.failed.push(format!("{device} ({})", error.message)),
             None => self.failed.push(format!("{device} ({})", view.status)),
         }
     }
 
     fn left_out(&mut self, accepted: &BatchAccepted) {
-        for DeviceShareView { device, task_id, why } in &accepted.devices {
+        for DeviceShareView { device, task_id, why, cause } in &accepted.devices {
             match why {
                 None => {}
                 Some(_) if task_id.is_some() => self.later.push(device.clone()),
                 Some(why) if why == OFFLINE => self.offline.push(device.clone()),
-                Some(why) => self.refused.push(format!("{device} ({})", plain(why))),
+                Some(why) => self.refused.push(format!("{device} ({})", words_or(cause.as_ref(), why))),
             }
         }
     }

@@ -14,7 +14,6 @@ use crate::cli::command::result::{CommandOutput, command_output};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::files::{OutputFiles, SentFile};
 use crate::cli::notices::{Notice, NoticeKind};
-use crate::cli::output::plain;
 use crate::cli::progress::Progress;
 use crate::cli::system::{has_other_names, open_current, path_bytes};
 use crate::cli::watch::end_of;
@@ -98,6 +97,8 @@ enum RunEnd {
     Finished(Box<Finished>),
     /// It has to run again; if it may not, this is the reason for the failure.
     Again(String),
+    /// No device has the task or its results any more.
+    Lost(String),
 }
 
 /// The work on one file.
@@ -140,8 +141,10 @@ impl Work {
             job.given.clear();
             match end? {
                 RunEnd::Finished(finished) => break *finished,
-                RunEnd::Again(why) if again == AGAIN_MAX => break Finished::failed(why),
-                RunEnd::Again(_) => again += 1,
+                // With its key, `watch` would only get the same task again.
+                RunEnd::Lost(why) if self.command.watches => break Finished::failed(why),
+                RunEnd::Again(why) | RunEnd::Lost(why) if again == AGAIN_MAX => break Finished::failed(why),
+                RunEnd::Again(_) | RunEnd::Lost(_) => again += 1,
             }
         };
         finished.notices.splice(..0, job.notices);
@@ -261,26 +264,21 @@ impl Job<'_> {
             Ok(body) => body.bytes,
             Err(error) => return failed(error.in_one_line()),
         };
-        let (work, watches) = (self.work, self.work.command.watches);
+        let work = self.work;
         // If this device fails, so does this program: waiting for more copies of the task would help nobody.
         let query = SubmitQuery { disks: Some(1), wait: None };
         let task = self.client.call(SUBMIT.call().query(&query).body(body)).await?.task_id;
         work.tasks.borrow_mut().insert(self.number, task.clone());
-        let ended = loop {
+        loop {
             let ended = match end_of(self.client, &task).await {
                 Ok(view) => self.finish(&view).await,
+                Err(error) if error.exit == Exit::NotFound => Ok(RunEnd::Lost(error.in_one_line())),
                 Err(error) => Err(error),
             };
             match ended {
                 Err(error) if error.exit == Exit::NoDaemon => work.wait_for_node(self.client, error).await?,
-                ended => break ended,
+                ended => return ended,
             }
-        };
-        match ended {
-            // The results are lost. With its key, `watch` would only get the same task again.
-            Err(error) if error.exit == Exit::NotFound && watches => failed(error.in_one_line()),
-            Err(error) if error.exit == Exit::NotFound => Ok(RunEnd::Again(error.in_one_line())),
-            ended => ended,
         }
     }
 
@@ -300,10 +298,10 @@ impl Job<'_> {
         let mut commit = Commit::new(work, (self.number, &self.name), &self.layout, &self.given, failure.is_none());
         let away = self.marks.away();
         let fetched = commit.fetch(&left, &away).await;
-        if let Some(error) =
-            fetched.as_ref().err().filter(|error| matches!(error.exit, Exit::NotFound | Exit::NoDaemon))
-        {
-            return Err(error.clone());
+        match &fetched {
+            Err(error) if error.exit == Exit::NotFound => return Ok(RunEnd::Lost(error.in_one_line())),
+            Err(error) if error.exit == Exit::NoDaemon => return Err(error.clone()),
+            _ => {}
         }
         work.uploads.put_back(self.client, self.held.drain(..)).await;
         for blob in left.blobs() {
@@ -352,6 +350,6 @@ impl Job<'_> {
 /// Why a task did not complete.
 fn why(view: &ResultView) -> String {
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
-    let why = view.error.as_ref().map_or_else(|| view.status.clone(), |error| plain(&error.message));
+    let why = view.error.as_ref().map_or_else(|| view.status.clone(), |error| error.message.clone());
     format!("{why}{on}")
 }

@@ -8,9 +8,9 @@ use crate::api::model::{CancelledView, ResultView};
 use crate::cli::command::exec::RETRY_ON;
 use crate::cli::command::result::command_output;
 use crate::cli::error::{CliError, Exit};
-use crate::cli::output::plain;
 use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, is_end};
 use crate::client::{Client, upload};
+use crate::model::reasons::optional_words;
 use crate::model::routes::{CANCEL, RESULT, ResultQuery, SUBMIT};
 use rc_scheduler::Status;
 use serde::Deserialize;
@@ -223,7 +223,8 @@ fn report(view: &ResultView) -> Reply {
     let id = &view.task_id;
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
     if !is_end(&view.status) {
-        let why = view.detail.as_ref().map_or_else(String::new, |why| format!(": {}", plain(why)));
+        let why = optional_words(view.cause.as_ref(), view.detail.as_ref())
+            .map_or_else(String::new, |why| format!(": {why}"));
         let next = "it goes on; wait_for_task waits for it, read_output shows what it has printed, explain_task says \
                     where it is and why, cancel_task stops it";
         return Reply::new(format!("task {id} is {}{on}{why}\n{next}", view.status));

@@ -1,10 +1,9 @@
 //! Lists every lease of a task and its result.
 
+use crate::model::reasons::AttemptEnd;
 use crate::observe::reports::AttemptReport;
 use crate::observe::states::OpenAttempt;
-use rc_scheduler::{
-    Close, Closed, DeviceId, Epoch, Fact, Grounds, Leased, LiveState, Outcome, Record, Released, State, Status, Verdict,
-};
+use rc_scheduler::{Close, Closed, DeviceId, Epoch, Fact, Leased, LiveState, Outcome, Record, State, Status, Verdict};
 
 /// All attempts, the oldest first: one for each lease, but a lease under which the attempt of the one before goes on is
 /// no attempt of its own.
@@ -22,26 +21,6 @@ pub(super) fn attempts(record: &Record, state: &State<'_>, live: Option<&LiveSta
 /// The device that received a lease.
 pub(in crate::node::driver) fn holder(record: &Record, epoch: Epoch) -> Option<DeviceId> {
     leases(record).find(|lease| lease.epoch == epoch).map(|lease| lease.to)
-}
-
-/// The result shown for a lease whose holder could not get the data.
-pub(in crate::node::driver) const NO_DATA: &str = "released without data";
-
-/// The result shown for each way of giving a lease back.
-pub(in crate::node::driver) const fn released(why: Released) -> &'static str {
-    match why {
-        Released::Superseded => "released superseded",
-        Released::Stale => "released stale",
-        Released::Refused { grounds, .. } => match grounds {
-            Grounds::Busy => "released refused",
-            Grounds::TaskType => "refused: task type not allowed there",
-            Grounds::Permissions => "refused: permission not granted there",
-            Grounds::Sandbox => "refused: limit not enforceable there",
-        },
-        Released::Isolated => "released isolated",
-        Released::Drained => "preempted",
-        Released::Died => "crashed",
-    }
 }
 
 /// Returns whether an outcome came after the task had been decided otherwise. Uses the holders' clocks, which is
@@ -82,12 +61,12 @@ fn attempt(lease: &Leased, record: &Record, state: &State<'_>, live: Option<&Liv
     let is_current = [state.lease, state.copy].into_iter().flatten().any(|current| current.epoch == lease.epoch)
         && state.settled.is_none();
     let outcome = match closed.map(|closed| &closed.close) {
-        Some(Close::Finished(outcome)) if outcome.waits_for_data() => NO_DATA,
+        Some(Close::Finished(outcome)) if outcome.waits_for_data() => AttemptEnd::NoData.outcome(),
         Some(Close::Finished(outcome)) => {
             outcome.error.as_ref().map_or(Status::Completed.word(), |(class, _)| class.word())
         }
-        Some(Close::Released(why)) => released(*why),
-        None if !is_current => OpenAttempt::Lost.word(),
+        Some(Close::Released(why)) => AttemptEnd::from(*why).outcome(),
+        None if !is_current => AttemptEnd::Lost.outcome(),
         None if live.is_some_and(|live| live.started_wall_ms.is_some()) => OpenAttempt::Running.word(),
         None => OpenAttempt::Assigned.word(),
     };

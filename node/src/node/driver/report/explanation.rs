@@ -5,6 +5,7 @@
 use super::status_now::StatusNow;
 use super::{attempts, error, status_now};
 use crate::model::explanation::{Explanation, Placed};
+use crate::model::reasons::ReasonKind;
 use rc_scheduler::{
     ErrorClass, Fact, Leased, LiveState, NewTask, Reason, Record, State, Status, TaskId, TaskSpec, View,
 };
@@ -13,9 +14,6 @@ use std::collections::BTreeMap;
 /// The results of the tasks that others depend on; `None` if no device knows the task. Tasks that are missing have not
 /// ended.
 pub(crate) type DependencyEnds = BTreeMap<TaskId, Option<Status>>;
-
-/// The detail for a task that depends on others in the same request, which have no ids yet.
-const WAITS_FOR_OTHERS: &str = "waits for other tasks of this request";
 
 /// Explains an existing task; `None` if its specification is unknown.
 pub(crate) fn explain(view: View<'_>, task: TaskId, record: &Record, live: Option<LiveState>) -> Option<Explanation> {
@@ -29,6 +27,7 @@ pub(crate) fn explain(view: View<'_>, task: TaskId, record: &Record, live: Optio
     let mut status_now = status_now::by_facts(view, record, live.as_ref(), Some(&spec), pause, rows);
     if not_before.is_some() && status_now.reason == Some(Reason::Resources) {
         (status_now.reason, status_now.detail) = (Some(Reason::BackoffUntil), None);
+        status_now.cause = Some(ReasonKind::WaitsForRetry.into());
     }
     let has_begun = status_now.status == Status::Running;
     Some(Explanation {
@@ -39,6 +38,7 @@ pub(crate) fn explain(view: View<'_>, task: TaskId, record: &Record, live: Optio
         status: status_now.status,
         reason: status_now.reason,
         detail: status_now.detail,
+        cause: status_now.cause,
         not_before_wall_ms: not_before,
         error: if state.is_reportable() { error(&state) } else { None },
         placed: placed(record, &state),
@@ -62,7 +62,7 @@ pub(crate) fn plan(view: View<'_>, task: &NewTask, ended: &DependencyEnds) -> Ex
         };
         (ErrorClass::DependencyFailed, message)
     });
-    let of_request = || StatusNow::waits(Status::Pending, Reason::WaitingDependency, WAITS_FOR_OTHERS.to_owned());
+    let of_request = || StatusNow::waits(Status::Pending, Reason::WaitingDependency, ReasonKind::WaitsForRequest);
     let status_now = status_now::dependencies(&Record::default(), Some(&missing))
         .or_else(|| (!task.after_new.is_empty()).then(of_request))
         .unwrap_or_else(|| status_now::waits(Status::Pending, &explained.rows));
@@ -75,6 +75,7 @@ pub(crate) fn plan(view: View<'_>, task: &NewTask, ended: &DependencyEnds) -> Ex
         status: if fails { Status::Failed } else { status_now.status },
         reason: status_now.reason.filter(|_| !fails),
         detail: status_now.detail.filter(|_| !fails),
+        cause: status_now.cause.filter(|_| !fails),
         not_before_wall_ms: None,
         error,
         placed: None,

@@ -1,6 +1,7 @@
 //! Lists a task's facts in causal order, and adds losses that follow from missing facts.
 
-use super::attempts::{attempts, holder, is_late, released};
+use super::attempts::{attempts, holder, is_late};
+use crate::model::reasons::{AttemptEnd, CodedReason, ReasonKind};
 use crate::observe::reports::{AttemptReport, HistoryRow};
 use crate::observe::states::OpenAttempt;
 use rc_scheduler::{Close, Closed, DeviceId, Epoch, Fact, Outcome, Record, Reopened, Settled, State, Verdict};
@@ -17,7 +18,8 @@ pub(crate) fn history(record: &Record) -> Vec<HistoryRow> {
         _ => false,
     });
     let mut rows: Vec<_> = facts.iter().map(|fact| (rounds.place(fact), row(fact, record, &state))).collect();
-    let lost = attempts(record, &state, None).into_iter().filter(|attempt| attempt.outcome == OpenAttempt::Lost.word());
+    let lost =
+        attempts(record, &state, None).into_iter().filter(|attempt| attempt.outcome == AttemptEnd::Lost.outcome());
     rows.extend(lost.map(|attempt| (rounds.end(attempt.epoch, None), loss(&attempt))));
     rows.sort_by_key(|(place, _)| *place);
     let with_attempt = |row: HistoryRow| {
@@ -46,6 +48,7 @@ fn loss(attempt: &AttemptReport) -> HistoryRow {
         epoch: Some(attempt.epoch),
         attempt: None,
         text: "its end was never reported".to_owned(),
+        cause: None,
         superseded: false,
     }
 }
@@ -150,7 +153,7 @@ fn row(fact: &Fact, record: &Record, state: &State<'_>) -> HistoryRow {
                     None => format!("completed in {} ms", outcome.run.as_ms()),
                     Some((class, message)) => format!("{class}: {message}"),
                 },
-                Close::Released(why) => released(*why).to_owned(),
+                Close::Released(why) => AttemptEnd::from(*why).outcome().to_owned(),
             };
             ("closed", Some(f.by), Some(f.epoch), text, is_late(f, state))
         }
@@ -195,6 +198,20 @@ fn row(fact: &Fact, record: &Record, state: &State<'_>) -> HistoryRow {
         epoch,
         attempt: None,
         text,
+        cause: cause(fact).map(CodedReason::from),
         superseded,
+    }
+}
+
+fn cause(fact: &Fact) -> Option<ReasonKind> {
+    match fact {
+        Fact::Leased(f) => {
+            Some(ReasonKind::Assigned { attempt: f.attempt, is_copy: f.copy_of.is_some(), score_ppm: f.score_ppm })
+        }
+        Fact::Closed(Closed { close: Close::Released(why), .. }) => {
+            Some(ReasonKind::AttemptEnded { how: (*why).into() })
+        }
+        Fact::Committed(f) => Some(ReasonKind::Stored { disks: f.disks }),
+        _ => None,
     }
 }

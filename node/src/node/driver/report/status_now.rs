@@ -1,9 +1,10 @@
 //! Determines a task's status from its facts and live information, and why the task does not continue. Every command
 //! that shows a task uses this.
 
+use crate::model::reasons::{CodedReason, ReasonKind};
 use rc_scheduler::{
-    Blocked, DeviceFault, DeviceId, Fact, LiveState, Liveness, Now, Reason, Record, Row, State, Status, TaskId,
-    TaskSpec, Unmet, View, dependency_groups, nearest, why_it_waits,
+    Blocked, DeviceFault, DeviceId, DeviceWait, Fact, LiveState, Liveness, Now, Reason, Record, Row, State, Status,
+    TaskId, TaskSpec, Unmet, View, dependency_groups, nearest, why_it_waits,
 };
 
 /// The status of a task, with a reason.
@@ -12,15 +13,25 @@ pub(super) struct StatusNow {
     pub(super) status: Status,
     pub(super) reason: Option<Reason>,
     pub(super) detail: Option<String>,
+    pub(super) cause: Option<CodedReason>,
 }
 
 impl StatusNow {
     const fn plain(status: Status) -> Self {
-        Self { status, reason: None, detail: None }
+        Self { status, reason: None, detail: None, cause: None }
     }
 
-    pub(super) const fn waits(status: Status, reason: Reason, detail: String) -> Self {
-        Self { status, reason: Some(reason), detail: Some(detail) }
+    pub(super) fn waits(status: Status, reason: Reason, cause: ReasonKind) -> Self {
+        Self { reason: Some(reason), ..Self::plain(status).or_note(|| Some(cause)) }
+    }
+
+    /// Adds a reason, unless there is one.
+    pub(super) fn or_note(self, note: impl FnOnce() -> Option<ReasonKind>) -> Self {
+        if self.cause.is_some() {
+            return self;
+        }
+        let cause = note().map(CodedReason::from);
+        Self { detail: cause.as_ref().map(|cause| cause.text().to_owned()), cause, ..self }
     }
 }
 
@@ -78,7 +89,7 @@ pub(super) fn by_facts(
         Status::Assigned => {
             let live = live.filter(|live| is_current(&state, live));
             let status = if live.is_some_and(|live| live.started_wall_ms.is_some()) { Status::Running } else { status };
-            StatusNow { status, reason: None, detail: live.and_then(LiveState::transfer).map(str::to_owned) }
+            StatusNow::plain(status).or_note(|| Some(ReasonKind::Transfer { message: live?.transfer()?.to_owned() }))
         }
         status => StatusNow::plain(status),
     }
@@ -90,8 +101,9 @@ pub(super) fn dependencies(record: &Record, spec: Option<&TaskSpec>) -> Option<S
     // When all tasks of a group have ended, a single fact under the first one's id records it.
     let open = dependency_groups(spec?).into_iter().filter(|group| !group.tasks.first().is_some_and(ended));
     let missing: Vec<_> = open.flat_map(|group| group.tasks).map(|task| task.to_string()).collect();
-    let detail = || format!("waits for {}", missing.join(", "));
-    (!missing.is_empty()).then(|| StatusNow::waits(Status::Pending, Reason::WaitingDependency, detail()))
+    (!missing.is_empty()).then(|| {
+        StatusNow::waits(Status::Pending, Reason::WaitingDependency, ReasonKind::WaitsForTasks { tasks: missing })
+    })
 }
 
 /// The status of a task that waits for a device with its data.
@@ -100,7 +112,11 @@ fn data_is_away(view: View<'_>, state: &State<'_>) -> Option<StatusNow> {
     let is_online = |device| view.peers().any(|peer| peer.device == device && peer.liveness == Liveness::Online);
     let is_away = |device| device != view.me() && !is_online(device) && !view.members().has_left(device);
     let (_, message) = outcome.error.as_ref().filter(|_| outcome.data_on().all(is_away))?;
-    Some(StatusNow::waits(Status::Queued, Reason::NotEnoughReplicas, message.clone()))
+    Some(StatusNow::waits(
+        Status::Queued,
+        Reason::NotEnoughReplicas,
+        ReasonKind::WaitsForData { message: message.clone() },
+    ))
 }
 
 /// The status of a task that waits for a device: queued if a suitable one exists, otherwise pending.
@@ -111,11 +127,15 @@ pub(super) fn waits(status: Status, rows: &[Row]) -> StatusNow {
         // A device with a free slot may not have been asked yet, may be emptying itself for an exclusive task, or may
         // be slow.
         let has_slot = |row: &&Row| row.unmet.is_empty() && row.active_tasks < row.max_concurrent_tasks;
-        let detail = why_it_waits(fit, rows.iter().filter(has_slot).count());
-        return StatusNow::waits(word(Status::Queued), Reason::Resources, detail.to_owned());
+        let free = rows.iter().filter(has_slot).count();
+        let (detail, cause) = (Some(why_it_waits(fit, free).to_owned()), Some(DeviceWait::of(fit, free).into()));
+        return StatusNow { status: word(Status::Queued), reason: Some(Reason::Resources), detail, cause };
     }
     match nearest(rows) {
-        Some((reason, detail)) => StatusNow::waits(word(Status::Pending), reason, detail),
+        Some((reason, detail)) => {
+            let cause = CodedReason::closest_device(rows);
+            StatusNow { status: word(Status::Pending), reason: Some(reason), detail: Some(detail), cause }
+        }
         None => StatusNow::plain(status),
     }
 }
@@ -123,11 +143,10 @@ pub(super) fn waits(status: Status, rows: &[Row]) -> StatusNow {
 /// The status of a task that may only run on devices that have left. It fails within seconds, unless a device of an
 /// older version coordinates it. A device that was forgotten and has come back has a row.
 fn all_left(view: View<'_>, spec: &TaskSpec, rows: &[Row]) -> Option<StatusNow> {
-    const DETAIL: &str = "every device that it may run on has left the cluster; submit it again for another one";
     let only = &spec.requirements.only_devices;
     let has_left = |device: &DeviceId| view.members().has_left(*device) && rows.iter().all(|row| row.device != *device);
     (!only.is_empty() && only.iter().all(has_left))
-        .then(|| StatusNow::waits(Status::Pending, Reason::NoEligibleDevice, DETAIL.to_owned()))
+        .then(|| StatusNow::waits(Status::Pending, Reason::NoEligibleDevice, ReasonKind::DevicesLeft))
 }
 
 /// The status of a task whose device went offline before it reported an end.
@@ -135,11 +154,9 @@ fn went_offline(device: DeviceId, rows: &[Row]) -> StatusNow {
     let name = rows.iter().find(|row| row.device == device && !row.name.is_empty());
     let name = name.map_or_else(|| device.to_string(), |row| row.name.clone());
     if rows.iter().any(|row| row.device != device && may_wait_there(row)) {
-        let detail = format!("{name} went offline; another device takes the task over");
-        return StatusNow::waits(Status::Queued, Reason::Resources, detail);
+        return StatusNow::waits(Status::Queued, Reason::Resources, ReasonKind::Reassigning { device: name });
     }
-    let detail = format!("{name} went offline; no other device is suitable");
-    StatusNow::waits(Status::Pending, Reason::NoEligibleDevice, detail)
+    StatusNow::waits(Status::Pending, Reason::NoEligibleDevice, ReasonKind::Stranded { device: name })
 }
 
 /// Whether the only obstacle on this device is its current load, which will end.
@@ -164,8 +181,7 @@ fn backoff(id: TaskId, state: &State<'_>, spec: Option<&TaskSpec>, now: Now) -> 
     let until = outcome.finished_wall_ms.saturating_add(spec?.retry.delay(id, attempt).as_ms());
     // The wall clock is precise enough for display; the coordinator uses its own clock.
     let left = until.checked_sub(now.wall_ms).filter(|left| *left > 0)?;
-    let why = outcome.error.as_ref().map_or_else(String::new, |(class, message)| format!(" ({class}: {message})"));
-    let seconds = left.div_ceil(1000);
-    let detail = format!("attempt {attempt} failed{why}; the next one begins in {seconds} s");
-    Some(StatusNow::waits(Status::Retrying, Reason::BackoffUntil, detail))
+    let error = outcome.error.as_ref().map(|(class, message)| format!("{class}: {message}"));
+    let cause = ReasonKind::RetryIn { attempt, error, seconds: left.div_ceil(1000) };
+    Some(StatusNow::waits(Status::Retrying, Reason::BackoffUntil, cause))
 }

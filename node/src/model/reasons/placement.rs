@@ -1,0 +1,129 @@
+//! Builds reasons from the scheduler's verdicts about devices and attempts.
+
+use super::{AttemptEnd, CodedReason, ReasonKind};
+use rc_scheduler::{Blocked, Capacity, DeviceWait, Remedy, Row, Shortfall, Unmet, WhyNot, nearest_row};
+
+impl CodedReason {
+    /// The device that comes closest to being suitable, with all that rules it out; `None` if a device is suitable.
+    #[must_use]
+    pub fn closest_device(rows: &[Row]) -> Option<Self> {
+        let row = nearest_row(rows)?;
+        let device = if row.name.is_empty() { row.device.to_string() } else { row.name.clone() };
+        Some(ReasonKind::ClosestDevice { device, unmet: row.unmet.iter().map(Self::from).collect() }.into())
+    }
+
+    /// The reasons why a device accepts no work.
+    #[must_use]
+    pub fn all_blocking(capacity: &Capacity) -> Vec<Self> {
+        let detail = |by| capacity.blocked_why.get(by).cloned().unwrap_or_default();
+        capacity.blocked.iter().map(|by| blocked(*by, detail(by)).into()).collect()
+    }
+
+    /// The reason behind the `outcome` of an attempt; `None` if it has a result or an error, or has not ended.
+    #[must_use]
+    pub fn of_outcome(outcome: &str) -> Option<Self> {
+        AttemptEnd::from_outcome(outcome).map(|how| ReasonKind::AttemptEnded { how }.into())
+    }
+
+    /// The changes that would let a task run on a device, except for the passing of time.
+    #[must_use]
+    pub fn remedies(row: &Row) -> Vec<Self> {
+        let (mut waits, mut allow, mut others) = (Vec::new(), Vec::new(), Vec::new());
+        for (unmet, remedy) in row.unmet.iter().zip(&row.remedies) {
+            match (remedy, unmet) {
+                (Remedy::At(_) | Remedy::Never, _) => {}
+                (Remedy::When(_), _) => waits.push(awaited(unmet)),
+                (Remedy::Ask(flag), _) => others.push(match remedy.dropped_flag() {
+                    Some(flag) => ReasonKind::WithoutFlag { flag: flag.to_owned() },
+                    None => ReasonKind::WithFlag { flag: flag.clone() },
+                }),
+                (Remedy::Owner(_), Unmet::TaskType { needed, why: None }) => {
+                    others.push(ReasonKind::OnceConfigured { task_type: needed.clone() });
+                }
+                (Remedy::Owner(_), Unmet::TaskType { needed, .. }) => allow.push(needed.clone()),
+                (Remedy::Owner(_), Unmet::Permissions { missing }) => allow.extend_from_slice(missing),
+                (Remedy::Owner(_), Unmet::Bandwidth { needed_kbps, .. }) => {
+                    others.push(ReasonKind::OnceBandwidthSet { mbps: needed_kbps.div_ceil(1_000) });
+                }
+                (Remedy::Owner(command), _) => others.push(ReasonKind::AfterCommand { command: command.clone() }),
+            }
+        }
+        if row.active_tasks >= row.max_concurrent_tasks {
+            waits.push(ReasonKind::WhenSlotIsFree);
+        }
+        // One restart of the node can grant all permissions.
+        let allow = (!allow.is_empty()).then_some(ReasonKind::OnceAllowed { allow });
+        waits.into_iter().chain(allow).chain(others).map(Self::from).collect()
+    }
+}
+
+/// The event that ends an obstacle which passes by itself.
+const fn awaited(unmet: &Unmet) -> ReasonKind {
+    match unmet {
+        Unmet::Unreachable => ReasonKind::WhenOnline,
+        Unmet::QueueFull { .. } => ReasonKind::WhenQueueHasRoom,
+        Unmet::Blocked { by: Blocked::Draining, .. } => ReasonKind::WhenRestarted,
+        Unmet::Blocked { by: Blocked::Policy, .. } => ReasonKind::WhenPolicyAllows,
+        Unmet::Blocked { by: Blocked::Storage, .. } => ReasonKind::WhenDiskIsHealthy,
+        Unmet::Blocked { by: Blocked::Busy, .. } => ReasonKind::WhenLessBusy,
+        _ => ReasonKind::WhenStateChanges,
+    }
+}
+
+fn blocked(by: Blocked, detail: String) -> ReasonKind {
+    match by {
+        Blocked::Paused => ReasonKind::Paused { detail },
+        Blocked::Draining => ReasonKind::Draining { detail },
+        Blocked::Policy => ReasonKind::OwnerPolicy { detail },
+        Blocked::Storage => ReasonKind::DiskUnhealthy { detail },
+        Blocked::Busy => ReasonKind::Overloaded { detail },
+    }
+}
+
+fn feature(field: &str, actual: Option<bool>) -> ReasonKind {
+    let field = field.to_owned();
+    if actual.is_some() { ReasonKind::LacksFeature { field } } else { ReasonKind::ValueUnknown { field } }
+}
+
+impl From<&Unmet> for CodedReason {
+    fn from(unmet: &Unmet) -> Self {
+        Self::from(match unmet.clone() {
+            Unmet::Unreachable => ReasonKind::Offline,
+            Unmet::Refused => ReasonKind::GaveTaskBack,
+            Unmet::MayNotRun => ReasonKind::SubmitOnly,
+            Unmet::Blocked { by, why } => blocked(by, why),
+            Unmet::QueueFull { limit, queued } => ReasonKind::QueueFull { queued, limit },
+            Unmet::TaskType { needed: task_type, why } => match why {
+                None => ReasonKind::TypeUnknown { task_type },
+                Some(WhyNot::NotAllowed) => ReasonKind::TypeNotAllowed { task_type },
+                Some(WhyNot::NotBuilt) => ReasonKind::TypeNotBuilt { task_type },
+                Some(WhyNot::NotHere) => ReasonKind::TypeNotPossible { task_type },
+            },
+            Unmet::Permissions { missing } => ReasonKind::LacksPermissions { permissions: missing },
+            Unmet::Sandbox { missing, .. } => ReasonKind::LacksSandbox { limits: missing },
+            Unmet::ExcludeDevices => ReasonKind::Excluded,
+            Unmet::OnlyDevices => ReasonKind::NotIncluded,
+            Unmet::RequiredTags { missing } => ReasonKind::LacksTags { tags: missing },
+            Unmet::RequiresSensors { missing, known: true } => ReasonKind::LacksSensors { sensors: missing },
+            Unmet::RequiresGpu { actual } => feature("requires_gpu", actual),
+            Unmet::RequiresInternet { actual } => feature("requires_internet", actual),
+            _ => match unmet.shortfall() {
+                Some(Shortfall { field, needed, actual: Some(actual), .. }) => {
+                    ReasonKind::ValueUnsuitable { field: field.to_owned(), needed, actual }
+                }
+                Some(Shortfall { field, .. }) => ReasonKind::ValueUnknown { field: field.to_owned() },
+                None => ReasonKind::OtherRequirement { message: unmet.to_string() },
+            },
+        })
+    }
+}
+
+impl From<DeviceWait> for CodedReason {
+    fn from(wait: DeviceWait) -> Self {
+        Self::from(match wait {
+            DeviceWait::AllBusy => ReasonKind::AllBusy,
+            DeviceWait::BusyMayBeSooner => ReasonKind::BusyMayBeSooner,
+            DeviceWait::NotAcceptedYet => ReasonKind::NotAcceptedYet,
+        })
+    }
+}
