@@ -1,5 +1,6 @@
 //! Checks the manual: links and anchors exist, the command line accepts every example, and each page is a topic.
 
+mod defaults;
 mod shell;
 
 use super::*;
