@@ -23,6 +23,7 @@ mod session;
 mod stored;
 mod system;
 mod watch;
+mod width;
 
 pub use crate::daemon::main;
 pub use error::{CliError, Exit};

@@ -1,6 +1,6 @@
 //! Errors for the command line: what happened, why, what to do next, and the exit code for scripts.
 
-use super::output::{prose_for_stderr, shown_lines};
+use super::width::{prose_for_stderr, shown_lines};
 use crate::api::{Code, Problem};
 use crate::base::text::without_number;
 use crate::client::{ClientError, TransferError};

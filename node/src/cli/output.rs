@@ -6,14 +6,12 @@ mod flags;
 mod rows;
 mod style;
 mod table;
-mod width;
 mod words;
 
+pub(super) use super::width::{columns, prose_for_stderr, shown_lines};
 pub(super) use batch::{Done, bar, blocks};
 pub(super) use rows::result_card;
 pub(super) use style::{Cell, Paint, Style};
-pub(super) use table::shown_lines;
-pub(super) use width::{clip, columns, prose_for_stderr, width};
 pub(super) use words::{address, error_line};
 
 use super::error::{CliError, Exit};
@@ -169,7 +167,7 @@ impl<W: Write> Output<W> {
     /// Prints sentences; on a terminal, they are broken into lines that fit. `hang` spaces open each further line.
     pub(super) fn prose(&mut self, text: &str, hang: usize) -> Result<(), CliError> {
         match self.style.columns {
-            Some(room) => self.text(&width::prose(text, room, hang)),
+            Some(room) => self.text(&super::width::prose(text, room, hang)),
             None => self.text(text),
         }
     }

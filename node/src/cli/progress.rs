@@ -1,6 +1,6 @@
 //! Reports progress on stderr: one changing line on a terminal, elsewhere a line per change.
 
-use super::output::{clip, prose_for_stderr, shown_lines, width};
+use super::width::{clip, prose_for_stderr, shown_lines, width};
 use std::cell::Cell;
 use std::io::{IsTerminal, Write};
 use std::rc::Rc;

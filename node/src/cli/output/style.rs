@@ -1,8 +1,8 @@
 //! Colours, times and ages. Colours appear only on a terminal, and not if `NO_COLOR` is set.
 
-use super::width::width;
 use crate::api::model::{DeviceState, parse_rfc3339};
 use crate::base::units::show_duration;
+use crate::cli::width::width;
 use rc_scheduler::Status;
 use std::io::IsTerminal;
 use std::time::Duration;

@@ -1,16 +1,11 @@
 //! Formats tables with aligned columns, and labelled lines.
 
 use super::style::{Cell, Paint, Style};
-use super::width::{clip, columns, fold, narrow, wrap};
+use crate::cli::width::{clip, columns, fold, narrow, wrap};
 
 /// Replaces control characters, so that a remote name or error cannot control the terminal.
 fn shown(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
-}
-
-/// The same for a text that may have several lines.
-pub(in crate::cli) fn shown_lines(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() && c != '\n' { ' ' } else { c }).collect()
 }
 
 /// Headings of columns with free text, which may be shortened. The last column continues on further lines instead.

@@ -9,12 +9,12 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 const COLUMNS_DEFAULT: usize = 80;
 
 /// The number of columns of a terminal, from the size that it reports.
-pub(in crate::cli) fn width(size: Option<(Width, Height)>) -> usize {
+pub(super) fn width(size: Option<(Width, Height)>) -> usize {
     size.map_or(COLUMNS_DEFAULT, |(Width(columns), _)| usize::from(columns))
 }
 
 /// The number of columns that a text takes.
-pub(in crate::cli) fn columns(text: &str) -> usize {
+pub(super) fn columns(text: &str) -> usize {
     text.width()
 }
 
@@ -29,7 +29,7 @@ fn beginning(text: &str, most: usize) -> &str {
 }
 
 /// The text, with an ellipsis for what exceeds `most` columns.
-pub(in crate::cli) fn clip(text: &str, most: usize) -> String {
+pub(super) fn clip(text: &str, most: usize) -> String {
     if columns(text) <= most {
         return text.to_owned();
     }
@@ -90,8 +90,13 @@ pub(super) fn prose(text: &str, room: usize, hang: usize) -> String {
     out
 }
 
+/// The text with spaces for control characters other than line breaks, so that it cannot control the terminal.
+pub(super) fn shown_lines(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() && c != '\n' { ' ' } else { c }).collect()
+}
+
 /// The text as standard error shows it: fitted into a terminal, unchanged elsewhere.
-pub(in crate::cli) fn prose_for_stderr(text: &str, hang: usize) -> String {
+pub(super) fn prose_for_stderr(text: &str, hang: usize) -> String {
     if !std::io::stderr().is_terminal() {
         return text.to_owned();
     }
