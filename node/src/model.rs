@@ -1,9 +1,12 @@
 //! The types that the node and its clients share. Knows neither the engine nor HTTP.
 
+pub(crate) mod command_payload;
+pub(crate) mod command_result;
 pub(crate) mod endpoint;
 pub(crate) mod explanation;
 pub(crate) mod handler;
 pub(crate) mod headers;
+pub(crate) mod lazy_field;
 pub(crate) mod openapi;
 pub(crate) mod payload_fields;
 pub(crate) mod reasons;

@@ -22,6 +22,8 @@ use crate::api::model::{
 use crate::base::parse_error::json_cause;
 use crate::base::text::{list_of, place_of};
 use crate::base::units::show_size;
+use crate::model::command_payload::CommandPayload;
+use crate::plan::request::TaskRequest;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
@@ -330,11 +332,7 @@ fn command(
     if !argv.iter().any(|word| word.contains(PLACEHOLDER) || (all_strings && is_in(word))) {
         words.push(value.to_owned());
     }
-    let mut payload = Object::default();
-    payload.set("argv", words)?;
+    let mut payload = CommandPayload::of_argv(words);
     files.apply(flags, value, number, &mut payload)?;
-    let mut task = Object::default();
-    task.set("task_type", "command")?;
-    task.set("payload", payload)?;
-    Ok(task)
+    Object::of(&TaskRequest::command(&payload))
 }

@@ -15,12 +15,13 @@ pub(super) use writer::{Attributes, Draft, WriteMethod, hash_of, is_stream, move
 
 use super::args::CommandFlags;
 use super::error::CliError;
-use super::request::{self, Object};
+use super::request;
 use super::session::Place;
 use super::stored::store;
 use super::system;
 use crate::base::file_details::out_pattern;
 use crate::client::upload;
+use crate::model::command_payload::CommandPayload;
 use sent::{named_directories, sent_files, unsent_files};
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -118,17 +119,13 @@ pub(super) fn patterns(outs: &[String]) -> Vec<String> {
 }
 
 /// Sets `in` and `out` of a payload that has its command and its `env`.
-pub(super) fn set_files(
-    payload: &mut Object,
-    ins: &[SentFile],
-    outs: &[String],
-    is_keyed: bool,
-) -> Result<(), CliError> {
-    if outs.is_empty() {
-        return if ins.is_empty() { Ok(()) } else { list_files(payload, ins, Vec::new(), is_keyed) };
+pub(super) fn set_files(payload: &mut CommandPayload<'_>, ins: &[SentFile], outs: &[String], is_keyed: bool) {
+    if !outs.is_empty() {
+        payload.out.set(outs.to_vec());
+        list_files(payload, ins, named_directories(payload, ins), is_keyed);
+    } else if !ins.is_empty() {
+        list_files(payload, ins, Vec::new(), is_keyed);
     }
-    payload.set("out", outs)?;
-    list_files(payload, ins, named_directories(payload, ins), is_keyed)
 }
 
 /// `NAME=VALUE`; for `NAME` alone, with the value that it has here.
@@ -185,7 +182,7 @@ impl Files {
 
     /// The files here that a payload's command names and does not get. None if no files travel: then it is hardly meant
     /// to work on the files here.
-    pub(super) fn unsent(&self, payload: &Object) -> BTreeSet<PathBuf> {
+    pub(super) fn unsent(&self, payload: &CommandPayload<'_>) -> BTreeSet<PathBuf> {
         if self.ins.is_empty() && self.outs.is_empty() {
             return BTreeSet::new();
         }
@@ -209,17 +206,18 @@ impl Files {
 
     /// Adds files, input and variables to the payload; `is_keyed` if its task has an idempotency key. Before
     /// [`Self::upload`], hashes are placeholders, so that the request can be checked.
-    pub(super) fn apply(&self, payload: &mut Object, is_keyed: bool) -> Result<(), CliError> {
+    pub(super) fn apply(&self, payload: &mut CommandPayload<'_>, is_keyed: bool) -> Result<(), CliError> {
         if !self.env.is_empty() {
-            payload.set("env", request::texts("--env", &self.env)?)?;
+            payload.set_env(request::texts("--env", &self.env)?);
         }
         let sent: Vec<_> = self.ins.iter().map(|local| local.sent.clone()).collect();
-        set_files(payload, &sent, &self.outs, is_keyed)?;
+        set_files(payload, &sent, &self.outs, is_keyed);
         match &self.stdin {
-            Some(Input::Text(text)) => payload.set("stdin", text),
-            Some(Input::Blob(hash)) => payload.set("stdin_blob", hash),
-            Some(Input::Long(..)) => payload.set("stdin_blob", NO_HASH),
-            None => Ok(()),
+            Some(Input::Text(text)) => payload.stdin.set(text.clone()),
+            Some(Input::Blob(hash)) => payload.stdin_blob.set(hash.clone()),
+            Some(Input::Long(..)) => payload.stdin_blob.set(NO_HASH.to_owned()),
+            None => {}
         }
+        Ok(())
     }
 }

@@ -1,5 +1,7 @@
 //! Builds a request from a file, a payload and flags, and validates it before anything is sent or started.
 
+mod flags;
+
 use super::args::{SubmitArgs, TaskFlags};
 use super::error::{CliError, Exit};
 use super::files::Files;
@@ -12,11 +14,14 @@ use crate::base::pairs::Pairs;
 use crate::base::parse_error::{json_cause, json_fault};
 use crate::base::text;
 use crate::base::units::parse_duration;
+use crate::model::command_payload::CommandPayload;
 use crate::model::task_types::built_in;
 use crate::observe::trace::Traceparent;
+use crate::plan::request::TaskRequest;
 use data_encoding::BASE64;
+use flags::trimmed;
 use rc_scheduler::shell_word;
-use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
+use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
@@ -24,7 +29,6 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
-use std::time::Duration;
 
 /// Longest WebAssembly module in bytes, the same limit as on the devices.
 const MODULE_BYTES_MAX: u64 = 16 << 20;
@@ -49,6 +53,12 @@ impl<'de> Deserialize<'de> for Object {
 }
 
 impl Object {
+    /// The fields of a request or a payload.
+    pub(super) fn of(value: &impl Serialize) -> Result<Self, CliError> {
+        let object = serde_json::to_string(value).and_then(|json| serde_json::from_str(&json));
+        object.map_err(|error| CliError::usage(error.to_string(), ""))
+    }
+
     /// `example` is an object that would be accepted.
     fn parse(what: &str, text: &str, example: &str) -> Result<Self, CliError> {
         serde_json::from_str(text).map_err(|error| {
@@ -60,11 +70,6 @@ impl Object {
         let raw = to_raw_value(&value).map_err(|error| CliError::usage(format!("{key}: {error}"), String::new()))?;
         self.0.insert(key.to_owned(), raw);
         Ok(())
-    }
-
-    /// A field, as `null` if it is missing; `None` if it has another type.
-    pub(super) fn get<T: DeserializeOwned>(&self, key: &str) -> Option<T> {
-        serde_json::from_str(self.0.get(key).map_or("null", |raw| raw.get())).ok()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -79,10 +84,8 @@ impl Object {
         value.map_or(Ok(()), |value| self.set(key, value))
     }
 
-    /// Trims the values: `a, b` means `b`, not ` b`.
     fn set_list(&mut self, key: &str, values: &[String]) -> Result<(), CliError> {
-        let values: Vec<_> = values.iter().map(|value| value.trim()).collect();
-        self.set_some(key, (!values.is_empty()).then_some(values))
+        self.set_some(key, (!values.is_empty()).then(|| trimmed(values)))
     }
 
     /// Sets the fields for which there is a flag. Without their flags, fields keep their values.
@@ -115,48 +118,23 @@ impl Object {
 
     /// Applies the flags, which override existing fields.
     pub(super) fn apply(&mut self, flags: &TaskFlags) -> Result<(), CliError> {
-        let seconds = |time: Option<Duration>| time.map(|time| time.as_secs_f64());
-        self.set_some("priority", flags.priority.as_ref())?;
-        self.set_some("name", flags.name.as_ref())?;
-        self.set_some("submitter", flags.submitter.as_ref())?;
-        self.set_some("idempotency_key", flags.idempotency_key.as_ref())?;
-        self.set_some("idempotent", flags.idempotent.then_some(true))?;
-        self.set_some("speculative", flags.speculative.then_some(true))?;
-        self.set_list("required_permissions", &flags.required_permissions)?;
-        let mut labels = self.take("labels")?;
-        for label in &flags.labels {
-            let (key, value) = pair("--label", label)?;
-            labels.set(key, value)?;
+        let mut given = Self::of(&flags::request(flags)?)?;
+        given.unset("task_type");
+        given.unset("payload");
+        for group in ["labels", "requirements", "sandbox", "retry"] {
+            let mut fields = self.take(group)?;
+            fields.0.extend(given.take(group)?.0);
+            if group == "requirements" {
+                fields.set_given(&flags.requirements)?;
+                if flags.max_retries.is_some() {
+                    // The flag replaces the value in either place.
+                    fields.unset("max_retries");
+                }
+            }
+            self.put(group, fields)?;
         }
-        self.put("labels", labels)?;
-
-        let mut needs = self.take("requirements")?;
-        needs.set_some("timeout_seconds", seconds(flags.timeout))?;
-        needs.set_given(&flags.requirements)?;
-        if flags.max_retries.is_some() {
-            // The flag replaces the value in either place.
-            needs.0.remove("max_retries");
-        }
-        self.put("requirements", needs)?;
-
-        let mut sandbox = self.take("sandbox")?;
-        sandbox.set_some("allow_network", flags.allow_network)?;
-        sandbox.set_some("allow_filesystem", flags.allow_filesystem)?;
-        sandbox.set_list("allowed_paths", &flags.allowed_paths)?;
-        sandbox.set_some("max_file_size", flags.max_file_size)?;
-        sandbox.set_some("max_execution_time", seconds(flags.max_execution_time))?;
-        sandbox.set_some("memory_limit", flags.memory_limit)?;
-        sandbox.set_some("cpu_limit", flags.cpu_limit)?;
-        self.put("sandbox", sandbox)?;
-
-        let mut retry = self.take("retry")?;
-        retry.set_some("max_retries", flags.max_retries)?;
-        retry.set_some("backoff_strategy", flags.backoff_strategy.as_ref())?;
-        retry.set_some("base_delay", seconds(flags.base_delay))?;
-        retry.set_some("max_delay", seconds(flags.max_delay))?;
-        retry.set_list("retry_on", &flags.retry_on)?;
-        retry.set_some("crash_limit", flags.crash_limit)?;
-        self.put("retry", retry)
+        self.0.extend(given.0);
+        Ok(())
     }
 }
 
@@ -271,7 +249,11 @@ pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &Files) -
                 ));
             }
             let mut object = task.take("payload")?;
-            files.apply(&mut object, args.task.idempotency_key.is_some() || task.0.contains_key("idempotency_key"))?;
+            let given = serde_json::to_vec(&object).map_err(|error| CliError::usage(error.to_string(), ""))?;
+            let mut command = CommandPayload::decode(&given);
+            files.apply(&mut command, args.task.idempotency_key.is_some() || task.0.contains_key("idempotency_key"))?;
+            // Unknown fields stay, so that the check names them.
+            object.0.extend(Object::of(&command)?.0);
             task.set("payload", &object.0)?;
         }
         task.apply(&args.task)?;
@@ -282,7 +264,7 @@ pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &Files) -
 
 /// An example of how to submit a task of this type; `typed` replaces its value.
 fn example(task_type: &str, typed: Option<&str>) -> Option<String> {
-    if task_type == "command" {
+    if task_type == CommandPayload::TASK_TYPE {
         return Some(format!("rc-node exec -- {}", typed.unwrap_or("uname -a")));
     }
     let (field, value) = built_in(task_type)?.example?;
@@ -297,7 +279,7 @@ fn by_name(task_type: &str, more: &[String]) -> CliError {
     // `a==b` is an expression.
     let is_field =
         |word: &String| word.split_once('=').is_some_and(|(name, value)| is_name(name) && !value.starts_with('='));
-    let hint = if more.iter().all(is_field) && task_type != "command" {
+    let hint = if more.iter().all(is_field) && task_type != CommandPayload::TASK_TYPE {
         let fields: Vec<_> = more.iter().map(|field| format!("-p {}", shell_word(field))).collect();
         format!("rc-node submit {task_type} {}", fields.join(" "))
     } else if typed.starts_with('{') {
@@ -330,6 +312,12 @@ pub(super) fn with_after(body: Body, ids: &[String]) -> Result<Body, CliError> {
     check(if body.many { serde_json::to_vec(&tasks) } else { serde_json::to_vec(&tasks.first()) }.map_err(broken)?)
 }
 
+/// The fields of a task, with the flags applied.
+pub(super) fn with_flags(task: &TaskRequest, flags: &TaskFlags) -> Result<Object, CliError> {
+    let mut object = Object::of(task)?;
+    object.apply(flags).map(|()| object)
+}
+
 /// Builds a request from the fields of one task.
 pub(super) fn of_object(object: &Object) -> Result<Body, CliError> {
     let bytes = serde_json::to_vec(&object.0);
@@ -352,7 +340,7 @@ fn check(bytes: Vec<u8>) -> Result<Body, CliError> {
         let task_type = task.task_type().to_owned();
         let place = |error: Invalid| invalid(if many { error.at(index) } else { error }, &task_type);
         let task = task.into_task(&unseen_device).map_err(place)?;
-        needs_command |= task.spec.task_type == "command";
+        needs_command |= task.spec.task_type == CommandPayload::TASK_TYPE;
     }
     Ok(Body { bytes, many, needs_command })
 }

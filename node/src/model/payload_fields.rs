@@ -7,6 +7,9 @@ use std::borrow::Cow;
 use super::task_error::TaskError;
 use crate::base::near::nearest;
 
+/// The start of the message about an unknown field. [`TaskError`] has no finer kind than its class.
+const UNKNOWN_FIELD: &str = "unknown payload field";
+
 /// The fields of a payload that is a JSON object.
 #[derive(Debug)]
 pub struct Fields<'a> {
@@ -33,7 +36,7 @@ impl<'a> Fields<'a> {
                 (_, Some(meant)) => format!("did you mean `{meant}`?"),
                 (known, None) => format!("valid fields: {}", known.join(", ")),
             };
-            return Err(TaskError::invalid(format!("unknown payload field `{short}`; {hint}")));
+            return Err(TaskError::invalid(format!("{UNKNOWN_FIELD} `{short}`; {hint}")));
         }
         Ok(Self { map: Some(map) })
     }
@@ -142,6 +145,11 @@ impl<'a> Fields<'a> {
         let wrong = || TaskError::invalid(format!("`{name}` must be {wanted}, not {}", kind(value)));
         read(value).ok_or_else(wrong).map(Some)
     }
+}
+
+/// Whether [`Fields::new`] has refused a field by its name, whatever its value.
+pub(crate) fn is_unknown_field(error: &TaskError) -> bool {
+    error.message.starts_with(UNKNOWN_FIELD)
 }
 
 /// An error for a required field that is absent.

@@ -3,11 +3,11 @@
 //! The bytes are part of a task's id, so the order of the fields and the omission of unset ones must not change. A
 //! stored object is never written again: fields of later versions, and the data of embedding programs, stay as they are.
 
+use super::lazy_field::LazyField;
 use super::task_limits::SandboxAsk;
 use crate::base::text::mentions;
 use rc_scheduler::{Bytes, TaskSpec};
-use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::value::RawValue;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -116,53 +116,6 @@ fn find_trace<T: FromStr>(extra: &[u8]) -> Option<(&str, T)> {
     let trace = value.parse().ok()?;
     let rest = rest.strip_suffix(',').or_else(|| (rest == "{").then_some(rest))?;
     Some((rest, trace))
-}
-
-/// A field that is parsed only when it is read, so that a value of the wrong type hides no other field.
-#[derive(Debug, Default, Serialize)]
-#[serde(untagged)]
-pub(crate) enum LazyField<'a, T> {
-    /// The field is left out.
-    #[default]
-    Unset,
-    /// The field as it is stored.
-    Json(&'a RawValue),
-    /// A value to store.
-    Value(T),
-}
-
-impl<'a, T: Deserialize<'a>> LazyField<'a, T> {
-    /// The value; `None` if the field is unset or has another type.
-    pub(crate) fn read(self) -> Option<T> {
-        match self {
-            Self::Value(value) => Some(value),
-            stored => stored.read_as(),
-        }
-    }
-}
-
-impl<'a, T> LazyField<'a, T> {
-    /// Reads a stored field as a more specific type.
-    pub(crate) fn read_as<U: Deserialize<'a>>(&self) -> Option<U> {
-        let Self::Json(json) = *self else { return None };
-        serde_json::from_str(json.get()).ok()
-    }
-
-    const fn is_unset(&self) -> bool {
-        matches!(self, Self::Unset)
-    }
-}
-
-impl<T> From<Option<T>> for LazyField<'_, T> {
-    fn from(value: Option<T>) -> Self {
-        value.map_or(Self::Unset, Self::Value)
-    }
-}
-
-impl<'de: 'a, 'a, T> Deserialize<'de> for LazyField<'a, T> {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        <&RawValue>::deserialize(from).map(Self::Json)
-    }
 }
 
 /// Fields of a batch as a whole. They travel once, with the batch's first task.

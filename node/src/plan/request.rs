@@ -12,9 +12,11 @@ pub(crate) mod priority;
 pub(crate) mod quantities;
 pub(crate) mod registered;
 pub(crate) mod requirements;
+pub(crate) mod retry;
 pub(crate) mod sandbox;
 
 use crate::base::parse_error::json_cause;
+use crate::model::command_payload::CommandPayload;
 use crate::model::task_limits::SandboxAsk;
 use crate::model::task_metadata::TaskMetadata;
 use crate::model::task_types::{TYPE_NAME_BYTES_MAX, built_in, is_type_name};
@@ -24,16 +26,15 @@ use each_device::EachDeviceRequest;
 use fields::fields_of;
 use head::{BarrierMarks, BatchHead};
 use links::Links;
-use number::{Invalid, count, exact, seconds, text, word};
+use number::{Invalid, count, exact, text, word};
 use payload::completed;
 use priority::PriorityRequest;
-use rc_scheduler::{
-    BLOBS_PER_TASK_MAX, Backoff, CRASH_LIMIT_MAX, DeviceId, ErrorClass, NewTask, Priority, RetryPolicy, TaskSpec,
-};
+use rc_scheduler::{BLOBS_PER_TASK_MAX, DeviceId, NewTask, Priority, TaskSpec};
 use requirements::RequirementsRequest;
+use retry::{RetryRequest, retry};
 use sandbox::{SandboxRequest, enforced};
-use serde::{Deserialize, Deserializer};
-use serde_json::value::RawValue;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Longest name, tag, label or key, in bytes.
@@ -41,12 +42,10 @@ pub(crate) const WORD_BYTES_MAX: usize = 256;
 const LABELS_MAX: usize = 64;
 const PERMISSIONS_MAX: usize = 16;
 const METADATA_BYTES_MAX: usize = 32 * 1024;
-const RETRIES_MAX: u32 = 100;
-const RETRIES_DEFAULT: u32 = 3;
 const PERMISSIONS: [&str; 4] = ["read_files", "write_files", "network_access", "system_commands"];
 
 /// A request for a task.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TaskRequest {
@@ -54,43 +53,48 @@ pub struct TaskRequest {
     #[serde(default = "empty_object")]
     #[cfg_attr(test, schemars(with = "serde_json::Value"))]
     pub(crate) payload: Box<RawValue>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) priority: Option<PriorityRequest>,
     #[serde(default, deserialize_with = "fields::object")]
     pub(crate) requirements: RequirementsRequest,
     #[serde(default, alias = "retry_policy", deserialize_with = "fields::object")]
     pub(crate) retry: RetryRequest,
-    #[serde(default, alias = "sandbox_config", deserialize_with = "fields::some_object")]
+    #[serde(
+        default,
+        alias = "sandbox_config",
+        deserialize_with = "fields::some_object",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub(crate) sandbox: Option<SandboxRequest>,
     /// The task may run twice at once without harm, whatever its type.
-    #[serde(default, deserialize_with = "or_default")]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "std::ops::Not::not")]
     pub(crate) idempotent: bool,
     /// An attempt that takes far longer than others of its type may get a copy on another device.
-    #[serde(default, deserialize_with = "or_default")]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "std::ops::Not::not")]
     pub(crate) speculative: bool,
-    #[serde(default, deserialize_with = "or_default")]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     pub(crate) required_permissions: Vec<String>,
-    #[serde(default, deserialize_with = "or_default")]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     pub(crate) after: Vec<String>,
-    #[serde(default, deserialize_with = "or_default")]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     pub(crate) blobs: Vec<BlobRequest>,
     /// `false`: the files of a command are not kept with the task, because the submitter has them and waits.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) keep_files: Option<bool>,
     /// Runs the task once on each device that fits; only in batches and flows.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) each_device: Option<EachDeviceRequest>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) batch_id: Option<String>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<String>,
-    #[serde(default, deserialize_with = "or_default")]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) labels: BTreeMap<String, String>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) submitter: Option<String>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) idempotency_key: Option<String>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<Metadata>"))]
     pub(crate) metadata: Option<Box<RawValue>>,
     /// Fields of the batch, if this is its first task.
@@ -108,19 +112,6 @@ pub struct TaskRequest {
     /// See [`BarrierMarks`].
     #[serde(skip)]
     pub(crate) marks: BarrierMarks,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct RetryRequest {
-    max_retries: Option<u32>,
-    backoff_strategy: Option<String>,
-    base_delay: Option<f64>,
-    max_delay: Option<f64>,
-    #[serde(alias = "retryable_errors")]
-    retry_on: Option<Vec<String>>,
-    crash_limit: Option<u32>,
 }
 
 /// The batch that a single task names in `batch_id`.
@@ -151,6 +142,20 @@ pub fn task_fields() -> &'static [&'static str] {
 }
 
 impl TaskRequest {
+    /// A request with nothing but its type and its payload.
+    ///
+    /// # Panics
+    /// The payload has a map whose keys are not strings.
+    pub(crate) fn new(task_type: &str, payload: &impl Serialize) -> Self {
+        let payload = to_raw_value(payload).expect("all keys are strings");
+        Self { task_type: task_type.to_owned(), payload, ..Self::default() }
+    }
+
+    /// A request to run a command.
+    pub(crate) fn command(payload: &CommandPayload<'_>) -> Self {
+        Self::new(CommandPayload::TASK_TYPE, payload)
+    }
+
     /// Sets the resolved dependencies.
     pub fn set_links(&mut self, links: Links) {
         self.links = links;
@@ -212,7 +217,7 @@ impl TaskRequest {
         payload::check(&self.task_type, &payload)?;
         let mut blobs = self.blobs;
         let keep_files = self.keep_files.filter(|keep| !keep);
-        if self.task_type == "command" && keep_files.is_none() {
+        if self.task_type == CommandPayload::TASK_TYPE && keep_files.is_none() {
             blobs.extend(BlobRequest::of_command(&payload, &blobs));
         }
         count("blobs", blobs.len(), BLOBS_PER_TASK_MAX)?;
@@ -339,54 +344,5 @@ fn metadata(written: Option<Box<RawValue>>) -> Result<Option<Metadata>, Invalid>
     match serde_json::to_string(&map).map_or(usize::MAX, |text| text.len()) {
         bytes if bytes > METADATA_BYTES_MAX => Err(too_long(bytes)),
         _ => Ok(Some(map).filter(|map| !map.is_empty())),
-    }
-}
-
-fn retry(asked: RetryRequest, of_requirements: Option<u32>) -> Result<RetryPolicy, Invalid> {
-    let default = RetryPolicy::default();
-    let max_retries = match (asked.max_retries, of_requirements) {
-        (Some(one), Some(other)) if one != other => {
-            return Err(Invalid::new(
-                "retry.max_retries",
-                format!("is {one}, but `requirements.max_retries` is {other}; give only one of them"),
-            ));
-        }
-        (one, other) => one.or(other).unwrap_or(RETRIES_DEFAULT),
-    };
-    if max_retries > RETRIES_MAX {
-        return Err(Invalid::new(
-            "max_retries",
-            format!("{max_retries} is out of range; it must be 0 to {RETRIES_MAX}"),
-        ));
-    }
-    let backoff = asked.backoff_strategy.map_or(Ok(default.backoff), |strategy| {
-        word("retry.backoff_strategy", &strategy, Backoff::ALL, Backoff::from_word, Backoff::word)
-    })?;
-    let retry_on = asked
-        .retry_on
-        .map(|classes| {
-            let class = |class: &String| {
-                word("retry.retry_on", class.trim(), ErrorClass::ALL, ErrorClass::from_word, ErrorClass::word)
-            };
-            classes.iter().map(class).collect::<Result<_, _>>()
-        })
-        .transpose()?;
-    Ok(RetryPolicy {
-        max_retries,
-        backoff,
-        base_delay: seconds("retry.base_delay", asked.base_delay, false)?.unwrap_or(default.base_delay),
-        max_delay: seconds("retry.max_delay", asked.max_delay, false)?.unwrap_or(default.max_delay),
-        retry_on,
-        crash_limit: crash_limit(asked.crash_limit)?.unwrap_or(default.crash_limit),
-    })
-}
-
-fn crash_limit(asked: Option<u32>) -> Result<Option<u32>, Invalid> {
-    match asked {
-        Some(limit) if limit > CRASH_LIMIT_MAX => Err(Invalid::new(
-            "retry.crash_limit",
-            format!("{limit} is out of range; it must be 1 to {CRASH_LIMIT_MAX}, or 0 for no limit"),
-        )),
-        asked => Ok(asked),
     }
 }

@@ -3,45 +3,26 @@
 
 use super::fill::{FillError, references};
 use super::placeholder::{Part, Reference, Step, parts};
-use crate::base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, OutputDetails};
+use crate::base::file_details::{DETAILS_VARIABLE, FileDetails};
+use crate::model::command_payload::CommandPayload;
+use crate::model::command_result::ResultFiles;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// The fields of a command's result that describe its files.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Left {
-    files: Vec<Listed>,
-    files_omitted: bool,
-    files_archive: Option<Listed>,
-    files_skipped: Vec<String>,
-    files_limit: Option<String>,
-    files_details: OutputDetails,
+/// The files in the stored output of a task.
+fn files_of(body: &str) -> ResultFiles {
+    #[derive(Deserialize)]
+    struct Body {
+        result: ResultFiles,
+    }
+    serde_json::from_str::<Body>(body).map(|body| body.result).unwrap_or_default()
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Listed {
-    path: String,
-    blob: String,
-}
-
-impl Left {
-    fn of(body: &str) -> Self {
-        #[derive(Deserialize)]
-        struct Body {
-            result: Left,
-        }
-        serde_json::from_str::<Body>(body).map(|body| body.result).unwrap_or_default()
-    }
-
-    /// Why the list and the archive lack files that the command left.
-    fn gap(&self) -> Option<String> {
-        let old = "its device runs a version that returns only the first files";
-        let old = (self.files_omitted && self.files_archive.is_none()).then(|| old.to_owned());
-        self.files_limit.clone().or_else(|| self.files_skipped.first().cloned()).or(old)
-    }
+/// Why the list and the archive lack files that the command left.
+fn gap(left: &ResultFiles) -> Option<String> {
+    let old = left.lacks_archive().then(|| "its device runs a version that returns only the first files".to_owned());
+    left.limit.clone().or_else(|| left.skipped.first().cloned()).or(old)
 }
 
 fn is_whole_list(reference: &Reference) -> bool {
@@ -50,8 +31,8 @@ fn is_whole_list(reference: &Reference) -> bool {
 
 /// The placeholder that is all of a command's `in`.
 fn whole_input(payload: &str) -> Option<Reference> {
-    let payload: Value = serde_json::from_str(payload).ok()?;
-    match &parts(payload.get("in")?.as_str()?).ok()?[..] {
+    let text: String = CommandPayload::decode(payload.as_bytes()).files.read_as()?;
+    match &parts(&text).ok()?[..] {
         [Part::Result(reference)] => Some(reference.clone()).filter(is_whole_list),
         _ => None,
     }
@@ -71,15 +52,15 @@ pub(crate) fn with_passed_files(
     if !payload.contains("files") {
         return Ok(filled);
     }
-    let all: BTreeMap<_, _> = bodies.iter().map(|(name, body)| (name, Left::of(body))).collect();
-    let whole = whole_input(payload).filter(|_| task_type == "command");
+    let all: BTreeMap<_, _> = bodies.iter().map(|(name, body)| (name, files_of(body))).collect();
+    let whole = whole_input(payload).filter(|_| task_type == CommandPayload::TASK_TYPE);
     for reference in references(payload)?.into_iter().filter(is_whole_list) {
         let Some(left) = all.get(&reference.task) else { continue };
         let packed = || {
-            let why = format!("it has only the first {}; use it as all of a command's `in`", left.files.len());
-            (left.files_archive.is_some() && whole.as_ref() != Some(&reference)).then_some(why)
+            let why = format!("it has only the first {}; use it as all of a command's `in`", left.single().len());
+            (left.archive.is_some() && whole.as_ref() != Some(&reference)).then_some(why)
         };
-        if let Some(why) = left.gap().or_else(packed) {
+        if let Some(why) = gap(left).or_else(packed) {
             return Err(FillError::Missing {
                 why: format!("lacks files of task `{}`: {why}", reference.task),
                 reference,
@@ -87,28 +68,29 @@ pub(crate) fn with_passed_files(
         }
     }
     let whole = whole.and_then(|reference| all.get(&reference.task));
-    let detailed = (task_type == "command").then(|| with_details(&filled, whole, &all)).flatten();
+    let detailed = (task_type == CommandPayload::TASK_TYPE).then(|| with_details(&filled, whole, &all)).flatten();
     Ok(detailed.unwrap_or(filled))
 }
 
 /// A command's payload with the details of the files that it takes from `all`; from `whole` it takes everything.
-fn with_details(filled: &str, whole: Option<&Left>, all: &BTreeMap<&String, Left>) -> Option<String> {
-    let mut payload: Value = serde_json::from_str(filled).ok()?;
-    let own = payload.get("env").and_then(|env| serde_json::from_str(env.get(DETAILS_VARIABLE)?.as_str()?).ok());
-    let mut details: InputDetails = own.unwrap_or_default();
-    let taken = Vec::<Listed>::deserialize(payload.get("in")?).ok()?;
+fn with_details(filled: &str, whole: Option<&ResultFiles>, all: &BTreeMap<&String, ResultFiles>) -> Option<String> {
+    let payload = CommandPayload::decode(filled.as_bytes());
+    let (mut details, taken) = (payload.details(), payload.files.read()?);
     details.files.resize(taken.len(), FileDetails::default());
     for (file, known) in taken.iter().zip(&mut details.files).filter(|(_, known)| known.mode.is_none()) {
         let lefts = whole.into_iter().chain(all.values());
-        let same = lefts.flat_map(|left| left.files.iter().zip(&left.files_details.files));
+        let same =
+            lefts.flat_map(|left| left.single().iter().zip(left.details.iter().flat_map(|details| &details.files)));
         // Several files may have this content.
         let best = same.filter(|(left, _)| left.blob == file.blob).min_by_key(|(left, _)| left.path != file.path);
         *known = best.map(|(_, details)| details.clone()).unwrap_or_default();
     }
     if let Some(whole) = whole {
-        details.archive = whole.files_archive.as_ref().map(|archive| archive.blob.clone());
-        details.directories.clone_from(&whole.files_details.directories);
+        details.archive = whole.archive.as_ref().map(|archive| archive.blob.clone());
+        details.directories = whole.details.as_ref().map(|details| details.directories.clone()).unwrap_or_default();
     }
+    // Unknown fields stay, so that the handler refuses them.
+    let mut payload: Value = serde_json::from_str(filled).ok()?;
     let env = payload.as_object_mut()?.entry("env").or_insert(Value::Null);
     if env.is_null() {
         *env = Value::Object(serde_json::Map::new());

@@ -6,11 +6,12 @@ use crate::cli::args::CommandFlags;
 use crate::cli::error::CliError;
 use crate::cli::files::{NO_HASH, SentFile, is_below, patterns, set_files, variable};
 use crate::cli::replacement::replaced;
-use crate::cli::request::{Object, texts};
+use crate::cli::request::texts;
 use crate::cli::session::Place;
 use crate::cli::stored::store;
 use crate::cli::system::{path_bytes, split_name};
 use crate::client::upload;
+use crate::model::command_payload::CommandPayload;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -60,16 +61,16 @@ impl BatchFiles {
         flags: &CommandFlags,
         value: &str,
         number: u64,
-        payload: &mut Object,
+        payload: &mut CommandPayload<'_>,
     ) -> Result<(), CliError> {
         let text = |flag: &OsStr| replaced(&flag.to_string_lossy(), value, number);
         if let Some(flag) = &flags.stdin {
-            payload.set("stdin_blob", self.sent(Path::new(&text(flag)), String::new())?.blob)?;
+            payload.stdin_blob.set(self.sent(Path::new(&text(flag)), String::new())?.blob);
         }
         if !flags.env.is_empty() {
             let env: Vec<_> = flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?;
             let env: Vec<_> = env.iter().map(|text| replaced(text, value, number)).collect();
-            payload.set("env", texts("--env", &env)?)?;
+            payload.set_env(texts("--env", &env)?);
         }
         let mut ins = Vec::new();
         for flag in &flags.ins {
@@ -79,7 +80,8 @@ impl BatchFiles {
         // No part of a name is a pattern.
         let escaped = String::from_utf8_lossy(&glob_escaped(value.as_bytes())).into_owned();
         let outs: Vec<_> = flags.outs.iter().map(|out| replaced(out, &escaped, number)).collect();
-        set_files(payload, &ins, &patterns(&outs), self.is_keyed)
+        set_files(payload, &ins, &patterns(&outs), self.is_keyed);
+        Ok(())
     }
 
     /// The hash of a file's blob, or a placeholder before it is stored.

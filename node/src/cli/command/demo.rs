@@ -9,6 +9,7 @@ use crate::cli::interrupt::Interrupt;
 use crate::cli::output::{Format, Output};
 use crate::client::Client;
 use crate::model::routes::{PEERS, RESULT, ResultQuery, SUBMIT};
+use crate::plan::request::TaskRequest;
 use nodes::{NAMES, Nodes};
 use rc_scheduler::Status;
 use serde_json::json;
@@ -80,7 +81,7 @@ async fn results(client: &mut Client, ids: &[String], out: &mut Output<Stdout>) 
 }
 
 async fn submit(client: &mut Client, task_type: &str, payload: serde_json::Value) -> Result<AcceptedView, CliError> {
-    let body = json!({ "task_type": task_type, "payload": payload }).to_string();
+    let body = json!(TaskRequest::new(task_type, &payload)).to_string();
     Ok(client.call(SUBMIT.call().body(body.into_bytes())).await?)
 }
 

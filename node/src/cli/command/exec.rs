@@ -20,22 +20,23 @@ use crate::cli::session::{Place, Session};
 use crate::cli::system;
 use crate::cli::watch::{self, Ended, Limits, NO_FIT_AFTER, NoFitReason, WatchedState, fits_nowhere};
 use crate::client::Client;
+use crate::model::command_payload::CommandPayload;
 use crate::model::routes::CANCEL;
+use crate::plan::request::TaskRequest;
 use choice::{Choice, ask};
 use rc_scheduler::{ErrorClass, Status};
-use serde_json::json;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// Errors to retry unless flags say otherwise. Timeouts are not among them: a user who waits for a command wants its
-/// first result.
-pub(super) const RETRY_ON: [&str; 4] = [
-    ErrorClass::Network.word(),
-    ErrorClass::ResourceExhausted.word(),
-    ErrorClass::DeviceLost.word(),
-    ErrorClass::Preempted.word(),
-];
+/// A request for a command that somebody waits for. Unless flags say otherwise, timeouts are not retried: the user wants
+/// the first result.
+pub(super) fn awaited_command(payload: &CommandPayload<'_>) -> TaskRequest {
+    let classes = [ErrorClass::Network, ErrorClass::ResourceExhausted, ErrorClass::DeviceLost, ErrorClass::Preempted];
+    let mut task = TaskRequest::command(payload);
+    task.retry.retry_on = Some(classes.map(|class| class.word().to_owned()).into());
+    task
+}
 
 pub(super) async fn exec(place: &Place, args: ExecArgs) -> Result<u8, CliError> {
     if args.terminal {
@@ -62,7 +63,7 @@ pub(super) async fn exec(place: &Place, args: ExecArgs) -> Result<u8, CliError> 
             task.unset("idempotency_key");
             return each::run(place, &mut session, &task, &args, began).await;
         }
-        let unsent = files.unsent(&task.get("payload").unwrap_or_default());
+        let unsent = files.unsent(&command(&args));
         let code = run(place, &mut session, request::of_object(&task)?, &args, began).await?;
         // A command that fails says what it lacks, and a file that has changed was a result.
         let is_unchanged = |path: &&PathBuf| path.metadata().is_ok_and(|about| system::changed_at(&about) < began);
@@ -85,29 +86,24 @@ pub(super) fn ours(error: CliError) -> CliError {
     }
 }
 
+/// The command without its files.
+fn command(args: &ExecArgs) -> CommandPayload<'static> {
+    CommandPayload { cwd: args.cwd.clone().into(), ..CommandPayload::of_argv(args.argv.clone()) }
+}
+
 fn task(args: &ExecArgs, files: &Files) -> Result<Object, CliError> {
-    let mut payload = Object::default();
-    payload.set("argv", &args.argv)?;
-    if let Some(cwd) = &args.cwd {
-        payload.set("cwd", cwd)?;
-    }
+    let mut payload = command(args);
     files.apply(&mut payload, args.task.idempotency_key.is_some())?;
-    let mut task = Object::default();
-    task.set("task_type", "command")?;
-    task.set("payload", &payload)?;
-    task.set("retry", json!({ "retry_on": RETRY_ON }))?;
+    let mut task = awaited_command(&payload);
     if args.all {
         // Each task is called by this and its device: `df-attic`.
         let program = args.argv.first().and_then(|word| word.rsplit('/').next());
         let names =
             |program: &&str| !program.trim().is_empty() && program.len() <= 64 && !program.contains(char::is_control);
-        if let Some(program) = program.filter(names) {
-            task.set("name", program)?;
-        }
-        each::apply(&mut task, args)?;
+        task.name = program.filter(names).map(str::to_owned);
+        each::apply(&mut task, args);
     }
-    task.apply(&args.task)?;
-    Ok(task)
+    request::with_flags(&task, &args.task)
 }
 
 async fn run(

@@ -12,6 +12,10 @@ use crate::cli::session::{Place, Session};
 use crate::cli::watch::waits_for_device;
 use crate::model::routes::{CANCEL, PEERS, SUBMIT, TASKS, TaskListQuery};
 use crate::model::task_types::is_type_name;
+use crate::plan::request::TaskRequest;
+use crate::plan::request::blob::BlobRequest;
+use serde_json::json;
+use serde_json::value::to_raw_value;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -58,15 +62,16 @@ pub(super) async fn register(
             "name a function of the module with --function, and a field for each of its parameters with --params";
         CliError::new(Exit::Usage, format!("{} cannot be registered like this", file.display()), why, hint)
     })?;
-    let module = blob::put(place, file).await?.blob.to_string();
+    let module = blob::put(place, file).await?.blob;
     let older = names(&mut session, MODULE_KEPT_AS).await?;
-    let task = serde_json::json!({
-        "task_type": MODULE_KEPT_AS,
-        "name": name,
-        "blobs": [module],
-        "metadata": Registered { module: module.clone(), function, params },
-    });
-    let kept = session.client.call(SUBMIT.call().body(task.to_string().into_bytes())).await?;
+    let no_hash = |_| CliError::new(Exit::Failed, "cannot store the module", format!("{module:?} is not a hash"), "");
+    let task = TaskRequest {
+        name: Some(name.clone()),
+        blobs: vec![BlobRequest::Hash(module.parse().map_err(no_hash)?)],
+        metadata: to_raw_value(&Registered { module: module.clone(), function, params }).ok(),
+        ..TaskRequest::new(MODULE_KEPT_AS, &json!({}))
+    };
+    let kept = session.client.call(SUBMIT.call().body(json!(task).to_string().into_bytes())).await?;
     forget(&mut session, older.into_iter().filter(|(known, _)| *known == name)).await?;
     let mut progress = Progress::stderr();
     progress.notice(&format!("registered {name} (module {module}), stored on {}", kept.ack_devices.join(", ")));

@@ -10,12 +10,13 @@ use crate::cli::progress::Progress;
 use crate::cli::session::{Place, Session, next};
 use crate::cli::watch::is_end;
 use crate::client::{Client, download};
+use crate::model::command_payload::CommandPayload;
+use crate::model::command_result::ResultOutput;
 use crate::model::handler::STREAM_BYTES_MAX;
 use crate::model::reasons::optional_words;
 use crate::model::routes::RESULT;
 use data_encoding::BASE64;
 use rc_scheduler::Status;
-use serde::Deserialize;
 use std::io::Write;
 
 pub(super) async fn result(place: &Place, args: ResultArgs) -> Result<u8, CliError> {
@@ -60,23 +61,12 @@ pub(super) struct CommandOutput {
 
 /// The output of a command; `None` for results of other task types.
 pub(super) fn command_output(view: &ResultView) -> Option<CommandOutput> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Returned {
-        return_code: Option<i64>,
-        stdout: String,
-        stderr: String,
-        stdout_blob: Option<String>,
-        stderr_blob: Option<String>,
-        stdout_length: Option<u64>,
-        stderr_length: Option<u64>,
-    }
-    if view.task_type.as_deref().is_some_and(|task_type| task_type != "command") {
+    if view.task_type.as_deref().is_some_and(|task_type| task_type != CommandPayload::TASK_TYPE) {
         return None;
     }
-    let returned: Returned = match &view.result {
+    let returned: ResultOutput = match &view.result {
         Some(result) => serde_json::from_str(result.get()).ok()?,
-        None => Returned::default(),
+        None => ResultOutput::default(),
     };
     // Older versions do not name the type.
     if returned.return_code.is_none() && view.task_type.is_none() {

@@ -12,13 +12,13 @@ use crate::cli::progress::Progress;
 use crate::cli::request::{self, Object};
 use crate::cli::session::{Place, Session};
 use crate::cli::watch::{NoFitReason, fits_nowhere};
+use crate::model::command_payload::CommandPayload;
 use crate::model::reasons::optional_words;
 use crate::model::routes::{
     ADD_SCHEDULE, PAUSE_SCHEDULE, PLAN, REMOVE_SCHEDULE, RESUME_SCHEDULE, RUN_SCHEDULE, SCHEDULE, SCHEDULE_HISTORY,
     SCHEDULES,
 };
 use crate::plan::schedule::{DueTimes, canonical, own_zone, show_here};
-use serde_json::json;
 use serde_json::value::RawValue;
 
 /// Runs that are shown before a schedule is accepted.
@@ -169,9 +169,9 @@ fn raw(json: Vec<u8>) -> Result<Box<RawValue>, CliError> {
 /// The same work for `submit`.
 fn as_submit(args: &ScheduleAddArgs) -> SubmitArgs {
     let is_command = !args.argv.is_empty();
-    let command = || json!({ "argv": args.argv }).to_string();
+    let command = || CommandPayload::of_argv(args.argv.clone()).encode().to_string();
     SubmitArgs {
-        task_type: if is_command { Some("command".to_owned()) } else { args.task_type.clone() },
+        task_type: if is_command { Some(CommandPayload::TASK_TYPE.to_owned()) } else { args.task_type.clone() },
         payload: if is_command { Some(command()) } else { args.payload.clone() },
         param: args.param.clone(),
         file: args.file.clone(),

@@ -13,6 +13,7 @@ use crate::cli::progress::Progress;
 use crate::cli::request::{self, Object};
 use crate::cli::session::{Place, Session};
 use crate::model::routes::{NOT_LIVE, TASK};
+use crate::plan::request::TaskRequest;
 use crate::plan::request::quantities::with_numbers;
 use serde::Serialize;
 use serde_json::Value;
@@ -99,10 +100,7 @@ async fn add(place: &Place, name: &str, file: &str) -> Result<u8, CliError> {
     }
     let mut session = Session::daemon(place).await?;
     let older = names(&mut session, TEMPLATE_KEPT_AS).await?;
-    let mut task = Object::default();
-    task.set("task_type", TEMPLATE_KEPT_AS)?;
-    task.set("name", name)?;
-    task.set("payload", flow)?;
+    let task = Object::of(&TaskRequest { name: Some(name.to_owned()), ..TaskRequest::new(TEMPLATE_KEPT_AS, &flow) })?;
     let kept = send(&mut session, request::of_object(&task)?, None).await?;
     forget(&mut session, older.into_iter().filter(|(known, _)| is_same(known, name))).await?;
     let disks = kept.first().map(|kept| kept.ack_devices.join(", ")).unwrap_or_default();

@@ -4,14 +4,15 @@ use super::arrival::{Arrival, Content};
 use super::is_below;
 use super::writer::{Attributes, Draft, Sink};
 use crate::base::archive::{self, Entry};
-use crate::base::file_details::{BytePath, FileDetails, MODE_BITS, OutputDetails, from_nanoseconds};
+use crate::base::file_details::{BytePath, FileDetails, MODE_BITS, from_nanoseconds};
 use crate::base::text::without_number;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::notices::{Notice, NoticeKind};
 use crate::cli::session::Place;
 use crate::cli::system;
 use crate::client::{TransferError, download};
-use serde::Deserialize;
+use crate::model::command_payload::CommandFile;
+use crate::model::command_result::{ResultArchive, ResultFiles};
 use serde_json::value::RawValue;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -21,34 +22,15 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 const PIPE_BYTES: usize = 256 * 1024;
 
 /// The files that a command left, as its result lists them.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(in crate::cli) struct OutputFiles {
-    /// `None` if the device did not look for files.
-    files: Option<Vec<OutputFile>>,
-    files_omitted: bool,
-    /// All files besides the first ones, and those whose names are not UTF-8.
-    files_archive: Option<OutputArchive>,
-    /// Files that stayed on the device, with the reason.
-    #[serde(rename = "files_skipped")]
-    pub(in crate::cli) skipped: Vec<String>,
-    files_limit: Option<String>,
-    /// `None` from an older version.
-    #[serde(rename = "files_details")]
-    pub(in crate::cli) details: Option<OutputDetails>,
-}
+#[derive(Debug, Default)]
+pub(in crate::cli) struct OutputFiles(ResultFiles);
 
-#[derive(Debug, Deserialize)]
-struct OutputFile {
-    path: String,
-    blob: String,
-    #[serde(default)]
-    executable: bool,
-}
+impl std::ops::Deref for OutputFiles {
+    type Target = ResultFiles;
 
-#[derive(Debug, Deserialize)]
-struct OutputArchive {
-    blob: String,
+    fn deref(&self) -> &ResultFiles {
+        &self.0
+    }
 }
 
 /// The decision about a file that a device returned.
@@ -82,24 +64,18 @@ fn damaged(error: io::Error) -> CliError {
 impl OutputFiles {
     /// Reads the list from a result.
     pub(in crate::cli) fn of(result: Option<&RawValue>) -> Self {
-        result.and_then(|result| serde_json::from_str(result.get()).ok()).unwrap_or_default()
+        result.map(|result| Self(ResultFiles::decode(result.get()))).unwrap_or_default()
     }
 
     /// Whether the device has looked for files.
     pub(in crate::cli) const fn are_listed(&self) -> bool {
-        self.files.is_some()
-    }
-
-    /// The blobs that hold the files.
-    pub(in crate::cli) fn blobs(&self) -> impl Iterator<Item = &str> {
-        let single = self.files.iter().flatten().map(|file| file.blob.as_str());
-        single.chain(self.files_archive.iter().map(|archive| archive.blob.as_str()))
+        self.0.listed.is_some()
     }
 
     /// The limit because of which files are missing.
     pub(in crate::cli) fn limit(&self) -> Option<&str> {
         let old = "the device runs a version that returns only the first files; update it, or pack the files with tar";
-        self.files_limit.as_deref().or((self.files_omitted && self.files_archive.is_none()).then_some(old))
+        self.limit.as_deref().or(self.lacks_archive().then_some(old))
     }
 
     /// Says so if the device that ran the command has sent no details.
@@ -113,7 +89,7 @@ impl OutputFiles {
     /// Fetches the files that `router` asks for.
     pub(in crate::cli) async fn fetch(&self, place: &Place, router: &mut Router<'_>) -> Result<Vec<Arrival>, CliError> {
         let mut all = Vec::new();
-        for (at, OutputFile { path: name, blob, executable }) in self.files.iter().flatten().enumerate() {
+        for (at, CommandFile { path: name, blob, executable, .. }) in self.single().iter().enumerate() {
             let name = BytePath(name.clone().into_bytes());
             let (path, draft) = match router(&device_path(&name)?, Some(blob))? {
                 Destination::Nowhere => continue,
@@ -124,9 +100,15 @@ impl OutputFiles {
                 }
             };
             let details = self.details.as_ref().and_then(|details| details.files.get(at)).cloned().unwrap_or_default();
-            all.push(self.arrival(name, path, Content { blob: blob.clone(), draft }, *executable, &details));
+            all.push(self.arrival(
+                name,
+                path,
+                Content { blob: blob.clone(), draft },
+                *executable == Some(true),
+                &details,
+            ));
         }
-        let Some(OutputArchive { blob }) = &self.files_archive else { return Ok(all) };
+        let Some(ResultArchive { blob, .. }) = &self.archive else { return Ok(all) };
         let (mut sink, source) = tokio::io::duplex(PIPE_BYTES);
         // Each side drops its end when it is done, so that the other one notices.
         let fetch = async move { download(&place.socket, blob, &mut sink).await };

@@ -1,15 +1,12 @@
 //! Describes in a command's payload the files and directories that go with it.
 
 use super::is_below;
-use crate::base::file_details::{BytePath, DETAILS_VARIABLE, FileDetails, InputDetails, MODE_BITS, to_nanoseconds};
+use crate::base::file_details::{BytePath, FileDetails, InputDetails, MODE_BITS, to_nanoseconds};
 use crate::base::shell::{ShellLine, ShellWord, WordPiece, WordRole, line_of};
-use crate::cli::error::CliError;
-use crate::cli::request::Object;
 use crate::cli::system;
-use serde::Deserialize;
+use crate::model::command_payload::{CommandFile, CommandPayload};
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs::Metadata;
 use std::path::{Component, Path, PathBuf};
 
@@ -56,27 +53,13 @@ pub(in crate::cli) fn stand_in(at: usize) -> String {
 
 /// The files that a payload lists.
 pub(in crate::cli) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Payload {
-        #[serde(rename = "in")]
-        files: Vec<Listed>,
-        env: BTreeMap<String, Value>,
-    }
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Listed {
-        path: String,
-        blob: String,
-        executable: bool,
-    }
-    let Payload { files, env } = serde_json::from_str(payload.get()).unwrap_or_default();
-    let details = env.get(DETAILS_VARIABLE).and_then(|json| serde_json::from_str::<InputDetails>(json.as_str()?).ok());
-    let details = details.unwrap_or_default().files.into_iter().chain(std::iter::repeat_with(FileDetails::default));
-    let sent = |(Listed { path, blob, executable }, details): (Listed, FileDetails)| SentFile {
+    let payload = CommandPayload::decode(payload.get().as_bytes());
+    let (details, files) = (payload.details(), payload.files.read().unwrap_or_default());
+    let details = details.files.into_iter().chain(std::iter::repeat_with(FileDetails::default));
+    let sent = |(CommandFile { path, blob, executable, .. }, details): (CommandFile, FileDetails)| SentFile {
         name: details.path.clone().unwrap_or(BytePath(path.into_bytes())),
         blob,
-        executable,
+        executable: executable.unwrap_or(false),
         details,
     };
     files.into_iter().zip(details).map(sent).collect()
@@ -84,22 +67,22 @@ pub(in crate::cli) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
 
 /// Lists files and directories in a payload whose `env` is set already.
 pub(in crate::cli) fn list_files(
-    payload: &mut Object,
+    payload: &mut CommandPayload<'_>,
     files: &[SentFile],
     directories: Vec<FileDetails>,
     is_keyed: bool,
-) -> Result<(), CliError> {
+) {
     let mut details = InputDetails { umask: Some(system::umask()), directories, ..InputDetails::default() };
     let mut listed = Vec::new();
     for (at, file) in files.iter().enumerate() {
         let top = || file.name.to_string().split_inclusive('/').next().unwrap_or_default().to_owned();
         let path = file.listed_name().map_or_else(|| top() + &stand_in(at), str::to_owned);
-        listed.push(json!({ "path": path, "blob": file.blob, "executable": file.executable }));
+        listed.push(CommandFile { blob: file.blob.clone(), bytes: None, executable: Some(file.executable), path });
         let path = file.listed_name().is_none().then(|| file.name.clone());
         details.files.push(FileDetails { path, ..file.details.clone() });
     }
     if !listed.is_empty() {
-        payload.set("in", listed)?;
+        payload.files.set(listed);
     }
     if is_keyed {
         // The same key must go with the same payload, also after `touch` and from an older version. Only that a file is
@@ -110,22 +93,19 @@ pub(in crate::cli) fn list_files(
         };
         details = InputDetails { files: details.files.iter().map(private).collect(), ..InputDetails::default() };
         if details.files.iter().all(|file| file.mode.is_none()) {
-            return Ok(());
+            return;
         }
     }
-    // It may be a placeholder.
-    let Some(mut env) = payload.get::<Option<Object>>("env").map(Option::unwrap_or_default) else { return Ok(()) };
-    env.set(DETAILS_VARIABLE, json!(details).to_string())?;
-    payload.set("env", env)
+    payload.set_details(&details);
 }
 
 /// The words of a payload's command, and of its line for a shell. None if it runs in another directory.
-fn words_of(payload: &Object) -> Vec<ShellWord<()>> {
-    if payload.get::<Option<String>>("cwd").flatten().is_some() {
+fn words_of(payload: &CommandPayload<'_>) -> Vec<ShellWord<()>> {
+    if payload.cwd.clone().read().is_some() {
         return Vec::new();
     }
-    let argv: Vec<String> = payload.get::<Option<_>>("argv").flatten().unwrap_or_default();
-    let line = payload.get::<Option<String>>("command").flatten().or_else(|| line_of(&argv).map(str::to_owned));
+    let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
+    let line = payload.command.clone().read().or_else(|| line_of(&argv).map(str::to_owned));
     let mut words = line.map(|line| ShellLine::plain(&line).words).unwrap_or_default();
     words.extend(argv.into_iter().enumerate().map(|(at, word)| ShellWord {
         pieces: vec![WordPiece::Text(word)],
@@ -142,7 +122,7 @@ fn plain(path: &str) -> PathBuf {
 }
 
 /// The files below the current directory that a payload's command names, and that do not go with it.
-pub(in crate::cli) fn unsent_files(payload: &Object, sent: &[&SentFile]) -> BTreeSet<PathBuf> {
+pub(in crate::cli) fn unsent_files(payload: &CommandPayload<'_>, sent: &[&SentFile]) -> BTreeSet<PathBuf> {
     let words = words_of(payload);
     let named = words.iter().filter(|word| word.role != WordRole::Program).filter_map(ShellWord::text).map(plain);
     let is_sent = |path: &Path| sent.iter().any(|file| file.name.0 == system::path_bytes(path));
@@ -150,7 +130,7 @@ pub(in crate::cli) fn unsent_files(payload: &Object, sent: &[&SentFile]) -> BTre
 }
 
 /// The directories below the current one that a payload's command writes into: `enc` of `cp a enc/a`.
-pub(in crate::cli) fn named_directories(payload: &Object, files: &[SentFile]) -> Vec<FileDetails> {
+pub(in crate::cli) fn named_directories(payload: &CommandPayload<'_>, files: &[SentFile]) -> Vec<FileDetails> {
     let words = words_of(payload);
     let commands = |programs: &[&str]| {
         let is_one = |word: &&ShellWord<()>| {

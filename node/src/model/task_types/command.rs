@@ -249,6 +249,8 @@ fn directory(path: &str) -> Result<PathBuf, TaskError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::command_payload::CommandPayload;
+    use crate::plan::request::fields::fields_of;
     use serde_json::json;
 
     #[test]
@@ -259,6 +261,13 @@ mod tests {
         for bad in ["", "/a", "..", "a/../b", "./a", "a/", "a\0b", "../a", &"x".repeat(1025)] {
             assert!(relative_path(bad).is_none(), "{bad}");
         }
+    }
+
+    #[test]
+    fn the_check_knows_the_fields_that_clients_write() {
+        let mut known = FIELDS;
+        known.sort_unstable();
+        assert_eq!(fields_of::<CommandPayload<'_>>(), known);
     }
 
     #[test]

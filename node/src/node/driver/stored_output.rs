@@ -3,6 +3,7 @@
 
 use super::handle::Handle;
 use crate::data::blobs::BodyBlobs;
+use crate::model::command_result::ResultOutput;
 use crate::model::handler::{STREAM_BYTES_MAX, Stream};
 use crate::observe::reports::TaskReport;
 use data_encoding::BASE64;
@@ -73,19 +74,20 @@ impl StoredOutput {
             },
         };
         let body: Body = serde_json::from_slice(&bytes).unwrap_or_default();
+        let result = Some(body.result).filter(serde_json::Value::is_object);
+        let result: ResultOutput = result.and_then(|result| serde_json::from_value(result).ok()).unwrap_or_default();
         // If a program could not be started, the explanation is only in the result.
-        let kept = |text: String, name: &str| match body.result[name].as_str() {
-            Some(said) if text.is_empty() && body.result["return_code"].is_i64() => said.to_owned(),
-            _ => text,
-        };
+        let is_command = result.return_code.is_some();
+        let kept = |text: String, said: String| if text.is_empty() && is_command { said } else { text };
         let mut streams = [
-            StoredStream::new(Stream::Stdout, kept(body.stdout, "stdout"), body.stdout_base64),
-            StoredStream::new(Stream::Stderr, kept(body.stderr, "stderr"), body.stderr_base64),
+            StoredStream::new(Stream::Stdout, kept(body.stdout, result.stdout), body.stdout_base64),
+            StoredStream::new(Stream::Stderr, kept(body.stderr, result.stderr), body.stderr_base64),
         ];
-        for (stream, name) in streams.iter_mut().zip(["stdout", "stderr"]) {
+        let blobs = [("stdout", result.stdout_blob), ("stderr", result.stderr_blob)];
+        for (stream, (name, hash)) in streams.iter_mut().zip(blobs) {
             // Older versions do not say which stream is longer.
             stream.is_cut = body.truncated && (body.cut.is_empty() || body.cut.iter().any(|cut| cut == name));
-            let hash = body.result[format!("{name}_blob")].as_str().and_then(|hash| hash.parse().ok());
+            let hash = hash.and_then(|hash| hash.parse().ok());
             stream.whole = hash.and_then(|hash| named.made.iter().find(|blob| blob.hash == hash).copied());
         }
         Self { streams }

@@ -1,10 +1,10 @@
 //! Estimates how long tasks run, from the records of successful ones.
 
 use super::Basis;
+use crate::model::command_payload::CommandPayload;
 use crate::model::task_metadata::TaskMetadata;
 use crate::observe::reports::TaskReport;
 use rc_scheduler::{DeviceId, Span, Status, TaskSpec};
-use serde::Deserialize;
 use std::collections::BTreeMap;
 
 /// Assumed for a task of an unknown kind that has a longer timeout or none.
@@ -66,13 +66,9 @@ fn kinds(task_type: &str, name: Option<String>) -> Vec<Kind> {
 /// The name that similar tasks share: the given one, else the program that a command starts. Two commands have nothing
 /// in common but their type.
 pub(super) fn name_of(report: &TaskReport) -> Option<String> {
-    #[derive(Deserialize)]
-    struct Command {
-        argv: Vec<String>,
-    }
     let spec = report.spec.as_ref()?;
     TaskMetadata::of(spec).name.read().or_else(|| {
-        let command: Command = serde_json::from_slice(&report.payload).ok()?;
-        command.argv.into_iter().next().filter(|_| spec.task_type == "command")
+        let argv = CommandPayload::decode(&report.payload).argv.read()?;
+        argv.into_iter().next().filter(|_| spec.task_type == CommandPayload::TASK_TYPE)
     })
 }

@@ -2,11 +2,11 @@
 
 use crate::running::conventions::blobs_read;
 use rc_scheduler::{BlobHash, BlobRef};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 /// A blob in a task request: its hash, or the object that the node returned when it was stored.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "this is not the hash of a blob, which `rc-node blob put FILE` prints")]
 pub(crate) enum BlobRequest {

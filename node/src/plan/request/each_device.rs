@@ -2,10 +2,10 @@
 
 use super::number::{Invalid, scaled};
 use crate::running::conventions::SECONDS_MAX;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// `true`, or an object that says more.
-#[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "write true, or an object with `later_seconds` or `rolling`")]
 pub(crate) enum EachDeviceRequest {
@@ -16,13 +16,15 @@ pub(crate) enum EachDeviceRequest {
 }
 
 /// How the devices take part.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct EachDevice {
     /// Devices that are away run the task when they return, within this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) later_seconds: Option<f64>,
     /// At most so many at once; after a failure, the others do not begin.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rolling: Option<u32>,
 }
 

@@ -1,6 +1,7 @@
 //! Refuses payloads that every device would refuse, before a task is accepted that can only fail.
 
 use super::number::Invalid;
+use crate::model::payload_fields::is_unknown_field;
 use crate::model::task_types::built_in;
 use serde::Deserialize;
 use serde_json::Value;
@@ -10,8 +11,6 @@ use serde_json::value::RawValue;
 const CHECKED_BYTES_MAX: usize = rc_scheduler::PAYLOAD_BYTES_MAX;
 /// The start of a placeholder that becomes a value of any type when the task starts.
 const PLACEHOLDER: &str = "{{tasks.";
-/// The start of the message about an unknown field, which a placeholder cannot make valid.
-const UNKNOWN_FIELD: &str = "unknown payload field";
 
 /// Adds `"shell": true` to a command line without it, as Retire-Cluster's programs write it: older devices need it.
 /// `None` if nothing is missing.
@@ -47,7 +46,7 @@ pub(crate) fn check(task_type: &str, payload: &RawValue) -> Result<(), Invalid> 
     }
     let value = serde_json::from_str(text).map_err(|error| Invalid::new("payload", error.to_string()))?;
     match check(&value) {
-        Err(error) if !text.contains(PLACEHOLDER) || error.message.starts_with(UNKNOWN_FIELD) => {
+        Err(error) if !text.contains(PLACEHOLDER) || is_unknown_field(&error) => {
             Err(Invalid::new("payload", error.message.strip_prefix("payload ").unwrap_or(&error.message)))
         }
         _ => Ok(()),

@@ -3,10 +3,10 @@
 
 use super::number::{Invalid, word};
 use rc_scheduler::Priority;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// A priority in a request.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "must be a word such as \"high\", or a number from 1 (urgent) to 5 (background)")]
 pub(crate) enum PriorityRequest {

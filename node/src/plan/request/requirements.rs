@@ -44,8 +44,9 @@ pub(crate) struct RequirementsRequest {
     min_cpu_cores: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     min_memory_gb: Option<f64>,
+    /// Free storage, in GiB.
     #[serde(skip_serializing_if = "Option::is_none")]
-    min_storage_gb: Option<f64>,
+    pub(crate) min_storage_gb: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     min_cpu_available: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -80,8 +81,9 @@ pub(crate) struct RequirementsRequest {
     pub(crate) exclude_devices: Vec<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     pub(crate) only_devices: Vec<String>,
+    /// Longest run of one attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
-    timeout_seconds: Option<f64>,
+    pub(crate) timeout_seconds: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) max_retries: Option<u32>,
 }

@@ -6,7 +6,7 @@ use crate::base::units;
 use crate::model::task_limits::{NETWORK, SandboxAsk};
 use crate::model::task_types::built_in;
 use crate::running::conventions::SECONDS_MAX;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 const PATHS_MAX: usize = 64;
@@ -19,27 +19,42 @@ const FILE_BYTES_MIN: u64 = 1_000;
 const CPU_PERCENT_MIN: f64 = 1.0;
 
 /// A size: a number of bytes, or a text such as `100MB`.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "write a number of bytes, or a size such as \"100MB\"")]
-enum Size {
+pub(crate) enum SizeRequest {
+    /// In bytes.
     Bytes(u64),
+    /// With a unit.
     Text(String),
 }
 
 /// The sandbox settings of a request.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct SandboxRequest {
-    allow_network: Option<bool>,
-    allow_filesystem: Option<bool>,
-    #[serde(deserialize_with = "or_default")]
-    allowed_paths: Vec<String>,
-    max_file_size: Option<Size>,
-    max_execution_time: Option<f64>,
-    memory_limit: Option<Size>,
-    cpu_limit: Option<f64>,
+    /// Whether the task may reach the network.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) allow_network: Option<bool>,
+    /// Whether the task may reach files outside its work directory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) allow_filesystem: Option<bool>,
+    /// The files and directories that it asks for, as absolute paths.
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    pub(crate) allowed_paths: Vec<String>,
+    /// Largest file that it may write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) max_file_size: Option<SizeRequest>,
+    /// Longest run, in seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) max_execution_time: Option<f64>,
+    /// Memory of all its processes together.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) memory_limit: Option<SizeRequest>,
+    /// CPU time, in percent of one core.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cpu_limit: Option<f64>,
 }
 
 impl SandboxRequest {
@@ -121,10 +136,10 @@ pub(crate) fn enforced(task_type: &str, needs: &[&str]) -> Result<BTreeSet<Strin
     }
 }
 
-fn bytes(field: &str, size: Option<Size>) -> Result<Option<u64>, Invalid> {
+fn bytes(field: &str, size: Option<SizeRequest>) -> Result<Option<u64>, Invalid> {
     size.map(|size| match size {
-        Size::Bytes(bytes) => Ok(bytes),
-        Size::Text(text) => units::parse_size(&text).map_err(|error| Invalid::new(field, error.to_string())),
+        SizeRequest::Bytes(bytes) => Ok(bytes),
+        SizeRequest::Text(text) => units::parse_size(&text).map_err(|error| Invalid::new(field, error.to_string())),
     })
     .transpose()
 }

@@ -33,11 +33,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use rustix::process::Signal;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{DeviceFault, ErrorClass, Permission, TaskContext, TaskError, TaskHandler, ask};
 use crate::base::text::without_number;
 use crate::base::units::show_duration;
+use crate::model::command_result::CommandResult;
 use crate::model::task_types::command::{CheckedCommand, CommandStdin, InputFile};
 use crate::running::sandbox::{
     Group, GroupLimits, Hold, LaunchError, PRIVATE_UMASK, ProcessLimits, Program, Shelter, Tier,
@@ -270,21 +271,21 @@ impl Command {
             }
         }
         let (stdout, stderr) = ctx.captured();
-        let mut result = json!({ "return_code": code, "stdout": stdout.text(), "stderr": stderr.text() });
+        let mut result = CommandResult::new(code, stdout.text(), stderr.text());
         if !matches!(ended.why, Why::Stopped) {
             // A stopped attempt must end soon: another device may wait for the task.
-            ended.whole.store(&mut result).await;
+            ended.whole.store(&mut result.output).await;
         }
-        ended.whole.add_lengths(ctx, &mut result);
+        ended.whole.add_lengths(ctx, &mut result.output);
         if matches!(ended.why, Why::Exited)
             && (!payload.output_globs.is_empty() || payload.umask.is_some())
-            && let Err(error) = outputs::store_outputs(ctx, inputs, payload.output_globs, &mut result).await
+            && let Err(error) = outputs::store_outputs(ctx, inputs, payload.output_globs, &mut result.files).await
         {
             if error.class == ErrorClass::ResourceExhausted && !ctx.is_over_own_limit() {
                 // This device has no room for the files.
                 ctx.set_device_fault(Some(DeviceFault::Killed));
             }
-            return Err(error.with_result(result));
+            return Err(error.with_result(result.to_value()));
         }
         let error = match ended.why {
             Why::Exited => match ended.exit.signal() {
@@ -297,7 +298,7 @@ impl Command {
                 }
                 None => match exit_error(ctx, &payload.argv, &payload.input_files, code, &stderr.text()).await {
                     Some(error) => error,
-                    None => return Ok(result),
+                    None => return Ok(result.to_value()),
                 },
             },
             Why::Stopped => TaskError::stopped(),
@@ -322,7 +323,7 @@ impl Command {
                 TaskError::new(ErrorClass::TimeoutError, message)
             }
         };
-        Err(error.with_result(result))
+        Err(error.with_result(result.to_value()))
     }
 }
 
@@ -370,8 +371,8 @@ fn not_started(error: LaunchError) -> TaskError {
             why.push_str(&format!(" ({})", software::hint(program)));
         }
         // A shell reports this on stderr, and `exec` prints only the output.
-        let result = json!({ "return_code": code, "stdout": "", "stderr": format!("rc-node: {why}\n") });
-        TaskError::task(why).with_result(result)
+        let result = CommandResult::new(code, String::new(), format!("rc-node: {why}\n"));
+        TaskError::task(why).with_result(result.to_value())
     };
     match source.kind() {
         ErrorKind::NotFound => failed(127),

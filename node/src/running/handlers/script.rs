@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use crate::base::pairs::in_one_line;
 use crate::base::text::decode;
+use crate::model::command_payload::CommandPayload;
 
 use super::{
     DeviceFault, ErrorClass, ResourceUsage, Stream, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits, TaskSink,
@@ -90,8 +91,9 @@ impl TaskHandler for Script {
             return Err(TaskError::task(format!("{} is missing on this device", missing.display())));
         }
         let payload = ctx.written_payload().map_or_else(|| payload.to_string(), in_one_line);
-        let command = json!({"argv": self.argv, "stdin": payload});
-        let done = self.runner.execute(inner.clone(), command).await;
+        let mut command = CommandPayload::of_argv(self.argv.clone());
+        command.stdin.set(payload);
+        let done = self.runner.execute(inner.clone(), json!(command)).await;
         ctx.add_usage(inner.usage());
         ctx.set_device_fault(inner.device_fault());
         if inner.is_over_own_limit() {

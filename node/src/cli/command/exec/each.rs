@@ -1,6 +1,5 @@
 //! `exec --all`: runs the command once on each device that fits. Each line of output begins with the device's name.
 
-use super::RETRY_ON;
 use crate::api::model::{BatchAccepted, DeviceShareView, LogView, OFFLINE, ResultView};
 use crate::base::names::padded;
 use crate::base::units::show_duration;
@@ -18,10 +17,11 @@ use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, end_of};
 use crate::client::Client;
 use crate::model::reasons::words_or;
 use crate::model::routes::{CANCEL, CANCEL_BATCH, LOGS, LogsQuery, NOT_LIVE, SUBMIT_BATCH, TASK};
+use crate::plan::request::TaskRequest;
+use crate::plan::request::each_device::{EachDevice, EachDeviceRequest};
 use futures_util::future::join_all;
 use rc_scheduler::{ErrorClass, Status};
 use serde::Serialize;
-use serde_json::json;
 use std::cell::RefCell;
 use std::io::Write;
 use std::path::PathBuf;
@@ -32,14 +32,12 @@ const LINE_BYTES_MAX: usize = 4 << 20;
 
 /// The fields of the task that make it run everywhere. Each device runs the command once: one that fails while it runs
 /// does not repeat it.
-pub(super) fn apply(task: &mut Object, args: &ExecArgs) -> Result<(), CliError> {
-    task.set("retry", json!({ "retry_on": RETRY_ON, "max_retries": 0, "crash_limit": 1 }))?;
-    let each = match (args.later, args.rolling) {
-        (Some(later), _) => json!({ "later_seconds": later.as_secs_f64() }),
-        (None, Some(rolling)) => json!({ "rolling": rolling }),
-        (None, None) => json!(true),
-    };
-    task.set("each_device", each)
+pub(super) fn apply(task: &mut TaskRequest, args: &ExecArgs) {
+    (task.retry.max_retries, task.retry.crash_limit) = (Some(0), Some(1));
+    let later_seconds = args.later.map(|later| later.as_secs_f64());
+    let how = EachDevice { later_seconds, rolling: args.rolling.filter(|_| args.later.is_none()).map(u32::from) };
+    let is_plain = how == EachDevice::default();
+    task.each_device = Some(if is_plain { EachDeviceRequest::Plain(true) } else { EachDeviceRequest::How(how) });
 }
 
 /// A device's end of the command.

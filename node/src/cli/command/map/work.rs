@@ -8,14 +8,14 @@ use super::uploads::Uploads;
 use crate::api::model::GB_BYTES;
 use crate::base::file_details::{BytePath, FileDetails};
 use crate::cli::args::{CommandFlags, EachFileFlags, TaskFlags};
-use crate::cli::command::exec::RETRY_ON;
+use crate::cli::command::exec::awaited_command;
 use crate::cli::error::CliError;
 use crate::cli::files::{Files, NO_HASH, SentFile, list_files, patterns};
 use crate::cli::notices::{Notice, NoticeKind};
 use crate::cli::replacement::{is_in, left_in};
-use crate::cli::request::{self, Body, Object};
+use crate::cli::request::{self, Body};
 use crate::cli::session::Place;
-use serde_json::json;
+use crate::model::command_payload::CommandPayload;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -153,39 +153,28 @@ impl FileCommand {
         sent: &[SentFile],
         bytes: u64,
     ) -> Result<Body, CliError> {
-        let mut payload = Object::default();
-        self.input.apply(&mut payload, false)?;
         let script = layout.script(&self.template, number, sent);
-        if self.template.needs_bash() {
-            payload.set("argv", ["bash", "-c", &script])?;
-        } else {
-            payload.set("command", script)?;
-            payload.set("shell", true)?;
-        }
-        payload.set("cwd", ROOT)?;
-        payload.set("out", layout.patterns())?;
-        list_files(&mut payload, sent, layout.directories(), false)?;
-        let mut task = Object::default();
-        task.set("task_type", "command")?;
-        task.set("payload", &payload)?;
+        let mut payload = match self.template.needs_bash() {
+            true => CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script]),
+            false => CommandPayload::of_line(script),
+        };
+        self.input.apply(&mut payload, false)?;
+        payload.cwd.set(ROOT.to_owned());
+        payload.out.set(layout.patterns());
+        list_files(&mut payload, sent, layout.directories(), false);
+        let mut task = awaited_command(&payload);
         let name: String = name.chars().filter(|c| !c.is_control()).take(NAME_CHARS_MAX).collect();
-        if !name.trim().is_empty() {
-            task.set("name", name.trim())?;
-        }
-        task.set("retry", json!({ "retry_on": RETRY_ON }))?;
-        if bytes >= LARGE_BYTES {
-            // They are there twice, as blobs and in the work directory, and the results need room, too.
-            task.set("requirements", json!({ "min_storage_gb": 3.0 * bytes as f64 / GB_BYTES }))?;
-        }
-        task.apply(&self.task_flags)?;
+        task.name = Some(name.trim().to_owned()).filter(|name| !name.is_empty());
+        // They are there twice, as blobs and in the work directory, and the results need room, too.
+        task.requirements.min_storage_gb = (bytes >= LARGE_BYTES).then(|| 3.0 * bytes as f64 / GB_BYTES);
+        // Only `watch` needs the cluster to keep the files: `map` has them, and fetches the results at once.
+        task.keep_files = (!self.watches).then_some(false);
+        let mut task = request::with_flags(&task, &self.task_flags)?;
         if self.watches {
             // After a restart the same request finds its task again; if anything has changed, it is another one.
             let request =
                 [&request::of_object(&task)?.bytes[..], layout.file().as_os_str().as_encoded_bytes()].concat();
             task.set("idempotency_key", format!("watch-{}", String::from(Digest::of(&request))))?;
-        } else {
-            // This program has the files, and fetches the results at once.
-            task.set("keep_files", false)?;
         }
         request::of_object(&task)
     }

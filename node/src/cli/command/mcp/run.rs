@@ -5,13 +5,17 @@ use super::look::TaskArgs;
 use super::part::{BYTES_MAX, bounded};
 use super::{Reply, look};
 use crate::api::model::{CancelledView, ResultView};
-use crate::cli::command::exec::RETRY_ON;
+use crate::cli::command::exec::awaited_command;
 use crate::cli::command::result::command_output;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, is_end};
 use crate::client::{Client, upload};
+use crate::model::command_payload::{CommandFile, CommandPayload};
+use crate::model::command_result::{ResultArchive, ResultFiles};
 use crate::model::reasons::optional_words;
 use crate::model::routes::{CANCEL, RESULT, ResultQuery, SUBMIT};
+use crate::plan::request::TaskRequest;
+use crate::plan::request::sandbox::SandboxRequest;
 use rc_scheduler::Status;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -76,27 +80,22 @@ pub(super) struct WaitArgs {
 pub(super) async fn command(cluster: &Cluster, args: CommandArgs, call: &CancellationToken) -> Result<Reply, CliError> {
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
-    let mut payload = json!({ "command": args.command, "shell": true });
+    let mut payload = CommandPayload::of_line(args.command);
     let files = files(cluster, args.files, &args.local_files).await?;
-    let parts: [(&str, Value); 3] = [("in", files.into()), ("out", args.out.into()), ("stdin", args.stdin.into())];
-    for (name, value) in parts {
-        if !value.is_null() && value != json!([]) {
-            payload[name] = value;
-        }
-    }
-    let mut task = json!({ "task_type": "command", "payload": payload, "retry": { "retry_on": RETRY_ON } });
-    if args.network {
-        task["sandbox"] = json!({ "allow_network": true });
-    }
-    task["requirements"] = requirements(args.requirements, args.timeout_seconds);
+    payload.files = Some(files).filter(|files| !files.is_empty()).into();
+    payload.out = Some(args.out).filter(|out| !out.is_empty()).into();
+    payload.stdin = args.stdin.into();
+    let mut task = awaited_command(&payload);
+    task.sandbox = args.network.then(|| SandboxRequest { allow_network: Some(true), ..SandboxRequest::default() });
+    let task = with_requirements(&task, args.requirements, args.timeout_seconds);
     submit(cluster, &mut client, &task, patience, call).await
 }
 
 pub(super) async fn python(cluster: &Cluster, args: PythonArgs, call: &CancellationToken) -> Result<Reply, CliError> {
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
-    let mut task = json!({ "task_type": "python_eval", "payload": { "expression": args.code } });
-    task["requirements"] = requirements(args.requirements, args.timeout_seconds);
+    let task = TaskRequest::new("python_eval", &json!({ "expression": args.code }));
+    let task = with_requirements(&task, args.requirements, args.timeout_seconds);
     submit(cluster, &mut client, &task, patience, call).await
 }
 
@@ -132,29 +131,41 @@ fn patience(seconds: Option<f64>) -> Result<Duration, CliError> {
     if (0.0..=WAIT_MAX).contains(&seconds) { Ok(Duration::from_secs_f64(seconds)) } else { Err(wrong()) }
 }
 
-fn requirements(mut given: Requirements, timeout_seconds: Option<f64>) -> Value {
+/// The request as JSON. The requirements stay as the assistant wrote them: the node checks them.
+fn with_requirements(task: &TaskRequest, mut given: Requirements, timeout_seconds: Option<f64>) -> Value {
     if let Some(seconds) = timeout_seconds {
         given.insert("timeout_seconds".to_owned(), seconds.into());
     }
-    given.into()
+    let mut task = json!(task);
+    task["requirements"] = given.into();
+    task
 }
 
 /// Stores the files for a command, and returns them as its payload names them.
-async fn files(cluster: &Cluster, texts: BTreeMap<String, String>, paths: &[String]) -> Result<Vec<Value>, CliError> {
+async fn files(
+    cluster: &Cluster,
+    texts: BTreeMap<String, String>,
+    paths: &[String],
+) -> Result<Vec<CommandFile>, CliError> {
     let socket = &cluster.place.socket;
     let mut files = Vec::new();
     for (name, text) in texts {
         let bytes = text.len() as u64;
         let stored = upload(socket, Cursor::new(text.into_bytes()), Some(bytes)).await;
         let stored = stored.map_err(|error| CliError::transfer(error, |error| CliError::file("read", &name, error)))?;
-        files.push(json!({ "path": name, "blob": stored.blob }));
+        files.push(CommandFile { blob: stored.blob, bytes: None, executable: None, path: name });
     }
     for path in paths {
         let local = cluster.folders.read(path)?;
         let unread = |error: &io::Error| CliError::file("read", path, error);
         let stored = upload(socket, tokio::fs::File::from_std(local.file), Some(local.bytes)).await;
         let stored = stored.map_err(|error| CliError::transfer(error, unread))?;
-        files.push(json!({ "path": local.name, "blob": stored.blob, "executable": local.executable }));
+        files.push(CommandFile {
+            blob: stored.blob,
+            bytes: None,
+            executable: Some(local.executable),
+            path: local.name,
+        });
     }
     Ok(files)
 }
@@ -278,30 +289,15 @@ fn stream(view: &ResultView, name: &str, given: &str, is_binary: bool) -> String
 
 /// The files that a command left.
 fn left_files(view: &ResultView) -> String {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Left {
-        files: Vec<LeftFile>,
-        files_archive: Option<LeftFile>,
-        files_limit: Option<String>,
-    }
-    #[derive(Deserialize)]
-    struct LeftFile {
-        #[serde(default)]
-        path: String,
-        blob: String,
-        #[serde(default)]
-        bytes: u64,
-    }
-    let left = view.result.as_ref().and_then(|result| serde_json::from_str::<Left>(result.get()).ok());
-    let Left { files, files_archive, files_limit } = left.unwrap_or_default();
+    let left = view.result.as_ref().map(|result| ResultFiles::decode(result.get())).unwrap_or_default();
     let mut text = String::new();
-    for LeftFile { path, blob, bytes } in files {
+    for CommandFile { path, blob, bytes, .. } in left.single() {
+        let bytes = bytes.unwrap_or(0);
         text.push_str(&format!("file {path}: {bytes} bytes, read_file with blob={blob}\n"));
     }
-    if let Some(LeftFile { blob, bytes, .. }) = files_archive {
+    if let Some(ResultArchive { blob, bytes, .. }) = left.archive {
         text.push_str(&format!("all other files: a tar archive of {bytes} bytes, blob={blob}\n"));
     }
-    files_limit.into_iter().for_each(|limit| text.push_str(&format!("not all files were kept: {limit}\n")));
+    left.limit.into_iter().for_each(|limit| text.push_str(&format!("not all files were kept: {limit}\n")));
     text
 }

@@ -5,13 +5,14 @@ use std::io;
 use std::path::Path;
 
 use rustix::fs::Stat;
-use serde_json::{Value, json};
 
 use super::super::{ErrorClass, TaskContext, TaskError};
 use super::files::{Inputs, mode_of, modified_ns_of};
 use super::search::{open, search};
 use crate::base::archive::{self, Entry};
 use crate::base::file_details::{FileDetails, SINGLE_FILES_MAX};
+use crate::model::command_payload::CommandFile;
+use crate::model::command_result::{ResultArchive, ResultFiles};
 
 /// Size of the buffer between reading files and storing the archive.
 const PIPE_BYTES: usize = 256 * 1024;
@@ -22,14 +23,14 @@ pub(super) async fn store_outputs(
     ctx: &TaskContext,
     inputs: Inputs,
     globs: Vec<String>,
-    result: &mut Value,
+    result: &mut ResultFiles,
 ) -> Result<(), TaskError> {
     let is_asked = !globs.is_empty();
     let searched = tokio::task::spawn_blocking(move || search(&inputs, &globs).map(|found| (inputs, found)));
     let (inputs, (root, mut search)) =
         searched.await.map_err(io::Error::other).flatten().map_err(|error| unread(&error))?;
     if !is_asked {
-        result["files_details"] = json!(search.details);
+        result.details = Some(search.details);
         return Ok(());
     }
     let (mut single, mut packed) = search.files.into_iter().partition::<Vec<_>, _>(|path| path.to_str().is_some());
@@ -47,19 +48,19 @@ pub(super) async fn store_outputs(
             Some(blob) => ctx.leave_blob(blob)?,
             None => ctx.put_blob(tokio::fs::File::from_std(file)).await?,
         };
-        let mut entry = json!({ "path": path.to_str(), "blob": blob.hash.to_string(), "bytes": blob.bytes });
         let (mode, modified_ns) = (mode_of(&about), Some(modified_ns_of(&about)));
-        if mode & 0o100 != 0 {
-            entry["executable"] = true.into();
-        }
-        files.push(entry);
+        files.push(CommandFile {
+            blob: blob.hash.to_string(),
+            bytes: Some(blob.bytes),
+            executable: (mode & 0o100 != 0).then_some(true),
+            path: path.to_string_lossy().into_owned(),
+        });
         // Not in the entry, because older versions refuse an entry of `in` with further fields.
         search.details.files.push(FileDetails { mode: Some(mode), modified_ns, ..FileDetails::default() });
     }
-    result["files_details"] = json!(search.details);
-    // Older versions read this field, and do not know the others.
-    result["files_omitted"] = (!packed.is_empty() || search.limit.is_some()).into();
-    result["files"] = files.into();
+    result.details = Some(search.details);
+    result.omitted = Some(!packed.is_empty() || search.limit.is_some());
+    result.listed = Some(files);
     if !packed.is_empty() {
         let count = packed.len();
         let (source, sink) = tokio::io::duplex(PIPE_BYTES);
@@ -83,14 +84,10 @@ pub(super) async fn store_outputs(
         // If storing fails, so does packing, and this is the better explanation.
         let blob = stored?;
         packed.map_err(|error| unread(&error))?;
-        result["files_archive"] = json!({ "blob": blob.hash.to_string(), "bytes": blob.bytes, "files": count });
+        result.archive = Some(ResultArchive { blob: blob.hash.to_string(), bytes: blob.bytes, files: count });
     }
-    if !search.skipped.is_empty() {
-        result["files_skipped"] = search.skipped.into();
-    }
-    if let Some(limit) = search.limit {
-        result["files_limit"] = limit.into();
-    }
+    result.skipped = search.skipped;
+    result.limit = search.limit;
     Ok(())
 }
 

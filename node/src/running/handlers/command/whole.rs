@@ -6,12 +6,12 @@
 use std::sync::Arc;
 
 use rc_scheduler::BlobRef;
-use serde_json::Value;
 use tokio::io::{AsyncWriteExt, DuplexStream};
 use tokio::sync::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::super::{Stream, TaskContext, TaskError};
+use crate::model::command_result::ResultOutput;
 use crate::model::handler::STREAM_BYTES_MAX;
 
 /// Size of the buffer between the output and the blob.
@@ -83,21 +83,19 @@ pub(super) struct Whole {
 
 impl Whole {
     /// Adds the blobs of long streams to the result.
-    pub(super) async fn store(&self, result: &mut Value) {
-        for (name, keeper) in [("stdout_blob", &self.stdout), ("stderr_blob", &self.stderr)] {
-            if let Some(blob) = keeper.lock().await.finish().await {
-                result[name] = blob.hash.to_string().into();
-            }
+    pub(super) async fn store(&self, result: &mut ResultOutput) {
+        for (hash, keeper) in [(&mut result.stdout_blob, &self.stdout), (&mut result.stderr_blob, &self.stderr)] {
+            *hash = keeper.lock().await.finish().await.map(|blob| blob.hash.to_string());
         }
     }
 
     /// Adds the lengths of the long streams that the result has no blob of. Does not wait.
-    pub(super) fn add_lengths(&self, ctx: &TaskContext, result: &mut Value) {
-        for (name, keeper) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
+    pub(super) fn add_lengths(&self, ctx: &TaskContext, result: &mut ResultOutput) {
+        let length = |keeper: &Mutex<Keeper>, blob: &Option<String>| {
             let bytes = keeper.try_lock().map_or(0, |keeper| keeper.bytes);
-            if bytes > ctx.limits().output_bytes_max as u64 && result.get(format!("{name}_blob")).is_none() {
-                result[format!("{name}_length")] = bytes.into();
-            }
-        }
+            (bytes > ctx.limits().output_bytes_max as u64 && blob.is_none()).then_some(bytes)
+        };
+        result.stdout_length = length(&self.stdout, &result.stdout_blob);
+        result.stderr_length = length(&self.stderr, &result.stderr_blob);
     }
 }
