@@ -9,6 +9,7 @@ pub(crate) mod headers;
 pub(crate) mod lazy_field;
 pub(crate) mod openapi;
 pub(crate) mod payload_fields;
+pub(crate) mod quantity;
 pub(crate) mod reasons;
 pub(crate) mod routes;
 pub(crate) mod task_error;

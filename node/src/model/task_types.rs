@@ -14,6 +14,7 @@ pub(crate) mod sleep;
 pub(crate) mod wasm;
 
 use super::payload_fields::Fields;
+use super::quantity::QuantityKind::{self, Seconds, Switch};
 use super::task_error::TaskError;
 use super::task_limits::{CPU, MEMORY, NETWORK};
 use rc_scheduler::WhyNot;
@@ -36,6 +37,7 @@ pub(crate) const BUILT_IN: &[TypeDescriptor] = &[
     TypeDescriptor {
         check: Some(|payload| sleep::seconds(payload).map(drop)),
         example: Some(("duration", "5")),
+        quantities: &[("duration", Seconds)],
         ..TypeDescriptor::pure("sleep")
     },
     TypeDescriptor {
@@ -55,6 +57,7 @@ pub(crate) const BUILT_IN: &[TypeDescriptor] = &[
         check: if_built!(all(unix, feature = "wasm"), |payload| wasm::WasmPayload::read(payload).map(drop)),
         texts: &["stdin"],
         text_lists: &["env"],
+        quantities: &[("pure", Switch)],
         ..TypeDescriptor::pure("wasm")
     },
     TypeDescriptor {
@@ -65,6 +68,7 @@ pub(crate) const BUILT_IN: &[TypeDescriptor] = &[
         text_lists: &["argv", "env"],
         line: &["command", "argv"],
         needs: PayloadNeeds::Program,
+        quantities: &[("timeout", Seconds), ("shell", Switch)],
         ..TypeDescriptor::on_request("command")
     },
     TypeDescriptor {
@@ -73,6 +77,7 @@ pub(crate) const BUILT_IN: &[TypeDescriptor] = &[
         texts: &["path", "content", "destination"],
         needs: PayloadNeeds::Files,
         refuses: &[MEMORY, CPU],
+        quantities: &[("recursive", Switch), ("overwrite", Switch)],
         ..TypeDescriptor::on_request("file_operation")
     },
     TypeDescriptor {
@@ -83,6 +88,7 @@ pub(crate) const BUILT_IN: &[TypeDescriptor] = &[
         example: Some(("url", "https://example.org/")),
         needs: PayloadNeeds::Host,
         refuses: &[NETWORK, MEMORY, CPU],
+        quantities: &[("timeout", Seconds)],
         ..TypeDescriptor::on_request("http_request")
     },
 ];
@@ -110,6 +116,8 @@ pub(crate) struct TypeDescriptor {
     pub(crate) texts: &'static [&'static str],
     /// Payload fields that hold several texts, as a list or an object.
     pub(crate) text_lists: &'static [&'static str],
+    /// Payload fields whose number or boolean may be written as text.
+    pub(crate) quantities: &'static [(&'static str, QuantityKind)],
     /// Payload fields with the command line or expression by which people recognise a task; the first one counts.
     pub(crate) line: &'static [&'static str],
     /// A payload field and its value, for examples.
@@ -144,6 +152,7 @@ impl TypeDescriptor {
             check: None,
             texts: &[],
             text_lists: &[],
+            quantities: &[],
             line: &[],
             example: None,
             needs: PayloadNeeds::Nothing,

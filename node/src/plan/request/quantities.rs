@@ -2,10 +2,12 @@
 //! and booleans that every version reads. Works on the JSON text, so that stored requests can be rewritten, too.
 
 use super::number::Invalid;
-use super::requirements::GB_BYTES;
+use super::requirements::{GB_BYTES, REQUIREMENT_FIELDS, RequirementValue};
 use crate::base::pairs::{Pairs, spliced};
 use crate::base::switch::parse_switch;
 use crate::base::units::{parse_duration, parse_number, parse_percent, parse_size_in};
+use crate::model::quantity::QuantityKind;
+use crate::model::task_types::built_in;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
@@ -14,48 +16,21 @@ const DEPTH_MAX: usize = 5;
 /// More tasks than any request may have.
 const ITEMS_MAX: usize = 1_000_000;
 
-#[derive(Clone, Copy)]
-enum Quantity {
-    Seconds,
-    Gigabytes,
-    Percent,
-    Number,
-    Switch,
-}
-
-impl Quantity {
+impl QuantityKind {
     /// The quantity in a field of a request.
     fn of_field(name: &str) -> Option<Self> {
         Some(match name {
-            "timeout_seconds" | "max_execution_time" | "base_delay" | "max_delay" | "later_seconds" | "replay" => {
-                Self::Seconds
-            }
-            "min_memory_gb" | "min_storage_gb" | "memory_gb" | "storage_gb" => Self::Gigabytes,
-            "min_cpu_available" | "max_cpu_usage" | "max_memory_usage" | "cpu_limit" => Self::Percent,
-            "min_cpu_cores"
-            | "cpu_cores"
-            | "bandwidth_mbps"
-            | "max_retries"
-            | "crash_limit"
-            | "rolling"
-            | "max_concurrent_tasks" => Self::Number,
-            "idempotent" | "speculative" | "keep_files" | "each_device" | "exclusive" | "requires_gpu"
-            | "requires_internet" | "gpu_required" | "internet_required" | "gpu" | "internet" | "allow_network"
+            "max_execution_time" | "base_delay" | "max_delay" | "later_seconds" | "replay" => Self::Seconds,
+            "memory_gb" | "storage_gb" => Self::Gigabytes,
+            "cpu_limit" => Self::Percent,
+            "cpu_cores" | "crash_limit" | "rolling" | "max_concurrent_tasks" => Self::Number,
+            "idempotent" | "speculative" | "keep_files" | "each_device" | "gpu" | "internet" | "allow_network"
             | "allow_filesystem" => Self::Switch,
-            _ => return None,
+            _ => match REQUIREMENT_FIELDS.iter().find(|field| field.name == name)?.value {
+                RequirementValue::Quantity(quantity) => quantity,
+                RequirementValue::Text | RequirementValue::Texts => return None,
+            },
         })
-    }
-
-    /// The quantities in the payload of a built-in task type.
-    fn of_payload(task_type: &str) -> &'static [(&'static str, Self)] {
-        match task_type {
-            "sleep" => &[("duration", Self::Seconds)],
-            "command" => &[("timeout", Self::Seconds), ("shell", Self::Switch)],
-            "http_request" => &[("timeout", Self::Seconds)],
-            "file_operation" => &[("recursive", Self::Switch), ("overwrite", Self::Switch)],
-            "wasm" => &[("pure", Self::Switch)],
-            _ => &[],
-        }
     }
 
     /// The value of a text as JSON.
@@ -114,7 +89,7 @@ impl<'a> Edits<'a> {
         for (name, value) in &fields {
             let inner = if path.is_empty() { name.to_string() } else { format!("{path}.{name}") };
             let is_task = path == "tasks" || path == "flow.tasks";
-            match (&**name, Quantity::of_field(name)) {
+            match (&**name, QuantityKind::of_field(name)) {
                 _ if is_task => self.request(value.get(), &inner, task_type, depth + 1)?,
                 (_, Some(quantity)) if value.get().starts_with('"') => self.replace(quantity, value.get(), &inner)?,
                 ("payload", _) => self.payload(task_type, value.get(), &inner)?,
@@ -130,7 +105,7 @@ impl<'a> Edits<'a> {
     }
 
     fn payload(&mut self, task_type: &str, json: &'a str, path: &str) -> Result<(), Invalid> {
-        let known = Quantity::of_payload(task_type);
+        let known = built_in(task_type).map_or(&[][..], |known| known.quantities);
         // Most payloads have none, and need not be parsed.
         if !known.iter().any(|(name, _)| json.contains(name)) {
             return Ok(());
@@ -138,7 +113,8 @@ impl<'a> Edits<'a> {
         let Ok(Pairs(fields)) = serde_json::from_str(json) else { return Ok(()) };
         for (name, value) in fields {
             if let Some((_, quantity)) = known.iter().find(|(known, _)| *known == name) {
-                let wanted = if matches!(quantity, Quantity::Switch) { "true or false" } else { "a number of seconds" };
+                let wanted =
+                    if matches!(quantity, QuantityKind::Switch) { "true or false" } else { "a number of seconds" };
                 let named = |why: Invalid| Invalid::new(path, format!("`{name}` must be {wanted}: {}", why.message));
                 self.replace(*quantity, value.get(), path).map_err(named)?;
             }
@@ -147,7 +123,7 @@ impl<'a> Edits<'a> {
     }
 
     /// Replaces a value if it is a text without a placeholder.
-    fn replace(&mut self, quantity: Quantity, json: &'a str, path: &str) -> Result<(), Invalid> {
+    fn replace(&mut self, quantity: QuantityKind, json: &'a str, path: &str) -> Result<(), Invalid> {
         if let Some(text) = serde_json::from_str::<String>(json).ok().filter(|text| !text.contains("{{")) {
             self.0.push((json, quantity.read(&text).map_err(|why| Invalid::new(path, why))?));
         }

@@ -3,6 +3,7 @@
 use super::number::{Invalid, count, scaled, scaled_u32, seconds, text, texts, word};
 use super::{WORD_BYTES_MAX, or_default};
 use crate::base::near::nearest;
+use crate::model::quantity::QuantityKind;
 use crate::running::conventions::NO_TIMEOUT;
 use rc_scheduler::{DeviceId, Requirements, Role, Span};
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,64 @@ pub const REQUIREMENT_WORDS: [(&str, &str, &str, &str); 12] = [
     ("requires_internet", "Internet access", "", ""),
     ("bandwidth_mbps", "bandwidth", "has ", " Mbit/s, the task needs "),
 ];
+
+/// A field of `requirements`.
+pub(crate) struct RequirementField {
+    /// Its name in JSON.
+    pub(crate) name: &'static str,
+    /// The type of its value.
+    pub(crate) value: RequirementValue,
+    /// Set if `rc-node mcp` offers it to assistants: its description, or nothing if the name says it all.
+    #[cfg_attr(not(feature = "mcp"), expect(dead_code, reason = "only `mcp` reads it"))]
+    pub(crate) for_assistants: Option<&'static str>,
+}
+
+/// The type of a requirement's value.
+#[derive(Clone, Copy)]
+pub(crate) enum RequirementValue {
+    /// A string.
+    Text,
+    /// A list of strings.
+    Texts,
+    /// A number or a boolean, which may also be written as text.
+    Quantity(QuantityKind),
+}
+
+/// Every field of [`RequirementsRequest`].
+pub(crate) const REQUIREMENT_FIELDS: &[RequirementField] = {
+    use QuantityKind::{Gigabytes, Number, Percent, Seconds, Switch};
+    use RequirementValue::{Quantity, Text, Texts};
+    const fn field(
+        name: &'static str,
+        value: RequirementValue,
+        for_assistants: Option<&'static str>,
+    ) -> RequirementField {
+        RequirementField { name, value, for_assistants }
+    }
+    &[
+        field("min_cpu_cores", Quantity(Number), Some("")),
+        field("min_memory_gb", Quantity(Gigabytes), Some("")),
+        field("min_storage_gb", Quantity(Gigabytes), Some("")),
+        field("min_cpu_available", Quantity(Percent), None),
+        field("required_platform", Text, Some("linux, android, macos or windows")),
+        field("required_arch", Text, Some("e.g. x86_64 or aarch64")),
+        field("required_role", Text, None),
+        field("required_tags", Texts, Some("Tags that the owner gave the device")),
+        field("max_cpu_usage", Quantity(Percent), None),
+        field("max_memory_usage", Quantity(Percent), None),
+        field("requires_gpu", Quantity(Switch), Some("")),
+        field("requires_internet", Quantity(Switch), Some("")),
+        field("gpu_required", Quantity(Switch), None),
+        field("internet_required", Quantity(Switch), None),
+        field("bandwidth_mbps", Quantity(Number), None),
+        field("requires_sensors", Texts, None),
+        field("exclusive", Quantity(Switch), None),
+        field("exclude_devices", Texts, None),
+        field("only_devices", Texts, Some("Names of devices")),
+        field("timeout_seconds", Quantity(Seconds), None),
+        field("max_retries", Quantity(Number), None),
+    ]
+};
 
 /// All fields are optional.
 #[derive(Debug, Clone, Default, Deserialize, Serialize)]
@@ -214,4 +273,16 @@ fn devices(
 ) -> Result<BTreeSet<DeviceId>, Invalid> {
     count(field, names.len(), DEVICES_MAX)?;
     names.iter().map(|name| device(name.trim()).map_err(|why| Invalid::new(field, why))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fields::fields_of;
+    use super::*;
+
+    #[test]
+    fn the_table_has_every_field() {
+        let names: Vec<_> = REQUIREMENT_FIELDS.iter().map(|field| field.name).collect();
+        assert_eq!(names, fields_of::<RequirementsRequest>());
+    }
 }

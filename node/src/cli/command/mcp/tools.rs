@@ -1,5 +1,7 @@
 //! The tools that the server offers, as an assistant reads them.
 
+use crate::model::quantity::QuantityKind;
+use crate::plan::request::requirements::{REQUIREMENT_FIELDS, RequirementField, RequirementValue};
 use rmcp::model::{JsonObject, Tool, ToolAnnotations};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -163,26 +165,41 @@ fn timeout() -> Value {
 }
 
 fn requirements() -> Value {
+    let schema = |field: &RequirementField| {
+        let description = field.for_assistants?;
+        let mut schema = match field.value {
+            RequirementValue::Text => json!({ "type": "string" }),
+            RequirementValue::Texts => json!({ "type": "array", "items": { "type": "string" } }),
+            RequirementValue::Quantity(QuantityKind::Switch) => json!({ "type": "boolean" }),
+            RequirementValue::Quantity(_) => json!({ "type": "number" }),
+        };
+        if !description.is_empty() {
+            schema["description"] = description.into();
+        }
+        Some((field.name.to_owned(), schema))
+    };
     json!({
         "type": "object",
         "description": "What the device must have; without it, any device will do",
-        "properties": {
-            "only_devices": texts("Names of devices"),
-            "required_platform": text("linux, android, macos or windows"),
-            "required_arch": text("e.g. x86_64 or aarch64"),
-            "required_tags": texts("Tags that the owner gave the device"),
-            "min_cpu_cores": { "type": "number" },
-            "min_memory_gb": { "type": "number" },
-            "min_storage_gb": { "type": "number" },
-            "requires_gpu": { "type": "boolean" },
-            "requires_internet": { "type": "boolean" },
-        },
+        "properties": REQUIREMENT_FIELDS.iter().filter_map(schema).collect::<JsonObject>(),
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn requirements_have_the_types_of_their_fields() {
+        let fields = &requirements()["properties"];
+        assert_eq!(fields["only_devices"], texts("Names of devices"));
+        assert_eq!(fields["required_arch"], text("e.g. x86_64 or aarch64"));
+        assert_eq!(
+            (&fields["requires_gpu"], &fields["min_memory_gb"]),
+            (&json!({ "type": "boolean" }), &json!({ "type": "number" }))
+        );
+        assert_eq!(fields.get("gpu_required"), None);
+    }
 
     #[test]
     fn a_read_only_server_offers_nothing_that_runs_or_writes() {
