@@ -76,8 +76,6 @@ impl NodeDaemon {
             }
         };
         tokio::spawn(app.clone().record_series());
-        tokio::spawn(app.clone().run_schedules());
-        tokio::spawn(app.clone().run_large_batches());
         let mut daemon = Self { handle, stopped, http: None, notices: Vec::new(), socket: server };
         if let Err(error) = daemon.open_http(settings, app).await {
             Box::new(daemon).stop().await;

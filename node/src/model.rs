@@ -1,5 +1,6 @@
 //! The types that the node and its clients share. Knows neither the engine nor HTTP.
 
+pub(crate) mod catalog;
 pub(crate) mod command_payload;
 pub(crate) mod command_result;
 pub(crate) mod endpoint;

@@ -16,6 +16,7 @@ pub mod invitations;
 mod local_device;
 pub mod membership;
 mod multicast;
+pub(crate) mod service;
 mod services;
 mod start;
 mod streams;
@@ -27,6 +28,7 @@ use driver::Handle;
 pub use error::NodeError;
 use rc_p2p::Multiaddr;
 use rc_scheduler::DeviceId;
+pub use service::ClusterService;
 use start::AssembledNode;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -53,7 +55,11 @@ impl Node {
         if let Some(hooks) = config.hooks.take() {
             boxed::spawn(hooks::tell(hooks, handle.clone()));
         }
-        boxed::spawn(driver.run());
+        let runners = service::spawn_runners(&handle);
+        boxed::spawn(async move {
+            driver.run().await;
+            drop(runners);
+        });
         // Only waits to know the addresses; the node also works if its listeners open later.
         let _ = tokio::time::timeout(LISTEN_TIME_MAX, listening.wait_for(|list| !list.is_empty())).await;
         tracing::info!(%id, name = config.name, "started");
@@ -64,6 +70,12 @@ impl Node {
     #[must_use]
     pub fn handle(&self) -> Handle {
         self.handle.clone()
+    }
+
+    /// Manages the cluster's schedules. Like a handle, the service keeps the node running.
+    #[must_use]
+    pub fn service(&self) -> ClusterService<Handle> {
+        ClusterService::new(self.handle())
     }
 
     /// The id of this device.

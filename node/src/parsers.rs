@@ -25,7 +25,7 @@ pub const ALL: &[(&str, Parser)] = &[
     ("http_answer", crate::running::handlers::http::fuzz_response),
     ("http_allow", http_allow),
     ("task_request", task_request),
-    ("batch_part", |bytes| drop(crate::api::routes::batches::unpack_part(bytes))),
+    ("batch_part", |bytes| drop(crate::node::service::batches::unpack_part(bytes))),
     ("outcome_body", outcome_body),
     ("units", units),
     ("configuration", configuration),

@@ -26,6 +26,7 @@ mod tests;
 
 pub use crate::base::parse_error::without_place;
 pub use crate::base::timestamp::{parse_rfc3339, rfc3339};
+pub use crate::model::catalog::{MODULE_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, TEMPLATE_KEPT_AS, is_keeper};
 pub use crate::model::reasons::{AttemptEnd, CodedReason, ReasonKind};
 pub use crate::observe::states::{DeviceState, OpenAttempt};
 pub use crate::plan::request::head::BatchHead;
@@ -35,10 +36,7 @@ pub use crate::plan::request::priority::parse_priority;
 pub use crate::plan::request::registered::{Registered, check_type, mistyped};
 pub use crate::plan::request::requirements::{GB_BYTES, REQUIREMENT_WORDS, unseen_device};
 pub use crate::plan::request::{TaskRequest, current_name, noted_batch, task_fields};
-pub use crate::running::conventions::{
-    BUILT_IN_TYPES, MODULE_KEPT_AS, NO_TIMEOUT, PURE_TASK_TYPES, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, SECONDS_MAX,
-    TEMPLATE_KEPT_AS, is_keeper,
-};
+pub use crate::running::conventions::{BUILT_IN_TYPES, NO_TIMEOUT, PURE_TASK_TYPES, SECONDS_MAX};
 pub use crate::running::fill::used_names;
 pub use crate::running::spelling::{holds_text, is_meant_as_text, keep_spelling};
 pub(crate) use batch::{BATCH_BYTES_MAX, JSON_LINES, LARGE_BATCH_TASKS_MAX};
@@ -50,7 +48,7 @@ pub use blob::{BlobView, BlobsView};
 pub use body::{JSON_DEPTH_MAX, TASKS_PER_REQUEST_MAX, TaskRequests, parse_batch, parse_tasks};
 pub(crate) use body::{parse_json, parse_line};
 pub use cluster::{ClusterView, PeerView, QueueView, TermsView};
-pub(super) use command_line::{input, is_long, shorten};
+pub(crate) use command_line::{input, is_long, shorten};
 pub use event::EventView;
 pub use flow::{FlowTaskView, FlowView, flow_tasks, parse_flow};
 pub use forecast::{ExtraRequest, ForecastView, SimulateRequest, SimulateView, TaskForecastView};

@@ -109,7 +109,8 @@ codes! {
 }
 
 /// An error of the API, as it is sent and as the client reads it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
+#[error("{title}: {detail}")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Problem {
     /// A URN for the kind of problem.

@@ -1,16 +1,11 @@
 //! The routes of the API, and which listener serves them.
 
-mod barriers;
-pub(crate) mod batches;
+mod batches;
 mod blobs;
 mod checkup;
 mod cluster;
-mod concurrently;
 mod docs;
-mod each_device;
-mod earlier_releases;
 mod events;
-mod filter;
 mod flows;
 mod invitations;
 mod legacy;
@@ -18,7 +13,6 @@ mod logs;
 mod members;
 mod metrics;
 mod name;
-mod noted;
 mod page;
 mod plan;
 mod policy;
@@ -28,7 +22,6 @@ mod simulate;
 mod stats;
 mod submit;
 mod tasks;
-mod unfit;
 mod wait;
 
 use super::door::Door;

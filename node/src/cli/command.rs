@@ -4,6 +4,7 @@ mod attach;
 mod batch;
 mod blob;
 mod cancel;
+mod catalog;
 mod completions;
 mod demo;
 mod doctor;

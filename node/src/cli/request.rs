@@ -325,7 +325,7 @@ pub(super) fn of_object(object: &Object) -> Result<Body, CliError> {
 }
 
 /// Validates the request as the node will, except for device names, which only a node knows.
-fn check(bytes: Vec<u8>) -> Result<Body, CliError> {
+pub(super) fn check(bytes: Vec<u8>) -> Result<Body, CliError> {
     let invalid = |error: Invalid, task_type: &str| {
         let of_payload = error.field.ends_with("payload").then(|| example(task_type, None)).flatten();
         let hint = of_payload.map_or("see `rc-node submit --help`".to_owned(), |example| format!("e.g. {example}"));

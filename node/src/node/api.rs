@@ -7,7 +7,6 @@ use crate::node::checkup::Checkup;
 use crate::node::driver::{Accepted, Explanation, Handle, Schedules};
 use crate::node::invitations::Invitations;
 use crate::node::membership::Registrar;
-use crate::observe::aliases::AliasFinder;
 use crate::observe::events::EventLog;
 use crate::observe::metrics::MetricsReport;
 use crate::observe::reports::{DriverError, HistoryRow, Leaving, NodeStatus, PeerReport, TaskReport};
@@ -50,10 +49,6 @@ macro_rules! node_api {
             fn schedules(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
                 async { self.driver_handle().ok_or(DriverError::Stopping)?.schedules().await }
             }
-            /// The same for the large batches that have not ended.
-            fn large_batches(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
-                async { self.driver_handle().ok_or(DriverError::Stopping)?.large_batches().await }
-            }
             /// Whether the readings in [`Self::peers`] are current.
             fn has_readings(&self) -> impl Future<Output = bool> + Send {
                 async {
@@ -68,10 +63,6 @@ macro_rules! node_api {
                         handle.look().await;
                     }
                 }
-            }
-            /// Searches for names and keys; `None` if the node can only list its tasks.
-            fn aliases(&self) -> Option<&AliasFinder> {
-                self.driver_handle().map(Handle::aliases)
             }
             /// Recent events; `None` if the node records none.
             fn events(&self) -> Option<&EventLog> {

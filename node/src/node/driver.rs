@@ -80,6 +80,7 @@ pub use pending::Accepted;
 pub(crate) use pending::PendingRequests;
 pub use queries::BatchList;
 pub(crate) use run::{DriverLoop, EventSources};
+pub(crate) use schedules::ScheduleSignals;
 pub use schedules::Schedules;
 pub(crate) use shutdown::ShutdownState;
 pub(crate) use state::Driver;

@@ -1,6 +1,5 @@
-//! Values with a meaning for tasks that the scheduler does not know: types of tasks that only store something, the
-//! names of the built-in types, the timeout that stands for none, the blobs in a payload, and how a task is treated
-//! that is not kept for long.
+//! Values with a meaning for tasks that the scheduler does not know: the names of the built-in types, the timeout that
+//! stands for none, the blobs in a payload, and how a task is treated that is not kept for long.
 
 use crate::base::file_details::{DETAILS_VARIABLE, InputDetails};
 use crate::base::text::mentions;
@@ -8,24 +7,6 @@ use crate::model::task_metadata::TaskMetadata;
 use crate::model::task_types::BUILT_IN;
 use rc_scheduler::{BlobHash, Span, TaskSpec};
 use serde::Deserialize;
-
-/// The type of the open tasks that store names of modules.
-pub const MODULE_KEPT_AS: &str = "wasm_type";
-
-/// The type of the open tasks that store templates of flows.
-pub const TEMPLATE_KEPT_AS: &str = "flow_template";
-
-/// The type of the open tasks that store schedules.
-pub const SCHEDULE_KEPT_AS: &str = "task_schedule";
-
-/// The type of the open tasks that store which runs of a schedule are done.
-pub const SCHEDULE_LOG_KEPT_AS: &str = "task_schedule_log";
-
-/// The type of the open tasks that describe large batches.
-pub(crate) const LARGE_BATCH_KEPT_AS: &str = "large_batch";
-
-/// The type of the open tasks that store the parts of large batches until those are submitted.
-pub(crate) const BATCH_PART_KEPT_AS: &str = "large_batch_part";
 
 /// Built-in task types, whose names cannot be registered.
 pub const BUILT_IN_TYPES: [&str; BUILT_IN.len()] = names(true);
@@ -54,13 +35,6 @@ const fn names<const N: usize>(all: bool) -> [&'static str; N] {
         at += 1;
     }
     names
-}
-
-/// Whether tasks of this type only store something and never run.
-#[must_use]
-pub fn is_keeper(task_type: &str) -> bool {
-    [MODULE_KEPT_AS, TEMPLATE_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, LARGE_BATCH_KEPT_AS, BATCH_PART_KEPT_AS]
-        .contains(&task_type)
 }
 
 /// Longest time in a request, in seconds: one year.

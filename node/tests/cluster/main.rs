@@ -10,4 +10,5 @@ mod life;
 #[path = "../../../tests/rig/own_process.rs"]
 mod own_process;
 mod rest;
+mod schedules;
 mod support;

@@ -36,7 +36,7 @@ fn whole_line(spec: &TaskSpec, payload: &[u8]) -> Option<String> {
 }
 
 /// The command line of one of `count` tasks, or else its payload, for [`shorten`]; `None` if there is none.
-pub(in crate::api) fn input(spec: Option<&TaskSpec>, payload: &[u8], count: usize) -> Option<String> {
+pub(crate) fn input(spec: Option<&TaskSpec>, payload: &[u8], count: usize) -> Option<String> {
     let line = spec.and_then(|spec| whole_line(spec, payload));
     let mut text = line.unwrap_or_else(|| String::from_utf8_lossy(payload).into_owned());
     text.truncate(text.floor_char_boundary(COMPARED_BYTES_MAX / count.max(1)));
@@ -44,13 +44,13 @@ pub(in crate::api) fn input(spec: Option<&TaskSpec>, payload: &[u8], count: usiz
 }
 
 /// Whether [`shorten`] would cut a text.
-pub(in crate::api) fn is_long(text: &str) -> bool {
+pub(crate) fn is_long(text: &str) -> bool {
     text.chars().nth(CHARS_MAX).is_some()
 }
 
 /// Shortens the texts of a list so that each still has the part in which it differs from the most similar one. `others`
 /// are not in the list, but are compared, too.
-pub(in crate::api) fn shorten<'a>(texts: impl Iterator<Item = &'a mut String>, others: &[String]) {
+pub(crate) fn shorten<'a>(texts: impl Iterator<Item = &'a mut String>, others: &[String]) {
     let mut texts: Vec<_> = texts.collect();
     let mut sorted: Vec<Cow<'_, str>> = texts.iter().map(|text| Cow::Owned((**text).clone())).collect();
     sorted.extend(others.iter().map(|text| Cow::Borrowed(text.as_str())));

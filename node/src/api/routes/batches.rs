@@ -1,45 +1,20 @@
 //! `/v1/batches`: submits, lists and shows batches, and cancels or retries all their tasks.
 
-mod accept;
-mod large;
-mod lines;
-mod parts;
-mod release;
-mod state;
-mod submission;
-
-pub(super) use accept::accept_batch;
-pub(crate) use parts::unpack as unpack_part;
-pub(super) use state::{BatchState, TaskFilter};
-pub(super) use submission::SubmitOptions;
-
-use super::concurrently::each;
-use super::noted;
-use super::tasks::{TRACERESPONSE, open};
+use super::submit;
+use super::tasks::TRACERESPONSE;
 use crate::api::body;
-use crate::api::model::{
-    BatchAccepted, BatchDone, BatchHead, BatchTaskView, BatchView, Invalid, JSON_LINES, TaskView, batch_wall_ms, input,
-    is_bad_end, is_long, parse_batch, shorten,
-};
-use crate::api::problem::{Code, Problem};
+use crate::api::model::{BatchAccepted, BatchDone, BatchView, JSON_LINES, parse_batch};
+use crate::api::problem::Problem;
 use crate::api::route_table::RouteTable;
 use crate::api::state::App;
 use crate::base::blocking::compute;
-use crate::base::near::instead;
-use crate::model::routes::{self, BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, RetryQuery, SubmitQuery};
+use crate::model::routes::{self, BatchListQuery, BatchQuery, RetryQuery, SubmitQuery};
 use crate::node::api::NodeApi;
-use crate::observe::reports::DriverError;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, StatusCode, header};
-use rc_scheduler::{BatchFound, BatchId, Status, TaskId};
-
-const LIST_DEFAULT: u32 = 20;
-const LIST_MAX: u32 = 200;
-const TASKS_DEFAULT: usize = 100;
-/// Most tasks that one request retries, because open tasks take memory.
-const RETRIED_MAX: usize = 50_000;
+use futures_util::StreamExt;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::BATCHES, list::<N>);
@@ -57,14 +32,18 @@ pub(super) async fn submit<N: NodeApi>(
     headers: HeaderMap,
     body: Body,
 ) -> Result<AcceptedReply, Problem> {
-    let options = SubmitOptions::of(&headers, query?.0.of_many()?)?;
+    let options = submit::options(&headers, query?.0.of_many()?)?;
     if headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(JSON_LINES.as_bytes())) {
-        return Ok(accepted_reply(lines::accept(&app, body, &options).await?));
+        let mut data = body.into_data_stream().map(|data| data.map_err(|error| body::ends_early(&error)));
+        let accepted = app.submit_batch_lines(&mut data, &options).await;
+        if accepted.is_err() {
+            body::discard(data.get_mut()).await;
+        }
+        return Ok(accepted_reply(accepted?));
     }
     let body = body::read_many(&headers, body, app.payload_bytes_max()).await?;
     let request = compute(body.len(), move || parse_batch(&body))?;
-    let head = BatchHead::new(request.name, request.description, false)?;
-    Ok(accepted_reply(accept_batch(&app, request.tasks, head, &options, &Invalid::of_tasks).await?))
+    Ok(accepted_reply(app.submit_batch(request, &options).await?))
 }
 
 /// The answer to a submitted batch or flow.
@@ -78,40 +57,7 @@ pub(super) async fn list<N: NodeApi>(
     State(app): State<App<N>>,
     query: Result<Query<BatchListQuery>, QueryRejection>,
 ) -> Result<Json<Vec<BatchView>>, Problem> {
-    Ok(Json(views(&app, query?.0, |_| true).await?))
-}
-
-/// The newest batches for which `which` is true.
-pub(super) async fn views<N: NodeApi>(
-    app: &App<N>,
-    query: BatchListQuery,
-    which: impl Fn(&BatchView) -> bool,
-) -> Result<Vec<BatchView>, Problem> {
-    let limit = query.limit.unwrap_or(LIST_DEFAULT);
-    if !(1..=LIST_MAX).contains(&limit) {
-        return Err(Invalid::new("limit", format!("must be 1 to {LIST_MAX}")).into());
-    }
-    let batches = app.newest_batches().await?;
-    // The id of a batch that was submitted with a key does not contain its time, so all of those are loaded, and of the
-    // others the newest.
-    let (keyed, timed): (Vec<_>, Vec<_>) = batches.into_iter().partition(|batch| batch_wall_ms(*batch) == 0);
-    // A batch that was deleted in the meantime is left out.
-    let view = |batch| {
-        let app = app.clone();
-        async move { look(&app, batch).await.ok() }
-    };
-    let mut views: Vec<_> = each(keyed.into_iter(), view).await.into_iter().flatten().filter(&which).collect();
-    let enough = views.len() + limit as usize;
-    for batch in timed {
-        views.extend(view(batch).await.filter(&which));
-        if views.len() >= enough {
-            break;
-        }
-    }
-    // RFC 3339 timestamps sort by time.
-    views.sort_by(|a, b| b.submitted_at.cmp(&a.submitted_at));
-    views.truncate(limit as usize);
-    Ok(views)
+    Ok(Json(app.list_batches(query?.0).await?))
 }
 
 pub(super) async fn show<N: NodeApi>(
@@ -119,150 +65,20 @@ pub(super) async fn show<N: NodeApi>(
     Path(id): Path<String>,
     query: Result<Query<BatchQuery>, QueryRejection>,
 ) -> Result<Json<BatchView>, Problem> {
-    let Query(query) = query?;
-    let limit = query.limit.unwrap_or(TASKS_DEFAULT);
-    if !(1..=BATCH_TASKS_SHOWN_MAX).contains(&limit) {
-        return Err(Invalid::new("limit", format!("must be 1 to {BATCH_TASKS_SHOWN_MAX}")).into());
-    }
-    let which = match query.tasks.as_deref().unwrap_or("failed") {
-        "failed" => Status::ALL.iter().copied().filter(|status| is_bad_end(*status)).collect(),
-        "cancelled" => vec![Status::Cancelled],
-        "open" => open(),
-        "all" => Status::ALL.to_vec(),
-        "none" => Vec::new(),
-        other => {
-            let allowed = instead(other, &["failed", "cancelled", "open", "all", "none"]);
-            let message = format!("{other:?} is unknown; {allowed}");
-            return Err(Invalid::new("tasks", message).into());
-        }
-    };
-    let filter = TaskFilter { which: &which, from: query.from.unwrap_or(0), limit };
-    let looked = async { BatchState::of(&app, app.resolve_batch(&id).await?, filter).await };
-    let BatchState { found, mut view, wanted, .. } = match looked.await {
-        Ok(looked) => looked,
-        Err(none) if &*none.code == Code::NoBatch.word() => {
-            return noted::view(&app, &id, &which, limit).await?.map(Json).ok_or(none);
-        }
-        Err(error) => return Err(error),
-    };
-    let status_at = |index: u32| found.statuses.get(index as usize).copied().flatten();
-    let names = app.names().await;
-    let described = each(wanted.into_iter(), |(index, task)| {
-        let (app, names, status) = (app.clone(), names.clone(), status_at(index));
-        async move {
-            let mut row = BatchTaskView {
-                index,
-                task_id: task.to_string(),
-                status: status.map_or("unknown", Status::word).to_owned(),
-                name: None,
-                input: None,
-                device: None,
-                error: None,
-            };
-            // If the details cannot be read, the task's status is still shown.
-            if let Ok(report) = app.node().task(task).await {
-                let task = TaskView::new(&report, &names);
-                (row.name, row.device, row.error) = (task.name, task.device, task.error);
-                row.input = input(report.spec.as_ref(), &report.payload, limit);
-            }
-            row
-        }
-    });
-    view.tasks = described.await;
-    let other = match &view.tasks[..] {
-        [only] if only.input.as_deref().is_some_and(is_long) => input_of_another(&app, &found, only.index).await,
-        _ => None,
-    };
-    shorten(view.tasks.iter_mut().filter_map(|task| task.input.as_mut()), other.as_slice());
-    Ok(Json(view))
-}
-
-/// The command of another task of the batch, to compare a single one with.
-async fn input_of_another<N: NodeApi>(app: &App<N>, found: &BatchFound, index: u32) -> Option<String> {
-    let is_other = |(other, _): &&(u32, TaskId)| *other != index;
-    let task = match found.tasks.iter().find(is_other) {
-        Some((_, task)) => *task,
-        None => {
-            let all = BatchState::of(app, found.batch, TaskFilter::first(2, Status::ALL)).await.ok()?;
-            all.wanted.iter().find(is_other)?.1
-        }
-    };
-    let report = app.node().task(task).await.ok()?;
-    input(report.spec.as_ref(), &report.payload, 1)
-}
-
-/// The counts of a batch, collected from all devices.
-pub(super) async fn look<N: NodeApi>(app: &App<N>, batch: BatchId) -> Result<BatchView, Problem> {
-    Ok(BatchState::of(app, batch, TaskFilter::first(0, &[])).await?.view)
+    Ok(Json(app.show_batch(&id, query?.0).await?))
 }
 
 pub(super) async fn cancel<N: NodeApi>(
     State(app): State<App<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<BatchDone>, Problem> {
-    Ok(Json(cancel_all(&app, app.resolve_own_batch(&id).await?).await?))
+    Ok(Json(app.cancel_batch(&id).await?))
 }
 
-/// Cancels the tasks of a batch that have not ended.
-pub(super) async fn cancel_all<N: NodeApi>(app: &App<N>, batch: BatchId) -> Result<BatchDone, Problem> {
-    if batch.part().is_some() {
-        // From now on no further tasks are submitted.
-        app.node().cancel(BatchState::first_task(app, batch).await?.id).await?;
-    }
-    let open = open();
-    let state = BatchState::of(app, batch, TaskFilter::first(usize::MAX, &open)).await?;
-    // In reverse order, so that a dependent task is cancelled instead of failing because of the task before it.
-    let mut tasks = state.in_order(app).await;
-    tasks.extend(state.unsubmitted.iter().filter(|part| part.is_waiting).map(|part| (part.keeper, part.tasks)));
-    let answers =
-        each(tasks.into_iter().rev(), |(task, counts)| async move { (counts, app.node().cancel(task).await) }).await;
-    Ok(done_to(state.view, answers))
-}
-
-/// Retries failed and timed-out tasks; cancelled ones only on request, because cancelling was intended. In order, so
-/// that dependent tasks find the tasks before them open again.
 pub(super) async fn retry_failed<N: NodeApi>(
     State(app): State<App<N>>,
     Path(id): Path<String>,
     query: Result<Query<RetryQuery>, QueryRejection>,
 ) -> Result<Json<BatchDone>, Problem> {
-    let Query(query) = query?;
-    let batch = app.resolve_own_batch(&id).await?;
-    let cancelled = query.cancelled.then_some(Status::Cancelled);
-    let which: Vec<_> = [Status::Failed, Status::Timeout].into_iter().chain(cancelled).collect();
-    let state = BatchState::of(&app, batch, TaskFilter::first(RETRIED_MAX, &which)).await?;
-    let mut tasks = state.in_order(&app).await;
-    let parts = state.unsubmitted.iter().filter(|part| query.cancelled && !part.is_waiting);
-    tasks.extend(parts.map(|part| (part.keeper, part.tasks)));
-    let (app, is_nothing) = (&app, tasks.is_empty());
-    let answers =
-        each(tasks.into_iter(), |(task, counts)| async move { (counts, app.node().reopen(task).await) }).await;
-    if let Some((first, manifest)) = state.manifest.filter(|_| !is_nothing)
-        && app.node().reopen(first).await.is_ok()
-    {
-        // Devices notice a new task, but not a retried one.
-        app.node().submit(vec![manifest.task()], None).await?;
-    }
-    let (more, all) = (state.view.more, state.view.failed + if query.cancelled { state.view.cancelled } else { 0 });
-    let mut done = done_to(state.view, answers);
-    if more {
-        done.refused = all.saturating_sub(done.tasks);
-        done.why = Some(format!("at most {RETRIED_MAX} tasks are retried at once; repeat this when they have ended"));
-    }
-    Ok(Json(done))
-}
-
-/// Sums up answers, each of which counts for a number of the user's tasks.
-fn done_to(batch: BatchView, answers: Vec<(usize, Result<Status, DriverError>)>) -> BatchDone {
-    let mut done = BatchDone { batch_id: batch.batch_id, name: batch.name, tasks: 0, refused: 0, why: None };
-    for (tasks, answer) in answers {
-        match answer {
-            Err(error) if tasks > 0 => {
-                done.refused += tasks;
-                done.why.get_or_insert_with(|| Problem::from(error).detail.into_string());
-            }
-            _ => done.tasks += tasks,
-        }
-    }
-    done
+    Ok(Json(app.retry_batch(&id, query?.0).await?))
 }

@@ -1,25 +1,18 @@
 //! `/v1/flows`: submits flows as batches, and shows the state of their tasks.
 
-use super::batches::{AcceptedReply, BatchState, SubmitOptions, TaskFilter, accept_batch, accepted_reply, views};
-use super::concurrently::each;
+use super::batches::{AcceptedReply, accepted_reply};
+use super::submit;
 use crate::api::body;
-use crate::api::model::{
-    BatchHead, BatchView, ErrorView, FlowTaskView, FlowView, Invalid, TaskView, extra_name, flow_tasks, parse_flow,
-};
+use crate::api::model::{BatchView, FlowView};
 use crate::api::problem::Problem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::{App, Names};
-use crate::base::blocking::compute;
-use crate::model::routes::{self, BATCH_TASKS_SHOWN_MAX, BatchListQuery, SubmitQuery};
+use crate::api::state::App;
+use crate::model::routes::{self, BatchListQuery, SubmitQuery};
 use crate::node::api::NodeApi;
-use crate::observe::reports::TaskReport;
-use crate::plan::flow::Refused;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::HeaderMap;
-use rc_scheduler::{Status, TaskId};
-use std::collections::BTreeMap;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::FLOWS, list::<N>);
@@ -33,98 +26,21 @@ pub(super) async fn run<N: NodeApi>(
     headers: HeaderMap,
     body: Body,
 ) -> Result<AcceptedReply, Problem> {
-    let options = SubmitOptions::of(&headers, query?.0.of_many()?)?;
+    let options = submit::options(&headers, query?.0.of_many()?)?;
     let body = body::read_many(&headers, body, app.payload_bytes_max()).await?;
-    // A short flow may have many tasks.
-    let (head, requests, names) = compute(usize::MAX, move || {
-        let plan = parse_flow(&body)?;
-        let head = BatchHead::new(plan.name.clone(), plan.description.clone(), true)?;
-        let refused = |refused: Refused| Invalid::new(format!("body:{}", refused.place), refused.message);
-        let requests = flow_tasks(&plan).map_err(refused)?;
-        Ok::<_, Invalid>((head, requests, Vec::from_iter(plan.tasks.into_iter().map(|task| task.name))))
-    })?;
-    let of = |error: Invalid, index: usize| {
-        let field = names.get(index).map_or_else(String::new, |name| format!("tasks.{name}."));
-        Invalid { field: format!("{field}{}", error.field), ..error }
-    };
-    Ok(accepted_reply(accept_batch(&app, requests, head, &options, &of).await?))
+    Ok(accepted_reply(app.submit_flow(body, &options).await?))
 }
 
 pub(super) async fn list<N: NodeApi>(
     State(app): State<App<N>>,
     query: Result<Query<BatchListQuery>, QueryRejection>,
 ) -> Result<Json<Vec<BatchView>>, Problem> {
-    Ok(Json(views(&app, query?.0, |view| view.kind == "flow").await?))
+    Ok(Json(app.list_flows(query?.0).await?))
 }
 
 pub(super) async fn show<N: NodeApi>(
     State(app): State<App<N>>,
     Path(id): Path<String>,
 ) -> Result<Json<FlowView>, Problem> {
-    let batch = app.resolve_batch(&id).await?;
-    let BatchState { found, mut view, wanted, barriers, .. } =
-        BatchState::of(&app, batch, TaskFilter::first(BATCH_TASKS_SHOWN_MAX, Status::ALL)).await?;
-    view.more = view.total > BATCH_TASKS_SHOWN_MAX;
-    let report = |task| app.node().task(task);
-    let reports = each(wanted.iter().copied(), |(_, task)| report(task)).await;
-    let barriers = each(barriers.into_iter(), report).await;
-    let called: BTreeMap<TaskId, String> =
-        reports.iter().chain(&barriers).flatten().filter_map(|report| Some((report.id, extra_name(report)?))).collect();
-    let mut reports: BTreeMap<u32, (TaskId, Option<TaskReport>)> =
-        wanted.into_iter().zip(reports).map(|((index, task), report)| (index, (task, report.ok()))).collect();
-    let names = app.names().await;
-    let tasks = (0..).zip(&found.statuses).take(BATCH_TASKS_SHOWN_MAX).map(|(index, status)| {
-        let (task, report) = reports.remove(&index).map_or((None, None), |(task, report)| (Some(task), report));
-        row(task, *status, report.as_ref(), &called, &names)
-    });
-    let tasks = compute(found.statuses.len() * size_of::<FlowTaskView>(), || tasks.collect());
-    Ok(Json(FlowView { batch: view, tasks }))
-}
-
-fn row(
-    task: Option<TaskId>,
-    status: Option<Status>,
-    report: Option<&TaskReport>,
-    called: &BTreeMap<TaskId, String>,
-    names: &Names,
-) -> FlowTaskView {
-    let view = report.map(|report| TaskView::new(report, names));
-    let after = report.and_then(|report| report.spec.as_ref()).map(|spec| spec.after.clone()).unwrap_or_default();
-    let deps = after.clone();
-    // Within a flow, tasks are referred to by name.
-    let by_name = |text: String| {
-        let known = deps.iter().filter_map(|dep| Some((dep.to_string(), called.get(dep)?)));
-        known.fold(text, |text, (id, name)| text.replace(&id, &format!("`{name}`")))
-    };
-    let word = status.map_or("unknown", Status::word).to_owned();
-    let after = after.into_iter().map(|dep| called.get(&dep).cloned().unwrap_or_else(|| dep.to_string())).collect();
-    let base = FlowTaskView {
-        name: None,
-        task_id: task.map(|task| task.to_string()),
-        task_type: None,
-        status: word,
-        reason: None,
-        detail: None,
-        cause: None,
-        device: None,
-        after,
-        error: None,
-        started_at: None,
-        finished_at: None,
-    };
-    let Some(view) = view else { return base };
-    FlowTaskView {
-        name: view.name,
-        task_type: view.task_type,
-        // This device may know a newer status than the answers collected before.
-        status: view.status,
-        reason: view.reason,
-        detail: view.detail.map(&by_name),
-        cause: view.cause.map(|cause| cause.map_text(&by_name)),
-        device: view.device,
-        error: view.error.map(|error| ErrorView { message: by_name(error.message), ..error }),
-        started_at: view.started_at,
-        finished_at: view.finished_at,
-        ..base
-    }
+    Ok(Json(app.show_flow(&id).await?))
 }

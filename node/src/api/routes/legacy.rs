@@ -1,7 +1,6 @@
 //! The paths of the older system, Retire-Cluster: `/tasks`. Statuses are those of this program.
 
-use super::earlier_releases::{chosen, without_timeout};
-use super::submit::{accept, context, convert};
+use super::submit::context;
 use super::tasks::whole_id;
 use crate::api::model::{Invalid, ResultView, TaskRequests, parse_tasks};
 use crate::api::problem::Problem;
@@ -10,6 +9,7 @@ use crate::api::state::App;
 use crate::api::{body, large};
 use crate::model::routes::{self, LegacyCancelled, LegacySubmitted, LegacyTask};
 use crate::node::api::NodeApi;
+use crate::node::service::submit::SubmitOptions;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, State};
@@ -30,10 +30,9 @@ pub(super) async fn submit<N: NodeApi>(
     let TaskRequests::One(request) = parse_tasks(&body::read(&headers, body, app.payload_bytes_max()).await?)? else {
         return Err(Invalid::new("body", "must be a JSON object with one task; send lists to /v1/tasks").into());
     };
-    let unset = without_timeout(std::slice::from_ref(&request));
-    let tasks = chosen(&app, convert(&app, vec![*request], &|error, _| error).await?, unset).await;
-    let task_id =
-        accept(&app, tasks, None, context(&headers)).await?.pop().map_or_else(String::new, |view| view.task_id);
+    let options = SubmitOptions { trace: context(&headers), ..SubmitOptions::default() };
+    let accepted = app.submit_tasks(TaskRequests::One(request), &options).await?.pop();
+    let task_id = accepted.map_or_else(String::new, |view| view.task_id);
     Ok(Json(LegacySubmitted { task_id, status: "submitted" }))
 }
 

@@ -1,8 +1,7 @@
 //! `POST /v1/plan`: shows where tasks would run. Takes the same body as `POST /v1/tasks`, but submits nothing.
 
-use super::submit::convert;
 use crate::api::body;
-use crate::api::model::{ExplainView, TaskRequests, parse_tasks};
+use crate::api::model::{TaskRequests, parse_tasks};
 use crate::api::problem::Problem;
 use crate::api::route_table::RouteTable;
 use crate::api::state::App;
@@ -23,12 +22,8 @@ pub(super) async fn plan<N: NodeApi>(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let (requests, many) = match parse_tasks(&body::read(&headers, body, app.payload_bytes_max()).await?)? {
-        TaskRequests::One(task) => (vec![*task], false),
-        TaskRequests::Many(tasks) => (tasks, true),
-    };
-    let tasks = convert(&app, requests, &|error, index| if many { error.at(index) } else { error }).await?;
-    let plans = app.node().plan(tasks).await?;
-    let views: Vec<_> = plans.iter().map(ExplainView::new).collect();
+    let requests = parse_tasks(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
+    let many = matches!(requests, TaskRequests::Many(_));
+    let views = app.plan_tasks(requests).await?;
     Ok(if many { Json(views).into_response() } else { Json(views.into_iter().next()).into_response() })
 }

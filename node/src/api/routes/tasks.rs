@@ -1,13 +1,12 @@
 //! `/v1/tasks`: lists tasks; shows a task, its result, its history and its placement; cancels and retries.
 
-use super::filter::Filter;
 use crate::api::large;
 use crate::api::model::{
     CancelledView, DeviceNames, ExplainView, HistoryView, Invalid, ResultView, SECONDS_MAX, TaskDetail, TaskView,
 };
 use crate::api::problem::{Code, Problem};
 use crate::api::route_table::RouteTable;
-use crate::api::state::{App, only_stores};
+use crate::api::state::App;
 use crate::model::routes::{self, ResultQuery, TaskListQuery, TaskQuery};
 use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
@@ -18,9 +17,6 @@ use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use rc_scheduler::{DeviceId, Status, TaskId};
 use std::time::Duration;
-
-const LIST_DEFAULT: u32 = 100;
-const LIST_MAX: u32 = 1_000;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::TASKS, list::<N>);
@@ -39,61 +35,24 @@ pub(super) async fn list<N: NodeApi>(
     State(app): State<App<N>>,
     query: Result<Query<TaskListQuery>, QueryRejection>,
 ) -> Result<(HeaderMap, Json<Vec<TaskView>>), Problem> {
-    let Query(mut query) = query?;
-    let limit = query.limit.unwrap_or(LIST_DEFAULT);
-    if !(1..=LIST_MAX).contains(&limit) {
-        return Err(Invalid::new("limit", format!("must be 1 to {LIST_MAX}")).into());
-    }
-    let open_of = query.open_of.take();
-    let wanted = Filter::new(&app, query).await?;
-    // One more tells whether there are more.
-    let enough = if wanted.is_fine() { LIST_MAX } else { LIST_MAX.min(limit + 1) };
-    // The facts alone do not tell open statuses apart, so all open tasks are fetched and filtered here.
-    let (asked, which) = match wanted.status {
-        Some(status) if status.is_terminal() => (enough, vec![status]),
-        Some(_) => (LIST_MAX, open()),
-        None => (enough, Vec::new()),
-    };
-    let with_stored = open_of.is_some();
-    let (mut reports, silent) = match open_of {
-        Some(task_type) => app.node().open_of(task_type).await?,
-        None => list_of(&app, asked, which).await?,
-    };
-    let is_cut = reports.len() >= LIST_MAX as usize;
-    reports.retain(|report| wanted.wants(report) && (with_stored || !only_stores(report)));
-    let names = app.names().await;
-    let views = reports.iter().take(limit as usize).map(|report| TaskView::new(report, &names)).collect();
+    let listing = app.list_tasks(query?.0).await?;
     let mut headers = HeaderMap::new();
-    if is_cut && reports.len() < limit as usize {
-        headers.insert("rc-searched", HeaderValue::from(LIST_MAX));
+    if let Some(searched) = listing.searched {
+        headers.insert("rc-searched", HeaderValue::from(searched));
     }
-    if reports.len() > limit as usize {
+    if listing.has_more {
         headers.insert("rc-more", HeaderValue::from_static("true"));
     }
-    if !silent.is_empty() {
+    if !listing.silent.is_empty() {
         // Other characters are not allowed in a header.
         let is_plain = |name: &str| name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b',');
-        let called = |device: &DeviceId| Some(names.name(*device)).filter(|name| is_plain(name));
-        let called: Vec<_> =
-            silent.iter().take(64).map(|device| called(device).unwrap_or_else(|| device.to_string())).collect();
+        let called = |(device, name): (DeviceId, String)| if is_plain(&name) { name } else { device.to_string() };
+        let called: Vec<_> = listing.silent.into_iter().take(64).map(called).collect();
         if let Ok(value) = HeaderValue::from_str(&called.join(", ")) {
             headers.insert("rc-silent", value);
         }
     }
-    Ok((headers, Json(views)))
-}
-
-/// The newest tasks; more than `asked`, if some of them only store something.
-async fn list_of<N: NodeApi>(
-    app: &App<N>,
-    asked: u32,
-    which: Vec<Status>,
-) -> Result<(Vec<TaskReport>, Vec<DeviceId>), Problem> {
-    let listed = app.node().list(asked, which.clone()).await?;
-    if listed.0.len() >= asked as usize && listed.0.iter().any(only_stores) {
-        return Ok(app.node().list(LIST_MAX, which).await?);
-    }
-    Ok(listed)
+    Ok((headers, Json(listing.tasks)))
 }
 
 /// Shows a task. With `live=false`, the device that runs the task is not asked for its progress.
@@ -160,8 +119,7 @@ pub(super) async fn retry<N: NodeApi>(
     Path(id): Path<String>,
 ) -> Result<Json<CancelledView>, Problem> {
     let id = app.resolve_own(&id).await?;
-    let status = app.node().reopen(id).await?;
-    super::barriers::retry_barriers(&app, id).await;
+    let status = app.retry_task(id).await?;
     Ok(Json(CancelledView { task_id: id.to_string(), status: status.word().to_owned() }))
 }
 
@@ -186,11 +144,6 @@ pub(super) async fn explain<N: NodeApi>(
 /// Parses a complete task id, for the older API.
 pub(super) fn whole_id(id: &str) -> Result<TaskId, Problem> {
     id.parse().map_err(|error: rc_scheduler::ParseIdError| Problem::new(Code::NotFound, error.to_string()))
-}
-
-/// The statuses of tasks that have not ended.
-pub(crate) fn open() -> Vec<Status> {
-    Status::ALL.iter().copied().filter(|status| !status.is_terminal()).collect()
 }
 
 /// Response header with the task's trace.

@@ -1,11 +1,12 @@
 //! `task`: lists the task types, the devices that offer each, and why the others do not; registers new types.
 
-use super::register;
-use crate::api::model::{DeviceState, MODULE_KEPT_AS, PeerView};
+use super::{catalog, register};
+use crate::api::model::{DeviceState, PeerView};
 use crate::cli::args::{TaskArgs, TaskVerb};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Output, Paint, Row, Style};
 use crate::cli::session::{Place, Session};
+use crate::model::catalog::ModuleKind;
 use crate::model::routes::PEERS;
 use crate::model::task_types::{BUILT_IN, built_in};
 use rc_scheduler::WhyNot;
@@ -93,7 +94,7 @@ pub(super) async fn task(place: &Place, args: TaskArgs) -> Result<u8, CliError> 
     let peers = session.client.call(PEERS.call()).await?;
     let mut rows = rows(&peers);
     let modules: BTreeSet<String> =
-        register::names(&mut session, MODULE_KEPT_AS).await?.into_iter().map(|(name, _)| name).collect();
+        catalog::list::<ModuleKind>(&mut session).await?.into_iter().map(|entry| entry.name).collect();
     // A device that runs `wasm` tasks runs the registered modules, too.
     let wasm = rows.iter().position(|row| row.task_type == "wasm");
     for name in modules {

@@ -1,19 +1,15 @@
-//! `template`: stores flows in the cluster by name. Like a registered module, a template is an open task of a type that
-//! no device runs, so it is stored on as many disks as any task. Cancelling that task deletes the template.
+//! `template`: stores flows by name in the catalog, and lists, shows, runs and removes them.
 
+use super::catalog::{self, ListedEntry};
 use super::flow;
-use super::register::{forget, names, unknown_name};
-use super::submit::send;
-use crate::api::model::TEMPLATE_KEPT_AS;
-use crate::base::names::{checked, is_same};
+use crate::base::names::checked;
 use crate::cli::args::{TemplateArgs, TemplateVerb};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Format, Output, Row, Style};
 use crate::cli::progress::Progress;
-use crate::cli::request::{self, Object};
 use crate::cli::session::{Place, Session};
+use crate::model::catalog::{NewEntry, TemplateKind};
 use crate::model::routes::{NOT_LIVE, TASK};
-use crate::plan::request::TaskRequest;
 use crate::plan::request::quantities::with_numbers;
 use serde::Serialize;
 use serde_json::Value;
@@ -61,7 +57,7 @@ pub(super) async fn template(place: &Place, args: TemplateArgs) -> Result<u8, Cl
         TemplateVerb::Ls { output } => {
             let mut session = Session::daemon(place).await?;
             let mut rows = Vec::new();
-            for (name, task_id) in names(&mut session, TEMPLATE_KEPT_AS).await? {
+            for ListedEntry { name, task_id } in catalog::list::<TemplateKind>(&mut session).await? {
                 let flow = definition(&mut session, &task_id).await?;
                 let flow = value(&flow);
                 let entries: Vec<&Value> = match &flow["tasks"] {
@@ -78,9 +74,8 @@ pub(super) async fn template(place: &Place, args: TemplateArgs) -> Result<u8, Cl
         }
         TemplateVerb::Rm { name } => {
             let mut session = Session::daemon(place).await?;
-            find(&mut session, &name).await?;
-            let mine = names(&mut session, TEMPLATE_KEPT_AS).await?;
-            forget(&mut session, mine.into_iter().filter(|(known, _)| is_same(known, &name))).await?;
+            let all = versions(&mut session, &name).await?;
+            catalog::remove(&mut session, all).await?;
             Ok(Exit::Ok.code())
         }
     }
@@ -99,22 +94,20 @@ async fn add(place: &Place, name: &str, file: &str) -> Result<u8, CliError> {
         return Err(flow::not_valid(&format!("it has {bytes} bytes; the limit is {TEMPLATE_BYTES_MAX}")));
     }
     let mut session = Session::daemon(place).await?;
-    let older = names(&mut session, TEMPLATE_KEPT_AS).await?;
-    let task = Object::of(&TaskRequest { name: Some(name.to_owned()), ..TaskRequest::new(TEMPLATE_KEPT_AS, &flow) })?;
-    let kept = send(&mut session, request::of_object(&task)?, None).await?;
-    forget(&mut session, older.into_iter().filter(|(known, _)| is_same(known, name))).await?;
-    let disks = kept.first().map(|kept| kept.ack_devices.join(", ")).unwrap_or_default();
-    Progress::stderr().notice(&format!("stored {name} on {disks}"));
+    let entry = NewEntry::<TemplateKind> { name, metadata: &(), payload: &flow, blobs: &[] };
+    let kept = catalog::put(&mut session, &entry).await?;
+    Progress::stderr().notice(&format!("stored {name} on {}", kept.ack_devices.join(", ")));
     Ok(Exit::Ok.code())
 }
 
 /// The task that holds the newest template of this name.
 pub(super) async fn find(session: &mut Session, name: &str) -> Result<String, CliError> {
-    let names = names(session, TEMPLATE_KEPT_AS).await?;
-    match names.iter().find(|(known, _)| is_same(known, name)) {
-        Some((_, task)) => Ok(task.clone()),
-        None => Err(unknown_name(format!("there is no template {name:?}"), name, &names, "rc-node template ls")),
-    }
+    Ok(versions(session, name).await?.remove(0).task_id)
+}
+
+/// The templates of this name, newest first; at least one.
+async fn versions(session: &mut Session, name: &str) -> Result<Vec<ListedEntry>, CliError> {
+    catalog::versions::<TemplateKind>(session, name, format!("there is no template {name:?}")).await
 }
 
 /// Fetches a template's flow.

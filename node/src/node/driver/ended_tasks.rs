@@ -3,8 +3,8 @@
 use super::answer::{Answer, answer};
 use super::disk::Disk;
 use super::report;
+use crate::model::catalog::is_keeper;
 use crate::observe::stats::{EndedPart, EndedRow};
-use crate::running::conventions::is_keeper;
 use rc_scheduler::{EndedAsk, Record, Span, View};
 
 fn row(record: &Record) -> Option<EndedRow> {

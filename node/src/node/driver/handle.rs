@@ -3,6 +3,7 @@
 
 use super::answer::{Answer, answer};
 use super::request::Request;
+use super::schedules::ScheduleSignals;
 use super::state::Driver;
 use super::weak_handle::WeakHandle;
 use crate::data::blobs::Blobs;
@@ -27,12 +28,37 @@ use tokio::sync::{broadcast, mpsc, oneshot};
 /// [`DriverError::Stopping`].
 #[derive(Clone, Debug)]
 pub struct Handle {
-    requests: mpsc::Sender<Request>,
+    requests: RequestSender,
     news: broadcast::Sender<Event>,
     log: EventLog,
     pub(super) traces: Arc<TraceIds>,
     pub(super) spans: Option<Exporter>,
     pub(super) services: NodeServices,
+    schedule_signals: Arc<ScheduleSignals>,
+}
+
+/// The way to the driver, which stops when no strong sender is left.
+#[derive(Clone, Debug)]
+enum RequestSender {
+    Strong(mpsc::Sender<Request>),
+    Weak(mpsc::WeakSender<Request>),
+}
+
+impl RequestSender {
+    fn downgrade(&self) -> mpsc::WeakSender<Request> {
+        match self {
+            Self::Strong(sender) => sender.downgrade(),
+            Self::Weak(sender) => sender.clone(),
+        }
+    }
+
+    async fn send(&self, request: Request) -> Result<(), DriverError> {
+        let sent = match self {
+            Self::Strong(sender) => sender.send(request).await,
+            Self::Weak(sender) => sender.upgrade().ok_or(DriverError::Stopping)?.send(request).await,
+        };
+        sent.map_err(|_| DriverError::Stopping)
+    }
 }
 
 impl Handle {
@@ -44,13 +70,24 @@ impl Handle {
         services.checkup.set_driver(Box::new(weak));
         let (view, telemetry) = (driver.core.view(), &driver.telemetry);
         Self {
-            requests,
+            requests: RequestSender::Strong(requests),
             news: telemetry.news().clone(),
             log: telemetry.events().clone(),
             traces: Arc::new(TraceIds::new(view.me(), view.incarnation())),
             spans: telemetry.spans().cloned(),
             services,
+            schedule_signals: Arc::default(),
         }
+    }
+
+    /// A handle that does not keep the node running, not even while it waits for an answer.
+    pub(crate) fn detached(&self) -> Self {
+        Self { requests: RequestSender::Weak(self.requests.downgrade()), ..self.clone() }
+    }
+
+    /// The link to this node's schedule runner.
+    pub(crate) const fn schedule_signals(&self) -> &Arc<ScheduleSignals> {
+        &self.schedule_signals
     }
 
     /// The live data of attempts.
@@ -125,7 +162,7 @@ impl Handle {
 
     pub(super) async fn ask<T>(&self, request: impl FnOnce(Answer<T>) -> Request) -> Result<T, DriverError> {
         let (answer, answered) = oneshot::channel();
-        self.requests.send(request(answer)).await.map_err(|_| DriverError::Stopping)?;
+        self.requests.send(request(answer)).await?;
         answered.await.map_err(|_| DriverError::Stopping)?
     }
 

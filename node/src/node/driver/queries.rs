@@ -8,10 +8,10 @@ use super::report::{self, DependencyEnds};
 use super::schedules::Schedules;
 use super::telemetry::ALERT_CELL;
 use crate::base::clock;
+use crate::model::catalog::{LARGE_BATCH_KEPT_AS, SCHEDULE_KEPT_AS};
 use crate::model::explanation::Explanation;
 use crate::observe::reports::{DriverError, HistoryRow, PeerReport, TaskReport};
 use crate::observe::stats::{StatsAsk, StatsReport};
-use crate::running::conventions::{LARGE_BATCH_KEPT_AS, SCHEDULE_KEPT_AS};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_scheduler::{
     BatchFound, BatchId, Bytes, Command, DeviceId, Input, NewTask, PAYLOAD_BYTES_MAX, Record, Reply, Status, TaskId,

@@ -1,5 +1,5 @@
 //! Lists the schedules or the large batches whose records are on this device, with its place in line for each.
-//! `api/routes` acts on them.
+//! `node/service` acts on them.
 
 use super::answer::{Answer, answer};
 use super::report;
@@ -8,6 +8,7 @@ use crate::base::clock;
 use crate::observe::reports::TaskReport;
 use rc_scheduler::schedule::turn;
 use rc_scheduler::{DeviceId, Incarnation, Liveness, Mono, View};
+use tokio::sync::{Mutex, Notify};
 
 /// The schedules that this device stores.
 #[derive(Debug)]
@@ -18,6 +19,15 @@ pub struct Schedules {
     pub since: Mono,
     /// It has learned what the others did meanwhile.
     pub is_synced: bool,
+}
+
+/// Shared by the schedule runner of a node and everything that stores schedules on it.
+#[derive(Debug, Default)]
+pub(crate) struct ScheduleSignals {
+    /// Notified when a schedule was stored through this node.
+    pub(crate) stored: Notify,
+    /// Held by the runner, so that there is only one.
+    pub(crate) running: Mutex<()>,
 }
 
 /// The requests that wait until this device stores a schedule.

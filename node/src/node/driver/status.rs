@@ -4,11 +4,11 @@ use super::handle::Handle;
 use super::report;
 use super::state::Driver;
 use crate::base::clock;
+use crate::model::catalog::is_keeper;
 use crate::model::reasons::CodedReason;
 use crate::observe::metrics::MetricsReport;
 use crate::observe::reports::{DriverError, NodeStatus};
 use crate::observe::telemetry::otlp::Exporter;
-use crate::running::conventions::is_keeper;
 use rc_scheduler::{Capacity, Liveness, Unmet};
 use std::collections::BTreeMap;
 

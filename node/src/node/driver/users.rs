@@ -1,7 +1,7 @@
 //! Tells the tasks of users from those that the product creates for itself to store something, such as templates. The
 //! latter are part of no count, event, metric, trace or alert.
 
-use crate::running::conventions::is_keeper;
+use crate::model::catalog::is_keeper;
 use rc_scheduler::{Event, TaskId, View};
 use std::collections::BTreeSet;
 

@@ -1,18 +1,22 @@
 //! Finds the task or the batch that a text means: an id, `last`, an idempotency key, a name, or the first characters of
 //! an id. A request that only reads gets the best of several matches; one that changes something never guesses.
 
-use super::problem::{Code, Problem};
-use super::state::{App, only_stores};
+use super::ClusterService;
+use super::task_list::open_statuses;
+use crate::api::problem::{Code, Problem};
+use crate::model::catalog::only_stores;
 use crate::node::api::NodeApi;
 use crate::observe::aliases::{AliasMatch, AliasQuery, keep_best};
 use crate::observe::reports::TaskReport;
-use rc_scheduler::{BatchId, FOUND_MAX, ID_CHARS, Status, TaskId};
+use rc_scheduler::{BatchId, FOUND_MAX, ID_CHARS, TaskId};
 
 const LAST: &str = "last";
 /// Number of tasks, from the newest, among which the last one of a user is searched.
 const NEWEST_SOUGHT: u32 = 100;
 /// Most tasks that a list of the cluster has.
 const LISTED_MAX: u32 = 1_000;
+/// Number of batches, from the newest, that are searched for the beginning of an id.
+const BATCHES_SOUGHT: u32 = 1_000;
 
 /// The matches of a text.
 struct Candidates<Id> {
@@ -67,9 +71,9 @@ fn no_batch(text: &str) -> Problem {
         .hint("`rc-node batch ls` lists the cluster's batches")
 }
 
-impl<N: NodeApi> App<N> {
+impl<N: NodeApi> ClusterService<N> {
     /// Finds a task to read. `last` is the newest one accepted on this device, else in the cluster.
-    pub(super) async fn resolve(&self, text: &str) -> Result<TaskId, Problem> {
+    pub(crate) async fn resolve(&self, text: &str) -> Result<TaskId, Problem> {
         if let Ok(id) = text.parse() {
             return Ok(id);
         }
@@ -87,7 +91,7 @@ impl<N: NodeApi> App<N> {
     }
 
     /// Finds a task to change: the only match. `last` is only a task that this device accepted.
-    pub(super) async fn resolve_own(&self, text: &str) -> Result<TaskId, Problem> {
+    pub(crate) async fn resolve_own(&self, text: &str) -> Result<TaskId, Problem> {
         if let Ok(id) = text.parse() {
             return Ok(id);
         }
@@ -101,7 +105,7 @@ impl<N: NodeApi> App<N> {
     }
 
     /// Like [`Self::resolve_own`], but of several tasks with one name, those that have ended do not count.
-    pub(super) async fn resolve_open(&self, text: &str) -> Result<TaskId, Problem> {
+    pub(crate) async fn resolve_open(&self, text: &str) -> Result<TaskId, Problem> {
         let several = match self.resolve_own(text).await {
             Err(problem) if Code::from_word(&problem.code) == Some(Code::Ambiguous) => problem,
             resolved => return resolved,
@@ -116,7 +120,7 @@ impl<N: NodeApi> App<N> {
     }
 
     /// Finds a batch to read. `last` is the newest one submitted on this device, else in the cluster.
-    pub(super) async fn resolve_batch(&self, text: &str) -> Result<BatchId, Problem> {
+    pub(crate) async fn resolve_batch(&self, text: &str) -> Result<BatchId, Problem> {
         if let Ok(id) = text.to_ascii_lowercase().parse() {
             return Ok(BatchId::whole(id));
         }
@@ -131,7 +135,7 @@ impl<N: NodeApi> App<N> {
     }
 
     /// Finds a batch to change: the only match. `last` is only a batch that this device accepted.
-    pub(super) async fn resolve_own_batch(&self, text: &str) -> Result<BatchId, Problem> {
+    pub(crate) async fn resolve_own_batch(&self, text: &str) -> Result<BatchId, Problem> {
         if let Ok(id) = text.to_ascii_lowercase().parse() {
             return Ok(BatchId::whole(id));
         }
@@ -142,6 +146,12 @@ impl<N: NodeApi> App<N> {
             Problem::new(Code::NoBatch, "this device has accepted no batch")
                 .hint("`rc-node batch ls` lists the cluster's batches")
         })
+    }
+
+    /// The cluster's batches, newest first, without the parts of large ones.
+    pub(super) async fn newest_batches(&self) -> Result<Vec<BatchId>, Problem> {
+        let (batches, _) = self.node().batches(BATCHES_SOUGHT).await?;
+        Ok(batches.into_iter().map(|(batch, _)| batch).filter(|batch| batch.whole() == *batch).collect())
     }
 
     async fn tasks(&self, text: &str) -> Result<Candidates<TaskId>, Problem> {
@@ -161,15 +171,14 @@ impl<N: NodeApi> App<N> {
     }
 
     async fn open_tasks(&self) -> Result<Vec<TaskReport>, Problem> {
-        let open = Status::ALL.iter().copied().filter(|status| !status.is_terminal()).collect();
-        Ok(self.node().list(LISTED_MAX, open).await?.0)
+        Ok(self.node().list(LISTED_MAX, open_statuses()).await?.0)
     }
 
     /// The tasks with this key or name, or the first tasks of such batches; the best first.
     async fn named(&self, text: &str, of_batch: bool) -> Result<Vec<TaskId>, Problem> {
         let query = AliasQuery { text: text.to_owned(), of_batch };
-        let (mut matches, is_complete) = match self.node().aliases() {
-            Some(finder) => finder.search(&query).await,
+        let (mut matches, is_complete) = match self.node().driver_handle() {
+            Some(handle) => handle.aliases().search(&query).await,
             None => (Vec::new(), false),
         };
         if !is_complete {

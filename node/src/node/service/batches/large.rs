@@ -8,19 +8,20 @@
 use super::parts::{LargeBatchManifest, PART_BYTES, PartSize, never_run, pack, stored_bytes};
 use super::release::submit_part;
 use super::state::BatchState;
-use super::submission::{PlaceError, SubmitOptions, answer, is_barrier, place_in, refusal};
+use super::submission::{PlaceError, answer, is_barrier, place_in, refusal};
 use crate::api::model::{BatchAccepted, BatchHead, Invalid, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
 use crate::api::problem::{Code, Problem};
-use crate::api::routes::submit::convert;
-use crate::api::routes::unfit::RequirementGroups;
-use crate::api::state::App;
 use crate::base::blocking::compute;
 use crate::base::clock;
 use crate::data::blobs::{Blobs, Pinned};
+use crate::model::catalog::BATCH_PART_KEPT_AS;
 use crate::node::api::NodeApi;
 use crate::node::driver::{Accepted, stage};
+use crate::node::service::ClusterService;
+use crate::node::service::convert::convert;
+use crate::node::service::submit::SubmitOptions;
+use crate::node::service::unfit::RequirementGroups;
 use crate::observe::reports::DriverError;
-use crate::running::conventions::BATCH_PART_KEPT_AS;
 use rc_scheduler::{BLOBS_PER_TASK_MAX, BatchId, BlobRef, NewTask, Refusal, TaskId, TaskSpec};
 
 /// Most parts: their sizes must fit into the manifest's payload.
@@ -28,7 +29,7 @@ const PARTS_MAX: usize = 2_000;
 
 /// Takes the requests of a large batch, and holds at most one part of them in memory.
 pub(super) struct LargeBatchWriter<'a, N> {
-    app: &'a App<N>,
+    service: &'a ClusterService<N>,
     blobs: &'a Blobs,
     head: BatchHead,
     options: &'a SubmitOptions<'a>,
@@ -51,16 +52,32 @@ pub(super) struct LargeBatchWriter<'a, N> {
 
 impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
     pub(super) fn new(
-        app: &'a App<N>,
+        service: &'a ClusterService<N>,
         head: BatchHead,
         options: &'a SubmitOptions<'a>,
         of: PlaceError<'a>,
     ) -> Result<Self, Problem> {
-        let blobs = app.node().blobs().ok_or_else(|| Invalid::new("tasks", "has too many for a node without blobs"))?;
+        let blobs =
+            service.node().blobs().ok_or_else(|| Invalid::new("tasks", "has too many for a node without blobs"))?;
         // The ids of the first tasks depend on that of the batch, so it cannot depend on all tasks.
         let batch = new_batch_id(options.key.map(|key| (key, &[][..])), clock::now().wall_ms).with_part(0);
         let (next, ids, first_ids, sizes, keepers, pins, kinds) = Default::default();
-        Ok(Self { app, blobs, head, options, of, batch, next, ids, first_ids, sizes, keepers, due_now: 1, pins, kinds })
+        Ok(Self {
+            service,
+            blobs,
+            head,
+            options,
+            of,
+            batch,
+            next,
+            ids,
+            first_ids,
+            sizes,
+            keepers,
+            due_now: 1,
+            pins,
+            kinds,
+        })
     }
 
     fn key(&self, suffix: impl std::fmt::Display) -> String {
@@ -71,7 +88,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
     pub(super) async fn add(&mut self, requests: Vec<TaskRequest>) -> Result<(), Problem> {
         let (before, of) = (self.ids.len() + self.next.0.len(), self.of);
         let of = |error, index| of(error, before + index);
-        for (index, mut task) in convert(self.app, requests, &of).await?.into_iter().enumerate() {
+        for (index, mut task) in convert(self.service, requests, &of).await?.into_iter().enumerate() {
             if self.options.key.is_none() && task.spec.idempotency_key.replace(self.key(before + index)).is_some() {
                 let why = "cannot be set for a task of a batch this large; give the batch a key";
                 return Err(of(Invalid::new("idempotency_key", why), index).into());
@@ -144,28 +161,28 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         self.first_ids.truncate(self.sizes[..due_now].iter().map(|size| size.0 as usize).sum());
         let exists = self.exists(&manifest).await?;
         keepers.truncate(if exists { 1 } else { usize::MAX });
-        let accepted = self.app.node().submit(keepers, self.options.disks).await?;
+        let accepted = self.service.node().submit(keepers, self.options.disks).await?;
         for number in 1..=if exists { 0 } else { due_now } {
             let (manifest, keeper) = (accepted.tasks[0], accepted.tasks[number]);
             let part = self.batch.with_part(number as u16);
-            if let Err(problem) = submit_part(self.app, manifest, keeper, part, self.options.disks).await {
+            if let Err(problem) = submit_part(self.service, manifest, keeper, part, self.options.disks).await {
                 // A repeated request would get the cancelled batch, so this one stays, and its parts follow later.
                 if self.options.key.is_some() && Code::from_word(&problem.code) != Some(Code::KeyConflict) {
                     self.first_ids.clear();
                     break;
                 }
-                drop(super::cancel_all(self.app, self.batch).await);
+                drop(super::cancel_all(self.service, self.batch).await);
                 return Err(problem);
             }
         }
         let accepted = Accepted { tasks: self.first_ids, ..accepted };
-        Ok(answer(self.app, self.batch, self.head, accepted, &self.kinds, None).await)
+        Ok(answer(self.service, self.batch, self.head, accepted, &self.kinds, None).await)
     }
 
     /// Whether the batch was submitted before under its key; an error if that one has other tasks.
     async fn exists(&self, manifest: &LargeBatchManifest) -> Result<bool, Problem> {
         let Some(_) = self.options.key else { return Ok(false) };
-        match BatchState::first_task(self.app, self.batch).await {
+        match BatchState::first_task(self.service, self.batch).await {
             Ok(first) if LargeBatchManifest::of(&first).as_ref() == Some(manifest) => Ok(true),
             Ok(first) => Err(refusal(DriverError::Refused(Refusal::KeyConflict { earlier: first.id }))),
             // A device that does not answer may have it. Then this one submits the same tasks again.

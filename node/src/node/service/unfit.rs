@@ -2,9 +2,9 @@
 //! ten thousand equal tasks cost one check.
 
 use crate::api::model::UnfitView;
-use crate::api::state::App;
 use crate::model::reasons::CodedReason;
 use crate::node::api::NodeApi;
+use crate::node::service::ClusterService;
 use rc_scheduler::{NewTask, Status, TaskId, TaskSpec, nearest};
 
 /// Maximum number of different requirements that are checked.
@@ -49,12 +49,16 @@ impl RequirementGroups {
 
 /// The groups that no device can run; `tasks` are the ids of the accepted tasks. Includes tasks that wait for others,
 /// because they would wait in vain.
-pub(super) async fn unfit<N: NodeApi>(app: &App<N>, kinds: &RequirementGroups, tasks: &[TaskId]) -> Vec<UnfitView> {
+pub(super) async fn unfit<N: NodeApi>(
+    service: &ClusterService<N>,
+    kinds: &RequirementGroups,
+    tasks: &[TaskId],
+) -> Vec<UnfitView> {
     let mut unfit = Vec::new();
     for kind in &kinds.kinds {
         // The tasks are accepted, whatever this check returns.
         let Some(task) = tasks.get(kind.first) else { continue };
-        let Ok(found) = app.node().explain(*task).await else { continue };
+        let Ok(found) = service.node().explain(*task).await else { continue };
         let waits = matches!(found.status, Status::Pending | Status::Queued);
         if let Some((_, why)) = nearest(&found.rows).filter(|_| waits) {
             let cause = CodedReason::closest_device(&found.rows);

@@ -4,21 +4,21 @@
 use super::accept::accept_batch;
 use super::large::LargeBatchWriter;
 use super::parts::PART_BYTES;
-use super::submission::{BatchTaskCounter, SubmitOptions};
-use crate::api::body::{discard, ends_early};
+use super::submission::BatchTaskCounter;
 use crate::api::model::{
     BATCH_BYTES_MAX, BatchAccepted, BatchHead, Invalid, LARGE_BATCH_TASKS_MAX, TASKS_PER_REQUEST_MAX, TaskRequest,
     parse_line,
 };
 use crate::api::problem::Problem;
-use crate::api::state::App;
 use crate::base::blocking::compute;
 use crate::base::clock;
 use crate::base::units::show_size;
 use crate::node::api::NodeApi;
+use crate::node::service::ClusterService;
+use crate::node::service::submit::SubmitOptions;
 use crate::plan::request::links::TaskLinker;
-use axum::body::{Body, BodyDataStream};
-use futures_util::StreamExt;
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
 use serde::Deserialize;
 
 /// Longest part of a line besides the payload, bytes.
@@ -31,9 +31,12 @@ struct HeadLine {
     description: Option<String>,
 }
 
+/// The bytes of a batch, in pieces of any length.
+pub(crate) type LineStream = dyn Stream<Item = Result<Bytes, Problem>> + Send + Unpin;
+
 /// Splits a body into lines, and parses them as tasks.
-struct TaskLines {
-    body: BodyDataStream,
+struct TaskLines<'a> {
+    body: &'a mut LineStream,
     /// The bytes that have arrived, and how many of them were used.
     buffer: (Vec<u8>, usize),
     payload_bytes_max: u64,
@@ -42,25 +45,23 @@ struct TaskLines {
     linker: TaskLinker,
 }
 
-/// Submits the batch in this body.
-pub(super) async fn accept<N: NodeApi>(
-    app: &App<N>,
-    body: Body,
-    options: &SubmitOptions<'_>,
-) -> Result<BatchAccepted, Problem> {
-    let payload_bytes_max = app.payload_bytes_max();
-    let (buffer, linker) = Default::default();
-    let mut lines = TaskLines { body: body.into_data_stream(), buffer, payload_bytes_max, bytes: 0, tasks: 0, linker };
-    let accepted = accept_lines(app, &mut lines, options).await;
-    if accepted.is_err() {
-        discard(&mut lines.body).await;
+impl<N: NodeApi> ClusterService<N> {
+    /// Submits the batch whose JSON lines arrive in `body`. After an error, the rest of `body` is unread.
+    pub(crate) async fn submit_batch_lines(
+        &self,
+        body: &mut LineStream,
+        options: &SubmitOptions<'_>,
+    ) -> Result<BatchAccepted, Problem> {
+        let (buffer, linker) = Default::default();
+        let mut lines =
+            TaskLines { body, buffer, payload_bytes_max: self.payload_bytes_max(), bytes: 0, tasks: 0, linker };
+        accept_lines(self, &mut lines, options).await
     }
-    accepted
 }
 
 async fn accept_lines<N: NodeApi>(
-    app: &App<N>,
-    lines: &mut TaskLines,
+    service: &ClusterService<N>,
+    lines: &mut TaskLines<'_>,
     options: &SubmitOptions<'_>,
 ) -> Result<BatchAccepted, Problem> {
     let why = |error: Invalid| format!("must begin with a line such as {{}} or {{\"name\": \"sweep\"}}: {error}");
@@ -72,12 +73,12 @@ async fn accept_lines<N: NodeApi>(
         return Err(Invalid::new("tasks", "has no tasks").into());
     }
     if next.is_empty() {
-        return accept_batch(app, requests, head, options, &Invalid::of_tasks).await;
+        return accept_batch(service, requests, head, options, &Invalid::of_tasks).await;
     }
     requests[0].set_head(head.clone());
     clock::confirmed().await;
     let (mut writer, mut numbering) =
-        (LargeBatchWriter::new(app, head, options, &Invalid::of_tasks)?, BatchTaskCounter::default());
+        (LargeBatchWriter::new(service, head, options, &Invalid::of_tasks)?, BatchTaskCounter::default());
     while !requests.is_empty() {
         for request in &mut requests {
             let index = numbering.tasks as usize;
@@ -92,7 +93,7 @@ async fn accept_lines<N: NodeApi>(
     writer.submit(false).await
 }
 
-impl TaskLines {
+impl TaskLines<'_> {
     /// The next line that is not blank.
     async fn next(&mut self) -> Result<Option<Vec<u8>>, Problem> {
         let mut searched = 0;
@@ -115,7 +116,7 @@ impl TaskLines {
                     let why = format!("has too long a line; the limit for a payload is {limit} (--payload-max-bytes)");
                     return Err(Invalid::too_large("body", why).into());
                 }
-                Some(data) => buffer.extend_from_slice(&data.map_err(|error| ends_early(&error))?),
+                Some(data) => buffer.extend_from_slice(&data?),
                 None if buffer.is_empty() => return Ok(None),
                 None => buffer.push(b'\n'),
             }

@@ -2,16 +2,26 @@
 
 use super::concurrently::each;
 use crate::api::model::is_bad_end;
-use crate::api::state::App;
+use crate::api::problem::Problem;
 use crate::node::api::NodeApi;
+use crate::node::service::ClusterService;
 use crate::plan::request::head::BarrierMarks;
 use rc_scheduler::{Status, TaskId};
 
+impl<N: NodeApi> ClusterService<N> {
+    /// Retries a task that ended without a result, and the barriers before it. Returns its status after that.
+    pub(crate) async fn retry_task(&self, task: TaskId) -> Result<Status, Problem> {
+        let status = self.node().reopen(task).await?;
+        retry_barriers(self, task).await;
+        Ok(status)
+    }
+}
+
 /// Retries the barriers that have ended without a result, as far as this task waits for them.
-pub(super) async fn retry_barriers<N: NodeApi>(app: &App<N>, task: TaskId) {
+async fn retry_barriers<N: NodeApi>(service: &ClusterService<N>, task: TaskId) {
     let (mut open, mut failed) = (vec![task], Vec::new());
     while let Some(id) = open.pop() {
-        let Ok(report) = app.node().task(id).await else { continue };
+        let Ok(report) = service.node().task(id).await else { continue };
         let Some(spec) = report.spec.filter(|spec| spec.batch.is_some()) else { continue };
         let is_barrier = BarrierMarks::of(&spec).barrier.is_some();
         if is_barrier && (is_bad_end(report.status) || report.status == Status::Cancelled) {
@@ -21,5 +31,5 @@ pub(super) async fn retry_barriers<N: NodeApi>(app: &App<N>, task: TaskId) {
         }
         open.extend(spec.after);
     }
-    each(failed.into_iter().rev(), |barrier| app.node().reopen(barrier)).await;
+    each(failed.into_iter().rev(), |barrier| service.node().reopen(barrier)).await;
 }

@@ -3,9 +3,9 @@
 
 use crate::api::model::{BatchHead, BatchTaskView, BatchView, DeviceNames, TaskView, input, noted_batch, shorten};
 use crate::api::problem::Problem;
-use crate::api::state::App;
 use crate::base::clock;
 use crate::node::api::NodeApi;
+use crate::node::service::ClusterService;
 use crate::observe::reports::TaskReport;
 use rc_scheduler::{BatchFound, BatchId, Status};
 
@@ -15,12 +15,12 @@ const TASKS_SOUGHT: u32 = 1_000;
 /// The tasks that name this batch, as a batch; `None` if there are none. Lists up to `limit` tasks with a status in
 /// `which`.
 pub(super) async fn view<N: NodeApi>(
-    app: &App<N>,
+    service: &ClusterService<N>,
     noted: &str,
     which: &[Status],
     limit: usize,
 ) -> Result<Option<BatchView>, Problem> {
-    let (mut tasks, silent) = app.node().list(TASKS_SOUGHT, Vec::new()).await?;
+    let (mut tasks, silent) = service.node().list(TASKS_SOUGHT, Vec::new()).await?;
     let names_it = |task: &TaskReport| task.spec.as_ref().and_then(noted_batch).is_some_and(|batch| batch == noted);
     tasks.retain(names_it);
     if tasks.is_empty() {
@@ -34,7 +34,7 @@ pub(super) async fn view<N: NodeApi>(
         rounds: Vec::new(),
         tasks: Vec::new(),
     };
-    let names = app.names().await;
+    let names = service.names().await;
     let silent = silent.iter().map(|device| names.name(*device)).collect();
     let since = tasks.iter().map(|task| task.submitted_wall_ms).min().unwrap_or_default();
     let mut view = BatchView::new(&found, silent, &BatchHead::default(), since, clock::now().wall_ms);

@@ -1,12 +1,12 @@
 //! Turns a task of a batch or flow that runs on each device into one task for each of them.
 
-use super::submit::convert;
+use super::convert::convert;
 use crate::api::model::{DeviceShareView, Invalid, Links, OFFLINE, TaskRequest};
 use crate::api::problem::Problem;
-use crate::api::state::App;
 use crate::base::clock;
 use crate::model::reasons::{CodedReason, ReasonKind};
 use crate::node::api::NodeApi;
+use crate::node::service::ClusterService;
 use crate::plan::request::each_device::EachDevice;
 use rc_scheduler::{Blocked, DeviceId, Row, Unmet};
 
@@ -58,7 +58,7 @@ fn part(unmet: &[Unmet]) -> Part {
 
 /// Replaces requests that ask for it. `of` adds a request's place to an error.
 pub(super) async fn spread<N: NodeApi>(
-    app: &App<N>,
+    service: &ClusterService<N>,
     requests: Vec<TaskRequest>,
     of: &(dyn Fn(Invalid, usize) -> Invalid + Sync),
 ) -> Result<Spread, Problem> {
@@ -78,7 +78,7 @@ pub(super) async fn spread<N: NodeApi>(
             spread.add(request, index);
             continue;
         };
-        let all = devices(app, &request, &|error, _| of(error, index)).await?;
+        let all = devices(service, &request, &|error, _| of(error, index)).await?;
         let placed = spread.each(&request, index, how, all);
         if placed.is_empty() {
             let why = |(_, share): &(_, DeviceShareView)| Some(format!("{}: {}", share.device, share.why.as_ref()?));
@@ -97,17 +97,17 @@ fn place(index: usize) -> u32 {
 
 /// The verdict of each device of the cluster about the task, by name.
 async fn devices<N: NodeApi>(
-    app: &App<N>,
+    service: &ClusterService<N>,
     request: &TaskRequest,
     at: &(dyn Fn(Invalid, usize) -> Invalid + Sync),
 ) -> Result<Vec<(DeviceId, String, Part)>, Problem> {
     // The tasks before it have no ids yet.
     let alone = TaskRequest { links: Links::default(), ..request.clone() };
-    let tasks = convert(app, vec![alone], at).await?;
-    let rows = app.node().plan(tasks).await?.into_iter().flat_map(|plan| plan.rows);
+    let tasks = convert(service, vec![alone], at).await?;
+    let rows = service.node().plan(tasks).await?.into_iter().flat_map(|plan| plan.rows);
     let known = |row: Row| (row.device, row.name, part(&row.unmet));
     let mut all: Vec<_> = rows.map(known).collect();
-    for peer in app.node().peers().await? {
+    for peer in service.node().peers().await? {
         if !all.iter().any(|(device, ..)| *device == peer.id) {
             all.push((peer.id, peer.id.to_string(), Part::NeverSeen));
         }

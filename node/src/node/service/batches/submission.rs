@@ -2,38 +2,18 @@
 
 use crate::api::model::{BatchAccepted, BatchHead, DeviceNames, Invalid, TaskRequest};
 use crate::api::problem::Problem;
-use crate::api::routes::submit;
-use crate::api::routes::unfit::{RequirementGroups, unfit};
-use crate::api::state::App;
 use crate::node::api::NodeApi;
 use crate::node::driver::Accepted;
+use crate::node::service::ClusterService;
+use crate::node::service::accept::devices_up;
+use crate::node::service::unfit::{RequirementGroups, unfit};
 use crate::observe::reports::DriverError;
-use crate::observe::trace::{Trace, Traceparent};
+use crate::observe::trace::Trace;
 use crate::plan::request::head::BarrierMarks;
-use axum::http::HeaderMap;
 use rc_scheduler::{BatchId, BatchPlace, NewTask, Refusal, Status};
 
 /// Adds the place of a request to an error.
-pub(in crate::api::routes) type PlaceError<'a> = &'a (dyn Fn(Invalid, usize) -> Invalid + Sync);
-
-/// How a batch is submitted.
-#[derive(Default)]
-pub(in crate::api::routes) struct SubmitOptions<'a> {
-    pub(in crate::api::routes) key: Option<&'a str>,
-    pub(in crate::api::routes) disks: Option<usize>,
-    pub(in crate::api::routes) trace: Option<Traceparent>,
-    /// The client follows the output of the tasks.
-    pub(in crate::api::routes) follows: bool,
-    /// It is a run of a schedule, which the first release never submits.
-    pub(in crate::api::routes) is_scheduled: bool,
-}
-
-impl<'a> SubmitOptions<'a> {
-    pub(in crate::api::routes) fn of(headers: &'a HeaderMap, disks: Option<usize>) -> Result<Self, Problem> {
-        let (key, trace, follows) = (submit::key(headers)?, submit::context(headers), submit::follows(headers));
-        Ok(Self { key, disks, trace, follows, is_scheduled: false })
-    }
-}
+pub(in crate::node::service) type PlaceError<'a> = &'a (dyn Fn(Invalid, usize) -> Invalid + Sync);
 
 /// Counts the user's tasks and the barriers of a batch, and gives them their idempotency keys.
 #[derive(Clone, Copy, Default)]
@@ -79,7 +59,7 @@ pub(super) fn refusal(error: DriverError) -> Problem {
 
 /// The answer about a batch; `accepted` has the ids of the user's tasks, or of the first ones.
 pub(super) async fn answer<N: NodeApi>(
-    app: &App<N>,
+    service: &ClusterService<N>,
     batch: BatchId,
     head: BatchHead,
     accepted: Accepted,
@@ -88,7 +68,7 @@ pub(super) async fn answer<N: NodeApi>(
 ) -> BatchAccepted {
     let first = accepted.tasks.first().copied().unwrap_or_default();
     let trace = trace.unwrap_or_else(|| Trace::of(first, None));
-    let known = app.names().await;
+    let known = service.names().await;
     BatchAccepted {
         batch_id: batch.to_string(),
         name: head.name,
@@ -96,12 +76,12 @@ pub(super) async fn answer<N: NodeApi>(
         status: Status::Pending.word().to_owned(),
         acks: accepted.least,
         ack_devices: accepted.disks.iter().map(|id| known.name(*id)).collect(),
-        devices_up: submit::up(app, accepted.least).await,
+        devices_up: devices_up(service, accepted.least).await,
         devices: Vec::new(),
         task_ids: accepted.tasks.iter().map(ToString::to_string).collect(),
         names: Vec::new(),
         trace_id: trace.id.to_string(),
         traceresponse: trace.response(first).to_string(),
-        unfit: unfit(app, kinds, &accepted.tasks).await,
+        unfit: unfit(service, kinds, &accepted.tasks).await,
     }
 }

@@ -5,11 +5,12 @@ use super::parts::{LargeBatchManifest, stored_bytes, unpack};
 use super::state::is_open;
 use crate::api::model::Invalid;
 use crate::api::problem::Problem;
-use crate::api::routes::concurrently::each;
-use crate::api::routes::submit::up;
-use crate::api::state::App;
 use crate::base::blocking::compute;
 use crate::node::api::NodeApi;
+use crate::node::driver::Handle;
+use crate::node::service::ClusterService;
+use crate::node::service::accept::devices_up;
+use crate::node::service::concurrently::each;
 use crate::observe::reports::DriverError;
 use rc_scheduler::{BatchId, NewTask, Status, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,9 +37,9 @@ struct WatchedBatch {
     seen: Option<(u16, usize)>,
 }
 
-impl<N: NodeApi> App<N> {
+impl ClusterService<Handle> {
     /// Submits the parts of the large batches that this device stores, until the node stops.
-    pub async fn run_large_batches(self) {
+    pub(in crate::node::service) async fn run_large_batches(self) {
         let mut watched = BTreeMap::new();
         while let Ok(here) = self.node().large_batches().await {
             let now = Instant::now();
@@ -68,30 +69,33 @@ impl WatchedBatch {
     /// Submits the next part if it is due. After the last one has ended, removes `kept_as`, the task with the manifest.
     async fn attend<N: NodeApi>(
         &mut self,
-        app: &App<N>,
+        service: &ClusterService<N>,
         kept_as: TaskId,
         manifest: &LargeBatchManifest,
         is_first_in_line: bool,
     ) -> Result<(), Problem> {
-        let (keepers, silent) = app.node().batch(manifest.batch, Status::ALL.to_vec()).await?;
+        let (keepers, silent) = service.node().batch(manifest.batch, Status::ALL.to_vec()).await?;
         let keeper = |number: u16| keepers.tasks.iter().find(|(at, _)| *at == u32::from(number)).map(|(_, id)| *id);
         let status = |number: u16| keepers.statuses.get(usize::from(number)).copied().flatten();
         let Some(first) = keeper(0) else { return Ok(()) };
         if !is_open(status(0)) {
-            app.node().cancel(kept_as).await?;
+            service.node().cancel(kept_as).await?;
             return Ok(());
         }
         let parts = manifest.parts.len() as u16;
         let next = (1..=parts).find(|number| is_open(status(*number))).unwrap_or(parts + 1);
-        let before = statuses(app, manifest.batch.with_part(next - 1)).await;
+        let before = statuses(service, manifest.batch.with_part(next - 1)).await;
         if status(next - 1).is_none() && before.is_empty() && !silent.is_empty() {
             // Offline devices may store the previous part, still unsubmitted.
             return Ok(());
         }
         let mut open = 0.0;
         for number in (1..next).filter(|number| !self.ended.contains(number)).collect::<Vec<_>>() {
-            let part =
-                if number + 1 == next { before.clone() } else { statuses(app, manifest.batch.with_part(number)).await };
+            let part = if number + 1 == next {
+                before.clone()
+            } else {
+                statuses(service, manifest.batch.with_part(number)).await
+            };
             match part.iter().filter(|status| is_open(**status)).count() {
                 0 => _ = self.ended.insert(number),
                 count => open += count as f64 / part.len() as f64,
@@ -100,15 +104,15 @@ impl WatchedBatch {
         match keeper(next) {
             Some(keeper) if open < 1.0 => {
                 let part = manifest.batch.with_part(next);
-                let seen = (next, statuses(app, part).await.iter().flatten().count());
+                let seen = (next, statuses(service, part).await.iter().flatten().count());
                 self.pause = PAUSE_MIN;
                 // Otherwise another device may be at work on it.
                 if self.seen.replace(seen) == Some(seen) || (is_first_in_line && seen.1 == 0) {
-                    submit_part(app, first, keeper, part, None).await?;
+                    submit_part(service, first, keeper, part, None).await?;
                 }
             }
             None if next > parts && open == 0.0 => {
-                each([first, kept_as].into_iter(), |task| app.node().cancel(task)).await;
+                each([first, kept_as].into_iter(), |task| service.node().cancel(task)).await;
             }
             _ => {}
         }
@@ -117,24 +121,25 @@ impl WatchedBatch {
 }
 
 /// The statuses of a part's tasks; empty if no device that answers has any.
-async fn statuses<N: NodeApi>(app: &App<N>, part: BatchId) -> Vec<Option<Status>> {
-    app.node().batch(part, Vec::new()).await.map(|(found, _)| found.statuses).unwrap_or_default()
+async fn statuses<N: NodeApi>(service: &ClusterService<N>, part: BatchId) -> Vec<Option<Status>> {
+    service.node().batch(part, Vec::new()).await.map(|(found, _)| found.statuses).unwrap_or_default()
 }
 
 /// Submits the tasks of a part that do not exist yet, and removes `keeper`, the task that stores them. Stops if the
 /// batch, whose first task is `manifest`, is cancelled.
 pub(super) async fn submit_part<N: NodeApi>(
-    app: &App<N>,
+    service: &ClusterService<N>,
     manifest: TaskId,
     keeper: TaskId,
     part: BatchId,
     disks: Option<usize>,
 ) -> Result<(), Problem> {
     let damaged = || Invalid::new("batch", format!("cannot be read from task {keeper}"));
-    let blob = app.node().task(keeper).await?.spec.and_then(|spec| spec.blobs.first().copied()).ok_or_else(damaged)?;
-    let packed = app.node().blobs().ok_or_else(damaged)?.load(blob, blob.bytes).await?;
+    let blob =
+        service.node().task(keeper).await?.spec.and_then(|spec| spec.blobs.first().copied()).ok_or_else(damaged)?;
+    let packed = service.node().blobs().ok_or_else(damaged)?.load(blob, blob.bytes).await?;
     let mut tasks = compute(usize::MAX, || unpack(&packed)).ok_or_else(damaged)?;
-    let known = statuses(app, part).await;
+    let known = statuses(service, part).await;
     tasks
         .retain(|task| task.spec.batch.is_none_or(|place| known.get(place.index as usize).is_none_or(Option::is_none)));
     let mut tasks = tasks.into_iter().peekable();
@@ -144,28 +149,28 @@ pub(super) async fn submit_part<N: NodeApi>(
             bytes += stored_bytes(&task);
             lot.push(task);
         }
-        let submitted = submit_lot(app, lot, disks).await?;
-        if !is_open(Some(app.node().task(manifest).await?.status)) {
-            each(submitted.into_iter().rev(), |task| app.node().cancel(task)).await;
+        let submitted = submit_lot(service, lot, disks).await?;
+        if !is_open(Some(service.node().task(manifest).await?.status)) {
+            each(submitted.into_iter().rev(), |task| service.node().cancel(task)).await;
             return Ok(());
         }
     }
-    app.node().cancel(keeper).await?;
+    service.node().cancel(keeper).await?;
     Ok(())
 }
 
 /// Submits tasks, and waits until they are as safe as their part was.
 async fn submit_lot<N: NodeApi>(
-    app: &App<N>,
+    service: &ClusterService<N>,
     lot: Vec<NewTask>,
     disks: Option<usize>,
 ) -> Result<Vec<TaskId>, DriverError> {
-    let mut accepted = app.node().submit(lot.clone(), disks).await?;
+    let mut accepted = service.node().submit(lot.clone(), disks).await?;
     for _ in 1..TRIES_MAX {
-        if disks == Some(1) || up(app, accepted.least).await.is_none_or(|online| online <= 1) {
+        if disks == Some(1) || devices_up(service, accepted.least).await.is_none_or(|online| online <= 1) {
             break;
         }
-        accepted = app.node().submit(lot.clone(), disks).await?;
+        accepted = service.node().submit(lot.clone(), disks).await?;
     }
     Ok(accepted.tasks)
 }

@@ -4,28 +4,42 @@ use crate::api::model::{
     BatchHead, Invalid, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_flow, parse_tasks, shorten,
 };
 use crate::api::problem::Problem;
-use crate::api::routes::batches::{SubmitOptions, accept_batch};
-use crate::api::routes::submit::convert;
-use crate::api::state::App;
+use crate::base::clock;
+use crate::model::catalog::ScheduleRun;
 use crate::node::api::NodeApi;
+use crate::node::service::ClusterService;
+use crate::node::service::batches::accept_batch;
+use crate::node::service::convert::convert;
+use crate::node::service::submit::SubmitOptions;
 use crate::plan::flow::Refused;
 use rc_scheduler::BlobRef;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The tasks of a run.
-struct Requests {
+struct RunRequests {
     tasks: Vec<TaskRequest>,
     /// For a flow, and for a task that runs on each device; `None` for a single task.
     head: Option<BatchHead>,
 }
 
 /// A submitted run: the id of its task or of its batch.
-pub(super) enum Submitted {
+pub(super) enum SubmittedRun {
     Task(String),
     Batch(String),
 }
 
-fn requests(name: &str, work: &ScheduledWork) -> Result<Requests, Invalid> {
+impl SubmittedRun {
+    /// The entry for the log.
+    pub(super) fn run(self, due_ms: Option<u64>) -> ScheduleRun {
+        let (task, batch) = match self {
+            Self::Task(task) => (Some(task), None),
+            Self::Batch(batch) => (None, Some(batch)),
+        };
+        ScheduleRun { due_ms, at_ms: clock::now().wall_ms, task, batch, none: None }
+    }
+}
+
+fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, Invalid> {
     let named = || Some(name.to_owned());
     match (&work.task, &work.flow) {
         (Some(task), None) => {
@@ -38,7 +52,7 @@ fn requests(name: &str, work: &ScheduledWork) -> Result<Requests, Invalid> {
             }
             task.name.get_or_insert_with(|| name.to_owned());
             let head = task.each_device.is_some().then(|| BatchHead::new(named(), None, false)).transpose()?;
-            Ok(Requests { tasks: vec![*task], head })
+            Ok(RunRequests { tasks: vec![*task], head })
         }
         (None, Some(flow)) => {
             let within = |field: &str| format!("flow:{}", field.trim_start_matches("body:"));
@@ -47,7 +61,7 @@ fn requests(name: &str, work: &ScheduledWork) -> Result<Requests, Invalid> {
             let refused = |refused: Refused| Invalid::new(within(&refused.place.to_string()), refused.message);
             let tasks = flow_tasks(&plan).map_err(refused)?;
             let head = BatchHead::new(plan.name.clone().or_else(named), plan.description.clone(), true)?;
-            Ok(Requests { tasks, head: Some(head) })
+            Ok(RunRequests { tasks, head: Some(head) })
         }
         _ => Err(Invalid::new("task", "or `flow` is required, but not both")),
     }
@@ -55,11 +69,11 @@ fn requests(name: &str, work: &ScheduledWork) -> Result<Requests, Invalid> {
 
 /// Checks the work of a new schedule. Returns the data that it uses, and a short text for people.
 pub(super) async fn check<N: NodeApi>(
-    app: &App<N>,
+    service: &ClusterService<N>,
     name: &str,
     work: &ScheduledWork,
 ) -> Result<(Vec<BlobRef>, String), Problem> {
-    let Requests { mut tasks, head } = requests(name, work)?;
+    let RunRequests { mut tasks, head } = requests(name, work)?;
     if tasks.iter().any(|task| !task.links.ids.is_empty()) {
         return Err(Invalid::new("after", "cannot name a task that exists already: each run would wait for it").into());
     }
@@ -68,7 +82,7 @@ pub(super) async fn check<N: NodeApi>(
     let at = |error: Invalid, index: usize| {
         if is_flow { error.of_tasks(index) } else { Invalid { field: format!("task.{}", error.field), ..error } }
     };
-    let tasks = convert(app, tasks, &at).await?;
+    let tasks = convert(service, tasks, &at).await?;
     let blobs: BTreeSet<_> = tasks.iter().flat_map(|task| task.spec.all_blobs()).collect();
     let what = match &tasks[..] {
         [task] if !is_flow => {
@@ -86,33 +100,33 @@ pub(super) async fn check<N: NodeApi>(
 
 /// The ids of the devices that the work names now: a device that gets one of these names later is not meant.
 pub(super) async fn devices<N: NodeApi>(
-    app: &App<N>,
+    service: &ClusterService<N>,
     name: &str,
     work: &ScheduledWork,
 ) -> Result<BTreeMap<String, String>, Problem> {
-    let (tasks, names) = (requests(name, work)?.tasks, app.names_now().await);
+    let (tasks, names) = (requests(name, work)?.tasks, service.names_now().await);
     let id = |name: &str| Some((name.to_owned(), names.find(name).ok()?.to_string()));
     Ok(tasks.iter().flat_map(TaskRequest::devices_named).filter_map(id).collect())
 }
 
 /// Submits a run. With the same key, it is the same run on every device.
 pub(super) async fn submit<N: NodeApi>(
-    app: &App<N>,
+    service: &ClusterService<N>,
     name: &str,
     work: &ScheduledWork,
     key: Option<&str>,
-) -> Result<Submitted, Problem> {
-    let Requests { mut tasks, head } = requests(name, work)?;
+) -> Result<SubmittedRun, Problem> {
+    let RunRequests { mut tasks, head } = requests(name, work)?;
     tasks.iter_mut().for_each(|task| task.fix_devices(&work.devices));
     if let Some(head) = head {
         let options = SubmitOptions { key, is_scheduled: true, ..SubmitOptions::default() };
-        let accepted = accept_batch(app, tasks, head, &options, &Invalid::of_tasks).await?;
-        return Ok(Submitted::Batch(accepted.batch_id));
+        let accepted = accept_batch(service, tasks, head, &options, &Invalid::of_tasks).await?;
+        return Ok(SubmittedRun::Batch(accepted.batch_id));
     }
     if let Some(key) = key {
         tasks.iter_mut().try_for_each(|task| task.set_key(key))?;
     }
-    let tasks = convert(app, tasks, &|error, _| error).await?;
-    let accepted = app.node().submit(tasks, None).await?;
-    Ok(Submitted::Task(accepted.tasks.first().copied().unwrap_or_default().to_string()))
+    let tasks = convert(service, tasks, &|error, _| error).await?;
+    let accepted = service.node().submit(tasks, None).await?;
+    Ok(SubmittedRun::Task(accepted.tasks.first().copied().unwrap_or_default().to_string()))
 }

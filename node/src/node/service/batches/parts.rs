@@ -2,8 +2,8 @@
 //! both, so later versions must.
 
 use crate::api::model::NO_TIMEOUT;
+use crate::model::catalog::LARGE_BATCH_KEPT_AS;
 use crate::observe::reports::TaskReport;
-use crate::running::conventions::LARGE_BATCH_KEPT_AS;
 use rc_scheduler::{BatchId, Bytes, NewTask, TaskId, TaskSpec};
 use serde::{Deserialize, Serialize};
 

@@ -6,10 +6,10 @@
 
 use super::concurrently::each;
 use crate::api::model::{Links, TASKS_PER_REQUEST_MAX, TaskRequest};
-use crate::api::state::App;
 use crate::model::routes::FIRST_RELEASE;
 use crate::node::api::NodeApi;
 use crate::node::driver::stage;
+use crate::node::service::ClusterService;
 use crate::plan::request::head::BarrierMarks;
 use rc_scheduler::{AFTER_MAX, NewTask, Span, TaskId};
 use serde_json::Value;
@@ -37,8 +37,8 @@ pub(super) struct OldMembers {
 }
 
 impl OldMembers {
-    pub(super) async fn of<N: NodeApi>(app: &App<N>) -> Self {
-        let peers = app.node().peers().await.unwrap_or_default();
+    pub(super) async fn of<N: NodeApi>(service: &ClusterService<N>) -> Self {
+        let peers = service.node().peers().await.unwrap_or_default();
         let any = |version: &str| peers.iter().flat_map(|peer| &peer.version).any(|own| own.starts_with(version));
         Self { first_release: any(FIRST_RELEASE), without_barriers: any(WITHOUT_BARRIERS) }
     }
@@ -106,9 +106,9 @@ pub(super) fn without_barriers(requests: &[TaskRequest]) -> Option<Vec<TaskReque
 }
 
 /// Whether the cluster has each of these tasks.
-pub(super) async fn exist<N: NodeApi>(app: &App<N>, mut tasks: Vec<NewTask>) -> Vec<bool> {
+pub(super) async fn exist<N: NodeApi>(service: &ClusterService<N>, mut tasks: Vec<NewTask>) -> Vec<bool> {
     // An error is reported when the tasks are submitted.
-    if let Some(blobs) = app.node().blobs() {
+    if let Some(blobs) = service.node().blobs() {
         drop(stage(blobs, &mut tasks).await);
     }
     let mut ids: Vec<Option<TaskId>> = Vec::new();
@@ -124,19 +124,23 @@ pub(super) async fn exist<N: NodeApi>(app: &App<N>, mut tasks: Vec<NewTask>) -> 
         let Some(id) = id else { return false };
         // After the time limit, only the tasks that this device has are found.
         let limit = until.max(tokio::time::Instant::now() + SEARCH_TIME_MAX / 20);
-        matches!(tokio::time::timeout_at(limit, app.node().task(id)).await, Ok(Ok(_)))
+        matches!(tokio::time::timeout_at(limit, service.node().task(id)).await, Ok(Ok(_)))
     };
     each(ids.into_iter(), search).await
 }
 
 /// Chooses the form of each task that is not part of a batch.
-pub(super) async fn chosen<N: NodeApi>(app: &App<N>, tasks: Vec<NewTask>, mut unset: Vec<bool>) -> Vec<NewTask> {
+pub(super) async fn chosen<N: NodeApi>(
+    service: &ClusterService<N>,
+    tasks: Vec<NewTask>,
+    mut unset: Vec<bool>,
+) -> Vec<NewTask> {
     unset.iter_mut().zip(&tasks).for_each(|(unset, task)| *unset &= task.spec.idempotency_key.is_some());
     if !unset.contains(&true) {
         return tasks;
     }
     let first = as_first_release(&tasks, &unset, false);
-    let (usual, other) = if OldMembers::of(app).await.first_release { (first, tasks) } else { (tasks, first) };
-    let found = exist(app, other.clone()).await;
+    let (usual, other) = if OldMembers::of(service).await.first_release { (first, tasks) } else { (tasks, first) };
+    let found = exist(service, other.clone()).await;
     usual.into_iter().zip(other).zip(found).map(|((usual, other), found)| if found { other } else { usual }).collect()
 }

@@ -3,10 +3,10 @@
 use super::parts::{LargeBatchManifest, PartSize};
 use crate::api::model::{BatchHead, BatchView, DeviceNames, batch_wall_ms, began_again, eta_seconds};
 use crate::api::problem::{Code, Problem};
-use crate::api::routes::concurrently::each;
-use crate::api::state::App;
 use crate::base::clock;
 use crate::node::api::NodeApi;
+use crate::node::service::ClusterService;
+use crate::node::service::concurrently::each;
 use crate::observe::reports::{DriverError, TaskReport};
 use crate::plan::request::head::BarrierMarks;
 use futures_util::{StreamExt, stream};
@@ -18,28 +18,28 @@ const PARTS_AT_ONCE: usize = 12;
 
 /// The tasks whose ids are needed.
 #[derive(Clone, Copy)]
-pub(in crate::api::routes) struct TaskFilter<'a> {
-    pub(in crate::api::routes) which: &'a [Status],
+pub(in crate::node::service) struct TaskFilter<'a> {
+    pub(in crate::node::service) which: &'a [Status],
     /// The index of the first one.
-    pub(in crate::api::routes) from: u32,
-    pub(in crate::api::routes) limit: usize,
+    pub(in crate::node::service) from: u32,
+    pub(in crate::node::service) limit: usize,
 }
 
 impl<'a> TaskFilter<'a> {
-    pub(in crate::api::routes) const fn first(limit: usize, which: &'a [Status]) -> Self {
+    pub(in crate::node::service) const fn first(limit: usize, which: &'a [Status]) -> Self {
         Self { which, from: 0, limit }
     }
 }
 
 /// The state of a batch.
-pub(in crate::api::routes) struct BatchState {
+pub(in crate::node::service) struct BatchState {
     /// The user's tasks.
-    pub(in crate::api::routes) found: BatchFound,
-    pub(in crate::api::routes) view: BatchView,
+    pub(in crate::node::service) found: BatchFound,
+    pub(in crate::node::service) view: BatchView,
     /// The tasks that the filter asks for, by index.
-    pub(in crate::api::routes) wanted: Vec<(u32, TaskId)>,
+    pub(in crate::node::service) wanted: Vec<(u32, TaskId)>,
     /// The barriers with one of its statuses.
-    pub(in crate::api::routes) barriers: Vec<TaskId>,
+    pub(in crate::node::service) barriers: Vec<TaskId>,
     /// The manifest of a large batch, with the task that has it.
     pub(super) manifest: Option<(TaskId, LargeBatchManifest)>,
     pub(super) unsubmitted: Vec<UnsubmittedPart>,
@@ -61,11 +61,11 @@ pub(super) fn is_open(status: Option<Status>) -> bool {
 }
 
 async fn query<N: NodeApi>(
-    app: &App<N>,
+    service: &ClusterService<N>,
     batch: BatchId,
     which: &[Status],
 ) -> Result<(BatchFound, Vec<DeviceId>), Problem> {
-    app.node().batch(batch, which.to_vec()).await.map_err(|error| match error {
+    service.node().batch(batch, which.to_vec()).await.map_err(|error| match error {
         DriverError::NotFound => Problem::new(Code::NoBatch, format!("no device has a task of batch {batch}"))
             .hint("`rc-node batch ls` lists the cluster's batches"),
         error => error.into(),
@@ -107,12 +107,12 @@ impl JoinedParts<'_> {
     /// Adds the parts of a large batch, whose own tasks are `keepers`. Returns those that are not submitted in full.
     async fn add_parts<N: NodeApi>(
         &mut self,
-        app: &App<N>,
+        service: &ClusterService<N>,
         keepers: &BatchFound,
         manifest: &LargeBatchManifest,
     ) -> Vec<UnsubmittedPart> {
         let keeper = |number: u16| keepers.statuses.get(usize::from(number)).copied().flatten();
-        let ask = |number, which: &[Status]| app.node().batch(manifest.batch.with_part(number), which.to_vec());
+        let ask = |number, which: &[Status]| service.node().batch(manifest.batch.with_part(number), which.to_vec());
         // Parts are submitted in order.
         let count = manifest.parts.len() as u16;
         let begun = (1..=count).find(|number| is_open(keeper(*number))).unwrap_or(count);
@@ -156,20 +156,23 @@ impl JoinedParts<'_> {
 
 impl BatchState {
     /// The first task of a batch.
-    pub(super) async fn first_task<N: NodeApi>(app: &App<N>, batch: BatchId) -> Result<TaskReport, Problem> {
-        let first = id_at(&query(app, batch, &[]).await?.0, 0).ok_or(DriverError::NotFound)?;
-        Ok(app.node().task(first).await?)
+    pub(super) async fn first_task<N: NodeApi>(
+        service: &ClusterService<N>,
+        batch: BatchId,
+    ) -> Result<TaskReport, Problem> {
+        let first = id_at(&query(service, batch, &[]).await?.0, 0).ok_or(DriverError::NotFound)?;
+        Ok(service.node().task(first).await?)
     }
 
-    pub(in crate::api::routes) async fn of<N: NodeApi>(
-        app: &App<N>,
+    pub(in crate::node::service) async fn of<N: NodeApi>(
+        service: &ClusterService<N>,
         batch: BatchId,
         filter: TaskFilter<'_>,
     ) -> Result<Self, Problem> {
         let is_large = batch.part().is_some();
-        let (own, silent) = query(app, batch, if is_large { Status::ALL } else { filter.which }).await?;
+        let (own, silent) = query(service, batch, if is_large { Status::ALL } else { filter.which }).await?;
         let first = match id_at(&own, 0) {
-            Some(first) => app.node().task(first).await.ok(),
+            Some(first) => service.node().task(first).await.ok(),
             None => None,
         };
         let spec = first.as_ref().and_then(|first| first.spec.as_ref());
@@ -179,7 +182,7 @@ impl BatchState {
             JoinedParts { filter, found, matching: 0, barriers: Vec::new(), silent: silent.into_iter().collect() };
         let mut unsubmitted = Vec::new();
         match &manifest {
-            Some((_, manifest)) => unsubmitted = joined.add_parts(app, &own, manifest).await,
+            Some((_, manifest)) => unsubmitted = joined.add_parts(service, &own, manifest).await,
             None if is_large && !joined.silent.is_empty() => {
                 return Err(DriverError::Unknown(Vec::from_iter(joined.silent)).into());
             }
@@ -198,12 +201,12 @@ impl BatchState {
         // The device that accepted the batch may not have known the time.
         let by_id = Some(batch_wall_ms(batch)).filter(|by_id| clock::are_comparable(*by_id, now_ms)).unwrap_or(0);
         let submitted = first.as_ref().map_or(by_id, |first| first.submitted_wall_ms);
-        let names = app.names().await;
+        let names = service.names().await;
         let silent_names = silent.iter().map(|device| names.name(*device)).collect();
         let mut view =
             BatchView::new(&found, silent_names, &spec.map(BatchHead::of).unwrap_or_default(), submitted, now_ms);
         if let Some(task) = began_again(&found) {
-            let since = round_began(app, task).await;
+            let since = round_began(service, task).await;
             view.eta_seconds = since.and_then(|since| eta_seconds(&found, silent.is_empty(), since, now_ms));
         }
         view.more = matching > filter.limit;
@@ -214,9 +217,9 @@ impl BatchState {
     }
 
     /// The wanted tasks with their barriers, each after those that it waits for. A task counts as 1, a barrier as 0.
-    pub(super) async fn in_order<N: NodeApi>(&self, app: &App<N>) -> Vec<(TaskId, usize)> {
+    pub(super) async fn in_order<N: NodeApi>(&self, service: &ClusterService<N>) -> Vec<(TaskId, usize)> {
         let before = |barrier: TaskId| async move {
-            let report = app.node().task(barrier).await.ok()?;
+            let report = service.node().task(barrier).await.ok()?;
             let spec = report.spec?;
             Some((
                 (BarrierMarks::of(&spec).barrier?, false, spec.batch.map(|place| (place.batch, place.index))),
@@ -234,10 +237,10 @@ impl BatchState {
 }
 
 /// When a task's latest retry started, by the clock of the device that ran it first; `None` before that.
-async fn round_began<N: NodeApi>(app: &App<N>, task: TaskId) -> Option<u64> {
-    let facts = app.node().history(task).await.ok()?;
+async fn round_began<N: NodeApi>(service: &ClusterService<N>, task: TaskId) -> Option<u64> {
+    let facts = service.node().history(task).await.ok()?;
     let again = facts.iter().rposition(|row| row.fact == "reopened")?;
     let epoch = facts[again..].iter().find(|row| row.fact == "leased")?.epoch?;
-    let report = app.node().task(task).await.ok()?;
+    let report = service.node().task(task).await.ok()?;
     report.attempts.iter().find(|attempt| attempt.epoch == epoch)?.started_wall_ms
 }
