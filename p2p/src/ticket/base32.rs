@@ -1,6 +1,6 @@
 //! Base32 of RFC 4648, written in lower case without padding and read in either case.
 
-const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
+use data_encoding::BASE32_NOPAD;
 
 /// The result of decoding a text.
 pub(super) struct Decoded {
@@ -10,37 +10,15 @@ pub(super) struct Decoded {
 }
 
 pub(super) fn encode(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().div_ceil(5) * 8);
-    let (mut buffer, mut bits) = (0u32, 0u32);
-    for &byte in bytes {
-        buffer = (buffer << 8) | u32::from(byte);
-        bits += 8;
-        while bits >= 5 {
-            bits -= 5;
-            text.push(char::from(ALPHABET[(buffer >> bits) as usize & 31]));
-        }
-        buffer &= (1 << bits) - 1;
-    }
-    if bits > 0 {
-        text.push(char::from(ALPHABET[(buffer << (5 - bits)) as usize & 31]));
-    }
-    text
+    BASE32_NOPAD.encode(bytes).to_ascii_lowercase()
 }
 
 /// Returns the bytes, or the index of the first character outside the alphabet.
 pub(super) fn decode(text: &str) -> Result<Decoded, usize> {
-    let mut bytes = Vec::with_capacity(text.len() * 5 / 8);
-    let (mut buffer, mut bits) = (0u32, 0u32);
-    for (index, character) in text.chars().enumerate() {
-        let lower = character.to_ascii_lowercase();
-        let value = ALPHABET.iter().position(|&letter| char::from(letter) == lower).ok_or(index)?;
-        buffer = (buffer << 5) | value as u32;
-        bits += 5;
-        if bits >= 8 {
-            bits -= 8;
-            bytes.push((buffer >> bits) as u8);
-            buffer &= (1 << bits) - 1;
-        }
-    }
-    Ok(Decoded { bytes, canonical: bits < 5 && buffer == 0 })
+    // With zeros up to a whole block, a text of any length can be read, so that a ticket that was cut off is recognised.
+    let mut blocks = text.to_ascii_uppercase().into_bytes();
+    blocks.resize(text.len().next_multiple_of(8), b'A');
+    let mut bytes = BASE32_NOPAD.decode(&blocks).map_err(|error| error.position)?;
+    bytes.truncate(text.len() * 5 / 8);
+    Ok(Decoded { canonical: encode(&bytes).eq_ignore_ascii_case(text), bytes })
 }
