@@ -1,8 +1,11 @@
 //! Fits texts into the width of the terminal, where some characters take two columns.
 
+use std::borrow::Cow;
 use std::io::IsTerminal;
 use std::ops::Range;
 use terminal_size::{Height, Width, terminal_size_of};
+use textwrap::core::Word;
+use textwrap::{Options, WordSeparator, WordSplitter};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Assumed width of a terminal that does not report it.
@@ -39,55 +42,22 @@ pub(super) fn clip(text: &str, most: usize) -> String {
 /// Breaks a text into lines of at most `most` columns, between words where possible. Nothing is left out.
 pub(super) fn wrap(text: &str, most: usize) -> Vec<String> {
     // A character may take two columns.
-    let most = most.max(2);
-    let mut lines = vec![String::new()];
-    let mut used = 0;
-    for mut word in text.split(' ') {
-        if used > 0 && used + 1 + columns(word) <= most {
-            used += 1;
-            lines.last_mut().into_iter().for_each(|line| line.push(' '));
-        } else if used > 0 {
-            lines.push(String::new());
-            used = 0;
-        }
-        while columns(word) > most - used {
-            let (now, rest) = word.split_at(beginning(word, most - used).len());
-            lines.last_mut().into_iter().for_each(|line| line.push_str(now));
-            lines.push(String::new());
-            (word, used) = (rest, 0);
-        }
-        used += columns(word);
-        lines.last_mut().into_iter().for_each(|line| line.push_str(word));
-    }
-    lines
+    let options = Options::new(most.max(2)).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::wrap(text.trim_start_matches(' '), options).into_iter().map(Cow::into_owned).collect()
 }
 
 /// Breaks lines between words so that they fit into `room` columns; `hang` spaces open each further line. Commands and
 /// words stay whole, however long, so that they can be copied.
 pub(super) fn prose(text: &str, room: usize, hang: usize) -> String {
-    let mut out = String::with_capacity(text.len());
-    for (number, line) in text.split('\n').enumerate() {
-        if number > 0 {
-            out.push('\n');
-        }
-        let (mut used, mut has_word) = (0, false);
-        for (place, part) in parts(line).into_iter().enumerate() {
-            let width = columns(part);
-            if has_word && width > 0 && used + 1 + width > room {
-                out.truncate(out.trim_end_matches(' ').len());
-                out.push('\n');
-                out.extend(std::iter::repeat_n(' ', hang));
-                used = hang;
-            } else if place > 0 {
-                out.push(' ');
-                used += 1;
-            }
-            out.push_str(part);
-            used += width;
-            has_word |= width > 0;
-        }
-    }
-    out
+    let indent = " ".repeat(hang);
+    let options = Options::new(room).subsequent_indent(&indent).break_words(false);
+    let options = options.word_separator(WordSeparator::Custom(parts)).word_splitter(WordSplitter::NoHyphenation);
+    // A prompt keeps the space at its end.
+    let fill = |line: &str| {
+        let (words, spaces) = line.split_at(line.trim_end_matches(' ').len());
+        textwrap::fill(words, &options) + spaces
+    };
+    text.split('\n').map(fill).collect::<Vec<_>>().join("\n")
 }
 
 /// The text with spaces for control characters other than line breaks, so that it cannot control the terminal.
@@ -104,7 +74,7 @@ pub(super) fn prose_for_stderr(text: &str, hang: usize) -> String {
 }
 
 /// Splits a line at its spaces, except within commands: between backticks, and from `rc-node` to the next punctuation.
-fn parts(line: &str) -> Vec<&str> {
+fn parts(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let mut parts = Vec::new();
     let (mut part, mut word) = (0, 0);
     let (mut is_quoted, mut is_command) = (false, false);
@@ -114,13 +84,14 @@ fn parts(line: &str) -> Vec<&str> {
         let ends = last.ends_with([',', ';', ')']) || line[at + 1..].starts_with('(');
         is_command = (is_command || last == "rc-node") && !ends;
         word = at + 1;
-        if !is_quoted && !is_command {
-            parts.push(&line[part..at]);
+        // Spaces belong to the word before them, and the indentation to the first word.
+        if !is_quoted && !is_command && !line[word..].starts_with(' ') && line[part..at].contains(|c| c != ' ') {
+            parts.push(&line[part..word]);
             part = word;
         }
     }
     parts.push(&line[part..]);
-    parts
+    Box::new(parts.into_iter().map(Word::from))
 }
 
 /// Distributes the columns of a table over lines of `room` characters, given the least width of each. Lines after the
@@ -171,6 +142,7 @@ mod tests {
         assert_eq!(prose(text, 79, 7), text.replace(" continues)", "\n       continues)"));
         assert_eq!(prose(text, 80, 7), text);
         assert_eq!(prose("run `iconv -f A -t B OLD`", 8, 2), "run\n  `iconv -f A -t B OLD`");
+        assert_eq!(prose("go on? ", 6, 2), "go on? ");
         assert_eq!(prose("  on attic   now", 12, 4), "  on attic\n    now");
     }
 

@@ -1,6 +1,9 @@
 //! QR codes in a terminal.
 
+use anstyle::{AnsiColor, Style};
 use qrcode::{Color, EcLevel, QrCode};
+
+const DARK_ON_LIGHT: Style = AnsiColor::Black.on_default().bg_color(Some(anstyle::Color::Ansi(AnsiColor::BrightWhite)));
 
 /// Draws the QR code with two rows per line, dark on light whatever the terminal's colours are. `None` if it would be
 /// too large.
@@ -16,7 +19,7 @@ pub(super) fn picture(text: &str) -> Option<String> {
     let size = width + 2 * margin;
     let mut drawn = String::new();
     for y in (0..size).step_by(2) {
-        drawn.push_str("\x1b[30;107m");
+        drawn.push_str(&DARK_ON_LIGHT.to_string());
         for x in 0..size {
             drawn.push(match (dark(x, y), dark(x, y + 1)) {
                 (true, true) => '█',
@@ -25,7 +28,7 @@ pub(super) fn picture(text: &str) -> Option<String> {
                 (false, false) => ' ',
             });
         }
-        drawn.push_str("\x1b[0m\n");
+        drawn.push_str(&format!("{DARK_ON_LIGHT:#}\n"));
     }
     Some(drawn)
 }

@@ -3,6 +3,7 @@
 use crate::api::model::{DeviceState, parse_rfc3339};
 use crate::base::units::show_duration;
 use crate::cli::width::width;
+use anstyle::AnsiColor;
 use rc_scheduler::Status;
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -69,7 +70,7 @@ pub(in crate::cli) struct Style {
     /// Milliseconds since 1970, the reference for ages.
     pub(in crate::cli) now_ms: u64,
     /// Width of the terminal in characters; `None` if the output goes elsewhere and is not shortened.
-    pub(super) columns: Option<usize>,
+    pub(in crate::cli) columns: Option<usize>,
 }
 
 impl Style {
@@ -82,17 +83,17 @@ impl Style {
     }
 
     pub(in crate::cli) fn paint(&self, text: &str, paint: Paint) -> String {
-        let code = match paint {
-            Paint::Good => "32",
-            Paint::Busy => "36",
-            Paint::Bad => "31",
-            Paint::Dim => "2",
+        let style = match paint {
+            Paint::Good => AnsiColor::Green.on_default(),
+            Paint::Busy => AnsiColor::Cyan.on_default(),
+            Paint::Bad => AnsiColor::Red.on_default(),
+            Paint::Dim => anstyle::Style::new().dimmed(),
             Paint::Plain => return text.to_owned(),
         };
         if !self.colour || text.is_empty() {
             return text.to_owned();
         }
-        format!("\x1b[{code}m{text}\x1b[0m")
+        format!("{style}{text}{style:#}")
     }
 
     /// A point in time as local clock time: `22:00`, or `sat 22:00` for another day. Unreadable input is returned
