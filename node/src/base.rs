@@ -7,7 +7,6 @@ pub mod clock;
 pub(crate) mod disk_space;
 pub(crate) mod file_details;
 pub(crate) mod local;
-pub(crate) mod manual;
 pub(crate) mod names;
 pub(crate) mod near;
 pub(crate) mod network;

@@ -14,6 +14,7 @@ mod eventually;
 #[cfg(all(test, unix))]
 #[path = "../../tests/rig/executable.rs"]
 mod executable;
+mod manual;
 mod model;
 pub mod node;
 mod observe;

@@ -4,31 +4,36 @@
 mod tests;
 
 use super::error::{CliError, Exit};
-use super::output::{Format, Output};
-use crate::base::manual::{PAGES, Page, title};
+use super::output::{Format, Output, Style};
+use crate::manual::{ManualPage, PAGES, to_terminal};
 use clap::Command;
 use std::ffi::OsString;
 
+/// Longer lines are hard to read.
+const COLUMNS_MAX: usize = 120;
+
 /// The page that these arguments ask for; `None` leaves them to clap, which knows the verbs.
-pub(super) fn asked_for(args: impl Iterator<Item = OsString>) -> Option<&'static Page> {
+pub(super) fn asked_for(args: impl Iterator<Item = OsString>) -> Option<&'static ManualPage> {
     let mut args = args.peekable();
     // The page is the same for every node.
     if args.next_if(|arg| arg == "--data-dir").is_some() {
         args.next();
     }
     let (help, topic) = (args.next()?, args.next()?);
-    let page = PAGES.iter().find(|(name, _)| topic == *name)?;
+    let page = ManualPage::find(topic.to_str()?)?;
     (help == "help" && args.next().is_none()).then_some(page)
 }
 
 /// The topics, in the order in which they are listed.
 pub(super) fn topics() -> impl Iterator<Item = &'static str> {
-    PAGES.iter().map(|(topic, _)| *topic)
+    PAGES.iter().map(|page| page.topic)
 }
 
-/// Prints a page as it is written.
-pub(super) fn print((_, text): &Page) -> Result<u8, CliError> {
-    Output::stdout(Format::Table).text(text)?;
+/// Prints a page: rendered on a terminal, and as Markdown for other programs.
+pub(super) fn print(page: &ManualPage) -> Result<u8, CliError> {
+    let style = Style::of_stdout();
+    let rendered = style.columns.map(|columns| to_terminal(&page.html(), columns.min(COLUMNS_MAX), style.colour));
+    Output::stdout(Format::Table).text(rendered.as_deref().unwrap_or(page.markdown))?;
     Ok(Exit::Ok.code())
 }
 
@@ -36,8 +41,8 @@ pub(super) fn print((_, text): &Page) -> Result<u8, CliError> {
 pub(super) fn with_topics(command: Command) -> Command {
     let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let short = format!("{help}\nManual: `rc-node help TOPIC`; `rc-node help` lists the topics.");
-    let width = PAGES.iter().map(|(topic, _)| topic.len()).max().unwrap_or(0);
-    let rows = PAGES.iter().map(|(topic, text)| format!("\n  {topic:width$}  {}", title(text)));
+    let width = PAGES.iter().map(|page| page.topic.len()).max().unwrap_or(0);
+    let rows = PAGES.iter().map(|page| format!("\n  {:width$}  {}", page.topic, page.title()));
     let long = format!("{help}\n\nManual: rc-node help TOPIC{}", rows.collect::<String>());
     command.after_help(short).after_long_help(long)
 }

@@ -99,6 +99,20 @@ async fn a_browser_that_may_look_changes_nothing() {
 }
 
 #[tokio::test]
+async fn the_manual_is_markdown_unless_only_html_is_accepted() {
+    let page = open(PageReach::Device).await;
+    for (headers, kind, start) in [
+        ("", "text/markdown", "# Tasks"),
+        ("accept: text/html,*/*;q=0.8\r\n", "text/markdown", "# Tasks"),
+        ("accept: text/html\r\n", "text/html", "<h1 id=\"tasks"),
+    ] {
+        let (_, answer) = page.ask("GET /v1/manual/tasks", headers, "").await;
+        let (head, body) = answer.split_once("\r\n\r\n").expect("a body");
+        assert!(head.contains(&format!("content-type: {kind}")) && body.starts_with(start), "{headers}: {head}");
+    }
+}
+
+#[tokio::test]
 async fn files_come_with_a_strict_policy_and_once() {
     let page = open(PageReach::Device).await;
     let (status, answer) = page.ask("GET /", "", "").await;

@@ -3,14 +3,14 @@
 use crate::api::problem::{Code, Problem};
 use crate::api::route_table::RouteTable;
 use crate::api::state::App;
-use crate::base::manual::{PAGES, title};
 use crate::base::near::suggestion;
+use crate::manual::{ManualPage, PAGES};
 use crate::model::openapi::DOCUMENT;
 use crate::model::routes::{self, TopicView};
 use crate::node::api::NodeApi;
 use axum::Json;
 use axum::extract::{Path, State};
-use axum::http::header;
+use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
@@ -24,17 +24,24 @@ pub(super) async fn openapi<N: NodeApi>(_: State<App<N>>) -> impl IntoResponse {
 }
 
 pub(super) async fn topics<N: NodeApi>(_: State<App<N>>) -> Json<Vec<TopicView>> {
-    let view = |(topic, text): &(&str, &str)| TopicView { topic: (*topic).into(), title: title(text).into() };
+    let view = |page: &ManualPage| TopicView { topic: page.topic.into(), title: page.title().into() };
     Json(PAGES.iter().map(view).collect())
 }
 
 pub(super) async fn page<N: NodeApi>(
     _: State<App<N>>,
     Path(topic): Path<String>,
+    headers: HeaderMap,
 ) -> Result<impl IntoResponse, Problem> {
-    let page = PAGES.iter().find(|(name, _)| *name == topic).ok_or_else(|| {
-        let like = suggestion(&topic, PAGES.iter().map(|(name, _)| *name));
+    let page = ManualPage::find(&topic).ok_or_else(|| {
+        let like = suggestion(&topic, PAGES.iter().map(|page| page.topic));
         Problem::new(Code::NoRoute, format!("the manual has no page {topic:?}{like}"))
     })?;
-    Ok(([(header::CONTENT_TYPE, "text/markdown; charset=utf-8")], page.1))
+    let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    // The HTML is only a fragment, so a browser that opens the address and accepts anything gets Markdown.
+    let (kind, text) = match accepted {
+        "text/html" => ("text/html; charset=utf-8", page.html()),
+        _ => ("text/markdown; charset=utf-8", page.markdown.to_owned()),
+    };
+    Ok(([(header::CONTENT_TYPE, kind), (header::VARY, "accept")], text))
 }

@@ -166,8 +166,8 @@ fn every_page_is_a_topic_and_in_the_readme() {
     let names = documents().into_iter().filter(|(path, _)| path.parent().is_some_and(|dir| dir.ends_with("docs")));
     let names: BTreeSet<String> =
         names.map(|(path, _)| path.file_stem().expect("a name").to_string_lossy().into_owned()).collect();
-    let topics: BTreeSet<String> = PAGES.iter().map(|(topic, _)| (*topic).to_owned()).collect();
-    assert_eq!(topics, names, "PAGES in node/src/base/manual.rs has every page of node/docs");
+    let topics: BTreeSet<String> = PAGES.iter().map(|page| page.topic.to_owned()).collect();
+    assert_eq!(topics, names, "PAGES in node/src/manual.rs has every page of node/docs");
     let readme = read(&root().join("README.md"));
     let missing: Vec<_> = names.iter().filter(|name| !readme.contains(&format!("(node/docs/{name}.md)"))).collect();
     assert!(missing.is_empty(), "README.md does not name {missing:?}");
@@ -177,7 +177,7 @@ fn every_page_is_a_topic_and_in_the_readme() {
 fn help_prints_pages_and_leaves_the_verbs_to_clap() {
     let args = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>().into_iter();
     for typed in [&["help", "sandbox"][..], &["--data-dir", "x", "help", "sandbox"]] {
-        assert!(asked_for(args(typed)).is_some_and(|(_, text)| text.starts_with("# ")), "{typed:?}");
+        assert!(asked_for(args(typed)).is_some_and(|page| page.markdown.starts_with("# ")), "{typed:?}");
     }
     for other in [
         &["help"][..],
@@ -190,9 +190,9 @@ fn help_prints_pages_and_leaves_the_verbs_to_clap() {
     }
     let verbs: Vec<_> = Cli::command().get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
     let help = with_topics(Cli::command()).render_long_help().to_string();
-    for (topic, text) in PAGES {
+    for page @ ManualPage { topic, .. } in PAGES {
         assert!(!verbs.iter().any(|verb| verb == topic), "{topic} is a verb, too");
-        assert!(help.contains(&format!("  {topic} ")) && help.contains(title(text)), "{topic} is not listed:\n{help}");
+        assert!(help.contains(&format!("  {topic} ")) && help.contains(page.title()), "{topic} is not listed:\n{help}");
     }
     assert!(help.contains("Exit codes") && help.contains("submit"), "{help}");
 }

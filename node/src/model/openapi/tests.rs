@@ -76,7 +76,7 @@ fn success(method: &str, path: &str) -> (&'static str, &'static [&'static str]) 
         (_, "/v1/events" | "/v1/tasks/{id}/logs") => ("200", LINES),
         (_, "/" | "/docs") => ("200", &["text/html"]),
         (_, "/page/{file}") => ("200", &["text/html", "text/css", "text/javascript", "image/svg+xml"]),
-        (_, "/v1/manual/{topic}") => ("200", &["text/markdown"]),
+        (_, "/v1/manual/{topic}") => ("200", &["text/markdown", "text/html"]),
         (_, "/metrics") => ("200", &["text/plain"]),
         _ => ("200", &[JSON]),
     }

@@ -1,7 +1,6 @@
 //! Tests the words of reasons, their JSON, and their list in the manual.
 
 use super::{AttemptEnd, CodedReason, ReasonKind};
-use crate::base::manual::PAGES;
 use rc_scheduler::{Blocked, Candidate, DeviceRecord, ErrorClass, Role, Row, TaskId, TaskSpec, Unmet, WhyNot, explain};
 use serde_json::json;
 
@@ -114,7 +113,8 @@ fn the_end_of_an_attempt_is_read_as_it_was_written() {
 
 #[test]
 fn the_manual_lists_every_code_with_its_parts() {
-    let (_, page) = PAGES.iter().find(|(topic, _)| *topic == "http-api").unwrap();
+    let mut dirs = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    let page = dirs.find_map(|dir| std::fs::read_to_string(dir.join("docs/http-api.md")).ok()).unwrap();
     let section = page.split("\n## ").find(|section| section.starts_with("Coded reasons")).unwrap();
     let cells = section.lines().filter_map(|line| line.strip_suffix("` |")?.rsplit_once("| `"));
     let listed: Vec<_> = cells.flat_map(|(_, codes)| codes.split("`, `")).collect();

@@ -5,120 +5,38 @@ import { ask, el, fill, get } from "./base.js"
 const main = document.getElementById("main")
 const API = "api"
 
-// The anchor of a heading, as other pages name it.
-const anchor = (text) =>
-  text
-    .toLowerCase()
-    .replace(/[^\p{L}\p{N} _-]/gu, "")
-    .replaceAll(" ", "-")
+// A description of the API, in which backticks mark code.
+const inline = (text) => text.split("`").map((part, at) => (at % 2 ? el("code", {}, part) : part))
 
-// Links to other pages of the manual; what else is in the repository is not here.
-function target(to) {
-  const [, page, place = ""] = to.match(/^(?:([\w-]+)\.md)?(#.*)?$/) ?? []
-  if (page) return `/docs?page=${page}${place}`
-  return /^(https:\/\/|#)/.test(to) ? to : undefined
+// Lets a table scroll, and labels its cells for narrow screens, which show no headings.
+function fitTable(table) {
+  const head = [...table.tHead.rows[0].cells]
+  const labels = head.map((cell) => cell.textContent)
+  for (const cell of table.querySelectorAll("td")) {
+    if (labels[cell.cellIndex]) cell.dataset.label = labels[cell.cellIndex]
+  }
+  for (const cell of head) {
+    if (cell.textContent) cell.scope = "col"
+    else cell.replaceWith(el("td"))
+  }
+  if (!labels.some(Boolean)) table.deleteTHead()
+  const frame = el("div", { class: "wide", tabindex: 0 })
+  table.replaceWith(frame)
+  frame.append(table)
 }
 
-// The parts of a line: code, strong and emphasised text, links.
-function inline(text) {
-  const parts = []
-  let from = 0
-  for (const found of text.matchAll(
-    /`([^`]+)`|\*\*(.+?)\*\*|\*([^*\s][^*]*)\*|\[((?:[^\]`]|`[^`]*`)+)\]\(([^)]+)\)/g,
-  )) {
-    const [all, code, strong, soft, label, to] = found
-    parts.push(text.slice(from, found.index))
-    if (code) parts.push(el("code", {}, code.replaceAll("\\|", "|")))
-    else if (strong) parts.push(el("strong", {}, inline(strong)))
-    else if (soft) parts.push(el("em", {}, inline(soft)))
-    else parts.push(target(to) ? el("a", { href: target(to) }, inline(label)) : inline(label))
-    from = found.index + all.length
+// A page of the manual. The node renders it from its own files, and escapes all their text.
+async function manual(topic) {
+  const answer = await ask("GET", `/v1/manual/${encodeURIComponent(topic)}`, undefined, {
+    headers: { Accept: "text/html" },
+  })
+  const { body } = new DOMParser().parseFromString(await answer.text(), "text/html")
+  for (const table of body.querySelectorAll("table")) fitTable(table)
+  for (const code of body.querySelectorAll("pre")) {
+    code.textContent = code.textContent.trimEnd()
+    code.tabIndex = 0
   }
-  return [...parts, text.slice(from)]
-}
-
-function table(lines) {
-  const cells = (line) =>
-    line
-      .trim()
-      .replace(/^\||\|$/g, "")
-      .split(/(?<!\\)\|/)
-      .map((cell) => cell.trim())
-  const [head, , ...rows] = lines.map(cells)
-  return el(
-    "div",
-    { class: "wide", tabindex: 0 },
-    el(
-      "table",
-      {},
-      head.some(Boolean) &&
-        el(
-          "thead",
-          {},
-          el(
-            "tr",
-            {},
-            head.map((cell) => (cell ? el("th", { scope: "col" }, inline(cell)) : el("td"))),
-          ),
-        ),
-      el(
-        "tbody",
-        {},
-        rows.map((row) =>
-          el(
-            "tr",
-            {},
-            row.map((cell, at) => el("td", { "data-label": head[at] || false }, inline(cell))),
-          ),
-        ),
-      ),
-    ),
-  )
-}
-
-// Markdown, as far as the manual uses it.
-function read(text) {
-  const lines = text.split("\n")
-  const blocks = []
-  // The lines from here on that belong together.
-  const take = (belongs) => {
-    const from = at
-    while (at < lines.length && belongs(lines[at])) at += 1
-    return lines.slice(from, at)
-  }
-  const isText = (line) => line.trim() && !/^(#|```|\||- |\d+\. )/.test(line)
-  let at = 0
-  while (at < lines.length) {
-    const line = lines[at]
-    const item = /^(- |\d+\. )/
-    if (line.startsWith("```")) {
-      at += 1
-      blocks.push(el("pre", { tabindex: 0 }, take((line) => !line.startsWith("```")).join("\n")))
-      at += 1
-    } else if (line.startsWith("#")) {
-      const [, signs, title] = line.match(/^(#+) (.*)/)
-      blocks.push(el(`h${signs.length}`, { id: anchor(title) }, inline(title)))
-      at += 1
-    } else if (line.startsWith("|")) {
-      blocks.push(table(take((line) => line.startsWith("|"))))
-    } else if (item.test(line)) {
-      const items = []
-      while (at < lines.length && item.test(lines[at])) {
-        at += 1
-        items.push([lines[at - 1].replace(item, ""), ...take(isText)].join(" "))
-      }
-      blocks.push(
-        el(
-          line.startsWith("-") ? "ul" : "ol",
-          {},
-          items.map((text) => el("li", {}, inline(text))),
-        ),
-      )
-    } else if (line.trim()) {
-      blocks.push(el("p", {}, inline(take(isText).join(" "))))
-    } else at += 1
-  }
-  return blocks
+  return [...body.children]
 }
 
 // A type in a few words. Named types are links.
@@ -232,12 +150,7 @@ async function show() {
     topics.map(({ topic, title }) => entry(topic, title)),
     entry(API, "All routes"),
   )
-  fill(
-    main,
-    page === API
-      ? api(await get("/openapi.json"))
-      : read(await (await ask("GET", `/v1/manual/${encodeURIComponent(page)}`)).text()),
-  )
+  fill(main, page === API ? api(await get("/openapi.json")) : await manual(page))
   document.title = `${main.querySelector("h1")?.textContent} – rc-node`
   if (location.hash) document.getElementById(decodeURIComponent(location.hash.slice(1)))?.scrollIntoView()
 }
