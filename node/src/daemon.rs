@@ -67,6 +67,10 @@ impl NodeDaemon {
     async fn start(settings: &DaemonConfig, socket: &Path) -> Result<Self, LaunchError> {
         paths::make_private_dir(&settings.node.data_dir).map_err(LaunchError::DataDir)?;
         let handle = Node::start(settings.node.clone()).await.map_err(launch_error)?.handle();
+        // A full disk must not stop the start: without the file, programs ask `rc-node socket-path`.
+        if let Err(error) = paths::record_socket(&settings.node.data_dir, socket) {
+            tracing::debug!(%error, "cannot write the socket's path into the data directory");
+        }
         let (app, stopped) = App::new(handle.clone());
         let server = match serve_socket(socket, door_socket(app.clone()), stopped.clone()).await {
             Ok(server) => server,

@@ -5,12 +5,13 @@ from __future__ import annotations
 
 import os
 import shutil
+import subprocess
 import sys
 import sysconfig
+from functools import cache
 from pathlib import Path
 from typing import Union
 
-from ._blake3 import blake3_hex
 from ._errors import NoNode
 
 AnyPath = Union[str, "os.PathLike[str]"]
@@ -45,16 +46,39 @@ def socket_path(data: Path) -> str:
     direct = data / "node.sock"
     if len(os.fsencode(direct)) <= _SOCKET_PATH_BYTES_MAX:
         return str(direct)
-    name = blake3_hex(os.fsencode(os.path.realpath(data)))[:24]
-    runtime = _directory("XDG_RUNTIME_DIR")
-    if runtime is not None and len(os.fsencode(runtime)) <= _SOCKET_PATH_BYTES_MAX - 40:
-        base = runtime / "rc-node"
-    else:
-        base = Path(f"/tmp/rc-node-{os.geteuid()}")
+    real = os.path.realpath(data)
+    path = _recorded_socket(real) or _ask_for_socket(program(), real, _directory("XDG_RUNTIME_DIR"))
+    base = Path(path).parent
     # Another user could have made the directory to receive our requests.
     if base.exists() and base.lstat().st_uid != os.geteuid():
         raise NoNode(f"{base} belongs to another user", hint="set XDG_RUNTIME_DIR, or choose a shorter data directory")
-    return str(base / f"{name}.sock")
+    return path
+
+
+def _recorded_socket(data: str) -> str | None:
+    """The socket that a node has noted in its data directory; ``None`` if it is gone, or the directory is a copy."""
+    try:
+        record = os.fsdecode(Path(data, "socket-path").read_bytes())
+    except OSError:
+        return None
+    path = record.removesuffix(f"\n{data}\n")
+    return path if path != record and os.path.exists(path) else None
+
+
+@cache
+def _ask_for_socket(name: str, data: str, _runtime_dir: Path | None) -> str:
+    """Asks the program, for a node that has noted nothing: it is older, its disk is full, or it does not run yet. The
+    answer depends only on the arguments."""
+    try:
+        said = subprocess.run([name, "--data-dir", data, "socket-path"], stdin=subprocess.DEVNULL, capture_output=True)
+    except OSError as error:
+        hint = f"install rc-node, or set {PROGRAM_VARIABLE}"
+        raise NoNode(f"cannot start {name}: {error.strerror}", hint=hint) from None
+    if said.returncode != 0:
+        why = said.stderr.decode(errors="replace").strip()
+        hint = "update rc-node, or choose a shorter data directory"
+        raise NoNode(f"{name} cannot tell where the node's socket is: {why}", hint=hint)
+    return os.fsdecode(said.stdout).removesuffix("\n")
 
 
 def token(data: Path) -> str | None:

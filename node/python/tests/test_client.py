@@ -8,14 +8,11 @@ import subprocess
 import threading
 import time
 import unittest
-from pathlib import Path
 from unittest import mock
 
 import rc_node
 from rc_node import _aio_wire, _wire
-from rc_node._blake3 import blake3_hex
 from rc_node._errors import ConnectionLost
-from rc_node._paths import socket_path
 from support import PATIENCE, NodeCase, environment
 
 
@@ -406,23 +403,6 @@ class Slow(unittest.TestCase):
             with self.assertRaises(ConnectionLost) as caught:
                 self.submit(f"http://127.0.0.1:{port}")
             self.assertIn("in time", str(caught.exception))
-
-
-class Places(unittest.TestCase):
-    def test_blake3(self):
-        # From the test vectors of BLAKE3: bytes that count from 0 to 250.
-        counted = bytes(n % 251 for n in range(1024))
-        for length, start in (
-            (0, "af1349b9f5f9a1a6"),
-            (1, "2d3adedff11b61f1"),
-            (64, "4eed7141ea4a5cd4"),
-            (1024, "42214739f095a406"),
-        ):
-            self.assertEqual(blake3_hex(counted[:length])[:16], start)
-
-    def test_a_long_path_has_its_socket_elsewhere(self):
-        self.assertEqual(socket_path(Path("/a")), "/a/node.sock")
-        self.assertLess(len(socket_path(Path("/" + "a" * 200))), 108)
 
 
 if __name__ == "__main__":

@@ -41,7 +41,19 @@ class Embedded(unittest.TestCase):
         directory = self.home / ("long" * 20) / "data"
         with rc_node.Client(data_dir=directory) as client:
             self.assertEqual(client.call("echo", 1), 1)
-            self.assertNotIn("long", socket_path(data_dir(directory)))
+            socket = socket_path(data_dir(directory))
+            self.assertNotIn("long", socket)
+            with mock.patch.dict(os.environ, RC_NODE_PROGRAM="/no/such/program"):
+                self.assertEqual(socket_path(directory), socket, "the node has noted it")
+            copy = directory.with_name("copy")
+            copy.mkdir()
+            # Like an older node, this one has no note now.
+            shutil.move(directory / "socket-path", copy)
+            self.assertEqual(socket_path(directory), socket)
+            self.assertNotEqual(socket_path(copy), socket)
+            (directory / "socket-path").write_text(f"{self.home}/gone.sock\n{directory.resolve()}\n")
+            self.assertEqual(socket_path(directory), socket)
+        self.assertEqual(socket_path(Path("/a")), "/a/node.sock")
 
     def test_a_program_that_cannot_start_says_why(self):
         with (

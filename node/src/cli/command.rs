@@ -235,6 +235,9 @@ If several devices are equally good, `submit` may choose another one of them.")]
     /// Run a node for the program that started this one, until standard input ends
     #[command(hide = true)]
     Embedded,
+    /// Print the path of the node's socket
+    #[command(hide = true)]
+    SocketPath,
     /// Print a shell completion script
     #[command(after_help = "\
 Example:
@@ -308,6 +311,7 @@ pub(super) fn dispatch(cli: Cli, launcher: &'static dyn NodeLauncher) -> Result<
         Some(Verb::Mcp(args)) => block(mcp::mcp(&place?, args)),
         Some(Verb::Blob(args)) => block(blob::blob(&place?, args)),
         Some(Verb::Embedded) => block(embedded::embedded(&place?)),
+        Some(Verb::SocketPath) => embedded::socket_path(&place?),
         Some(Verb::Completions { shell }) => completions::completions(shell),
         Some(Verb::Manpages { dir }) => manpages::manpages(&dir),
     }

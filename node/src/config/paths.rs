@@ -89,6 +89,20 @@ pub fn socket(data_dir: &Path, env: Env<'_>) -> io::Result<PathBuf> {
     Ok(base.join(format!("{}.sock", hash(&canonical))))
 }
 
+/// Notes in the data directory where its socket is, if that is elsewhere, for programs that cannot compute the place.
+/// The file's second line is the directory's canonical path, by which readers notice a copied directory.
+///
+/// # Errors
+/// The file cannot be written.
+pub(crate) fn record_socket(data_dir: &Path, socket: &Path) -> io::Result<()> {
+    if !cfg!(unix) || socket.parent() == Some(&std::path::absolute(data_dir)?) {
+        return Ok(());
+    }
+    let lines =
+        [socket, &std::fs::canonicalize(data_dir)?].map(|path| [path.as_os_str().as_encoded_bytes(), b"\n"].concat());
+    std::fs::write(data_dir.join("socket-path"), lines.concat())
+}
+
 /// The pipe of the node with this data directory.
 ///
 /// # Errors

@@ -110,6 +110,18 @@ fn a_socket_path_always_fits_and_is_one_per_directory() {
 }
 
 #[test]
+fn only_a_socket_outside_the_data_directory_is_recorded() {
+    let temp = tempfile::tempdir().expect("a directory");
+    let dir = temp.path().canonicalize().expect("it exists");
+    let recorded = |socket: &std::path::Path| {
+        paths::record_socket(&dir, socket).expect("it is written");
+        std::fs::read_to_string(dir.join("socket-path")).ok()
+    };
+    assert_eq!(recorded(&dir.join("node.sock")), None);
+    assert_eq!(recorded("/run/a.sock".as_ref()), Some(format!("/run/a.sock\n{}\n", dir.display())));
+}
+
+#[test]
 fn the_owners_limits_are_read_from_file_and_flags_and_checked() {
     use crate::device::policy::Key;
     let file = "[policy]\nbattery.min = 30\nwindows = [\"22:00-07:00\", \"sat-sun 00:00-24:00\"]\ncharge_only = true\n\

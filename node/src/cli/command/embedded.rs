@@ -1,5 +1,5 @@
-//! `embedded`: gives the program that started this process a node, as `submit` has one, until standard input ends. The
-//! Python package uses it.
+//! Commands for the Python package. `embedded` gives the program that started this process a node, as `submit` has one,
+//! until standard input ends. `socket-path` prints where a node answers.
 
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Format, Output};
@@ -16,5 +16,10 @@ pub(super) async fn embedded(place: &Place) -> Result<u8, CliError> {
         while told.is_ok() && matches!(input.read(&mut bytes).await, Ok(1..)) {}
     }
     session.close();
+    Ok(Exit::Ok.code())
+}
+
+pub(super) fn socket_path(place: &Place) -> Result<u8, CliError> {
+    Output::stdout(Format::Table).bytes(&[place.socket.as_os_str().as_encoded_bytes(), b"\n"].concat())?;
     Ok(Exit::Ok.code())
 }
