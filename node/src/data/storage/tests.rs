@@ -12,7 +12,10 @@ mod writer;
 #[path = "../../../../tests/rig/sample.rs"]
 mod sample;
 
-use std::{collections::BTreeMap, path::Path};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use super::{Batch, Options, Report, Storage, TaskKey};
 use sample::{part, sampled};
@@ -22,6 +25,14 @@ type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 /// Uses memory where possible, because the tests write thousands of times and need no real disk.
 fn ram_dir() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("dir")
+}
+
+/// The path of a golden file, for the test that reads it and the one that writes it.
+fn golden_file(name: &str) -> PathBuf {
+    // `file!()` is relative to the workspace, which is the package's directory or one above it.
+    let mut sources = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().map(|dir| dir.join(file!()));
+    let source = sources.find(|path| path.is_file()).expect("the source of these tests");
+    source.with_extension("").join("golden").join(name)
 }
 
 fn task(n: u64) -> TaskKey {

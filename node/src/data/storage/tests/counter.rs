@@ -7,7 +7,7 @@ use super::*;
 use crate::data::storage::{Counter, OpenError};
 
 /// A counter raised to 1, then to 2.
-const VERSION_1: &[u8] = include_bytes!("golden/counter1");
+const VERSION_1: &str = "counter1";
 
 fn counter(dir: &Path) -> Counter {
     Counter::open(dir).expect("open")
@@ -62,9 +62,9 @@ fn each_flipped_bit_is_harmless_or_makes_the_number_uncertain() {
 fn a_counter_of_version_1_still_opens_and_a_later_one_is_refused_by_name() {
     let dir = ram_dir();
     let path = dir.path().join("counter");
-    fs::write(&path, VERSION_1).expect("write");
+    fs::copy(golden_file(VERSION_1), &path).expect("copy");
     assert_eq!((counter(dir.path()).value(), counter(dir.path()).is_certain()), (Some(2), true));
-    let mut bytes = VERSION_1.to_vec();
+    let mut bytes = fs::read(golden_file(VERSION_1)).expect("read");
     bytes[8] = 9;
     let sum = crc32fast::hash(&bytes[..28]);
     bytes[28..32].copy_from_slice(&sum.to_le_bytes());
@@ -80,6 +80,5 @@ fn write_golden_file() {
     let dir = ram_dir();
     counter(dir.path()).raise(1).expect("raise");
     counter(dir.path()).raise(2).expect("raise");
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/storage/tests/golden/counter1");
-    fs::copy(dir.path().join("counter"), golden).expect("copy");
+    fs::copy(dir.path().join("counter"), golden_file(VERSION_1)).expect("copy");
 }

@@ -5,7 +5,7 @@ use std::fs;
 use super::*;
 use crate::data::storage::OpenError;
 
-const VERSION_1: &[u8] = include_bytes!("golden/version1.log");
+const VERSION_1: &str = "version1.log";
 
 /// Writes the content of `golden/version1.log`.
 fn write_sample(storage: &mut Storage) {
@@ -30,7 +30,7 @@ fn write_sample(storage: &mut Storage) {
 #[test]
 fn a_store_of_version_1_still_opens() {
     let dir = tempfile::tempdir().expect("dir");
-    fs::write(dir.path().join("0000000001.log"), VERSION_1).expect("write");
+    let bytes = fs::copy(golden_file(VERSION_1), dir.path().join("0000000001.log")).expect("copy");
     let mut storage = open_intact(dir.path());
     let old = (all(&mut storage), cells(&storage));
     let fresh = tempfile::tempdir().expect("dir");
@@ -39,14 +39,14 @@ fn a_store_of_version_1_still_opens() {
     assert_eq!(old, (all(&mut storage), cells(&storage)));
     assert_eq!(old.0.len(), 2);
     assert_eq!(old.1.len(), 1);
-    assert_eq!(storage.usage().bytes, VERSION_1.len() as u64, "the same frames");
+    assert_eq!(storage.usage().bytes, bytes, "the same frames");
 }
 
 #[test]
 fn a_store_of_a_later_version_is_refused_and_left_alone() {
     let dir = tempfile::tempdir().expect("dir");
     let path = dir.path().join("0000000001.log");
-    let mut bytes = VERSION_1.to_vec();
+    let mut bytes = fs::read(golden_file(VERSION_1)).expect("read");
     for copy in bytes[..64].chunks_exact_mut(32) {
         copy[8] = 9;
         let sum = crc32fast::hash(&copy[..28]);
@@ -66,6 +66,5 @@ fn write_golden_file() {
     write_sample(&mut storage);
     let end = storage.usage().bytes as usize;
     let bytes = fs::read(dir.path().join("0000000001.log")).expect("read");
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/storage/tests/golden/version1.log");
-    fs::write(golden, &bytes[..end]).expect("write");
+    fs::write(golden_file(VERSION_1), &bytes[..end]).expect("write");
 }
