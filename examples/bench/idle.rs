@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 /// Time for start-up traffic (look-ups, first gossip) to end before measuring, and more for each node.
 const SETTLE: Duration = Duration::from_secs(12);
 const SETTLE_EACH: Duration = Duration::from_secs(1);
-/// More time for each node of a large cluster. Joining kept the shared processor busy, and it takes two pauses of rule
+/// More time for each node of a large cluster. Joining kept the shared CPU busy, and it takes two pauses of rule
 /// 19c until all nodes have told each other that it is idle.
 const READINGS_EACH: Duration = Duration::from_secs(2);
 const LARGE: usize = 17;

@@ -48,17 +48,17 @@ async fn bench(time: Duration, only: Option<usize>, dir: PathBuf) -> Result<()> 
         cluster.start_next(&ticket)?;
     }
     cluster.wait_for_all(&mut first).await?;
-    let mut doors = Vec::new();
+    let mut nodes = Vec::new();
     for index in 0..NODES {
-        doors.push(cluster.client(index).await?);
+        nodes.push(cluster.client(index).await?);
     }
-    open_loop(&doors, 100, Duration::from_secs(2), false).await?;
+    open_loop(&nodes, 100, Duration::from_secs(2), false).await?;
     for rate in RATES.into_iter().filter(|_| only.is_none()) {
-        open_loop(&doors, rate, time, true).await?;
+        open_loop(&nodes, rate, time, true).await?;
     }
     let mut peak: f64 = 0.0;
     for clients in only.map_or(CLIENTS.to_vec(), |only| vec![only]) {
-        let Load { rate, cost, own_cpu_s, tasks, again } = closed_loop(&cluster, &mut doors, clients, time).await?;
+        let Load { rate, cost, own_cpu_s, tasks, again } = closed_loop(&cluster, &mut nodes, clients, time).await?;
         let told = |name: &str, value| figure(&format!("closed_loop_{clients}_clients_{name}"), value);
         told("per_s", rate);
         told("cpu_us_per_task", cost.cpu_s * 1e6 / tasks);
@@ -78,16 +78,16 @@ async fn bench(time: Duration, only: Option<usize>, dir: PathBuf) -> Result<()> 
 }
 
 /// The total cost that the nodes have reported so far.
-async fn told(doors: &mut [Client]) -> Result<Cost> {
+async fn told(nodes: &mut [Client]) -> Result<Cost> {
     let mut cost = Cost::default();
-    for door in doors {
-        cost.add_told(&door.get("/v1/cluster").await?);
+    for node in nodes {
+        cost.add_told(&node.get("/v1/cluster").await?);
     }
     Ok(cost)
 }
 
 /// Submits `echo` tasks at a fixed rate, each over an idle connection or else a new one.
-async fn open_loop(doors: &[Client], rate: u64, time: Duration, told: bool) -> Result<()> {
+async fn open_loop(nodes: &[Client], rate: u64, time: Duration, told: bool) -> Result<()> {
     let task: Arc<[u8]> = serde_json::to_vec(&json!({"task_type": "echo", "payload": {"message": "hi"}}))?.into();
     let free: Arc<Mutex<Vec<Client>>> = Arc::default();
     let (ended, mut ends) = mpsc::unbounded_channel();
@@ -97,7 +97,7 @@ async fn open_loop(doors: &[Client], rate: u64, time: Duration, told: bool) -> R
         tokio::time::sleep_until(begun + Duration::from_micros(number * 1_000_000 / rate)).await;
         let (task, free, ended) = (Arc::clone(&task), Arc::clone(&free), ended.clone());
         let idle = free.lock().await.pop();
-        let mut client = idle.unwrap_or_else(|| doors[number as usize % doors.len()].another());
+        let mut client = idle.unwrap_or_else(|| nodes[number as usize % nodes.len()].another());
         tokio::spawn(async move {
             let begun = Instant::now();
             let result = run_task(&mut client, &task).await.map_err(|error| error.to_string());
@@ -159,11 +159,11 @@ struct Counts {
 
 /// Runs a number of clients with one task each at a time. Measuring starts when all are connected and each has had a
 /// result.
-async fn closed_loop(cluster: &Cluster, doors: &mut [Client], clients: usize, time: Duration) -> Result<Load> {
+async fn closed_loop(cluster: &Cluster, nodes: &mut [Client], clients: usize, time: Duration) -> Result<Load> {
     let task: Arc<[u8]> = serde_json::to_vec(&json!({"task_type": "sleep", "payload": {"duration": 0.05}}))?.into();
     let mut connected = Vec::with_capacity(clients);
     for number in 0..clients {
-        let mut client = doors[number % doors.len()].another();
+        let mut client = nodes[number % nodes.len()].another();
         client.connect().await?;
         connected.push(client);
     }
@@ -187,7 +187,7 @@ async fn closed_loop(cluster: &Cluster, doors: &mut [Client], clients: usize, ti
     }
     let here = [std::process::id()];
     let counted = |of: &AtomicU64| of.load(Relaxed) as f64;
-    let told = told(doors).await?;
+    let told = told(nodes).await?;
     let (begun, before, own) = (Instant::now(), Cost::of(&cluster.pids())?, Cost::of(&here)?);
     let (done, again) = (counted(&counts.done), counted(&counts.again));
     tokio::time::sleep(time).await;
@@ -195,7 +195,7 @@ async fn closed_loop(cluster: &Cluster, doors: &mut [Client], clients: usize, ti
     let again = counted(&counts.again) - again;
     let own_cpu_s = (Cost::of(&here)? - own).cpu_s;
     let spent = Cost::of(&cluster.pids())? - before;
-    let told = self::told(doors).await? - told;
+    let told = self::told(nodes).await? - told;
     let cost = Cost { cpu_s: spent.cpu_s, wakes: spent.wakes, ..told };
     counts.enough.store(true, Relaxed);
     for client in all {
