@@ -1,8 +1,9 @@
 //! The command line says what fits the situation: its advice can be followed, and its commands agree.
 
 use crate::device::finish;
-use crate::trio::{PATIENCE, device};
+use crate::trio::{PATIENCE, device, transcript};
 use crate::wait::until;
+use insta::assert_snapshot;
 
 #[test]
 fn without_a_node_no_command_is_advised_that_needs_one() {
@@ -11,15 +12,33 @@ fn without_a_node_no_command_is_advised_that_needs_one() {
     let say = |args: &[&str]| {
         let mut command = device.command(args);
         // The node of the command must not search the machine's network during a test.
-        command.envs([("RC_NODE_NO_MDNS", "true"), ("RC_NODE_LISTEN", "127.0.0.1:0")]);
+        command.envs([("RC_NODE_NO_MDNS", "true"), ("RC_NODE_LISTEN", "127.0.0.1:0"), ("RC_NODE_NAME", "alone")]);
         finish(command, b"")
     };
     let waits = say(&["submit", "echo", "--min-cpu-cores", "4000", "--wait=1ms"]);
-    assert_eq!(waits.code, 7, "{waits:?}");
-    assert!(waits.err.contains("try: start a node with `rc-node`, then: rc-node explain"), "{waits:?}");
-    assert_eq!(waits.err.matches("rc-node explain").count(), 1, "{waits:?}");
+    assert_snapshot!(waits, @"
+    exit code 7
+    --- stderr
+    stored on 1 device; no other device that stores tasks is online
+    task [ID]
+    error: task [ID] is accepted, but no device is suitable now
+      why: closest match is alone: has [N] CPU cores, the task needs 4000
+      try: start a node with `rc-node`, then: rc-node explain [ID]
+    ");
     let failed = say(&["submit", "python_eval", "-p", "expression=1/0", "--wait"]);
-    assert!(failed.code == 1 && failed.err.contains("then: rc-node show"), "{failed:?}");
+    assert_snapshot!(failed, @r#"
+    exit code 1
+    --- stderr
+    stored on 1 device; no other device that stores tasks is online
+    task [ID]
+    error: task [ID] failed on alone
+      why: task_error: Traceback (most recent call last):
+             File "<expression>", line 1, in <module>
+               1/0
+               ~~~
+           ZeroDivisionError: division by zero
+      try: start a node with `rc-node`, then: rc-node show [ID]
+    "#);
 }
 
 #[test]
@@ -28,21 +47,65 @@ fn an_ended_task_needs_no_advice_and_a_cancelled_one_is_not_cancelling() {
     let mut node = device(&dir, "attic", &[]);
     node.start();
     let id = node.submit(&["echo", "--min-cpu-cores", "4000"]);
-    assert!(node.say(&["explain", &id]).out.contains("What would make it run"));
-    let shown = node.say(&["show", &id]).out;
-    assert!(shown.lines().any(|line| line.ends_with("  --min-cpu-cores 4000")), "{shown}");
+    assert_snapshot!(node.say(&["explain", &id]).masking(r"--min-cpu-cores [\d.]+", "--min-cpu-cores [N]"), @"
+    exit code 0
+    --- stdout
+    [ID] (echo) is pending: closest match is attic: has [N] CPU cores, the task needs 4000
+    No device is suitable now:
+
+    DEVICE  SCORE  TASKS  VERDICT
+    attic   -      0/5    has [N] CPU cores, the task needs 4000
+
+    What would make it run:
+      on attic  now, with --min-cpu-cores [N]
+    ");
+    assert_snapshot!(node.say(&["show", &id]), @"
+    exit code 0
+    --- stdout
+    task          [ID]
+    type          echo
+    status        pending
+    note          closest match is attic: has [N] CPU cores, the task needs 4000
+    submitted     [TIMESTAMP]
+    age           [AGE]
+    accepted by   attic
+    priority      normal
+    submitter     attic
+    requirements  --min-cpu-cores 4000
+    payload       {}
+    ");
     let typo = node.say(&["submit", "nosuch"]);
-    assert!(typo.code == 7 && typo.err.contains("if the type is misspelt: rc-node cancel "), "{typo:?}");
+    assert_snapshot!(typo, @"
+    exit code 7
+    --- stdout
+    [ID]
+    --- stderr
+    stored on 1 device; no other device that stores tasks is online
+    no suitable device now: closest match is attic: task type nosuch is unknown to the device
+    the task starts when a device becomes available; see: rc-node explain [ID]
+    if the type is misspelt: rc-node cancel [ID]; for the types: rc-node task types
+    ");
     // The answer may come before the end, but the end is no more than a write to disk away.
     let said = node.say(&["cancel", &id]);
-    assert!(said.code == 0 && said.out.contains("cancel"), "{said:?}");
+    assert_snapshot!(said.masking("cancell(ing|ed)", "[CANCELLING OR CANCELLED]"), @"
+    exit code 0
+    --- stdout
+    task    [ID]
+    status  [CANCELLING OR CANCELLED]
+    ");
     until("it is cancelled", PATIENCE, || {
         let said = node.say(&["cancel", &id]).out;
         if said.ends_with("  cancelled\n") { Ok(()) } else { Err(said) }
     });
-    let explained = node.say(&["explain", &id]).out;
-    assert!(explained.contains("(echo) was cancelled\nIf submitted now, it would wait"), "{explained}");
-    assert!(!explained.contains("What would make it run"), "{explained}");
+    assert_snapshot!(node.say(&["explain", &id]), @"
+    exit code 0
+    --- stdout
+    [ID] (echo) was cancelled
+    If submitted now, it would wait, because no device is suitable:
+
+    DEVICE  SCORE  TASKS  VERDICT
+    attic   -      0/5    has [N] CPU cores, the task needs 4000
+    ");
 }
 
 #[test]
@@ -51,11 +114,15 @@ fn the_owner_is_not_said_to_have_done_what_others_may_have_done() {
     let mut node = device(&dir, "attic", &[]);
     node.start();
     assert_eq!(node.say(&["policy", "pause"]).code, 0);
-    let status = until("it is paused", PATIENCE, || {
-        let said = node.say(&["status"]).out;
-        if said.contains("accepts no work") { Ok(said) } else { Err(said) }
+    let (status, _) = until("it is paused", PATIENCE, || {
+        let said = node.say(&["status"]);
+        if said.out.contains("accepts no work") { Ok(said) } else { Err(said.out) }
     });
-    assert!(!status.0.contains("owner"), "{}", status.0);
+    assert_snapshot!(status.lines_with("accepts no work|owner"), @"
+    exit code 0
+    --- stdout
+    accepts no work  paused
+    ");
 }
 
 #[test]
@@ -64,8 +131,14 @@ fn a_running_member_is_told_to_stop_its_node_before_it_joins() {
     let mut nodes = ["attic", "cellar"].map(|name| device(&dir, name, &[]));
     nodes.iter_mut().for_each(crate::device::Device::start);
     let said = nodes[0].say(&["join", &nodes[1].ticket()]);
-    assert_eq!(said.code, 1, "{said:?}");
-    assert!(said.err.starts_with("error: a node is running on this device"), "{said:?}");
+    assert_snapshot!(said.masking(r"process \d+", "process [PID]"), @"
+    exit code 1
+    --- stderr
+    error: a node is running on this device, so it cannot join now
+      why: [TMP]/attic is in use by process [PID]
+      try: stop the node (Ctrl-C where it runs; if it is a service, `rc-node service remove`), join, and start it again
+           to be in both clusters, join with another --data-dir
+    ");
 }
 
 #[test]
@@ -75,11 +148,19 @@ fn a_flow_is_not_blamed_for_a_mistake_after_set() {
     std::fs::write(&file, "[tasks.a]\ntask_type = \"echo\"\npayload = \"{{x}}\"\n").expect("room");
     let file = file.to_str().expect("UTF-8");
     let device = device(&dir, "alone", &[]);
-    for (set, words) in
-        [("x=1 y=2", "why: the flow has no variable `y`; it has x"), ("=2", "has no name before the `=`")]
-    {
-        let set = set.split(' ').flat_map(|set| ["--set", set]);
-        let said = device.say(&["flow", "validate", file].into_iter().chain(set).collect::<Vec<_>>());
-        assert!(said.code == 2 && said.err.contains(words) && !said.err.contains("flow.toml"), "{said:?}");
-    }
+    let cases: &[&[&str]] = &[&["--set", "x=1", "--set", "y=2"], &["--set", "=2"]];
+    assert_snapshot!(transcript(&device, &["flow", "validate", file], cases), @r#"
+    === rc-node flow validate [TMP]/flow.toml --set x=1 --set y=2
+    exit code 2
+    --- stderr
+    error: --set has an unknown variable
+      why: the flow has no variable `y`; it has x
+      try: correct its name
+
+    === rc-node flow validate [TMP]/flow.toml --set =2
+    exit code 2
+    --- stderr
+    error: --set "=2" has no name before the `=`
+      try: write --set key=value
+    "#);
 }

@@ -2,6 +2,7 @@
 
 use crate::trio::{NAMES, PATIENCE, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 
 #[test]
 fn commands_agree_about_a_task() {
@@ -17,10 +18,11 @@ fn commands_agree_about_a_task() {
     let failed = node.submit(&["python_eval", "-p", "expression=1/0"]);
     assert_eq!(node.result(&failed, PATIENCE)["status"], "failed");
     let said = node.say(&["plan", "echo", "-p", "n=1", "--after", &failed]);
-    assert!(
-        said.code == 1 && said.out.contains("would fail: dependency_failed") && said.out.contains(&failed),
-        "{said:?}"
-    );
+    assert_snapshot!(said.naming(&failed, "[FAILED]"), @"
+    exit code 1
+    --- stdout
+    This echo task would fail: dependency_failed: dependency [FAILED] did not complete: failed
+    ");
 
     let runs = node.submit(&["sleep", "-p", "duration=600"]);
     until("all say that it runs", PATIENCE, || {
@@ -28,7 +30,11 @@ fn commands_agree_about_a_task() {
         if said.iter().all(|status| status == "running") { Ok(()) } else { Err(format!("{said:?}")) }
     });
     let later = node.say(&["plan", "echo", "-p", "n=1", "--after", &runs]);
-    assert!(later.code == 0 && later.out.contains(&format!("waits for {runs}")), "{later:?}");
+    assert_snapshot!(later.naming(&runs, "[RUNNING]").lines_with("^This"), @"
+    exit code 0
+    --- stdout
+    This echo task would wait: waits for [RUNNING]
+    ");
 
     let queued = node.submit(&["sleep", "-p", "duration=600"]);
     // The reason may change between the two questions, as the machine's load does.
@@ -37,14 +43,18 @@ fn commands_agree_about_a_task() {
         if said[0] == said[1] { Ok(()) } else { Err(format!("{said:?}")) }
     });
     assert_eq!(stands(&queued, "show").0, "queued");
-    let why = node.say(&["explain", &queued]).out;
-    // Other programs may keep the processor busy; then that is the reason.
-    assert!(why.contains("suitable, but busy") || why.contains("too busy"), "{why}");
-    for words in
-        ["all suitable devices are busy", "What would make it run:\n  on attic  when ", "a task there has ended"]
-    {
-        assert!(why.contains(words), "{words}: {why}");
-    }
+    let why = node.say(&["explain", &queued]);
+    // Other programs may keep the CPU busy; then that is the reason.
+    assert!(why.out.contains("suitable, but busy") || why.out.contains("too busy"), "{why:?}");
+    let why = why.masking("when .*(a task there has ended).*", "when ${1}");
+    assert_snapshot!(why.lines_with("is queued|^What|^  on "), @"
+    exit code 0
+    --- stdout
+    [ID] (sleep) is queued: all suitable devices are busy
+    It is queued for submitter attic; at equal priority, submitters take turns
+    What would make it run:
+      on attic  when a task there has ended
+    ");
 
     // Some memory is always in use, so the device would fit when it is free, but not now.
     let all = node.json(&["peers"])[0]["memory_total_gb"].as_f64().expect("it is known");
@@ -53,11 +63,15 @@ fn commands_agree_about_a_task() {
     let planned = node.say(&[&["plan"], &ask[..]].concat());
     let taken = node.say(&[&["submit"], &ask[..]].concat());
     assert_eq!((planned.code, taken.code), (7, 7), "{planned:?} {taken:?}");
-    assert!(
-        taken.err.contains("no suitable device now: closest match is attic")
-            && taken.err.contains("GiB of free memory, the task needs"),
-        "{taken:?}"
-    );
+    assert_snapshot!(taken.masking("attic: .*(has .* of free memory, the task needs) .*", "attic: ${1} [ALL]"), @"
+    exit code 7
+    --- stdout
+    [ID]
+    --- stderr
+    stored on 1 device; no other device that stores tasks is online
+    no suitable device now: closest match is attic: has [SIZE] of free memory, the task needs [ALL]
+    the task starts when a device becomes available; see: rc-node explain [ID]
+    ");
     let id = taken.out.trim();
     assert_eq!(stands(id, "show").0, "pending");
     let word = |verb| (stands(id, verb).0, stands(id, verb).1);
@@ -66,7 +80,13 @@ fn commands_agree_about_a_task() {
     let more = ["echo", "-p", "n=1"];
     let planned = node.say(&[&["plan"], &more[..]].concat());
     let refused = node.say(&[&["submit"], &more[..]].concat());
-    assert!(refused.code != 0 && refused.err.contains("3"), "{refused:?}");
+    assert_snapshot!(refused, @"
+    exit code 1
+    --- stderr
+    error: the node's queue is full
+      why: it has reached its limit of 3 open tasks (--queue-max); no task of this request was accepted
+      try: wait until some have ended, or submit to another device
+    ");
     assert_eq!((planned.code, &planned.err), (refused.code, &refused.err));
     for id in [queued.as_str(), id, &runs] {
         assert_eq!(node.say(&["cancel", id]).code, 0);

@@ -3,6 +3,7 @@
 use crate::device::{Device, finish};
 use crate::trio::{PATIENCE, Trio};
 use crate::wait::until;
+use insta::assert_snapshot;
 
 const ECHO: &str = r#"{"task_type": "echo"}"#;
 
@@ -72,20 +73,41 @@ fn a_name_that_several_have_changes_none_of_them() {
     let alone = Trio::alone();
     let node = &alone.nodes[0];
     let [one, two] = [(); 2].map(|()| node.submit(&["sleep", "-p", "duration=600", "--name", "web"]));
-    let refused = |args: &[&str], ids: [&String; 2]| {
-        let said = node.say(args);
-        assert!(said.code == 8 && ids.iter().all(|id| said.err.contains(*id)), "{args:?}: {said:?}");
-    };
-    refused(&["cancel", "web"], [&one, &two]);
+    let refused = |args: &[&str], [one, two]: [&str; 2]| node.say(args).naming(one, "[ONE]").naming(two, "[TWO]");
+    assert_snapshot!(refused(&["cancel", "web"], [&one, &two]), @r#"
+    exit code 8
+    --- stderr
+    error: the id or name is ambiguous
+      why: at least 2 tasks that have not ended match "web"
+           [TWO]
+           [ONE]
+      try: give the id of the one that you mean
+    "#);
     node.json(&["cancel", &two]);
     node.result(&two, PATIENCE);
     assert_eq!(id(node, &["cancel", "web"], "task_id"), one, "the other one has ended");
-    refused(&["retry", "web"], [&one, &two]);
+    assert_snapshot!(refused(&["retry", "web"], [&one, &two]), @r#"
+    exit code 8
+    --- stderr
+    error: the id or name is ambiguous
+      why: at least 2 tasks match "web"
+           [TWO]
+           [ONE]
+      try: give the id of the one that you mean
+    "#);
 
     let sweep = || batch(node, 2, r#"{"task_type": "sleep", "payload": {"duration": 600}}"#, &["--name", "sweep"]);
     let one = sweep();
     assert_eq!(id(node, &["batch", "cancel", "sweep"], "batch_id"), one);
     let two = sweep();
-    refused(&["batch", "cancel", "sweep"], [&one, &two]);
+    assert_snapshot!(refused(&["batch", "cancel", "sweep"], [&one, &two]), @r#"
+    exit code 8
+    --- stderr
+    error: the id or name is ambiguous
+      why: at least 2 batches match "sweep"
+           [TWO]
+           [ONE]
+      try: give the id of the one that you mean
+    "#);
     assert_eq!(id(node, &["batch", "show", "sweep"], "batch_id"), two);
 }

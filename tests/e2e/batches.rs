@@ -4,6 +4,7 @@ use crate::depth::amount;
 use crate::device::finish;
 use crate::trio::{PATIENCE, Trio};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::json;
 use std::fmt::Write as _;
 use std::fs;
@@ -99,12 +100,23 @@ fn lines_and_numbers_become_commands() {
 fn submitting_tasks_that_no_device_may_run_warns_at_once() {
     let trio = Trio::start(&[]);
     let said = trio.nodes[0].say(&["batch", "submit", "--array", "1-3", "--", "true"]);
-    let why = "no suitable device now: closest match is";
-    assert!(said.code == 7 && said.err.contains(why) && said.err.contains("command is not allowed"), "{said:?}");
+    assert_snapshot!(said.masking("stored on .*", "stored on [DEVICES]").masking(r"match is \w+", "match is [DEVICE]"), @"
+    exit code 7
+    --- stdout
+    [ID]
+    --- stderr
+    3 tasks, stored on [DEVICES]
+    no suitable device now: closest match is [DEVICE]: task type command is not allowed by the device's owner
+    the task starts when a device becomes available; see: rc-node explain [ID]
+    ");
     // Also if only some tasks fit no device, and the first one does.
     let tasks = b"{\"task_type\":\"echo\"}\n{\"task_type\":\"command\",\"payload\":{\"argv\":[\"true\"]}}\n";
     let said = finish(trio.nodes[0].command(&["batch", "submit", "-", "-o", "json"]), tasks);
-    assert!(said.code == 7 && said.err.contains(why) && said.err.contains("(1 of 2 tasks)"), "{said:?}");
+    assert_snapshot!(said.lines_with("^no suitable").masking(r"match is \w+", "match is [DEVICE]"), @"
+    exit code 7
+    --- stderr
+    no suitable device now: closest match is [DEVICE]: task type command is not allowed by the device's owner (1 of 2 tasks)
+    ");
     assert_eq!(said.json()["unfit"][0]["task_id"], said.json()["task_ids"][1]);
 }
 
@@ -145,15 +157,29 @@ fn a_batch_with_one_bad_task_is_refused_as_a_whole_with_its_line() {
     let trio = Trio::start(&[]);
     let text = "{\"task_type\":\"echo\"}\n{\"task_type\":\"echo\",\"name\":\"x\"}\n{\"task_type\":\"echo\",\"after\":[\"y\"]}\n";
     let said = finish(trio.nodes[0].command(&["batch", "submit", "-"]), text.as_bytes());
-    assert!(
-        said.code == 2 && said.err.contains("standard input:3: `after[0]`: \"y\" is neither a task id"),
-        "{said:?}"
-    );
+    assert_snapshot!(said, @r#"
+    exit code 2
+    --- stderr
+    error: the batch is not valid
+      why: standard input:3: `after[0]`: "y" is neither a task id nor the name of an earlier task in this request
+      try: correct it; nothing was submitted
+    "#);
     let said =
         finish(trio.nodes[0].command(&["batch", "submit", "-"]), b"{\"task_type\":\"echo\"}\n{\"task_type\":3}\n");
-    assert!(said.code == 2 && said.err.contains("standard input:2: `task_type`"), "{said:?}");
+    assert_snapshot!(said, @r#"
+    exit code 2
+    --- stderr
+    error: the batch is not valid
+      why: standard input:2: `task_type` must be text, not 3; write "3"
+      try: correct it; nothing was submitted
+    "#);
     let said = trio.nodes[0].say(&["batch", "submit", "--array", "0-1000000", "--", "true"]);
-    assert!(said.code == 2 && said.err.contains("1000001 tasks"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: the batch has 1000001 tasks; the limit is 1000000
+      try: let each command do several points, or submit several batches
+    ");
     assert_eq!(trio.nodes[0].json(&["ps"]), json!([]));
     assert_eq!(trio.nodes[0].say(&["batch", "show", "last"]).code, 3);
 }
@@ -173,7 +199,13 @@ fn a_failed_task_is_retried_under_its_id() {
     let id = trio.nodes[0].submit(&["echo", "-p", "n=1"]);
     trio.nodes[0].result(&id, PATIENCE);
     let said = trio.nodes[1].say(&["retry", &id]);
-    assert!(said.code == 1 && said.err.contains("the task is completed"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 1
+    --- stderr
+    error: only failed, timed-out or cancelled tasks can be retried
+      why: the task is completed
+      try: to run it again, submit it again
+    ");
 }
 
 #[test]
@@ -201,11 +233,28 @@ fn files_go_with_each_command_and_come_back() {
     assert_eq!(fs::read_dir(here.path().join("up")).expect("a directory").count(), 3, "only what was asked for");
     let to = here.path().join("again");
     let said = trio.nodes[2].say(&["batch", "files", "last", to.to_str().expect("UTF-8")]);
-    assert!(said.code == 0 && said.err.contains("3 files") && to.join("up/one").exists(), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 0
+    --- stderr
+    rc-node: not fetched, because no --out matches: other
+    3 files written to [TMP]/again
+    ");
+    assert!(to.join("up/one").exists());
     let script = "touch {}.left; echo {} >same; [ {} = a ]";
     let said = run(&["--out", "*.left", "--out", "same", "--wait=120s", "--", "sh", "-c", script], b"a\nb\n");
-    assert!(said.code == 1 && said.err.contains("same is already the result of another task"), "{said:?}");
+    assert_snapshot!(said.lines_with("^error|^  why").masking(r"same\.\w+~", "same.[HASH]~"), @"
+    exit code 1
+    --- stderr
+    error: some files were not written (3 were)
+      why: same is already the result of another task, so the result is in .rc-node-backup/same.[HASH]~
+    ");
     assert!(["a.left", "b.left", "same"].iter().all(|name| here.path().join(name).exists()), "of the failed one, too");
     let said = run(&["--in", "{}", "--", "cat", "{}"], b"in/one\nin/missing\n");
-    assert!(said.code == 2 && said.err.contains("in/missing"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: cannot read in/missing
+      why: no such file or directory
+      try: check the file's name
+    ");
 }

@@ -4,6 +4,7 @@ use crate::depth::amount;
 use crate::device::{Device, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::net::UnixStream;
@@ -99,7 +100,13 @@ fn blobs_go_in_at_one_device_and_come_out_at_another() {
 
     let nobody = "0".repeat(64);
     let said = trio.nodes[2].say(&["blob", "get", &nobody, "-f", out.to_str().expect("UTF-8")]);
-    assert!(said.code == 3 && said.err.contains("none of the 2 devices"), "{said:?}");
+    assert_snapshot!(said.masking("(provide it); .*", "${1}; [THEIR ANSWERS]"), @"
+    exit code 3
+    --- stderr
+    error: the blob is not available
+      why: blob [HASH] is not on this device, and none of the 2 devices asked could provide it; [THEIR ANSWERS]
+      try: store it again, or try again when the devices that have it are online
+    ");
     assert!(fs::read(&out).expect("still there") == data);
     assert_eq!(trio.nodes[2].say(&["blob", "get", "nonsense"]).code, 2);
     let said = trio.nodes[0].say(&["submit", "echo", "--blob", &nobody]);
@@ -150,14 +157,28 @@ fn a_full_blob_store_refuses_data_with_a_reason_and_other_tasks_run() {
     node.start();
     let payload = |bytes| format!("@{}", write(dir.path(), "payload", json(bytes, 4).as_bytes()));
     let said = node.say(&["submit", "echo", "--payload", &payload(7 * MIB / 8)]);
-    assert!(said.code == 1 && said.err.contains("the blob store is full") && said.out.is_empty(), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 1
+    --- stderr
+    error: this node has no room for the data
+      why: the blob store is full: 0 B of 768.0 KiB are in use, 896.0 KiB more are needed; raise --blobs-max-bytes or lower --retention
+      try: free some space, raise blobs_max_bytes, or use another device; running tasks continue
+    ");
     let said = node.say(&["submit", "echo", "--payload", &payload(9 * MIB / 8)]);
-    assert!(said.code == 2 && said.err.contains("too large") && said.err.contains("1048576"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: the request is too large
+      why: task 0: the payload has 1179641 bytes, but this node accepts at most 1048576 (--payload-max-bytes)
+      try: store large data as a blob (`rc-node blob put`) and list it in the task's `blobs`
+    ");
     let said = node.say(&["blob", "put", &write(dir.path(), "large", &vec![7; MIB])]);
-    assert!(
-        said.code == 2 && said.err.contains("longer than 768.0 KiB") && said.err.contains("--blobs-max-bytes"),
-        "{said:?}"
-    );
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: the request is too large
+      why: the data is longer than 768.0 KiB, the room for files on this device; raise --blobs-max-bytes
+    ");
     assert_eq!(blobs(&node), (0, 0));
 
     // There is room for the payload, but not for the result: the task fails with a reason.

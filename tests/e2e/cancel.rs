@@ -3,6 +3,7 @@
 
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use std::fs;
 use std::net::TcpListener;
 
@@ -27,7 +28,13 @@ fn a_request_without_an_answer_is_cancelled() {
     assert_eq!(trio.runner(&id), 1);
     // `last` is the last task that this device accepted, and it accepted none.
     let said = trio.nodes[2].say(&["cancel", "last"]);
-    assert!(said.code == 3 && said.err.contains("no task was submitted"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 3
+    --- stderr
+    error: there is no such task
+      why: no task was submitted on this device
+      try: `rc-node ps` lists the cluster's tasks
+    ");
     cancelled(&trio, &id);
 }
 
@@ -50,7 +57,11 @@ fn a_program_of_the_owners_says_how_far_it_is_and_is_cancelled() {
     let listed = node.json(&["ps"]);
     assert_eq!((&listed[0]["progress"], &listed[0]["progress_text"]), (&40.into(), &"half way".into()), "{listed:#}");
     let said = node.say(&["show", &id]);
-    assert!(said.out.contains("40 % half way"), "{}", said.out);
+    assert_snapshot!(said.lines_with("half way"), @"
+    exit code 0
+    --- stdout
+    done  40 % half way
+    ");
     // Lines that are not progress are the task's output.
     let logs = node.say(&["logs", &id]);
     assert_eq!((logs.out.as_str(), logs.err.as_str()), ("", "plain\n"));

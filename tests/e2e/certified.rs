@@ -3,6 +3,7 @@
 use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, address, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 
 fn sees(node: &Device, count: usize) {
@@ -28,7 +29,13 @@ fn a_revoked_device_stays_out_and_the_rest_works_on() {
     let mut trio = Trio::start_with(&[], is_phone);
     let ticket = trio.nodes[0].ticket();
     let plain = trio.nodes[0].say(&["peers", "revoke", "cellar"]);
-    assert!(plain.code == 1 && plain.err.contains("certify"), "{plain:?}");
+    assert_snapshot!(plain, @"
+    exit code 1
+    --- stderr
+    error: the cluster's members were not changed
+      why: this cluster is not certified: whoever has its ticket is a member for ever, with all rights
+      try: `rc-node peers certify` changes that, and with `--without DEVICE` it shuts a device out at once; read `rc-node help security` first
+    ");
 
     let said = trio.nodes[0].say(&["peers", "certify"]);
     assert_eq!(said.code, 0, "{said:?}");
@@ -52,7 +59,14 @@ fn a_revoked_device_stays_out_and_the_rest_works_on() {
     });
     assert_eq!(old.sees().len(), 1);
     let worker = trio.nodes[2].say(&["invite", "--words"]);
-    assert!(worker.code == 1 && worker.err.contains("not a full member"), "a worker invites nobody: {worker:?}");
+    // A worker invites nobody.
+    assert_snapshot!(worker, @"
+    exit code 1
+    --- stderr
+    error: the cluster's members were not changed
+      why: this device is not a full member: only full members, or the recovery phrase, decide who belongs to the cluster
+      try: run the command on a device whose CLUSTER ROLE in `rc-node peers` is member, or add --phrase, which asks for the recovery phrase
+    ");
     let words = trio.nodes[1].say(&["invite", "--words"]).out;
     let words: Vec<_> = words.split_whitespace().collect();
     let mut tablet = device(&dir, "tablet", &["--peer", &address(&trio.nodes[1])]);
@@ -64,8 +78,12 @@ fn a_revoked_device_stays_out_and_the_rest_works_on() {
     // A task of the revoked device runs elsewhere, and it is told why it is out.
     let id = trio.nodes[0].submit(&["sleep", "-p", "duration=2", "--required-tags", "none"]);
     let said = trio.nodes[0].say(&["peers", "revoke", "cellar"]);
-    assert_eq!(said.code, 0, "{said:?}");
-    assert!(said.err.contains("barn"), "it says who has heard: {said:?}");
+    // The answer names the devices that know of the revocation.
+    assert_snapshot!(said.masking("informed: .*barn.*", "informed: barn [AND OTHERS]"), @"
+    exit code 0
+    --- stderr
+    cellar was revoked; informed: barn [AND OTHERS]
+    ");
     for node in [&trio.nodes[0], &trio.nodes[1], &tablet] {
         sees(node, 3);
     }
@@ -78,12 +96,25 @@ fn a_revoked_device_stays_out_and_the_rest_works_on() {
     assert_eq!(trio.nodes[2].sees().len(), 1, "a restart does not help");
     let invites = trio.nodes[2].command(&["invite", "--phrase"]);
     let refused = crate::device::finish(invites, phrase.as_bytes());
-    assert!(refused.code == 1 && refused.err.contains("was revoked"), "the phrase does not help either: {refused:?}");
+    // The phrase does not help either.
+    assert_snapshot!(refused, @"
+    exit code 1
+    --- stderr
+    error: the cluster's members were not changed
+      why: this device was revoked: it can only join again, with a new invitation
+      try: delete what it stores with `rc-node leave --force` on it, then let it join with a new invitation of another device
+    ");
     assert_eq!(trio.nodes[0].say(&["cancel", &id]).code, 0);
 
     // A revoked member: what it had let in waits until somebody approves it.
     let said = trio.nodes[0].say(&["peers", "revoke", "barn"]);
-    assert!(said.code == 2 && said.err.contains("tablet"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: barn had let other devices in
+      why: it had let in: tablet
+      try: name the ones that are yours and should stay: --keep DEVICE,DEVICE, or --keep none
+    ");
     assert_eq!(trio.nodes[0].say(&["peers", "revoke", "barn", "--keep", "none"]).code, 0);
     until("it waits", PATIENCE, || match membership(&trio.nodes[0], "tablet") {
         waits if waits == "waiting" => Ok(()),
@@ -95,7 +126,13 @@ fn a_revoked_device_stays_out_and_the_rest_works_on() {
 
     // Only the phrase makes members, on any device.
     let refused = tablet.say(&["peers", "role", "tablet", "member"]);
-    assert!(refused.code == 1 && refused.err.contains("--phrase"), "{refused:?}");
+    assert_snapshot!(refused, @"
+    exit code 1
+    --- stderr
+    error: the cluster's members were not changed
+      why: this needs the recovery phrase
+      try: repeat the command with --phrase
+    ");
     let command = tablet.command(&["peers", "role", "tablet", "member", "--phrase"]);
     let said = crate::device::finish(command, phrase.as_bytes());
     assert_eq!(said.code, 0, "{said:?}");

@@ -2,6 +2,7 @@
 
 use crate::trio::{PATIENCE, Trio, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use std::fs::{self, OpenOptions};
 use std::io::{Seek, SeekFrom, Write};
 use std::process::Command;
@@ -26,8 +27,11 @@ fn status_reports_a_cut_or_damaged_log() {
     let told = found(&node);
     let cut = told[0].as_str().expect("it says what was cut");
     assert!(cut.starts_with("cut: segment 1 at byte "), "{told:#}");
-    let card = node.say(&["status"]).out;
-    assert!(card.contains(cut), "{card}");
+    assert_snapshot!(node.say(&["status"]).naming(cut, "[CUT]").lines_with("CUT"), @"
+    exit code 0
+    --- stdout
+    found at start  [CUT]
+    ");
     ids.iter().for_each(|id| assert_eq!(node.result(id, PATIENCE)["status"], "completed"));
     node.kill();
 

@@ -3,6 +3,7 @@
 use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, address};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 
 fn names(peers: &Value) -> Vec<String> {
@@ -59,8 +60,12 @@ fn a_device_that_leaves_hands_its_tasks_over_and_can_join_again() {
         task => Err(format!("{task:#}")),
     });
     let said = leaver.say(&["leave"]);
-    assert_eq!(said.code, 0, "{said:?}");
-    assert!(said.err.contains("has left"), "{said:?}");
+    assert_snapshot!(said.lines_with("stopping|has left"), @"
+    exit code 0
+    --- stderr
+    stopping the node
+    this device has left its cluster; it can join another one: rc-node join WORDS
+    ");
     for file in ["identity", "cluster", "log"] {
         assert!(!leaver.dir.join(file).exists(), "{file}");
     }
@@ -87,13 +92,26 @@ fn a_device_that_leaves_hands_its_tasks_over_and_can_join_again() {
 fn nobody_waits_for_a_device_that_was_forgotten() {
     let mut trio = Trio::start(&[]);
     let online = trio.nodes[0].say(&["peers", "forget", "cellar"]);
-    assert!(online.code == 1 && online.err.contains("rc-node leave"), "{online:?}");
+    assert_snapshot!(online, @"
+    exit code 1
+    --- stderr
+    error: that device is still online
+      why: cellar is online
+      try: run `rc-node leave` on that device: it hands its tasks over first
+    ");
     trio.nodes[2].kill();
     until("it is offline", PATIENCE, || match trio.nodes[0].sees() {
         seen if seen.len() == 2 => Ok(()),
         seen => Err(format!("{seen:?}")),
     });
-    assert!(trio.nodes[0].say(&["ps"]).err.contains("cellar"), "the list may lack its tasks");
+    // The list may lack its tasks.
+    assert_snapshot!(trio.nodes[0].say(&["ps"]), @"
+    exit code 0
+    --- stdout
+    ID  TYPE  STATUS  DEVICE  AGE  NAME  NOTE
+    --- stderr
+    offline: cellar; tasks that only they have stored are not listed
+    ");
     assert_eq!(trio.nodes[0].say(&["submit", "echo", "--only-devices", "cellar"]).code, 7);
     let said = trio.nodes[0].say(&["peers", "forget", "cellar"]);
     assert_eq!(said.code, 0, "{said:?}");
@@ -126,7 +144,13 @@ fn the_only_device_does_not_lose_its_tasks_by_accident() {
     let node = &trio.nodes[0];
     let id = node.submit(&["echo", "-p", "message=hi", "--wait"]);
     let said = node.say(&["leave"]);
-    assert!(said.code == 1 && said.err.contains("--force"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 1
+    --- stderr
+    error: no device can take over what this one stores
+      why: this device is the only one, and the records of 1 task, ended ones included, may be only here
+      try: start another device of the cluster, or leave and lose these records: rc-node leave --force
+    ");
     assert_eq!(node.json(&["show", &id])["status"], "completed");
     assert!(!address(node).is_empty(), "it goes on");
     let said = node.say(&["leave", "--force"]);

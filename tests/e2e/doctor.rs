@@ -3,6 +3,7 @@
 use crate::device::Device;
 use crate::trio::{PATIENCE, Trio};
 use crate::wait::until;
+use insta::assert_snapshot;
 
 /// Waits until `doctor` exits with this code and has one finding about this area, with this text.
 fn names(device: &Device, check: &str, code: i32, text: &str) {
@@ -59,5 +60,9 @@ fn versions_are_shown_also_of_devices_that_have_been_offline_since_the_start() {
     let said = trio.nodes[0].say(&["peers", "-o", "wide"]);
     assert_eq!(said.out.lines().filter(|line| line.ends_with(version)).count(), 3, "{said:?}");
     let said = trio.nodes[0].say(&["doctor"]);
-    assert!(said.out.contains(&format!("all devices run rc-node {version}\n")), "{said:?}");
+    assert_snapshot!(said.naming(version, "[VERSION]").lines_with("VERSION"), @"
+    exit code 0
+    --- stdout
+    all devices run rc-node [VERSION]
+    ");
 }

@@ -3,6 +3,7 @@
 use crate::queue::post;
 use crate::trio::{NAMES, PATIENCE, Trio};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 #[test]
@@ -17,16 +18,36 @@ fn a_command_runs_on_each_device_and_says_where_it_failed() {
         assert_eq!(own, expected, "{said:?}");
         assert!(said.err.contains(&format!("{name:6} | two\n")), "{said:?}");
     }
-    assert!(said.err.contains("done on 3 devices"), "{said:?}");
+    assert_snapshot!(said.lines_with("^rc-node: "), @"
+    exit code 0
+    --- stderr
+    rc-node: done on 3 devices
+    ");
     let said = exec(&["--exclude-devices", NAMES[1], "--out", "f", "--", "sh", "-c", "exit 3"]);
-    assert!(said.code == 1 && !said.err.contains(NAMES[1]) && said.err.contains("attic (the command"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 1
+    --- stderr
+    rc-node: no file of the command matches --out 'f'
+    rc-node: done on 0 devices
+    rc-node: failed: attic (the command exited with code 3), cellar (the command exited with code 3)
+    ");
     let said = exec(&["--rolling", "1", "--", "false"]);
-    assert_eq!(said.code, 1, "{said:?}");
-    assert!(said.err.contains("failed: attic") && said.err.contains("not tried after that: barn, cellar"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 1
+    --- stderr
+    rc-node: done on 0 devices
+    rc-node: failed: attic (the command exited with code 1)
+    rc-node: not tried after that: barn, cellar
+    ");
     let said = exec(&["--idempotency-key", "once", "--", "true"]);
     assert_eq!(said.code, 0, "{said:?}");
     let said = exec(&["--required-tags", "nas", "--", "true"]);
-    assert!(said.code == 2 && said.err.contains("the cluster has no such device"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: the request is not valid
+      why: `tasks[0].each_device`: no device would run it: the cluster has no such device
+    ");
 }
 
 #[test]
@@ -38,9 +59,19 @@ fn a_device_that_was_away_runs_the_command_once_when_it_returns() {
         if seen.len() == 2 { Ok(()) } else { Err(format!("{seen:?}")) }
     });
     let said = trio.nodes[0].say(&["exec", "--all", "--", "true"]);
-    assert!(said.code == 0 && said.err.contains("offline: cellar"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 0
+    --- stderr
+    rc-node: done on 2 devices
+    rc-node: offline: cellar
+    ");
     let said = trio.nodes[0].say(&["exec", "--all", "--later", "1d", "--", "true"]);
-    assert!(said.code == 0 && said.err.contains("when they return, within 24 h 0 m"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 0
+    --- stderr
+    rc-node: done on 2 devices
+    rc-node: when they return, within 24 h 0 m (rc-node batch show [ID]): cellar
+    ");
     // Whichever device accepted it.
     trio.nodes[2].start();
     let batch = trio.nodes[1].json(&["batch", "show", "last", "--tasks", "all", "--wait=120s"]);

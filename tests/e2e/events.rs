@@ -3,6 +3,7 @@
 use crate::device::Device;
 use crate::trio::{NAMES, PATIENCE, Trio};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 use std::fs::File;
 use std::path::PathBuf;
@@ -46,7 +47,13 @@ fn kinds(events: &[Value], id: &str) -> Vec<String> {
 fn every_device_tells_the_life_of_a_task_and_goes_on_after_a_restart() {
     let mut trio = Trio::start(&[]);
     let said = trio.nodes[0].say(&["events"]);
-    assert!(said.code == 0 && said.err.contains("no events to show"), "nobody has listened yet: {said:?}");
+    // Nobody has listened yet.
+    assert_snapshot!(said, @"
+    exit code 0
+    --- stderr
+    no events to show: a node records events while somebody follows them, and for ten minutes after that
+    to follow them: rc-node events -f
+    ");
     let following: Vec<_> =
         trio.nodes.iter().map(|node| Following::start(node, &["events", "-f", "-o", "jsonl"])).collect();
     until("somebody listens everywhere", PATIENCE, || {

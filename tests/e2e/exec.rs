@@ -1,30 +1,32 @@
 //! `exec` behaves like the command itself: same output, same exit code.
 
 use crate::device::finish;
-use crate::trio::{Trio, device};
+use crate::trio::{Trio, device, transcript};
+use insta::assert_snapshot;
 
 #[test]
 fn exec_exits_as_the_command_did() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);
     node.start();
-    for (args, code, out, err) in [
-        (&["--", "sh", "-c", "echo out; echo err >&2; exit 7"][..], 7, "out\n", "err"),
-        (&["--", "true"], 0, "", ""),
-        (&["--", "sh", "-c", "kill -TERM $$"], 128 + 15, "", ""),
-        (&["--", "sh", "-c", "kill -9 $$"], 128 + 9, "", ""),
-        (&["--timeout", "300ms", "--", "sleep", "60"], 124, "", ""),
-        (&["--env", "A=b c", "--", "sh", "-c", "echo $A"], 0, "b c\n", ""),
-        (&["--", "printf", "%s|", "a b", "*"], 0, "a b|*|", ""),
-    ] {
-        let said = node.say(&[&["exec"], args].concat());
-        assert_eq!((said.code, said.out.as_str()), (code, out), "{args:?}: {said:?}");
-        assert!(said.err.contains(err), "{args:?}: {said:?}");
-    }
+    let cases: &[&[&str]] = &[
+        &["--", "sh", "-c", "echo out; echo err >&2; exit 7"],
+        &["--", "true"],
+        &["--", "sh", "-c", "kill -TERM $$"],
+        &["--", "sh", "-c", "kill -9 $$"],
+        &["--timeout", "300ms", "--", "sleep", "60"],
+        &["--env", "A=b c", "--", "sh", "-c", "echo $A"],
+        &["--", "printf", "%s|", "a b", "*"],
+    ];
+    assert_snapshot!("exit_codes", transcript(&node, &["exec"], cases));
     let said = finish(node.command(&["exec", "-i", "--", "tr", "a-z", "A-Z"]), b"loud");
     assert_eq!((said.code, said.out.as_str()), (0, "LOUD"), "{said:?}");
     let said = node.say(&["exec", "--", "/no/such/program"]);
-    assert!(said.code == 127 && said.err.contains("/no/such/program"), "{said:?}");
+    assert_snapshot!(said.masking(r"\(install it.*", "([ADVICE FOR THIS SANDBOX])"), @"
+    exit code 127
+    --- stderr
+    rc-node: cannot start `/no/such/program`: No such file or directory ([ADVICE FOR THIS SANDBOX])
+    ");
 }
 
 #[test]
@@ -51,5 +53,11 @@ fn a_detached_command_is_seen_from_its_beginning_and_on_any_device() {
     }
     let echo = trio.nodes[0].submit(&["echo"]);
     let said = trio.nodes[0].say(&["attach", &echo]);
-    assert!(said.code == 2 && said.err.contains("not a command"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: the task is not a command
+      why: it has no exit code
+      try: rc-node logs -f [ID]
+    ");
 }

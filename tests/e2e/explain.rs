@@ -3,6 +3,7 @@
 use crate::device::Device;
 use crate::trio::{NAMES, PATIENCE, Trio, address, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 use std::fs;
 use std::io::{Read, Write};
@@ -20,10 +21,18 @@ fn alone(more: &[&str]) -> (Device, TempDir) {
 fn a_task_that_no_device_fits_says_what_is_missing_blocks_no_other_and_starts_when_one_comes() {
     let (node, dir) = alone(&[]);
     let said = node.say(&["plan", "echo", "-p", "n=1", "--required-tags", "attested", "--min-memory-gb", "900000"]);
-    assert_eq!(said.code, 7, "{said:?}");
-    for word in ["would wait", "lacks the tag \"attested\"", "needs 900000", "without --required-tags attested"] {
-        assert!(said.out.contains(word), "{word}: {said:?}");
-    }
+    assert_snapshot!(said.masking(r"--min-memory-gb [\d.]+", "--min-memory-gb [FREE]"), @r#"
+    exit code 7
+    --- stdout
+    This echo task would wait: closest match is attic: has [SIZE] of free memory, the task needs 900000 GiB; lacks the tag "attested"
+    No device is suitable now:
+
+    DEVICE  SCORE  TASKS  VERDICT
+    attic   -      0/5    has [SIZE] of free memory, the task needs 900000 GiB; lacks the tag "attested"
+
+    What would make it run:
+      on attic  now, with --min-memory-gb [FREE] and without --required-tags attested
+    "#);
     assert_eq!(node.json(&["ps"]).as_array().map(Vec::len), Some(0), "nothing was accepted");
     let planned = node.json(&["plan", "echo", "-p", "n=1"]);
     assert_eq!((&planned["chosen"], &planned["task"]["task_id"]), (&NAMES[0].into(), &Value::Null), "{planned:#}");
@@ -100,7 +109,18 @@ fn a_pause_says_when_it_ends_and_a_device_more_or_less_can_be_tried_out() {
     })
     .0;
     let said = node.say(&["explain", &id]);
-    assert!(said.out.contains("What would make it run:\n  on attic  at "), "{said:?}");
+    assert_snapshot!(said.masking(r"(until|at) (\w{3} )?\d\d:\d\d", "${1} [TIME]").masking(r"\d/1", "N/1"), @"
+    exit code 0
+    --- stdout
+    [ID] (sleep) is pending: closest match is attic: paused until [TIME]
+    No device is suitable now:
+
+    DEVICE  SCORE  TASKS  VERDICT
+    attic   -      N/1    paused until [TIME]
+
+    What would make it run:
+      on attic  at [TIME] or after `rc-node peers resume attic`
+    ");
     let told = node.json(&["sched", "simulate", "--add", "like=attic,max_concurrent_tasks=4"]);
     let (now, then) = (&told["as_it_is"], &told["changed"]);
     assert!(now["makespan"].as_f64() > Some(7_000.0), "when the pause is over: {told:#}");
@@ -108,7 +128,12 @@ fn a_pause_says_when_it_ends_and_a_device_more_or_less_can_be_tried_out() {
     assert_eq!(then["tasks"][0]["device"], "attic+", "{told:#}");
     assert_eq!(then["tasks"][0]["run_time_from"], "3 runs there", "{told:#}");
     let without = node.say(&["sched", "simulate", "--without", "attic"]);
-    assert!(without.code == 2 && without.err.contains("no device is left"), "{without:?}");
+    assert_snapshot!(without, @"
+    exit code 2
+    --- stderr
+    error: the request is not valid
+      why: no device is left to simulate
+    ");
 }
 
 /// A node whose sensors show only a default route.
@@ -137,8 +162,15 @@ fn internet_access_is_probed_only_when_a_task_needs_it() {
     node.result(&first, PATIENCE);
     assert!(outside.accept().is_err(), "nobody has asked yet");
     let said = node.say(&["submit", "echo", "-p", "n=1", "--requires-internet"]);
-    assert_eq!(said.code, 7, "{said:?}");
-    assert!(said.err.contains("Internet access unknown"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 7
+    --- stdout
+    [ID]
+    --- stderr
+    stored on 1 device; no other device that stores tasks is online
+    no suitable device now: closest match is attic: Internet access unknown
+    the task starts when a device becomes available; see: rc-node explain [ID]
+    ");
     let result = node.result(said.out.trim(), PATIENCE);
     assert_eq!(result["status"], "completed", "{result:#}");
     assert!(outside.accept().is_ok() && outside.accept().is_err(), "it was dialled, once");
@@ -162,7 +194,13 @@ fn a_task_that_fails_for_good_is_reported_to_the_webhook() {
     let request = taken(&hook);
     assert!(request.starts_with("POST /hook HTTP/1.1") && request.contains(&id), "{request}");
     let wrong = node.say(&["run", "--alert-webhook", "ftp://x", "--data-dir", "/nonexistent"]);
-    assert!(wrong.code == 2 && wrong.err.contains("alert-webhook"), "{wrong:?}");
+    assert_snapshot!(wrong, @r#"
+    exit code 2
+    --- stderr
+    error: invalid setting
+      why: alert-webhook "ftp://x": write a URL that starts with http:// or https://
+      try: see `rc-node run --help`
+    "#);
 }
 
 /// Accepts a request, answers it, and returns its text.

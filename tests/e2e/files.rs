@@ -1,6 +1,7 @@
 //! Files travel with a command to the device that runs it, and the files that it creates come back.
 
 use crate::trio::{NAMES, PATIENCE, Trio, device};
+use insta::assert_snapshot;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
@@ -66,20 +67,28 @@ fn invalid_file_arguments_are_refused_before_anything_runs() {
     fs::write(&file, "x").expect("a file");
     let file = file.to_str().expect("UTF-8");
     let (up, twice) = (format!("{file}:../up"), format!("{file}:f"));
-    for (args, why) in [
-        (&["--in", "/no/such/file"][..], "/no/such/file"),
-        (&["--in", &up], "not a path inside"),
-        (&["--in", file, "--in", &twice], "is used twice"),
-        (&["--in", "/dev"], "not a regular file"),
-        (&["--stdin", "/no/such/file"], "/no/such/file"),
-        (&["--env", "A"], "A"),
-    ] {
-        let said = node.say(&[&["exec"], args, &["--", "true"]].concat());
-        assert!(said.code != 0 && said.err.contains(why), "{args:?}: {said:?}");
-    }
+    let cases: &[&[&str]] = &[
+        &["--in", "/no/such/file"],
+        &["--in", &up],
+        &["--in", file, "--in", &twice],
+        &["--in", "/dev"],
+        &["--stdin", "/no/such/file"],
+        &["--env", "A"],
+    ];
+    let commands = cases.iter().map(|case| [&["exec"], *case, &["--", "true"]].concat());
+    let refusals: String = commands.map(|args| node.say(&args).titled_with_command(&args)).collect();
+    assert_snapshot!("invalid_file_arguments", refusals);
     let said = node.say(&["submit", "echo", "--in", file]);
-    assert!(said.code == 2 && said.err.contains("command"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: --in, --out, --stdin and --env only work with tasks of type `command`
+    ");
     // A pattern without a match does not make the command fail.
     let said = node.say(&["exec", "--out", "*.png", "--", "true"]);
-    assert!(said.code == 0 && said.err.contains("*.png"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 0
+    --- stderr
+    rc-node: no file of the command matches --out '*.png'
+    ");
 }

@@ -5,6 +5,7 @@ use crate::depth::amount;
 use crate::trio::{NAMES, PATIENCE, Trio};
 use crate::types::repository;
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -62,13 +63,26 @@ fn a_template_is_kept_by_the_cluster_and_runs_on_any_device() {
     assert_eq!(said.code, 0, "{said:?}");
     assert_eq!(result(&trio, 1, &said.json(), "last"), json!([9, {"right": "you"}]));
     let said = trio.nodes[2].say(&["template", "run", "pair", "--set", "m=9"]);
-    assert!(said.code == 2 && said.err.contains("no variable `m`; it has n, who"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: --set has an unknown variable
+      why: the flow has no variable `m`; it has n, who
+      try: correct its name
+    ");
     let dir = tempfile::tempdir().expect("a directory");
     let circle = dir.path().join("circle.yaml");
     let text = "tasks:\n  a: {task_type: echo, after: [b]}\n  b: {task_type: echo, after: [a]}\n";
     fs::write(&circle, text).expect("room");
     let said = trio.nodes[1].say(&["template", "add", "pair", circle.to_str().expect("UTF-8")]);
-    assert!(said.code == 2 && said.err.contains("circle.yaml:2:"), "the good one stays: {said:?}");
+    // The valid template stays.
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: the flow is not valid
+      why: [TMP]/circle.yaml:2:3: these tasks wait for each other: a after b after a
+      try: correct the flow
+    ");
     assert_eq!(trio.nodes[1].say(&["template", "rm", "pair"]).code, 0);
     assert_eq!(trio.nodes[2].say(&["template", "run", "pair"]).code, 3);
 }
@@ -271,44 +285,34 @@ fn a_flow_that_makes_no_sense_is_refused_with_its_place_and_nothing_is_accepted(
     let trio = Trio::start(&[]);
     let dir = tempfile::tempdir().expect("a directory");
     let table = [
-        (
-            "c.yaml",
-            "tasks:\n  a: {task_type: echo, after: b}\n  b: {task_type: echo, after: a}\n",
-            "c.yaml:2:3: these tasks wait for each other: a after b after a",
-        ),
-        ("u.toml", "[tasks.a]\ntask_type = \"echo\"\nafter = [\"c\"]\n", "u.toml:3:10: `after` refers to `c`"),
-        (
-            "v.toml",
-            "[tasks.a]\ntask_type = \"echo\"\npayload = \"{{x}}\"\n",
-            "v.toml:3:11: the variable `x` has no value",
-        ),
-        (
-            "f.json",
-            "{\"tasks\": {\"a\": {\n\"task_type\": \"echo\", \"prio\": 1}}}",
-            "f.json:2:30: unknown field `prio`",
-        ),
-        (
-            "r.toml",
-            "[tasks.a]\ntask_type = \"echo\"\nrequirements = { min_cpu_cores = -1 }\n",
-            "r.toml:3:18: task `a`: `requirements.min_cpu_cores`",
-        ),
+        ("c.yaml", "tasks:\n  a: {task_type: echo, after: b}\n  b: {task_type: echo, after: a}\n"),
+        ("u.toml", "[tasks.a]\ntask_type = \"echo\"\nafter = [\"c\"]\n"),
+        ("v.toml", "[tasks.a]\ntask_type = \"echo\"\npayload = \"{{x}}\"\n"),
+        ("f.json", "{\"tasks\": {\"a\": {\n\"task_type\": \"echo\", \"prio\": 1}}}"),
+        ("r.toml", "[tasks.a]\ntask_type = \"echo\"\nrequirements = { min_cpu_cores = -1 }\n"),
     ];
-    for (name, text, expected) in table {
+    let refusals = table.map(|(name, text)| {
         let file = dir.path().join(name);
         fs::write(&file, text).expect("room");
         let path = file.to_str().expect("UTF-8");
-        for verb in ["validate", "graph", "run"] {
-            let said = trio.nodes[0].say(&["flow", verb, path]);
-            assert!(said.code == 2 && said.err.contains(expected), "{verb}: {said:?}");
-        }
-    }
+        let [validate, graph, run] =
+            ["validate", "graph", "run"].map(|verb| trio.nodes[0].say(&["flow", verb, path]).titled(text.trim_end()));
+        assert_eq!([&graph, &run], [&validate; 2]);
+        validate
+    });
+    assert_snapshot!("invalid_flows", refusals.concat());
     // Only a node knows which task ids exist. The file begins with a byte order mark, as editors on Windows write it.
     let file = dir.path().join("id.json");
     let after = "0".repeat(26);
     fs::write(&file, format!("\u{feff}{{\"tasks\": {{\"a\": {{\"task_type\": \"echo\", \"after\": \"{after}\"}}}}}}"))
         .expect("room");
     let said = trio.nodes[0].say(&["flow", "run", file.to_str().expect("UTF-8")]);
-    assert!(said.code == 2 && said.err.contains(&format!("there is no task {after}")), "{said:?}");
+    assert_snapshot!(said.naming(&after, "[AFTER]"), @"
+    exit code 2
+    --- stderr
+    error: the request is not valid
+      why: `tasks.a.after`: there is no task [AFTER]
+    ");
     assert_eq!(trio.nodes[0].json(&["ps"]), json!([]));
 }
 

@@ -1,9 +1,10 @@
 //! A full disk: new tasks are refused, a batch as a whole, old results are served, a restart works, and the node accepts
 //! tasks again when there is space.
 
-use crate::device::{Device, finish};
+use crate::device::{Device, Said, finish};
 use crate::trio::{PATIENCE, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
@@ -64,13 +65,13 @@ fn is_healthy(node: &Device) -> bool {
 }
 
 /// Submits tasks until the node refuses one, and returns the error.
-fn refused(node: &Device) -> String {
+fn refused(node: &Device) -> Said {
     let (said, _) = until("new work is refused", PATIENCE, || {
         let payload = format!("\"{}\"", "x".repeat(60_000));
         let said = node.say(&["submit", "echo", "--payload", &payload]);
         if said.code == 0 || said.code == 7 { Err(said.out) } else { Ok(said) }
     });
-    said.err
+    said
 }
 
 /// A node on a small disk. `None` if this machine does not allow mounts.
@@ -92,7 +93,13 @@ fn a_batch_that_fills_the_disk_is_refused_as_a_whole() {
     let Some((_disk, mut node)) = start(&dir) else { return };
     let task = format!("{}\n", serde_json::json!({"task_type": "echo", "payload": "x".repeat(20_000)}));
     let said = finish(node.command(&["batch", "submit", "-"]), task.repeat(430).as_bytes());
-    assert!(said.code > 0 && said.err.contains("disk is full"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 1
+    --- stderr
+    error: the node cannot write to its disk
+      why: its disk is full or failing; nothing was accepted
+      try: free some space, or submit to another device
+    ");
     let tasks = |node: &Device| node.json(&["ps"]).as_array().map(Vec::len);
     assert_eq!(tasks(&node), Some(0));
     node.kill();
@@ -112,8 +119,13 @@ fn a_full_disk_refuses_new_work_serves_the_old_and_keeps_no_node_from_starting()
     assert_eq!(told["result"][0], 7, "{told:#}");
 
     disk.fill();
-    let why = refused(&node);
-    assert!(why.contains("disk is full") && why.contains("free some space"), "{why}");
+    assert_snapshot!(refused(&node), @"
+    exit code 1
+    --- stderr
+    error: the node cannot write to its disk
+      why: its disk is full or failing; nothing was accepted
+      try: free some space, or submit to another device
+    ");
     assert!(!is_healthy(&node));
     assert_eq!(node.result(&old, PATIENCE), told);
 

@@ -3,6 +3,7 @@
 
 use crate::trio::{PATIENCE, Trio, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use std::process::Command;
 
 #[test]
@@ -30,7 +31,11 @@ fn two_hosts_with_one_key_are_reported_and_one_that_restarts_is_not() {
     copy.spawn();
     until("they are told of", PATIENCE, || if doubted(&trio) { Ok(()) } else { Err(trio.nodes[0].log()) });
     let said = trio.nodes[0].say(&["peers"]);
-    assert!(said.err.contains("duplicate identity"), "{said:?}");
+    assert_snapshot!(said.lines_with("duplicate identity").masking("^(copy|cellar)", "[EITHER NAME]"), @"
+    exit code 0
+    --- stderr
+    [EITHER NAME] ([ID]) has a duplicate identity: two devices have copies of one data directory, or an older copy of it was restored; on all but one of them, or on the device whose data was restored, stop the node, delete its data directory and join again
+    ");
     assert!(trio.nodes[0].log().contains("peer.twins"), "the log says so, too");
     until("one of the two hears of it", PATIENCE, || {
         let said = [&copy, &trio.nodes[2]].map(|node| node.say(&["doctor"]).out).concat();

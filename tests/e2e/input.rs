@@ -3,7 +3,8 @@
 use crate::depth::amount;
 use crate::device::{Device, Said, finish};
 use crate::queue::http_address;
-use crate::trio::{NAMES, PATIENCE, Trio, address, device};
+use crate::trio::{NAMES, PATIENCE, Trio, address, device, transcript};
+use insta::assert_snapshot;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -32,69 +33,72 @@ fn is_clear(said: &Said) -> bool {
 #[test]
 fn a_task_that_makes_no_sense_is_refused_with_the_reason() {
     let (mut node, _dir) = single(&[]);
-    for (task, word) in [
-        (r#"{"task_type":"echo","paylaod":1}"#, "paylaod"),
-        (r#"{"task_type":"echo","requirements":{"min_cpu_core":1}}"#, "min_cpu_core"),
-        (r#"{"task_type":7}"#, "task_type"),
-        (r#"{"task_type":"echo","priority":7}"#, "priority"),
-        (r#"{"task_type":"echo","priority":"asap"}"#, "asap"),
-        (r#"{"payload":1}"#, "task_type"),
-        (r#"{"task_type":"echo","requirements":{"min_cpu_cores":-1}}"#, "min_cpu_cores"),
-        (r#"{"task_type":"echo","requirements":{"min_memory_gb":1e300}}"#, "min_memory_gb"),
-        (r#"{"task_type":"echo","requirements":{"timeout_seconds":-5}}"#, "timeout_seconds"),
-        (r#"{"task_type":"echo","requirements":{"timeout_seconds":1e99}}"#, "timeout_seconds"),
-        (r#"{"task_type":"echo","requirements":{"max_retries":-1}}"#, "max_retries"),
-        (r#"{"task_type":"echo","requirements":{"required_platform":"amiga"}}"#, "amiga"),
-        (r#"{"task_type":"echo","requirements":[]}"#, "requirements"),
-        ("{\"task_type\":\"echo\"", "JSON"),
-        ("this is not JSON", "JSON"),
-        ("[[[[[[[[", "JSON"),
-        ("", "JSON"),
-        ("\u{0}\u{1}", "NUL"),
-    ] {
+    let tasks = [
+        r#"{"task_type":"echo","paylaod":1}"#,
+        r#"{"task_type":"echo","requirements":{"min_cpu_core":1}}"#,
+        r#"{"task_type":7}"#,
+        r#"{"task_type":"echo","priority":7}"#,
+        r#"{"task_type":"echo","priority":"asap"}"#,
+        r#"{"payload":1}"#,
+        r#"{"task_type":"echo","requirements":{"min_cpu_cores":-1}}"#,
+        r#"{"task_type":"echo","requirements":{"min_memory_gb":1e300}}"#,
+        r#"{"task_type":"echo","requirements":{"timeout_seconds":-5}}"#,
+        r#"{"task_type":"echo","requirements":{"timeout_seconds":1e99}}"#,
+        r#"{"task_type":"echo","requirements":{"max_retries":-1}}"#,
+        r#"{"task_type":"echo","requirements":{"required_platform":"amiga"}}"#,
+        r#"{"task_type":"echo","requirements":[]}"#,
+        "{\"task_type\":\"echo\"",
+        "this is not JSON",
+        "[[[[[[[[",
+        "",
+        "\u{0}\u{1}",
+    ];
+    let refusals = tasks.map(|task| {
         let file = node.dir.with_extension("task");
         fs::write(&file, task).expect("room");
-        let said = node.say(&["submit", "--file", file.to_str().expect("UTF-8")]);
-        assert_eq!(said.code, 2, "{task}: {said:?}");
-        assert!(is_clear(&said) && said.err.contains(word), "{task}: {said:?}");
-    }
-    for payload in ["{", "nope", "{\"a\":1,}", "NaN"] {
-        let said = node.say(&["submit", "echo", "--payload", payload]);
-        assert!(said.code == 2 && is_clear(&said) && said.err.contains("JSON"), "{payload}: {said:?}");
-    }
+        node.say(&["submit", "--file", file.to_str().expect("UTF-8")])
+            .titled(&format!("`{}`", task.replace('\0', "\\0").replace('\u{1}', "\\1")))
+    });
+    assert_snapshot!("invalid_tasks", refusals.concat());
+    let payloads: &[&[&str]] = &[&["{"], &["nope"], &["{\"a\":1,}"], &["NaN"]];
+    assert_snapshot!("payloads_that_are_not_json", transcript(&node, &["submit", "echo", "--payload"], payloads));
     lives(&mut node);
 }
 
 #[test]
 fn payloads_that_a_type_cannot_use_are_refused() {
     let (mut node, _dir) = single(&[]);
-    for payload in
-        ["{\"duration\":-1}", "{\"duration\":1e300}", "{\"duration\":\"long\"}", "{}", "{\"duration\":1,\"x\":2}"]
-    {
-        let said = node.say(&["submit", "sleep", "--payload", payload, "--wait"]);
-        assert!(said.code == 2 && is_clear(&said) && said.err.contains("-p duration=5"), "{payload}: {said:?}");
-    }
-    for (args, words) in [
-        (&["submit", "ehco", "-p", "n=1"][..], "did you mean \"echo\"?"),
-        (&["submit", "sleep", "5"], "rc-node submit sleep -p duration=5"),
-        (&["submit", "sleep", "duration=5"], "rc-node submit sleep -p duration=5"),
-        (&["submit", "echo", "{\"n\":1}"], "rc-node submit echo --payload '{\"n\":1}'"),
-        (&["submit", "command", "-p", "cmd=uname"], "unknown payload field `cmd`"),
-        (&["submit"], "rc-node submit echo -p message=hi"),
-        (&["exec", "--timout", "5s", "--", "true"], "'--timeout'"),
-        (&["exec", "-it", "--", "sh"], "without a terminal"),
-        (&["submit", "echo", "--blob", "film.mkv"], "rc-node blob put FILE"),
-        (&["policy", "set", "battery.mn=3"], "did you mean battery.min?"),
-    ] {
-        let said = node.say(args);
-        assert!(said.code == 2 && said.err.contains(words), "{args:?}: {said:?}");
-    }
+    let payloads: &[&[&str]] = &[
+        &["{\"duration\":-1}"],
+        &["{\"duration\":1e300}"],
+        &["{\"duration\":\"long\"}"],
+        &["{}"],
+        &["{\"duration\":1,\"x\":2}"],
+    ];
+    assert_snapshot!(
+        "invalid_payloads_of_sleep",
+        transcript(&node, &["submit", "sleep", "--wait", "--payload"], payloads)
+    );
+    let cases: &[&[&str]] = &[
+        &["submit", "ehco", "-p", "n=1"],
+        &["submit", "sleep", "5"],
+        &["submit", "sleep", "duration=5"],
+        &["submit", "echo", "{\"n\":1}"],
+        &["submit", "command", "-p", "cmd=uname"],
+        &["submit"],
+        &["exec", "--timout", "5s", "--", "true"],
+        &["exec", "-it", "--", "sh"],
+        &["submit", "echo", "--blob", "film.mkv"],
+        &["policy", "set", "battery.mn=3"],
+    ];
+    assert_snapshot!("common_mistakes", transcript(&node, &[], cases));
     assert!(node.json(&["ps"]).as_array().is_some_and(Vec::is_empty), "nothing was accepted");
     lives(&mut node);
 }
 
 #[test]
 fn a_payload_that_is_too_large_is_refused() {
+    // The command line refuses the larger payload itself, and the node the smaller one, in other words.
     let (more, bytes) = amount((&[][..], 100_000_000), (&["--payload-max-bytes", "1MiB"][..], 2_000_000));
     let (mut node, dir) = single(more);
     let file = dir.path().join("large");

@@ -4,6 +4,7 @@ use crate::certified::membership;
 use crate::device::{Device, finish};
 use crate::trio::{PATIENCE, Trio, address, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 
 #[test]
 fn a_device_joins_with_three_words() {
@@ -16,9 +17,22 @@ fn a_device_joins_with_three_words() {
     let (mut guest, peer) = (device(&dir, "barn", &[]), address(host));
     let join = |words: &[&str]| guest.say(&[&["join"], words, &["--peer", &peer]].concat());
     let wrong = join(&["zoo", "zoo", "zoo"]);
-    assert!(wrong.code == 1 && wrong.err.contains("none has an open invitation"), "{wrong:?}");
+    assert_snapshot!(wrong.masking(r"\d+ device\(s\)", "[N] device(s)"), @"
+    exit code 1
+    --- stderr
+    looking for the device that gives this invitation
+    error: found no device that gives this invitation
+      why: [N] device(s) answered, and none has an open invitation with these words
+      try: the words are wrong, too old, or used up: they let in one device, unless `rc-node invite` was given --devices; run `rc-node invite` again on the other device
+    ");
     let typo = join(&["canal", "ozone", "lizzard"]);
-    assert!(typo.code == 2 && typo.err.contains("no invitation has the word \"lizzard\""), "{typo:?}");
+    assert_snapshot!(typo, @r#"
+    exit code 2
+    --- stderr
+    error: these are not the words of an invitation
+      why: no invitation has the word "lizzard"
+      try: type the words that `rc-node invite` shows; the first four letters of each are enough
+    "#);
     let said = join(&words);
     assert_eq!(said.code, 0, "{said:?}");
     let late = device(&dir, "cellar", &[]).say(&[&["join"], &words[..], &["--peer", &peer]].concat());
@@ -46,26 +60,52 @@ fn has_role(host: &Device, name: &str, role: &str) {
 fn in_a_certified_cluster_a_ticket_lets_one_device_in_with_a_role() {
     let mut trio = Trio::alone();
     let host = &mut trio.nodes[0];
-    let name = host.name.clone();
     let refused = host.say(&["invite", "--role", "submit-only"]);
-    assert!(refused.code == 2 && refused.err.contains("peers certify"), "{refused:?}");
+    assert_snapshot!(refused, @"
+    exit code 2
+    --- stderr
+    error: the request is not valid
+      why: `role` works only after `rc-node peers certify`: leave it out, or read `rc-node help security`
+    ");
     let phrase = host.say(&["peers", "certify"]).out;
 
     let said = host.say(&["invite", "--role", "submit-only"]);
     let ticket = said.out.trim();
     assert!(ticket.starts_with("rc2") && ticket.len() < 150, "{said:?}");
-    assert!(said.err.contains(&format!("{name} is the only full member")), "{said:?}");
-    assert!(host.say(&["status"]).err.contains("is the only full member"));
+    assert_snapshot!(said.naming(ticket, "[TICKET]"), @"
+    exit code 0
+    --- stdout
+    [TICKET]
+    --- stderr
+    attic is the only full member: if it is lost, nobody can invite or revoke devices without the recovery phrase. To make another device a full member, run `rc-node peers role DEVICE member --phrase`.
+    ");
+    assert_snapshot!(host.say(&["status"]).lines_with("full member"), @"
+    exit code 0
+    --- stderr
+    attic is the only full member: if it is lost, nobody can invite or revoke devices without the recovery phrase. To make another device a full member, run `rc-node peers role DEVICE member --phrase`.
+    ");
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut guest = device(&dir, "barn", &[]);
     let joined = guest.say(&["join", ticket]);
-    assert!(joined.code == 0 && joined.err.contains("may submit tasks, but runs none"), "{joined:?}");
+    assert_snapshot!(joined, @"
+    exit code 0
+    --- stderr
+    looking for the device that gives this invitation
+    joined; now start the node: rc-node
+    it may submit tasks, but runs none
+    ");
     let late = device(&dir, "cellar", &[]).say(&["join", ticket]);
     assert_eq!(late.code, 1, "the invitation was for one device: {late:?}");
     guest.start();
     has_role(host, "barn", "submit-only");
     let less = host.say(&["peers", "role", "barn", "worker-only"]);
-    assert!(less.code == 1 && less.err.contains("takes no rights away"), "{less:?}");
+    assert_snapshot!(less, @"
+    exit code 1
+    --- stderr
+    error: the cluster's members were not changed
+      why: this device has the role submit-only already, and a new role takes no rights away
+      try: revoke it with `rc-node peers revoke`, and invite it again with that role
+    ");
     assert_eq!(host.say(&["peers", "role", "barn", "worker"]).code, 0);
     has_role(host, "barn", "worker");
 
@@ -75,14 +115,20 @@ fn in_a_certified_cluster_a_ticket_lets_one_device_in_with_a_role() {
     host.kill();
     host.start();
     let forgotten = host.say(&["invite", "--role", "member"]);
-    assert!(forgotten.code == 1 && forgotten.err.contains("--phrase"), "{forgotten:?}");
+    assert_snapshot!(forgotten, @"
+    exit code 1
+    --- stderr
+    error: the cluster's members were not changed
+      why: this needs the recovery phrase
+      try: repeat the command with --phrase
+    ");
     let said = finish(host.command(&["invite", "--role", "member", "--phrase"]), phrase.as_bytes());
     assert_eq!(said.code, 0, "{said:?}");
     let mut second = device(&dir, "loft", &[]);
     second.join(said.out.trim());
     second.start();
     has_role(host, "loft", "member");
-    assert!(!host.say(&["status"]).err.contains("is the only full member"));
+    assert_snapshot!(host.say(&["status"]).lines_with("full member"), @"exit code 0");
 
     let left = guest.say(&["leave"]);
     assert_eq!(left.code, 0, "{left:?}");

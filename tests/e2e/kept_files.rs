@@ -2,9 +2,10 @@
 //! while a command runs, results that collide, runs that continue earlier ones, and the verbs that fetch files later.
 
 use crate::device::{Device, Said, finish};
-use crate::map::shell;
+use crate::map::{shell, sorted};
 use crate::trio::{PATIENCE, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use std::fs::{self, File};
 use std::process::{Child, Stdio};
 use tempfile::TempDir;
@@ -73,6 +74,7 @@ pub fn stop(mut child: Child) {
 #[test]
 fn an_edit_that_is_saved_while_the_command_runs_stays() {
     let desk = Desk::new();
+    let mut notices = String::new();
     for (args, code) in [
         ("map 'sed -i s/f/F/ {}' a", 1),
         ("map --delete 'mv {} b' a", 0),
@@ -86,10 +88,11 @@ fn an_edit_that_is_saved_while_the_command_runs_stays() {
         let (ended, said) = desk.meanwhile(args, "echo saved >> a");
         assert_eq!((ended, &*desk.run("cat a")), (code, "first saved"), "{args}: {said}");
         if code != 0 {
-            assert!(said.contains("a was changed here"), "{args}: {said}");
+            notices += &Said { code, out: String::new(), err: said }.lines_with("changed here|^error").titled(args);
             assert_eq!(desk.run("cat .rc-node-backup/a.*"), "First", "{args}");
         }
     }
+    assert_snapshot!("edited_meanwhile", notices);
 }
 
 #[test]
@@ -97,7 +100,12 @@ fn commands_that_change_one_file_all_leave_their_mark() {
     let desk = Desk::new();
     desk.run("for n in $(seq 12); do echo $n > f$n; done; echo old > old; tar cf all.tar old");
     let said = desk.say("rc-node map 'tar rf all.tar {}; cat {} >> all.txt' f? f??");
-    assert!(said.code == 0 && said.err.contains("several commands change all.tar"), "{said:?}");
+    assert_snapshot!(said.lines_with("change all.tar|files done"), @"
+    exit code 0
+    --- stderr
+    rc-node: several commands change all.tar, so they run one after the other
+    rc-node: 12 files done in [DURATION]
+    ");
     assert_eq!(desk.run("tar tf all.tar"), desk.run("echo old f? f??"));
     assert_eq!(desk.run("sort -n all.txt"), desk.run("seq 12"));
 }
@@ -106,24 +114,28 @@ fn commands_that_change_one_file_all_leave_their_mark() {
 fn resume_does_what_is_left_or_out_of_date_and_nothing_twice() {
     let desk = Desk::new();
     desk.run("mkdir p q; echo p > p/i; echo q > q/i; echo 1 > a; echo 2 > b; echo 'echo old' > tool.sh");
-    for _ in 0..2 {
+    let mut collisions = String::new();
+    for run in ["first run", "second run"] {
         let said = desk.say("rc-node map --resume -j1 'cp {} out-{/}' p/i q/i");
-        assert!(said.code == 1 && said.err.contains("already the result of another file"), "{said:?}");
+        collisions += &said.titled(run);
         assert_eq!(desk.run("cat out-i .rc-node-backup/*"), "p q");
     }
+    assert_snapshot!("resume_after_a_collision", collisions);
 
     let map = "rc-node map --resume --env Q --in tool.sh 'echo $(sh tool.sh) $Q > {}.out' a ./b";
-    for (change, why, result) in [
-        ("Q=1", "no earlier run", "old 1 old 1"),
-        ("Q=1; touch tool.sh; echo mine > a.out", "2 done before", "mine old 1"),
-        ("Q=1; rm b.out", "b.out is gone", "mine old 1"),
-        ("Q=2", "the value of Q has changed", "old 2 old 2"),
-        ("Q=2; echo 'echo new' > tool.sh", "tool.sh has changed", "new 2 new 2"),
+    let mut reasons = String::new();
+    for (change, result) in [
+        ("Q=1", "old 1 old 1"),
+        ("Q=1; touch tool.sh; echo mine > a.out", "mine old 1"),
+        ("Q=1; rm b.out", "mine old 1"),
+        ("Q=2", "old 2 old 2"),
+        ("Q=2; echo 'echo new' > tool.sh", "new 2 new 2"),
     ] {
         let said = desk.say(&format!("{change}; export Q; {map}"));
-        assert!(said.code == 0 && said.err.contains(why), "{change}: {said:?}");
+        reasons += &sorted(&said).titled(change);
         assert_eq!(desk.run("cat a.out b.out"), result, "{change}");
     }
+    assert_snapshot!("resume_after_changes", reasons);
 
     // The file is changed, but its output is not printed.
     let edit = "--env Q 'sed -i s/^/x/ {}; echo {}'";
@@ -131,19 +143,22 @@ fn resume_does_what_is_left_or_out_of_date_and_nothing_twice() {
     assert_eq!(desk.run(&format!("Q=1 rc-node map -k --resume {edit} ./a b; cat a b")), "a b x1 x2");
     assert_eq!(desk.run(&format!("touch a; Q=1 rc-node map --resume {edit} a; cat a")), "x1");
     let said = desk.say(&format!("Q=2 rc-node map --resume {edit} a b || cat a b"));
-    assert!(said.out == "x1\nx2\n" && said.err.contains("in place, and the value of Q has changed"), "{said:?}");
+    assert_snapshot!(sorted(&said), @"
+    exit code 0
+    --- stdout
+    x1
+    x2
+    --- stderr
+    rc-node: a failed: an earlier run has changed it in place, and the value of Q has changed; to run the command on it once more, leave out --resume
+    rc-node: b failed: an earlier run has changed it in place, and the value of Q has changed; to run the command on it once more, leave out --resume
+    rc-node: 0 files done in [DURATION], 2 failed: a, b
+    ");
 
     let map = "rc-node map --resume $more 'cat {} extra >> all || true; mkdir -p {}.d; rm {}' b";
-    for (change, said) in [
-        (":", "--delete removes it"),
-        (": > all", "all stays, although it was changed"),
-        ("rmdir b.d", "b.d is gone, so the command runs again, and adds to all a second time"),
-        ("touch extra", "extra is new"),
-        ("more=--delete", "--delete has changed"),
-    ] {
-        let ran = desk.say(&format!("{change}; {map} || true"));
-        assert!(ran.err.contains(said), "{change}: {ran:?}");
-    }
+    let changes = [":", ": > all", "rmdir b.d", "touch extra", "more=--delete"];
+    let notices =
+        changes.map(|change| desk.say(&format!("{change}; {map} || true")).lines_with("^rc-node: ").titled(change));
+    assert_snapshot!("resume_with_appended_and_removed_files", notices.concat());
     assert_eq!(desk.run("test ! -e b && cat all"), "x2 x2 x2");
     assert_eq!(desk.run("for n in 1 2; do rc-node map --resume --delete 'mv {} p' a; done; ls p"), "a i");
 }
@@ -158,10 +173,25 @@ fn watch_knows_its_directory_and_keeps_the_newest_result() {
         desk.until_said("waiting for new files", 1);
         child
     };
+    let mut greetings = Vec::new();
     for dir in ["in", "./in/", "link", "other"] {
         stop(watch(dir));
-        assert!(desk.log().contains("skipping 1 of the files"), "{dir}: {}", desk.log());
+        greetings.push(format!("=== {dir}\n{}", desk.log()));
     }
+    assert_snapshot!(greetings.concat(), @"
+    === in
+    rc-node: skipping 1 of the files: they were there at the first start; --existing includes them
+    rc-node: waiting for new files in in; Ctrl-C ends this
+    === ./in/
+    rc-node: skipping 1 of the files: they were there at the first start; --existing includes them
+    rc-node: waiting for new files in ./in/; Ctrl-C ends this
+    === link
+    rc-node: skipping 1 of the files: they were there at the first start; --existing includes them
+    rc-node: waiting for new files in link; Ctrl-C ends this
+    === other
+    rc-node: skipping 1 of the files: they were there at the first start; --existing includes them
+    rc-node: waiting for new files in other; Ctrl-C ends this
+    ");
     let watching = watch("link --existing");
     desk.until_said("link/old done", 1);
     desk.run("echo 'sleep 2' > .new; mv .new in/slow");
@@ -169,10 +199,18 @@ fn watch_knows_its_directory_and_keeps_the_newest_result() {
     desk.run("echo ': quick' > .new; mv .new in/quick");
     desk.until_said(" done", 3);
     assert_eq!(desk.run("cat out/latest out/last"), ": quick : quick");
-    assert!(desk.say("rc-node watch in -- 'sh {}; cp {} out/latest; cp {} $(echo out)/last'").err.contains("already"));
+    assert_snapshot!(desk.say("rc-node watch in -- 'sh {}; cp {} out/latest; cp {} $(echo out)/last'"), @"
+    exit code 2
+    --- stderr
+    error: this command watches this directory already
+      why: both would write the results of each file
+    ");
     stop(watching);
     stop(watch("in --existing"));
-    assert!(desk.log().contains("3 of the files: they were done before"), "{}", desk.log());
+    assert_snapshot!(desk.log(), @"
+    rc-node: skipping 3 of the files: they were done before; --existing does not repeat them
+    rc-node: waiting for new files in in; Ctrl-C ends this
+    ");
 }
 
 #[test]
@@ -203,10 +241,18 @@ fn all_verbs_write_files_as_the_shell_does() {
 fn nothing_is_missing_without_a_word() {
     let desk = Desk::new();
     desk.run("mkdir enc; echo 1 > a.wav; echo 2 > a.srt");
-    for verb in ["exec --out x --out '*.png' -- touch x", "map --out x --out '*.png' 'touch x; : {}' a.wav"] {
-        let said = desk.say(&format!("rc-node {verb}"));
-        assert!(said.code == 0 && said.err.contains("--out '*.png'") && !said.err.contains("--out 'x'"), "{said:?}");
-    }
+    // Only the pattern without a match is named.
+    assert_snapshot!(desk.say("rc-node exec --out x --out '*.png' -- touch x"), @"
+    exit code 0
+    --- stderr
+    rc-node: no file of the command matches --out '*.png'
+    ");
+    assert_snapshot!(desk.say("rc-node map --out x --out '*.png' 'touch x; : {}' a.wav"), @"
+    exit code 0
+    --- stderr
+    rc-node: a.wav: no result matches --out '*.png'
+    rc-node: 1 file done in [DURATION]
+    ");
     assert_eq!(desk.run("rc-node map --in '{.}.srt' --out '{.}.mp3' 'cat {} a.sr? > {.}.mp3' a.wav; cat a.mp3"), "1 2");
     desk.run("echo a.wav | rc-node batch submit --each-line --in {} --out enc --wait -- cp {} enc/{1/.}.ogg");
     desk.run("rc-node exec --in a.wav --out enc/ -- cp a.wav enc");
@@ -217,12 +263,24 @@ fn nothing_is_missing_without_a_word() {
 
     let test = "'echo red > {.}.xml; exit 1' a.wav";
     let said = desk.say(&format!("rc-node map {test}"));
-    assert!(said.code == 1 && said.err.contains("not fetched: a.xml"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 1
+    --- stderr
+    rc-node: a.wav: not fetched: a.xml (--out fetches it when the command runs again)
+    rc-node: a.wav failed: the command exited with code 1 on attic
+    rc-node: 0 files done in [DURATION], 1 failed: a.wav
+    ");
     assert_eq!(desk.run(&format!("test ! -e a.xml; ! rc-node map --out '*.xml' {test}; cat a.xml")), "red");
 
     assert_eq!(desk.run("rc-node map 'cp {} /dev/stdout; cp {} $PWD/enc/copy' a.srt; cat enc/copy"), "2 2");
     assert_eq!(desk.run("rc-node exec --in a.srt:a.wav --out '*.wav' -- true; cat a.wav"), "1");
-    assert!(desk.say("mkdir enc/d; ln -s enc/d l; rc-node map 'cp {} l/../z' a.srt").err.contains("l/../z leads"));
+    assert_snapshot!(desk.say("mkdir enc/d; ln -s enc/d l; rc-node map 'cp {} l/../z' a.srt").lines_with("^rc-node: "), @"
+    exit code 1
+    --- stderr
+    rc-node: l/../z leads to another place on the device than here
+    rc-node: a.srt failed: the command exited with code 1 on attic
+    rc-node: 0 files done in [DURATION], 1 failed: a.srt
+    ");
     // Here the command would have found the other file.
     desk.run("rc-node map --delete 'f={}; [ -e ${f%.*}.wav ] || rm {}' a.srt");
     assert_eq!(desk.run("cat .rc-node-backup/a.srt.*"), "2");

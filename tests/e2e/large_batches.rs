@@ -3,6 +3,7 @@
 use crate::device::{Device, finish};
 use crate::trio::{PATIENCE, Trio, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
@@ -119,10 +120,20 @@ fn one_command_takes_more_points_than_one_request_holds() {
     assert_eq!(node.json(&["status"])["tasks_open"], 10_000);
 
     let lines = "{\"task_type\": \"echo\"}\n".repeat(15_000);
-    for (last, why) in [(r#"{"task_type": "sleep"}"#, "`payload`: field `duration` is missing"), ("7", "`task`")] {
-        let said = finish(node.command(&["batch", "submit", "-"]), format!("{lines}{last}").as_bytes());
-        assert!(said.code == 2 && said.err.contains(&format!("standard input:15001: {why}")), "{said:?}");
-    }
+    let submit = |last: &str| finish(node.command(&["batch", "submit", "-"]), format!("{lines}{last}").as_bytes());
+    assert_snapshot!(submit(r#"{"task_type": "sleep"}"#), @"
+    exit code 2
+    --- stderr
+    error: the request is not valid
+      why: standard input:15001: `payload`: field `duration` is missing
+    ");
+    assert_snapshot!(submit("7"), @"
+    exit code 2
+    --- stderr
+    error: the batch is not valid
+      why: standard input:15001: `task` must be an object, not 7
+      try: correct it; nothing was submitted
+    ");
     assert_eq!(node.json(&["batch", "ls"]).as_array().map(Vec::len), Some(1), "nothing of them was accepted");
 }
 

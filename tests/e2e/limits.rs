@@ -2,6 +2,7 @@
 
 use crate::trio::{PATIENCE, device};
 use crate::types::server;
+use insta::assert_snapshot;
 
 #[test]
 fn interpreters_keep_to_their_share_of_a_core() {
@@ -39,19 +40,21 @@ fn the_other_limits_hold_or_are_refused() {
     let http = format!("http_request -p url=http://127.0.0.1:{}/", server());
     let wasm = format!("wasm -p module={granted}/m.wasm -p function=f");
     let files = "file_operation -p operation=list -p path=.";
-    for (task, limit, code, why) in [
-        (&*http, "--allow-network=false", 2, "needs the network"),
-        (&http, "--cpu-limit 50", 2, "cpu_limit"),
-        (&http, "--memory-limit 1GB", 2, "memory_limit"),
-        (&http, "--max-file-size 0", 1, "--max-file-size"),
-        (&http, "--max-file-size 1kB", 0, ""),
-        (files, "--cpu-limit 50", 2, "cpu_limit"),
-        (files, "--memory-limit 1GB", 2, "memory_limit"),
-        (&wasm, "--allow-filesystem=false", 1, "does not allow"),
-        (&wasm, &format!("--allowed-path {other}"), 1, "does not allow"),
-        (&wasm, &format!("--allowed-path {granted}"), 0, ""),
+    let mut outcomes = String::new();
+    for (task, limit) in [
+        (&*http, "--allow-network=false"),
+        (&http, "--cpu-limit 50"),
+        (&http, "--memory-limit 1GB"),
+        (&http, "--max-file-size 0"),
+        (&http, "--max-file-size 1kB"),
+        (files, "--cpu-limit 50"),
+        (files, "--memory-limit 1GB"),
+        (&wasm, "--allow-filesystem=false"),
+        (&wasm, &format!("--allowed-path {other}")),
+        (&wasm, &format!("--allowed-path {granted}")),
     ] {
-        let said = node.say(&Vec::from_iter(format!("submit {task} {limit} --wait").split(' ')));
-        assert!(said.code == code && said.err.contains(why), "{task} {limit}: {said:?}");
+        let line = format!("submit {task} {limit} --wait");
+        outcomes += &node.say(&Vec::from_iter(line.split(' '))).titled(&line);
     }
+    assert_snapshot!("limits_of_built_in_types", outcomes);
 }

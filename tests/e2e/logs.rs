@@ -1,8 +1,9 @@
 //! The output of a task can be read on any device, while it runs and afterwards.
 
-use crate::device::{Device, finish};
+use crate::device::{Device, Said, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -80,8 +81,17 @@ fn logs_are_live_on_every_device_and_stay_after_the_end() {
     assert_eq!(trio.nodes[2].say(&["cancel", &id]).code, 0);
     for running in follow {
         let (code, out, err) = running.end();
-        assert_eq!((code, out.as_str()), (1, "one\nhalf"), "{err}");
-        assert!(err.starts_with("two\n") && err.contains("cancelled"), "{err}");
+        insta::allow_duplicates! {
+            assert_snapshot!(Said { code, out, err }, @"
+            exit code 1
+            --- stdout
+            one
+            half[no newline]
+            --- stderr
+            two
+            rc-node: the task ended with status cancelled; for details: rc-node show [ID]
+            ");
+        }
     }
     let lines = trio.nodes[2].say(&["logs", &id, "-o", "jsonl"]);
     let lines: Vec<Value> = lines.out.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
@@ -136,9 +146,18 @@ fn a_long_output_that_is_read_late_has_its_beginning_and_its_end() {
     let result = node.result(&id, PATIENCE);
     assert_eq!((&result["status"], &result["truncated"]), (&Value::from("completed"), &Value::from(true)));
     let said = node.say(&["logs", &id]);
-    assert!(said.code == 1 && said.err.contains("part of the output is missing"), "{}", said.err);
+    assert!(said.err.contains("the-end\n"), "{}", said.err);
+    // The task's own line may come before or after the notice of the gap.
+    let notices = Said { code: said.code, out: String::new(), err: said.err.replace("the-end\n", "") };
+    assert_snapshot!(notices.masking(r"\d+ bytes of output", "[N] bytes of output"), @"
+    exit code 1
+    --- stderr
+    rc-node: [N] bytes of output are missing here
+    error: part of the output is missing
+      why: the rest was not stored: standard output or error had 10888896 bytes, and the limit is 8 MiB
+      try: use `rc-node exec`, or let the command write a file and fetch it with --out
+    ");
     assert!(said.out.starts_with("1\n2\n") && said.out.ends_with(&format!("\n{LAST}\n")));
-    assert!(said.err.contains("bytes of output are missing here") && said.err.contains("the-end"), "{}", said.err);
     let before = said.err.split_once(" bytes of output").expect("a number").0;
     let missing: usize = before.rsplit(' ').next().and_then(|n| n.parse().ok()).expect("a number");
     let whole: usize = (1..=LAST).map(|n| n.ilog10() as usize + 2).sum();
@@ -147,6 +166,12 @@ fn a_long_output_that_is_read_late_has_its_beginning_and_its_end() {
     assert!(said.out.len() > 300 << 10, "{} bytes: 64 KiB of the beginning, 256 KiB of the end", said.out.len());
     let said = node.say(&["result", &id]);
     assert!(said.code == 1 && said.out.len() == 64 << 10, "{}", said.err);
-    assert!(said.err.contains("the output is incomplete") && said.err.contains("--out"), "{}", said.err);
-    assert!(said.err.contains(&format!("had {whole} bytes, and the limit is 8 MiB")), "{}", said.err);
+    assert_snapshot!(Said { out: String::new(), ..said }.naming(&whole.to_string(), "[WHOLE]"), @"
+    exit code 1
+    --- stderr
+    the-end
+    error: the output is incomplete: only the first 64 KiB of each stream are here
+      why: the rest was not stored: standard output or error had [WHOLE] bytes, and the limit is 8 MiB
+      try: use `rc-node exec`, or let the command write a file and fetch it with --out
+    ");
 }

@@ -1,8 +1,9 @@
 //! Long output, files and arguments are whole, or an error says what is missing and why.
 
-use crate::device::{Device, finish};
+use crate::device::{Device, Said, finish};
 use crate::trio::{PATIENCE, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use rustix::process::{Pid, Signal, kill_process};
 use std::ffi::OsStr;
 use std::fs;
@@ -55,7 +56,8 @@ fn what_python_prints_beyond_the_limit_is_missed_aloud() {
     let said = node.say(&["submit", "python_eval", "-p", "expression=print('x' * 300000)", "--wait"]);
     assert_eq!(said.code, 0, "{said:?}");
     let said = node.say(&["logs", "last"]);
-    assert!(said.out.len() > 64 << 10 && said.err.contains("printed more than 65536 bytes"), "{}", said.err);
+    assert!(said.out.len() > 64 << 10, "{}", said.err);
+    assert_snapshot!(said.err, @"rc-node: the task printed more than 65536 bytes; the rest is lost");
 }
 
 #[test]
@@ -101,7 +103,12 @@ fn a_command_on_all_devices_fails_if_output_is_missing() {
     });
     let said = exec.wait_with_output().expect("it ends");
     let err = String::from_utf8_lossy(&said.stderr);
-    assert!(!said.status.success() && err.contains("part of the output is missing: attic"), "{err}");
+    assert_snapshot!(Said { code: said.status.code().unwrap_or(-1), out: String::new(), err: err.into() }.lines_with("^rc-node: (done|part)"), @"
+    exit code 9
+    --- stderr
+    rc-node: done on 1 device
+    rc-node: part of the output is missing: attic
+    ");
 }
 
 #[test]
@@ -109,9 +116,20 @@ fn files_that_did_not_come_back_are_explained() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let node = start(&dir);
     let said = node.say(&["exec", "--timeout", "0.3s", "--out", "f", "--", "sh", "-c", "echo hi >f; exec sleep 600"]);
-    assert!(said.code == 124 && said.err.contains("only if --out named them and the command ended"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 124
+    --- stderr
+    error: task [ID] timed out on attic
+      why: timeout_error: did not finish within 0.3 s, its time limit (--timeout)
+      try: rc-node show [ID]
+    rc-node: f: no files came back: they do so only if --out named them and the command ended by itself
+    ");
     let said = node.say(&["exec", "--out", "g", "--", "true"]);
-    assert!(said.code == 0 && said.err.contains("no file of the command matches --out"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 0
+    --- stderr
+    rc-node: no file of the command matches --out 'g'
+    ");
 
     // A directory as a whole, a name as long as names can be, and a file of the user beside the one that is replaced.
     let long = "n".repeat(255);
@@ -138,12 +156,23 @@ fn an_argument_that_is_not_text_is_named_and_a_file_may_have_such_a_name() {
         finish(command, b"")
     };
     let said = run(&["--", "cat"].map(OsStr::new).into_iter().chain([odd]).collect::<Vec<_>>());
-    assert!(said.code == 2 && said.err.contains(r#""caf\xE9""#), "{said:?}");
+    assert_snapshot!(said, @r#"
+    exit code 2
+    --- stderr
+    error: not UTF-8 text: argument 4, "caf\xE9"
+      why: tasks hold their arguments as text
+      try: to send a file with such a name: --in FILE:NAME; to send such data: --stdin FILE
+    "#);
     let named = OsStr::from_bytes(b"caf\xe9:cafe");
     let said = run(&[OsStr::new("--in"), named, OsStr::new("--"), OsStr::new("cat"), OsStr::new("cafe")]);
     assert_eq!((said.code, said.out.as_str()), (0, "inside"), "{said:?}");
     let said = run(&[OsStr::new("--stdin"), odd, OsStr::new("--"), OsStr::new("cat")]);
     assert_eq!((said.code, said.out.as_str()), (0, "inside"), "{said:?}");
     let said = run(&[OsStr::new("--in"), odd, OsStr::new("--"), OsStr::new("ls")]);
-    assert!(said.code == 2 && said.err.contains("--in FILE:NAME"), "{said:?}");
+    assert_snapshot!(said, @r#"
+    exit code 2
+    --- stderr
+    error: --in "caf\xE9": the name "caf\xE9" is not UTF-8 text
+      try: give it another name for the command: --in FILE:NAME
+    "#);
 }

@@ -52,6 +52,8 @@ mod retire_cluster;
 mod sandbox;
 mod schedule;
 mod service;
+#[path = "../rig/snapshot.rs"]
+mod snapshot;
 mod software;
 mod stats;
 mod stragglers;
@@ -65,3 +67,5 @@ mod urgent;
 #[path = "../rig/wait.rs"]
 mod wait;
 mod watch;
+
+use device::Said;

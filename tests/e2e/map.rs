@@ -3,6 +3,8 @@
 use crate::device::{Device, Said, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
+use insta::assert_snapshot;
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
@@ -26,6 +28,19 @@ fn map(node: &Device, here: &Path, args: &[&str], files: &[&[u8]]) -> Command {
     let mut command = node.command(&["map"]);
     command.args(args).arg("--").args(files.iter().map(|name| OsStr::from_bytes(name))).current_dir(here);
     command
+}
+
+/// Sorts the notices before the summary, and the failed files in it, because files end in any order. Hides the device.
+pub fn sorted(said: &Said) -> Said {
+    let said = said.masking(r"(code \d+ on) \w+", "${1} [DEVICE]");
+    let mut notices: Vec<_> = said.err.split("rc-node: ").skip(1).map(|text| format!("rc-node: {text}")).collect();
+    let mut summary = notices.pop().expect("a summary");
+    notices.sort();
+    if let Some((counts, files)) = summary.trim_end().split_once(" failed: ") {
+        let files = Vec::from_iter(BTreeSet::from_iter(files.split(", ")));
+        summary = format!("{counts} failed: {}\n", files.join(", "));
+    }
+    Said { err: notices.concat() + &summary, ..said }
 }
 
 #[test]
@@ -94,14 +109,30 @@ fn failures_are_counted_and_named_and_only_the_rest_is_done_again() {
     write("a.done", "edited");
     write("c", "true");
     let said = finish(run(&["--resume"]), b"");
-    assert_eq!(said.code, 2, "two files failed: {said:?}");
-    assert!(said.err.contains("b failed: the command exited with code 3") && said.err.contains("\n  no\n"), "{said:?}");
-    assert!(said.err.contains("missing failed: no such file") && said.err.contains("1 done before"), "{said:?}");
+    // The exit code is the number of files that failed.
+    assert_snapshot!(sorted(&said), @"
+    exit code 2
+    --- stderr
+    rc-node: a.done stays, although it was changed after the command wrote it
+    rc-node: b failed: the command exited with code 3 on [DEVICE]
+      no
+    rc-node: missing failed: no such file
+    rc-node: 2 files done in [DURATION], 1 done before, 2 failed: b, missing
+    ");
     assert_eq!(["a", "b", "c", "d"].map(|name| is_there(&format!("{name}.done"))), [true, false, true, true]);
     let read = |name: &str| fs::read_to_string(here.path().join(name)).expect("it was written");
     assert_eq!(read("a.done"), "edited");
     let said = finish(run(&[]), b"");
-    assert!(said.code == 2 && read("a.done") == "true" && said.err.contains("--resume skips"), "{said:?}");
+    assert_snapshot!(sorted(&said), @"
+    exit code 2
+    --- stderr
+    rc-node: b failed: the command exited with code 3 on [DEVICE]
+      no
+    rc-node: missing failed: no such file
+    rc-node: this command has run here before (files done: 3); --resume skips those that have not changed
+    rc-node: 3 files done in [DURATION], 2 failed: b, missing
+    ");
+    assert_eq!(read("a.done"), "true");
 }
 
 #[test]
@@ -125,17 +156,45 @@ fn a_file_counts_as_done_only_when_everything_of_it_has_arrived() {
     // More than is stored of it.
     let long = "head -c 9000000 /dev/zero | tr '\\0' x; : {}";
     let said = finish(run(&["-j1", long]), b"");
-    assert!(said.code == 2 && said.err.contains("the output is incomplete"), "{}", said.err);
+    assert_snapshot!(sorted(&Said { out: String::new(), ..said }), @"
+    exit code 2
+    --- stderr
+    rc-node: p/i failed: the output is incomplete: only the first 64 KiB of each stream are here; the rest was not stored: standard output or error had 9000000 bytes, and the limit is 8 MiB; use `rc-node exec`, or let the command write a file and fetch it with --out
+    rc-node: q/i failed: the output is incomplete: only the first 64 KiB of each stream are here; the rest was not stored: standard output or error had 9000000 bytes, and the limit is 8 MiB; use `rc-node exec`, or let the command write a file and fetch it with --out
+    rc-node: 0 files done in [DURATION], 2 failed: p/i, q/i
+    ");
 
     // Two results with one name.
     let said = finish(run(&["-j1", "cat {} > out-{/}; echo same > same"]), b"");
-    assert!(said.code == 1 && said.err.contains("out-i is already the result of another file"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 1
+    --- stderr
+    rc-node: q/i failed: out-i is already the result of another file; this result is in .rc-node-backup/out-i.f003db3c8fdd~
+    rc-node: 1 file done in [DURATION], 1 failed: q/i
+    ");
     assert_eq!(fs::read_to_string(here.path().join("out-i")).expect("the first one"), "p");
 
-    for _ in 0..2 {
-        let said = finish(run(&["--resume", "--out", "otu-*", "cat {} > out-{/}-2"]), b"");
-        assert!(said.err.contains("no result matches --out") && said.err.contains("2 files done"), "{said:?}");
-    }
+    let misspelt = || finish(run(&["--resume", "--out", "otu-*", "cat {} > out-{/}-2"]), b"");
+    assert_snapshot!(sorted(&misspelt()), @"
+    exit code 0
+    --- stderr
+    rc-node: no earlier run of this command in this directory is known
+    rc-node: p/i: no result matches --out 'otu-*'
+    rc-node: p/i: not fetched: out-i-2 (no --out matches it)
+    rc-node: q/i: no result matches --out 'otu-*'
+    rc-node: q/i: not fetched: out-i-2 (no --out matches it)
+    rc-node: 2 files done in [DURATION]
+    ");
+    // Neither file counts as done before.
+    assert_snapshot!(sorted(&misspelt()), @"
+    exit code 0
+    --- stderr
+    rc-node: p/i: no result matches --out 'otu-*'
+    rc-node: p/i: not fetched: out-i-2 (no --out matches it)
+    rc-node: q/i: no result matches --out 'otu-*'
+    rc-node: q/i: not fetched: out-i-2 (no --out matches it)
+    rc-node: 2 files done in [DURATION]
+    ");
 }
 
 #[test]
@@ -210,18 +269,18 @@ fn mistakes_are_named_before_anything_runs() {
     node.start();
     fs::write(dir.path().join("f"), "x").expect("room");
     let run = |args: &[&str]| finish(map(&node, dir.path(), args, &[b"f"]), b"");
-    for (args, code, why) in [
-        (&["sh -c 'cat {}'"][..], 2, "already"),
-        (&[" "], 2, "empty"),
-        (&["cat", ":::"], 2, "put the command in quotes"),
-        (&["--out", "{%}.txt", "cat"], 2, "GNU parallel"),
-        (&["--in", "nothing", "cat"], 2, "nothing"),
-        (&["--idempotency-key", "k", "cat"], 2, "for a single task"),
-        (&["cat"], 125, "no device can run this command"),
-    ] {
-        let said = run(args);
-        assert!(said.code == code && said.err.contains(why), "{args:?}: {said:?}");
-    }
+    let cases: &[&[&str]] = &[
+        &["sh -c 'cat {}'"],
+        &[" "],
+        &["cat", ":::"],
+        &["--out", "{%}.txt", "cat"],
+        &["--in", "nothing", "cat"],
+        &["--idempotency-key", "k", "cat"],
+        &["cat"],
+    ];
+    let refusals: String =
+        cases.iter().map(|args| run(args).titled_with_command(&[&["map"], *args, &["--", "f"]].concat())).collect();
+    assert_snapshot!("mistakes", refusals);
     assert_eq!(node.json(&["ps", "--status", "pending"]), serde_json::json!([]));
 }
 

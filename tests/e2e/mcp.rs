@@ -1,8 +1,10 @@
 //! The server for assistants, spoken to line by line. The official client tests it as well, from Python.
 
 use crate::device::Device;
+use crate::snapshot::normalise;
 use crate::trio::{PATIENCE, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Stdio};
@@ -76,9 +78,21 @@ fn an_assistant_runs_commands_and_leaves_nothing_behind() {
     let tools = tools["result"]["tools"].as_array().expect("tools").clone();
     assert!(tools.iter().any(|tool| tool["name"] == "run_command" && tool["inputSchema"]["required"][0] == "command"));
     let (text, failed) = server.call("run_command", &json!({ "command": "echo out; echo err >&2" }));
-    assert!(!failed && text.contains("stdout:\nout\n") && text.contains("stderr:\nerr\n"), "{text}");
+    assert!(!failed, "{text}");
+    assert_snapshot!(normalise(&text), @"
+    task [ID] completed on attic
+    exit code: 0
+    stdout:
+    out
+    stderr:
+    err
+    ");
     let (text, failed) = server.call("run_command", &json!({ "comand": "true" }));
-    assert!(failed && text.contains("unknown field `comand`"), "{text}");
+    assert!(failed, "{text}");
+    assert_snapshot!(normalise(&text), @"
+    error: the arguments are not valid: `comand`: unknown field `comand`; did you mean `command`?
+      try: see the tool's schema
+    ");
     let unknown = server.ask(3, "tools/call", &json!({ "name": "format_disk" }));
     assert!(unknown["error"]["message"].as_str().is_some_and(|why| why.contains("format_disk")), "{unknown}");
 

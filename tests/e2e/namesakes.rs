@@ -2,6 +2,7 @@
 
 use crate::trio::{PATIENCE, address, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -44,14 +45,38 @@ fn devices_with_one_name_can_be_told_apart() {
         assert!(names.iter().all(|name| said.out.contains(name)), "{args:?}: {said:?}");
     }
     // So do the explanations for a task that no device can run, and their advice.
-    let said = one.say(&["submit", "echo", "--required-tags", "moon", "--only-device", &one_of(&names)]);
-    assert!(names.iter().any(|name| said.err.contains(&format!("closest match is {name}: "))), "{said:?}");
-    for args in [&["explain", "last"][..], &["ps"], &["show", "last"]] {
-        let said = one.say(args);
-        assert!(!said.out.contains("raspberrypi:"), "{args:?}: {said:?}");
-    }
-    let advice = one.say(&["explain", "last"]).out;
-    assert!(names.iter().any(|name| advice.contains(&format!("--only-devices {name} "))), "{advice}");
-    let said = one.say(&["submit", "echo", "--only-device", "raspberrypi"]);
-    assert!(said.code != 0 && said.err.contains("raspberrypi-"), "{said:?}");
+    let (first, second) = (one_of(&names), names.last().expect("a name"));
+    let say = |args: &[&str]| one.say(args).naming(&first, "[FIRST]").naming(second, "[SECOND]");
+    assert_snapshot!(say(&["submit", "echo", "--required-tags", "moon", "--only-device", &first]).masking("stored on .*", "stored on [DEVICES]"), @r#"
+    exit code 7
+    --- stdout
+    [ID]
+    --- stderr
+    stored on [DEVICES]
+    no suitable device now: closest match is [FIRST]: lacks the tag "moon"
+    the task starts when a device becomes available; see: rc-node explain [ID]
+    "#);
+    assert_snapshot!(say(&["explain", "last"]).lines_with("closest match|with --only-devices|raspberrypi"), @r#"
+    exit code 0
+    --- stdout
+    [ID] (echo) is pending: closest match is [FIRST]: lacks the tag "moon"
+      on [SECOND]  now, with --only-devices [SECOND] and without --required-tags moon
+    "#);
+    assert_snapshot!(say(&["ps"]).lines_with("pending|raspberrypi").masking(r"  \d[\d. ms]*s  ", "  [AGE]  "), @r#"
+    exit code 0
+    --- stdout
+    [ID]                        echo  pending  [AGE]  closest match is [FIRST]: lacks the tag "moon"
+    "#);
+    assert_snapshot!(say(&["show", "last"]).lines_with("^note|^requirements|raspberrypi"), @r#"
+    exit code 0
+    --- stdout
+    note  closest match is [FIRST]: lacks the tag "moon"
+    requirements  --only-devices [FIRST] --required-tags moon
+    "#);
+    assert_snapshot!(say(&["submit", "echo", "--only-device", "raspberrypi"]).masking("FIRST|SECOND", "EITHER"), @r#"
+    exit code 2
+    --- stderr
+    error: the request is not valid
+      why: `requirements.only_devices`: 2 devices match "raspberrypi"; use [EITHER] or [EITHER]
+    "#);
 }

@@ -4,6 +4,7 @@
 use crate::device::Device;
 use crate::trio::{PATIENCE, Trio, address, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
@@ -113,8 +114,11 @@ fn the_spans_of_a_task_arrive_once_and_belong_together() {
         if count >= names.len() { Ok(()) } else { Err(format!("{count}")) }
     });
     assert_eq!(collector.of_trace(TRACE).len(), names.len(), "each once, though the collector closes each connection");
-    let figures = loft.say(&["metrics"]).out;
-    assert!(figures.contains("rcnode_spans_dropped_total 0\n"), "{figures}");
+    assert_snapshot!(loft.say(&["metrics"]).lines_with("^rcnode_spans_dropped"), @"
+    exit code 0
+    --- stdout
+    rcnode_spans_dropped_total 0
+    ");
     let others = collector
         .spans
         .lock()
@@ -145,5 +149,11 @@ fn a_collector_that_is_not_there_holds_nothing_up() {
     let flags: Vec<_> = std::mem::take(&mut bad.flags);
     let flags: Vec<_> = flags.iter().map(String::as_str).collect();
     let said = bad.say(&[&["run"], &flags[..]].concat());
-    assert!(said.code == 2 && said.err.contains("otlp"), "{said:?}");
+    assert_snapshot!(said, @r#"
+    exit code 2
+    --- stderr
+    error: invalid setting
+      why: otlp "grpc://collector": write http://HOST[:PORT][/PATH], or https://; for other protocols, run a collector on this device or network
+      try: see `rc-node run --help`
+    "#);
 }

@@ -4,6 +4,7 @@ use crate::device::Device;
 use crate::gate::{FLAGS, Gate};
 use crate::trio::{PATIENCE, address, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
@@ -169,7 +170,13 @@ fn a_pause_gives_work_up_survives_a_start_and_ends_by_word_or_by_itself() {
     let set = pair.nodes[from].json(&["policy", "set", "battery.min=85", "max_tasks=1"]);
     assert_eq!(set["state"], "paused", "80 % are less than 85: {set:#}");
     let refused = pair.nodes[from].say(&["policy", "set", "battery.min=20", "temp.max=x"]);
-    assert!(refused.code == 2 && refused.err.contains("temp.max"), "{refused:?}");
+    assert_snapshot!(refused, @r#"
+    exit code 2
+    --- stderr
+    error: the policy was not changed
+      why: "x" is not a valid value for temp.max: use 1 to 125 °C, or off
+      try: `rc-node policy show` lists the limits
+    "#);
     pair.nodes[from].kill();
     pair.nodes[from].start();
     let shown = pair.nodes[from].json(&["policy", "show"]);

@@ -3,6 +3,7 @@
 use crate::device::Device;
 use crate::trio::{NAMES, PATIENCE, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 use std::fs;
 use std::io::{Read, Write};
@@ -55,10 +56,13 @@ fn a_full_queue_is_refused_in_words_drops_nothing_and_takes_more_when_there_is_r
     let rest: Vec<_> = (1..LIMIT).map(|n| node.submit(&["echo", "--payload", &n.to_string()])).collect();
 
     let said = node.say(&["submit", "echo", "-p", "n=1"]);
-    assert!(said.code != 0 && said.code != 7, "{said:?}");
-    for word in ["full", "4 open tasks", "no task of this request was accepted", "wait until some have ended"] {
-        assert!(said.err.contains(word), "{word}: {said:?}");
-    }
+    assert_snapshot!(said, @"
+    exit code 1
+    --- stderr
+    error: the node's queue is full
+      why: it has reached its limit of 4 open tasks (--queue-max); no task of this request was accepted
+      try: wait until some have ended, or submit to another device
+    ");
     let task = r#"{"task_type":"echo","payload":1}"#;
     let (status, problem) = post(&node, "/v1/tasks", task);
     assert_eq!((status, &problem["code"], &problem["status"]), (429, &"queue_full".into(), &429.into()), "{problem:#}");

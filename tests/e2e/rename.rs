@@ -2,16 +2,20 @@
 
 use crate::trio::{PATIENCE, Trio};
 use crate::wait::until;
+use insta::assert_snapshot;
 
 #[test]
 fn a_device_is_renamed_while_it_runs() {
     let mut trio = Trio::start(&[]);
     let renamed = trio.nodes[0].say(&["name", "Living", "Room"]);
-    assert!(renamed.code == 0 && renamed.out == "Living Room\n", "{renamed:?}");
-    assert!(
-        renamed.err.contains("attic") && renamed.err.contains("--name"),
-        "a flag wins at the next start: {renamed:?}"
-    );
+    // A flag wins at the next start.
+    assert_snapshot!(renamed, @r#"
+    exit code 0
+    --- stdout
+    Living Room
+    --- stderr
+    from the next start on, the name is "attic" again, because the option --name says so; remove it there to keep the new name
+    "#);
     assert_eq!(trio.nodes[0].say(&["name"]).out, "Living Room\n");
     for node in &trio.nodes {
         until("it is seen under its new name", PATIENCE, || match node.sees() {
@@ -25,7 +29,13 @@ fn a_device_is_renamed_while_it_runs() {
         if said.code == 0 && said.json()["device"] == "Living Room" { Ok(()) } else { Err(format!("{said:?}")) }
     });
     let refused = trio.nodes[0].say(&["name", &"é".repeat(40)]);
-    assert!(refused.code == 2 && refused.err.contains("at most 64 bytes"), "{refused:?}");
+    assert_snapshot!(refused, @"
+    exit code 2
+    --- stderr
+    error: this cannot be a device's name
+      why: a name has at most 64 bytes, and this one has 80 (é has two, an emoji four)
+      try: choose another name
+    ");
 
     // Without a flag, the name stays.
     trio.nodes[0].kill();

@@ -3,6 +3,7 @@
 
 use crate::device::{Device, Said, finish};
 use crate::trio::device;
+use insta::assert_snapshot;
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -105,15 +106,39 @@ fn a_limit_that_no_device_can_enforce_keeps_a_task_waiting_and_explain_says_whic
     // No cut file comes back as if it were whole, though the shell succeeds.
     let line = "head -c 5000 /dev/zero >f; true";
     let said = node.say(&["exec", "--max-file-size", "1000", "--out", "f", "--", "sh", "-c", line]);
-    assert!(said.code == 125 && said.err.contains("(--max-file-size) and may be cut"), "{said:?}");
+    assert_snapshot!(said.lines_with("^error|^  "), @"
+    exit code 125
+    --- stderr
+    error: task [ID] failed on attic
+      why: resource_exhausted: cannot read the files of `out`: f has reached the limit of 1000 bytes (--max-file-size) and may be cut
+      try: rc-node show [ID]
+    ");
     assert_eq!(node.json(&["show", "last"])["attempts"].as_array().map(Vec::len), Some(1), "a retry would fail, too");
     let said = node.say(&["exec", "--max-file-size", "10", "--", "true"]);
-    assert!(said.code == 2 && said.err.contains("did you mean 10MB?"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: the task is not valid
+      why: `sandbox.max_file_size`: 10 bytes are too few for most files; did you mean 10MB?
+      try: see `rc-node submit --help`
+    ");
     // A task that asks for a permission that the owner does not grant is not placed either.
     let task = json!({"task_type": "command", "payload": payload, "sandbox": {"allow_network": true}});
     let (code, id) = submit(&node, &dir, &task);
     let said = node.say(&["explain", &id]);
-    assert!(code == 7 && said.out.contains("network_access"), "{said:?}");
+    assert_eq!(code, 7);
+    assert_snapshot!(said, @"
+    exit code 0
+    --- stdout
+    [ID] (command) is pending: closest match is attic: its owner has not granted network_access
+    No device is suitable now:
+
+    DEVICE  SCORE  TASKS  VERDICT
+    attic   -      0/5    its owner has not granted network_access
+
+    What would make it run:
+      on attic  once its node is restarted with `network_access` added to --allow
+    ");
 }
 
 /// The control groups that belong to the node with this process id.

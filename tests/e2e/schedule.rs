@@ -1,8 +1,9 @@
 //! Schedules: runs start when they are due on whichever devices are online, once for each due time.
 
 use crate::map::session;
-use crate::trio::{NAMES, PATIENCE, Trio, device};
+use crate::trio::{NAMES, PATIENCE, Trio, device, transcript};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
@@ -60,7 +61,13 @@ fn runs_are_due_once_also_when_devices_are_lost() {
     assert_eq!(trio.nodes[2].say(&["schedule", "rm", "hello"]).code, 0);
     assert_eq!(trio.nodes[2].json(&["schedule", "ls"]), json!([]));
     let said = trio.nodes[2].say(&["schedule", "run", "hello"]);
-    assert!(said.code == 3 && said.err.contains("no schedule is named \"hello\""), "{said:?}");
+    assert_snapshot!(said, @r#"
+    exit code 3
+    --- stderr
+    error: there is no such schedule
+      why: no schedule is named "hello"
+      try: `rc-node schedule ls` lists them
+    "#);
     assert_eq!(trio.nodes[2].json(&["status"])["tasks_open"], 0, "what stores schedules is no task of the user");
 }
 
@@ -86,7 +93,29 @@ fn a_short_id_among_many_schedules_is_ambiguous() {
     }
     let id = node.submit(&["echo", "-p", "n=1"]);
     let said = node.say(&["show", &id[..4]]);
-    assert!(said.code != 0 && said.err.contains("ids start with"), "{said:?}");
+    assert_snapshot!(said.masking(r#"with "\w+""#, "with [PREFIX]"), @"
+    exit code 8
+    --- stderr
+    error: the id or name is ambiguous
+      why: at least 16 ids start with [PREFIX]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+           [ID]
+      try: give more characters of the id
+    ");
 }
 
 #[test]
@@ -147,7 +176,12 @@ fn flows_templates_and_every_device_can_be_scheduled() {
     assert_eq!(trio.nodes[0].say(&["template", "add", "pair", file]).code, 0);
     let add = ["schedule", "add", "x", "@daily", "--flow", file, "--set", "n=7", "--timeout", "5s"];
     let refused = trio.nodes[0].say(&add);
-    assert!(refused.code == 2 && refused.err.contains("no flags for tasks"), "{refused:?}");
+    assert_snapshot!(refused, @"
+    exit code 2
+    --- stderr
+    error: --flow and --template take no flags for tasks
+      try: write them into the flow; only --submitter applies to all of its tasks
+    ");
     for (name, work, tasks) in [
         ("flow", &["--flow", file, "--set", "n=7"][..], 2),
         ("template", &["--template", "pair", "--set", "n=7"], 2),
@@ -165,19 +199,17 @@ fn flows_templates_and_every_device_can_be_scheduled() {
             "{shown:#}"
         );
     }
-    for (args, why) in [
-        (&["0 25 * * *", "--", "true"][..], "the hour 25 is above 23"),
-        (&["@daily", "--zone", "Nowhere", "--", "true"], "is not a time zone"),
-        (&["at 2020-01-01", "--", "true"], "has no due time in the future"),
-        (&["@daily"], "has nothing to run"),
-        (&["@daily", "--set", "n=1", "--", "true"], "--set is for variables"),
-        (&["@daily", "--payload", "{}", "--", "true"], "the command itself"),
-        (&["@daily", "--payload", "{}", "--template", "pair", "--set", "n=1"], "no flags for tasks"),
-        (&["@daily", "--type", "sleep", "-p", "duration=soon"], "must be a number"),
-    ] {
-        let said = trio.nodes[0].say(&[&["schedule", "add", "bad"], args].concat());
-        assert!(said.code == 2 && said.err.contains(why), "{args:?}: {said:?}");
-    }
+    let cases: &[&[&str]] = &[
+        &["0 25 * * *", "--", "true"],
+        &["@daily", "--zone", "Nowhere", "--", "true"],
+        &["at 2020-01-01", "--", "true"],
+        &["@daily"],
+        &["@daily", "--set", "n=1", "--", "true"],
+        &["@daily", "--payload", "{}", "--", "true"],
+        &["@daily", "--payload", "{}", "--template", "pair", "--set", "n=1"],
+        &["@daily", "--type", "sleep", "-p", "duration=soon"],
+    ];
+    assert_snapshot!("invalid_schedules", transcript(&trio.nodes[0], &["schedule", "add", "bad"], cases));
     assert_eq!(trio.nodes[1].json(&["schedule", "ls"]).as_array().map(Vec::len), Some(3));
 }
 
@@ -186,9 +218,20 @@ fn the_session_in_the_manual_works() {
     let here = tempfile::tempdir().expect("a temporary directory");
     let trio = Trio::start(&["--allow", "command"]);
     let said = session(&trio.nodes[0], here.path(), "schedules.md", "A first schedule");
-    let lines: Vec<_> = said.out.lines().collect();
-    assert_eq!(said.code, 0, "{said:?}");
-    assert!(lines[..5].iter().all(|line| line.contains(" 02:00 CE")), "the next five runs: {said:?}");
-    assert!(lines.contains(&"hello") && said.out.contains("0 2 * * *"), "{said:?}");
+    assert_snapshot!(said.masking(r"\w{3} [\d-]{10} 02:00 CES?T", "[DAY] 02:00 [CET OR CEST]").masking(" {2,}", "  ").masking("hello on .*", "hello on [DEVICES]"), @"
+    exit code 0
+    --- stdout
+    [DAY] 02:00 [CET OR CEST]
+    [DAY] 02:00 [CET OR CEST]
+    [DAY] 02:00 [CET OR CEST]
+    [DAY] 02:00 [CET OR CEST]
+    [DAY] 02:00 [CET OR CEST]
+    [ID]
+    hello
+    SCHEDULE  WHEN  NEXT  LAST  RUNS
+    hello  0 2 * * *  [DAY] 02:00 [CET OR CEST]  completed  echo hello
+    --- stderr
+    stored hello on [DEVICES]
+    ");
     assert_eq!(trio.nodes[1].json(&["schedule", "ls"]), json!([]));
 }

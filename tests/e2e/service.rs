@@ -2,6 +2,7 @@
 
 use crate::device::{Device, Said, finish};
 use crate::wait::{PATIENCE, until};
+use insta::assert_snapshot;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -81,8 +82,12 @@ fn a_systemd_service_is_installed_shown_and_removed_without_a_trace() {
     let before = user.files();
     assert_eq!(user.service("status", &[]).code, 3, "nothing is installed");
     let done = user.service("install", &["--name", "my attic", "--tag", "nas,ssd", "--allow", "command"]);
-    assert_eq!(done.code, 0, "{done:?}");
-    assert!(done.err.contains("loginctl enable-linger"), "{done:?}");
+    assert_snapshot!(done, @"
+    exit code 0
+    --- stderr
+    installed [TMP]/home of ana/.config/systemd/user/rc-node.service
+    it runs only while you are logged in; to change that, run: loginctl enable-linger
+    ");
     let calls = user.calls();
     let expected = ["daemon-reload", "enable rc-node.service", "restart rc-node.service"];
     assert_eq!(calls[..3], expected.map(|call| format!("systemctl --user {call}")));
@@ -95,7 +100,14 @@ fn a_systemd_service_is_installed_shown_and_removed_without_a_trace() {
     assert_eq!((&status["running"], &status["changed"]), (&true.into(), &false.into()), "{status}");
     assert!(status["needs"].as_str().is_some_and(|needs| needs.contains("enable-linger")), "{status}");
     user.program("loginctl", "echo yes");
-    assert!(user.service("status", &[]).out.contains("at boot  yes"));
+    assert_snapshot!(user.service("status", &[]), @"
+    exit code 0
+    --- stdout
+    manager  systemd
+    file     [TMP]/home of ana/.config/systemd/user/rc-node.service
+    running  yes
+    at boot  yes
+    ");
     assert_eq!(user.service("logs", &["-f"]).out, "a line\n");
     assert_eq!(user.calls().last().expect("a call"), "journalctl -n 100 -f --user-unit rc-node.service");
 
@@ -119,14 +131,33 @@ fn a_changed_file_is_kept_until_somebody_insists() {
     let file = user.home().join(".config/systemd/user/rc-node.service");
     let edited = read(&file).replace("RestartSec=10", "RestartSec=60");
     fs::write(&file, &edited).expect("room");
-    for verb in ["install", "remove"] {
+    let refusals = ["install", "remove"].map(|verb| {
         user.calls();
         let refused = user.service(verb, &[]);
-        assert!(refused.code == 1 && refused.err.contains("--force"), "{refused:?}");
-        assert!(refused.err.contains(&file.display().to_string()), "{refused:?}");
         assert_eq!((read(&file), user.calls()), (edited.clone(), Vec::new()));
-    }
-    assert!(user.service("status", &[]).out.contains("changed by hand"));
+        refused.titled(verb)
+    });
+    assert_snapshot!(refusals.concat(), @"
+    === install
+    exit code 1
+    --- stderr
+    error: somebody has written or changed [TMP]/home of ana/.config/systemd/user/rc-node.service
+      try: keep it, or replace it with --force
+
+    === remove
+    exit code 1
+    --- stderr
+    error: somebody has written or changed [TMP]/home of ana/.config/systemd/user/rc-node.service
+      try: keep it, or remove it with --force
+    ");
+    assert_snapshot!(user.service("status", &[]), @"
+    exit code 0
+    --- stdout
+    manager  systemd
+    file     [TMP]/home of ana/.config/systemd/user/rc-node.service (changed by hand)
+    running  yes
+    at boot  yes
+    ");
     assert_eq!(user.service("install", &["--force"]).code, 0);
     assert!(read(&file).contains("RestartSec=10"));
 }
@@ -136,7 +167,13 @@ fn a_service_manager_that_refuses_leaves_nothing_behind() {
     let user = User::new(&[("systemctl", "echo 'Failed to connect to bus: No medium found' >&2; exit 1")]);
     let before = user.files();
     let failed = user.service("install", &[]);
-    assert!(failed.code == 1 && failed.err.contains("No medium found") && failed.err.contains("sudo"), "{failed:?}");
+    assert_snapshot!(failed, @"
+    exit code 1
+    --- stderr
+    error: the service cannot be started
+      why: systemctl --user daemon-reload: Failed to connect to bus: No medium found
+      try: log in as this user (not with su), or install for the system: sudo rc-node service install
+    ");
     assert_eq!(user.files(), before);
 }
 
@@ -158,7 +195,12 @@ fn on_a_phone_the_node_starts_at_once_and_ends_with_the_service() {
     let user = User::new(&[("termux-wake-lock", ""), ("termux-wake-unlock", "")]);
     let quiet = ["--name", "pixel", "--no-mdns", "--listen", "127.0.0.1:0", "--http", "off"];
     let done = user.service("install", &quiet);
-    assert!(done.code == 0 && done.err.contains("Termux:Boot"), "{done:?}");
+    assert_snapshot!(done, @"
+    exit code 0
+    --- stderr
+    installed [TMP]/home of ana/.termux/boot/rc-node
+    it starts at boot once the app Termux:Boot is installed and has been opened; see `rc-node help phone` for battery settings
+    ");
     until("the node answers", PATIENCE, || {
         let said = user.service("status", &[]);
         if said.code == 0 { Ok(()) } else { Err(format!("{said:?} {:?}", user.service("logs", &[]))) }

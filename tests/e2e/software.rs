@@ -1,6 +1,7 @@
 //! Software in a directory that commands do not see by themselves, and that the owner lets them use.
 
 use crate::trio::{PATIENCE, device};
+use insta::assert_snapshot;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -36,10 +37,20 @@ fn programs_and_modules_of_the_owner_are_found_once_they_are_listed() {
         eprintln!("SKIPPED: at sandbox level 0 commands see everything");
         return;
     }
-    for program in [tool.as_str(), "own-tool"] {
-        let said = node.say(&["exec", "--", program, "x"]);
-        assert!(said.code == 127 && said.err.contains("--software"), "{said:?}");
-    }
+    // Depending on its level, the sandbox hides the program or denies access to it.
+    let exec = |program| {
+        node.say(&["exec", "--", program, "x"]).masking("No such file or directory|Permission denied", "[WHY]")
+    };
+    assert_snapshot!(exec(tool.as_str()).lines_with("cannot start"), @"
+    exit code 127
+    --- stderr
+    rc-node: cannot start `[TMP]/home/bin/own-tool`: [WHY] (install it on a device of the cluster; if it is outside of /usr and /opt, the owner of the device also has to list its directory: --software DIR)
+    ");
+    assert_snapshot!(exec("own-tool"), @"
+    exit code 127
+    --- stderr
+    rc-node: cannot start `own-tool`: [WHY] (install it on a device of the cluster; if it is outside of /usr and /opt, the owner of the device also has to list its directory: --software DIR)
+    ");
     let id = node.submit(&["answer", "--max-retries", "0"]);
     let failed = node.result(&id, PATIENCE);
     assert!(failed["error"]["message"].as_str().is_some_and(|why| why.contains("--software")), "{failed:#}");

@@ -2,6 +2,7 @@
 
 use crate::trio::{NAMES, PATIENCE, Trio};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 use std::time::Instant;
 
@@ -66,7 +67,12 @@ fn each_task_is_counted_once_though_several_devices_keep_it() {
     assert_eq!((&sleep["total"], &echo["total"], &echo["cancelled"]), (&6.into(), &1.into(), &1.into()));
     assert_eq!(echo["execution_seconds"], Value::Null, "it never ran");
     let said = trio.nodes[0].say(&["stats", "-o", "wide"]);
-    assert!(said.code == 0 && said.out.contains("USED") && said.err.is_empty(), "{said:?}");
+    assert_eq!(said.err, "");
+    assert_snapshot!(said.lines_with("USED"), @"
+    exit code 0
+    --- stdout
+    DEVICE  TOTAL  COMPLETED  FAILED  TIMEOUT  CANCELLED  SUCCESS  MEAN RUN  MEAN RESPONSE  USED  DELAY P50/P90/P99  RUN P50/P90/P99  RESPONSE P50/P90/P99  MEAN DELAY  ID
+    ");
 
     // The other devices have records of all tasks of the lost device, and report it as missing.
     trio.nodes[1].kill();
@@ -76,5 +82,5 @@ fn each_task_is_counted_once_though_several_devices_keep_it() {
         if complete { Ok(()) } else { Err(format!("{stats:#}")) }
     });
     let said = trio.nodes[0].say(&["stats"]);
-    assert!(said.err.contains(NAMES[1]), "{said:?}");
+    assert_snapshot!(said.err, @"not responding: barn; tasks that only they have a record of are not counted");
 }

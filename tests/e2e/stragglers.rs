@@ -5,6 +5,7 @@ use crate::device::Device;
 use crate::logs::Running;
 use crate::trio::{NAMES, PATIENCE, address, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::Value;
 use std::fs;
 use tempfile::TempDir;
@@ -119,8 +120,16 @@ fn a_straggler_is_overtaken_by_its_copy_and_stopped() {
         });
     }
     let history = attic.say(&["history", &id]);
-    assert!(history.out.contains("copy beside attempt 1"), "{}", history.out);
-    assert!(attic.say(&["show", &id]).out.contains("1 copy"));
+    assert_snapshot!(history.lines_with("copy beside").masking(r"Z  \w+", "Z  [COORDINATOR]").masking(r"score [\d.]+", "score [SCORE]"), @"
+    exit code 0
+    --- stdout
+    assigned  [TIMESTAMP]               [COORDINATOR]  1  to cellar: copy beside attempt 1, score [SCORE]
+    ");
+    assert_snapshot!(attic.say(&["show", &id]).lines_with("1 copy"), @"
+    exit code 0
+    --- stdout
+    1 copy  cellar  completed  [TIMESTAMP]               [TIMESTAMP]
+    ");
     let explained = attic.json(&["explain", &id]);
     assert_eq!(explained["placement"]["device"], "cellar", "{explained:#}");
 }
@@ -130,14 +139,21 @@ fn only_idempotent_tasks_are_copied() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, NAMES[0], &["--allow", "command"]);
     node.start();
-    let refused = |args: &[&str], word: &str| {
-        let said = node.say(args);
-        assert_eq!(said.code, 2, "{said:?}");
-        assert!(said.err.contains(word), "{said:?}");
-    };
     let command = ["submit", "command", "--payload", r#"{"argv":["true"]}"#, "--speculative"];
-    refused(&command, "--idempotent");
-    refused(&["submit", "echo", "-p", "n=1", "--speculative", "--exclusive"], "cannot be combined with `exclusive`");
+    assert_snapshot!(node.say(&command), @"
+    exit code 2
+    --- stderr
+    error: the task is not valid
+      why: `speculative` may run the task twice at once, which can do harm for a `command` task; set `idempotent: true` (--idempotent) if it does not
+      try: see `rc-node submit --help`
+    ");
+    assert_snapshot!(node.say(&["submit", "echo", "-p", "n=1", "--speculative", "--exclusive"]), @"
+    exit code 2
+    --- stderr
+    error: the task is not valid
+      why: `speculative` cannot be combined with `exclusive`
+      try: see `rc-node submit --help`
+    ");
     assert_eq!(node.json(&["ps"]).as_array().map(Vec::len), Some(0), "nothing was accepted");
     let id = node.submit(&[&command[1..], &["--idempotent"]].concat());
     assert_eq!(node.result(&id, PATIENCE)["status"], "completed");

@@ -4,6 +4,7 @@ use crate::gate::{FLAGS, Gate};
 use crate::queue::{ask, post};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
+use insta::assert_snapshot;
 
 #[test]
 fn a_task_given_to_any_node_is_known_to_all() {
@@ -38,8 +39,11 @@ fn a_restarted_node_knows_which_devices_are_offline() {
     assert!(gone["heard_ms_ago"].is_null(), "it has said nothing since the restart: {gone:#}");
     // A task for the offline device is accepted and waits for it, and the answer says so.
     let said = trio.nodes[0].say(&["submit", "echo", "-p", "n=1", "--only-devices", NAMES[2], "-o", "json"]);
-    assert_eq!(said.code, 7, "{said:?}");
-    assert!(said.err.contains(NAMES[2]), "{said:?}");
+    assert_snapshot!(said.lines_with("^no suitable"), @"
+    exit code 7
+    --- stderr
+    no suitable device now: closest match is cellar: not online
+    ");
     let id = said.json()["task_id"].as_str().expect("an id").to_owned();
     trio.nodes[2].start();
     assert_eq!(trio.nodes[0].result(&id, PATIENCE)["device"], NAMES[2]);
@@ -136,11 +140,13 @@ fn a_data_directory_in_use_refuses_a_second_node() {
     let mut first = device(&dir, "attic", &[]);
     first.start();
     let said = first.say(&["run", "--no-mdns", "--listen", "127.0.0.1:0", "--http", "off"]);
-    assert_eq!(said.code, 1, "{said:?}");
-    assert!(
-        said.err.contains("already running on this device") && said.err.contains(&*first.dir.to_string_lossy()),
-        "{said:?}"
-    );
+    assert_snapshot!(said, @"
+    exit code 1
+    --- stderr
+    error: a node is already running on this device
+      why: it answers at [TMP]/attic/node.sock
+      try: use the running node, or start this one with another --data-dir
+    ");
     assert!(first.is_alive());
     // The lock of a dead node does not count.
     first.kill();
@@ -151,10 +157,45 @@ fn a_data_directory_in_use_refuses_a_second_node() {
 fn the_demo_shows_three_nodes_and_their_tasks() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let said = device(&dir, "demo", &[]).say(&["demo"]);
-    assert_eq!(said.code, 0, "{said:?}");
-    for word in ["old-laptop", "phone", "nas", "echo", "sleep"] {
-        assert!(said.out.contains(word), "{word}: {said:?}");
-    }
+    let said = said
+        .masking(r"(?m)^(NAME|old-laptop \(this\)) .*", "${1} […]")
+        .masking("(?m)^(phone|nas) .*", "[ANOTHER NODE] […]");
+    let said = said
+        .masking("stored on .*", "stored on [NODES]")
+        .masking(r"completed +\S+", "completed  [NODE]")
+        .masking(r"(\S) {3,}", "${1}  ");
+    assert_snapshot!(said, @r#"
+    exit code 0
+    --- stdout
+    Starting three nodes on this device, each with its own data directory …
+    They have found each other; there is no master. `rc-node peers` shows:
+
+    NAME […]
+    old-laptop (this) […]
+    [ANOTHER NODE] […]
+    [ANOTHER NODE] […]
+
+    Tasks can be submitted on any node, and the best device runs them:
+
+      echo  submitted on old-laptop  stored on [NODES]
+      sleep  submitted on phone  stored on [NODES]
+      echo  submitted on nas  stored on [NODES]
+      sleep  submitted on old-laptop  stored on [NODES]
+      echo  submitted on phone  stored on [NODES]
+
+    Any node can show the results; here they are from the third one:
+
+    ID  STATUS  DEVICE  RESULT
+    [ID]                        completed  [NODE]  {"message":"hello from a drawer"}
+    [ID]                        completed  [NODE]  {"slept_for":0.5}
+    [ID]                        completed  [NODE]  {"n":[1,2,3]}
+    [ID]                        completed  [NODE]  {"slept_for":1}
+    [ID]                        completed  [NODE]  "any JSON"
+
+    Done; the demo has removed its files. On your own devices:
+      rc-node  start a node
+      rc-node invite  show three words that let the next device join
+    "#);
 }
 
 #[test]

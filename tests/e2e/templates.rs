@@ -1,6 +1,7 @@
 //! Tasks that the product creates for itself, such as those that store templates, are never the user's.
 
-use crate::trio::{NAMES, PATIENCE, device};
+use crate::trio::{NAMES, PATIENCE, device, transcript};
+use insta::assert_snapshot;
 use std::fs;
 
 #[test]
@@ -24,7 +25,13 @@ fn a_stored_template_is_not_a_task_of_its_user() {
         assert!(metrics.lines().any(|line| line == zero), "{zero}: {metrics}");
     }
     let said = node.say(&["cancel", "last"]);
-    assert!(said.code == 3 && said.err.contains("no task was submitted"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 3
+    --- stderr
+    error: there is no such task
+      why: no task was submitted on this device
+      try: `rc-node ps` lists the cluster's tasks
+    ");
     let templates = || node.json(&["template", "ls"]).as_array().map(Vec::len);
     assert_eq!(templates(), Some(1));
 
@@ -35,8 +42,11 @@ fn a_stored_template_is_not_a_task_of_its_user() {
     let last = |node: &crate::device::Device| node.json(&["show", "last"])["task_id"].clone();
     assert_eq!(last(&node), id.as_str());
     assert_eq!(node.json(&["stats"])["total"]["total"], 1);
-    let events = node.say(&["events"]).out;
-    assert!(events.contains(&id) && !events.contains("flow_template"), "{events}");
+    assert_snapshot!(node.say(&["events"]).naming(&id, "[ECHO]").lines_with("on_submit|flow_template").masking(r"[\d:.]{12}Z", "[TIME]"), @"
+    exit code 0
+    --- stdout
+    [TIME]  on_submit  [ECHO]  echo  on attic
+    ");
     assert_eq!(node.json(&["ps"]).as_array().map(Vec::len), Some(1));
     node.kill();
     node.start();
@@ -52,21 +62,44 @@ fn a_template_that_could_never_run_is_not_stored() {
     node.start();
     let file = dir.path().join("flow.yaml");
     let open = "a: {task_type: echo, payload: \"{{size}}\"}";
-    for (task, why) in [
-        ("b: {task_type: ehco}", "did you mean \"echo\"?"),
-        ("b: {task_type: sleep, payload: {duration: soon}}", "`duration` must be a number"),
-    ] {
+    let refusals = ["b: {task_type: ehco}", "b: {task_type: sleep, payload: {duration: soon}}"].map(|task| {
         fs::write(&file, format!("tasks:\n  {open}\n  {task}\n")).expect("room");
-        let said = node.say(&["template", "add", "pair", file.to_str().expect("UTF-8")]);
-        assert!(said.code == 2 && said.err.contains(why), "{task}: {said:?}");
-    }
+        node.say(&["template", "add", "pair", file.to_str().expect("UTF-8")]).titled(task)
+    });
+    assert_snapshot!(refusals.concat(), @r#"
+    === b: {task_type: ehco}
+    exit code 2
+    --- stderr
+    error: the flow is not valid
+      why: [TMP]/flow.yaml:3:7: task `b`: `task_type`: no device knows "ehco"; did you mean "echo"?
+      try: correct the flow
+
+    === b: {task_type: sleep, payload: {duration: soon}}
+    exit code 2
+    --- stderr
+    error: the flow is not valid
+      why: [TMP]/flow.yaml:3:25: task `b`: `payload`: `duration` must be a number of seconds: "soon" is not a duration; write e.g. 500ms, 90s, 5m, 1h30m, 1d or 2w
+      try: correct the flow
+    "#);
     assert_eq!(node.json(&["template", "ls"]).as_array().map(Vec::len), Some(0));
 
     fs::write(&file, "variables: {time: null}\ntasks:\n  b: {task_type: sleep, payload: {duration: \"{{time}}\"}}\n")
         .expect("room");
     assert_eq!(node.say(&["template", "add", "pair", file.to_str().expect("UTF-8")]).code, 0);
-    for (set, why) in [("time=soon", "template pair: task `b`: `payload`"), ("tiem=1", "correct its name")] {
-        let said = node.say(&["template", "run", "pair", "--set", "time=1", "--set", set]);
-        assert!(said.code == 2 && said.err.contains(why), "{set}: {said:?}");
-    }
+    let run = ["template", "run", "pair", "--set", "time=1", "--set"];
+    assert_snapshot!(transcript(&node, &run, &[&["time=soon"], &["tiem=1"]]), @r#"
+    === rc-node template run pair --set time=1 --set time=soon
+    exit code 2
+    --- stderr
+    error: the flow is not valid
+      why: template pair: task `b`: `payload`: `duration` must be a number of seconds: "soon" is not a duration; write e.g. 500ms, 90s, 5m, 1h30m, 1d or 2w
+      try: correct the values of --set
+
+    === rc-node template run pair --set time=1 --set tiem=1
+    exit code 2
+    --- stderr
+    error: --set has an unknown variable
+      why: the flow has no variable `tiem`; did you mean `time`?
+      try: correct its name
+    "#);
 }

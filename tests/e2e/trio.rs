@@ -27,6 +27,12 @@ pub fn address(device: &Device) -> String {
     device.json(&["status"])["listening"][0].as_str().expect("an address").to_owned()
 }
 
+/// Runs `prefix` with each list of further arguments, and returns all commands and their output for one snapshot.
+pub fn transcript(device: &Device, prefix: &[&str], cases: &[&[&str]]) -> String {
+    let commands = cases.iter().map(|case| [prefix, case].concat());
+    commands.map(|args| device.say(&args).titled_with_command(&args)).collect()
+}
+
 impl Trio {
     /// Starts three nodes and waits until they see each other.
     pub fn start(more: &[&str]) -> Self {

@@ -2,8 +2,9 @@
 //! documented fields. And every type runs when it is submitted on another device.
 
 use crate::device::{Device, finish};
-use crate::trio::{address, device};
+use crate::trio::{address, device, transcript};
 use crate::wait::until;
+use insta::assert_snapshot;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -137,17 +138,21 @@ fn a_module_that_was_given_a_name_is_a_task_type_of_every_device() {
     let row = types.as_array().expect("a list").iter().find(|row| row["task_type"] == "fib").expect("a row");
     assert_eq!(row["devices"].as_array().map(Vec::len), Some(3), "{row}");
     let twice = trio.nodes[0].say(&["task", "register", "echo", file]);
-    assert!(twice.code == 2 && twice.err.contains("already"), "{twice:?}");
+    assert_snapshot!(twice, @r#"
+    exit code 2
+    --- stderr
+    error: the task type "echo" already exists
+      try: choose another name
+    "#);
     let no_module = trio.nodes[0].say(&["task", "register", "x", "/etc/passwd"]);
-    assert!(no_module.code == 2 && no_module.err.contains("not a WebAssembly module"), "{no_module:?}");
-    for (more, why) in [
-        (&["--function", "fibonaci"][..], "no function `fibonaci`; it exports fibonacci"),
-        (&["--function", "fibonacci", "--params", "n,m"], "takes 1 parameter, not 2"),
-        (&[], "not a program"),
-    ] {
-        let said = trio.nodes[0].say(&[&["task", "register", "x", file], more].concat());
-        assert!(said.code == 2 && said.err.contains(why), "{said:?}");
-    }
+    assert_snapshot!(no_module, @"
+    exit code 2
+    --- stderr
+    error: /etc/passwd is not a WebAssembly module
+      try: compile the module first, e.g. cargo build --target wasm32-wasip1, or wat2wasm FILE
+    ");
+    let cases: &[&[&str]] = &[&["--function", "fibonaci"], &["--function", "fibonacci", "--params", "n,m"], &[]];
+    assert_snapshot!("invalid_registrations", transcript(&trio.nodes[0], &["task", "register", "x", file], cases));
 
     // The device that registered the type is offline.
     trio.nodes[0].kill();
@@ -175,9 +180,19 @@ fn a_module_that_was_given_a_name_is_a_task_type_of_every_device() {
     assert_eq!(waiting, json!([]));
 
     let wrong = trio.nodes[1].say(&["submit", "fib", "-p", "m=50"]);
-    assert!(wrong.code == 2 && wrong.err.contains("-p n=VALUE"), "{wrong:?}");
+    assert_snapshot!(wrong, @"
+    exit code 2
+    --- stderr
+    error: the request is not valid
+      why: `payload.n` is missing (-p n=VALUE)
+    ");
     let list = trio.nodes[2].say(&["submit", "fib", "--payload", "{\"n\": 3, \"o\": 4}"]);
-    assert!(list.code == 2 && list.err.contains("no parameter"), "{list:?}");
+    assert_snapshot!(list, @r#"
+    exit code 2
+    --- stderr
+    error: the request is not valid
+      why: `payload.o`: this type has no parameter "o"; it has: n
+    "#);
 
     // Registering a name again replaces its module; unregistering removes the type.
     let said = trio.nodes[1].say(&["task", "register", "fib", file, "--function", "fibonacci"]);

@@ -2,6 +2,7 @@
 
 use crate::device::{Device, Said, finish};
 use crate::trio::device;
+use insta::assert_snapshot;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
@@ -76,7 +77,12 @@ fn a_file_that_is_changed_while_it_is_read_is_refused() {
     }
     let said = put.wait_with_output().expect("it has ended");
     let err = String::from_utf8_lossy(&said.stderr);
-    assert!(!said.status.success() && err.contains("changed while it was read"), "{err}");
+    assert_snapshot!(Said { code: said.status.code().unwrap_or(-1), out: String::new(), err: err.into() }, @"
+    exit code 2
+    --- stderr
+    error: cannot read [TMP]/changing
+      why: it was changed while it was read; try again
+    ");
 }
 
 #[test]
@@ -109,7 +115,12 @@ fn commands_of_a_batch_get_what_is_piped_in() {
     assert_eq!(said.code, 0, "{said:?}");
     assert_eq!(node.say(&["result", "last"]).out.trim(), "6");
     let said = batch(&["--each-line", "--", "cat"]);
-    assert!(said.code == 2 && said.err.contains("standard input has the lines"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: standard input has the lines, so it cannot be the commands' input, too
+      try: give the lines in a FILE, or the commands' input with --stdin FILE
+    ");
 }
 
 #[test]
@@ -131,7 +142,7 @@ fn arguments_arrive_as_they_were_written() {
     let answer = |task_type: &str, param: &str| node.say(&["submit", task_type, "-p", param, "--wait"]).out;
     assert_eq!(answer("echo", "b=19.90"), "{\"b\":19.9}\n", "a number is one however it is spelled");
     assert_eq!(answer("echo", "b=\"19.90\""), "{\"b\":\"19.90\"}\n");
-    assert!(answer("python_eval", "expression=[1, 2]").contains("[1,2]"));
+    assert_snapshot!(answer("python_eval", "expression=[1, 2]"), @r#"{"expression":"[1, 2]","result":[1,2]}"#);
     let toml = "[variables]\nv = 3.10\n[tasks.a]\ntask_type = 'echo'\nlabels = {v = '{{v}}'}\n\
                 payload = {message = '{{v}}'}\n[tasks.b]\ntask_type = 'command'\n\
                 payload = {argv = ['printf', '%s|', 1_000, 0x1F, '{{tasks.a.result.message}}']}\n";
@@ -150,8 +161,11 @@ fn every_file_of_a_command_comes_back() {
     let mut exec = node.command(&[&["exec"], &globs[..], &["--", "sh", "-c", script]].concat());
     exec.current_dir(&here);
     let said = finish(exec, b"");
-    assert_eq!(said.code, 0, "{said:?}");
-    assert!(said.err.contains("link is a symbolic link"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 0
+    --- stderr
+    rc-node: not fetched: link is a symbolic link
+    ");
     for number in 100..=220 {
         let text = fs::read_to_string(here.join(format!("d/{number}.txt"))).expect("it came back");
         assert_eq!(text, format!("{number}\n"));
@@ -178,22 +192,24 @@ fn output_that_cannot_be_written_is_an_error_that_says_so() {
     let file = dir.path().join("file");
     fs::write(&file, "some text").expect("a file");
     let blob = node.say(&["blob", "put", file.to_str().expect("UTF-8")]).out;
-    for (args, code) in [
-        (&["exec", "--", "sh", "-c", "echo hi; sleep 600"][..], 125),
-        (&["submit", "command", "--payload", r#"{"argv":["echo","hi"]}"#, "--wait"], 1),
-        (&["logs", "last"], 1),
-        (&["result", "last"], 1),
-        (&["blob", "get", blob.trim()], 1),
-        (&["ps"], 1),
-        (&["exec", "--help"], 1),
-    ] {
-        let said = to_full_disk(&node, args);
-        assert!(said.err.contains("cannot write to standard output"), "{args:?}: {said:?}");
-        assert!(said.err.contains("no space left on device"), "{args:?}: {said:?}");
-        assert_eq!(said.code, code, "{args:?}: {said:?}");
-    }
+    let cases: &[&[&str]] = &[
+        &["exec", "--", "sh", "-c", "echo hi; sleep 600"],
+        &["submit", "command", "--payload", r#"{"argv":["echo","hi"]}"#, "--wait"],
+        &["logs", "last"],
+        &["result", "last"],
+        &["blob", "get", blob.trim()],
+        &["ps"],
+        &["exec", "--help"],
+    ];
+    let errors: String = cases.iter().map(|args| to_full_disk(&node, args).titled_with_command(args)).collect();
+    assert_snapshot!("output_to_a_full_disk", errors);
     let said = node.say(&["blob", "put", dir.path().to_str().expect("UTF-8")]);
-    assert!(said.code == 2 && said.err.contains("is a directory"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: [TMP] is a directory
+      try: pack it first: tar -c [TMP] | rc-node blob put -
+    ");
 }
 
 #[test]
@@ -211,5 +227,11 @@ fn a_command_that_lost_work_to_its_memory_limit_has_failed() {
         eprintln!("SKIPPED: no control groups can be made here");
     }
     let said = node.say(&["exec", "--memory-limit", "500", "--", "true"]);
-    assert!(said.code == 2 && said.err.contains("did you mean 500MB?"), "{said:?}");
+    assert_snapshot!(said, @"
+    exit code 2
+    --- stderr
+    error: the task is not valid
+      why: `sandbox.memory_limit`: 500 bytes are too few for any program; did you mean 500MB?
+      try: see `rc-node submit --help`
+    ");
 }

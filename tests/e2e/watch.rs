@@ -3,6 +3,7 @@
 use crate::kept_files::{Desk, stop};
 use crate::trio::PATIENCE;
 use crate::wait::until;
+use insta::assert_snapshot;
 
 /// The names of all tasks, which are those of their files.
 fn taken(desk: &Desk) -> String {
@@ -36,7 +37,15 @@ fn subdirectories_and_patterns_take_only_new_files_and_no_results() {
     desk.run("touch in/z.jpg");
     desk.until_said("in/z.jpg done", 1);
     stop(watching);
-    assert!(desk.log().contains("skipping 2 of the files: they are left out"), "{}", desk.log());
+    assert_snapshot!(desk.log(), @"
+    rc-node: skipping 2 of the files: they are left out by --include or --exclude
+    rc-node: skipping 3 of the files: they were there at the first start; --existing includes them
+    rc-node: waiting for new files in in; Ctrl-C ends this
+    rc-node: in/a/three.jpg submitted
+    rc-node: in/a/three.jpg done
+    rc-node: in/z.jpg submitted
+    rc-node: in/z.jpg done
+    ");
     assert_eq!(taken(&desk), "in/a/three.jpg in/b/c/two.jpg in/one.jpg in/z.jpg");
 }
 

@@ -1,6 +1,7 @@
 //! The command line as people and scripts use it: the real binary with a fake node.
 
 use crate::fake::{PATIENCE, Served, serve};
+use insta::assert_snapshot;
 use serde_json::Value;
 use std::path::Path;
 use std::process::Stdio;
@@ -27,7 +28,8 @@ pub fn command(dir: &Path, args: &[&str]) -> Command {
         }
     }
     command.env("RC_NODE_CONFIG", "/dev/null").env("RC_NODE_DATA_DIR", dir).args(args).kill_on_drop(true);
-    command.stdin(Stdio::null());
+    // The width of the help and the time zone must not be those of the machine.
+    command.env_remove("COLUMNS").env("TZ", "UTC").stdin(Stdio::null());
     command
 }
 
@@ -44,15 +46,28 @@ impl Served {
     pub async fn say(&self, args: &[&str]) -> Said {
         finish(command(self.dir.path(), args)).await
     }
+
+    /// Runs `prefix` with each list of further arguments, and returns all commands and their output for one snapshot.
+    pub async fn transcript(&self, prefix: &[&str], cases: &[&[&str]]) -> String {
+        let mut text = String::new();
+        for args in cases.iter().map(|case| [prefix, case].concat()) {
+            text += &self.say(&args).await.titled_with_command(&args);
+        }
+        text
+    }
 }
 
 #[tokio::test]
 async fn submit_prints_the_id_alone_and_says_how_safe_it_is() {
     let node = serve().await;
     let said = node.say(&["submit", "echo", "-p", "message=hi", "-p", "n=3", "-p", "s=3x"]).await;
-    assert_eq!(said.code, 0, "{}", said.err);
-    assert_eq!(said.out.trim().len(), 26);
-    assert!(said.err.contains("stored on 2 devices: attic, cellar"), "{}", said.err);
+    assert_snapshot!(said, @"
+    exit code 0
+    --- stdout
+    [ID]
+    --- stderr
+    stored on 2 devices: attic, cellar
+    ");
     let shown = node.say(&["show", said.out.trim(), "-o", "json"]).await.json();
     assert_eq!(shown["payload"], serde_json::json!({ "message": "hi", "n": 3, "s": "3x" }));
     let waited = node.say(&["submit", "echo", "--payload", "[1, 2]", "--wait"]).await;
@@ -64,16 +79,14 @@ async fn submit_prints_the_id_alone_and_says_how_safe_it_is() {
 #[tokio::test]
 async fn a_requirement_arrives_as_it_was_meant_or_is_refused() {
     let node = serve().await;
-    for (flags, words) in [
-        (&["--min-cpu-cores", "nan"][..], "is not a number"),
-        (&["--bandwidth-mbps", "inf"], "is not a number"),
-        (&["--max-cpu-usage", "much"], "is not a percentage"),
-        (&["--min-memory-gb", "nan"], "is not a size"),
-        (&["--only-devices", "attic", "--exclude-devices", "cellar, attic"], "could never run"),
-    ] {
-        let said = node.say(&[&["submit", "echo"], flags].concat()).await;
-        assert!(said.code == 2 && said.err.contains(words), "{flags:?}: {}", said.err);
-    }
+    let cases: &[&[&str]] = &[
+        &["--min-cpu-cores", "nan"],
+        &["--bandwidth-mbps", "inf"],
+        &["--max-cpu-usage", "much"],
+        &["--min-memory-gb", "nan"],
+        &["--only-devices", "attic", "--exclude-devices", "cellar, attic"],
+    ];
+    assert_snapshot!("invalid_requirements", node.transcript(&["submit", "echo"], cases).await);
     let flags = ["--required-tags", "ssd, Fast", "--min-cpu-available", "50%", "--required-arch", "armv7l"];
     let said = node.say(&[&["submit", "echo"], &flags[..]].concat()).await;
     assert_eq!(said.code, 7, "it is accepted, and nobody has the tags: {}", said.err);
@@ -165,30 +178,26 @@ async fn exit_codes_are_those_of_the_manual() {
     }
     let id = node.say(&["ps", "--limit", "1", "-o", "id"]).await.out;
     let id = id.trim();
-    for (args, code, word) in [
-        (&["submit", "fail", "--wait"][..], 1, "invalid_payload: it makes no sense"),
-        (&["submit"], 2, "required"),
-        (&["submit", "echo", "--payload", "{"], 2, "the payload is not JSON"),
-        (&["submit", "echo", "--priority", "asap"], 2, "use background"),
-        (&["submit", "echo", "-p", "x"], 2, "has no `=`"),
-        (&["submit", "echo", "--only-devices", "nobody"], 2, "nobody"),
-        (&["submit", "echo", "--file", "/nonexistent"], 2, "/nonexistent"),
-        (&["ps", "--status", "done"], 2, "use pending"),
-        (&["show", "zzzz"], 3, "no task id starts with"),
-        (&["result", id], 6, "it is running"),
-        (&["wait", id, "--timeout", "300ms"], 6, "still running when the wait ended"),
-        (&["submit", "sleep", "-p", "duration=9", "--wait=300ms"], 6, "the task continues"),
-        (&["submit", "echo", "--required-tags", "moon"], 7, "no device has the tag"),
-        (&["submit", "echo", "--required-tags", "moon", "--wait=300ms"], 7, "no device has the tag"),
-        (&["show", "01"], 8, "ids start with"),
-        (&["cancel", id, "zzzz"], 9, "no task id starts with"),
-        (&["result", id], 1, "was cancelled"),
-    ] {
-        let said = node.say(args).await;
-        assert_eq!(said.code, code, "{args:?}: {}{}", said.out, said.err);
-        assert!(said.err.contains(word), "{args:?}: {}", said.err);
-        assert!(said.err.lines().count() <= 40, "{}", said.err);
-    }
+    let cases: &[&[&str]] = &[
+        &["submit", "fail", "--wait"],
+        &["submit"],
+        &["submit", "echo", "--payload", "{"],
+        &["submit", "echo", "--priority", "asap"],
+        &["submit", "echo", "-p", "x"],
+        &["submit", "echo", "--only-devices", "nobody"],
+        &["submit", "echo", "--file", "/nonexistent"],
+        &["ps", "--status", "done"],
+        &["show", "zzzz"],
+        &["result", id],
+        &["wait", id, "--timeout", "300ms"],
+        &["submit", "sleep", "-p", "duration=9", "--wait=300ms"],
+        &["submit", "echo", "--required-tags", "moon"],
+        &["submit", "echo", "--required-tags", "moon", "--wait=300ms"],
+        &["show", "01"],
+        &["cancel", id, "zzzz"],
+        &["result", id],
+    ];
+    assert_snapshot!("exit_codes", node.transcript(&[], cases).await);
 }
 
 #[tokio::test]
@@ -201,42 +210,26 @@ async fn exec_is_the_command_as_if_it_ran_here() {
     let late = node.say(&["exec", "--", "late"]).await;
     assert_eq!((late.code, late.out.as_str()), (124, "part\n"));
     let denied = node.say(&["exec", "--", "true"]).await;
-    assert_eq!(denied.code, 125);
-    assert!(denied.err.contains("permission_denied: not here"), "{}", denied.err);
+    assert_snapshot!(denied, @"
+    exit code 125
+    --- stderr
+    error: task [ID] failed on cellar
+      why: permission_denied: not here
+      try: rc-node show [ID]
+    ");
     let shown = node.say(&["show", "last", "-o", "json"]).await.json();
     let retried = shown["retry"]["retry_on"].as_array().expect("a list").clone();
     assert!(!retried.contains(&Value::from("timeout_error")), "a timeout is final");
 }
 
 #[tokio::test]
-async fn tables_and_ids_are_for_people_and_pipes() {
+async fn ids_and_json_lines_are_for_pipes() {
     let node = serve().await;
     let id = node.say(&["submit", "echo", "--name", "first"]).await.out;
-    let peers = node.say(&["peers"]).await.out;
-    assert_eq!(
-        peers,
-        format!(
-            "NAME          STATE  ROLE    PLATFORM  ARCH    CORES  CPU   RAM      TASKS  ID\n\
-             attic (this)  idle   worker  linux     x86_64  4      12 %  4.0 GiB  0/5    {}\n\
-             cellar        idle   worker  linux     x86_64  4      12 %  4.0 GiB  0/5    {}\n",
-            crate::fake::ATTIC,
-            crate::fake::CELLAR
-        )
-    );
     assert_eq!(node.say(&["ps", "-o", "id"]).await.out, id);
-    let ps = node.say(&["ps"]).await.out;
-    assert!(ps.starts_with("ID ") && ps.contains("completed") && ps.contains("first"), "{ps}");
-    assert!(!ps.contains('\u{1b}'), "no colours in a pipe");
     let lines = node.say(&["peers", "-o", "jsonl"]).await.out;
     let names: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     assert_eq!((&names[0]["name"], &names[1]["state"]), (&Value::from("attic"), &Value::from("idle")));
-    let explain = node.say(&["explain", "last"]).await.out;
-    assert!(explain.contains("cellar  0.800  0/5    chosen"), "{explain}");
-    assert!(node.say(&["history", "last"]).await.out.contains("assigned"));
-    let shown = node.say(&["show", "last"]).await.out;
-    assert!(shown.lines().any(|line| line.starts_with("name ") && line.ends_with(" first")), "{shown}");
-    let status = node.say(&["status"]).await.out;
-    assert!(status.contains("2 of 2 online") && status.contains(" 127.0.0.1:4001\n"), "{status}");
     assert_eq!(node.say(&["invite"]).await.out, "rc1abc\n");
 }
 
@@ -276,19 +269,27 @@ async fn a_payload_may_come_by_pipe_and_has_a_bound() {
 #[tokio::test]
 async fn without_a_node_there_are_three_lines_and_code_5() {
     let dir = tempfile::tempdir().expect("a directory");
-    for verb in [&["ps"][..], &["peers"], &["status"], &["show", "last"], &["wait", "last"], &["invite"]] {
-        let said = finish(command(dir.path(), verb)).await;
-        assert_eq!(said.code, 5, "{verb:?}");
-        assert_eq!(said.out, "");
-        let lines: Vec<_> = said.err.lines().collect();
-        assert_eq!(lines[0], "error: no node is running on this device");
-        assert_eq!(lines.len(), 3, "{}", said.err);
-        assert!(lines[2].contains("start it with `rc-node`"), "{}", said.err);
+    let ps = finish(command(dir.path(), &["ps"])).await;
+    assert_snapshot!(ps, @"
+    exit code 5
+    --- stderr
+    error: no node is running on this device
+      why: nothing answers at [TMP]/node.sock: no such file or directory
+      try: start it with `rc-node`, or name another node's directory with --data-dir
+    ");
+    for verb in [&["peers"][..], &["status"], &["show", "last"], &["wait", "last"], &["invite"]] {
+        assert_eq!(finish(command(dir.path(), verb)).await.to_string(), ps.to_string(), "{verb:?}");
     }
     // The advice starts the node that was asked for, not one in the usual directory.
     let other = dir.path().join("other place");
     let said = finish(command(dir.path(), &["--data-dir", other.to_str().expect("text"), "ps"])).await;
-    assert!(said.err.contains(&format!("start it with `rc-node --data-dir '{}'`", other.display())), "{}", said.err);
+    assert_snapshot!(said, @"
+    exit code 5
+    --- stderr
+    error: no node is running on this device
+      why: nothing answers at [TMP]/other place/node.sock: no such file or directory
+      try: start it with `rc-node --data-dir '[TMP]/other place'`, or name another node's directory with --data-dir
+    ");
 }
 
 #[tokio::test]
@@ -300,32 +301,4 @@ async fn a_ticket_is_checked_and_a_cluster_of_one_can_be_left() {
     assert_eq!(join(&other(1)).await.code, 0);
     assert_eq!(join(&other(1)).await.code, 0, "the same cluster again");
     assert_eq!(join(&other(2)).await.code, 0, "nobody was met in the first");
-}
-
-#[tokio::test]
-async fn every_verb_has_an_example() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let verbs = [
-        "run",
-        "demo",
-        "invite",
-        "join",
-        "status",
-        "submit",
-        "exec",
-        "peers",
-        "ps",
-        "show",
-        "result",
-        "wait",
-        "cancel",
-        "explain",
-        "history",
-        "completions",
-    ];
-    for verb in verbs {
-        let said = finish(command(dir.path(), &[verb, "--help"])).await;
-        assert!(said.code == 0 && said.out.contains("rc-node ") && said.out.contains("Example"), "{verb}");
-    }
-    assert!(finish(command(dir.path(), &["completions", "zsh"])).await.out.contains("#compdef rc-node"));
 }

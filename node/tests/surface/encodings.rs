@@ -3,6 +3,7 @@
 
 use crate::fake::{Served, serve};
 use hyper::Method;
+use insta::assert_snapshot;
 use rc_node::client::{Client, ClientError};
 use serde_json::Value;
 use std::path::PathBuf;
@@ -59,14 +60,21 @@ async fn another_encoding_is_named_with_its_line() {
     let served = serve().await;
     let latin1 = write(&served, "list.txt", b"one\r\nGr\xf6\xdfe\r\n");
     let unmarked = write(&served, "unmarked.txt", &utf16("one\r\ntwo\r\n")[2..]);
-    for (path, words, encoding) in [
-        (latin1, "line 2 is not UTF-8", "-f WINDOWS-1252"),
-        (unmarked, "UTF-16 without a byte-order mark", "-f UTF-16LE"),
-    ] {
-        let said = served.say(&["batch", "submit", &path, "--each-line", "--", "echo"]).await;
-        assert_eq!(said.code, 2, "{}", said.err);
-        assert!(said.err.contains(words) && said.err.contains(&path) && said.err.contains(encoding), "{}", said.err);
-    }
+    let submit = async |path: &str| served.say(&["batch", "submit", path, "--each-line", "--", "echo"]).await;
+    assert_snapshot!(submit(&latin1).await, @"
+    exit code 2
+    --- stderr
+    error: cannot read [TMP]/list.txt
+      why: line 2 is not UTF-8 text: it has the byte 0xF6, perhaps of Windows-1252 or Latin-1
+      try: save it as UTF-8, e.g. with an editor or `iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW`
+    ");
+    assert_snapshot!(submit(&unmarked).await, @"
+    exit code 2
+    --- stderr
+    error: cannot read [TMP]/unmarked.txt
+      why: line 1 has a NUL character, as in UTF-16 without a byte-order mark
+      try: save it as UTF-8, e.g. with an editor or `iconv -f UTF-16LE -t UTF-8 OLD > NEW`
+    ");
 }
 
 #[tokio::test]

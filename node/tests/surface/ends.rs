@@ -5,6 +5,7 @@ mod signals;
 
 use crate::cli::{command, finish};
 use crate::fake::{PATIENCE, eventually, serve};
+use insta::assert_snapshot;
 use rustix::process::{Pid, Signal, kill_process};
 use std::process::Stdio;
 use tokio::io::AsyncWriteExt;
@@ -76,5 +77,10 @@ async fn a_variable_without_a_value_is_taken_from_here() {
     let shown = finish(command(node.dir.path(), &["show", "last", "-o", "json"])).await;
     assert_eq!(shown.json()["payload"]["env"], serde_json::json!({ "SECRET_OF_TEST": "a=b" }));
     let without = finish(command(node.dir.path(), &submit)).await;
-    assert!(without.code == 2 && without.err.contains("is not set here"), "{}", without.err);
+    assert_snapshot!(without, @"
+    exit code 2
+    --- stderr
+    error: --env SECRET_OF_TEST: the variable is not set here
+      try: write --env SECRET_OF_TEST=VALUE
+    ");
 }

@@ -2,6 +2,7 @@
 
 use crate::fake::serve;
 use hyper::Method;
+use insta::assert_snapshot;
 use rc_node::client::{Client, ClientError};
 use serde_json::{Value, json};
 
@@ -108,7 +109,12 @@ async fn fields_are_not_filled_from_a_list_and_quantities_may_be_text() {
         served.say(&["submit", "--file", path.to_str().expect("UTF-8")]).await
     };
     let said = submit(r#"{"task_type": "echo",}"#).await;
-    assert!(said.code == 2 && said.err.contains("trailing comma"), "{}", said.err);
+    assert_snapshot!(said, @r#"
+    exit code 2
+    --- stderr
+    error: the file is not JSON: a trailing comma before the closing bracket is not allowed at line 1 column 22
+      try: write e.g. {"task_type": "echo", "payload": {"message": "hi"}}
+    "#);
     let mut client = Client::new(&served.dir.path().join("node.sock"));
     let listed = br#"{"task_type": "echo", "retry": [5]}"#.to_vec();
     let refused = client.request(Method::POST, "/v1/tasks", Some(listed)).await.expect_err("a list");
