@@ -126,6 +126,40 @@ fn paths_of_routes_stand_in_their_table() {
 }
 
 #[test]
+fn states_are_compared_as_enums() {
+    let enums = ["Status::", "DeviceState::", "OpenAttempt::", "ErrorClass::", "Reason::"];
+    let is_word = |operand: &str| {
+        let operand = operand.trim_start_matches("Some(");
+        enums.iter().any(|name| operand.starts_with(name)) && operand.contains(".word()")
+    };
+    let is_state = |operand: &str| {
+        let operand = operand.trim_end_matches(".as_str()").trim_end_matches(".as_deref()");
+        ["status", "state", "class", "outcome", "reason"].iter().any(|field| operand.ends_with(field))
+    };
+    let is_string = |operand: &str| {
+        let operand = operand.trim_start_matches("Some(");
+        let name = operand.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default();
+        operand.starts_with('"') || (name.len() > 1 && name.chars().all(|c| c.is_ascii_uppercase() || c == '_'))
+    };
+    let compares = |line: &&str| {
+        let words: Vec<_> = line.split_whitespace().collect();
+        words.windows(3).any(|three| match *three {
+            [left, "==" | "!=", right] => is_word(right) || (is_state(left) && is_string(right)),
+            ["match", subject, "{"] => is_state(subject) && subject.ends_with(".as_str()"),
+            _ => false,
+        })
+    };
+    let mut found = Vec::new();
+    for (name, text) in sources() {
+        if name.starts_with("node/") && name.contains("/src/") && !name.contains("/tests") {
+            let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+            found.extend(code.lines().filter(compares).map(|line| format!("{name}: {}", line.trim())));
+        }
+    }
+    complain("compare the enum, such as `view.status() == Some(Status::Failed)`, instead of its word", found);
+}
+
+#[test]
 fn a_test_that_is_not_run_says_why() {
     let silent = |(name, text): &(String, String)| {
         let mute = name != "tests/tidy.rs" && text.contains("#[ignore]");

@@ -9,6 +9,7 @@ mod error;
 mod files;
 mod input;
 mod interrupt;
+mod key_values;
 pub(crate) mod launcher;
 mod logs;
 mod manual;

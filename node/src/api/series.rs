@@ -57,8 +57,8 @@ const MEASURES: [Measure; 15] = [
     measure("delay", "application", "s", |step| step.now.counts.delay.mean_since(&step.before.counts.delay)),
     measure("response", "application", "s", |step| step.now.counts.response.mean_since(&step.before.counts.response)),
     measure("errors", "application", "%", |step| {
-        let all = step.ended(|status| status != Status::Cancelled.word());
-        let is_bad = |status: &str| matches!(Status::from_word(status), Some(Status::Failed | Status::Timeout));
+        let all = step.ended(|status| status != Status::Cancelled);
+        let is_bad = |status| matches!(status, Status::Failed | Status::Timeout);
         (all > 0.0).then(|| 100.0 * step.ended(is_bad) / all)
     }),
     measure("latency", "network", "ms", |step| step.own?.record.as_ref()?.latency_us.map(|us| f64::from(us) / 1_000.0)),
@@ -85,9 +85,15 @@ const MEASURES: [Measure; 15] = [
 ];
 
 impl Step<'_> {
-    fn ended(&self, counts: fn(&str) -> bool) -> f64 {
+    fn ended(&self, counts: fn(Status) -> bool) -> f64 {
         let sum = |report: &MetricsReport| {
-            report.counts.ended.iter().filter(|(status, _)| counts(status)).map(|(_, count)| count).sum::<u64>()
+            report
+                .counts
+                .ended
+                .iter()
+                .filter(|(word, _)| Status::from_word(word).is_some_and(counts))
+                .map(|(_, count)| count)
+                .sum::<u64>()
         };
         sum(self.now).saturating_sub(sum(self.before)) as f64
     }

@@ -15,7 +15,7 @@ pub(super) use writer::{Attributes, Draft, WriteMethod, hash_of, is_stream, move
 
 use super::args::CommandFlags;
 use super::error::CliError;
-use super::request;
+use super::key_values::texts;
 use super::session::Place;
 use super::stored::store;
 use super::system;
@@ -208,7 +208,7 @@ impl Files {
     /// [`Self::upload`], hashes are placeholders, so that the request can be checked.
     pub(super) fn apply(&self, payload: &mut CommandPayload<'_>, is_keyed: bool) -> Result<(), CliError> {
         if !self.env.is_empty() {
-            payload.set_env(request::texts("--env", &self.env)?);
+            payload.set_env(texts("--env", &self.env)?);
         }
         let sent: Vec<_> = self.ins.iter().map(|local| local.sent.clone()).collect();
         set_files(payload, &sent, &self.outs, is_keyed);

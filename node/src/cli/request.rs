@@ -6,6 +6,7 @@ use super::args::{SubmitArgs, TaskFlags};
 use super::error::{CliError, Exit};
 use super::files::Files;
 use super::input::SubmitInput;
+use super::key_values::pair;
 use crate::api::model::{
     ExtraRequest, Invalid, TASKS_PER_REQUEST_MAX, TaskRequests, is_meant_as_text, parse_json, parse_tasks,
     unseen_device,
@@ -343,22 +344,6 @@ pub(super) fn check(bytes: Vec<u8>) -> Result<Body, CliError> {
         needs_command |= task.spec.task_type == CommandPayload::TASK_TYPE;
     }
     Ok(Body { bytes, many, needs_command })
-}
-
-fn pair<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), CliError> {
-    let wrong =
-        |what: &str| CliError::usage(format!("{flag} {text:?} has no {what}"), format!("write {flag} key=value"));
-    match text.split_once('=') {
-        Some(("", _)) => Err(wrong("name before the `=`")),
-        Some(pair) => Ok(pair),
-        None => Err(wrong("`=`")),
-    }
-}
-
-/// Parses `KEY=VALUE` pairs into a map of texts.
-pub(super) fn texts(flag: &str, pairs: &[String]) -> Result<BTreeMap<String, String>, CliError> {
-    let split = |text: &String| pair(flag, text).map(|(k, v)| (k.to_owned(), v.to_owned()));
-    pairs.iter().map(split).collect()
 }
 
 fn payload(text: &str) -> Result<Raw, CliError> {

@@ -4,7 +4,7 @@ use super::error::{CliError, Exit};
 use super::interrupt::Interrupt;
 use super::progress::Progress;
 use crate::api::Problem;
-use crate::api::model::{ResultView, TaskDetail, status_filter};
+use crate::api::model::{ResultView, TaskDetail};
 use crate::base::units::show_duration;
 use crate::client::Client;
 use crate::model::reasons::{CodedReason, ReasonKind, failed_attempt, optional_words};
@@ -25,17 +25,11 @@ pub(super) const NO_FIT_AFTER: Duration = Duration::from_secs(5);
 /// How long a task waits before that is reported in the middle of a command's output.
 const SAY_AFTER: Duration = Duration::from_secs(5);
 
-/// The reason of a pending task that waits for other tasks.
-pub(super) const WAITS_FOR_TASKS: &str = Reason::WaitingDependency.word();
-/// The reason of a task that no device is suitable for, which rarely changes by itself.
-pub(super) const NO_DEVICE: &str = Reason::NoEligibleDevice.word();
-
-/// The reason of a task whose data is on a device that is offline.
-pub(super) const NO_DATA: &str = Reason::NotEnoughReplicas.word();
-
 /// Whether no device can take the task now. If a suitable device is merely busy, the task is queued instead.
-pub(super) fn fits_nowhere(status: &str, reason: Option<&str>) -> bool {
-    status == Status::Pending.word() && reason.is_some_and(|reason| reason != WAITS_FOR_TASKS)
+pub(super) fn fits_nowhere(status: Option<Status>, reason: Option<&str>) -> bool {
+    // A reason of a later version counts, too.
+    let waits_for_tasks = |reason| Reason::from_word(reason) == Some(Reason::WaitingDependency);
+    status == Some(Status::Pending) && reason.is_some_and(|reason| !waits_for_tasks(reason))
 }
 
 /// Limits on waiting.
@@ -96,7 +90,7 @@ pub(super) struct WatchedState {
 
 impl WatchedState {
     fn new(task: &TaskDetail) -> Self {
-        let status = Status::from_word(&task.status);
+        let status = task.status();
         let on = task.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
         let done = task.progress.map(|percent| format!("{percent} % done"));
         let after_comma = done.as_ref().map_or_else(String::new, |done| format!(", {done}"));
@@ -108,7 +102,7 @@ impl WatchedState {
             status,
             words: format!("{head}{why}"),
             progress: done.map_or_else(String::new, |done| format!("{done}{said}{why}")),
-            only_reason: reason.filter(|_| head == Status::Pending.word()).map(str::to_owned),
+            only_reason: reason.filter(|_| status == Some(Status::Pending) && head == task.status).map(str::to_owned),
             retry: match task.cause.as_ref().map(CodedReason::kind) {
                 Some(ReasonKind::RetryIn { attempt, error, seconds }) => {
                     Some((format!("{head}: {}", failed_attempt(*attempt, error.as_deref())), *seconds))
@@ -134,13 +128,13 @@ impl WatchedState {
 }
 
 /// Whether a status is final.
-pub(super) fn is_end(status: &str) -> bool {
-    status_filter(status).is_some_and(Status::is_terminal)
+pub(super) fn is_end(status: Option<Status>) -> bool {
+    status.is_some_and(Status::is_terminal)
 }
 
 /// Whether a task with this status has no device now.
-pub(super) fn waits_for_device(status: &str) -> bool {
-    matches!(Status::from_word(status), Some(Status::Pending | Status::Queued | Status::Retrying))
+pub(super) const fn waits_for_device(status: Option<Status>) -> bool {
+    matches!(status, Some(Status::Pending | Status::Queued | Status::Retrying))
 }
 
 /// The error for a task that has not ended within the time limit.
@@ -158,7 +152,7 @@ pub(super) fn timed_out(state: &WatchedState, hint: String) -> CliError {
 pub(super) async fn end_of(client: &mut Client, id: &str) -> Result<ResultView, CliError> {
     loop {
         let view = client.call(RESULT.of(id).query(&ResultQuery { wait: Some(ASK_SECONDS) })).await?;
-        if is_end(&view.status) {
+        if is_end(view.status()) {
             return Ok(view);
         }
     }
@@ -201,7 +195,7 @@ pub(super) async fn one(
         }
         let task = poll.call(TASK.of(id).query(&NOT_LIVE)).await?;
         looked = true;
-        if is_end(&task.status) {
+        if is_end(task.status()) {
             // The end is not final yet: it is stored on one disk only.
             continue;
         }
@@ -209,9 +203,8 @@ pub(super) async fn one(
         waiting.note(&task, &state, progress);
         let (now, ticking) = state.countdown(start.elapsed());
         progress.tell(&format!("{} {now}", task.task_id), &ticking);
-        let reason = task.reason.as_deref();
-        let no_device = reason == Some(NO_DEVICE);
-        no_fit = (no_device || fits_nowhere(&task.status, reason))
+        let no_device = task.reason() == Some(Reason::NoEligibleDevice);
+        no_fit = (no_device || fits_nowhere(task.status(), task.reason.as_deref()))
             .then(|| NoFitReason::new(task.cause.as_ref(), task.detail.as_ref()));
         // Only this reason has a time limit; a busy or paused device becomes available again. So may the device that
         // went offline with the task.
@@ -235,7 +228,7 @@ struct Waiting {
 
 impl Waiting {
     fn note(&mut self, task: &TaskDetail, state: &WatchedState, progress: &mut Progress) {
-        if !waits_for_device(&task.status) {
+        if !waits_for_device(task.status()) {
             *self = Self::default();
             return;
         }

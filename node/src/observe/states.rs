@@ -1,5 +1,5 @@
-//! Defines the states of devices and attempts. Answers and reports hold them as words, which devices of other versions
-//! also read.
+//! Defines the states of devices, attempts, batches and schedules. Answers and reports hold them as words, which
+//! devices of other versions also read.
 
 macro_rules! states {
     ($(#[$about:meta])* $name:ident { $($(#[$each:meta])* $state:ident $word:literal,)+ }) => {
@@ -53,6 +53,31 @@ states! {
         Running "running",
         /// Another one followed, or the task has ended.
         Lost "lost",
+    }
+}
+
+states! {
+    /// The groups in a batch's counts besides the statuses of its tasks.
+    BatchCount {
+        /// The tasks have no device yet.
+        Waiting "waiting",
+        /// The records of the tasks were deleted after they had ended.
+        Forgotten "forgotten",
+        /// The devices that store the tasks did not answer.
+        Unknown "unknown",
+    }
+}
+
+states! {
+    /// Why a due time of a schedule has no run.
+    #[non_exhaustive]
+    SkippedRun {
+        /// No device was online.
+        Missed "missed",
+        /// The previous run was still going.
+        Busy "skipped",
+        /// No device would accept the work.
+        Refused "refused",
     }
 }
 

@@ -3,6 +3,7 @@
 use super::ErrorView;
 use crate::base::timestamp::known;
 use crate::model::reasons::CodedReason;
+use crate::observe::states::BatchCount;
 use crate::plan::request::TaskRequest;
 use crate::plan::request::head::BatchHead;
 use crate::plan::request::number::Invalid;
@@ -11,9 +12,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Tasks of a batch that have no device yet, in its counts by status.
-pub const WAITING: &str = "waiting";
+pub const WAITING: &str = BatchCount::Waiting.word();
 /// Tasks of a batch whose records were deleted after they had ended, in its counts by status.
-pub const FORGOTTEN: &str = "forgotten";
+pub const FORGOTTEN: &str = BatchCount::Forgotten.word();
 
 /// Most tasks of a batch that comes as JSON lines.
 pub(crate) const LARGE_BATCH_TASKS_MAX: usize = 1_000_000;
@@ -244,7 +245,7 @@ impl BatchView {
                 Some(Status::Pending | Status::Queued) => WAITING,
                 Some(status) => status.word(),
                 None if all_answered => FORGOTTEN,
-                None => "unknown",
+                None => BatchCount::Unknown.word(),
             };
             *by_status.entry(word.to_owned()).or_default() += 1;
             completed += usize::from(*status == Some(Status::Completed));

@@ -11,7 +11,7 @@ use crate::cli::output::{Done, Format, Output, bar};
 use crate::cli::progress::Progress;
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
-use crate::cli::watch::{NO_DATA, NO_DEVICE, NO_FIT_AFTER, NoFitReason, WAITS_FOR_TASKS};
+use crate::cli::watch::{NO_FIT_AFTER, NoFitReason};
 use crate::client::post_pieces;
 use crate::model::endpoint::{Call, Endpoint};
 use crate::model::reasons::optional_words;
@@ -21,7 +21,7 @@ use crate::model::routes::{
 };
 use crate::observe::trace::Traceparent;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use rc_scheduler::Status;
+use rc_scheduler::{Reason, Status};
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -333,12 +333,12 @@ impl Stuck {
         let mut why = None;
         for task in &tasks.tasks {
             let Ok(task) = session.client.call(TASK.of(&task.task_id).query(&NOT_LIVE)).await else { return };
-            match task.reason.as_deref() {
-                Some(NO_DEVICE | NO_DATA) => {
+            match task.reason() {
+                Some(Reason::NoEligibleDevice | Reason::NotEnoughReplicas) => {
                     let words = optional_words(task.cause.as_ref(), task.detail.as_ref());
                     why = why.or(words.map(|words| (task.task_id, words.to_owned())));
                 }
-                Some(WAITS_FOR_TASKS) => {}
+                Some(Reason::WaitingDependency) => {}
                 _ => return,
             }
         }
@@ -406,9 +406,8 @@ pub(super) async fn wait_over(
 /// the same name.
 async fn fetch(place: &Place, session: &mut Session, id: &str, dir: &Path, backup: BackupFlag) -> Result<(), CliError> {
     let view = look(session, id, Listed::All, u32::MAX).await?;
-    let is_over = |word: &str| Status::from_word(word).is_some_and(Status::is_terminal);
-    let has_files = |word: &str| is_over(word) && word != Status::Cancelled.word();
-    let over = view.tasks.iter().filter(|task| has_files(&task.status));
+    let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
+    let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
     let saver = Saver::new(place, !backup.no_backup);
     let fetch = async |task: &str| {
         let mut client = session.client.another();

@@ -26,7 +26,7 @@ pub(super) async fn cancel(place: &Place, args: CancelArgs) -> Result<u8, CliErr
         }
     }
     confirm(&mut session, &mut done).await;
-    let ended = |view: &&CancelledView| is_end(&view.status) && view.status != Status::Cancelled.word();
+    let ended = |view: &&CancelledView| is_end(view.status()) && view.status() != Some(Status::Cancelled);
     for view in done.iter().filter(ended) {
         Progress::stderr().notice(&format!("task {} had ended before; nothing was cancelled", view.task_id));
     }
@@ -52,7 +52,7 @@ pub(super) async fn cancel(place: &Place, args: CancelArgs) -> Result<u8, CliErr
 /// Replaces `cancelling` with the final status of tasks that end within the time limit, and explains the rest.
 async fn confirm(session: &mut Session, done: &mut [CancelledView]) {
     let began = Instant::now();
-    for view in done.iter_mut().filter(|view| view.status == Status::Cancelling.word()) {
+    for view in done.iter_mut().filter(|view| view.status() == Some(Status::Cancelling)) {
         let left = CONFIRM.saturating_sub(began.elapsed()).as_secs_f64();
         let call = RESULT.of(&view.task_id).query(&ResultQuery { wait: Some(left) });
         // The request was accepted; without an answer, only its outcome stays unknown.
@@ -60,7 +60,7 @@ async fn confirm(session: &mut Session, done: &mut [CancelledView]) {
             view.status = now.status;
         }
     }
-    let open = done.iter().filter(|view| view.status == Status::Cancelling.word()).count();
+    let open = done.iter().filter(|view| view.status() == Some(Status::Cancelling)).count();
     if open > 0 {
         let notice = match open {
             1 => "the task ends as soon as its device has stopped it".to_owned(),

@@ -24,7 +24,7 @@ pub(super) async fn list<K: CatalogKind>(session: &mut Session) -> Result<Vec<Li
     let open = session.client.call(TASKS.call().query(&query)).await?;
     let mut entries: Vec<_> = open
         .into_iter()
-        .filter(|task| waits_for_device(&task.status))
+        .filter(|task| waits_for_device(task.status()))
         .filter_map(|task| Some(ListedEntry { name: task.name?, task_id: task.task_id }))
         .collect();
     entries.sort_by(|a, b| b.task_id.cmp(&a.task_id));

@@ -77,7 +77,7 @@ async fn results(client: &mut Client, ids: &[String], out: &mut Output<Stdout>) 
         views.push(client.call(RESULT.of(id).query(&ResultQuery { wait: Some(60.0) })).await?);
     }
     out.list(&views)?;
-    Ok(views.iter().any(|view| view.status != Status::Completed.word()))
+    Ok(views.iter().any(|view| view.status() != Some(Status::Completed)))
 }
 
 async fn submit(client: &mut Client, task_type: &str, payload: serde_json::Value) -> Result<AcceptedView, CliError> {
@@ -93,7 +93,7 @@ async fn meet(nodes: &mut Nodes) -> Result<Vec<PeerView>, CliError> {
             let mut complete = true;
             for index in (0..NAMES.len()).rev() {
                 seen = nodes.client(index).call(PEERS.call()).await?;
-                let ready = |peer: &&PeerView| peer.platform.is_some() && peer.state == DeviceState::Idle.word();
+                let ready = |peer: &&PeerView| peer.platform.is_some() && peer.state() == Some(DeviceState::Idle);
                 complete &= seen.iter().filter(ready).count() == NAMES.len();
             }
             if complete {

@@ -20,7 +20,6 @@ use crate::cli::session::{Place, Session};
 use crate::config::Layer;
 use crate::device::identity;
 use crate::model::routes::{CHECKUP, CLUSTER, PEERS};
-use crate::observe::states::DeviceState;
 pub(super) use devices::{DUPLICATE, ONE_EACH};
 use facts::{Facts, Firewall};
 use finding::Finding;
@@ -126,7 +125,7 @@ fn print(found: &[Finding], facts: Option<&Facts>, format: Format) -> Result<(),
     let style = Style::of_stdout();
     let mut text: String = found.iter().map(|finding| finding.text(&style)).collect();
     if let Some(facts) = facts.filter(|_| !found.iter().any(|finding| finding.problem)) {
-        let online = facts.others().filter(|peer| DeviceState::answers(&peer.state)).count();
+        let online = facts.others().filter(|peer| peer.answers()).count();
         let devices = if online == 1 { "1 other device".to_owned() } else { format!("{online} other devices") };
         text.push_str(&format!("no problem found: this device accepts work, and is connected to {devices}\n"));
     }
@@ -148,8 +147,7 @@ pub(super) fn point(format: Format, is_wrong: bool) {
 /// Whether the list shows a device that others do not reach, or that cannot work properly.
 pub(super) fn is_wrong_in(peers: &[PeerView]) -> bool {
     let me = peers.iter().find(|peer| peer.me);
-    peers.iter().any(|peer| peer.twins || !DeviceState::answers(&peer.state))
-        || me.is_some_and(|me| !me.blocked.is_empty())
+    peers.iter().any(|peer| peer.twins || !peer.answers()) || me.is_some_and(|me| !me.blocked.is_empty())
 }
 
 /// Whether this device misses others, or accepts no work.

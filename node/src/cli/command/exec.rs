@@ -140,7 +140,7 @@ async fn run(
 fn detached(accepted: &AcceptedView) -> Result<u8, CliError> {
     let id = &accepted.task_id;
     Output::stdout(Format::Table).text(&format!("{id}\n"))?;
-    if !fits_nowhere(&accepted.status, accepted.reason.as_deref()) {
+    if !fits_nowhere(accepted.status(), accepted.reason.as_deref()) {
         return Ok(Exit::Ok.code());
     }
     warn_no_fit(id, &NoFitReason::new(accepted.cause.as_ref(), accepted.detail.as_ref()), &mut Progress::stderr());
@@ -192,7 +192,7 @@ pub(super) async fn see_through(
         }
         Left::Ended(Ended::Settled(view)) => {
             let finished = finish(&session.client, &view, &seen).await;
-            if let Some(args) = args.filter(|_| view.status != Status::Completed.word()) {
+            if let Some(args) = args.filter(|_| view.status() != Some(Status::Completed)) {
                 let code = finished.as_ref().ok().copied();
                 if let Some(hint) = hints::shell(&args.argv, code).or_else(|| hints::missing_file(args, code)) {
                     progress.notice(&hint);
@@ -345,12 +345,12 @@ async fn finish(client: &Client, view: &ResultView, seen: &Seen) -> Result<u8, C
     if let Some(missing) = &missing {
         missing.print();
     }
-    let failed_with = |class: ErrorClass| view.error.as_ref().is_some_and(|error| error.class == class.word());
-    if view.status == Status::Timeout.word() || failed_with(ErrorClass::Timeout) {
+    let failed_with = |class: ErrorClass| view.error.as_ref().is_some_and(|error| error.class() == Some(class));
+    if view.status() == Some(Status::Timeout) || failed_with(ErrorClass::Timeout) {
         failure(view).print();
         return Ok(Exit::ExecTimeout.code());
     }
-    let own_end = view.status == Status::Completed.word() || failed_with(ErrorClass::Task);
+    let own_end = view.status() == Some(Status::Completed) || failed_with(ErrorClass::Task);
     match code {
         // Success would hide that output is missing.
         Some(0) if own_end && missing.is_some() => Ok(Exit::ExecOurs.code()),

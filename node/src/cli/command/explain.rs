@@ -5,10 +5,10 @@ use crate::cli::args::IdArgs;
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Format, Output, Style, columns, shown_lines};
 use crate::cli::session::{Place, Session, next};
-use crate::cli::watch::{WAITS_FOR_TASKS, is_end, waits_for_device};
+use crate::cli::watch::{is_end, waits_for_device};
 use crate::model::reasons::{ReasonKind, optional_words, words_or};
 use crate::model::routes::EXPLAIN;
-use rc_scheduler::Status;
+use rc_scheduler::{Reason, Status};
 use std::io::Write;
 
 pub(super) async fn explain(place: &Place, args: IdArgs) -> Result<u8, CliError> {
@@ -63,12 +63,12 @@ pub(super) fn print<W: Write>(output: &mut Output<W>, view: &ExplainView) -> Res
 
 /// Whether the task was submitted and does not run yet.
 fn waits(view: &ExplainView) -> bool {
-    view.task.task_id.is_some() && waits_for_device(&view.task.status)
+    view.task.task_id.is_some() && waits_for_device(view.task.status())
 }
 
 /// Whether nothing more will happen to the task unless somebody retries it.
 fn has_ended(view: &ExplainView) -> bool {
-    view.task.task_id.is_some() && is_end(&view.task.status)
+    view.task.task_id.is_some() && is_end(view.task.status())
 }
 
 /// The text above the table: the task's state and the best device now.
@@ -78,7 +78,7 @@ fn head(view: &ExplainView) -> String {
     let ended = has_ended(view);
     match &task.task_id {
         Some(id) => {
-            let is = match Status::from_word(&task.status) {
+            let is = match task.status() {
                 Some(Status::Timeout) => "timed out".to_owned(),
                 Some(Status::Completed | Status::Failed) => task.status.clone(),
                 Some(Status::Cancelled) => "was cancelled".to_owned(),
@@ -97,7 +97,7 @@ fn head(view: &ExplainView) -> String {
             return format!("This {} task would fail: {}\n", task.task_type, error.collect::<String>());
         }
         None => lines.extend(match (&view.chosen, optional_words(task.cause.as_ref(), task.detail.as_ref())) {
-            (Some(_), Some(first)) if task.reason.as_deref() == Some(WAITS_FOR_TASKS) => {
+            (Some(_), Some(first)) if task.reason() == Some(Reason::WaitingDependency) => {
                 Some(format!("This {} task first {first}", task.task_type))
             }
             (Some(_), _) => None,
@@ -105,7 +105,7 @@ fn head(view: &ExplainView) -> String {
             (None, None) => Some(format!("This {} task would wait", task.task_type)),
         }),
     }
-    if let Some(who) = task.submitter.as_ref().filter(|_| task.status == Status::Queued.word()) {
+    if let Some(who) = task.submitter.as_ref().filter(|_| task.status() == Some(Status::Queued)) {
         lines.push(format!("It is queued for submitter {who}; at equal priority, submitters take turns"));
     }
     if let Some(at) = &task.not_before {
@@ -134,7 +134,7 @@ fn head(view: &ExplainView) -> String {
         }
         Some(place) if task.task_id.is_none() => format!("Then it would go to {place}:"),
         Some(place) if ended || view.placement.is_some() => format!("If submitted now, it would go to {place}:"),
-        Some(place) if task.reason.as_deref() == Some(WAITS_FOR_TASKS) => format!("Then it would go to {place}:"),
+        Some(place) if task.reason() == Some(Reason::WaitingDependency) => format!("Then it would go to {place}:"),
         Some(place) => format!("Now it would go to {place}:"),
         None if ended && fit > 0 => {
             "If submitted now, it would wait, because all suitable devices are busy:".to_owned()

@@ -6,9 +6,9 @@ use crate::api::model::{self, BUILT_IN_TYPES, FlowView, flow_tasks};
 use crate::cli::args::{FlowArgs, FlowVerb, RunFlags, SetFlags};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::input::{FLOW_BYTES_MAX, InputText};
+use crate::cli::key_values::texts;
 use crate::cli::output::{Format as Printed, Output};
 use crate::cli::progress::Progress;
-use crate::cli::request;
 use crate::cli::session::{Place, Session};
 use crate::model::routes::{FLOW, FLOWS, RUN_FLOW};
 use crate::plan::flow::plan::{set_of, without};
@@ -136,7 +136,7 @@ pub(super) fn of_template(name: &str, flow: &str, set: &SetFlags) -> Result<Node
 
 /// The variables of `--set` for this flow.
 fn variables(root: &Node, set: &SetFlags) -> Result<BTreeMap<String, Node>, CliError> {
-    let pairs: Vec<_> = request::texts("--set", &set.set)?.into_iter().collect();
+    let pairs: Vec<_> = texts("--set", &set.set)?.into_iter().collect();
     Ok(spelling::kept_set(root, set_of(&pairs)))
 }
 

@@ -47,7 +47,7 @@ pub(super) async fn logs(place: &Place, args: LogsArgs) -> Result<u8, CliError> 
         return Ok(Exit::Ok.code());
     }
     match seen.status.as_deref() {
-        Some(status) if status == Status::Completed.word() => Ok(Exit::Ok.code()),
+        Some(status) if Status::from_word(status) == Some(Status::Completed) => Ok(Exit::Ok.code()),
         Some(status) => {
             if !raw {
                 progress.notice(&format!(

@@ -23,7 +23,7 @@ use crate::cli::interrupt::Interrupt;
 use crate::cli::notices::NoticeKind;
 use crate::cli::request;
 use crate::cli::session::{Place, Session};
-use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, NoFitReason};
+use crate::cli::watch::{NO_FIT_AFTER, NoFitReason};
 use crate::client::Client;
 use crate::model::routes::{BLOBS, CANCEL, NOT_LIVE, PEERS, TASK};
 use crate::observe::states::DeviceState;
@@ -31,6 +31,7 @@ use crate::observe::trace::Traceparent;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use journal::Journal;
 use names::Names;
+use rc_scheduler::Reason;
 use report::Report;
 use resume::FilePlan;
 use std::ffi::{OsStr, OsString};
@@ -239,7 +240,7 @@ async fn room_for_files(session: &mut Session) -> Result<u64, CliError> {
 async fn slots(session: &mut Session) -> Result<usize, CliError> {
     let peers = session.client.call(PEERS.call()).await?;
     let works = |peer: &&PeerView| {
-        let accepts = matches!(DeviceState::from_word(&peer.state), Some(DeviceState::Idle | DeviceState::Working));
+        let accepts = matches!(peer.state(), Some(DeviceState::Idle | DeviceState::Working));
         accepts && !peer.only_submits() && peer.task_types.iter().any(|offered| offered == "command")
     };
     let slots: u32 = peers.iter().filter(works).filter_map(|peer| peer.max_concurrent_tasks).sum();
@@ -253,7 +254,7 @@ impl Stuck {
             return Ok(());
         }
         let task = session.client.call(TASK.of(task).query(&NOT_LIVE)).await?;
-        if task.reason.as_deref() != Some(NO_DEVICE) || !task.attempts.is_empty() {
+        if task.reason() != Some(Reason::NoEligibleDevice) || !task.attempts.is_empty() {
             return Ok(());
         }
         let why = NoFitReason::new(task.cause.as_ref(), task.detail.as_ref()).words;

@@ -52,7 +52,7 @@ pub(super) async fn plan(place: &Place, args: SubmitArgs) -> Result<u8, CliError
 fn exit(views: &[ExplainView]) -> Exit {
     if views.iter().any(|view| view.task.error.is_some()) {
         Exit::Failed
-    } else if views.iter().any(|view| fits_nowhere(&view.task.status, view.task.reason.as_deref())) {
+    } else if views.iter().any(|view| fits_nowhere(view.task.status(), view.task.reason.as_deref())) {
         Exit::NoFit
     } else {
         Exit::Ok

@@ -83,7 +83,7 @@ pub(super) fn command_output(view: &ResultView) -> Option<CommandOutput> {
         Some(bytes) if bytes > STREAM_BYTES_MAX => {
             format!("standard output or error had {bytes} bytes, and the limit is {} MiB", STREAM_BYTES_MAX >> 20)
         }
-        _ if view.status == Status::Cancelled.word() => "the command was stopped".to_owned(),
+        _ if view.status() == Some(Status::Cancelled) => "the command was stopped".to_owned(),
         Some(_) => "the device had too little room for it, or stopped the command".to_owned(),
         None if view.result.is_none() => "the device could not store the result".to_owned(),
         None => "the command ran under an older version of rc-node".to_owned(),
@@ -178,7 +178,7 @@ pub(super) async fn print<W: Write>(
     output: &mut Output<W>,
     view: &ResultView,
 ) -> Result<u8, CliError> {
-    let ended = is_end(&view.status);
+    let ended = is_end(view.status());
     let mut missing = None;
     match output.format() {
         Format::Json | Format::Jsonl => output.json(view)?,
@@ -189,7 +189,7 @@ pub(super) async fn print<W: Write>(
                 let left = left.complete(client).await;
                 print_streams(output, &left)?;
                 missing = left.missing(&view.task_id);
-                if view.status == Status::Completed.word()
+                if view.status() == Some(Status::Completed)
                     && left.stdout.bytes.is_empty()
                     && left.stderr.bytes.is_empty()
                 {
@@ -224,7 +224,7 @@ pub(super) async fn print<W: Write>(
         not_ended(view).print();
         return Ok(Exit::WaitTimedOut.code());
     }
-    if view.status != Status::Completed.word() {
+    if view.status() != Some(Status::Completed) {
         failure(view).print();
         return Ok(Exit::Failed.code());
     }
@@ -252,7 +252,7 @@ fn not_ended(view: &ResultView) -> CliError {
 pub(super) fn failure(view: &ResultView) -> CliError {
     let why = view.error.as_ref().map_or_else(String::new, |error| format!("{}: {}", error.class, error.message));
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
-    let what = match Status::from_word(&view.status) {
+    let what = match view.status() {
         Some(Status::Timeout) => format!("task {} timed out{on}", view.task_id),
         Some(Status::Cancelled) => format!("task {} was cancelled", view.task_id),
         _ => format!("task {} {}{on}", view.task_id, view.status),

@@ -100,7 +100,7 @@ async fn add(place: &Place, args: ScheduleAddArgs) -> Result<u8, CliError> {
 async fn warn_if_no_device_fits(session: &mut Session, task: &RawValue) {
     let call = PLAN.call().body(task.get().as_bytes().to_vec());
     let Ok(view) = session.client.call(call).await else { return };
-    if fits_nowhere(&view.task.status, view.task.reason.as_deref()) {
+    if fits_nowhere(view.task.status(), view.task.reason.as_deref()) {
         let why = NoFitReason::new(view.task.cause.as_ref(), view.task.detail.as_ref());
         Progress::stderr().notice(&submit::no_fit_now(&why));
     }

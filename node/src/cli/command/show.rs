@@ -40,12 +40,12 @@ fn started(task: &TaskDetail) -> Vec<Started<'_>> {
         let AttemptView { attempt: number, beside, outcome, .. } = attempt;
         // An attempt that ended with its device does not count as a try, so the next one has the same number.
         let again = beside.is_none() && std::mem::replace(&mut last, *number) == *number;
-        let runs = task.status == Status::Running.word() && beside.is_none();
-        let outcome = match OpenAttempt::from_word(outcome) {
+        let runs = task.status() == Some(Status::Running) && beside.is_none();
+        let outcome = match attempt.outcome() {
             // The device that runs it has answered meanwhile.
             Some(OpenAttempt::Assigned) if runs => OpenAttempt::Running.word(),
             // The task waits for another device, because this one is gone.
-            Some(OpenAttempt::Assigned | OpenAttempt::Running) if waits_for_device(&task.status) => "device offline",
+            Some(OpenAttempt::Assigned | OpenAttempt::Running) if waits_for_device(task.status()) => "device offline",
             _ => outcome,
         };
         Started { again, outcome, attempt }

@@ -166,7 +166,7 @@ pub(super) fn no_fit_now(why: &NoFitReason) -> String {
 }
 
 fn no_fit(view: &AcceptedView) -> bool {
-    watch::fits_nowhere(&view.status, view.reason.as_deref())
+    watch::fits_nowhere(view.status(), view.reason.as_deref())
 }
 
 fn no_fit_code(accepted: &[AcceptedView]) -> u8 {

@@ -1,7 +1,7 @@
 //! `task`: lists the task types, the devices that offer each, and why the others do not; registers new types.
 
 use super::{catalog, register};
-use crate::api::model::{DeviceState, PeerView};
+use crate::api::model::PeerView;
 use crate::cli::args::{TaskArgs, TaskVerb};
 use crate::cli::error::{CliError, Exit};
 use crate::cli::output::{Cell, Output, Paint, Row, Style};
@@ -141,7 +141,7 @@ fn why_not(peer: &PeerView, task_type: &str) -> Option<UnavailableReason> {
     if peer.only_submits() {
         return Some(UnavailableReason::OnlySubmits);
     }
-    if !DeviceState::answers(&peer.state) {
+    if !peer.answers() {
         return Some(UnavailableReason::NotResponding);
     }
     (!peer.blocked.is_empty()).then(|| UnavailableReason::Blocked(peer.why_blocked()))

@@ -65,7 +65,7 @@ pub(super) async fn many<W: std::io::Write>(
     let ended = watch::many(&mut session.client, ids, timeout, interrupt, progress, |outcome| match outcome {
         Ok(view) => {
             is_partial |= view.truncated || view.stdout_base64.is_some() || view.stderr_base64.is_some();
-            if view.status == Status::Completed.word() {
+            if view.status() == Some(Status::Completed) {
                 good += 1;
             } else {
                 bad += 1;

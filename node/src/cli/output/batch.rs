@@ -1,9 +1,10 @@
 //! Table columns of batches, flows and their tasks.
 
 use super::{Card, Cell, Paint, Row, Style, error_line};
-use crate::api::model::{BatchDone, BatchTaskView, BatchView, FORGOTTEN, FlowTaskView};
+use crate::api::model::{BatchDone, BatchTaskView, BatchView, FlowTaskView};
 use crate::base::units::show_duration;
 use crate::model::reasons::optional_words;
+use crate::observe::states::BatchCount;
 use rc_scheduler::Reason;
 use serde::Serialize;
 use std::time::Duration;
@@ -12,7 +13,10 @@ type Head = (&'static [&'static str], &'static [&'static str]);
 
 /// The number of tasks in each state.
 fn by_status(batch: &BatchView) -> String {
-    let word = |status: &str| if status == FORGOTTEN { "no longer recorded" } else { status }.to_owned();
+    let word = |status: &str| {
+        if BatchCount::from_word(status) == Some(BatchCount::Forgotten) { "no longer recorded" } else { status }
+            .to_owned()
+    };
     let counts = batch.by_status.iter().map(|(status, count)| format!("{count} {}", word(status)));
     counts.collect::<Vec<_>>().join(", ")
 }
@@ -106,7 +110,7 @@ impl Row for FlowTaskView {
         let error = self.error.as_ref().map(error_line);
         // The column AFTER already shows what the task waits for.
         let detail = optional_words(self.cause.as_ref(), self.detail.as_ref())
-            .filter(|_| self.reason.as_deref() != Some(Reason::WaitingDependency.word()))
+            .filter(|_| self.reason() != Some(Reason::WaitingDependency))
             .map(str::to_owned);
         let mut after: Vec<_> = self.after.iter().take(AFTER_SHOWN).cloned().collect();
         if self.after.len() > AFTER_SHOWN {

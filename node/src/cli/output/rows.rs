@@ -104,7 +104,7 @@ impl Row for PeerView {
         let name = self.shown_name();
         let name = if self.me { format!("{name} (this)") } else { name.to_owned() };
         // The last report of a device that is offline says nothing about now.
-        let is_offline = self.state == DeviceState::Offline.word();
+        let is_offline = self.state() == Some(DeviceState::Offline);
         let tasks = self.active_tasks.filter(|_| !is_offline).map(|active| {
             let max = self.max_concurrent_tasks.unwrap_or(0);
             match self.queued_tasks {

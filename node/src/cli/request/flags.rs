@@ -1,8 +1,8 @@
 //! Turns the flags of a task into the fields of a request.
 
-use super::texts;
 use crate::cli::args::TaskFlags;
 use crate::cli::error::CliError;
+use crate::cli::key_values::texts;
 use crate::plan::request::TaskRequest;
 use crate::plan::request::priority::PriorityRequest;
 use crate::plan::request::retry::RetryRequest;

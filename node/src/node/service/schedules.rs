@@ -21,6 +21,7 @@ use crate::node::api::NodeApi;
 use crate::plan::request::quantities::with_numbers;
 use crate::plan::schedule::{DueTimes, canonical, own_zone};
 use log::{ScheduleLog, logs};
+use rc_scheduler::Status;
 use rc_scheduler::schedule::{Missed, Overlap};
 use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
 use std::collections::BTreeMap;
@@ -281,11 +282,12 @@ async fn run_view<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) ->
         && let Ok(batch) = batch_status(service, batch).await
     {
         view.status = match batch.is_over() {
-            false => "running",
-            true if batch.failed > 0 => "failed",
-            true if batch.cancelled > 0 => "cancelled",
-            true => "completed",
+            false => Status::Running,
+            true if batch.failed > 0 => Status::Failed,
+            true if batch.cancelled > 0 => Status::Cancelled,
+            true => Status::Completed,
         }
+        .word()
         .to_owned();
         view.detail = Some(format!("{} of {} tasks completed", batch.completed, batch.total));
     }

@@ -5,7 +5,6 @@ use super::facts::Facts;
 use super::finding::{Finding, names};
 use crate::api::model::PeerView;
 use crate::base::units::show_duration;
-use crate::observe::states::DeviceState;
 use rc_scheduler::shell_word;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -98,7 +97,7 @@ fn approval(facts: &Facts) -> Option<Finding> {
 
 /// Some devices are offline. If all are, that is a matter of the network.
 fn offline(facts: &Facts) -> Option<Finding> {
-    let offline: Vec<_> = facts.others().filter(|peer| !DeviceState::answers(&peer.state)).collect();
+    let offline: Vec<_> = facts.others().filter(|peer| !peer.answers()).collect();
     let first = offline.first().filter(|_| offline.len() < facts.others().count())?;
     let cause = format!("offline: {}", shown(offline.iter().copied()));
     let advice = format!(

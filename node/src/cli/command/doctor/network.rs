@@ -5,7 +5,6 @@ use super::facts::{Facts, Firewall};
 use super::finding::{Finding, names};
 use crate::api::model::PeerView;
 use crate::model::routes::Reached;
-use crate::observe::states::DeviceState;
 use std::net::SocketAddr;
 
 /// Devices announce themselves every 20 s, so a node that has just started may not have heard the others yet.
@@ -84,7 +83,7 @@ fn blocked_between(facts: &Facts, who: &str) -> String {
 fn connected(facts: &Facts) -> Option<Finding> {
     // A device that waits for approval is not let in, whatever the network does.
     let others = || facts.others().filter(|peer| peer.membership.as_deref() != Some(WAITING));
-    let offline: Vec<_> = others().filter(|peer| !DeviceState::answers(&peer.state)).collect();
+    let offline: Vec<_> = others().filter(|peer| !peer.answers()).collect();
     // A neighbour's cluster lets nobody in, and says nothing about the own one.
     let is_foreign = |address: &str| {
         let mut heard = facts.checkup.heard.iter().filter(|heard| heard.addresses.iter().any(|own| own == address));

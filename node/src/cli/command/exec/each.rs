@@ -13,14 +13,14 @@ use crate::cli::output::{Format, Output};
 use crate::cli::progress::Progress;
 use crate::cli::request::Object;
 use crate::cli::session::{Place, Session};
-use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, end_of};
+use crate::cli::watch::{NO_FIT_AFTER, end_of};
 use crate::client::Client;
 use crate::model::reasons::words_or;
 use crate::model::routes::{CANCEL, CANCEL_BATCH, LOGS, LogsQuery, NOT_LIVE, SUBMIT_BATCH, TASK};
 use crate::plan::request::TaskRequest;
 use crate::plan::request::each_device::{EachDevice, EachDeviceRequest};
 use futures_util::future::join_all;
-use rc_scheduler::{ErrorClass, Status};
+use rc_scheduler::{ErrorClass, Reason, Status};
 use serde::Serialize;
 use std::cell::RefCell;
 use std::io::Write;
@@ -96,7 +96,7 @@ async fn follow(client: &mut Client, task: &str, out: &mut Labelled<'_>) -> Resu
         loop {
             tokio::time::sleep(NO_FIT_AFTER).await;
             let state = poll.call(TASK.of(task).query(&NOT_LIVE)).await?;
-            if state.reason.as_deref() == Some(NO_DEVICE) && state.attempts.is_empty() {
+            if state.reason() == Some(Reason::NoEligibleDevice) && state.attempts.is_empty() {
                 return Ok::<_, CliError>(());
             }
         }
@@ -230,8 +230,8 @@ struct Summary {
 impl Summary {
     fn add(&mut self, device: &str, view: &ResultView) {
         match &view.error {
-            None if view.status == Status::Completed.word() => self.done += 1,
-            Some(error) if error.class == ErrorClass::DependencyFailed.word() => self.untried.push(device.to_owned()),
+            None if view.status() == Some(Status::Completed) => self.done += 1,
+            Some(error) if error.class() == Some(ErrorClass::DependencyFailed) => self.untried.push(device.to_owned()),
             Some(error) => self.failed.push(format!("{device} ({})", error.message)),
             None => self.failed.push(format!("{device} ({})", view.status)),
         }

@@ -289,7 +289,7 @@ impl Job<'_> {
             Some(output) => Some(output.complete(self.client).await),
             None => None,
         };
-        let mut failure = (view.status != Status::Completed.word()).then(|| {
+        let mut failure = (view.status() != Some(Status::Completed)).then(|| {
             let lines = output.as_mut().map_or_else(String::new, |output| output.take_last_lines(LINES));
             Failure { why: why(view), lines }
         });

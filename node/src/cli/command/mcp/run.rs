@@ -8,7 +8,7 @@ use crate::api::model::{CancelledView, ResultView};
 use crate::cli::command::exec::awaited_command;
 use crate::cli::command::result::command_output;
 use crate::cli::error::{CliError, Exit};
-use crate::cli::watch::{NO_DEVICE, NO_FIT_AFTER, is_end};
+use crate::cli::watch::{NO_FIT_AFTER, is_end};
 use crate::client::{Client, upload};
 use crate::model::command_payload::{CommandFile, CommandPayload};
 use crate::model::command_result::{ResultArchive, ResultFiles};
@@ -16,7 +16,7 @@ use crate::model::reasons::optional_words;
 use crate::model::routes::{CANCEL, RESULT, ResultQuery, SUBMIT};
 use crate::plan::request::TaskRequest;
 use crate::plan::request::sandbox::SandboxRequest;
-use rc_scheduler::Status;
+use rc_scheduler::{Reason, Status};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -204,7 +204,7 @@ async fn submit(
 }
 
 fn fits_nowhere(view: &ResultView) -> bool {
-    !is_end(&view.status) && view.attempt.is_none() && view.reason.as_deref() == Some(NO_DEVICE)
+    !is_end(view.status()) && view.attempt.is_none() && view.reason() == Some(Reason::NoEligibleDevice)
 }
 
 /// Waits for a task's end, at most for `patience`, and returns its state. Also returns when no device has been suitable
@@ -218,7 +218,7 @@ async fn settle(client: &mut Client, id: &str, patience: Duration) -> Result<(Re
         let view = client.call(RESULT.of(&id).query(&ResultQuery { wait })).await?;
         // A name may mean a newer task in the meantime.
         id.clone_from(&view.task_id);
-        if is_end(&view.status) || left.is_zero() {
+        if is_end(view.status()) || left.is_zero() {
             return Ok((view, false));
         }
         if !fits_nowhere(&view) {
@@ -233,7 +233,7 @@ async fn settle(client: &mut Client, id: &str, patience: Duration) -> Result<(Re
 fn report(view: &ResultView) -> Reply {
     let id = &view.task_id;
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
-    if !is_end(&view.status) {
+    if !is_end(view.status()) {
         let why = optional_words(view.cause.as_ref(), view.detail.as_ref())
             .map_or_else(String::new, |why| format!(": {why}"));
         let next = "it goes on; wait_for_task waits for it, read_output shows what it has printed, explain_task says \
@@ -261,7 +261,7 @@ fn report(view: &ResultView) -> Reply {
         text.push_str(&stream(view, name, given.as_deref().unwrap_or_default(), is_binary));
     }
     text.push_str(&left_files(view));
-    Reply { text, is_error: view.status != Status::Completed.word() }
+    Reply { text, is_error: view.status() != Some(Status::Completed) }
 }
 
 /// One of the two output streams; empty if nothing was printed.

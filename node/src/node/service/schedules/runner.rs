@@ -10,6 +10,7 @@ use crate::model::catalog::{CatalogKind, ScheduleEntry, ScheduleKind, ScheduleRu
 use crate::node::api::NodeApi;
 use crate::node::service::ClusterService;
 use crate::node::service::batches::{batch_status, cancel_all};
+use crate::observe::states::SkippedRun;
 use rc_scheduler::schedule::{SETTLE_MS, Sight, Step};
 use rc_scheduler::{Span, TaskId};
 use std::collections::{BTreeMap, HashMap};
@@ -133,18 +134,18 @@ impl ScheduleRunner {
         }
         let step = sight.step_before(following_ms);
         let due_ms = sight.due_ms;
-        let none = |status: &str, why: &str| ScheduleRun {
+        let none = |status: SkippedRun, why: &str| ScheduleRun {
             due_ms: Some(due_ms),
             at_ms: now_ms,
             task: None,
             batch: None,
-            none: Some((status.to_owned(), why.to_owned())),
+            none: Some((status.word().to_owned(), why.to_owned())),
         };
         let run = match step {
             Step::Done => return Ok(now_ms),
             Step::Wait(until_ms) => return Ok(until_ms),
-            Step::SkipMissed => none("missed", "no device was online"),
-            Step::SkipBusy => none("skipped", "the previous run was still going"),
+            Step::SkipMissed => none(SkippedRun::Missed, "no device was online"),
+            Step::SkipBusy => none(SkippedRun::Busy, "the previous run was still going"),
             Step::Submit | Step::Replace => {
                 if let Some(before) = before.filter(|_| step == Step::Replace) {
                     stop(service, &before).await?;
@@ -154,7 +155,7 @@ impl ScheduleRunner {
                     Ok(submitted) => submitted.run(Some(due_ms)),
                     // No device would accept it, and trying again would not help.
                     Err(problem) if Code::from_word(&problem.code) == Some(Code::InvalidRequest) => {
-                        none("refused", &problem.detail)
+                        none(SkippedRun::Refused, &problem.detail)
                     }
                     Err(problem) => return Err(problem),
                 }
