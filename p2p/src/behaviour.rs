@@ -5,15 +5,15 @@ use libp2p::{connection_limits, identify, swarm::NetworkBehaviour};
 use crate::{discovery::protocols, gossip, link};
 
 #[derive(NetworkBehaviour)]
-pub(crate) struct Behaviour {
+pub(crate) struct NodeBehaviour {
     /// First, so that a connection over the limit is refused before the other protocols see it.
     pub(crate) limits: connection_limits::Behaviour,
-    pub(crate) links: link::streams::Behaviour,
-    pub(crate) exchanges: link::streams::Behaviour,
-    pub(crate) relays: link::streams::Behaviour,
-    pub(crate) gossip: gossip::Behaviour,
+    pub(crate) links: link::streams::StreamBehaviour,
+    pub(crate) exchanges: link::streams::StreamBehaviour,
+    pub(crate) relays: link::streams::StreamBehaviour,
+    pub(crate) gossip: gossip::GossipBehaviour,
     pub(crate) identify: identify::Behaviour,
-    pub(crate) kademlia: protocols::Kademlia,
-    pub(crate) mdns_ipv4: protocols::Mdns,
-    pub(crate) mdns_ipv6: protocols::Mdns,
+    pub(crate) kademlia: protocols::KademliaBehaviour,
+    pub(crate) mdns_ipv4: protocols::MdnsBehaviour,
+    pub(crate) mdns_ipv6: protocols::MdnsBehaviour,
 }

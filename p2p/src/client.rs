@@ -8,19 +8,19 @@ use std::{
 
 use bytes::Bytes;
 use libp2p::{Multiaddr, PeerId, Stream};
-use rc_membership::{Key, Signed, Statements};
+use rc_membership::{SignedStatement, StatementSet, VerificationKey};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::{
-    command::Command,
-    config::Limits,
-    discovery::Multicast,
-    error::{CommandError, GossipError, OpenError, SendError},
+    command::NetworkCommand,
+    config::NetworkLimits,
+    discovery::MulticastStatus,
+    error::{CommandError, GossipError, OpenStreamError, SendError},
     exchange,
-    link::Queue,
-    membership::{Guests, Membership},
-    relay::{self, Wanted},
-    stats::{Counters, Stats},
+    link::SendQueue,
+    membership::{JoinRequests, LocalMembership},
+    relay::{self, PeerPredicate},
+    stats::{NetworkCounters, NetworkStats},
 };
 
 /// Requests for streams among the commands that wait for the network task.
@@ -30,10 +30,10 @@ const OPENING_MAX: usize = 64;
 const REJECTED_MAX: usize = 8;
 
 /// State shared by the handles and the network task.
-pub(crate) struct Shared {
-    links: RwLock<BTreeMap<PeerId, (Queue, Multiaddr)>>,
-    pub(crate) counters: Counters,
-    pub(crate) multicast: RwLock<Multicast>,
+pub(crate) struct NetworkShared {
+    links: RwLock<BTreeMap<PeerId, (SendQueue, Multiaddr)>>,
+    pub(crate) counters: NetworkCounters,
+    pub(crate) multicast: RwLock<MulticastStatus>,
     /// Addresses of nodes that do not let this one in, until a node does.
     rejected_by: RwLock<BTreeSet<Multiaddr>>,
     /// The version that each member named last.
@@ -43,11 +43,11 @@ pub(crate) struct Shared {
     gossip_bytes_max: usize,
 }
 
-impl Shared {
-    pub(crate) fn new(limits: &Limits, multicast: Multicast) -> Self {
+impl NetworkShared {
+    pub(crate) fn new(limits: &NetworkLimits, multicast: MulticastStatus) -> Self {
         Self {
             links: RwLock::default(),
-            counters: Counters::default(),
+            counters: NetworkCounters::default(),
             multicast: RwLock::new(multicast),
             rejected_by: RwLock::default(),
             versions: RwLock::default(),
@@ -73,7 +73,7 @@ impl Shared {
         all.insert(peer, version.clone()) != Some(version)
     }
 
-    pub(crate) fn link(&self, peer: PeerId, queue: Queue, address: Multiaddr) {
+    pub(crate) fn link(&self, peer: PeerId, queue: SendQueue, address: Multiaddr) {
         self.rejected_by.write().unwrap_or_else(PoisonError::into_inner).clear();
         self.links.write().unwrap_or_else(PoisonError::into_inner).insert(peer, (queue, address));
     }
@@ -85,23 +85,23 @@ impl Shared {
 
 /// A handle to the network. Clones share one network, which ends when the last of them is dropped.
 #[derive(Clone)]
-pub struct Client {
+pub struct NetworkClient {
     me: PeerId,
-    commands: mpsc::Sender<Command>,
-    shared: Arc<Shared>,
+    commands: mpsc::Sender<NetworkCommand>,
+    shared: Arc<NetworkShared>,
     incoming: Arc<exchange::IncomingSlot>,
-    membership: Arc<Membership>,
+    membership: Arc<LocalMembership>,
     /// Limits the requests for streams on their way to the network task, so that there is room for other commands.
     opening: Arc<Semaphore>,
 }
 
-impl Client {
+impl NetworkClient {
     pub(crate) fn new(
         me: PeerId,
-        commands: mpsc::Sender<Command>,
-        shared: Arc<Shared>,
+        commands: mpsc::Sender<NetworkCommand>,
+        shared: Arc<NetworkShared>,
         incoming: exchange::IncomingSlot,
-        membership: Arc<Membership>,
+        membership: Arc<LocalMembership>,
     ) -> Self {
         let opening = Arc::new(Semaphore::new(OPENING_MAX));
         Self { me, commands, shared, incoming: Arc::new(incoming), membership, opening }
@@ -118,23 +118,23 @@ impl Client {
     /// # Errors
     /// The frame was not queued: see [`SendError`].
     pub fn send(&self, to: PeerId, frame: impl Into<Bytes>) -> Result<(), SendError> {
-        self.queue(to, frame.into(), Queue::push)
+        self.queue(to, frame.into(), SendQueue::push)
     }
 
     /// The same for a frame that the peer answers at once. If it does not, its link may be broken: see
-    /// [`Limits::silence_max`](crate::config::Limits::silence_max).
+    /// [`NetworkLimits::silence_max`](crate::config::NetworkLimits::silence_max).
     ///
     /// # Errors
     /// The frame was not queued: see [`SendError`].
     pub fn ask(&self, to: PeerId, frame: impl Into<Bytes>) -> Result<(), SendError> {
-        self.queue(to, frame.into(), Queue::ask)
+        self.queue(to, frame.into(), SendQueue::ask)
     }
 
     fn queue(
         &self,
         to: PeerId,
         frame: Bytes,
-        push: impl Fn(&Queue, Bytes) -> Result<(), SendError>,
+        push: impl Fn(&SendQueue, Bytes) -> Result<(), SendError>,
     ) -> Result<(), SendError> {
         if frame.len() > self.shared.frame_bytes_max {
             return Err(SendError::TooLarge);
@@ -153,18 +153,18 @@ impl Client {
         if message.len() > self.shared.gossip_bytes_max {
             return Err(GossipError::TooLarge);
         }
-        self.command(Command::Gossip(message)).map_err(|error| match error {
+        self.command(NetworkCommand::Gossip(message)).map_err(|error| match error {
             CommandError::Full => GossipError::Full,
             CommandError::Closed => GossipError::Closed,
         })
     }
 
-    /// Looks for a member at this address, now and until it is found (like `Config::peers`).
+    /// Looks for a member at this address, now and until it is found (like `NetworkConfig::peers`).
     ///
     /// # Errors
     /// See [`CommandError`].
     pub fn dial(&self, address: Multiaddr) -> Result<(), CommandError> {
-        self.command(Command::Dial(address))
+        self.command(NetworkCommand::Dial(address))
     }
 
     /// Connects to members that this node cannot reach itself through `via`, which is linked to them: those for which
@@ -178,7 +178,7 @@ impl Client {
         via: PeerId,
         wanted: impl Fn(&PeerId) -> bool + Send + 'static,
     ) -> Result<(), CommandError> {
-        self.command(Command::Relay(via, Wanted(Box::new(wanted))))
+        self.command(NetworkCommand::Relay(via, PeerPredicate(Box::new(wanted))))
     }
 
     /// For a peer that stopped responding: closes the connection without waiting for it (a `Down` follows) and tries
@@ -187,16 +187,16 @@ impl Client {
     /// # Errors
     /// See [`CommandError`].
     pub fn reset(&self, peer: PeerId) -> Result<(), CommandError> {
-        self.command(Command::Reset(peer))
+        self.command(NetworkCommand::Reset(peer))
     }
 
-    /// Expels a member: closes its connection and refuses it like an outsider until [`Client::allow`]. Not kept on
-    /// disk.
+    /// Expels a member: closes its connection and refuses it like an outsider until [`NetworkClient::allow`]. Not kept
+    /// on disk.
     ///
     /// # Errors
     /// See [`CommandError`].
     pub fn revoke(&self, peer: PeerId) -> Result<(), CommandError> {
-        self.command(Command::Revoke(peer))
+        self.command(NetworkCommand::Revoke(peer))
     }
 
     /// Lifts a revocation.
@@ -204,12 +204,12 @@ impl Client {
     /// # Errors
     /// See [`CommandError`].
     pub fn allow(&self, peer: PeerId) -> Result<(), CommandError> {
-        self.command(Command::Allow(peer))
+        self.command(NetworkCommand::Allow(peer))
     }
 
     /// The statements of the certified cluster; `None` if it is not certified.
     #[must_use]
-    pub fn statements(&self) -> Option<Statements> {
+    pub fn statements(&self) -> Option<StatementSet> {
         self.membership.statements()
     }
 
@@ -220,7 +220,7 @@ impl Client {
     }
 
     /// Adds statements that this device has signed, or its user has given it. They act at once.
-    pub fn add_statements(&self, statements: Vec<Signed>) {
+    pub fn add_statements(&self, statements: Vec<SignedStatement>) {
         self.membership.learn(statements);
     }
 
@@ -229,34 +229,34 @@ impl Client {
         self.membership.hear(&from, told)
     }
 
-    /// All statements, for another device's [`Client::hear_statements`].
+    /// All statements, for another device's [`NetworkClient::hear_statements`].
     #[must_use]
     pub fn tell_statements(&self) -> Vec<u8> {
         self.membership.tell_all()
     }
 
     /// Agrees that the cluster is certified with this root key; from then on, this device listens to it.
-    pub fn promise(&self, root: Key) {
+    pub fn promise(&self, root: VerificationKey) {
         self.membership.promise(root);
     }
 
     /// The root key to which this device has agreed.
     #[must_use]
-    pub fn promised(&self) -> Option<Key> {
+    pub fn promised(&self) -> Option<VerificationKey> {
         self.membership.promised()
     }
 
     /// Certifies the cluster. Returns false if it is certified already.
-    pub fn certify(&self, statements: Statements) -> bool {
+    pub fn certify(&self, statements: StatementSet) -> bool {
         self.membership.certify(statements)
     }
 
     /// Opens an invitation: a device that knows these words can ask this one for a ticket. Ends the invitation before.
     #[must_use]
-    pub fn invite(&self, words: String) -> Guests {
+    pub fn invite(&self, words: String) -> JoinRequests {
         let guests = self.membership.invite(words);
         // If the queue is full, another command wakes the network task.
-        let _ = self.command(Command::Invited);
+        let _ = self.command(NetworkCommand::Invited);
         guests
     }
 
@@ -266,8 +266,8 @@ impl Client {
         self.shared.links.read().unwrap_or_else(PoisonError::into_inner).keys().copied().collect()
     }
 
-    /// The version that a member named last, such as `0.2.0`. An [`Event::Addresses`](crate::Event::Addresses) follows
-    /// when it becomes known or changes.
+    /// The version that a member named last, such as `0.2.0`. A
+    /// [`NetworkEvent::Addresses`](crate::NetworkEvent::Addresses) follows when it becomes known or changes.
     #[must_use]
     pub fn version(&self, peer: &PeerId) -> Option<String> {
         self.shared.versions.read().unwrap_or_else(PoisonError::into_inner).get(peer).cloned()
@@ -285,30 +285,30 @@ impl Client {
     /// is gone, and while too many streams to this peer are open; at most a minute.
     ///
     /// # Errors
-    /// See [`OpenError`].
-    pub async fn open(&self, peer: PeerId) -> Result<Stream, OpenError> {
+    /// See [`OpenStreamError`].
+    pub async fn open(&self, peer: PeerId) -> Result<Stream, OpenStreamError> {
         let (answer, answered) = oneshot::channel();
-        let turn = Arc::clone(&self.opening).acquire_owned().await.map_err(|_| OpenError::Closed)?;
-        self.commands.send(Command::Open(peer, answer, turn)).await.map_err(|_| OpenError::Closed)?;
-        answered.await.unwrap_or(Err(OpenError::NotConnected))
+        let turn = Arc::clone(&self.opening).acquire_owned().await.map_err(|_| OpenStreamError::Closed)?;
+        self.commands.send(NetworkCommand::Open(peer, answer, turn)).await.map_err(|_| OpenStreamError::Closed)?;
+        answered.await.unwrap_or(Err(OpenStreamError::NotConnected))
     }
 
     /// The streams that peers open. Only the first caller gets them; while nobody has taken them, they are refused.
     #[must_use]
-    pub fn take_incoming(&self) -> Option<exchange::Incoming> {
+    pub fn take_incoming(&self) -> Option<exchange::IncomingStreams> {
         self.incoming.take()
     }
 
     /// The current counters.
     #[must_use]
-    pub fn stats(&self) -> Stats {
+    pub fn stats(&self) -> NetworkStats {
         let links = self.shared.links.read().unwrap_or_else(PoisonError::into_inner);
         self.shared.counters.snapshot(links.iter().map(|(peer, (queue, _))| (*peer, queue.stats())).collect())
     }
 
     /// Whether multicast DNS works, and which peers it names now.
     #[must_use]
-    pub fn multicast(&self) -> Multicast {
+    pub fn multicast(&self) -> MulticastStatus {
         self.shared.multicast.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -322,13 +322,13 @@ impl Client {
     /// Sends what is queued (for up to half a second), says goodbye and ends the network.
     pub async fn shutdown(self) {
         let (done, finished) = oneshot::channel();
-        if self.commands.send(Command::Shutdown(done)).await.is_ok() {
+        if self.commands.send(NetworkCommand::Shutdown(done)).await.is_ok() {
             // An error means that the task has already ended, which is what the caller wants.
             let _ = finished.await;
         }
     }
 
-    fn command(&self, command: Command) -> Result<(), CommandError> {
+    fn command(&self, command: NetworkCommand) -> Result<(), CommandError> {
         self.commands.try_send(command).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => CommandError::Full,
             mpsc::error::TrySendError::Closed(_) => CommandError::Closed,

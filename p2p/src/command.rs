@@ -1,19 +1,19 @@
-//! Requests of the caller to the network task; see the methods of [`crate::Client`].
+//! Requests of the caller to the network task; see the methods of [`crate::NetworkClient`].
 
 use bytes::Bytes;
 use libp2p::{Multiaddr, PeerId};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::{exchange, relay::Wanted};
+use crate::{exchange, relay::PeerPredicate};
 
 /// A request on its way to the network task.
 #[derive(Debug)]
-pub(crate) enum Command {
+pub(crate) enum NetworkCommand {
     Gossip(Bytes),
     /// The permit lets the next request follow.
-    Open(PeerId, exchange::Answer, OwnedSemaphorePermit),
+    Open(PeerId, exchange::StreamReplySender, OwnedSemaphorePermit),
     Dial(Multiaddr),
-    Relay(PeerId, Wanted),
+    Relay(PeerId, PeerPredicate),
     Reset(PeerId),
     Revoke(PeerId),
     Allow(PeerId),

@@ -5,39 +5,39 @@
 use std::time::Duration;
 
 use libp2p::{Multiaddr, PeerId, identity::Keypair};
-use rc_membership::{Key, Statements};
+use rc_membership::{StatementSet, VerificationKey};
 
-use crate::membership::Secret;
+use crate::membership::ClusterSecret;
 
 /// Everything [`crate::start`] needs.
 #[derive(Clone)]
-pub struct Config {
+pub struct NetworkConfig {
     /// This device's identity; its public half is the [`PeerId`] others see.
     pub keypair: Keypair,
     /// The cluster's secret; only holders of the same secret are ever connected.
-    pub secret: Secret,
+    pub secret: ClusterSecret,
     /// TCP addresses to listen on. Default: all interfaces, IPv4 and IPv6, a free port.
     pub listen: Vec<Multiaddr>,
     /// Addresses to start from (`--peer`), with or without `/p2p/<id>`; IP addresses only.
     pub peers: Vec<Multiaddr>,
     /// Members known from an earlier run, most useful address first.
     pub known: Vec<(PeerId, Vec<Multiaddr>)>,
-    /// Expelled members: refused like outsiders. At most [`Limits::revoked_max`] are kept.
+    /// Expelled members: refused like outsiders. At most [`NetworkLimits::revoked_max`] are kept.
     pub revoked: Vec<PeerId>,
     /// The statements of a certified cluster; `None` if the secret alone makes a member.
-    pub statements: Option<Statements>,
+    pub statements: Option<StatementSet>,
     /// The root key to which this device has agreed, before it has heard that the cluster is certified.
-    pub promised: Option<Key>,
+    pub promised: Option<VerificationKey>,
     /// Look for members by multicast DNS on the local network.
     pub mdns: bool,
     /// Bounds and periods.
-    pub limits: Limits,
+    pub limits: NetworkLimits,
 }
 
-impl Config {
+impl NetworkConfig {
     /// Defaults for everything but identity and cluster.
     #[must_use]
-    pub fn new(keypair: Keypair, secret: Secret) -> Self {
+    pub fn new(keypair: Keypair, secret: ClusterSecret) -> Self {
         let any = |address: &str| address.parse::<Multiaddr>().ok();
         Self {
             keypair,
@@ -49,14 +49,14 @@ impl Config {
             statements: None,
             promised: None,
             mdns: true,
-            limits: Limits::default(),
+            limits: NetworkLimits::default(),
         }
     }
 }
 
 /// The bounds of a node. Every queue, buffer and table has one.
 #[derive(Debug, Clone)]
-pub struct Limits {
+pub struct NetworkLimits {
     /// Largest frame in bytes, in both directions. Default 4 MiB. A peer that announces a larger one loses its link.
     pub frame_bytes_max: usize,
     /// Frames waiting to be written to one peer. Default 4,096; then [`crate::SendError::Full`].
@@ -84,12 +84,13 @@ pub struct Limits {
     pub revoked_max: usize,
     /// Time for an outgoing attempt, from the first packet to a usable connection. Default 3 s.
     pub dial_timeout: Duration,
-    /// A peer from which nothing arrives for this long after [`Client::ask`](crate::Client::ask) is connected to anew,
-    /// beside its link, which may be waiting to repeat a lost packet. Default `None`: peers need not answer.
+    /// A peer from which nothing arrives for this long after [`NetworkClient::ask`](crate::NetworkClient::ask) is
+    /// connected to anew, beside its link, which may be waiting to repeat a lost packet. Default `None`: peers need not
+    /// answer.
     pub silence_max: Option<Duration>,
     /// Time for the whole handshake of an incoming connection. Default 5 s.
     pub handshake_timeout: Duration,
-    /// First pause before trying to reach a peer again; doubles up to [`Limits::redial_max`]. Default 0.2 s.
+    /// First pause before trying to reach a peer again; doubles up to [`NetworkLimits::redial_max`]. Default 0.2 s.
     pub redial_first: Duration,
     /// Longest pause during the first 24 failures in a row. Default 5 s; after that, six times as long.
     pub redial_max: Duration,
@@ -104,7 +105,7 @@ pub struct Limits {
     pub lookup_interval: Duration,
 }
 
-impl Default for Limits {
+impl Default for NetworkLimits {
     fn default() -> Self {
         Self {
             frame_bytes_max: 4 << 20,

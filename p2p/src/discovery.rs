@@ -12,11 +12,11 @@ use libp2p::{PeerId, kad::QueryId};
 
 pub(crate) mod addresses;
 mod heard;
+mod mdns_suppression;
 pub(crate) mod protocols;
-mod stand_ins;
 
-pub use heard::Multicast;
-pub(crate) use stand_ins::StandIns;
+pub use heard::MulticastStatus;
+pub(crate) use mdns_suppression::MdnsSuppression;
 
 /// After a new link, members have this long to exchange addresses before a lookup starts.
 const SETTLE_TIME: Duration = Duration::from_millis(300);
@@ -29,7 +29,7 @@ const QUERIES_MAX: usize = 4;
 const MEMBERS_PER_STEP: usize = 8;
 
 /// Schedules Kademlia lookups. No I/O and no clock.
-pub(crate) struct Lookups {
+pub(crate) struct LookupSchedule {
     interval: Duration,
     due: Option<Instant>,
     last: Option<Instant>,
@@ -37,7 +37,7 @@ pub(crate) struct Lookups {
     running: HashSet<QueryId>,
 }
 
-impl Lookups {
+impl LookupSchedule {
     pub(crate) fn new(interval: Duration) -> Self {
         Self { interval, due: None, last: None, second_lookup: false, running: HashSet::new() }
     }
@@ -102,7 +102,7 @@ mod tests {
         for (members, pause) in
             [(1, Duration::ZERO), (7, Duration::ZERO), (16, SETTLE_TIME * 4), (100, SETTLE_TIME * 144)]
         {
-            let mut lookups = Lookups::new(interval);
+            let mut lookups = LookupSchedule::new(interval);
             lookups.linked(members, start);
             assert!(!lookups.poll(members, start) && lookups.poll(members, start + SETTLE_TIME), "{members}");
             let first = start + SETTLE_TIME;
@@ -113,7 +113,7 @@ mod tests {
                 "{members}"
             );
         }
-        let mut lookups = Lookups::new(interval);
+        let mut lookups = LookupSchedule::new(interval);
         lookups.linked(3, start);
         let mut due = Vec::new();
         for _ in 0..3 {

@@ -18,18 +18,18 @@ pub enum StartError {
         /// The system's error.
         reason: io::Error,
     },
-    /// `Config::listen` is empty.
+    /// `NetworkConfig::listen` is empty.
     #[error("no address to listen on")]
     NoListenAddress,
     /// The identity cannot be used for the encrypted transport.
     #[error("the device's identity key cannot be used: {0}")]
     Identity(#[from] libp2p::noise::Error),
-    /// The values in `Config::limits` are invalid.
+    /// The values in `NetworkConfig::limits` are invalid.
     #[error("invalid network limits: {0}")]
     Limits(String),
 }
 
-/// [`crate::Client::send`] did not queue the frame.
+/// [`crate::NetworkClient::send`] did not queue the frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
     /// There is no link to that peer now.
@@ -38,14 +38,14 @@ pub enum SendError {
     /// The peer reads too slowly. Frames that are already queued are still sent.
     #[error("the queue to this peer is full")]
     Full,
-    /// The frame exceeds `Limits::frame_bytes_max`.
+    /// The frame exceeds `NetworkLimits::frame_bytes_max`.
     #[error("the frame is too large")]
     TooLarge,
 }
 
-/// [`crate::Client::open`] could not open a stream.
+/// [`crate::NetworkClient::open`] could not open a stream.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum OpenError {
+pub enum OpenStreamError {
     /// There is no link to that peer, or it went down during the call.
     #[error("not connected")]
     NotConnected,
@@ -60,13 +60,13 @@ pub enum OpenError {
     Closed,
 }
 
-/// [`crate::Client::gossip`] did not queue the message.
+/// [`crate::NetworkClient::gossip`] did not queue the message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum GossipError {
     /// Messages are published faster than they can be sent.
     #[error("too many messages are waiting")]
     Full,
-    /// The message exceeds `Limits::gossip_bytes_max`.
+    /// The message exceeds `NetworkLimits::gossip_bytes_max`.
     #[error("the message is too large")]
     TooLarge,
     /// The network task has ended.

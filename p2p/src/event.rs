@@ -7,7 +7,7 @@ use libp2p::{Multiaddr, PeerId};
 /// For one peer: `Up`, frames, `Down`, perhaps `Refused` or `Unreachable`, `Up` again. Frames between an `Up` and its
 /// `Down` arrive in the order they were sent and without gaps; none of them arrives after that `Down`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Event {
+pub enum NetworkEvent {
     /// Peers can reach this node at this address.
     Listening(Multiaddr),
     /// This address does not work, or no longer. A configured one is retried automatically.
@@ -36,7 +36,7 @@ pub enum Event {
     },
     /// Proof that the peer's process is gone: every host where it was reachable answers, and refuses the connection.
     /// Follows a `Down` within milliseconds of a crash; also possible as the first result for a peer of
-    /// `Config::known`.
+    /// `NetworkConfig::known`.
     Refused {
         /// The member.
         peer: PeerId,
@@ -50,18 +50,18 @@ pub enum Event {
     Frame {
         /// The sender.
         from: PeerId,
-        /// The bytes given to [`crate::Client::send`].
+        /// The bytes given to [`crate::NetworkClient::send`].
         bytes: Vec<u8>,
     },
     /// One gossip message. Its author is some member; only the member that forwarded it is known.
     Gossip {
         /// The member that forwarded it.
         via: PeerId,
-        /// The bytes given to [`crate::Client::gossip`].
+        /// The bytes given to [`crate::NetworkClient::gossip`].
         bytes: Vec<u8>,
     },
-    /// A member's addresses, most useful first: worth saving for `Config::known`. Also comes when
-    /// [its version](crate::Client::version) is new.
+    /// A member's addresses, most useful first: worth saving for `NetworkConfig::known`. Also comes when
+    /// [its version](crate::NetworkClient::version) is new.
     Addresses {
         /// The member.
         peer: PeerId,
@@ -80,8 +80,8 @@ pub enum Event {
 /// Why a peer was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RejectReason {
-    /// An address of `Config::peers` belongs to another cluster, or that node has revoked this one.
+    /// An address of `NetworkConfig::peers` belongs to another cluster, or that node has revoked this one.
     NotAMember,
-    /// A member announced a frame larger than `Limits::frame_bytes_max` and lost its link.
+    /// A member announced a frame larger than `NetworkLimits::frame_bytes_max` and lost its link.
     FrameTooLarge,
 }

@@ -1,8 +1,8 @@
 //! The task that owns the swarm: handles commands and events of the swarm and the links, and runs due timers.
 //!
-//! Tables without I/O decide ([`link::Table`], [`Reachability`], [`Bootstrap`], [`Lookups`], [`Listeners`],
-//! [`gossip::Waiting`]); the submodules feed them and carry out their decisions. Frames do not pass through here:
-//! links put them into the inbox themselves.
+//! Tables without I/O decide ([`link::LinkTable`], [`ReachabilityTable`], [`BootstrapAddresses`], [`LookupSchedule`],
+//! [`ListenerSet`], [`gossip::HeldGossip`]); the submodules feed them and carry out their decisions. Frames do not pass
+//! through here: links put them into the inbox themselves.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -18,21 +18,21 @@ use tokio::{
 };
 
 use crate::{
-    behaviour::Behaviour,
-    client::Shared,
-    command::Command,
-    config::{Config, Limits},
-    discovery::{Lookups, StandIns, addresses},
-    event::Event,
+    behaviour::NodeBehaviour,
+    client::NetworkShared,
+    command::NetworkCommand,
+    config::{NetworkConfig, NetworkLimits},
+    discovery::{LookupSchedule, MdnsSuppression, addresses},
+    event::NetworkEvent,
     exchange, gossip,
-    inbox::Inbox,
+    inbox::EventSender,
     link::{
         self,
-        task::{Ended, Heard, Stop},
+        task::{LinkActivity, LinkEnded, LinkStopMode},
     },
-    listeners::Listeners,
-    membership::Membership,
-    reachability::{Reachability, Source, bootstrap::Bootstrap, renewals::Renewals},
+    listeners::ListenerSet,
+    membership::LocalMembership,
+    reachability::{AddressSource, ReachabilityTable, bootstrap::BootstrapAddresses, renewals::ConnectionRenewals},
     relay,
 };
 
@@ -52,7 +52,7 @@ const ENDED_MAX: usize = 64;
 const HEARD_MAX: usize = 256;
 
 /// The purpose of an outgoing connection attempt.
-enum Dial {
+enum DialPurpose {
     Peer(PeerId),
     Address(Multiaddr),
     /// A connection to replace a silent link.
@@ -60,43 +60,43 @@ enum Dial {
 }
 
 pub(crate) struct EventLoop {
-    swarm: Swarm<Behaviour>,
-    membership: Arc<Membership>,
-    commands: mpsc::Receiver<Command>,
-    shared: Arc<Shared>,
-    limits: Limits,
-    inbox: Inbox,
-    events: VecDeque<Event>,
-    links: link::Table<Stream>,
-    running: BTreeMap<PeerId, oneshot::Sender<Stop>>,
-    ended: mpsc::Receiver<Ended>,
-    ended_sender: mpsc::Sender<Ended>,
-    heard: mpsc::Receiver<Heard>,
-    heard_sender: mpsc::Sender<Heard>,
-    renewals: Renewals,
-    reachability: Reachability,
-    bootstrap: Bootstrap,
-    dials: HashMap<ConnectionId, Dial>,
-    lookups: Lookups,
+    swarm: Swarm<NodeBehaviour>,
+    membership: Arc<LocalMembership>,
+    commands: mpsc::Receiver<NetworkCommand>,
+    shared: Arc<NetworkShared>,
+    limits: NetworkLimits,
+    inbox: EventSender,
+    events: VecDeque<NetworkEvent>,
+    links: link::LinkTable<Stream>,
+    running: BTreeMap<PeerId, oneshot::Sender<LinkStopMode>>,
+    ended: mpsc::Receiver<LinkEnded>,
+    ended_sender: mpsc::Sender<LinkEnded>,
+    heard: mpsc::Receiver<LinkActivity>,
+    heard_sender: mpsc::Sender<LinkActivity>,
+    renewals: ConnectionRenewals,
+    reachability: ReachabilityTable,
+    bootstrap: BootstrapAddresses,
+    dials: HashMap<ConnectionId, DialPurpose>,
+    lookups: LookupSchedule,
     /// `None` if the caller wants no multicast DNS.
-    stand_ins: Option<StandIns>,
-    listeners: Listeners,
-    gossip: gossip::Waiting,
-    openings: exchange::Openings,
+    stand_ins: Option<MdnsSuppression>,
+    listeners: ListenerSet,
+    gossip: gossip::HeldGossip,
+    openings: exchange::PendingOpens,
     incoming: mpsc::Sender<(PeerId, Stream)>,
-    relays: relay::service::Service,
-    relay_openings: exchange::Openings,
-    asks: mpsc::Receiver<relay::Ask>,
+    relays: relay::service::RelayService,
+    relay_openings: exchange::PendingOpens,
+    asks: mpsc::Receiver<relay::RelayQuery>,
     members_changed: watch::Receiver<u64>,
 }
 
 /// One input of the event loop.
-enum Input {
-    Swarm(Box<libp2p::swarm::SwarmEvent<crate::behaviour::BehaviourEvent>>),
-    Command(Option<Command>),
-    Ended(Ended),
-    Heard(Heard),
-    Relay(relay::Ask),
+enum LoopInput {
+    Swarm(Box<libp2p::swarm::SwarmEvent<crate::behaviour::NodeBehaviourEvent>>),
+    Command(Option<NetworkCommand>),
+    Ended(LinkEnded),
+    Heard(LinkActivity),
+    Relay(relay::RelayQuery),
     Members,
     EventSent,
     Time,
@@ -106,31 +106,31 @@ enum Input {
 impl EventLoop {
     #[expect(clippy::too_many_arguments, reason = "called once, by the function that builds all of them")]
     pub(crate) fn new(
-        swarm: Swarm<Behaviour>,
-        membership: Arc<Membership>,
-        listeners: Listeners,
-        inbox: Inbox,
-        commands: mpsc::Receiver<Command>,
-        shared: Arc<Shared>,
+        swarm: Swarm<NodeBehaviour>,
+        membership: Arc<LocalMembership>,
+        listeners: ListenerSet,
+        inbox: EventSender,
+        commands: mpsc::Receiver<NetworkCommand>,
+        shared: Arc<NetworkShared>,
         incoming: mpsc::Sender<(PeerId, Stream)>,
-        relays: relay::service::Service,
-        asks: mpsc::Receiver<relay::Ask>,
-        config: &Config,
+        relays: relay::service::RelayService,
+        asks: mpsc::Receiver<relay::RelayQuery>,
+        config: &NetworkConfig,
         now: Instant,
     ) -> Self {
         let me = membership.me();
         let members_changed = membership.changes();
         let (ended_sender, ended) = mpsc::channel(ENDED_MAX);
         let (heard_sender, heard) = mpsc::channel(HEARD_MAX);
-        let mut reachability = Reachability::new(me, config.limits.clone());
+        let mut reachability = ReachabilityTable::new(me, config.limits.clone());
         for (peer, saved) in &config.known {
             reachability.expect(*peer, now);
             // Loopback addresses are accepted here: one that was saved belongs to a peer on this host.
             for address in saved.iter().filter_map(|address| addresses::usable(address, true)) {
-                reachability.learn(*peer, address, Source::Saved, now);
+                reachability.learn(*peer, address, AddressSource::Saved, now);
             }
         }
-        let mut bootstrap = Bootstrap::default();
+        let mut bootstrap = BootstrapAddresses::default();
         for address in &config.peers {
             if !bootstrap.add(address, now) {
                 tracing::warn!(%address, "too many --peer addresses: this one is ignored");
@@ -144,31 +144,31 @@ impl EventLoop {
             limits: config.limits.clone(),
             inbox,
             events: VecDeque::new(),
-            links: link::Table::new(me),
+            links: link::LinkTable::new(me),
             running: BTreeMap::new(),
             ended,
             ended_sender,
             heard,
             heard_sender,
-            renewals: Renewals::default(),
+            renewals: ConnectionRenewals::default(),
             reachability,
             bootstrap,
             dials: HashMap::new(),
-            lookups: Lookups::new(config.limits.lookup_interval),
-            stand_ins: config.mdns.then(StandIns::default),
+            lookups: LookupSchedule::new(config.limits.lookup_interval),
+            stand_ins: config.mdns.then(MdnsSuppression::default),
             listeners,
-            gossip: gossip::Waiting::default(),
-            openings: exchange::Openings::default(),
+            gossip: gossip::HeldGossip::default(),
+            openings: exchange::PendingOpens::default(),
             incoming,
             relays,
-            relay_openings: exchange::Openings::default(),
+            relay_openings: exchange::PendingOpens::default(),
             asks,
             members_changed,
         }
     }
 
     /// Queues events for the caller.
-    pub(crate) fn report(&mut self, events: impl IntoIterator<Item = Event>) {
+    pub(crate) fn report(&mut self, events: impl IntoIterator<Item = NetworkEvent>) {
         for event in events {
             if self.events.len() < EVENTS_MAX {
                 self.events.push_back(event);
@@ -184,25 +184,25 @@ impl EventLoop {
             let input = self.next().await;
             let now = Instant::now();
             match input {
-                Input::Swarm(event) => self.on_swarm(*event, now),
-                Input::Ended(ended) => self.on_ended(&ended, now),
-                Input::Heard(heard) => self.on_heard(&heard, now),
-                Input::Relay(ask) => self.on_relay_ask(ask, now),
-                Input::Members => self.judge_members(now),
-                Input::EventSent | Input::Time => {}
-                Input::Command(Some(Command::Shutdown(done))) => {
+                LoopInput::Swarm(event) => self.on_swarm(*event, now),
+                LoopInput::Ended(ended) => self.on_ended(&ended, now),
+                LoopInput::Heard(heard) => self.on_heard(&heard, now),
+                LoopInput::Relay(ask) => self.on_relay_ask(ask, now),
+                LoopInput::Members => self.judge_members(now),
+                LoopInput::EventSent | LoopInput::Time => {}
+                LoopInput::Command(Some(NetworkCommand::Shutdown(done))) => {
                     self.shut_down().await;
                     // An error means that the caller no longer waits.
                     let _ = done.send(());
                     return;
                 }
-                Input::Command(Some(command)) => self.on_command(command, now),
-                Input::Command(None) | Input::CallerGone => return self.shut_down().await,
+                LoopInput::Command(Some(command)) => self.on_command(command, now),
+                LoopInput::Command(None) | LoopInput::CallerGone => return self.shut_down().await,
             }
         }
     }
 
-    async fn next(&mut self) -> Input {
+    async fn next(&mut self) -> LoopInput {
         let deadline = self.deadline();
         let Self { swarm, commands, ended, heard, inbox, events, asks, members_changed, .. } = self;
         let timer = async {
@@ -212,22 +212,22 @@ impl EventLoop {
             }
         };
         tokio::select! {
-            event = swarm.select_next_some() => Input::Swarm(Box::new(event)),
-            Some(ended) = ended.recv() => Input::Ended(ended),
-            Some(heard) = heard.recv() => Input::Heard(heard),
-            command = commands.recv() => Input::Command(command),
-            Some(ask) = asks.recv() => Input::Relay(ask),
-            Ok(()) = members_changed.changed() => Input::Members,
+            event = swarm.select_next_some() => LoopInput::Swarm(Box::new(event)),
+            Some(ended) = ended.recv() => LoopInput::Ended(ended),
+            Some(heard) = heard.recv() => LoopInput::Heard(heard),
+            command = commands.recv() => LoopInput::Command(command),
+            Some(ask) = asks.recv() => LoopInput::Relay(ask),
+            Ok(()) = members_changed.changed() => LoopInput::Members,
             slot = inbox.slot(), if !events.is_empty() => match (slot, events.pop_front()) {
                 (Ok(slot), Some(event)) => {
                     slot.send(event);
-                    Input::EventSent
+                    LoopInput::EventSent
                 }
-                (Ok(_), None) => Input::EventSent,
-                (Err(_), _) => Input::CallerGone,
+                (Ok(_), None) => LoopInput::EventSent,
+                (Err(_), _) => LoopInput::CallerGone,
             },
-            () = inbox.closed() => Input::CallerGone,
-            () = timer => Input::Time,
+            () = inbox.closed() => LoopInput::CallerGone,
+            () = timer => LoopInput::Time,
         }
     }
 

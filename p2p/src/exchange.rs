@@ -13,7 +13,7 @@ use std::{
 use libp2p::{PeerId, Stream, swarm::ConnectionId};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::error::OpenError;
+use crate::error::OpenStreamError;
 
 /// Streams of one connection that may be waiting for the network task: as many as both sides open.
 pub(crate) const WAITING_MAX: usize = 512;
@@ -24,12 +24,12 @@ pub(crate) const OPEN_TIME_MAX: Duration = Duration::from_secs(60);
 /// peers while the caller is busy.
 const INCOMING_MAX: usize = 1024;
 
-pub(crate) type Answer = oneshot::Sender<Result<Stream, OpenError>>;
+pub(crate) type StreamReplySender = oneshot::Sender<Result<Stream, OpenStreamError>>;
 
 /// The streams that peers open, in order of arrival.
-pub struct Incoming(mpsc::Receiver<(PeerId, Stream)>);
+pub struct IncomingStreams(mpsc::Receiver<(PeerId, Stream)>);
 
-impl Incoming {
+impl IncomingStreams {
     /// The next stream and the peer that opened it; `None` once the network has ended. Cancel safe.
     pub async fn next(&mut self) -> Option<(PeerId, Stream)> {
         self.0.recv().await
@@ -37,10 +37,10 @@ impl Incoming {
 }
 
 /// Holds the receiving end until the caller takes it.
-pub(crate) struct IncomingSlot(Mutex<Option<Incoming>>);
+pub(crate) struct IncomingSlot(Mutex<Option<IncomingStreams>>);
 
 impl IncomingSlot {
-    pub(crate) fn take(&self) -> Option<Incoming> {
+    pub(crate) fn take(&self) -> Option<IncomingStreams> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 }
@@ -48,20 +48,20 @@ impl IncomingSlot {
 /// The channel from the network task to the caller.
 pub(crate) fn channel() -> (mpsc::Sender<(PeerId, Stream)>, IncomingSlot) {
     let (sender, receiver) = mpsc::channel(INCOMING_MAX);
-    (sender, IncomingSlot(Mutex::new(Some(Incoming(receiver)))))
+    (sender, IncomingSlot(Mutex::new(Some(IncomingStreams(receiver)))))
 }
 
 /// Requests waiting for a stream, by connection. Any stream of a connection serves any of its requests.
 #[derive(Default)]
-pub(crate) struct Openings(BTreeMap<(PeerId, ConnectionId), VecDeque<Answer>>);
+pub(crate) struct PendingOpens(BTreeMap<(PeerId, ConnectionId), VecDeque<StreamReplySender>>);
 
-impl Openings {
-    pub(crate) fn wait(&mut self, peer: PeerId, connection: ConnectionId, answer: Answer) {
+impl PendingOpens {
+    pub(crate) fn wait(&mut self, peer: PeerId, connection: ConnectionId, answer: StreamReplySender) {
         self.0.entry((peer, connection)).or_default().push_back(answer);
     }
 
     /// A stream has opened, or failed to open.
-    pub(crate) fn done(&mut self, peer: PeerId, connection: ConnectionId, mut result: Result<Stream, OpenError>) {
+    pub(crate) fn done(&mut self, peer: PeerId, connection: ConnectionId, mut result: Result<Stream, OpenStreamError>) {
         let Some(waiting) = self.0.get_mut(&(peer, connection)) else { return };
         while let Some(answer) = waiting.pop_front() {
             match answer.send(result) {

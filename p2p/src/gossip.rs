@@ -1,8 +1,8 @@
 //! Gossip: small messages to all members, which may get lost.
 //!
 //! Gossipsub with one topic, tuned for few members and phones that sleep. Messages are unsigned, because only proven
-//! members are connected. A member learns that a peer has subscribed a moment after its link is up; [`Waiting`] holds
-//! messages back until then, so that one published right after an `Up` reaches the peer. Does not know what the
+//! members are connected. A member learns that a peer has subscribed a moment after its link is up; [`HeldGossip`]
+//! holds messages back until then, so that one published right after an `Up` reaches the peer. Does not know what the
 //! messages mean.
 
 use std::{
@@ -30,14 +30,14 @@ const SUBSCRIBE_TIMEOUT: Duration = Duration::from_millis(1000);
 /// Messages held back at one time.
 pub(crate) const WAITING_MAX: usize = 64;
 
-pub(crate) type Behaviour = gossipsub::Behaviour;
+pub(crate) type GossipBehaviour = gossipsub::Behaviour;
 
 /// The cluster's only topic; the protocol name already says which cluster.
 pub(crate) fn topic() -> TopicHash {
     IdentTopic::new("all").hash()
 }
 
-pub(crate) fn build(prefix: &str, gossip_bytes_max: usize) -> Result<Behaviour, String> {
+pub(crate) fn build(prefix: &str, gossip_bytes_max: usize) -> Result<GossipBehaviour, String> {
     let config = gossipsub::ConfigBuilder::default()
         .protocol_id_prefix(format!("{prefix}/gossip"))
         .heartbeat_interval(HEARTBEAT)
@@ -59,20 +59,20 @@ pub(crate) fn build(prefix: &str, gossip_bytes_max: usize) -> Result<Behaviour, 
         .gossip_factor(0.0)
         .build()
         .map_err(|error| error.to_string())?;
-    let mut behaviour = Behaviour::new(MessageAuthenticity::Anonymous, config).map_err(str::to_owned)?;
+    let mut behaviour = GossipBehaviour::new(MessageAuthenticity::Anonymous, config).map_err(str::to_owned)?;
     behaviour.subscribe(&IdentTopic::new("all")).map_err(|error| error.to_string())?;
     Ok(behaviour)
 }
 
 /// Messages held back until the newest neighbours have subscribed. No I/O and no clock.
 #[derive(Default)]
-pub(crate) struct Waiting {
+pub(crate) struct HeldGossip {
     messages: VecDeque<(Bytes, Instant)>,
     linked: BTreeSet<PeerId>,
     subscribed: BTreeSet<PeerId>,
 }
 
-impl Waiting {
+impl HeldGossip {
     /// Queues a message; returns it when too many are waiting.
     pub(crate) fn push(&mut self, message: Bytes, now: Instant) -> Result<(), Bytes> {
         if self.messages.len() >= WAITING_MAX {
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn waits_for_the_new_neighbour_but_not_for_ever() {
-        let (mut waiting, now, peer) = (Waiting::default(), Instant::now(), PeerId::random());
+        let (mut waiting, now, peer) = (HeldGossip::default(), Instant::now(), PeerId::random());
         waiting.linked(peer);
         waiting.push(Bytes::from_static(b"1"), now).unwrap();
         assert_eq!(waiting.poll(now), None);
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn bounded() {
-        let (mut waiting, now) = (Waiting::default(), Instant::now());
+        let (mut waiting, now) = (HeldGossip::default(), Instant::now());
         waiting.linked(PeerId::random());
         for _ in 0..WAITING_MAX {
             waiting.push(Bytes::new(), now).unwrap();

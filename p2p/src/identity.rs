@@ -5,10 +5,13 @@
 use libp2p::identity::{DecodingError, Keypair};
 use rc_membership::SecretKey;
 
+// The names of earlier releases.
+pub use self::InvalidKeypair as IdentityError;
+
 /// The bytes are not an Ed25519 key pair written by [`encode`].
 #[derive(Debug, thiserror::Error)]
 #[error("not an identity key: {0}")]
-pub struct IdentityError(#[from] DecodingError);
+pub struct InvalidKeypair(#[from] DecodingError);
 
 /// A new identity from the system's randomness.
 #[must_use]
@@ -20,7 +23,7 @@ pub fn generate() -> Keypair {
 ///
 /// # Errors
 /// When this build cannot encode the key's type; never for a key made by [`generate`].
-pub fn encode(keypair: &Keypair) -> Result<Vec<u8>, IdentityError> {
+pub fn encode(keypair: &Keypair) -> Result<Vec<u8>, InvalidKeypair> {
     Ok(keypair.to_protobuf_encoding()?)
 }
 
@@ -28,7 +31,7 @@ pub fn encode(keypair: &Keypair) -> Result<Vec<u8>, IdentityError> {
 ///
 /// # Errors
 /// When [`encode`] did not write the bytes.
-pub fn decode(bytes: &[u8]) -> Result<Keypair, IdentityError> {
+pub fn decode(bytes: &[u8]) -> Result<Keypair, InvalidKeypair> {
     Ok(Keypair::from_protobuf_encoding(bytes)?)
 }
 

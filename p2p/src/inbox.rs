@@ -8,80 +8,80 @@ use std::sync::Arc;
 use libp2p::PeerId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use crate::event::Event;
+use crate::event::NetworkEvent;
 
-struct Item {
-    event: Event,
+struct InboxItem {
+    event: NetworkEvent,
     /// Returns the bytes to the budget when the caller takes the frame.
     _budget: Option<OwnedSemaphorePermit>,
 }
 
 /// The caller's end: all events of the network, in order.
-pub struct Events {
-    items: mpsc::Receiver<Item>,
+pub struct EventReceiver {
+    items: mpsc::Receiver<InboxItem>,
 }
 
-impl Events {
+impl EventReceiver {
     /// The next event; `None` once the network has ended. Cancel safe.
-    pub async fn next(&mut self) -> Option<Event> {
+    pub async fn next(&mut self) -> Option<NetworkEvent> {
         self.items.recv().await.map(|item| item.event)
     }
 
     /// The next event if one is waiting.
-    pub fn try_next(&mut self) -> Option<Event> {
+    pub fn try_next(&mut self) -> Option<NetworkEvent> {
         self.items.try_recv().ok().map(|item| item.event)
     }
 }
 
-/// The caller has dropped its [`Events`].
+/// The caller has dropped its [`EventReceiver`].
 #[derive(Debug)]
-pub(crate) struct Gone;
+pub(crate) struct ReceiverDropped;
 
 /// The network's end; cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Inbox {
-    items: mpsc::Sender<Item>,
+pub(crate) struct EventSender {
+    items: mpsc::Sender<InboxItem>,
     bytes: Arc<Semaphore>,
     bytes_max: usize,
 }
 
 /// A reserved place for one event.
-pub(crate) struct Slot<'a>(mpsc::Permit<'a, Item>);
+pub(crate) struct EventPermit<'a>(mpsc::Permit<'a, InboxItem>);
 
-impl Slot<'_> {
-    pub(crate) fn send(self, event: Event) {
-        self.0.send(Item { event, _budget: None });
+impl EventPermit<'_> {
+    pub(crate) fn send(self, event: NetworkEvent) {
+        self.0.send(InboxItem { event, _budget: None });
     }
 }
 
 /// Reserved bytes for one frame.
-pub(crate) struct Room(OwnedSemaphorePermit);
+pub(crate) struct BytePermit(OwnedSemaphorePermit);
 
-impl Inbox {
-    pub(crate) fn new(events_max: usize, bytes_max: usize) -> (Self, Events) {
+impl EventSender {
+    pub(crate) fn new(events_max: usize, bytes_max: usize) -> (Self, EventReceiver) {
         let (sender, items) = mpsc::channel(events_max.max(1));
         let bytes_max = bytes_max.min(Semaphore::MAX_PERMITS).min(u32::MAX as usize);
         let inbox = Self { items: sender, bytes: Arc::new(Semaphore::new(bytes_max)), bytes_max };
-        (inbox, Events { items })
+        (inbox, EventReceiver { items })
     }
 
     /// Waits until `bytes` more fit. A frame larger than the whole budget takes all of it.
-    pub(crate) async fn room(&self, bytes: usize) -> Result<Room, Gone> {
+    pub(crate) async fn room(&self, bytes: usize) -> Result<BytePermit, ReceiverDropped> {
         let permits = u32::try_from(bytes.min(self.bytes_max)).unwrap_or(u32::MAX);
-        Arc::clone(&self.bytes).acquire_many_owned(permits).await.map(Room).map_err(|_| Gone)
+        Arc::clone(&self.bytes).acquire_many_owned(permits).await.map(BytePermit).map_err(|_| ReceiverDropped)
     }
 
-    pub(crate) async fn frame(&self, from: PeerId, bytes: Vec<u8>, room: Room) -> Result<(), Gone> {
-        let item = Item { event: Event::Frame { from, bytes }, _budget: Some(room.0) };
-        self.items.send(item).await.map_err(|_| Gone)
+    pub(crate) async fn frame(&self, from: PeerId, bytes: Vec<u8>, room: BytePermit) -> Result<(), ReceiverDropped> {
+        let item = InboxItem { event: NetworkEvent::Frame { from, bytes }, _budget: Some(room.0) };
+        self.items.send(item).await.map_err(|_| ReceiverDropped)
     }
 
-    pub(crate) async fn event(&self, event: Event) -> Result<(), Gone> {
-        self.items.send(Item { event, _budget: None }).await.map_err(|_| Gone)
+    pub(crate) async fn event(&self, event: NetworkEvent) -> Result<(), ReceiverDropped> {
+        self.items.send(InboxItem { event, _budget: None }).await.map_err(|_| ReceiverDropped)
     }
 
-    pub(crate) async fn slot(&self) -> Result<Slot<'_>, Gone> {
-        self.items.reserve().await.map(Slot).map_err(|_| Gone)
+    pub(crate) async fn slot(&self) -> Result<EventPermit<'_>, ReceiverDropped> {
+        self.items.reserve().await.map(EventPermit).map_err(|_| ReceiverDropped)
     }
 
     pub(crate) async fn closed(&self) {

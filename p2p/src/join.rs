@@ -23,9 +23,9 @@ use libp2p::{
 use tokio::time::timeout;
 
 use crate::{
-    config::Limits,
+    config::NetworkLimits,
     discovery,
-    membership::{Welcome, words},
+    membership::{JoinCredentials, words},
 };
 
 /// Most devices that are asked.
@@ -38,7 +38,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(6);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// How to look for the device that has invited this one.
-pub struct Search {
+pub struct InviterSearch {
     /// This device's identity, under which it will be a member.
     pub keypair: Keypair,
     /// The words of the invitation, as [`crate::read_words`] returns them.
@@ -69,24 +69,24 @@ pub enum SearchError {
 
 /// Finds devices, and does nothing else.
 #[derive(NetworkBehaviour)]
-struct Finder {
-    ipv4: discovery::protocols::Mdns,
-    ipv6: discovery::protocols::Mdns,
+struct DiscoveryBehaviour {
+    ipv4: discovery::protocols::MdnsBehaviour,
+    ipv6: discovery::protocols::MdnsBehaviour,
 }
 
 /// A device that may have invited this one; the name is known only of those that multicast DNS has found.
-type Found = Option<PeerId>;
+type InviterCandidate = Option<PeerId>;
 
 /// The devices still to be asked, each at one address at a time.
 #[derive(Default)]
-struct Plan {
-    addresses: BTreeMap<Found, VecDeque<Multiaddr>>,
+struct SearchQueue {
+    addresses: BTreeMap<InviterCandidate, VecDeque<Multiaddr>>,
     seen: BTreeSet<Multiaddr>,
-    asking: BTreeSet<Found>,
+    asking: BTreeSet<InviterCandidate>,
 }
 
-impl Plan {
-    fn add(&mut self, device: Found, address: Multiaddr) {
+impl SearchQueue {
+    fn add(&mut self, device: InviterCandidate, address: Multiaddr) {
         let room = self.addresses.len() < DEVICES_MAX || self.addresses.contains_key(&device);
         if room && self.seen.insert(address.clone()) {
             self.addresses.entry(device).or_default().push_back(address);
@@ -94,8 +94,8 @@ impl Plan {
     }
 
     /// The next address to ask, if one can be asked now.
-    fn next(&mut self) -> Option<(Found, Multiaddr)> {
-        let free = |device: &Found| device.is_none() || !self.asking.contains(device);
+    fn next(&mut self) -> Option<(InviterCandidate, Multiaddr)> {
+        let free = |device: &InviterCandidate| device.is_none() || !self.asking.contains(device);
         let (device, waiting) = self.addresses.iter_mut().find(|(device, list)| !list.is_empty() && free(device))?;
         let address = waiting.pop_front()?;
         self.asking.insert(*device);
@@ -103,7 +103,7 @@ impl Plan {
     }
 
     /// The device did not answer at this address.
-    fn failed(&mut self, device: &Found) {
+    fn failed(&mut self, device: &InviterCandidate) {
         self.asking.remove(device);
     }
 }
@@ -112,13 +112,13 @@ impl Plan {
 ///
 /// # Errors
 /// See [`SearchError`].
-pub async fn search(search: Search) -> Result<Welcome, SearchError> {
+pub async fn search(search: InviterSearch) -> Result<JoinCredentials, SearchError> {
     let me = search.keypair.public().to_peer_id();
     let noise = noise::Config::new(&search.keypair)?;
-    let found = discovery::protocols::mdns(me, search.mdns, &Limits::default());
-    let finder = Finder { ipv4: found.ipv4, ipv6: found.ipv6 };
+    let found = discovery::protocols::mdns(me, search.mdns, &NetworkLimits::default());
+    let finder = DiscoveryBehaviour { ipv4: found.ipv4, ipv6: found.ipv6 };
     let mut finder = Swarm::new(DummyTransport::new().boxed(), finder, me, swarm::Config::with_tokio_executor());
-    let mut plan = Plan::default();
+    let mut plan = SearchQueue::default();
     search.peers.iter().for_each(|address| plan.add(None, crate::reachability::bootstrap::without_peer(address)));
     let mut asked = FuturesUnordered::new();
     let mut refused = 0;
@@ -136,7 +136,8 @@ pub async fn search(search: Search) -> Result<Welcome, SearchError> {
         }
         tokio::select! {
             event = finder.select_next_some() => {
-                let SwarmEvent::Behaviour(FinderEvent::Ipv4(event) | FinderEvent::Ipv6(event)) = event else { continue };
+                let SwarmEvent::Behaviour(event) = event else { continue };
+                let (DiscoveryBehaviourEvent::Ipv4(event) | DiscoveryBehaviourEvent::Ipv6(event)) = event;
                 if let mdns::Event::Discovered(list) = event {
                     let is_asked = |peer: &PeerId| search.inviter.is_none_or(|inviter| inviter == *peer);
                     for (peer, address) in list.into_iter().filter(|(peer, _)| is_asked(peer)) {
@@ -168,7 +169,7 @@ fn ask(
     (me, inviter): (PeerId, Option<PeerId>),
     words: String,
     address: Multiaddr,
-) -> BoxFuture<'static, io::Result<Option<Welcome>>> {
+) -> BoxFuture<'static, io::Result<Option<JoinCredentials>>> {
     async move {
         let mut tcp = tcp::tokio::Transport::new(tcp::Config::new().nodelay(true));
         let opts = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };

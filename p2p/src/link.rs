@@ -14,5 +14,5 @@ pub(crate) mod streams;
 pub(crate) mod table;
 pub(crate) mod task;
 
-pub(crate) use queue::Queue;
-pub(crate) use table::Table;
+pub(crate) use queue::SendQueue;
+pub(crate) use table::LinkTable;

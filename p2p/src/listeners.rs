@@ -8,49 +8,49 @@ use libp2p::{Multiaddr, core::transport::ListenerId};
 const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(60);
 
-enum State {
+enum ListenerState {
     Open(ListenerId),
     Waiting { until: Instant },
 }
 
-struct Listener {
+struct ConfiguredListener {
     address: Multiaddr,
-    state: State,
+    state: ListenerState,
     failures: u32,
 }
 
 /// The configured addresses, each with its listener.
 #[derive(Default)]
-pub(crate) struct Listeners {
-    listeners: Vec<Listener>,
+pub(crate) struct ListenerSet {
+    listeners: Vec<ConfiguredListener>,
 }
 
-impl Listeners {
+impl ListenerSet {
     pub(crate) fn opened(&mut self, address: Multiaddr, id: ListenerId) {
-        self.set(address, State::Open(id));
+        self.set(address, ListenerState::Open(id));
     }
 
     /// The address does not work now; it is tried again after a pause.
     pub(crate) fn failed(&mut self, address: Multiaddr, now: Instant) {
         let failures = self.listeners.iter().find(|l| l.address == address).map_or(0, |l| l.failures);
         let pause = RETRY_FIRST.saturating_mul(1 << failures.min(16)).min(RETRY_MAX);
-        self.set(address, State::Waiting { until: now + pause });
+        self.set(address, ListenerState::Waiting { until: now + pause });
     }
 
-    fn set(&mut self, address: Multiaddr, state: State) {
-        let failed = matches!(state, State::Waiting { .. });
+    fn set(&mut self, address: Multiaddr, state: ListenerState) {
+        let failed = matches!(state, ListenerState::Waiting { .. });
         match self.listeners.iter_mut().find(|l| l.address == address) {
             Some(listener) => {
                 listener.failures = if failed { listener.failures.saturating_add(1) } else { 0 };
                 listener.state = state;
             }
-            None => self.listeners.push(Listener { address, state, failures: u32::from(failed) }),
+            None => self.listeners.push(ConfiguredListener { address, state, failures: u32::from(failed) }),
         }
     }
 
     /// A listener ended; its address is tried again after a pause.
     pub(crate) fn closed(&mut self, id: ListenerId, now: Instant) {
-        let open = |l: &&Listener| matches!(l.state, State::Open(open) if open == id);
+        let open = |l: &&ConfiguredListener| matches!(l.state, ListenerState::Open(open) if open == id);
         if let Some(address) = self.listeners.iter().find(open).map(|l| l.address.clone()) {
             self.failed(address, now);
         }
@@ -58,14 +58,14 @@ impl Listeners {
 
     /// The next address to listen on.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Multiaddr> {
-        let due = |l: &&Listener| matches!(l.state, State::Waiting { until } if until <= now);
+        let due = |l: &&ConfiguredListener| matches!(l.state, ListenerState::Waiting { until } if until <= now);
         self.listeners.iter().find(due).map(|l| l.address.clone())
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let waiting = self.listeners.iter().filter_map(|l| match l.state {
-            State::Waiting { until } => Some(until),
-            State::Open(_) => None,
+            ListenerState::Waiting { until } => Some(until),
+            ListenerState::Open(_) => None,
         });
         waiting.min()
     }

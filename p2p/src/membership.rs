@@ -12,23 +12,23 @@ use std::{
 use libp2p::PeerId;
 
 pub(crate) mod admission;
+mod certificate_exchange;
 mod certified;
 pub(crate) mod fuzz;
-mod papers;
 mod phrase;
 mod proof;
 pub(crate) mod words;
 
-pub(crate) use admission::{Admission, AdmissionError};
+pub(crate) use admission::{AdmissionError, AdmissionUpgrade};
 pub use certified::{key_of, peer_of};
-pub use phrase::{Phrase, PhraseError};
-pub use words::{Guest, Guests, Welcome, is_word, random_words, read_words};
+pub use phrase::{PhraseError, RecoveryPhrase};
+pub use words::{JoinCredentials, JoinRequest, JoinRequests, is_word, random_words, read_words};
 
 /// The secret shared by the members of one cluster: 32 random bytes.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Secret([u8; 32]);
+pub struct ClusterSecret([u8; 32]);
 
-impl Secret {
+impl ClusterSecret {
     /// A new cluster's secret from the system's randomness.
     ///
     /// # Errors
@@ -46,32 +46,32 @@ impl Secret {
     }
 }
 
-impl From<[u8; 32]> for Secret {
+impl From<[u8; 32]> for ClusterSecret {
     fn from(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 }
 
 /// Never shows the bytes.
-impl fmt::Debug for Secret {
+impl fmt::Debug for ClusterSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret(..)")
     }
 }
 
 /// The membership of this node: the key of its cluster, and the members it refuses.
-pub(crate) struct Membership {
+pub(crate) struct LocalMembership {
     key: [u8; 32],
     me: PeerId,
     revoked: RwLock<BTreeSet<PeerId>>,
     revoked_max: usize,
-    invitation: Mutex<Option<words::Invitation>>,
-    certified: certified::Certified,
+    invitation: Mutex<Option<words::ActiveInvitation>>,
+    certified: certified::CertifiedState,
 }
 
-impl Membership {
+impl LocalMembership {
     pub(crate) fn new(
-        secret: &Secret,
+        secret: &ClusterSecret,
         me: PeerId,
         revoked: impl IntoIterator<Item = PeerId>,
         revoked_max: usize,
@@ -82,17 +82,17 @@ impl Membership {
             revoked: RwLock::new(revoked.into_iter().take(revoked_max).collect()),
             revoked_max,
             invitation: Mutex::default(),
-            certified: certified::Certified::default(),
+            certified: certified::CertifiedState::default(),
         }
     }
 
-    fn invitation(&self) -> MutexGuard<'_, Option<words::Invitation>> {
+    fn invitation(&self) -> MutexGuard<'_, Option<words::ActiveInvitation>> {
         self.invitation.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Opens an invitation with these words, which ends the one before.
-    pub(crate) fn invite(&self, words: String) -> Guests {
-        let (invitation, guests) = words::Invitation::new(words);
+    pub(crate) fn invite(&self, words: String) -> JoinRequests {
+        let (invitation, guests) = words::ActiveInvitation::new(words);
         *self.invitation() = Some(invitation);
         guests
     }
@@ -126,7 +126,7 @@ impl Membership {
 }
 
 /// The cluster's part of protocol names, `/rcnode/<8 hex>`: members of two clusters have no protocol in common.
-pub(crate) fn protocol_prefix(secret: &Secret) -> String {
+pub(crate) fn protocol_prefix(secret: &ClusterSecret) -> String {
     let name = blake3::Hash::from(blake3::derive_key("rcnode 2026-11 cluster name v1", &secret.0)).to_hex();
     format!("/rcnode/{}", &name[..8])
 }

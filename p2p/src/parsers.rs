@@ -6,11 +6,14 @@ use futures::FutureExt;
 use crate::membership::fuzz;
 pub use crate::membership::fuzz::{client, key, peer, statements};
 
+// The names of earlier releases.
+pub use self::NetworkFuzzTarget as Parser;
+
 /// Parses any bytes.
-pub type Parser = fn(&[u8]);
+pub type NetworkFuzzTarget = fn(&[u8]);
 
 /// All parsers of this crate, by name.
-pub const ALL: &[(&str, Parser)] = &[
+pub const ALL: &[(&str, NetworkFuzzTarget)] = &[
     ("link_frames", crate::link::frame::fuzz),
     ("membership", fuzz::secret_proof),
     ("certified_handshake", fuzz::certified),
@@ -23,9 +26,9 @@ pub const ALL: &[(&str, Parser)] = &[
 
 fn ticket(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    if let Ok(ticket) = text.parse::<crate::Ticket>() {
+    if let Ok(ticket) = text.parse::<crate::JoinTicket>() {
         assert_eq!(
-            ticket.to_string().parse::<crate::Ticket>().ok(),
+            ticket.to_string().parse::<crate::JoinTicket>().ok(),
             Some(ticket),
             "a parsed ticket must survive encoding"
         );
@@ -85,11 +88,11 @@ pub(crate) fn finish_now<T>(what: impl Future<Output = T>) -> T {
 
 /// tokio's in-memory pipe with the traits of `futures`.
 #[cfg(test)]
-pub(crate) struct Pipe(pub(crate) tokio::io::DuplexStream);
+pub(crate) struct MemoryPipe(pub(crate) tokio::io::DuplexStream);
 
 #[cfg(test)]
 mod pipe {
-    use super::Pipe;
+    use super::MemoryPipe;
     use std::{
         io,
         pin::Pin,
@@ -97,7 +100,7 @@ mod pipe {
     };
     use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 
-    impl futures::AsyncRead for Pipe {
+    impl futures::AsyncRead for MemoryPipe {
         fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut [u8]) -> Poll<io::Result<usize>> {
             let mut buf = ReadBuf::new(buf);
             ready!(Pin::new(&mut self.0).poll_read(cx, &mut buf))?;
@@ -105,7 +108,7 @@ mod pipe {
         }
     }
 
-    impl futures::AsyncWrite for Pipe {
+    impl futures::AsyncWrite for MemoryPipe {
         fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
             Pin::new(&mut self.0).poll_write(cx, buf)
         }

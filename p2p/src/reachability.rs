@@ -15,7 +15,7 @@ use std::{
 
 use libp2p::{Multiaddr, PeerId};
 
-use crate::{config::Limits, relay};
+use crate::{config::NetworkLimits, relay};
 
 pub(crate) mod bootstrap;
 pub(crate) mod outcome;
@@ -24,8 +24,8 @@ pub(crate) mod renewals;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use outcome::Outcome;
-use peer::{Peer, Round, State};
+pub(crate) use outcome::DialFailure;
+use peer::{DialRound, DialState, KnownPeer};
 
 /// When two nodes have just discovered each other, the one with the higher id waits this long before it dials.
 const STAGGER: Duration = Duration::from_millis(250);
@@ -44,7 +44,7 @@ const SLOW_FACTOR: u32 = 6;
 
 /// The source of an address, which decides how useful it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum AddressSource {
     /// Saved by the caller in an earlier run.
     Saved,
     /// Just announced on this network by multicast DNS.
@@ -57,27 +57,27 @@ pub(crate) enum Source {
 
 /// The result of the attempts to reach a lost peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum ReconnectVerdict {
     Refused,
     Unreachable,
 }
 
 /// One connection attempt to make.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Attempt {
+pub(crate) struct DialAttempt {
     pub(crate) peer: PeerId,
     pub(crate) addresses: Vec<Multiaddr>,
 }
 
 /// All known peers, bounded.
-pub(crate) struct Reachability {
+pub(crate) struct ReachabilityTable {
     me: PeerId,
-    limits: Limits,
-    peers: BTreeMap<PeerId, Peer>,
+    limits: NetworkLimits,
+    peers: BTreeMap<PeerId, KnownPeer>,
 }
 
-impl Reachability {
-    pub(crate) fn new(me: PeerId, limits: Limits) -> Self {
+impl ReachabilityTable {
+    pub(crate) fn new(me: PeerId, limits: NetworkLimits) -> Self {
         Self { me, limits, peers: BTreeMap::new() }
     }
 
@@ -89,14 +89,14 @@ impl Reachability {
     }
 
     /// Adds an address. Returns true if it is new.
-    pub(crate) fn learn(&mut self, peer: PeerId, address: Multiaddr, source: Source, now: Instant) -> bool {
+    pub(crate) fn learn(&mut self, peer: PeerId, address: Multiaddr, source: AddressSource, now: Instant) -> bool {
         let addresses_max = self.limits.addresses_per_peer_max;
-        let stagger = if self.me > peer && source != Source::Saved { STAGGER } else { Duration::ZERO };
+        let stagger = if self.me > peer && source != AddressSource::Saved { STAGGER } else { Duration::ZERO };
         let Some(entry) = self.entry(peer, now + stagger) else {
             return false;
         };
-        let new = entry.add(address, source == Source::Proven, addresses_max);
-        if (new && source != Source::Saved) || source == Source::Sighting {
+        let new = entry.add(address, source == AddressSource::Proven, addresses_max);
+        if (new && source != AddressSource::Saved) || source == AddressSource::Sighting {
             entry.bring_forward(now + stagger);
         }
         new
@@ -108,7 +108,7 @@ impl Reachability {
 
     /// The peer's addresses, most useful first.
     pub(crate) fn addresses(&self, peer: &PeerId) -> Vec<Multiaddr> {
-        self.peers.get(peer).map(Peer::addresses).unwrap_or_default()
+        self.peers.get(peer).map(KnownPeer::addresses).unwrap_or_default()
     }
 
     /// The peer's addresses, if they have changed since the last call.
@@ -120,7 +120,7 @@ impl Reachability {
     pub(crate) fn connected(&mut self, peer: PeerId, dialled: Option<Multiaddr>, now: Instant) {
         let addresses_max = self.limits.addresses_per_peer_max;
         if let Some(entry) = self.entry(peer, now) {
-            entry.state = State::Connected;
+            entry.state = DialState::Connected;
             entry.relay = None;
             entry.is_relayed = false;
             if let Some(address) = dialled {
@@ -132,7 +132,8 @@ impl Reachability {
     /// The peer can be tried through `via`, too.
     pub(crate) fn through(&mut self, peer: PeerId, via: PeerId, now: Instant) {
         let Some(entry) = self.entry(peer, now) else { return };
-        if entry.state != State::Connected && !entry.is_relayed && entry.relay.is_none_or(|(known, _)| known != via) {
+        if entry.state != DialState::Connected && !entry.is_relayed && entry.relay.is_none_or(|(known, _)| known != via)
+        {
             entry.relay = Some((via, false));
             entry.bring_forward(now);
         }
@@ -144,7 +145,7 @@ impl Reachability {
         if let Some(entry) = self.entry(peer, now) {
             entry.is_relayed = true;
             entry.relay = via.map(|via| (via, true)).or(entry.relay);
-            entry.state = State::Waiting { until: now + pause, round: Round::First };
+            entry.state = DialState::Waiting { until: now + pause, round: DialRound::First };
         }
     }
 
@@ -169,7 +170,7 @@ impl Reachability {
         }
         if had_link {
             entry.failures = 0;
-            entry.state = State::Waiting { until: now, round: Round::First };
+            entry.state = DialState::Waiting { until: now, round: DialRound::First };
         } else {
             self.back_off(peer, now);
         }
@@ -178,16 +179,16 @@ impl Reachability {
     /// A connection that this peer made failed the membership proof.
     pub(crate) fn quarantine(&mut self, peer: PeerId, now: Instant) {
         let until = now + self.limits.foreign_pause;
-        if let Some(entry) = self.entry(peer, now).filter(|entry| entry.state != State::Connected) {
-            entry.state = State::Quarantined { until };
+        if let Some(entry) = self.entry(peer, now).filter(|entry| entry.state != DialState::Connected) {
+            entry.state = DialState::Quarantined { until };
         }
     }
 
     /// Tries the peer now, regardless of its pause.
     pub(crate) fn retry(&mut self, peer: &PeerId, now: Instant) {
         if let Some(entry) = self.peers.get_mut(peer) {
-            if matches!(entry.state, State::Quarantined { .. }) {
-                entry.state = State::Waiting { until: now, round: Round::First };
+            if matches!(entry.state, DialState::Quarantined { .. }) {
+                entry.state = DialState::Waiting { until: now, round: DialRound::First };
             }
             entry.bring_forward(now);
         }
@@ -199,13 +200,13 @@ impl Reachability {
     }
 
     /// The next attempt that is due. It counts as running until [`Self::failed`] or a connection ends it.
-    pub(crate) fn poll(&mut self, now: Instant) -> Option<Attempt> {
+    pub(crate) fn poll(&mut self, now: Instant) -> Option<DialAttempt> {
         if self.dialing() >= DIALS_MAX {
             return None;
         }
-        let due = |peer: &Peer| match peer.state {
-            State::Waiting { until, round } if until <= now => Some(round),
-            State::Quarantined { until } if until <= now => Some(Round::First),
+        let due = |peer: &KnownPeer| match peer.state {
+            DialState::Waiting { until, round } if until <= now => Some(round),
+            DialState::Quarantined { until } if until <= now => Some(DialRound::First),
             _ => None,
         };
         // Begins after this node's own id, or all nodes would begin with the same peers.
@@ -215,8 +216,8 @@ impl Reachability {
         // May be empty if the peer connected and left before it sent its addresses; that attempt then fails.
         let mut addresses = peer.choose(round);
         addresses.extend(peer.choose_relay().map(relay::address));
-        peer.state = State::Dialing(round);
-        Some(Attempt { peer: id, addresses })
+        peer.state = DialState::Dialing(round);
+        Some(DialAttempt { peer: id, addresses })
     }
 
     /// When [`Self::poll`] is worth calling again.
@@ -225,54 +226,54 @@ impl Reachability {
             return None;
         }
         let waiting = self.peers.values().filter_map(|peer| match peer.state {
-            State::Waiting { until, .. } | State::Quarantined { until } => Some(until),
-            State::Connected | State::Dialing(_) => None,
+            DialState::Waiting { until, .. } | DialState::Quarantined { until } => Some(until),
+            DialState::Connected | DialState::Dialing(_) => None,
         });
         waiting.min()
     }
 
     fn dialing(&self) -> usize {
-        self.peers.values().filter(|peer| matches!(peer.state, State::Dialing(_))).count()
+        self.peers.values().filter(|peer| matches!(peer.state, DialState::Dialing(_))).count()
     }
 
     /// The attempt from [`Self::poll`] did not lead to a connection. Returns the verdict if it is news for the
     /// caller.
-    pub(crate) fn failed(&mut self, id: PeerId, outcome: &Outcome, now: Instant) -> Option<Verdict> {
+    pub(crate) fn failed(&mut self, id: PeerId, outcome: &DialFailure, now: Instant) -> Option<ReconnectVerdict> {
         let peer = self.peers.get_mut(&id)?;
-        let State::Dialing(round) = peer.state else {
+        let DialState::Dialing(round) = peer.state else {
             return None;
         };
         let verdict = match outcome {
-            Outcome::NotAMember => {
-                peer.state = State::Quarantined { until: now + self.limits.foreign_pause };
+            DialFailure::NotAMember => {
+                peer.state = DialState::Quarantined { until: now + self.limits.foreign_pause };
                 peer.clear_proven();
-                Some(Verdict::Unreachable)
+                Some(ReconnectVerdict::Unreachable)
             }
-            Outcome::OtherPeer(address) => {
+            DialFailure::OtherPeer(address) => {
                 peer.remove(address);
-                peer.state = State::Waiting { until: now, round };
+                peer.state = DialState::Waiting { until: now, round };
                 return None;
             }
-            Outcome::HungUp if peer.hang_ups < HANG_UPS_MAX => {
+            DialFailure::HungUp if peer.hang_ups < HANG_UPS_MAX => {
                 let pause = HANG_UP_PAUSE * (1 << peer.hang_ups);
                 peer.hang_ups += 1;
-                peer.state = State::Waiting { until: now + pause, round };
+                peer.state = DialState::Waiting { until: now + pause, round };
                 return None;
             }
-            Outcome::Refused | Outcome::HungUp | Outcome::Unreachable => {
-                let refused = *outcome == Outcome::Refused;
+            DialFailure::Refused | DialFailure::HungUp | DialFailure::Unreachable => {
+                let refused = *outcome == DialFailure::Refused;
                 match round {
-                    Round::First if peer.has_rest() => {
-                        peer.state = State::Waiting { until: now, round: Round::Rest { refused } };
-                        refused.then_some(Verdict::Refused)
+                    DialRound::First if peer.has_rest() => {
+                        peer.state = DialState::Waiting { until: now, round: DialRound::Rest { refused } };
+                        refused.then_some(ReconnectVerdict::Refused)
                     }
-                    Round::First => {
+                    DialRound::First => {
                         self.back_off(id, now);
-                        Some(if refused { Verdict::Refused } else { Verdict::Unreachable })
+                        Some(if refused { ReconnectVerdict::Refused } else { ReconnectVerdict::Unreachable })
                     }
-                    Round::Rest { refused } => {
+                    DialRound::Rest { refused } => {
                         self.back_off(id, now);
-                        (!refused).then_some(Verdict::Unreachable)
+                        (!refused).then_some(ReconnectVerdict::Unreachable)
                     }
                 }
             }
@@ -288,7 +289,7 @@ impl Reachability {
         peer.hang_ups = 0;
         if peer.relay.is_some_and(|(_, tried)| !tried) && !peer.is_relayed {
             // Learned during the attempt that has just failed.
-            peer.state = State::Waiting { until: now, round: Round::First };
+            peer.state = DialState::Waiting { until: now, round: DialRound::First };
             return;
         }
         if !peer.expected && peer.failures > STRANGER_FAILURES_MAX {
@@ -300,21 +301,23 @@ impl Reachability {
         if peer.failures > SLOW_AFTER_FAILURES {
             pause *= SLOW_FACTOR;
         }
-        peer.state = State::Waiting { until: now + pause, round: Round::First };
+        peer.state = DialState::Waiting { until: now + pause, round: DialRound::First };
     }
 
     /// The peer's entry, created if necessary and if there is room; `None` for this node itself.
-    fn entry(&mut self, id: PeerId, first_try: Instant) -> Option<&mut Peer> {
+    fn entry(&mut self, id: PeerId, first_try: Instant) -> Option<&mut KnownPeer> {
         if id == self.me {
             return None;
         }
         if !self.peers.contains_key(&id) && self.peers.len() >= self.limits.peers_max {
-            let worth = |peer: &Peer| (peer.expected, std::cmp::Reverse(peer.failures));
-            let idle =
-                self.peers.iter().filter(|(_, peer)| !matches!(peer.state, State::Connected | State::Dialing(_)));
+            let worth = |peer: &KnownPeer| (peer.expected, std::cmp::Reverse(peer.failures));
+            let idle = self
+                .peers
+                .iter()
+                .filter(|(_, peer)| !matches!(peer.state, DialState::Connected | DialState::Dialing(_)));
             let (&least, _) = idle.min_by_key(|(_, peer)| worth(peer))?;
             self.peers.remove(&least);
         }
-        Some(self.peers.entry(id).or_insert_with(|| Peer::new(first_try)))
+        Some(self.peers.entry(id).or_insert_with(|| KnownPeer::new(first_try)))
     }
 }

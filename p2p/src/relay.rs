@@ -5,19 +5,19 @@
 //! connection, with its own encryption and proof of membership: the rest of this crate does not see a difference, and
 //! the member in the middle cannot read anything.
 //!
-//! [`wire`] is the format of requests, [`service`] the member in the middle, and [`door`] the part of the transport
-//! that dials and accepts such connections. A version without relays refuses the streams, and everything stays as it
-//! was.
+//! [`wire`] is the format of requests, [`service`] the member in the middle, and [`transport`] the part of the
+//! transport that dials and accepts such connections. A version without relays refuses the streams, and everything
+//! stays as it was.
 
 use std::{io, time::Duration};
 
 use libp2p::{Multiaddr, PeerId, Stream, multiaddr::Protocol};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{error::OpenError, exchange::Answer};
+use crate::{error::OpenStreamError, exchange::StreamReplySender};
 
-pub(crate) mod door;
 pub(crate) mod service;
+pub(crate) mod transport;
 pub(crate) mod wire;
 
 /// Streams of one connection that may be waiting for the network task.
@@ -31,9 +31,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// A question to the network task.
 #[derive(Debug)]
-pub(crate) enum Ask {
+pub(crate) enum RelayQuery {
     /// Open a relay stream to a member with a direct connection.
-    Open(PeerId, Answer),
+    Open(PeerId, StreamReplySender),
     /// The members with a direct connection.
     Neighbours(oneshot::Sender<Vec<PeerId>>),
     /// This member can be reached through that one.
@@ -44,16 +44,16 @@ pub(crate) enum Ask {
 
 /// Puts questions to the network task; cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Asker(mpsc::Sender<Ask>);
+pub(crate) struct RelayQuerySender(mpsc::Sender<RelayQuery>);
 
 /// The channel from the relay's tasks to the network task.
-pub(crate) fn channel() -> (Asker, mpsc::Receiver<Ask>) {
+pub(crate) fn channel() -> (RelayQuerySender, mpsc::Receiver<RelayQuery>) {
     let (asks, receiver) = mpsc::channel(ASKS_MAX);
-    (Asker(asks), receiver)
+    (RelayQuerySender(asks), receiver)
 }
 
-impl Asker {
-    async fn ask<T>(&self, ask: impl FnOnce(oneshot::Sender<T>) -> Ask) -> io::Result<T> {
+impl RelayQuerySender {
+    async fn ask<T>(&self, ask: impl FnOnce(oneshot::Sender<T>) -> RelayQuery) -> io::Result<T> {
         let gone = || io::Error::from(io::ErrorKind::NotConnected);
         let (answer, answered) = oneshot::channel();
         self.0.send(ask(answer)).await.map_err(|_| gone())?;
@@ -61,8 +61,8 @@ impl Asker {
     }
 
     /// Opens a stream to a member with a direct connection and sends a request.
-    async fn open(&self, peer: PeerId, request: wire::Request) -> io::Result<Stream> {
-        let opened: Result<_, OpenError> = self.ask(|answer| Ask::Open(peer, answer)).await?;
+    async fn open(&self, peer: PeerId, request: wire::RelayRequest) -> io::Result<Stream> {
+        let opened: Result<_, OpenStreamError> = self.ask(|answer| RelayQuery::Open(peer, answer)).await?;
         let mut stream = opened.map_err(io::Error::other)?;
         request.write(&mut stream).await?;
         Ok(stream)
@@ -70,30 +70,30 @@ impl Asker {
 }
 
 /// The members that a caller wants to reach.
-pub(crate) struct Wanted(pub(crate) Box<dyn Fn(&PeerId) -> bool + Send>);
+pub(crate) struct PeerPredicate(pub(crate) Box<dyn Fn(&PeerId) -> bool + Send>);
 
-impl std::fmt::Debug for Wanted {
+impl std::fmt::Debug for PeerPredicate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Wanted")
+        f.write_str("PeerPredicate")
     }
 }
 
 /// Asks a member which others it is linked to.
-async fn neighbours(asker: &Asker, of: PeerId) -> io::Result<Vec<PeerId>> {
+async fn neighbours(asker: &RelayQuerySender, of: PeerId) -> io::Result<Vec<PeerId>> {
     wire::in_time(async {
-        let mut stream = asker.open(of, wire::Request::Neighbours).await?;
+        let mut stream = asker.open(of, wire::RelayRequest::Neighbours).await?;
         wire::read_peers(&mut stream).await
     })
     .await
 }
 
 /// Tells the network task of all members that another one is linked to.
-pub(crate) async fn compare(asker: Asker, with: PeerId) {
+pub(crate) async fn compare(asker: RelayQuerySender, with: PeerId) {
     match neighbours(&asker, with).await {
         Ok(peers) => {
             for peer in peers {
                 // An error means that the network has ended.
-                drop(asker.0.send(Ask::Member(peer)).await);
+                drop(asker.0.send(RelayQuery::Member(peer)).await);
             }
         }
         Err(error) => tracing::debug!(%with, %error, "this member does not name others"),
@@ -101,7 +101,7 @@ pub(crate) async fn compare(asker: Asker, with: PeerId) {
 }
 
 /// Asks a member which others it is linked to, and notes those that are wanted.
-pub(crate) async fn look_behind(asker: Asker, via: PeerId, wanted: Wanted) {
+pub(crate) async fn look_behind(asker: RelayQuerySender, via: PeerId, wanted: PeerPredicate) {
     let ask = || neighbours(&asker, via);
     let mut asked = ask().await;
     for _ in 1..TRIES {
@@ -116,7 +116,7 @@ pub(crate) async fn look_behind(asker: Asker, via: PeerId, wanted: Wanted) {
             let found: Vec<_> = peers.into_iter().filter(|peer| (wanted.0)(peer)).collect();
             for peer in found {
                 // An error means that the network has ended.
-                drop(asker.0.send(Ask::Reachable { peer, via }).await);
+                drop(asker.0.send(RelayQuery::Reachable { peer, via }).await);
             }
         }
         Err(error) => tracing::debug!(%via, %error, "this member does not relay"),

@@ -9,7 +9,7 @@ use libp2p::PeerId;
 
 /// A snapshot of the counters. They start at zero with the process and only grow.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Stats {
+pub struct NetworkStats {
     /// The current links, each counted since its `Up`.
     pub peers: BTreeMap<PeerId, PeerStats>,
     /// Connections closed because the peer did not prove its membership.
@@ -43,7 +43,7 @@ pub struct PeerStats {
 
 /// The counters that do not belong to one link.
 #[derive(Debug, Default)]
-pub(crate) struct Counters {
+pub(crate) struct NetworkCounters {
     pub(crate) not_members: AtomicU64,
     pub(crate) handshakes_failed: AtomicU64,
     pub(crate) gossip_out: AtomicU64,
@@ -51,9 +51,9 @@ pub(crate) struct Counters {
     pub(crate) gossip_dropped: AtomicU64,
 }
 
-impl Counters {
-    pub(crate) fn snapshot(&self, peers: BTreeMap<PeerId, PeerStats>) -> Stats {
-        Stats {
+impl NetworkCounters {
+    pub(crate) fn snapshot(&self, peers: BTreeMap<PeerId, PeerStats>) -> NetworkStats {
+        NetworkStats {
             peers,
             not_members: self.not_members.load(Relaxed),
             handshakes_failed: self.handshakes_failed.load(Relaxed),

@@ -15,18 +15,18 @@ use libp2p::{
 use tokio::sync::mpsc;
 
 use crate::{
-    behaviour::Behaviour,
-    client::{Client, Shared},
-    config::Config,
-    discovery::{Multicast, addresses, protocols},
+    behaviour::NodeBehaviour,
+    client::{NetworkClient, NetworkShared},
+    config::NetworkConfig,
+    discovery::{MulticastStatus, addresses, protocols},
     error::StartError,
-    event::Event,
+    event::NetworkEvent,
     event_loop::EventLoop,
     exchange, gossip,
-    inbox::{Events, Inbox},
+    inbox::{EventReceiver, EventSender},
     link,
-    listeners::Listeners,
-    membership::{self, Membership},
+    listeners::ListenerSet,
+    membership::{self, LocalMembership},
     reachability::outcome::is_taken,
     relay, transport,
 };
@@ -41,44 +41,44 @@ const CONNECTIONS_PER_PEER_MAX: u32 = 8;
 const PORT_TRIES: u32 = 20;
 const PORT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Starts the network: one task that runs until [`Client::shutdown`], or until the [`Client`] or the [`Events`] are
-/// dropped.
+/// Starts the network: one task that runs until [`NetworkClient::shutdown`], or until the [`NetworkClient`] or the
+/// [`EventReceiver`] are dropped.
 ///
 /// Must be called within a tokio runtime with time and I/O enabled. Takes up to 2 s when a port is taken.
 ///
 /// # Errors
 /// When the node cannot listen anywhere, or another program uses one of its ports; nothing is left running then.
-pub async fn start(config: Config) -> Result<(Client, Events), StartError> {
+pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceiver), StartError> {
     let limits = &config.limits;
     if limits.frame_bytes_max > u32::MAX as usize {
         return Err(StartError::Limits("the largest frame must be below 4 GiB".to_owned()));
     }
     let me = config.keypair.public().to_peer_id();
     let revoked = config.revoked.iter().copied();
-    let membership = Membership::new(&config.secret, me, revoked, limits.revoked_max);
+    let membership = LocalMembership::new(&config.secret, me, revoked, limits.revoked_max);
     let membership = Arc::new(membership.with_statements(config.statements.clone(), config.promised));
     let (asker, asks) = relay::channel();
-    let (door, arrivals) = relay::door::Door::new(asker.clone());
-    let relays = relay::service::Service::new(me, asker, arrivals);
-    let (mut swarm, mdns_problem) = build(&config, &membership, door)?;
+    let (relay_transport, arrivals) = relay::transport::RelayTransport::new(asker.clone());
+    let relays = relay::service::RelayService::new(me, asker, arrivals);
+    let (mut swarm, mdns_problem) = build(&config, &membership, relay_transport)?;
     // Checked last: another program could take the port unnoticed between this check and the listener.
     for address in &config.listen {
         wait_for_port(address).await?;
     }
     let now = Instant::now();
     let (listeners, mut first_events) = listen(&mut swarm, &config.listen, now)?;
-    let multicast = Multicast {
+    let multicast = MulticastStatus {
         is_on: config.mdns,
         problem: mdns_problem.as_ref().map(ToString::to_string),
-        ..Multicast::default()
+        ..MulticastStatus::default()
     };
-    first_events.extend(mdns_problem.map(|error| Event::NoMdns { reason: error.to_string() }));
+    first_events.extend(mdns_problem.map(|error| NetworkEvent::NoMdns { reason: error.to_string() }));
     let bytes_max = limits.inbox_bytes_max.max(limits.frame_bytes_max);
-    let (inbox, events) = Inbox::new(limits.inbox_events_max, bytes_max);
+    let (inbox, events) = EventSender::new(limits.inbox_events_max, bytes_max);
     let (commands, commands_receiver) = mpsc::channel(COMMANDS_MAX);
-    let shared = Arc::new(Shared::new(limits, multicast));
+    let shared = Arc::new(NetworkShared::new(limits, multicast));
     let (incoming, incoming_slot) = exchange::channel();
-    let client = Client::new(me, commands, Arc::clone(&shared), incoming_slot, Arc::clone(&membership));
+    let client = NetworkClient::new(me, commands, Arc::clone(&shared), incoming_slot, Arc::clone(&membership));
     let mut event_loop = EventLoop::new(
         swarm,
         membership,
@@ -99,17 +99,17 @@ pub async fn start(config: Config) -> Result<(Client, Events), StartError> {
 
 /// Builds the swarm, not yet listening, and returns the reason if mDNS does not work.
 fn build(
-    config: &Config,
-    membership: &Arc<Membership>,
-    relays: relay::door::Door,
-) -> Result<(Swarm<Behaviour>, Option<io::Error>), StartError> {
+    config: &NetworkConfig,
+    membership: &Arc<LocalMembership>,
+    relays: relay::transport::RelayTransport,
+) -> Result<(Swarm<NodeBehaviour>, Option<io::Error>), StartError> {
     let transport = transport::build(&config.keypair, Arc::clone(membership), &config.limits, relays)?;
     let (behaviour, mdns_problem) = behaviour(config)?;
     let swarm_config = swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_TIMEOUT);
     Ok((Swarm::new(transport, behaviour, config.keypair.public().to_peer_id(), swarm_config), mdns_problem))
 }
 
-fn behaviour(config: &Config) -> Result<(Behaviour, Option<io::Error>), StartError> {
+fn behaviour(config: &NetworkConfig) -> Result<(NodeBehaviour, Option<io::Error>), StartError> {
     let limits = &config.limits;
     let me = config.keypair.public().to_peer_id();
     let prefix = membership::protocol_prefix(&config.secret);
@@ -120,7 +120,7 @@ fn behaviour(config: &Config) -> Result<(Behaviour, Option<io::Error>), StartErr
     let connections = u32::try_from(limits.connections_max.saturating_mul(3) / 2).unwrap_or(u32::MAX).max(1);
     let pending = u32::try_from(limits.pending_inbound_max).unwrap_or(u32::MAX);
     let mdns = protocols::mdns(me, config.mdns, limits);
-    let behaviour = Behaviour {
+    let behaviour = NodeBehaviour {
         limits: connection_limits::Behaviour::new(
             ConnectionLimits::default()
                 .with_max_pending_incoming(Some(pending))
@@ -128,10 +128,10 @@ fn behaviour(config: &Config) -> Result<(Behaviour, Option<io::Error>), StartErr
                 .with_max_established(Some(connections.saturating_mul(2)))
                 .with_max_established_per_peer(Some(CONNECTIONS_PER_PEER_MAX)),
         ),
-        links: link::streams::Behaviour::new(protocol("link")?, link::streams::WAITING_MAX),
-        exchanges: link::streams::Behaviour::new(protocol("exchange")?, exchange::WAITING_MAX)
+        links: link::streams::StreamBehaviour::new(protocol("link")?, link::streams::WAITING_MAX),
+        exchanges: link::streams::StreamBehaviour::new(protocol("exchange")?, exchange::WAITING_MAX)
             .with_open_time_max(exchange::OPEN_TIME_MAX),
-        relays: link::streams::Behaviour::new(protocol("relay")?, relay::WAITING_MAX),
+        relays: link::streams::StreamBehaviour::new(protocol("relay")?, relay::WAITING_MAX),
         gossip: gossip::build(&prefix, limits.gossip_bytes_max).map_err(StartError::Limits)?,
         identify: protocols::identify(&config.keypair, &prefix),
         kademlia: protocols::kademlia(me, protocol("kad")?),
@@ -143,11 +143,11 @@ fn behaviour(config: &Config) -> Result<(Behaviour, Option<io::Error>), StartErr
 
 /// Opens all listeners. One that works is enough; the others are retried later.
 fn listen(
-    swarm: &mut Swarm<Behaviour>,
+    swarm: &mut Swarm<NodeBehaviour>,
     addresses: &[Multiaddr],
     now: Instant,
-) -> Result<(Listeners, Vec<Event>), StartError> {
-    let mut listeners = Listeners::default();
+) -> Result<(ListenerSet, Vec<NetworkEvent>), StartError> {
+    let mut listeners = ListenerSet::default();
     let mut events = Vec::new();
     let mut first_problem = None;
     for address in addresses {
@@ -155,7 +155,7 @@ fn listen(
             Ok(id) => listeners.opened(address.clone(), id),
             Err(error) => {
                 listeners.failed(address.clone(), now);
-                events.push(Event::NotListening { address: address.clone(), reason: error.to_string() });
+                events.push(NetworkEvent::NotListening { address: address.clone(), reason: error.to_string() });
                 first_problem.get_or_insert((address.clone(), into_io(error)));
             }
         }
@@ -222,12 +222,12 @@ mod tests {
     async fn a_port_that_is_taken_after_the_look_is_called_taken() {
         let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address: Multiaddr = format!("/ip4/127.0.0.1/tcp/{}", other.local_addr().unwrap().port()).parse().unwrap();
-        let mut config = Config::new(libp2p::identity::Keypair::generate_ed25519(), [1; 32].into());
+        let mut config = NetworkConfig::new(libp2p::identity::Keypair::generate_ed25519(), [1; 32].into());
         config.mdns = false;
         let me = config.keypair.public().to_peer_id();
-        let membership = Arc::new(Membership::new(&config.secret, me, [], config.limits.revoked_max));
-        let (door, _arrivals) = relay::door::Door::new(relay::channel().0);
-        let (mut swarm, _) = build(&config, &membership, door).unwrap();
+        let membership = Arc::new(LocalMembership::new(&config.secret, me, [], config.limits.revoked_max));
+        let (relay_transport, _arrivals) = relay::transport::RelayTransport::new(relay::channel().0);
+        let (mut swarm, _) = build(&config, &membership, relay_transport).unwrap();
         let error = listen(&mut swarm, std::slice::from_ref(&address), Instant::now()).err();
         assert!(matches!(&error, Some(StartError::AddressInUse(taken)) if *taken == address), "{error:?}");
     }

@@ -1,4 +1,4 @@
-//! Tickets: texts with which a device joins a cluster, and a few addresses to connect to first.
+//! Tickets: strings with which a device joins a cluster, and a few addresses to connect to first.
 //!
 //! `rc`, the version, and base32 (lower case, no padding) of `length u16 | content | count u8 | (length u8, multiaddr)… |
 //! checksum 4`, all big-endian. The checksum is the first four bytes of the blake3 hash of everything before it. Case does
@@ -10,7 +10,7 @@ use std::{fmt, str::FromStr};
 
 use libp2p::Multiaddr;
 
-use crate::membership::Secret;
+use crate::membership::ClusterSecret;
 
 mod base32;
 #[cfg(test)]
@@ -26,13 +26,13 @@ const VERSION: char = '1';
 const LENGTH_BYTES: usize = 2;
 const SECRET_BYTES: usize = 32;
 const CHECKSUM_BYTES: usize = 4;
-/// Longer texts are rejected unread; a ticket with four of the longest addresses is shorter.
+/// Longer strings are rejected unread; a ticket with four of the longest addresses is shorter.
 const TEXT_BYTES_MAX: usize = 2048;
 
 /// An invitation to a cluster. It contains the cluster's secret: show it only to people you invite.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Ticket {
-    secret: Secret,
+pub struct JoinTicket {
+    secret: ClusterSecret,
     addresses: Vec<Multiaddr>,
 }
 
@@ -62,16 +62,16 @@ pub enum TicketError {
     Malformed,
 }
 
-impl Ticket {
+impl JoinTicket {
     /// A ticket with the first [`TICKET_ADDRESSES_MAX`] addresses; skips addresses longer than 255 bytes.
     #[must_use]
-    pub fn new(secret: Secret, addresses: impl IntoIterator<Item = Multiaddr>) -> Self {
+    pub fn new(secret: ClusterSecret, addresses: impl IntoIterator<Item = Multiaddr>) -> Self {
         Self { secret, addresses: few(addresses) }
     }
 
     /// The cluster's secret.
     #[must_use]
-    pub fn secret(&self) -> &Secret {
+    pub fn secret(&self) -> &ClusterSecret {
         &self.secret
     }
 
@@ -148,24 +148,24 @@ fn read_addresses(bytes: &[u8]) -> Option<Vec<Multiaddr>> {
     rest.is_empty().then_some(addresses)
 }
 
-impl fmt::Display for Ticket {
+impl fmt::Display for JoinTicket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&write(VERSION, self.secret.as_bytes(), &self.addresses))
     }
 }
 
 /// Hides the secret, because `{:?}` puts tickets into logs.
-impl fmt::Debug for Ticket {
+impl fmt::Debug for JoinTicket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Ticket").field("addresses", &self.addresses).finish_non_exhaustive()
     }
 }
 
-impl FromStr for Ticket {
+impl FromStr for JoinTicket {
     type Err = TicketError;
 
     fn from_str(text: &str) -> Result<Self, TicketError> {
         let (secret, addresses) = read::<SECRET_BYTES>(VERSION, text)?;
-        Ok(Self { secret: Secret::from(secret), addresses })
+        Ok(Self { secret: ClusterSecret::from(secret), addresses })
     }
 }

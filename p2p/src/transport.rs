@@ -13,9 +13,9 @@ use libp2p::{
 };
 
 use crate::{
-    config::Limits,
-    membership::{Admission, Membership},
-    relay::door::Door,
+    config::NetworkLimits,
+    membership::{AdmissionUpgrade, LocalMembership},
+    relay::transport::RelayTransport,
 };
 
 mod base;
@@ -27,19 +27,19 @@ mod unlisted;
 
 pub(crate) fn build(
     keypair: &Keypair,
-    membership: Arc<Membership>,
-    limits: &Limits,
-    relays: Door,
+    membership: Arc<LocalMembership>,
+    limits: &NetworkLimits,
+    relays: RelayTransport,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, noise::Error> {
     let tcp = tcp::tokio::Transport::new(tcp::Config::new().nodelay(true));
     #[cfg(target_os = "linux")]
-    let tcp = unlisted::Unlisted::new(tcp);
-    Ok(base::Base::new(tcp, relays)
+    let tcp = unlisted::UnlistedTransport::new(tcp);
+    Ok(base::BaseTransport::new(tcp, relays)
         .upgrade(Version::V1)
-        .authenticate(Admission::new(noise::Config::new(keypair)?, membership))
-        .multiplex(multiplexer::Multiplexer::new())
+        .authenticate(AdmissionUpgrade::new(noise::Config::new(keypair)?, membership))
+        .multiplex(multiplexer::MuxerUpgrade::new())
         .inbound_timeout(limits.handshake_timeout)
         .outbound_timeout(limits.dial_timeout)
-        .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(closing::Closing::new(muxer))))
+        .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(closing::TimedClose::new(muxer))))
         .boxed())
 }

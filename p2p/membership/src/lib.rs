@@ -1,15 +1,20 @@
 //! Decides which devices belong to a cluster, from signed statements alone.
 //!
 //! A device is in because somebody has signed a certificate for it, and out because somebody has signed a revocation.
-//! Statements only add up, and the answer is a pure function of their set ([`View`]): two devices with the same
-//! statements agree, in whatever order the statements came. So both halves of a split may decide.
+//! Statements only add up, and the answer is a pure function of their set ([`MembershipView`]): two devices with the
+//! same statements agree, in whatever order the statements came. So both halves of a split may decide.
 //!
 //! Reads no clock, knows no network and no disk, and has no opinion about which devices are online.
 
+mod deprecated;
 mod rules;
 mod statement;
 mod statements;
 
-pub use rules::{Standing, View};
-pub use statement::{Device, Invalid, Key, Rights, SIGNED_BYTES_MAX, SecretKey, Signed, Statement};
-pub use statements::{Change, Statements};
+pub use deprecated::*;
+pub use rules::{DeviceStanding, MembershipView};
+pub use statement::{
+    CertifiedRights, InvalidStatement, MemberId, MembershipStatement, SIGNED_BYTES_MAX, SecretKey, SignedStatement,
+    VerificationKey,
+};
+pub use statements::{MergeDelta, StatementSet};

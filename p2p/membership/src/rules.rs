@@ -11,13 +11,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::statement::{Device, Key, Rights, Statement};
+use crate::statement::{CertifiedRights, MemberId, MembershipStatement, VerificationKey};
 
 /// How a device stands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Standing {
+pub enum DeviceStanding {
     /// It belongs to the cluster.
-    In(Rights),
+    In(CertifiedRights),
     /// It was revoked, and its key never counts again.
     Revoked,
     /// The device that let it in was revoked, and the revocation does not name it. A member may approve it.
@@ -28,38 +28,46 @@ pub enum Standing {
 
 /// The devices of a cluster, as a set of statements says.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct View {
-    devices: BTreeMap<Key, Rights>,
+pub struct MembershipView {
+    devices: BTreeMap<VerificationKey, CertifiedRights>,
     /// The revoked devices, each with the signers of revocations that count.
-    revoked: BTreeMap<Key, BTreeSet<Key>>,
-    waiting: BTreeSet<Key>,
+    revoked: BTreeMap<VerificationKey, BTreeSet<VerificationKey>>,
+    waiting: BTreeSet<VerificationKey>,
 }
 
 /// The devices that were ever members: those for which the root key has signed a certificate with the right to sign.
-pub(crate) fn ever_members<'a>(root: Key, statements: impl Iterator<Item = &'a Statement>) -> BTreeSet<Key> {
-    let member = |statement: &Statement| match statement {
-        Statement::Certificate { device, by, rights } if *by == root && rights.has(Rights::SIGN) => Some(*device),
+pub(crate) fn ever_members<'a>(
+    root: VerificationKey,
+    statements: impl Iterator<Item = &'a MembershipStatement>,
+) -> BTreeSet<VerificationKey> {
+    let member = |statement: &MembershipStatement| match statement {
+        MembershipStatement::Certificate { device, by, rights } if *by == root && rights.has(CertifiedRights::SIGN) => {
+            Some(*device)
+        }
         _ => None,
     };
     statements.filter_map(member).collect()
 }
 
-impl View {
+impl MembershipView {
     /// Applies the rules.
-    pub(crate) fn new<'a>(root: Key, statements: impl Iterator<Item = &'a Statement> + Clone) -> Self {
+    pub(crate) fn new<'a>(
+        root: VerificationKey,
+        statements: impl Iterator<Item = &'a MembershipStatement> + Clone,
+    ) -> Self {
         let ever = ever_members(root, statements.clone());
         let revocations = statements.clone().filter_map(|statement| match statement {
-            Statement::Revocation { device, by, keeps } => Some((*device, *by, keeps)),
-            Statement::Certificate { .. } => None,
+            MembershipStatement::Revocation { device, by, keeps } => Some((*device, *by, keeps)),
+            MembershipStatement::Certificate { .. } => None,
         });
 
-        let mut last_word: BTreeMap<Key, BTreeSet<Device>> = BTreeMap::new();
+        let mut last_word: BTreeMap<VerificationKey, BTreeSet<MemberId>> = BTreeMap::new();
         for (device, _, keeps) in revocations.clone().filter(|(_, by, _)| *by == root) {
             last_word.entry(device).or_default().extend(keeps);
         }
 
-        let mut revoked: BTreeMap<Key, BTreeSet<Key>> = BTreeMap::new();
-        let mut lists: BTreeMap<Key, Vec<&BTreeSet<Device>>> = BTreeMap::new();
+        let mut revoked: BTreeMap<VerificationKey, BTreeSet<VerificationKey>> = BTreeMap::new();
+        let mut lists: BTreeMap<VerificationKey, Vec<&BTreeSet<MemberId>>> = BTreeMap::new();
         for (device, by, keeps) in revocations {
             let undone = || last_word.get(&by).is_some_and(|kept| kept.contains(&device.device()));
             if by == root || by == device || ever.contains(&by) && !undone() {
@@ -72,12 +80,12 @@ impl View {
 
         let mut view = Self::default();
         for statement in statements {
-            let Statement::Certificate { device, by, rights } = statement else { continue };
+            let MembershipStatement::Certificate { device, by, rights } = statement else { continue };
             if revoked.contains_key(device) {
                 continue;
             }
             let kept = || lists.get(by).is_none_or(|all| all.iter().all(|keeps| keeps.contains(&device.device())));
-            if *by == root || ever.contains(by) && !rights.has(Rights::SIGN) && kept() {
+            if *by == root || ever.contains(by) && !rights.has(CertifiedRights::SIGN) && kept() {
                 let known = view.devices.entry(*device).or_default();
                 *known = known.and(*rights);
             } else {
@@ -90,28 +98,28 @@ impl View {
     }
 
     /// The devices that belong to the cluster, with their rights.
-    pub fn devices(&self) -> impl Iterator<Item = (Key, Rights)> + '_ {
+    pub fn devices(&self) -> impl Iterator<Item = (VerificationKey, CertifiedRights)> + '_ {
         self.devices.iter().map(|(device, rights)| (*device, *rights))
     }
 
     /// How a device stands.
     #[must_use]
-    pub fn standing(&self, device: Key) -> Standing {
+    pub fn standing(&self, device: VerificationKey) -> DeviceStanding {
         match self.devices.get(&device) {
-            Some(rights) => Standing::In(*rights),
-            None if self.revoked.contains_key(&device) => Standing::Revoked,
-            None if self.waiting.contains(&device) => Standing::Waiting,
-            None => Standing::Unknown,
+            Some(rights) => DeviceStanding::In(*rights),
+            None if self.revoked.contains_key(&device) => DeviceStanding::Revoked,
+            None if self.waiting.contains(&device) => DeviceStanding::Waiting,
+            None => DeviceStanding::Unknown,
         }
     }
 
     /// The devices that wait for approval.
-    pub fn waiting(&self) -> impl Iterator<Item = Key> + '_ {
+    pub fn waiting(&self) -> impl Iterator<Item = VerificationKey> + '_ {
         self.waiting.iter().copied()
     }
 
     /// The signers of the revocations that keep a device out.
-    pub fn revoked_by(&self, device: Key) -> impl Iterator<Item = Key> + '_ {
+    pub fn revoked_by(&self, device: VerificationKey) -> impl Iterator<Item = VerificationKey> + '_ {
         self.revoked.get(&device).into_iter().flatten().copied()
     }
 }

@@ -17,21 +17,21 @@ const PEER_ID_HEAD: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
 /// The public ed25519 key of a device, or the root key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Key(pub [u8; 32]);
+pub struct VerificationKey(pub [u8; 32]);
 
-impl Key {
+impl VerificationKey {
     /// The id of the device with this key.
     #[must_use]
-    pub fn device(&self) -> Device {
+    pub fn device(&self) -> MemberId {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&PEER_ID_HEAD).update(&self.0);
         let mut id = [0; 16];
         id.copy_from_slice(&hasher.finalize().as_bytes()[..16]);
-        Device(id)
+        MemberId(id)
     }
 }
 
-impl fmt::Debug for Key {
+impl fmt::Debug for VerificationKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0[..4].iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
@@ -39,7 +39,7 @@ impl fmt::Debug for Key {
 
 /// A device's id: the first 16 bytes of the hash of its peer id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Device(pub [u8; 16]);
+pub struct MemberId(pub [u8; 16]);
 
 /// A private ed25519 key.
 #[derive(Clone)]
@@ -54,8 +54,8 @@ impl SecretKey {
 
     /// The public half.
     #[must_use]
-    pub fn public(&self) -> Key {
-        Key(self.0.verifying_key().to_bytes())
+    pub fn public(&self) -> VerificationKey {
+        VerificationKey(self.0.verifying_key().to_bytes())
     }
 }
 
@@ -68,9 +68,9 @@ impl fmt::Debug for SecretKey {
 
 /// The rights of a device. They add up over its certificates.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub struct Rights(u8);
+pub struct CertifiedRights(u8);
 
-impl Rights {
+impl CertifiedRights {
     /// It may submit tasks.
     pub const SUBMIT: Self = Self(1);
     /// It may run tasks.
@@ -97,37 +97,37 @@ impl Rights {
 
 /// Something that a key has signed about a device.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Statement {
+pub enum MembershipStatement {
     /// The device belongs to the cluster, with these rights.
     Certificate {
         /// The device.
-        device: Key,
+        device: VerificationKey,
         /// The signer.
-        by: Key,
+        by: VerificationKey,
         /// The rights.
-        rights: Rights,
+        rights: CertifiedRights,
     },
     /// The device does not belong to the cluster any more.
     Revocation {
         /// The device.
-        device: Key,
+        device: VerificationKey,
         /// The signer.
-        by: Key,
+        by: VerificationKey,
         /// The devices that stay, although the revoked one had let them in.
-        keeps: BTreeSet<Device>,
+        keeps: BTreeSet<MemberId>,
     },
 }
 
 /// Bytes that are no signed statement of this cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Invalid {
+pub enum InvalidStatement {
     /// They are no statement, or are not encoded as they must be.
     Malformed,
     /// The signature is wrong, or was made for another cluster.
     Signature,
 }
 
-impl fmt::Display for Invalid {
+impl fmt::Display for InvalidStatement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Malformed => "malformed statement",
@@ -136,30 +136,30 @@ impl fmt::Display for Invalid {
     }
 }
 
-impl std::error::Error for Invalid {}
+impl std::error::Error for InvalidStatement {}
 
 /// Takes the bytes from the front.
-fn take<'a>(rest: &mut &'a [u8], count: usize) -> Result<&'a [u8], Invalid> {
-    let (taken, left) = rest.split_at_checked(count).ok_or(Invalid::Malformed)?;
+fn take<'a>(rest: &mut &'a [u8], count: usize) -> Result<&'a [u8], InvalidStatement> {
+    let (taken, left) = rest.split_at_checked(count).ok_or(InvalidStatement::Malformed)?;
     *rest = left;
     Ok(taken)
 }
 
-fn byte(rest: &mut &[u8]) -> Result<u8, Invalid> {
+fn byte(rest: &mut &[u8]) -> Result<u8, InvalidStatement> {
     Ok(take(rest, 1)?[0])
 }
 
-fn key(rest: &mut &[u8]) -> Result<Key, Invalid> {
+fn key(rest: &mut &[u8]) -> Result<VerificationKey, InvalidStatement> {
     if take(rest, 2)? != [0x58, 32] {
-        return Err(Invalid::Malformed);
+        return Err(InvalidStatement::Malformed);
     }
-    take(rest, 32)?.try_into().map(Key).map_err(|_| Invalid::Malformed)
+    take(rest, 32)?.try_into().map(VerificationKey).map_err(|_| InvalidStatement::Malformed)
 }
 
-impl Statement {
+impl MembershipStatement {
     /// The device that it is about.
     #[must_use]
-    pub const fn device(&self) -> Key {
+    pub const fn device(&self) -> VerificationKey {
         match self {
             Self::Certificate { device, .. } | Self::Revocation { device, .. } => *device,
         }
@@ -167,7 +167,7 @@ impl Statement {
 
     /// The signer.
     #[must_use]
-    pub const fn by(&self) -> Key {
+    pub const fn by(&self) -> VerificationKey {
         match self {
             Self::Certificate { by, .. } | Self::Revocation { by, .. } => *by,
         }
@@ -201,18 +201,18 @@ impl Statement {
         bytes
     }
 
-    fn decode(mut rest: &[u8]) -> Result<Self, Invalid> {
+    fn decode(mut rest: &[u8]) -> Result<Self, InvalidStatement> {
         let whole = rest;
         let rest = &mut rest;
         let kind = match take(rest, 2)? {
             [0x84, kind @ (1 | 2)] => *kind,
-            _ => return Err(Invalid::Malformed),
+            _ => return Err(InvalidStatement::Malformed),
         };
         let (device, by) = (key(rest)?, key(rest)?);
         let statement = if kind == 1 {
-            let rights = Rights(byte(rest)?);
-            if rights.0 == 0 || !Rights::MEMBER.has(rights) {
-                return Err(Invalid::Malformed);
+            let rights = CertifiedRights(byte(rest)?);
+            if rights.0 == 0 || !CertifiedRights::MEMBER.has(rights) {
+                return Err(InvalidStatement::Malformed);
             }
             Self::Certificate { device, by, rights }
         } else {
@@ -220,58 +220,68 @@ impl Statement {
                 small @ 0x80..0x98 => usize::from(small & 0x1f),
                 0x98 => usize::from(byte(rest)?),
                 0x99 => usize::from(byte(rest)?) << 8 | usize::from(byte(rest)?),
-                _ => return Err(Invalid::Malformed),
+                _ => return Err(InvalidStatement::Malformed),
             };
             if count > KEEPS_MAX {
-                return Err(Invalid::Malformed);
+                return Err(InvalidStatement::Malformed);
             }
             let mut keeps = BTreeSet::new();
             for _ in 0..count {
                 let bytes = take(rest, 17)?;
-                let id = bytes[1..].try_into().map_err(|_| Invalid::Malformed)?;
-                keeps.insert(Device(id));
+                let id = bytes[1..].try_into().map_err(|_| InvalidStatement::Malformed)?;
+                keeps.insert(MemberId(id));
             }
             Self::Revocation { device, by, keeps }
         };
         // Any other encoding of the same statement would have another hash.
-        if rest.is_empty() && statement.encode() == whole { Ok(statement) } else { Err(Invalid::Malformed) }
+        if rest.is_empty() && statement.encode() == whole { Ok(statement) } else { Err(InvalidStatement::Malformed) }
     }
 }
 
 /// A statement with its signature.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Signed {
-    statement: Statement,
+pub struct SignedStatement {
+    statement: MembershipStatement,
     signature: [u8; SIGNATURE_BYTES],
 }
 
-fn signed_bytes(root: Key, encoded: &[u8]) -> Vec<u8> {
+fn signed_bytes(root: VerificationKey, encoded: &[u8]) -> Vec<u8> {
     [DOMAIN, &root.0, encoded].concat()
 }
 
-impl Signed {
+impl SignedStatement {
     /// Signs that a device belongs to the cluster of the root key.
     #[must_use]
-    pub fn certificate(root: Key, by: &SecretKey, device: Key, rights: Rights) -> Self {
-        Self::sign(root, by, Statement::Certificate { device, by: by.public(), rights })
+    pub fn certificate(
+        root: VerificationKey,
+        by: &SecretKey,
+        device: VerificationKey,
+        rights: CertifiedRights,
+    ) -> Self {
+        Self::sign(root, by, MembershipStatement::Certificate { device, by: by.public(), rights })
     }
 
     /// Signs that a device does not belong to the cluster any more. At most 1,024 devices can be named in `keeps`; the
     /// others wait for approval.
     #[must_use]
-    pub fn revocation(root: Key, by: &SecretKey, device: Key, keeps: impl IntoIterator<Item = Device>) -> Self {
+    pub fn revocation(
+        root: VerificationKey,
+        by: &SecretKey,
+        device: VerificationKey,
+        keeps: impl IntoIterator<Item = MemberId>,
+    ) -> Self {
         let keeps = keeps.into_iter().take(KEEPS_MAX).collect();
-        Self::sign(root, by, Statement::Revocation { device, by: by.public(), keeps })
+        Self::sign(root, by, MembershipStatement::Revocation { device, by: by.public(), keeps })
     }
 
-    fn sign(root: Key, by: &SecretKey, statement: Statement) -> Self {
+    fn sign(root: VerificationKey, by: &SecretKey, statement: MembershipStatement) -> Self {
         let signature = by.0.sign(&signed_bytes(root, &statement.encode())).to_bytes();
         Self { statement, signature }
     }
 
     /// The statement.
     #[must_use]
-    pub const fn statement(&self) -> &Statement {
+    pub const fn statement(&self) -> &MembershipStatement {
         &self.statement
     }
 
@@ -292,17 +302,17 @@ impl Signed {
     /// Reads what [`Self::to_bytes`] wrote, and checks the signature.
     ///
     /// # Errors
-    /// See [`Invalid`].
-    pub fn from_bytes(root: Key, bytes: &[u8]) -> Result<Self, Invalid> {
+    /// See [`InvalidStatement`].
+    pub fn from_bytes(root: VerificationKey, bytes: &[u8]) -> Result<Self, InvalidStatement> {
         if bytes.len() > SIGNED_BYTES_MAX {
-            return Err(Invalid::Malformed);
+            return Err(InvalidStatement::Malformed);
         }
-        let (encoded, signature) = bytes.split_last_chunk::<SIGNATURE_BYTES>().ok_or(Invalid::Malformed)?;
-        let statement = Statement::decode(encoded)?;
-        let signer = VerifyingKey::from_bytes(&statement.by().0).map_err(|_| Invalid::Signature)?;
+        let (encoded, signature) = bytes.split_last_chunk::<SIGNATURE_BYTES>().ok_or(InvalidStatement::Malformed)?;
+        let statement = MembershipStatement::decode(encoded)?;
+        let signer = VerifyingKey::from_bytes(&statement.by().0).map_err(|_| InvalidStatement::Signature)?;
         signer
             .verify_strict(&signed_bytes(root, encoded), &Signature::from_bytes(signature))
-            .map_err(|_| Invalid::Signature)?;
+            .map_err(|_| InvalidStatement::Signature)?;
         Ok(Self { statement, signature: *signature })
     }
 }

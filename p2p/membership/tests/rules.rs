@@ -2,50 +2,52 @@
 //! that a separate model has judged.
 
 use proptest::prelude::*;
-use rc_membership::{Invalid, Key, Rights, SecretKey, Signed, Standing, Statements};
+use rc_membership::{
+    CertifiedRights, DeviceStanding, InvalidStatement, SecretKey, SignedStatement, StatementSet, VerificationKey,
+};
 
 /// The key of a device or, for `*`, the root key.
 fn secret(name: char) -> SecretKey {
     SecretKey::new(&[name as u8; 32])
 }
 
-fn root() -> Key {
+fn root() -> VerificationKey {
     secret('*').public()
 }
 
 /// Reads `a:M*`, `w:Wa` or `a!b+w`; `model.txt` explains them.
-fn statement(text: &str) -> Signed {
+fn statement(text: &str) -> SignedStatement {
     let letters: Vec<char> = text.chars().collect();
     let device = secret(letters[0]).public();
     match letters[1..] {
         [':', role, by] => {
-            let rights = if role == 'M' { Rights::MEMBER } else { Rights::WORKER };
-            Signed::certificate(root(), &secret(by), device, rights)
+            let rights = if role == 'M' { CertifiedRights::MEMBER } else { CertifiedRights::WORKER };
+            SignedStatement::certificate(root(), &secret(by), device, rights)
         }
         ['!', by, ref keeps @ ..] => {
             let keeps = keeps.iter().filter(|letter| **letter != '+').map(|name| secret(*name).public().device());
-            Signed::revocation(root(), &secret(by), device, keeps)
+            SignedStatement::revocation(root(), &secret(by), device, keeps)
         }
         _ => panic!("{text}"),
     }
 }
 
-fn statements(text: &str) -> Vec<Signed> {
+fn statements(text: &str) -> Vec<SignedStatement> {
     text.split_whitespace().map(statement).collect()
 }
 
 /// The devices that belong to the cluster, as in `a:M w:W`.
-fn devices(statements: &Statements) -> String {
+fn devices(statements: &StatementSet) -> String {
     let role = |name: char| match statements.view().standing(secret(name).public()) {
-        Standing::In(rights) if rights.has(Rights::SIGN) => Some(format!("{name}:M")),
-        Standing::In(_) => Some(format!("{name}:W")),
+        DeviceStanding::In(rights) if rights.has(CertifiedRights::SIGN) => Some(format!("{name}:M")),
+        DeviceStanding::In(_) => Some(format!("{name}:W")),
         _ => None,
     };
     ('a'..='z').filter_map(role).collect::<Vec<_>>().join(" ")
 }
 
 fn judged(text: &str) -> String {
-    let mut all = Statements::new(root());
+    let mut all = StatementSet::new(root());
     all.merge(statements(text));
     devices(&all)
 }
@@ -90,53 +92,57 @@ fn the_rules_agree_with_the_model() {
 
 #[test]
 fn a_device_that_is_out_learns_why() {
-    let mut all = Statements::new(root());
+    let mut all = StatementSet::new(root());
     all.merge(statements("a:M* b:M* w:Wa x:Wa y:Wb a!b+w"));
     let standing = |name| all.view().standing(secret(name).public());
     assert_eq!(
         (standing('a'), standing('x'), standing('z')),
-        (Standing::Revoked, Standing::Waiting, Standing::Unknown)
+        (DeviceStanding::Revoked, DeviceStanding::Waiting, DeviceStanding::Unknown)
     );
-    for (name, expected) in [('a', Standing::Revoked), ('x', Standing::Waiting)] {
-        let mut told = Statements::new(root());
+    for (name, expected) in [('a', DeviceStanding::Revoked), ('x', DeviceStanding::Waiting)] {
+        let mut told = StatementSet::new(root());
         told.merge(all.reasons(secret(name).public()));
         assert_eq!(told.view().standing(secret(name).public()), expected, "{name} comes to the same conclusion");
-        assert_eq!(told.view().standing(secret('y').public()), Standing::Unknown, "{name} learns nothing else");
+        assert_eq!(told.view().standing(secret('y').public()), DeviceStanding::Unknown, "{name} learns nothing else");
     }
     // A device that has met nobody for long shows its papers, and the others know enough to judge them.
-    let mut other = Statements::new(root());
+    let mut other = StatementSet::new(root());
     other.merge(statements("b:M*"));
     other.merge(all.papers(secret('w').public()));
-    assert_eq!(other.view().standing(secret('w').public()), Standing::In(Rights::WORKER));
+    assert_eq!(other.view().standing(secret('w').public()), DeviceStanding::In(CertifiedRights::WORKER));
 }
 
 #[test]
 fn one_key_fills_no_disk() {
-    let (mut all, thief) = (Statements::new(root()), secret('a'));
+    let (mut all, thief) = (StatementSet::new(root()), secret('a'));
     all.merge(statements("a:M* b:M* w:Wb"));
     let device = |n: u16| {
         let mut seed = [7; 32];
         seed[..2].copy_from_slice(&n.to_le_bytes());
         SecretKey::new(&seed).public()
     };
-    all.merge((0..400).map(|n| Signed::certificate(root(), &thief, device(n), Rights::WORKER)));
-    all.merge((0..400).map(|n| Signed::revocation(root(), &thief, device(n + 400), [])));
-    all.merge((0..400).map(|n| Signed::revocation(root(), &thief, secret('w').public(), [device(n).device()])));
+    all.merge((0..400).map(|n| SignedStatement::certificate(root(), &thief, device(n), CertifiedRights::WORKER)));
+    all.merge((0..400).map(|n| SignedStatement::revocation(root(), &thief, device(n + 400), [])));
+    all.merge(
+        (0..400).map(|n| SignedStatement::revocation(root(), &thief, secret('w').public(), [device(n).device()])),
+    );
     assert_eq!(all.iter().count(), 3 + 256 + 1);
     let stranger = secret('s');
-    assert!(all.merge([Signed::certificate(root(), &stranger, device(1), Rights::WORKER)]).is_empty());
+    assert!(
+        all.merge([SignedStatement::certificate(root(), &stranger, device(1), CertifiedRights::WORKER)]).is_empty()
+    );
 }
 
 #[test]
 fn only_what_was_signed_for_this_cluster_is_read() {
     let signed = statement("a!b+c+d");
     let bytes = signed.to_bytes();
-    assert_eq!(Signed::from_bytes(root(), &bytes).as_ref(), Ok(&signed));
-    assert_eq!(Signed::from_bytes(secret('r').public(), &bytes), Err(Invalid::Signature));
+    assert_eq!(SignedStatement::from_bytes(root(), &bytes).as_ref(), Ok(&signed));
+    assert_eq!(SignedStatement::from_bytes(secret('r').public(), &bytes), Err(InvalidStatement::Signature));
     for at in 0..bytes.len() {
         let mut wrong = bytes.clone();
         wrong[at] ^= 1;
-        assert!(Signed::from_bytes(root(), &wrong).is_err(), "byte {at}");
+        assert!(SignedStatement::from_bytes(root(), &wrong).is_err(), "byte {at}");
     }
     assert_eq!((statement("a:M*").to_bytes().len(), bytes.len()), (135, 135 + 2 * 17));
 }
@@ -165,7 +171,7 @@ proptest! {
         first in prop::collection::vec(any::<bool>(), 14),
     ) {
         let heard = |which: bool| {
-            let mut all = Statements::new(root());
+            let mut all = StatementSet::new(root());
             all.merge(statements("a:M* b:M*"));
             all.merge(texts.iter().zip(&first).filter(|(_, first)| **first == which).map(|(text, _)| statement(text)));
             all
@@ -183,7 +189,7 @@ proptest! {
 
     #[test]
     fn whatever_bytes_come_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
-        prop_assert!(Signed::from_bytes(root(), &bytes).is_err());
-        let _ = Statements::decode(root(), &bytes);
+        prop_assert!(SignedStatement::from_bytes(root(), &bytes).is_err());
+        let _ = StatementSet::decode(root(), &bytes);
     }
 }

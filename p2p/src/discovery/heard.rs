@@ -11,7 +11,7 @@ const ADDRESSES_MAX: usize = 32;
 
 /// The state of multicast DNS on this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Multicast {
+pub struct MulticastStatus {
     /// Whether the caller wants it, and no other members of a large cluster stand in for this node.
     pub is_on: bool,
     /// The system's error, if it does not work.
@@ -20,7 +20,7 @@ pub struct Multicast {
     pub heard: BTreeMap<PeerId, BTreeSet<Multiaddr>>,
 }
 
-impl Multicast {
+impl MulticastStatus {
     pub(crate) fn handle(&mut self, event: &mdns::Event) {
         match event {
             mdns::Event::Discovered(seen) => {
@@ -55,7 +55,7 @@ mod tests {
     fn a_peer_is_heard_until_its_last_announcement_has_expired() {
         let peer = PeerId::random();
         let at = |port: u16| (peer, format!("/ip4/192.0.2.1/tcp/{port}").parse().unwrap());
-        let mut multicast = Multicast::default();
+        let mut multicast = MulticastStatus::default();
         multicast.handle(&mdns::Event::Discovered(vec![at(1), at(2)]));
         multicast.handle(&mdns::Event::Expired(vec![at(1)]));
         assert_eq!(multicast.heard[&peer], [at(2).1].into());

@@ -10,7 +10,7 @@ use libp2p::{
     swarm::behaviour::toggle::Toggle,
 };
 
-use crate::config::Limits;
+use crate::config::NetworkLimits;
 
 /// Changed addresses are pushed; this interval only covers a lost push. It is long, because it applies to each link.
 const IDENTIFY_INTERVAL: Duration = Duration::from_hours(24);
@@ -49,10 +49,10 @@ const PACKET_BYTES_MAX: usize = 64 << 10;
 /// Members in each of the 256 parts of the directory; the first part covers half of the cluster.
 const BUCKET_SIZE: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 
-pub(crate) type Kademlia = kad::Behaviour<MemoryStore>;
+pub(crate) type KademliaBehaviour = kad::Behaviour<MemoryStore>;
 
 /// Kademlia, used only as a directory of connected members: it stores no records and sends nothing on its own.
-pub(crate) fn kademlia(me: PeerId, protocol: StreamProtocol) -> Kademlia {
+pub(crate) fn kademlia(me: PeerId, protocol: StreamProtocol) -> KademliaBehaviour {
     let mut config = kad::Config::new(protocol);
     config
         .set_query_timeout(QUERY_TIMEOUT)
@@ -72,21 +72,21 @@ pub(crate) fn kademlia(me: PeerId, protocol: StreamProtocol) -> Kademlia {
     behaviour
 }
 
-pub(crate) type Mdns = Toggle<mdns::tokio::Behaviour>;
+pub(crate) type MdnsBehaviour = Toggle<mdns::tokio::Behaviour>;
 
 /// On most networks IPv6 repeats what IPv4 finds, so it queries less often.
 const IPV6_SLOWER: u32 = 3;
 
 /// The behaviours that started, and the error if IPv4 did not.
 pub(crate) struct MdnsStarted {
-    pub(crate) ipv4: Mdns,
-    pub(crate) ipv6: Mdns,
+    pub(crate) ipv4: MdnsBehaviour,
+    pub(crate) ipv6: MdnsBehaviour,
     pub(crate) problem: Option<io::Error>,
 }
 
 /// Multicast DNS on the local network, over IPv4 and IPv6. Where the system forbids it (as Android does), the node runs
 /// without it.
-pub(crate) fn mdns(me: PeerId, enabled: bool, limits: &Limits) -> MdnsStarted {
+pub(crate) fn mdns(me: PeerId, enabled: bool, limits: &NetworkLimits) -> MdnsStarted {
     if !enabled {
         return MdnsStarted { ipv4: None.into(), ipv6: None.into(), problem: None };
     }

@@ -7,7 +7,7 @@ use libp2p::PeerId;
 use tokio::time::timeout;
 
 use super::EventLoop;
-use crate::{command::Command, link::task::Stop, membership::peer_of, relay, stats::count};
+use crate::{command::NetworkCommand, link::task::LinkStopMode, membership::peer_of, relay, stats::count};
 
 /// Time for the links to write what is queued: a little longer than each link's own limit.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(700);
@@ -15,30 +15,30 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(700);
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
 
 impl EventLoop {
-    pub(super) fn on_command(&mut self, command: Command, now: Instant) {
+    pub(super) fn on_command(&mut self, command: NetworkCommand, now: Instant) {
         match command {
-            Command::Gossip(message) => {
+            NetworkCommand::Gossip(message) => {
                 if self.gossip.push(message, now).is_err() {
                     count(&self.shared.counters.gossip_dropped);
                 }
             }
-            Command::Open(peer, answer, turn) => {
+            NetworkCommand::Open(peer, answer, turn) => {
                 drop(turn);
                 self.open(peer, answer);
             }
-            Command::Dial(address) => {
+            NetworkCommand::Dial(address) => {
                 if !self.bootstrap.add(&address, now) {
                     tracing::warn!(%address, "too many peer addresses: this one is ignored");
                 }
             }
-            Command::Relay(via, wanted) => {
+            NetworkCommand::Relay(via, wanted) => {
                 tokio::spawn(relay::look_behind(self.relays.asker(), via, wanted));
             }
-            Command::Reset(peer) => {
+            NetworkCommand::Reset(peer) => {
                 self.reset(peer, now);
                 self.reachability.retry(&peer, now);
             }
-            Command::Revoke(peer) => {
+            NetworkCommand::Revoke(peer) => {
                 if !self.membership.revoke(peer) {
                     tracing::warn!(%peer, "too many revoked peers: this one is not revoked");
                     return;
@@ -47,13 +47,13 @@ impl EventLoop {
                 self.renewals.end(&peer);
                 self.reachability.quarantine(peer, now);
             }
-            Command::Allow(peer) => {
+            NetworkCommand::Allow(peer) => {
                 self.membership.allow(&peer);
                 self.reachability.retry(&peer, now);
             }
-            Command::Invited => self.switch_mdns(),
+            NetworkCommand::Invited => self.switch_mdns(),
             // The event loop handles this command itself.
-            Command::Shutdown(_) => {}
+            NetworkCommand::Shutdown(_) => {}
         }
     }
 
@@ -85,7 +85,7 @@ impl EventLoop {
         let mut left = self.running.len();
         let peers: Vec<PeerId> = self.running.keys().copied().collect();
         for peer in &peers {
-            self.stop_link(peer, Stop::Drain);
+            self.stop_link(peer, LinkStopMode::Drain);
         }
         let Self { swarm, ended, .. } = &mut self;
         let drained = async {

@@ -4,23 +4,23 @@ use std::time::Instant;
 
 use libp2p::swarm::{ListenError, SwarmEvent};
 
-use super::{Dial, EventLoop};
+use super::{DialPurpose, EventLoop};
 use crate::{
-    behaviour::BehaviourEvent,
-    event::Event,
+    behaviour::NodeBehaviourEvent,
+    event::NetworkEvent,
     reachability::{bootstrap::without_peer, outcome},
     relay,
     stats::count,
 };
 
 impl EventLoop {
-    pub(super) fn on_swarm(&mut self, event: SwarmEvent<BehaviourEvent>, now: Instant) {
+    pub(super) fn on_swarm(&mut self, event: SwarmEvent<NodeBehaviourEvent>, now: Instant) {
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour(event, now),
             SwarmEvent::ConnectionEstablished { peer_id: peer, connection_id, endpoint, num_established, .. } => {
                 let address = endpoint.get_remote_address().clone();
                 let dialled = endpoint.is_dialer().then(|| without_peer(&address));
-                if let Some(Dial::Address(_)) = self.dials.remove(&connection_id) {
+                if let Some(DialPurpose::Address(_)) = self.dials.remove(&connection_id) {
                     self.bootstrap.leads_to(&address, peer);
                 }
                 if self.membership.is_refused(&peer) {
@@ -32,7 +32,7 @@ impl EventLoop {
                     self.subscribe_again(peer, connection_id, &endpoint);
                 }
                 // Forgets older attempts to reach this peer, so that their failures do not count against later ones.
-                self.dials.retain(|_, dial| !matches!(dial, Dial::Peer(other) if *other == peer));
+                self.dials.retain(|_, dial| !matches!(dial, DialPurpose::Peer(other) if *other == peer));
                 let via = relay::via(&address);
                 match via {
                     Some(_) => self.reachability.relayed(peer, via, now),
@@ -65,16 +65,19 @@ impl EventLoop {
                 self.on_incoming_failed(&send_back_addr, &error, now);
             }
             SwarmEvent::NewListenAddr { address, .. } => {
-                self.report([Event::Listening(address)]);
+                self.report([NetworkEvent::Listening(address)]);
                 // An interface came up, so peers that were unreachable may be reachable now.
                 self.reachability.retry_all(now);
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
-                self.report([Event::NotListening { address, reason: "the network interface went away".to_owned() }]);
+                self.report([NetworkEvent::NotListening {
+                    address,
+                    reason: "the network interface went away".to_owned(),
+                }]);
             }
             SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
                 let reason = reason.err().map_or_else(|| "closed".to_owned(), |error| error.to_string());
-                let gone = |address| Event::NotListening { address, reason: reason.clone() };
+                let gone = |address| NetworkEvent::NotListening { address, reason: reason.clone() };
                 self.report(addresses.into_iter().map(gone));
                 self.listeners.closed(listener_id, now);
             }

@@ -10,10 +10,10 @@ use libp2p::{
     },
 };
 
-use super::{Dial, EventLoop};
+use super::{DialPurpose, EventLoop};
 use crate::{
-    event::{Event, RejectReason},
-    reachability::{Attempt, Outcome, Verdict, outcome::peer_behind},
+    event::{NetworkEvent, RejectReason},
+    reachability::{DialAttempt, DialFailure, ReconnectVerdict, outcome::peer_behind},
     stats::count,
 };
 
@@ -28,25 +28,25 @@ impl EventLoop {
             // Only the address that is most likely to work: each attempt holds a socket until it fails.
             let best = self.reachability.addresses(&peer).into_iter().take(1).collect();
             let opts = DialOpts::peer_id(peer).addresses(best).condition(PeerCondition::Always).build();
-            self.start(Dial::Renewal, opts, now);
+            self.start(DialPurpose::Renewal, opts, now);
         }
         while self.may_dial()
-            && let Some(Attempt { peer, addresses }) = self.reachability.poll(now)
+            && let Some(DialAttempt { peer, addresses }) = self.reachability.poll(now)
         {
             // The link table decides whether a connection is needed; the swarm still counts connections that are
             // closing.
             let opts = DialOpts::peer_id(peer).addresses(addresses).condition(PeerCondition::Always).build();
-            self.start(Dial::Peer(peer), opts, now);
+            self.start(DialPurpose::Peer(peer), opts, now);
         }
         while self.may_dial()
             && let Some(address) = self.bootstrap.poll(now)
         {
             let opts = DialOpts::unknown_peer_id().address(address.clone()).build();
-            self.start(Dial::Address(address), opts, now);
+            self.start(DialPurpose::Address(address), opts, now);
         }
     }
 
-    fn start(&mut self, dial: Dial, opts: DialOpts, now: Instant) {
+    fn start(&mut self, dial: DialPurpose, opts: DialOpts, now: Instant) {
         let (id, peer) = (opts.connection_id(), opts.get_peer_id());
         self.dials.insert(id, dial);
         if let Err(error) = self.swarm.dial(opts) {
@@ -55,48 +55,50 @@ impl EventLoop {
     }
 
     pub(super) fn on_dial_failed(&mut self, id: ConnectionId, peer: Option<PeerId>, error: &DialError, now: Instant) {
-        let mut outcome = Outcome::from(error);
+        let mut outcome = DialFailure::from(error);
         tracing::debug!(?peer, ?outcome, %error, "could not connect");
-        if outcome == Outcome::NotAMember && peer_behind(error).is_some_and(|peer| self.membership.is_refused(&peer)) {
+        if outcome == DialFailure::NotAMember
+            && peer_behind(error).is_some_and(|peer| self.membership.is_refused(&peer))
+        {
             // This node shut that one out, and not the other way round.
-            outcome = Outcome::Unreachable;
+            outcome = DialFailure::Unreachable;
         }
-        if outcome == Outcome::NotAMember {
+        if outcome == DialFailure::NotAMember {
             count(&self.shared.counters.not_members);
         }
         match self.dials.remove(&id) {
-            Some(Dial::Peer(peer)) => {
-                if outcome == Outcome::NotAMember {
+            Some(DialPurpose::Peer(peer)) => {
+                if outcome == DialFailure::NotAMember {
                     self.reachability.addresses(&peer).into_iter().take(1).for_each(|at| self.shared.rejected(at));
                 }
                 if let Some(verdict) = self.reachability.failed(peer, &outcome, now) {
                     self.report([match verdict {
-                        Verdict::Refused => Event::Refused { peer },
-                        Verdict::Unreachable => Event::Unreachable { peer },
+                        ReconnectVerdict::Refused => NetworkEvent::Refused { peer },
+                        ReconnectVerdict::Unreachable => NetworkEvent::Unreachable { peer },
                     }]);
                 }
             }
-            Some(Dial::Address(address)) => self.on_address_failed(address, &outcome, error, now),
-            Some(Dial::Renewal) => {}
+            Some(DialPurpose::Address(address)) => self.on_address_failed(address, &outcome, error, now),
+            Some(DialPurpose::Renewal) => {}
             // A Kademlia lookup dialled this peer itself.
             None => {
-                if let (Outcome::NotAMember, Some(peer)) = (outcome, peer) {
+                if let (DialFailure::NotAMember, Some(peer)) = (outcome, peer) {
                     self.reachability.quarantine(peer, now);
                 }
             }
         }
     }
 
-    fn on_address_failed(&mut self, address: Multiaddr, outcome: &Outcome, error: &DialError, now: Instant) {
+    fn on_address_failed(&mut self, address: Multiaddr, outcome: &DialFailure, error: &DialError, now: Instant) {
         let no_members = self.links.len() == 0;
         if matches!(error, DialError::LocalPeerId { .. }) {
             self.bootstrap.is_ours(&address);
             return;
         }
         self.bootstrap.failed(&address, no_members, now);
-        if *outcome == Outcome::NotAMember {
+        if *outcome == DialFailure::NotAMember {
             self.shared.rejected(address.clone());
-            self.report([Event::Rejected { address, reason: RejectReason::NotAMember }]);
+            self.report([NetworkEvent::Rejected { address, reason: RejectReason::NotAMember }]);
         }
     }
 }

@@ -14,10 +14,10 @@ use libp2p::{
 
 use super::EventLoop;
 use crate::{
-    behaviour::BehaviourEvent,
-    discovery::{self, Multicast, addresses, protocols},
-    event::Event,
-    reachability::Source,
+    behaviour::NodeBehaviourEvent,
+    discovery::{self, MulticastStatus, addresses, protocols},
+    event::NetworkEvent,
+    reachability::AddressSource,
     relay,
 };
 
@@ -27,13 +27,13 @@ const ANSWER_MEMBERS: usize = 20;
 const CLAIMED_MAX: usize = 32;
 
 impl EventLoop {
-    pub(super) fn on_behaviour(&mut self, event: BehaviourEvent, now: Instant) {
+    pub(super) fn on_behaviour(&mut self, event: NodeBehaviourEvent, now: Instant) {
         match event {
-            BehaviourEvent::Links(event) => self.on_stream(event, now),
-            BehaviourEvent::Exchanges(event) => self.on_exchange(event),
-            BehaviourEvent::Relays(event) => self.on_relay(event),
-            BehaviourEvent::Gossip(event) => self.on_gossip(event),
-            BehaviourEvent::Identify(identify::Event::Received { connection_id, peer_id, info }) => {
+            NodeBehaviourEvent::Links(event) => self.on_stream(event, now),
+            NodeBehaviourEvent::Exchanges(event) => self.on_exchange(event),
+            NodeBehaviourEvent::Relays(event) => self.on_relay(event),
+            NodeBehaviourEvent::Gossip(event) => self.on_gossip(event),
+            NodeBehaviourEvent::Identify(identify::Event::Received { connection_id, peer_id, info }) => {
                 let Some(from) = self.links.address(&peer_id, connection_id).cloned() else {
                     return;
                 };
@@ -41,7 +41,7 @@ impl EventLoop {
                 let is_new = version.is_some_and(|version| self.shared.identified(peer_id, version));
                 self.on_claimed(peer_id, &from, &info.listen_addrs, is_new, now);
             }
-            BehaviourEvent::Kademlia(kad::Event::OutboundQueryProgressed { id, result, step, .. }) => {
+            NodeBehaviourEvent::Kademlia(kad::Event::OutboundQueryProgressed { id, result, step, .. }) => {
                 let was_ours = step.last && self.lookups.finished(&id);
                 if let QueryResult::GetClosestPeers(
                     Ok(GetClosestPeersOk { peers, .. }) | Err(GetClosestPeersError::Timeout { peers, .. }),
@@ -53,7 +53,7 @@ impl EventLoop {
                     self.look_up_more();
                 }
             }
-            BehaviourEvent::MdnsIpv4(event) | BehaviourEvent::MdnsIpv6(event) => self.on_mdns(event, now),
+            NodeBehaviourEvent::MdnsIpv4(event) | NodeBehaviourEvent::MdnsIpv6(event) => self.on_mdns(event, now),
             _ => {}
         }
     }
@@ -72,7 +72,7 @@ impl EventLoop {
             // The peer listens on the host it connected from, so a refused connection to this port later proves that
             // its process is gone.
             let proven = addresses::ip(&address) == addresses::ip(from);
-            let source = if proven { Source::Proven } else { Source::Hearsay };
+            let source = if proven { AddressSource::Proven } else { AddressSource::Hearsay };
             self.reachability.learn(peer, address, source, now);
         }
         for address in self.reachability.addresses(&peer) {
@@ -80,7 +80,7 @@ impl EventLoop {
         }
         let changed = self.reachability.changed_addresses(&peer);
         if let Some(addresses) = changed.or_else(|| has_new_version.then(|| self.reachability.addresses(&peer))) {
-            self.report([Event::Addresses { peer, addresses }]);
+            self.report([NetworkEvent::Addresses { peer, addresses }]);
         }
         self.lookups.linked(self.links.len(), now);
     }
@@ -94,7 +94,7 @@ impl EventLoop {
                 info.addrs.iter().take(CLAIMED_MAX).filter_map(|address| addresses::usable(address, same_host))
             {
                 let was_known = self.reachability.knows(&info.peer_id);
-                is_new |= self.reachability.learn(info.peer_id, address, Source::Hearsay, now) && !was_known;
+                is_new |= self.reachability.learn(info.peer_id, address, AddressSource::Hearsay, now) && !was_known;
             }
         }
         is_new
@@ -108,7 +108,7 @@ impl EventLoop {
         };
         for (peer, address) in seen {
             if let Some(address) = addresses::usable(&address, false) {
-                self.reachability.learn(peer, address, Source::Sighting, now);
+                self.reachability.learn(peer, address, AddressSource::Sighting, now);
             }
         }
     }
@@ -131,7 +131,11 @@ impl EventLoop {
             mdns.ipv4.on_swarm_event(event);
             mdns.ipv6.on_swarm_event(event);
         }
-        *multicast = Multicast { is_on, problem: mdns.problem.map(|error| error.to_string()), ..Multicast::default() };
+        *multicast = MulticastStatus {
+            is_on,
+            problem: mdns.problem.map(|error| error.to_string()),
+            ..MulticastStatus::default()
+        };
         let behaviour = self.swarm.behaviour_mut();
         (behaviour.mdns_ipv4, behaviour.mdns_ipv6) = (mdns.ipv4, mdns.ipv6);
     }

@@ -10,7 +10,7 @@ use libp2p::{
 };
 
 use super::EventLoop;
-use crate::{event::Event, gossip, stats::count};
+use crate::{event::NetworkEvent, gossip, stats::count};
 
 /// Gossip messages waiting for the caller; more are dropped, which gossip permits.
 const UNREAD_MAX: usize = 256;
@@ -21,7 +21,7 @@ impl EventLoop {
             GossipEvent::Message { propagation_source, message, .. } => {
                 count(&self.shared.counters.gossip_in);
                 if self.events.len() < UNREAD_MAX {
-                    self.report([Event::Gossip { via: propagation_source, bytes: message.data }]);
+                    self.report([NetworkEvent::Gossip { via: propagation_source, bytes: message.data }]);
                 } else {
                     count(&self.shared.counters.gossip_dropped);
                 }

@@ -7,12 +7,12 @@ use tokio::sync::oneshot;
 
 use super::EventLoop;
 use crate::{
-    event::Event,
+    event::NetworkEvent,
     link::{
-        Queue,
+        SendQueue,
         streams::{StreamEvent, StreamEventKind},
-        table::Action,
-        task::{Ended, Heard, Link, Stop},
+        table::LinkAction,
+        task::{LinkActivity, LinkEnded, LinkStopMode, LinkTask},
     },
 };
 
@@ -30,7 +30,7 @@ impl EventLoop {
         self.carry_out(actions, now);
     }
 
-    pub(super) fn on_ended(&mut self, ended: &Ended, now: Instant) {
+    pub(super) fn on_ended(&mut self, ended: &LinkEnded, now: Instant) {
         self.running.remove(&ended.peer);
         self.shared.unlink(&ended.peer);
         self.gossip.unlinked(&ended.peer);
@@ -38,7 +38,7 @@ impl EventLoop {
         self.carry_out(actions, now);
     }
 
-    pub(super) fn on_heard(&mut self, heard: &Heard, now: Instant) {
+    pub(super) fn on_heard(&mut self, heard: &LinkActivity, now: Instant) {
         self.links.heard(&heard.peer, heard.again);
         if heard.again {
             self.renewals.end(&heard.peer);
@@ -48,18 +48,18 @@ impl EventLoop {
         }
     }
 
-    pub(super) fn carry_out(&mut self, actions: Vec<Action<Stream>>, now: Instant) {
+    pub(super) fn carry_out(&mut self, actions: Vec<LinkAction<Stream>>, now: Instant) {
         for action in actions {
             match action {
-                Action::Open { peer, connection } => self.swarm.behaviour_mut().links.open(peer, connection),
-                Action::Close { connection } => {
+                LinkAction::Open { peer, connection } => self.swarm.behaviour_mut().links.open(peer, connection),
+                LinkAction::Close { connection } => {
                     self.swarm.close_connection(connection);
                 }
-                Action::Start { peer, connection, address, stream } => {
+                LinkAction::Start { peer, connection, address, stream } => {
                     self.start_link(peer, connection, address, stream, now)
                 }
-                Action::Stop { peer } => self.stop_link(&peer, Stop::Now),
-                Action::Lost { peer, had_link } => {
+                LinkAction::Stop { peer } => self.stop_link(&peer, LinkStopMode::Now),
+                LinkAction::Lost { peer, had_link } => {
                     self.reachability.lost(peer, had_link, now);
                     if self.membership.is_refused(&peer) {
                         self.reachability.quarantine(peer, now);
@@ -78,12 +78,13 @@ impl EventLoop {
     fn start_link(&mut self, peer: PeerId, connection: ConnectionId, address: Multiaddr, stream: Stream, now: Instant) {
         // A verdict that the caller has not read yet is outdated, and must not arrive after the `Up`.
         self.events.retain(|event| {
-            !matches!(event, Event::Refused { peer: about } | Event::Unreachable { peer: about } if *about == peer)
+            !matches!(event, NetworkEvent::Refused { peer: about } | NetworkEvent::Unreachable { peer: about }
+                if *about == peer)
         });
         let bytes_max = self.limits.send_queue_bytes_max.max(self.limits.frame_bytes_max);
-        let (queue, frames) = Queue::new(self.limits.send_queue_frames_max, bytes_max);
+        let (queue, frames) = SendQueue::new(self.limits.send_queue_frames_max, bytes_max);
         let (stop_sender, stop) = oneshot::channel();
-        let link = Link {
+        let link = LinkTask {
             peer,
             address: address.clone(),
             connection,
@@ -111,7 +112,7 @@ impl EventLoop {
         }
     }
 
-    pub(super) fn stop_link(&mut self, peer: &PeerId, how: Stop) {
+    pub(super) fn stop_link(&mut self, peer: &PeerId, how: LinkStopMode) {
         // The stop order is sent before the queue closes, because the link reads from the order how to end.
         if let Some(stop) = self.running.remove(peer) {
             // An error means that the link has just ended by itself.

@@ -7,21 +7,21 @@ use libp2p::PeerId;
 
 use super::EventLoop;
 use crate::{
-    error::OpenError,
-    exchange::Answer,
+    error::OpenStreamError,
+    exchange::StreamReplySender,
     link::streams::{StreamEvent, StreamEventKind},
-    relay::Ask,
+    relay::RelayQuery,
 };
 
 impl EventLoop {
-    pub(super) fn open(&mut self, peer: PeerId, answer: Answer) {
+    pub(super) fn open(&mut self, peer: PeerId, answer: StreamReplySender) {
         match self.links.connection(&peer) {
             Some(connection) => {
                 self.openings.wait(peer, connection, answer);
                 self.swarm.behaviour_mut().exchanges.open(peer, connection);
             }
             // An error means that the caller no longer waits.
-            None => drop(answer.send(Err(OpenError::NotConnected))),
+            None => drop(answer.send(Err(OpenStreamError::NotConnected))),
         }
     }
 
@@ -29,7 +29,9 @@ impl EventLoop {
         let StreamEvent { peer, connection, kind } = event;
         match kind {
             StreamEventKind::Opened(stream) => self.openings.done(peer, connection, Ok(stream)),
-            StreamEventKind::Failed(reason) => self.openings.done(peer, connection, Err(OpenError::Refused(reason))),
+            StreamEventKind::Failed(reason) => {
+                self.openings.done(peer, connection, Err(OpenStreamError::Refused(reason)))
+            }
             StreamEventKind::Accepted(stream) => {
                 if self.incoming.try_send((peer, stream)).is_err() {
                     tracing::debug!(%peer, "exchange refused: too many are waiting, or the program accepts none");
@@ -38,20 +40,20 @@ impl EventLoop {
         }
     }
 
-    pub(super) fn on_relay_ask(&mut self, ask: Ask, now: Instant) {
+    pub(super) fn on_relay_ask(&mut self, ask: RelayQuery, now: Instant) {
         // An error of `send` means that whoever asked no longer waits.
         match ask {
             // Only direct connections carry relayed ones: a chain of relays could be a circle.
-            Ask::Open(peer, answer) => match self.links.direct(&peer) {
+            RelayQuery::Open(peer, answer) => match self.links.direct(&peer) {
                 Some(connection) => {
                     self.relay_openings.wait(peer, connection, answer);
                     self.swarm.behaviour_mut().relays.open(peer, connection);
                 }
-                None => drop(answer.send(Err(OpenError::NotConnected))),
+                None => drop(answer.send(Err(OpenStreamError::NotConnected))),
             },
-            Ask::Neighbours(answer) => drop(answer.send(self.links.neighbours())),
-            Ask::Reachable { peer, via } => self.reachability.through(peer, via, now),
-            Ask::Member(peer) => self.look_for(peer),
+            RelayQuery::Neighbours(answer) => drop(answer.send(self.links.neighbours())),
+            RelayQuery::Reachable { peer, via } => self.reachability.through(peer, via, now),
+            RelayQuery::Member(peer) => self.look_for(peer),
         }
     }
 
@@ -59,7 +61,9 @@ impl EventLoop {
         let StreamEvent { peer, connection, kind } = event;
         match kind {
             StreamEventKind::Opened(stream) => self.relay_openings.done(peer, connection, Ok(stream)),
-            StreamEventKind::Failed(why) => self.relay_openings.done(peer, connection, Err(OpenError::Refused(why))),
+            StreamEventKind::Failed(why) => {
+                self.relay_openings.done(peer, connection, Err(OpenStreamError::Refused(why)))
+            }
             StreamEventKind::Accepted(stream) => {
                 tokio::spawn(self.relays.clone().serve(peer, stream));
             }

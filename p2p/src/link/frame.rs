@@ -34,7 +34,7 @@ pub(super) async fn read_body<R: AsyncRead + Unpin>(reader: &mut R, length: usiz
 /// Fuzz target: reads frames as a link does.
 pub(crate) fn fuzz(bytes: &[u8]) {
     use crate::parsers::{FuzzStream, finish_now};
-    /// The default of `Limits::frame_bytes_max`.
+    /// The default of `NetworkLimits::frame_bytes_max`.
     const FRAME_BYTES_MAX: usize = 4 << 20;
     let mut stream = FuzzStream(bytes);
     while let Ok(Some(length)) = finish_now(read_length(&mut stream)) {

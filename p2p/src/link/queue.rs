@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The sender's end, with the counters of the link.
-pub(crate) struct Queue {
+pub(crate) struct SendQueue {
     frames: mpsc::Sender<Bytes>,
     bytes_max: usize,
     pub(crate) counters: std::sync::Arc<LinkCounters>,
@@ -27,17 +27,17 @@ pub(crate) struct LinkCounters {
     pub(crate) full: AtomicU64,
     /// Bytes queued and not yet written.
     pub(crate) queued: AtomicUsize,
-    pub(crate) answer: Answer,
+    pub(crate) answer: ReplyExpectation,
 }
 
 /// Whether the peer owes an answer.
 #[derive(Debug, Default)]
-pub(crate) struct Answer {
+pub(crate) struct ReplyExpectation {
     is_due: AtomicBool,
     becomes_due: Notify,
 }
 
-impl Answer {
+impl ReplyExpectation {
     /// A frame was sent that the peer answers at once.
     fn expect(&self) {
         self.is_due.store(true, Relaxed);
@@ -57,7 +57,7 @@ impl Answer {
     }
 }
 
-impl Queue {
+impl SendQueue {
     pub(crate) fn new(frames_max: usize, bytes_max: usize) -> (Self, mpsc::Receiver<Bytes>) {
         let (frames, receiver) = mpsc::channel(frames_max.max(1));
         (Self { frames, bytes_max, counters: Default::default() }, receiver)
@@ -117,7 +117,7 @@ mod tests {
 
     #[tokio::test]
     async fn bounded_by_frames_and_by_bytes() {
-        let (queue, mut receiver) = Queue::new(2, 10);
+        let (queue, mut receiver) = SendQueue::new(2, 10);
         assert_eq!(queue.push(Bytes::from_static(b"123456")), Ok(()));
         assert_eq!(queue.push(Bytes::from_static(b"12345")), Err(SendError::Full), "bytes");
         assert_eq!(queue.push(Bytes::from_static(b"1234")), Ok(()));

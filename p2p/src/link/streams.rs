@@ -44,16 +44,16 @@ pub(crate) enum StreamEventKind {
 
 /// A request for a substream.
 #[derive(Debug)]
-pub(crate) struct Open;
+pub(crate) struct SubstreamRequest;
 
-pub(crate) struct Behaviour {
+pub(crate) struct StreamBehaviour {
     protocol: StreamProtocol,
     waiting_max: usize,
     open_time_max: Duration,
-    queue: VecDeque<ToSwarm<StreamEvent, Open>>,
+    queue: VecDeque<ToSwarm<StreamEvent, SubstreamRequest>>,
 }
 
-impl Behaviour {
+impl StreamBehaviour {
     /// At most `waiting_max` events of one connection wait for the network task.
     pub(crate) fn new(protocol: StreamProtocol, waiting_max: usize) -> Self {
         Self { protocol, waiting_max, open_time_max: OPEN_TIME_MAX, queue: VecDeque::new() }
@@ -69,19 +69,19 @@ impl Behaviour {
         self.queue.push_back(ToSwarm::NotifyHandler {
             peer_id: peer,
             handler: NotifyHandler::One(connection),
-            event: Open,
+            event: SubstreamRequest,
         });
     }
 
-    fn handler(&self) -> Handler {
+    fn handler(&self) -> StreamHandler {
         let protocol = SubstreamProtocol::new(ReadyUpgrade::new(self.protocol.clone()), ());
         let protocol = protocol.with_timeout(self.open_time_max);
-        Handler { protocol, waiting_max: self.waiting_max, wanted: 0, events: VecDeque::new() }
+        StreamHandler { protocol, waiting_max: self.waiting_max, wanted: 0, events: VecDeque::new() }
     }
 }
 
-impl NetworkBehaviour for Behaviour {
-    type ConnectionHandler = Handler;
+impl NetworkBehaviour for StreamBehaviour {
+    type ConnectionHandler = StreamHandler;
     type ToSwarm = StreamEvent;
 
     fn handle_established_inbound_connection(
@@ -116,14 +116,14 @@ impl NetworkBehaviour for Behaviour {
     }
 }
 
-pub(crate) struct Handler {
+pub(crate) struct StreamHandler {
     protocol: SubstreamProtocol<ReadyUpgrade<StreamProtocol>>,
     waiting_max: usize,
     wanted: usize,
     events: VecDeque<StreamEventKind>,
 }
 
-impl Handler {
+impl StreamHandler {
     fn push(&mut self, kind: StreamEventKind) {
         if self.events.len() < self.waiting_max {
             self.events.push_back(kind);
@@ -131,8 +131,8 @@ impl Handler {
     }
 }
 
-impl ConnectionHandler for Handler {
-    type FromBehaviour = Open;
+impl ConnectionHandler for StreamHandler {
+    type FromBehaviour = SubstreamRequest;
     type ToBehaviour = StreamEventKind;
     type InboundProtocol = ReadyUpgrade<StreamProtocol>;
     type OutboundProtocol = ReadyUpgrade<StreamProtocol>;
@@ -158,7 +158,7 @@ impl ConnectionHandler for Handler {
         Poll::Pending
     }
 
-    fn on_behaviour_event(&mut self, Open: Open) {
+    fn on_behaviour_event(&mut self, SubstreamRequest: SubstreamRequest) {
         self.wanted += 1;
     }
 

@@ -23,34 +23,34 @@ const SIMULTANEOUS: Duration = Duration::from_secs(3);
 
 /// An action to carry out, in the order returned.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Action<S> {
+pub(crate) enum LinkAction<S> {
     /// Request a link stream.
     Open { peer: PeerId, connection: ConnectionId },
     /// Close one connection.
     Close { connection: ConnectionId },
     /// Use this stream as the link.
     Start { peer: PeerId, connection: ConnectionId, address: Multiaddr, stream: S },
-    /// End the running link; [`Table::ended`] must follow.
+    /// End the running link; [`LinkTable::ended`] must follow.
     Stop { peer: PeerId },
     /// No connection to the peer is left.
     Lost { peer: PeerId, had_link: bool },
 }
 
-struct Connection {
+struct ConnectionInfo {
     id: ConnectionId,
     inbound: bool,
     address: Multiaddr,
 }
 
-struct Running {
+struct RunningLink {
     connection: ConnectionId,
     since: Instant,
 }
 
-struct Entry<S> {
-    connections: Vec<Connection>,
+struct LinkTableEntry<S> {
+    connections: Vec<ConnectionInfo>,
     opening: Option<ConnectionId>,
-    link: Option<Running>,
+    link: Option<RunningLink>,
     /// Becomes the link when the running one has ended.
     next: Option<(ConnectionId, S)>,
     had_link: bool,
@@ -58,19 +58,19 @@ struct Entry<S> {
     is_silent: bool,
 }
 
-impl<S> Default for Entry<S> {
+impl<S> Default for LinkTableEntry<S> {
     fn default() -> Self {
         Self { connections: Vec::new(), opening: None, link: None, next: None, had_link: false, is_silent: false }
     }
 }
 
 /// The links and connections of all peers.
-pub(crate) struct Table<S> {
+pub(crate) struct LinkTable<S> {
     me: PeerId,
-    peers: BTreeMap<PeerId, Entry<S>>,
+    peers: BTreeMap<PeerId, LinkTableEntry<S>>,
 }
 
-impl<S> Table<S> {
+impl<S> LinkTable<S> {
     pub(crate) fn new(me: PeerId) -> Self {
         Self { me, peers: BTreeMap::new() }
     }
@@ -126,11 +126,11 @@ impl<S> Table<S> {
         id: ConnectionId,
         inbound: bool,
         address: Multiaddr,
-    ) -> Vec<Action<S>> {
+    ) -> Vec<LinkAction<S>> {
         let opens = self.opens(&peer);
         let entry = self.peers.entry(peer).or_default();
         let is_better = !is_relayed(&address) && entry.is_link_relayed();
-        entry.connections.push(Connection { id, inbound, address });
+        entry.connections.push(ConnectionInfo { id, inbound, address });
         if !opens {
             return Vec::new();
         }
@@ -150,7 +150,7 @@ impl<S> Table<S> {
         }
     }
 
-    pub(crate) fn closed(&mut self, peer: PeerId, id: ConnectionId) -> Vec<Action<S>> {
+    pub(crate) fn closed(&mut self, peer: PeerId, id: ConnectionId) -> Vec<LinkAction<S>> {
         let opens = self.opens(&peer);
         let Some(entry) = self.peers.get_mut(&peer) else {
             return Vec::new();
@@ -174,7 +174,7 @@ impl<S> Table<S> {
         id: ConnectionId,
         accepted: bool,
         stream: S,
-    ) -> Vec<Action<S>> {
+    ) -> Vec<LinkAction<S>> {
         // Only the opener may open: a stream from the other side violates the protocol and is dropped.
         if accepted == self.opens(&peer) {
             return Vec::new();
@@ -194,13 +194,13 @@ impl<S> Table<S> {
             let surplus: Vec<_> = entry.connections.iter().map(|c| c.id).filter(|&other| other != id).collect();
             // Stopped first, so that closing its connection does not look like an error.
             if entry.link.is_some() {
-                actions.push(Action::Stop { peer });
+                actions.push(LinkAction::Stop { peer });
             }
             for other in surplus {
                 actions.extend(entry.close(other));
             }
         } else if entry.link.is_some() {
-            actions.push(Action::Stop { peer });
+            actions.push(LinkAction::Stop { peer });
         }
         if entry.link.is_none() {
             actions.extend(entry.start(now, peer));
@@ -209,7 +209,7 @@ impl<S> Table<S> {
     }
 
     /// A link stream could not be opened on this connection.
-    pub(crate) fn failed(&mut self, peer: PeerId, id: ConnectionId) -> Vec<Action<S>> {
+    pub(crate) fn failed(&mut self, peer: PeerId, id: ConnectionId) -> Vec<LinkAction<S>> {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return Vec::new();
         };
@@ -223,7 +223,7 @@ impl<S> Table<S> {
     }
 
     /// The running link has ended and reported its `Down`.
-    pub(crate) fn ended(&mut self, now: Instant, peer: PeerId, id: ConnectionId) -> Vec<Action<S>> {
+    pub(crate) fn ended(&mut self, now: Instant, peer: PeerId, id: ConnectionId) -> Vec<LinkAction<S>> {
         let opens = self.opens(&peer);
         let Some(entry) = self.peers.get_mut(&peer) else {
             return Vec::new();
@@ -241,7 +241,7 @@ impl<S> Table<S> {
     }
 
     /// Closes all connections and streams to the peer at once.
-    pub(crate) fn reset(&mut self, peer: PeerId) -> Vec<Action<S>> {
+    pub(crate) fn reset(&mut self, peer: PeerId) -> Vec<LinkAction<S>> {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return Vec::new();
         };
@@ -249,7 +249,7 @@ impl<S> Table<S> {
         entry.opening = None;
         entry.next = None;
         if entry.link.is_some() {
-            actions.push(Action::Stop { peer });
+            actions.push(LinkAction::Stop { peer });
         }
         let all: Vec<_> = entry.connections.iter().map(|c| c.id).collect();
         for id in all {
@@ -259,30 +259,30 @@ impl<S> Table<S> {
         actions
     }
 
-    fn forget_if_empty(&mut self, peer: PeerId) -> Option<Action<S>> {
+    fn forget_if_empty(&mut self, peer: PeerId) -> Option<LinkAction<S>> {
         let entry = self.peers.get(&peer)?;
         if !entry.connections.is_empty() || entry.link.is_some() || entry.next.is_some() {
             return None;
         }
         let had_link = self.peers.remove(&peer)?.had_link;
-        Some(Action::Lost { peer, had_link })
+        Some(LinkAction::Lost { peer, had_link })
     }
 }
 
-impl<S> Entry<S> {
+impl<S> LinkTableEntry<S> {
     /// Whether the link runs through a relay.
     fn is_link_relayed(&self) -> bool {
-        let on = |link: &Running| self.connections.iter().find(|connection| connection.id == link.connection);
+        let on = |link: &RunningLink| self.connections.iter().find(|connection| connection.id == link.connection);
         self.link.as_ref().and_then(on).is_some_and(|connection| is_relayed(&connection.address))
     }
 
-    fn open(&mut self, peer: PeerId, connection: ConnectionId) -> Vec<Action<S>> {
+    fn open(&mut self, peer: PeerId, connection: ConnectionId) -> Vec<LinkAction<S>> {
         self.opening = Some(connection);
-        vec![Action::Open { peer, connection }]
+        vec![LinkAction::Open { peer, connection }]
     }
 
     /// Requests a stream on the newest connection, unless a link exists or is being opened.
-    fn reopen(&mut self, peer: PeerId) -> Vec<Action<S>> {
+    fn reopen(&mut self, peer: PeerId) -> Vec<LinkAction<S>> {
         if self.link.is_some() || self.opening.is_some() || self.next.is_some() {
             return Vec::new();
         }
@@ -292,21 +292,21 @@ impl<S> Entry<S> {
     }
 
     /// Removes the connection and closes it; does nothing if it is already gone.
-    fn close(&mut self, id: ConnectionId) -> Vec<Action<S>> {
+    fn close(&mut self, id: ConnectionId) -> Vec<LinkAction<S>> {
         let before = self.connections.len();
         self.connections.retain(|c| c.id != id);
-        if self.connections.len() == before { Vec::new() } else { vec![Action::Close { connection: id }] }
+        if self.connections.len() == before { Vec::new() } else { vec![LinkAction::Close { connection: id }] }
     }
 
-    fn start(&mut self, now: Instant, peer: PeerId) -> Vec<Action<S>> {
+    fn start(&mut self, now: Instant, peer: PeerId) -> Vec<LinkAction<S>> {
         let Some((connection, stream)) = self.next.take() else {
             return Vec::new();
         };
         let Some(address) = self.connections.iter().find(|c| c.id == connection).map(|c| c.address.clone()) else {
             return Vec::new();
         };
-        self.link = Some(Running { connection, since: now });
+        self.link = Some(RunningLink { connection, since: now });
         (self.had_link, self.is_silent) = (true, false);
-        vec![Action::Start { peer, connection, address, stream }]
+        vec![LinkAction::Start { peer, connection, address, stream }]
     }
 }

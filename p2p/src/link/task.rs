@@ -20,11 +20,11 @@ use tokio::{
 
 use super::{
     frame,
-    queue::{Answer, LinkCounters},
+    queue::{LinkCounters, ReplyExpectation},
 };
 use crate::{
-    event::{Event, RejectReason},
-    inbox::Inbox,
+    event::{NetworkEvent, RejectReason},
+    inbox::EventSender,
     stats::count,
 };
 
@@ -37,24 +37,24 @@ const READ_BUFFER_BYTES: usize = 16 << 10;
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Everything one link needs.
-pub(crate) struct Link {
+pub(crate) struct LinkTask {
     pub(crate) peer: PeerId,
     pub(crate) address: Multiaddr,
     pub(crate) connection: ConnectionId,
     pub(crate) stream: Stream,
     pub(crate) frames: mpsc::Receiver<Bytes>,
     pub(crate) counters: Arc<LinkCounters>,
-    pub(crate) inbox: Inbox,
+    pub(crate) inbox: EventSender,
     pub(crate) frame_bytes_max: usize,
     pub(crate) silence_max: Option<Duration>,
-    pub(crate) heard: mpsc::Sender<Heard>,
-    pub(crate) stop: oneshot::Receiver<Stop>,
-    pub(crate) ended: mpsc::Sender<Ended>,
+    pub(crate) heard: mpsc::Sender<LinkActivity>,
+    pub(crate) stop: oneshot::Receiver<LinkStopMode>,
+    pub(crate) ended: mpsc::Sender<LinkEnded>,
 }
 
 /// How to end a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stop {
+pub(crate) enum LinkStopMode {
     /// At once; queued frames are lost.
     Now,
     /// After the queued frames have been written.
@@ -63,34 +63,34 @@ pub(crate) enum Stop {
 
 /// Reports that a link has gone silent, or that frames arrive again.
 #[derive(Debug)]
-pub(crate) struct Heard {
+pub(crate) struct LinkActivity {
     pub(crate) peer: PeerId,
     pub(crate) again: bool,
 }
 
 /// Reports the end of a link, after its `Down`.
 #[derive(Debug)]
-pub(crate) struct Ended {
+pub(crate) struct LinkEnded {
     pub(crate) peer: PeerId,
     pub(crate) connection: ConnectionId,
 }
 
-enum End {
+enum LinkEndCause {
     Closed,
     TooLarge,
     Gone,
 }
 
-impl Link {
+impl LinkTask {
     pub(crate) async fn run(self) {
         let Self { peer, address, connection, stream, mut frames, counters, inbox, .. } = self;
         let Self { frame_bytes_max, silence_max, heard, mut stop, ended, .. } = self;
-        let up = Event::Up { peer, address: address.clone() };
+        let up = NetworkEvent::Up { peer, address: address.clone() };
         if inbox.event(up).await.is_ok() {
             let (reader, mut writer) = stream.split();
             let reader = BufReader::with_capacity(READ_BUFFER_BYTES, reader);
             let end = {
-                let silence = Silence { peer, max: silence_max, heard, answer: &counters.answer };
+                let silence = SilenceDetector { peer, max: silence_max, heard, answer: &counters.answer };
                 let read = read(reader, peer, frame_bytes_max, &counters, &inbox, &silence);
                 let write = write(&mut writer, &mut frames, &counters);
                 tokio::pin!(read, write);
@@ -98,47 +98,47 @@ impl Link {
                     // The stop order must win over the end of the queue, which it may have caused.
                     biased;
                     order = &mut stop => {
-                        if order == Ok(Stop::Drain) {
+                        if order == Ok(LinkStopMode::Drain) {
                             // The senders are gone, so the writer ends after the last frame, and the peer ends its
                             // side when it has read that frame. Closing earlier could make TCP discard data in
                             // transit.
                             let _ = timeout(DRAIN_TIMEOUT, join(write, read)).await;
                         }
-                        End::Closed
+                        LinkEndCause::Closed
                     }
                     end = &mut read => end,
                     result = &mut write => {
                         // The queue ended just after the check for an order, so the order has arrived by now.
-                        if result.is_ok() && (&mut stop).await == Ok(Stop::Drain) {
+                        if result.is_ok() && (&mut stop).await == Ok(LinkStopMode::Drain) {
                             let _ = timeout(DRAIN_TIMEOUT, read).await;
                         }
-                        End::Closed
+                        LinkEndCause::Closed
                     }
                 }
             };
             // Closed so that senders fail at once instead of filling a queue that nobody reads.
             frames.close();
             drop(writer);
-            if matches!(end, End::TooLarge) {
-                let _ = inbox.event(Event::Rejected { address, reason: RejectReason::FrameTooLarge }).await;
+            if matches!(end, LinkEndCause::TooLarge) {
+                let _ = inbox.event(NetworkEvent::Rejected { address, reason: RejectReason::FrameTooLarge }).await;
             }
-            if !matches!(end, End::Gone) {
-                let _ = inbox.event(Event::Down { peer }).await;
+            if !matches!(end, LinkEndCause::Gone) {
+                let _ = inbox.event(NetworkEvent::Down { peer }).await;
             }
         }
-        let _ = ended.send(Ended { peer, connection }).await;
+        let _ = ended.send(LinkEnded { peer, connection }).await;
     }
 }
 
 /// Notices when a peer does not answer.
-struct Silence<'a> {
+struct SilenceDetector<'a> {
     peer: PeerId,
     max: Option<Duration>,
-    heard: mpsc::Sender<Heard>,
-    answer: &'a Answer,
+    heard: mpsc::Sender<LinkActivity>,
+    answer: &'a ReplyExpectation,
 }
 
-impl Silence<'_> {
+impl SilenceDetector<'_> {
     /// Waits for the beginning of the next frame.
     async fn watch<T>(&self, next: impl Future<Output = T>) -> T {
         let Some(max) = self.max else { return next.await };
@@ -153,9 +153,9 @@ impl Silence<'_> {
             () = overdue => {}
         }
         // Without room for the report, many peers are silent, and a new connection to this one can wait.
-        let _ = self.heard.try_send(Heard { peer: self.peer, again: false });
+        let _ = self.heard.try_send(LinkActivity { peer: self.peer, again: false });
         let next = next.await;
-        let _ = self.heard.try_send(Heard { peer: self.peer, again: true });
+        let _ = self.heard.try_send(LinkActivity { peer: self.peer, again: true });
         next
     }
 }
@@ -165,40 +165,40 @@ async fn read<R>(
     peer: PeerId,
     frame_bytes_max: usize,
     counters: &LinkCounters,
-    inbox: &Inbox,
-    silence: &Silence<'_>,
-) -> End
+    inbox: &EventSender,
+    silence: &SilenceDetector<'_>,
+) -> LinkEndCause
 where
     R: futures::AsyncRead + Unpin,
 {
     loop {
         let length = match silence.watch(frame::read_length(&mut reader)).await {
             Ok(Some(length)) => length,
-            Ok(None) => return End::Closed,
+            Ok(None) => return LinkEndCause::Closed,
             Err(error) => {
                 tracing::debug!(%peer, %error, "link lost");
-                return End::Closed;
+                return LinkEndCause::Closed;
             }
         };
         silence.answer.arrived();
         if length > frame_bytes_max {
             tracing::warn!(%peer, length, frame_bytes_max, "link closed: the peer announced a frame above the limit");
-            return End::TooLarge;
+            return LinkEndCause::TooLarge;
         }
         let Ok(room) = inbox.room(length).await else {
-            return End::Gone;
+            return LinkEndCause::Gone;
         };
         let body = match frame::read_body(&mut reader, length).await {
             Ok(body) => body,
             Err(error) => {
                 tracing::debug!(%peer, %error, "link lost within a frame");
-                return End::Closed;
+                return LinkEndCause::Closed;
             }
         };
         count(&counters.frames_in);
         counters.bytes_in.fetch_add(length as u64, Relaxed);
         if inbox.frame(peer, body, room).await.is_err() {
-            return End::Gone;
+            return LinkEndCause::Gone;
         }
     }
 }

@@ -14,7 +14,7 @@ use libp2p::{
     noise,
 };
 
-use super::{Membership, proof};
+use super::{LocalMembership, proof};
 
 /// Why a connection was refused; it is closed.
 #[derive(Debug, thiserror::Error)]
@@ -34,18 +34,18 @@ pub(crate) enum AdmissionError {
 
 /// Noise and the membership proof as one upgrade.
 #[derive(Clone)]
-pub(crate) struct Admission {
+pub(crate) struct AdmissionUpgrade {
     noise: noise::Config,
-    membership: Arc<Membership>,
+    membership: Arc<LocalMembership>,
 }
 
-impl Admission {
-    pub(crate) fn new(noise: noise::Config, membership: Arc<Membership>) -> Self {
+impl AdmissionUpgrade {
+    pub(crate) fn new(noise: noise::Config, membership: Arc<LocalMembership>) -> Self {
         Self { noise, membership }
     }
 }
 
-impl UpgradeInfo for Admission {
+impl UpgradeInfo for AdmissionUpgrade {
     type Info = &'static str;
     type InfoIter = std::iter::Once<Self::Info>;
 
@@ -54,10 +54,10 @@ impl UpgradeInfo for Admission {
     }
 }
 
-type Admitted<T> = Result<(PeerId, noise::Output<T>), AdmissionError>;
-type AdmittedFuture<T> = Pin<Box<dyn Future<Output = Admitted<T>> + Send>>;
+type AdmissionResult<T> = Result<(PeerId, noise::Output<T>), AdmissionError>;
+type AdmittedFuture<T> = Pin<Box<dyn Future<Output = AdmissionResult<T>> + Send>>;
 
-impl<T> InboundConnectionUpgrade<T> for Admission
+impl<T> InboundConnectionUpgrade<T> for AdmissionUpgrade
 where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -74,7 +74,7 @@ where
     }
 }
 
-impl<T> OutboundConnectionUpgrade<T> for Admission
+impl<T> OutboundConnectionUpgrade<T> for AdmissionUpgrade
 where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {

@@ -4,40 +4,40 @@
 use std::sync::{PoisonError, RwLock};
 
 use libp2p::PeerId;
-use rc_membership::{Key, Signed, Standing, Statement, Statements};
+use rc_membership::{DeviceStanding, MembershipStatement, SignedStatement, StatementSet, VerificationKey};
 use tokio::sync::watch;
 
-use super::Membership;
+use super::LocalMembership;
 
 /// The bytes before the key in the peer id of an ed25519 key.
 const PEER_ID_HEAD: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
 /// The public key in a peer id; `None` if it is no ed25519 key.
 #[must_use]
-pub fn key_of(peer: &PeerId) -> Option<Key> {
+pub fn key_of(peer: &PeerId) -> Option<VerificationKey> {
     let bytes = peer.to_bytes();
-    bytes.strip_prefix(&PEER_ID_HEAD)?.try_into().map(Key).ok()
+    bytes.strip_prefix(&PEER_ID_HEAD)?.try_into().map(VerificationKey).ok()
 }
 
 /// The peer id of a device with this key.
 #[must_use]
-pub fn peer_of(key: &Key) -> Option<PeerId> {
+pub fn peer_of(key: &VerificationKey) -> Option<PeerId> {
     PeerId::from_bytes(&[&PEER_ID_HEAD[..], &key.0].concat()).ok()
 }
 
 /// The statements, once the cluster is certified.
 #[derive(Default)]
-pub(super) struct Certified {
-    statements: RwLock<Option<Statements>>,
+pub(super) struct CertifiedState {
+    statements: RwLock<Option<StatementSet>>,
     /// The root key to which this device has agreed, before it has heard that the cluster is certified.
-    promised: RwLock<Option<Key>>,
+    promised: RwLock<Option<VerificationKey>>,
     changes: watch::Sender<u64>,
 }
 
-impl Membership {
+impl LocalMembership {
     /// Starts with what is on disk.
-    pub(crate) fn with_statements(self, statements: Option<Statements>, promised: Option<Key>) -> Self {
-        let certified = Certified {
+    pub(crate) fn with_statements(self, statements: Option<StatementSet>, promised: Option<VerificationKey>) -> Self {
+        let certified = CertifiedState {
             statements: RwLock::new(statements),
             promised: RwLock::new(promised),
             changes: watch::Sender::default(),
@@ -51,11 +51,11 @@ impl Membership {
     }
 
     /// The statements; `None` if the cluster is not certified.
-    pub(crate) fn statements(&self) -> Option<Statements> {
+    pub(crate) fn statements(&self) -> Option<StatementSet> {
         self.read(Clone::clone)
     }
 
-    fn read<T>(&self, look: impl FnOnce(&Statements) -> T) -> Option<T> {
+    fn read<T>(&self, look: impl FnOnce(&StatementSet) -> T) -> Option<T> {
         self.certified.statements.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(look)
     }
 
@@ -65,23 +65,24 @@ impl Membership {
 
     /// Whether a device belongs to the certified cluster; always, if it is not certified.
     pub(super) fn belongs(&self, peer: &PeerId) -> bool {
-        let is_in =
-            |all: &Statements| key_of(peer).is_some_and(|key| matches!(all.view().standing(key), Standing::In(_)));
+        let is_in = |all: &StatementSet| {
+            key_of(peer).is_some_and(|key| matches!(all.view().standing(key), DeviceStanding::In(_)))
+        };
         self.read(is_in).unwrap_or(true)
     }
 
     /// Remembers that this device agrees to a cluster with this root key.
-    pub(crate) fn promise(&self, root: Key) {
+    pub(crate) fn promise(&self, root: VerificationKey) {
         *self.certified.promised.write().unwrap_or_else(PoisonError::into_inner) = Some(root);
         self.certified.changes.send_modify(|count| *count += 1);
     }
 
-    pub(crate) fn promised(&self) -> Option<Key> {
+    pub(crate) fn promised(&self) -> Option<VerificationKey> {
         *self.certified.promised.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Certifies the cluster, unless it is.
-    pub(crate) fn certify(&self, statements: Statements) -> bool {
+    pub(crate) fn certify(&self, statements: StatementSet) -> bool {
         let mut mine = self.certified.statements.write().unwrap_or_else(PoisonError::into_inner);
         let is_new = mine.is_none();
         if is_new {
@@ -93,7 +94,7 @@ impl Membership {
     }
 
     /// Adds statements of this device's user.
-    pub(crate) fn learn(&self, statements: Vec<Signed>) {
+    pub(crate) fn learn(&self, statements: Vec<SignedStatement>) {
         let mut mine = self.certified.statements.write().unwrap_or_else(PoisonError::into_inner);
         let changed = mine.as_mut().is_some_and(|mine| !mine.merge(statements).is_empty());
         drop(mine);
@@ -107,24 +108,23 @@ impl Membership {
     /// that the cluster is certified, it listens only to the root key that it has agreed to.
     pub(crate) fn hear(&self, peer: &PeerId, told: &[u8]) -> bool {
         let Some((root, told)) = told.split_first_chunk::<32>() else { return self.belongs(peer) };
-        let root = Key(*root);
+        let root = VerificationKey(*root);
         let Some(key) = key_of(peer) else { return false };
-        let Ok(told) = Statements::decode(root, told) else { return false };
+        let Ok(told) = StatementSet::decode(root, told) else { return false };
         let Some(mut all) = self.statements().or_else(|| {
             let promised = self.promised() == Some(root);
-            promised.then(|| Statements::new(root))
+            promised.then(|| StatementSet::new(root))
         }) else {
             return false;
         };
         if all.root() != root {
             return false;
         }
-        let leaves =
-            |of: &Statement| matches!(of, Statement::Revocation { device, by, .. } if device == by && *by == key);
-        let counts = |of: &Statement| of.by() == root || leaves(of);
+        let leaves = |of: &MembershipStatement| matches!(of, MembershipStatement::Revocation { device, by, .. } if device == by && *by == key);
+        let counts = |of: &MembershipStatement| of.by() == root || leaves(of);
         let certain = told.iter().filter(|signed| counts(signed.statement())).cloned().collect();
         all.merge(told.iter().cloned());
-        let is_in = matches!(all.view().standing(key), Standing::In(_));
+        let is_in = matches!(all.view().standing(key), DeviceStanding::In(_));
         if is_in && self.certify(all) {
             return true;
         }
@@ -133,8 +133,8 @@ impl Membership {
     }
 
     /// The root key and the given statements, as [`Self::hear`] reads them; nothing if the cluster is not certified.
-    fn tell(&self, choose: impl FnOnce(&Statements) -> Vec<Signed>) -> Vec<u8> {
-        let told = |all: &Statements| [&all.root().0[..], &Statements::encode(&choose(all))].concat();
+    fn tell(&self, choose: impl FnOnce(&StatementSet) -> Vec<SignedStatement>) -> Vec<u8> {
+        let told = |all: &StatementSet| [&all.root().0[..], &StatementSet::encode(&choose(all))].concat();
         self.read(told).unwrap_or_default()
     }
 
@@ -159,6 +159,6 @@ impl Membership {
 
     /// A hash of the statements; zero if the cluster is not certified.
     pub(super) fn statements_hash(&self) -> [u8; 32] {
-        self.read(Statements::hash).unwrap_or_default()
+        self.read(StatementSet::hash).unwrap_or_default()
     }
 }

@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use libp2p::PeerId;
-use rc_membership::{Rights, SecretKey, Signed, Statements};
+use rc_membership::{CertifiedRights, SecretKey, SignedStatement, StatementSet};
 use tokio::sync::mpsc;
 
-use super::{Membership, Phrase, Secret, key_of, papers, peer_of, proof, read_words, words};
+use super::{
+    ClusterSecret, LocalMembership, RecoveryPhrase, certificate_exchange, key_of, peer_of, proof, read_words, words,
+};
 use crate::{
-    Client, Limits,
-    client::Shared,
-    discovery::Multicast,
+    NetworkClient, NetworkLimits,
+    client::NetworkShared,
+    discovery::MulticastStatus,
     exchange,
     parsers::{FuzzStream, finish_now},
 };
@@ -29,25 +31,27 @@ pub fn peer(device: u8) -> PeerId {
 
 /// A cluster of a member, 1, that has let in a worker, 2.
 #[must_use]
-pub fn statements() -> Statements {
+pub fn statements() -> StatementSet {
     let root = key(0).public();
-    let mut all = Statements::new(root);
+    let mut all = StatementSet::new(root);
     all.merge([
-        Signed::certificate(root, &key(0), key(1).public(), Rights::MEMBER),
-        Signed::certificate(root, &key(1), key(2).public(), Rights::WORKER),
+        SignedStatement::certificate(root, &key(0), key(1).public(), CertifiedRights::MEMBER),
+        SignedStatement::certificate(root, &key(1), key(2).public(), CertifiedRights::WORKER),
     ]);
     all
 }
 
-fn member(certified: bool) -> Membership {
-    Membership::new(&Secret::from([7; 32]), peer(1), [], 1).with_statements(certified.then(statements), None)
+fn member(certified: bool) -> LocalMembership {
+    LocalMembership::new(&ClusterSecret::from([7; 32]), peer(1), [], 1)
+        .with_statements(certified.then(statements), None)
 }
 
 /// The handle of device 1 in that cluster, without any network.
 #[must_use]
-pub fn client() -> Client {
-    let (shared, (_, incoming)) = (Shared::new(&Limits::default(), Multicast::default()), exchange::channel());
-    Client::new(peer(1), mpsc::channel(1).0, Arc::new(shared), incoming, Arc::new(member(true)))
+pub fn client() -> NetworkClient {
+    let (shared, (_, incoming)) =
+        (NetworkShared::new(&NetworkLimits::default(), MulticastStatus::default()), exchange::channel());
+    NetworkClient::new(peer(1), mpsc::channel(1).0, Arc::new(shared), incoming, Arc::new(member(true)))
 }
 
 /// The proof against a peer that sends these bytes, in both roles. A peer without the secret must be refused.
@@ -72,9 +76,9 @@ pub(crate) fn certified(bytes: &[u8]) {
     for initiates in [false, true] {
         let (membership, mut stream) = (member(true), FuzzStream(bytes));
         let admitted = if initiates {
-            finish_now(papers::initiate(&mut stream, &membership, &peer))
+            finish_now(certificate_exchange::initiate(&mut stream, &membership, &peer))
         } else {
-            finish_now(papers::respond(&mut stream, &membership, &peer))
+            finish_now(certificate_exchange::respond(&mut stream, &membership, &peer))
         };
         assert!(admitted.is_err() && membership.is_refused(&peer), "a device without a certificate was admitted");
     }
@@ -96,8 +100,8 @@ pub(crate) fn invitation(bytes: &[u8]) {
 /// Statements from another device or from the disk.
 pub(crate) fn signed_statements(bytes: &[u8]) {
     let root = key(0).public();
-    let Ok(told) = Statements::decode(root, bytes) else { return };
-    assert_eq!(Statements::encode(&told), bytes, "statements must survive encoding");
+    let Ok(told) = StatementSet::decode(root, bytes) else { return };
+    assert_eq!(StatementSet::encode(&told), bytes, "statements must survive encoding");
     let mut all = statements();
     all.merge(told);
     assert!(all.view().devices().count() <= all.iter().count());
@@ -114,7 +118,7 @@ pub(crate) fn typed_words(bytes: &[u8]) {
         let inviter = peer(1);
         assert!(key_of(&inviter).is_some() && crate::WordsTicket::new(&words, inviter, []).is_some());
     }
-    if let Ok(phrase) = text.parse::<Phrase>() {
+    if let Ok(phrase) = text.parse::<RecoveryPhrase>() {
         assert_eq!(phrase.to_string().parse().as_ref(), Ok(&phrase), "a phrase must be read as it is shown");
     }
 }

@@ -11,7 +11,7 @@ const ENTROPY_BYTES: usize = 16;
 
 /// The recovery phrase of a cluster. Whoever has it can do everything.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Phrase([u8; ENTROPY_BYTES]);
+pub struct RecoveryPhrase([u8; ENTROPY_BYTES]);
 
 /// The text is no recovery phrase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -27,7 +27,7 @@ pub enum PhraseError {
     Checksum,
 }
 
-impl Phrase {
+impl RecoveryPhrase {
     /// A new phrase from the system's randomness.
     ///
     /// # Errors
@@ -46,20 +46,20 @@ impl Phrase {
 }
 
 /// The words, separated by spaces.
-impl fmt::Display for Phrase {
+impl fmt::Display for RecoveryPhrase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Mnemonic::from_entropy(&self.0).map_err(|_| fmt::Error)?.fmt(f)
     }
 }
 
 /// Hides the words, because `{:?}` puts them into logs.
-impl fmt::Debug for Phrase {
+impl fmt::Debug for RecoveryPhrase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Phrase(..)")
     }
 }
 
-impl FromStr for Phrase {
+impl FromStr for RecoveryPhrase {
     type Err = PhraseError;
 
     fn from_str(text: &str) -> Result<Self, PhraseError> {
@@ -84,20 +84,20 @@ mod tests {
 
     #[test]
     fn a_phrase_is_read_as_it_was_written_down() {
-        let phrase = Phrase::generate().expect("randomness");
+        let phrase = RecoveryPhrase::generate().expect("randomness");
         let text = phrase.to_string();
         assert_eq!(text.split(' ').count(), 12);
-        assert_eq!(text.to_uppercase().parse::<Phrase>().as_ref(), Ok(&phrase));
+        assert_eq!(text.to_uppercase().parse::<RecoveryPhrase>().as_ref(), Ok(&phrase));
         let mut words: Vec<_> = text.split(' ').collect();
-        assert_eq!(words[1..].join(" ").parse::<Phrase>(), Err(PhraseError::Length(11)));
+        assert_eq!(words[1..].join(" ").parse::<RecoveryPhrase>(), Err(PhraseError::Length(11)));
         words[3] = "lizzard";
-        assert_eq!(words.join(" ").parse::<Phrase>(), Err(PhraseError::Word(4)));
+        assert_eq!(words.join(" ").parse::<RecoveryPhrase>(), Err(PhraseError::Word(4)));
     }
 
     /// The root key of existing clusters must remain the same.
     #[test]
     fn a_phrase_always_makes_the_same_key() {
-        let phrase = Phrase([0; ENTROPY_BYTES]);
+        let phrase = RecoveryPhrase([0; ENTROPY_BYTES]);
         assert!(phrase.to_string().starts_with("abandon abandon") && phrase.to_string().ends_with(" about"));
         let secret = blake3::derive_key("rcnode 2026-12 recovery phrase v1", &[0; 16]);
         assert_eq!(phrase.key().public(), SecretKey::new(&secret).public());

@@ -17,7 +17,7 @@
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::PeerId;
 
-use super::{AdmissionError, Membership, papers, words};
+use super::{AdmissionError, LocalMembership, certificate_exchange, words};
 
 /// Where the secret alone makes a member.
 const PLAIN: u8 = 1;
@@ -27,25 +27,31 @@ const NONCE_BYTES: usize = 32;
 const HELLO_BYTES: usize = 1 + NONCE_BYTES;
 const DOMAIN: &[u8] = b"rcnode membership";
 
-type Nonce = [u8; NONCE_BYTES];
+type HandshakeNonce = [u8; NONCE_BYTES];
 
 #[derive(Clone, Copy)]
-pub(super) enum Role {
+pub(super) enum HandshakeRole {
     Initiator = 1,
     Responder = 2,
 }
 
 /// 32 random bytes.
-pub(super) fn random() -> Result<Nonce, AdmissionError> {
+pub(super) fn random() -> Result<HandshakeNonce, AdmissionError> {
     let mut nonce = [0; NONCE_BYTES];
     getrandom::fill(&mut nonce).map_err(|error| AdmissionError::Io(std::io::Error::other(error)))?;
     Ok(nonce)
 }
 
 /// The version and both nonces.
-type Hellos<'a> = (u8, &'a Nonce, &'a Nonce);
+type HandshakeTranscript<'a> = (u8, &'a HandshakeNonce, &'a HandshakeNonce);
 
-fn proof(key: &[u8; 32], role: Role, prover: &PeerId, verifier: &PeerId, hellos: Hellos<'_>) -> blake3::Hash {
+fn proof(
+    key: &[u8; 32],
+    role: HandshakeRole,
+    prover: &PeerId,
+    verifier: &PeerId,
+    hellos: HandshakeTranscript<'_>,
+) -> blake3::Hash {
     let mut hasher = blake3::Hasher::new_keyed(key);
     hasher.update(DOMAIN).update(&[hellos.0, role as u8]);
     for id in [prover, verifier] {
@@ -63,7 +69,11 @@ pub(super) async fn send<S: AsyncWrite + Unpin>(stream: &mut S, bytes: &[u8]) ->
     Ok(())
 }
 
-async fn send_hello<S: AsyncWrite + Unpin>(stream: &mut S, version: u8, nonce: &Nonce) -> Result<(), AdmissionError> {
+async fn send_hello<S: AsyncWrite + Unpin>(
+    stream: &mut S,
+    version: u8,
+    nonce: &HandshakeNonce,
+) -> Result<(), AdmissionError> {
     let mut hello = [version; HELLO_BYTES];
     hello[1..].copy_from_slice(nonce);
     send(stream, &hello).await
@@ -75,7 +85,7 @@ async fn receive_version<S: AsyncRead + Unpin>(stream: &mut S) -> Result<u8, Adm
     Ok(version[0])
 }
 
-async fn receive_nonce<S: AsyncRead + Unpin>(stream: &mut S) -> Result<Nonce, AdmissionError> {
+async fn receive_nonce<S: AsyncRead + Unpin>(stream: &mut S) -> Result<HandshakeNonce, AdmissionError> {
     let mut nonce = [0; NONCE_BYTES];
     stream.read_exact(&mut nonce).await?;
     Ok(nonce)
@@ -88,7 +98,11 @@ async fn receive_proof<S: AsyncRead + Unpin>(stream: &mut S) -> Result<blake3::H
 }
 
 /// Runs the proof on the side that dialled.
-pub(super) async fn initiate<S>(stream: &mut S, membership: &Membership, peer: &PeerId) -> Result<(), AdmissionError>
+pub(super) async fn initiate<S>(
+    stream: &mut S,
+    membership: &LocalMembership,
+    peer: &PeerId,
+) -> Result<(), AdmissionError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -112,16 +126,20 @@ where
         return Err(if certified { AdmissionError::NotAMember(*peer) } else { AdmissionError::Version(version) });
     }
     let hellos = (version, &mine, &theirs);
-    send(stream, proof(key, Role::Initiator, me, peer, hellos).as_bytes()).await?;
+    send(stream, proof(key, HandshakeRole::Initiator, me, peer, hellos).as_bytes()).await?;
     // Comparing two `blake3::Hash` values takes constant time.
-    if receive_proof(stream).await? != proof(key, Role::Responder, peer, me, hellos) {
+    if receive_proof(stream).await? != proof(key, HandshakeRole::Responder, peer, me, hellos) {
         return Err(AdmissionError::NotAMember(*peer));
     }
-    if version == CERTIFIED { papers::initiate(stream, membership, peer).await } else { Ok(()) }
+    if version == CERTIFIED { certificate_exchange::initiate(stream, membership, peer).await } else { Ok(()) }
 }
 
 /// Runs the proof on the side that was dialled, or the handshake of an invitation if the peer begins that one.
-pub(super) async fn respond<S>(stream: &mut S, membership: &Membership, peer: &PeerId) -> Result<(), AdmissionError>
+pub(super) async fn respond<S>(
+    stream: &mut S,
+    membership: &LocalMembership,
+    peer: &PeerId,
+) -> Result<(), AdmissionError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -142,28 +160,31 @@ where
     let mine = random()?;
     send_hello(stream, version, &mine).await?;
     let hellos = (version, &theirs, &mine);
-    let proven = receive_proof(stream).await? == proof(key, Role::Initiator, peer, me, hellos);
+    let proven = receive_proof(stream).await? == proof(key, HandshakeRole::Initiator, peer, me, hellos);
     if !proven || membership.is_revoked(peer) || certified && version == PLAIN {
         send(stream, &random()?).await?;
         stream.close().await?;
         return Err(AdmissionError::NotAMember(*peer));
     }
-    send(stream, proof(key, Role::Responder, me, peer, hellos).as_bytes()).await?;
-    if version == CERTIFIED { papers::respond(stream, membership, peer).await } else { Ok(()) }
+    send(stream, proof(key, HandshakeRole::Responder, me, peer, hellos).as_bytes()).await?;
+    if version == CERTIFIED { certificate_exchange::respond(stream, membership, peer).await } else { Ok(()) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{membership::Secret, parsers::Pipe};
+    use crate::{membership::ClusterSecret, parsers::MemoryPipe};
 
-    fn member(secret: u8) -> Membership {
-        Membership::new(&Secret::from([secret; 32]), PeerId::random(), [], 8)
+    fn member(secret: u8) -> LocalMembership {
+        LocalMembership::new(&ClusterSecret::from([secret; 32]), PeerId::random(), [], 8)
     }
 
-    async fn run_proof(a: &Membership, b: &Membership) -> (Result<(), AdmissionError>, Result<(), AdmissionError>) {
+    async fn run_proof(
+        a: &LocalMembership,
+        b: &LocalMembership,
+    ) -> (Result<(), AdmissionError>, Result<(), AdmissionError>) {
         let (left, right) = tokio::io::duplex(256);
-        let (mut left, mut right) = (Pipe(left), Pipe(right));
+        let (mut left, mut right) = (MemoryPipe(left), MemoryPipe(right));
         tokio::join!(initiate(&mut left, a, &b.me), respond(&mut right, b, &a.me))
     }
 
@@ -193,14 +214,14 @@ mod tests {
         let key = [7; 32];
         let (a, b) = (PeerId::random(), PeerId::random());
         let (m, n) = ([1; 32], [2; 32]);
-        let base = proof(&key, Role::Initiator, &a, &b, (PLAIN, &m, &n));
+        let base = proof(&key, HandshakeRole::Initiator, &a, &b, (PLAIN, &m, &n));
         for other in [
-            proof(&[8; 32], Role::Initiator, &a, &b, (PLAIN, &m, &n)),
-            proof(&key, Role::Responder, &a, &b, (PLAIN, &m, &n)),
-            proof(&key, Role::Initiator, &b, &a, (PLAIN, &m, &n)),
-            proof(&key, Role::Initiator, &a, &b, (PLAIN, &n, &m)),
-            proof(&key, Role::Initiator, &a, &b, (CERTIFIED, &m, &n)),
-            proof(&key, Role::Initiator, &a, &b, (PLAIN, &m, &m)),
+            proof(&[8; 32], HandshakeRole::Initiator, &a, &b, (PLAIN, &m, &n)),
+            proof(&key, HandshakeRole::Responder, &a, &b, (PLAIN, &m, &n)),
+            proof(&key, HandshakeRole::Initiator, &b, &a, (PLAIN, &m, &n)),
+            proof(&key, HandshakeRole::Initiator, &a, &b, (PLAIN, &n, &m)),
+            proof(&key, HandshakeRole::Initiator, &a, &b, (CERTIFIED, &m, &n)),
+            proof(&key, HandshakeRole::Initiator, &a, &b, (PLAIN, &m, &m)),
         ] {
             assert_ne!(base, other);
         }

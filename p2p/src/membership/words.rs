@@ -21,11 +21,11 @@ use spake2::{Ed25519Group, Identity, Password, Spake2};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
-    AdmissionError, Membership,
-    papers::{PART_BYTES_MAX, receive_part},
-    proof::{Role, random, send},
+    AdmissionError, LocalMembership,
+    certificate_exchange::{PART_BYTES_MAX, receive_part},
+    proof::{HandshakeRole, random, send},
 };
-use crate::ticket::Ticket;
+use crate::ticket::JoinTicket;
 
 /// The first byte of this handshake, where a member would send the version of its proof.
 pub(super) const VERSION: u8 = 3;
@@ -93,21 +93,21 @@ pub(crate) fn from_bytes(bytes: &[u8; WORDS_BYTES]) -> Option<String> {
 
 /// All that a device needs to become a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Welcome {
+pub struct JoinCredentials {
     /// The ticket of the cluster.
-    pub ticket: Ticket,
+    pub ticket: JoinTicket,
     /// The root key and the statements of a certified cluster; empty if the cluster is not certified.
     pub statements: Vec<u8>,
 }
 
 /// A device that knows the words of the open invitation.
 #[derive(Debug)]
-pub struct Guest {
+pub struct JoinRequest {
     peer: PeerId,
-    answer: oneshot::Sender<Welcome>,
+    answer: oneshot::Sender<JoinCredentials>,
 }
 
-impl Guest {
+impl JoinRequest {
     /// The device.
     #[must_use]
     pub fn peer(&self) -> PeerId {
@@ -115,7 +115,7 @@ impl Guest {
     }
 
     /// Lets the device in. Dropping the guest turns it away.
-    pub fn welcome(self, welcome: Welcome) {
+    pub fn welcome(self, welcome: JoinCredentials) {
         // An error means that the device has hung up; it may ask again.
         let _ = self.answer.send(welcome);
     }
@@ -123,38 +123,38 @@ impl Guest {
 
 /// The devices that know the words of an invitation, in order of arrival. Dropping this ends the invitation.
 #[derive(Debug)]
-pub struct Guests(mpsc::Receiver<Guest>);
+pub struct JoinRequests(mpsc::Receiver<JoinRequest>);
 
-impl Guests {
+impl JoinRequests {
     /// The next device; `None` once the invitation has ended after too many wrong guesses, or because another one was
     /// opened. Cancel safe.
-    pub async fn next(&mut self) -> Option<Guest> {
+    pub async fn next(&mut self) -> Option<JoinRequest> {
         self.0.recv().await
     }
 }
 
 /// The invitation that is open at this node.
-pub(super) struct Invitation {
+pub(super) struct ActiveInvitation {
     words: String,
     tries: u32,
-    guests: mpsc::Sender<Guest>,
+    guests: mpsc::Sender<JoinRequest>,
 }
 
-impl Invitation {
-    pub(super) fn new(words: String) -> (Self, Guests) {
+impl ActiveInvitation {
+    pub(super) fn new(words: String) -> (Self, JoinRequests) {
         let (guests, receiver) = mpsc::channel(1);
-        (Self { words, tries: 0, guests }, Guests(receiver))
+        (Self { words, tries: 0, guests }, JoinRequests(receiver))
     }
 }
 
-impl Membership {
+impl LocalMembership {
     /// Whether an invitation is open.
     pub(crate) fn is_inviting(&self) -> bool {
         self.invitation().as_ref().is_some_and(|invitation| !invitation.guests.is_closed())
     }
 
     /// The words that count now, and where their guests go. Random bytes, which nobody can guess, if there are none.
-    fn password(&self) -> Result<(Vec<u8>, Option<mpsc::Sender<Guest>>), AdmissionError> {
+    fn password(&self) -> Result<(Vec<u8>, Option<mpsc::Sender<JoinRequest>>), AdmissionError> {
         let mut open = self.invitation();
         if open.as_ref().is_some_and(|invitation| invitation.guests.is_closed()) {
             *open = None;
@@ -166,7 +166,7 @@ impl Membership {
     }
 
     /// Counts a wrong guess against the invitation that it was made for.
-    fn guessed_wrong(&self, guests: &mpsc::Sender<Guest>) {
+    fn guessed_wrong(&self, guests: &mpsc::Sender<JoinRequest>) {
         let mut open = self.invitation();
         if let Some(invitation) = open.as_mut().filter(|invitation| invitation.guests.same_channel(guests)) {
             invitation.tries += 1;
@@ -178,7 +178,7 @@ impl Membership {
     }
 }
 
-fn confirmation(key: &[u8], role: Role, messages: (&[u8], &[u8])) -> blake3::Hash {
+fn confirmation(key: &[u8], role: HandshakeRole, messages: (&[u8], &[u8])) -> blake3::Hash {
     let mut hasher = blake3::Hasher::new_keyed(blake3::hash(key).as_bytes());
     hasher.update(DOMAIN).update(&[VERSION, role as u8]).update(messages.0).update(messages.1);
     hasher.finalize()
@@ -191,7 +191,7 @@ async fn receive<const N: usize, S: AsyncRead + Unpin>(stream: &mut S) -> Result
 }
 
 /// Runs the handshake on the side of the invitation; the version has already been read.
-pub(super) async fn answer<S>(stream: &mut S, membership: &Membership, peer: &PeerId) -> Result<(), AdmissionError>
+pub(super) async fn answer<S>(stream: &mut S, membership: &LocalMembership, peer: &PeerId) -> Result<(), AdmissionError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -204,7 +204,7 @@ where
     let proven = blake3::Hash::from_bytes(receive(stream).await?);
     // An invalid message is a wrong guess.
     let key = state.finish(&theirs).ok();
-    let key = key.filter(|key| proven == confirmation(key, Role::Initiator, (&theirs, &mine)));
+    let key = key.filter(|key| proven == confirmation(key, HandshakeRole::Initiator, (&theirs, &mine)));
     let (Some(key), Some(guests)) = (key, &guests) else {
         if let Some(guests) = guests {
             membership.guessed_wrong(&guests);
@@ -213,11 +213,11 @@ where
         stream.close().await?;
         return Ok(());
     };
-    send(stream, confirmation(&key, Role::Responder, (&theirs, &mine)).as_bytes()).await?;
+    send(stream, confirmation(&key, HandshakeRole::Responder, (&theirs, &mine)).as_bytes()).await?;
     let (answer, answered) = oneshot::channel();
     // An error means that the invitation has just ended; the joiner then sees the connection close.
-    if guests.send(Guest { peer: *peer, answer }).await.is_ok()
-        && let Ok(Welcome { ticket, statements }) = answered.await
+    if guests.send(JoinRequest { peer: *peer, answer }).await.is_ok()
+        && let Ok(JoinCredentials { ticket, statements }) = answered.await
     {
         for part in [ticket.to_string().as_bytes(), &statements] {
             let length = u32::try_from(part.len()).map_err(io::Error::other)?;
@@ -235,7 +235,7 @@ pub(crate) async fn ask<S>(
     me: &PeerId,
     peer: &PeerId,
     words: &str,
-) -> Result<Option<Welcome>, AdmissionError>
+) -> Result<Option<JoinCredentials>, AdmissionError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -245,9 +245,9 @@ where
     send(stream, &[&[VERSION], mine.as_slice()].concat()).await?;
     let theirs: [u8; MESSAGE_BYTES] = receive(stream).await?;
     let key = state.finish(&theirs).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
-    send(stream, confirmation(&key, Role::Initiator, (&mine, &theirs)).as_bytes()).await?;
+    send(stream, confirmation(&key, HandshakeRole::Initiator, (&mine, &theirs)).as_bytes()).await?;
     let proven = blake3::Hash::from_bytes(receive(stream).await?);
-    if proven != confirmation(&key, Role::Responder, (&mine, &theirs)) {
+    if proven != confirmation(&key, HandshakeRole::Responder, (&mine, &theirs)) {
         return Ok(None);
     }
     let ticket = match receive_part(stream, TICKET_BYTES_MAX).await {
@@ -256,27 +256,27 @@ where
         ticket => ticket?,
     };
     let statements = receive_part(stream, PART_BYTES_MAX).await?;
-    let ticket = String::from_utf8_lossy(&ticket).parse::<Ticket>();
+    let ticket = String::from_utf8_lossy(&ticket).parse::<JoinTicket>();
     let ticket = ticket.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
-    Ok(Some(Welcome { ticket, statements }))
+    Ok(Some(JoinCredentials { ticket, statements }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        membership::{Secret, proof},
-        parsers::Pipe,
+        membership::{ClusterSecret, proof},
+        parsers::MemoryPipe,
     };
 
-    fn inviter() -> Membership {
-        Membership::new(&Secret::from([1; 32]), PeerId::random(), [], 8)
+    fn inviter() -> LocalMembership {
+        LocalMembership::new(&ClusterSecret::from([1; 32]), PeerId::random(), [], 8)
     }
 
     /// Tries these words at a node.
-    async fn attempt(inviter: &Membership, words: &str) -> Option<Welcome> {
+    async fn attempt(inviter: &LocalMembership, words: &str) -> Option<JoinCredentials> {
         let (left, right) = tokio::io::duplex(256);
-        let (mut left, mut right) = (Pipe(left), Pipe(right));
+        let (mut left, mut right) = (MemoryPipe(left), MemoryPipe(right));
         let (me, host) = (PeerId::random(), inviter.me());
         let (asked, answered) =
             tokio::join!(ask(&mut left, &me, &host, words), proof::respond(&mut right, inviter, &me));
@@ -290,7 +290,8 @@ mod tests {
         assert!(attempt(&inviter, "canal ozone lizard").await.is_none(), "no invitation is open");
         let mut guests = inviter.invite("canal ozone lizard".to_owned());
         assert!(attempt(&inviter, "canal ozone wagon").await.is_none());
-        let given = Welcome { ticket: Ticket::new(Secret::from([1; 32]), []), statements: vec![7; 300] };
+        let given =
+            JoinCredentials { ticket: JoinTicket::new(ClusterSecret::from([1; 32]), []), statements: vec![7; 300] };
         let welcome = async { guests.next().await.expect("it knows the words").welcome(given.clone()) };
         assert_eq!(tokio::join!(attempt(&inviter, "canal ozone lizard"), welcome).0, Some(given));
         drop(guests);
@@ -298,11 +299,11 @@ mod tests {
     }
 
     /// The lengths of the answers to a device that does not know the words.
-    async fn overheard(inviter: &Membership) -> (usize, usize) {
+    async fn overheard(inviter: &LocalMembership) -> (usize, usize) {
         let (left, right) = tokio::io::duplex(256);
         let (me, host) = (PeerId::random(), inviter.me());
         let guess = async move {
-            let mut stream = Pipe(left);
+            let mut stream = MemoryPipe(left);
             let (joiner, host) = (me.to_bytes(), host.to_bytes());
             let (_, mine) =
                 Spake2::<Ed25519Group>::start_a(&Password::new(b"zoo"), &Identity::new(&joiner), &Identity::new(&host));
@@ -313,7 +314,7 @@ mod tests {
             stream.read_to_end(&mut rest).await.expect("an end");
             (first.len(), rest.len())
         };
-        tokio::join!(guess, async move { proof::respond(&mut Pipe(right), inviter, &me).await }).0
+        tokio::join!(guess, async move { proof::respond(&mut MemoryPipe(right), inviter, &me).await }).0
     }
 
     #[tokio::test]

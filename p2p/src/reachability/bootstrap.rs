@@ -13,7 +13,7 @@ const CONNECTED_PAUSE: Duration = Duration::from_secs(60);
 /// Further addresses are rejected.
 const ADDRESSES_MAX: usize = 64;
 
-enum State {
+enum BootstrapState {
     Waiting {
         until: Instant,
     },
@@ -24,16 +24,16 @@ enum State {
     Ours,
 }
 
-struct Entry {
+struct BootstrapEntry {
     address: Multiaddr,
-    state: State,
+    state: BootstrapState,
     failures: u32,
 }
 
 /// The user's addresses, each with its state.
 #[derive(Default)]
-pub(crate) struct Bootstrap {
-    entries: Vec<Entry>,
+pub(crate) struct BootstrapAddresses {
+    entries: Vec<BootstrapEntry>,
 }
 
 /// The address without the peer id: the connection shows which peer answers there.
@@ -41,36 +41,37 @@ pub(crate) fn without_peer(address: &Multiaddr) -> Multiaddr {
     address.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect()
 }
 
-impl Bootstrap {
+impl BootstrapAddresses {
     /// Adds an address to dial now. Returns false if there are too many.
     pub(crate) fn add(&mut self, address: &Multiaddr, now: Instant) -> bool {
         let address = without_peer(address);
-        let state = State::Waiting { until: now };
+        let state = BootstrapState::Waiting { until: now };
         if let Some(entry) = self.entries.iter_mut().find(|entry| entry.address == address) {
-            if matches!(entry.state, State::Waiting { .. }) {
+            if matches!(entry.state, BootstrapState::Waiting { .. }) {
                 entry.state = state;
             }
             return true;
         }
         let room = self.entries.len() < ADDRESSES_MAX;
         if room {
-            self.entries.push(Entry { address, state, failures: 0 });
+            self.entries.push(BootstrapEntry { address, state, failures: 0 });
         }
         room
     }
 
     /// The next address to dial.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Multiaddr> {
-        let due = |entry: &&mut Entry| matches!(entry.state, State::Waiting { until } if until <= now);
+        let due =
+            |entry: &&mut BootstrapEntry| matches!(entry.state, BootstrapState::Waiting { until } if until <= now);
         let entry = self.entries.iter_mut().find(due)?;
-        entry.state = State::Dialing;
+        entry.state = BootstrapState::Dialing;
         Some(entry.address.clone())
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let waiting = self.entries.iter().filter_map(|entry| match entry.state {
-            State::Waiting { until } => Some(until),
-            State::Dialing | State::Leads(_) | State::Ours => None,
+            BootstrapState::Waiting { until } => Some(until),
+            BootstrapState::Dialing | BootstrapState::Leads(_) | BootstrapState::Ours => None,
         });
         waiting.min()
     }
@@ -79,27 +80,30 @@ impl Bootstrap {
     pub(crate) fn leads_to(&mut self, address: &Multiaddr, peer: PeerId) {
         let address = without_peer(address);
         for entry in self.entries.iter_mut().filter(|entry| entry.address == address) {
-            entry.state = State::Leads(peer);
+            entry.state = BootstrapState::Leads(peer);
             entry.failures = 0;
         }
     }
 
     pub(crate) fn is_ours(&mut self, address: &Multiaddr) {
         let address = without_peer(address);
-        self.entries.iter_mut().filter(|entry| entry.address == address).for_each(|entry| entry.state = State::Ours);
+        self.entries
+            .iter_mut()
+            .filter(|entry| entry.address == address)
+            .for_each(|entry| entry.state = BootstrapState::Ours);
     }
 
     /// The attempt failed.
     pub(crate) fn failed(&mut self, address: &Multiaddr, alone: bool, now: Instant) {
         let address = without_peer(address);
         for entry in self.entries.iter_mut().filter(|entry| entry.address == address) {
-            if !matches!(entry.state, State::Dialing) {
+            if !matches!(entry.state, BootstrapState::Dialing) {
                 continue;
             }
             entry.failures = entry.failures.saturating_add(1);
             let doubled = FIRST.saturating_mul(1 << (entry.failures - 1).min(16));
             let pause = if alone { doubled.min(ALONE_MAX) } else { CONNECTED_PAUSE };
-            entry.state = State::Waiting { until: now + pause };
+            entry.state = BootstrapState::Waiting { until: now + pause };
         }
     }
 
@@ -108,10 +112,10 @@ impl Bootstrap {
     pub(crate) fn lost(&mut self, peer: PeerId, alone: bool, now: Instant) {
         for entry in &mut self.entries {
             match &mut entry.state {
-                State::Leads(leads_to) if *leads_to == peer => {
-                    entry.state = State::Waiting { until: now + if alone { FIRST } else { CONNECTED_PAUSE } };
+                BootstrapState::Leads(leads_to) if *leads_to == peer => {
+                    entry.state = BootstrapState::Waiting { until: now + if alone { FIRST } else { CONNECTED_PAUSE } };
                 }
-                State::Waiting { until } if alone => *until = (*until).min(now + FIRST),
+                BootstrapState::Waiting { until } if alone => *until = (*until).min(now + FIRST),
                 _ => {}
             }
         }

@@ -14,7 +14,7 @@ const DEPTH_MAX: usize = 16;
 
 /// The meaning of a failed attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum DialFailure {
     /// The host at every address refused the connection: nothing listens there.
     Refused,
     /// Some hosts accepted the connection and closed it at once, the others refused it. A process that is being
@@ -28,7 +28,7 @@ pub(crate) enum Outcome {
     OtherPeer(Multiaddr),
 }
 
-impl From<&DialError> for Outcome {
+impl From<&DialError> for DialFailure {
     fn from(error: &DialError) -> Self {
         match error {
             DialError::LocalPeerId { address } | DialError::WrongPeerId { address, .. } => {

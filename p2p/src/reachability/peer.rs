@@ -4,11 +4,11 @@ use std::time::Instant;
 
 use libp2p::{Multiaddr, PeerId};
 
-use super::Verdict;
+use super::ReconnectVerdict;
 
 /// The addresses that an attempt tries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Round {
+pub(super) enum DialRound {
     /// The proven addresses if there are any, otherwise all.
     First,
     /// The other addresses, after the proven ones failed.
@@ -19,12 +19,12 @@ pub(super) enum Round {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum DialState {
     Connected,
-    Dialing(Round),
+    Dialing(DialRound),
     Waiting {
         until: Instant,
-        round: Round,
+        round: DialRound,
     },
     /// Not in this cluster: not dialled until then, even if others announce it.
     Quarantined {
@@ -32,22 +32,22 @@ pub(super) enum State {
     },
 }
 
-struct Address {
+struct KnownAddress {
     address: Multiaddr,
     proven: bool,
 }
 
-pub(super) struct Peer {
+pub(super) struct KnownPeer {
     /// Proven addresses first, the latest of them at the front.
-    addresses: Vec<Address>,
+    addresses: Vec<KnownAddress>,
     pub(super) expected: bool,
-    pub(super) state: State,
+    pub(super) state: DialState,
     /// Failed rounds in a row.
     pub(super) failures: u32,
     /// Attempts in a row in which the host closed the connection.
     pub(super) hang_ups: u32,
     /// The verdict last reported to the caller.
-    pub(super) reported: Option<Verdict>,
+    pub(super) reported: Option<ReconnectVerdict>,
     /// A peer that reaches this one, and whether it has been tried.
     pub(super) relay: Option<(PeerId, bool)>,
     /// It is connected, but only through a relay.
@@ -56,9 +56,9 @@ pub(super) struct Peer {
     reported_addresses: Vec<Multiaddr>,
 }
 
-impl Peer {
+impl KnownPeer {
     pub(super) fn new(first_try: Instant) -> Self {
-        let state = State::Waiting { until: first_try, round: Round::First };
+        let state = DialState::Waiting { until: first_try, round: DialRound::First };
         Self {
             addresses: Vec::new(),
             expected: false,
@@ -91,7 +91,7 @@ impl Peer {
             None => {}
         }
         let at = if proven { 0 } else { self.addresses.iter().take_while(|a| a.proven).count() };
-        self.addresses.insert(at, Address { address, proven });
+        self.addresses.insert(at, KnownAddress { address, proven });
         known.is_none()
     }
 
@@ -117,11 +117,11 @@ impl Peer {
         Some(addresses)
     }
 
-    pub(super) fn choose(&self, round: Round) -> Vec<Multiaddr> {
+    pub(super) fn choose(&self, round: DialRound) -> Vec<Multiaddr> {
         let any_proven = self.addresses.iter().any(|a| a.proven);
-        let wanted = |a: &&Address| match round {
-            Round::First => a.proven || !any_proven,
-            Round::Rest { .. } => !a.proven,
+        let wanted = |a: &&KnownAddress| match round {
+            DialRound::First => a.proven || !any_proven,
+            DialRound::Rest { .. } => !a.proven,
         };
         self.addresses.iter().filter(wanted).map(|a| a.address.clone()).collect()
     }
@@ -141,7 +141,7 @@ impl Peer {
 
     /// Brings the next attempt forward.
     pub(super) fn bring_forward(&mut self, to: Instant) {
-        if let State::Waiting { until, .. } = &mut self.state {
+        if let DialState::Waiting { until, .. } = &mut self.state {
             *until = to.min(*until);
             // News about the peer also shortens the pauses after this attempt.
             self.failures = self.failures.min(1);
@@ -149,7 +149,7 @@ impl Peer {
     }
 
     /// Returns the verdict if the caller has not been told of it yet.
-    pub(super) fn report(&mut self, verdict: Verdict) -> Option<Verdict> {
+    pub(super) fn report(&mut self, verdict: ReconnectVerdict) -> Option<ReconnectVerdict> {
         let new = self.expected && self.reported != Some(verdict);
         self.reported = Some(verdict);
         new.then_some(verdict)

@@ -18,20 +18,20 @@ const TIME_MAX: Duration = Duration::from_secs(6);
 /// Peers tried at one time. All are silent if this node itself is cut off, and each attempt holds a socket for a while.
 const PEERS_MAX: usize = 8;
 
-struct Renewal {
+struct ConnectionRenewal {
     next: Instant,
     until: Instant,
 }
 
 /// The peers to connect to anew.
 #[derive(Default)]
-pub(crate) struct Renewals(BTreeMap<PeerId, Renewal>);
+pub(crate) struct ConnectionRenewals(BTreeMap<PeerId, ConnectionRenewal>);
 
-impl Renewals {
+impl ConnectionRenewals {
     /// The link to this peer is silent.
     pub(crate) fn begin(&mut self, peer: PeerId, now: Instant) {
         if self.0.len() < PEERS_MAX {
-            self.0.entry(peer).or_insert(Renewal { next: now, until: now + TIME_MAX });
+            self.0.entry(peer).or_insert(ConnectionRenewal { next: now, until: now + TIME_MAX });
         }
     }
 
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn a_silent_peer_is_tried_often_until_it_is_heard_or_lost() {
         let (one, other, now) = (PeerId::random(), PeerId::random(), Instant::now());
-        let mut renewals = Renewals::default();
+        let mut renewals = ConnectionRenewals::default();
         renewals.begin(one, now);
         renewals.begin(one, now + PAUSE / 2);
         assert_eq!((renewals.poll(now), renewals.poll(now)), (Some(one), None));

@@ -12,8 +12,8 @@ use libp2p::{Multiaddr, PeerId, Stream, multiaddr::Protocol};
 use tokio::sync::mpsc;
 
 use super::{
-    Ask, Asker, address,
-    wire::{self, Request},
+    RelayQuery, RelayQuerySender, address,
+    wire::{self, RelayRequest},
 };
 
 /// Connections that this node relays at one time.
@@ -24,21 +24,21 @@ const CIRCUITS_PER_PEER_MAX: usize = 24;
 const BUFFER_BYTES: usize = 8 << 10;
 
 /// The number of relayed connections of each member.
-type Circuits = Arc<Mutex<BTreeMap<PeerId, usize>>>;
+type CircuitCounts = Arc<Mutex<BTreeMap<PeerId, usize>>>;
 
 /// One relayed connection: a place for both of its ends, returned when it is dropped.
-struct Circuit {
+struct CircuitPermit {
     ends: [PeerId; 2],
-    all: Circuits,
+    all: CircuitCounts,
 }
 
-fn locked(all: &Circuits) -> MutexGuard<'_, BTreeMap<PeerId, usize>> {
+fn locked(all: &CircuitCounts) -> MutexGuard<'_, BTreeMap<PeerId, usize>> {
     // No code that can panic runs under this lock, so a poisoned one still guards valid data.
     all.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Circuit {
-    fn new(all: &Circuits, ends: [PeerId; 2]) -> Option<Self> {
+impl CircuitPermit {
+    fn new(all: &CircuitCounts, ends: [PeerId; 2]) -> Option<Self> {
         let mut counts = locked(all);
         let is_full = |peer: &PeerId| counts.get(peer).is_some_and(|count| *count >= CIRCUITS_PER_PEER_MAX);
         if counts.values().sum::<usize>() >= 2 * CIRCUITS_MAX || ends.iter().any(is_full) {
@@ -50,7 +50,7 @@ impl Circuit {
     }
 }
 
-impl Drop for Circuit {
+impl Drop for CircuitPermit {
     fn drop(&mut self) {
         let mut counts = locked(&self.all);
         for peer in &self.ends {
@@ -66,19 +66,19 @@ impl Drop for Circuit {
 
 /// Everything that serving a relay stream needs; cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Service {
+pub(crate) struct RelayService {
     me: PeerId,
-    asker: Asker,
+    asker: RelayQuerySender,
     arrivals: mpsc::Sender<(Multiaddr, Stream)>,
-    circuits: Circuits,
+    circuits: CircuitCounts,
 }
 
-impl Service {
-    pub(crate) fn new(me: PeerId, asker: Asker, arrivals: mpsc::Sender<(Multiaddr, Stream)>) -> Self {
-        Self { me, asker, arrivals, circuits: Circuits::default() }
+impl RelayService {
+    pub(crate) fn new(me: PeerId, asker: RelayQuerySender, arrivals: mpsc::Sender<(Multiaddr, Stream)>) -> Self {
+        Self { me, asker, arrivals, circuits: CircuitCounts::default() }
     }
 
-    pub(crate) fn asker(&self) -> Asker {
+    pub(crate) fn asker(&self) -> RelayQuerySender {
         self.asker.clone()
     }
 
@@ -90,13 +90,13 @@ impl Service {
     }
 
     async fn answer(&self, peer: PeerId, mut stream: Stream) -> io::Result<()> {
-        match wire::in_time(Request::read(&mut stream)).await? {
-            Request::Neighbours => {
-                let mut peers = self.asker.ask(Ask::Neighbours).await?;
+        match wire::in_time(RelayRequest::read(&mut stream)).await? {
+            RelayRequest::Neighbours => {
+                let mut peers = self.asker.ask(RelayQuery::Neighbours).await?;
                 peers.retain(|other| *other != peer);
                 wire::in_time(wire::write_peers(&mut stream, &peers)).await
             }
-            Request::To(target) => {
+            RelayRequest::To(target) => {
                 let joined = wire::in_time(self.join(peer, target)).await;
                 wire::in_time(wire::write_ready(&mut stream, joined.is_ok())).await?;
                 let (_circuit, far) = joined?;
@@ -104,7 +104,7 @@ impl Service {
                 let ((near_in, near_out), (far_in, far_out)) = (stream.split(), far.split());
                 try_join(pump(near_in, far_out), pump(far_in, near_out)).await.map(drop)
             }
-            Request::From(origin) => {
+            RelayRequest::From(origin) => {
                 let room = self.arrivals.reserve().await.map_err(|_| io::ErrorKind::NotConnected)?;
                 wire::in_time(wire::write_ready(&mut stream, true)).await?;
                 room.send((address(peer).with(Protocol::P2p(origin)), stream));
@@ -114,13 +114,13 @@ impl Service {
     }
 
     /// Opens the second half of a relayed connection.
-    async fn join(&self, peer: PeerId, target: PeerId) -> io::Result<(Circuit, Stream)> {
+    async fn join(&self, peer: PeerId, target: PeerId) -> io::Result<(CircuitPermit, Stream)> {
         if target == self.me || target == peer {
             return Err(io::ErrorKind::InvalidInput.into());
         }
         let full = || io::Error::other("too many relayed connections");
-        let circuit = Circuit::new(&self.circuits, [peer, target]).ok_or_else(full)?;
-        let mut far = self.asker.open(target, Request::From(peer)).await?;
+        let circuit = CircuitPermit::new(&self.circuits, [peer, target]).ok_or_else(full)?;
+        let mut far = self.asker.open(target, RelayRequest::From(peer)).await?;
         wire::read_ready(&mut far).await?;
         Ok((circuit, far))
     }
@@ -145,14 +145,14 @@ mod tests {
 
     #[test]
     fn relayed_connections_are_limited_for_each_member() {
-        let all = Circuits::default();
+        let all = CircuitCounts::default();
         let busy = PeerId::random();
         let mut held: Vec<_> =
-            (0..CIRCUITS_PER_PEER_MAX).map(|_| Circuit::new(&all, [busy, PeerId::random()]).unwrap()).collect();
-        assert!(Circuit::new(&all, [PeerId::random(), busy]).is_none());
-        let other = Circuit::new(&all, [PeerId::random(), PeerId::random()]).unwrap();
+            (0..CIRCUITS_PER_PEER_MAX).map(|_| CircuitPermit::new(&all, [busy, PeerId::random()]).unwrap()).collect();
+        assert!(CircuitPermit::new(&all, [PeerId::random(), busy]).is_none());
+        let other = CircuitPermit::new(&all, [PeerId::random(), PeerId::random()]).unwrap();
         held.pop();
-        assert!(Circuit::new(&all, [PeerId::random(), busy]).is_some());
+        assert!(CircuitPermit::new(&all, [PeerId::random(), busy]).is_some());
         drop((held, other));
         assert!(locked(&all).is_empty());
     }

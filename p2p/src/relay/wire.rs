@@ -18,7 +18,7 @@ const FROM: u8 = 3;
 
 /// The first message on a relay stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Request {
+pub(crate) enum RelayRequest {
     /// Send the list of members with a direct connection, and close the stream.
     Neighbours,
     /// Connect this stream with that member.
@@ -27,7 +27,7 @@ pub(crate) enum Request {
     From(PeerId),
 }
 
-impl Request {
+impl RelayRequest {
     pub(crate) async fn write<W: AsyncWrite + Unpin>(self, stream: &mut W) -> io::Result<()> {
         let mut bytes = Vec::new();
         match self {
@@ -126,7 +126,7 @@ fn invalid(what: &'static str) -> io::Error {
 pub(crate) fn fuzz(bytes: &[u8]) {
     use crate::parsers::{FuzzStream, finish_now};
     let mut stream = FuzzStream(bytes);
-    if finish_now(Request::read(&mut stream)).is_ok() {
+    if finish_now(RelayRequest::read(&mut stream)).is_ok() {
         drop(finish_now(read_ready(&mut stream)));
     }
     drop(finish_now(read_peers(&mut FuzzStream(bytes))));
@@ -141,17 +141,17 @@ mod tests {
     #[test]
     fn requests_and_lists_arrive_as_sent_and_nonsense_is_refused() {
         let (one, two) = (PeerId::random(), PeerId::random());
-        for request in [Request::Neighbours, Request::To(one), Request::From(two)] {
+        for request in [RelayRequest::Neighbours, RelayRequest::To(one), RelayRequest::From(two)] {
             let mut sent = Vec::new();
             finish_now(request.write(&mut sent)).unwrap();
-            assert_eq!(finish_now(Request::read(&mut &sent[..])).unwrap(), request);
-            assert!(finish_now(Request::read(&mut &sent[..sent.len() - 1])).is_err());
+            assert_eq!(finish_now(RelayRequest::read(&mut &sent[..])).unwrap(), request);
+            assert!(finish_now(RelayRequest::read(&mut &sent[..sent.len() - 1])).is_err());
         }
         let mut sent = Cursor::new(Vec::new());
         finish_now(write_peers(&mut sent, &[one, two])).unwrap();
         assert_eq!(finish_now(read_peers(&mut &sent.into_inner()[..])).unwrap(), [one, two]);
         for nonsense in [&[9][..], &[TO, 255], &[FROM, 2, 9, 9], &[]] {
-            assert!(finish_now(Request::read(&mut &nonsense[..])).is_err(), "{nonsense:?}");
+            assert!(finish_now(RelayRequest::read(&mut &nonsense[..])).is_err(), "{nonsense:?}");
         }
         assert!(finish_now(read_peers(&mut &[255, 255][..])).is_err());
     }

@@ -3,7 +3,7 @@
 use data_encoding::BASE32_NOPAD;
 
 /// The result of decoding a text.
-pub(super) struct Decoded {
+pub(super) struct DecodedBase32 {
     pub(super) bytes: Vec<u8>,
     /// Whether encoding the bytes yields the same text, without left-over bits or extra characters.
     pub(super) canonical: bool,
@@ -14,11 +14,11 @@ pub(super) fn encode(bytes: &[u8]) -> String {
 }
 
 /// Returns the bytes, or the index of the first character outside the alphabet.
-pub(super) fn decode(text: &str) -> Result<Decoded, usize> {
+pub(super) fn decode(text: &str) -> Result<DecodedBase32, usize> {
     // With zeros up to a whole block, a text of any length can be read, so that a ticket that was cut off is recognised.
     let mut blocks = text.to_ascii_uppercase().into_bytes();
     blocks.resize(text.len().next_multiple_of(8), b'A');
     let mut bytes = BASE32_NOPAD.decode(&blocks).map_err(|error| error.position)?;
     bytes.truncate(text.len() * 5 / 8);
-    Ok(Decoded { canonical: encode(&bytes).eq_ignore_ascii_case(text), bytes })
+    Ok(DecodedBase32 { canonical: encode(&bytes).eq_ignore_ascii_case(text), bytes })
 }

@@ -2,9 +2,9 @@
 
 use super::*;
 
-fn ticket(addresses: &[&str]) -> Ticket {
-    let secret = Secret::from(std::array::from_fn(|i| i as u8));
-    Ticket::new(secret, addresses.iter().map(|address| address.parse().unwrap()))
+fn ticket(addresses: &[&str]) -> JoinTicket {
+    let secret = ClusterSecret::from(std::array::from_fn(|i| i as u8));
+    JoinTicket::new(secret, addresses.iter().map(|address| address.parse().unwrap()))
 }
 
 const TWO: &[&str] = &["/ip4/192.168.1.20/tcp/4001", "/ip6/fd00::7/tcp/4001"];
@@ -25,9 +25,9 @@ fn reads_what_it_writes() {
         let text = original.to_string();
         assert!(text.starts_with("rc1"));
         assert!(text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit()), "{text}");
-        assert_eq!(text.parse::<Ticket>().unwrap(), original);
+        assert_eq!(text.parse::<JoinTicket>().unwrap(), original);
         assert_eq!(
-            format!(" {}\n", text.to_uppercase()).parse::<Ticket>().unwrap(),
+            format!(" {}\n", text.to_uppercase()).parse::<JoinTicket>().unwrap(),
             original,
             "QR codes are upper case"
         );
@@ -57,7 +57,7 @@ fn errors_name_the_problem() {
         (format!("{good}aaaaaaaa"), TicketError::Checksum),
     ];
     for (text, expected) in table {
-        assert_eq!(text.parse::<Ticket>().unwrap_err(), expected, "{text:?}");
+        assert_eq!(text.parse::<JoinTicket>().unwrap_err(), expected, "{text:?}");
     }
 }
 
@@ -65,7 +65,7 @@ fn errors_name_the_problem() {
 fn every_truncation_is_detected() {
     let good = ticket(TWO).to_string();
     for end in 3..good.len() {
-        assert_eq!(good[..end].parse::<Ticket>().unwrap_err(), TicketError::Truncated, "cut at {end}");
+        assert_eq!(good[..end].parse::<JoinTicket>().unwrap_err(), TicketError::Truncated, "cut at {end}");
     }
 }
 
@@ -75,7 +75,7 @@ fn every_typing_error_is_detected() {
     for at in 3..good.len() {
         let wrong = if &good[at..=at] == "q" { "r" } else { "q" };
         let text = format!("{}{wrong}{}", &good[..at], &good[at + 1..]);
-        let error = text.parse::<Ticket>().unwrap_err();
+        let error = text.parse::<JoinTicket>().unwrap_err();
         assert!(matches!(error, TicketError::Checksum | TicketError::Truncated), "{error:?} at {at}");
     }
 }

@@ -6,7 +6,7 @@
 use std::{fmt, str::FromStr};
 
 use libp2p::{Multiaddr, PeerId};
-use rc_membership::Key;
+use rc_membership::VerificationKey;
 
 use super::{TicketError, few, read, write};
 use crate::membership::{
@@ -77,7 +77,7 @@ impl FromStr for WordsTicket {
     fn from_str(text: &str) -> Result<Self, TicketError> {
         let (content, addresses) = read::<{ WORDS_BYTES + KEY_BYTES }>(VERSION, text)?;
         let parts = content.split_first_chunk::<WORDS_BYTES>().and_then(|(words, key)| {
-            let inviter = peer_of(&Key(key.try_into().ok()?))?;
+            let inviter = peer_of(&VerificationKey(key.try_into().ok()?))?;
             Some((from_bytes(words)?, inviter))
         });
         let (words, inviter) = parts.ok_or(TicketError::Malformed)?;
@@ -88,10 +88,10 @@ impl FromStr for WordsTicket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Secret, Ticket};
+    use crate::{ClusterSecret, JoinTicket};
 
     fn ticket() -> WordsTicket {
-        let inviter = peer_of(&Key([7; 32])).expect("a peer id");
+        let inviter = peer_of(&VerificationKey([7; 32])).expect("a peer id");
         let addresses = ["/ip4/192.168.1.20/tcp/4001", "/ip4/10.0.0.7/tcp/4001"];
         let addresses = addresses.map(|address| address.parse().expect("an address"));
         WordsTicket::new("canal ozone lizard", inviter, addresses).expect("words of the list")
@@ -111,8 +111,8 @@ mod tests {
 
     #[test]
     fn each_version_is_told_from_the_other() {
-        assert_eq!(ticket().to_string().parse::<Ticket>(), Err(TicketError::OtherVersion('2')));
-        let secret = Ticket::new(Secret::from([1; 32]), []).to_string();
+        assert_eq!(ticket().to_string().parse::<JoinTicket>(), Err(TicketError::OtherVersion('2')));
+        let secret = JoinTicket::new(ClusterSecret::from([1; 32]), []).to_string();
         assert_eq!(secret.parse::<WordsTicket>(), Err(TicketError::OtherVersion('1')));
         assert!(!format!("{:?}", ticket()).contains("canal"));
     }

@@ -22,35 +22,35 @@ use libp2p::{
     core::transport::{DialOpts, ListenerId, PortUse, TransportError, TransportEvent},
 };
 
-use crate::relay::door::Door;
+use crate::relay::transport::RelayTransport;
 
 /// The system's error for a connect or accept.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct ConnectError(#[source] io::Error);
 
-pub(super) struct Base<T> {
+pub(super) struct BaseTransport<T> {
     inner: T,
-    relays: Door,
+    relays: RelayTransport,
 }
 
 /// A socket, or a stream through a relay.
-type Socket<T> = Either<T, Stream>;
+type BaseSocket<T> = Either<T, Stream>;
 
-impl<T> Base<T> {
-    pub(super) fn new(inner: T, relays: Door) -> Self {
+impl<T> BaseTransport<T> {
+    pub(super) fn new(inner: T, relays: RelayTransport) -> Self {
         Self { inner, relays }
     }
 }
 
-impl<T> Transport for Base<T>
+impl<T> Transport for BaseTransport<T>
 where
     T: Transport<Error = io::Error> + Unpin,
     T::Output: Send + 'static,
     T::Dial: Send + 'static,
     T::ListenerUpgrade: Send + 'static,
 {
-    type Output = Socket<T::Output>;
+    type Output = BaseSocket<T::Output>;
     type Error = ConnectError;
     type ListenerUpgrade = BoxFuture<'static, Result<Self::Output, ConnectError>>;
     type Dial = BoxFuture<'static, Result<Self::Output, ConnectError>>;

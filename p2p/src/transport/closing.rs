@@ -14,18 +14,18 @@ use tokio::time::{Sleep, sleep};
 
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
-pub(super) struct Closing<M> {
+pub(super) struct TimedClose<M> {
     inner: M,
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
-impl<M> Closing<M> {
+impl<M> TimedClose<M> {
     pub(super) fn new(inner: M) -> Self {
         Self { inner, deadline: None }
     }
 }
 
-impl<M: StreamMuxer + Unpin> StreamMuxer for Closing<M> {
+impl<M: StreamMuxer + Unpin> StreamMuxer for TimedClose<M> {
     type Substream = M::Substream;
     type Error = M::Error;
 

@@ -50,9 +50,9 @@ const OPEN_MIN_OLD: usize = 8;
 
 /// The negotiation of the multiplexer.
 #[derive(Clone)]
-pub(super) struct Multiplexer(yamux::Config);
+pub(super) struct MuxerUpgrade(yamux::Config);
 
-impl Multiplexer {
+impl MuxerUpgrade {
     pub(super) fn new() -> Self {
         let mut config = yamux::Config::default();
         config.set_max_num_streams(ACCEPTED_MAX);
@@ -60,7 +60,7 @@ impl Multiplexer {
     }
 }
 
-impl UpgradeInfo for Multiplexer {
+impl UpgradeInfo for MuxerUpgrade {
     type Info = &'static str;
     type InfoIter = std::array::IntoIter<Self::Info, 2>;
 
@@ -69,40 +69,40 @@ impl UpgradeInfo for Multiplexer {
     }
 }
 
-type Muxer<C> = Bounded<yamux::Muxer<C>>;
+type YamuxMuxer<C> = BoundedMuxer<yamux::Muxer<C>>;
 
-impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for Multiplexer {
-    type Output = Muxer<C>;
+impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for MuxerUpgrade {
+    type Output = YamuxMuxer<C>;
     type Error = io::Error;
-    type Future = Ready<Result<Muxer<C>, io::Error>>;
+    type Future = Ready<Result<YamuxMuxer<C>, io::Error>>;
 
     fn upgrade_inbound(self, connection: C, agreed: &'static str) -> Self::Future {
         let muxer = self.0.upgrade_inbound(connection, agreed).into_inner();
-        at_once(muxer.map(|muxer| Bounded::new(muxer, agreed == MANY)))
+        at_once(muxer.map(|muxer| BoundedMuxer::new(muxer, agreed == MANY)))
     }
 }
 
-impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C> for Multiplexer {
-    type Output = Muxer<C>;
+impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C> for MuxerUpgrade {
+    type Output = YamuxMuxer<C>;
     type Error = io::Error;
-    type Future = Ready<Result<Muxer<C>, io::Error>>;
+    type Future = Ready<Result<YamuxMuxer<C>, io::Error>>;
 
     fn upgrade_outbound(self, connection: C, agreed: &'static str) -> Self::Future {
         let muxer = self.0.upgrade_outbound(connection, agreed).into_inner();
-        at_once(muxer.map(|muxer| Bounded::new(muxer, agreed == MANY)))
+        at_once(muxer.map(|muxer| BoundedMuxer::new(muxer, agreed == MANY)))
     }
 }
 
 /// The open streams of one connection.
 #[derive(Default)]
-struct Open {
+struct OpenStreams {
     ours: AtomicUsize,
     theirs: AtomicUsize,
     /// The task that waits to open a stream.
     waiting: AtomicWaker,
 }
 
-impl Open {
+impl OpenStreams {
     const fn of(&self, is_ours: bool) -> &AtomicUsize {
         if is_ours { &self.ours } else { &self.theirs }
     }
@@ -115,33 +115,38 @@ impl Open {
 }
 
 /// Opens a limited number of streams; a request for one more stays pending.
-pub(super) struct Bounded<M> {
+pub(super) struct BoundedMuxer<M> {
     inner: M,
     many: bool,
-    open: Arc<Open>,
-    gone: Gone,
+    open: Arc<OpenStreams>,
+    gone: ConnectionClosed,
     /// Completes `gone` when it is dropped.
     _alive: oneshot::Sender<()>,
 }
 
-impl<M> Bounded<M> {
+impl<M> BoundedMuxer<M> {
     fn new(inner: M, many: bool) -> Self {
         let (alive, gone) = oneshot::channel();
-        Self { inner, many, open: Arc::default(), gone: Gone(gone.shared()), _alive: alive }
+        Self { inner, many, open: Arc::default(), gone: ConnectionClosed(gone.shared()), _alive: alive }
     }
 
-    fn count<S>(&self, stream: S, is_ours: bool) -> Counted<S> {
+    fn count<S>(&self, stream: S, is_ours: bool) -> CountedStream<S> {
         let open = Arc::clone(&self.open);
         open.of(is_ours).fetch_add(1, SeqCst);
-        Counted { stream, reader: self.gone.clone(), writer: self.gone.clone(), _place: Place { open, is_ours } }
+        CountedStream {
+            stream,
+            reader: self.gone.clone(),
+            writer: self.gone.clone(),
+            _place: StreamPermit { open, is_ours },
+        }
     }
 }
 
-impl<M: StreamMuxer + Unpin> StreamMuxer for Bounded<M>
+impl<M: StreamMuxer + Unpin> StreamMuxer for BoundedMuxer<M>
 where
     M::Substream: Unpin,
 {
-    type Substream = Counted<M::Substream>;
+    type Substream = CountedStream<M::Substream>;
     type Error = M::Error;
 
     fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Self::Substream, M::Error>> {
@@ -172,9 +177,9 @@ where
 
 /// Wakes one task when the connection is gone.
 #[derive(Clone)]
-struct Gone(Shared<oneshot::Receiver<()>>);
+struct ConnectionClosed(Shared<oneshot::Receiver<()>>);
 
-impl Gone {
+impl ConnectionClosed {
     /// Turns a wait on a connection that is gone into an error.
     fn end_wait<T>(&mut self, polled: Poll<io::Result<T>>, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
         if polled.is_pending() && (self.0.is_terminated() || self.0.poll_unpin(cx).is_ready()) {
@@ -185,27 +190,27 @@ impl Gone {
 }
 
 /// A stream that counts as open until it is dropped.
-pub(super) struct Counted<S> {
+pub(super) struct CountedStream<S> {
     stream: S,
-    reader: Gone,
-    writer: Gone,
+    reader: ConnectionClosed,
+    writer: ConnectionClosed,
     // Declared last, so that the stream is dropped before its place is free.
-    _place: Place,
+    _place: StreamPermit,
 }
 
-struct Place {
-    open: Arc<Open>,
+struct StreamPermit {
+    open: Arc<OpenStreams>,
     is_ours: bool,
 }
 
-impl Drop for Place {
+impl Drop for StreamPermit {
     fn drop(&mut self) {
         self.open.of(self.is_ours).fetch_sub(1, SeqCst);
         self.open.waiting.wake();
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for CountedStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_read(cx, buffer);
         self.reader.end_wait(polled, cx)
@@ -221,7 +226,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for CountedStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.writer.end_wait(polled, cx)
@@ -276,7 +281,7 @@ mod tests {
     }
 
     /// Opens streams until the multiplexer makes the caller wait.
-    fn open_all(muxer: &mut Bounded<Endless>) -> Vec<Counted<Memory>> {
+    fn open_all(muxer: &mut BoundedMuxer<Endless>) -> Vec<CountedStream<Memory>> {
         let waker = noop_waker();
         let mut cx = Context::from_waker(&waker);
         let mut streams = Vec::new();
@@ -288,7 +293,7 @@ mod tests {
 
     #[test]
     fn both_sides_together_stay_below_the_limit_of_each() {
-        let mut muxer = Bounded::new(Endless, true);
+        let mut muxer = BoundedMuxer::new(Endless, true);
         let mut streams = open_all(&mut muxer);
         assert!(streams.len() * 2 < ACCEPTED_MAX);
         streams.truncate(streams.len() - 3);
@@ -297,7 +302,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_reader_is_woken_when_the_connection_is_gone() {
-        let muxer = Bounded::new(Endless, true);
+        let muxer = BoundedMuxer::new(Endless, true);
         let mut stream = muxer.count(futures::stream::pending::<io::Result<Vec<u8>>>().into_async_read(), true);
         let reader = tokio::spawn(async move { [stream.read(&mut [0]).await, stream.read(&mut [0]).await] });
         tokio::task::yield_now().await;
@@ -312,7 +317,7 @@ mod tests {
     fn an_older_peer_gets_fewer_streams_and_never_none() {
         let waker = noop_waker();
         let mut cx = Context::from_waker(&waker);
-        let mut muxer = Bounded::new(Endless, false);
+        let mut muxer = BoundedMuxer::new(Endless, false);
         let mut theirs = Vec::new();
         for _ in 0..OLD_ACCEPTED_MAX - 16 {
             let ours = open_all(&mut muxer);

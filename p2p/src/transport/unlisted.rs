@@ -38,23 +38,23 @@ const BACKLOG: u32 = 1024;
 const ADDRESSES_MAX: usize = 16;
 
 /// Finds the addresses that this device has now: those of the known ones that still exist, and new ones.
-type Look = fn(ipv4: bool, known: &[IpAddr]) -> Vec<IpAddr>;
-type Event = TransportEvent<Ready<io::Result<TcpStream>>, io::Error>;
+type AddressProbe = fn(ipv4: bool, known: &[IpAddr]) -> Vec<IpAddr>;
+type TcpEvent = TransportEvent<Ready<io::Result<TcpStream>>, io::Error>;
 
-pub(super) struct Unlisted<T> {
+pub(super) struct UnlistedTransport<T> {
     inner: T,
-    listeners: Vec<Listener>,
+    listeners: Vec<WildcardListener>,
     closed: VecDeque<ListenerId>,
-    look: Look,
+    look: AddressProbe,
 }
 
-impl<T> Unlisted<T> {
+impl<T> UnlistedTransport<T> {
     pub(super) fn new(inner: T) -> Self {
         Self { inner, listeners: Vec::new(), closed: VecDeque::new(), look }
     }
 }
 
-impl<T> Transport for Unlisted<T>
+impl<T> Transport for UnlistedTransport<T>
 where
     T: Transport<Output = TcpStream, Error = io::Error, ListenerUpgrade = Ready<io::Result<TcpStream>>> + Unpin,
 {
@@ -72,7 +72,8 @@ where
             return Err(TransportError::Other(error));
         };
         // If the port is taken or the protocol unknown, this fails for the same reason.
-        let listener = Listener::open(id, SocketAddr::new(ip, port), self.look).map_err(TransportError::Other)?;
+        let listener =
+            WildcardListener::open(id, SocketAddr::new(ip, port), self.look).map_err(TransportError::Other)?;
         tracing::info!(%address, %error, "the system does not list its network interfaces; looking for addresses");
         self.listeners.push(listener);
         Ok(())
@@ -91,7 +92,7 @@ where
         self.inner.dial(address, opts)
     }
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Event> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<TcpEvent> {
         if let Some(listener_id) = self.closed.pop_front() {
             return Poll::Ready(TransportEvent::ListenerClosed { listener_id, reason: Ok(()) });
         }
@@ -105,20 +106,20 @@ where
 }
 
 /// A listener on all interfaces, and the addresses at which others can reach it.
-struct Listener {
+struct WildcardListener {
     id: ListenerId,
     socket: TcpListener,
     port: u16,
     ipv4: bool,
     known: Vec<IpAddr>,
-    look: Look,
+    look: AddressProbe,
     due: Interval,
     pause: Option<Pin<Box<Sleep>>>,
-    events: VecDeque<Event>,
+    events: VecDeque<TcpEvent>,
 }
 
-impl Listener {
-    fn open(id: ListenerId, address: SocketAddr, look: Look) -> io::Result<Self> {
+impl WildcardListener {
+    fn open(id: ListenerId, address: SocketAddr, look: AddressProbe) -> io::Result<Self> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         if address.is_ipv6() {
             // Otherwise it would claim the IPv4 port, which has a listener of its own.
@@ -133,7 +134,7 @@ impl Listener {
         Ok(Self { id, socket, port, ipv4, known: Vec::new(), look, due, pause: None, events: VecDeque::new() })
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Event> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<TcpEvent> {
         loop {
             if let Some(event) = self.events.pop_front() {
                 return Poll::Ready(event);
@@ -246,22 +247,22 @@ mod tests {
             self.0.dial(address, opts)
         }
 
-        fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Event> {
+        fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<TcpEvent> {
             Pin::new(&mut self.0).poll(cx)
         }
     }
 
-    fn transport(look: Look) -> Unlisted<Refusing> {
+    fn transport(look: AddressProbe) -> UnlistedTransport<Refusing> {
         let inner = Refusing(tcp::tokio::Transport::new(tcp::Config::new()));
-        Unlisted { look, ..Unlisted::new(inner) }
+        UnlistedTransport { look, ..UnlistedTransport::new(inner) }
     }
 
-    async fn next(transport: &mut Unlisted<Refusing>) -> Event {
+    async fn next(transport: &mut UnlistedTransport<Refusing>) -> TcpEvent {
         poll_fn(|cx| Pin::new(&mut *transport).poll(cx)).await
     }
 
     /// The port of the address that is reported next; the address itself must be this one.
-    async fn new_address(transport: &mut Unlisted<Refusing>, ip: &str) -> u16 {
+    async fn new_address(transport: &mut UnlistedTransport<Refusing>, ip: &str) -> u16 {
         let address = next(transport).await.into_new_address().expect("a new address");
         let (found, port) = addresses::tcp(&address).expect("a TCP address");
         assert_eq!(found.to_string(), ip);
@@ -271,7 +272,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_is_reachable_where_netlink_is_refused() {
         static MOVED: AtomicBool = AtomicBool::new(false);
-        let look: Look = |_, known| {
+        let look: AddressProbe = |_, known| {
             let first = if MOVED.load(Ordering::Relaxed) { "127.0.0.3" } else { "127.0.0.2" };
             let others = known.iter().copied().filter(|ip| ip.to_string() == "127.0.0.4");
             [first.parse().unwrap()].into_iter().chain(others).collect()

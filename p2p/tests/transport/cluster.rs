@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::support::{Node, eventually, node, pair, until};
-use rc_p2p::{Event, GossipError};
+use rc_p2p::{GossipError, NetworkEvent};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_address_finds_all_members() {
@@ -27,7 +27,7 @@ async fn gossip_right_after_up_reaches_everybody() {
     let mut c = node(&[&a]).await;
     let heard = async |node: &mut Node| {
         until(&mut node.events, |event| match event {
-            Event::Gossip { bytes, .. } => Some(bytes),
+            NetworkEvent::Gossip { bytes, .. } => Some(bytes),
             _ => None,
         })
         .await
@@ -45,11 +45,11 @@ async fn gossip_right_after_up_reaches_everybody() {
 #[tokio::test(flavor = "multi_thread")]
 async fn gossip_is_bounded() {
     let (a, mut b) = pair().await;
-    let max = rc_p2p::Limits::default().gossip_bytes_max;
+    let max = rc_p2p::NetworkLimits::default().gossip_bytes_max;
     assert_eq!(a.client.gossip(vec![0; max + 1]), Err(GossipError::TooLarge));
     a.client.gossip(vec![7; max]).unwrap();
     let length = until(&mut b.events, |event| match event {
-        Event::Gossip { bytes, .. } => Some(bytes.len()),
+        NetworkEvent::Gossip { bytes, .. } => Some(bytes.len()),
         _ => None,
     });
     assert_eq!(length.await, max, "the largest message passes");

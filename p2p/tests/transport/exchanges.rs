@@ -2,7 +2,7 @@
 
 use crate::support::{Node, PATIENCE, node, pair, until};
 use futures::{AsyncReadExt, AsyncWriteExt};
-use rc_p2p::{Event, OpenError, Stream};
+use rc_p2p::{NetworkEvent, OpenStreamError, Stream};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -78,13 +78,13 @@ async fn a_stream_ends_when_the_peer_goes_and_cannot_be_opened_without_a_link() 
     assert!(read.is_err() || rest.is_empty());
     // The peer has closed the link, but its connection may stay open a moment longer.
     let gone = async {
-        while a.client.open(idb).await.err() != Some(OpenError::NotConnected) {
+        while a.client.open(idb).await.err() != Some(OpenStreamError::NotConnected) {
             tokio::task::yield_now().await;
         }
     };
     timeout(PATIENCE, gone).await.expect("it goes");
     let stranger = node(&[]).await;
-    assert_eq!(stranger.client.open(a.id()).await.err(), Some(OpenError::NotConnected));
+    assert_eq!(stranger.client.open(a.id()).await.err(), Some(OpenStreamError::NotConnected));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -134,8 +134,8 @@ async fn streams_beyond_the_limit_wait_and_the_link_stays() {
         let peer = from.linked()[0];
         from.send(peer, vec![7]).unwrap();
         until(to, |event| match event {
-            Event::Down { .. } => panic!("the link was cut"),
-            Event::Frame { .. } => Some(()),
+            NetworkEvent::Down { .. } => panic!("the link was cut"),
+            NetworkEvent::Frame { .. } => Some(()),
             _ => None,
         })
         .await;

@@ -1,7 +1,7 @@
 //! Tests of frames between two members: order, size, backpressure, and recovery of the link.
 
 use crate::support::{eventually, limits, node, node_with, pair, until};
-use rc_p2p::{Event, RejectReason, SendError};
+use rc_p2p::{NetworkEvent, RejectReason, SendError};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn frames_arrive_whole_and_in_order_both_ways() {
@@ -29,7 +29,7 @@ async fn frames_arrive_whole_and_in_order_both_ways() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_frame_passes_and_a_larger_one_is_not_sent() {
     let (a, mut b) = pair().await;
-    let max = rc_p2p::Limits::default().frame_bytes_max;
+    let max = rc_p2p::NetworkLimits::default().frame_bytes_max;
     assert_eq!(a.client.send(b.id(), vec![0; max + 1]), Err(SendError::TooLarge));
     a.client.send(b.id(), vec![7; max]).unwrap();
     a.client.send(b.id(), Vec::new()).unwrap();
@@ -46,8 +46,8 @@ async fn a_peer_that_announces_too_large_a_frame_loses_its_link() {
     b.client.send(a.id(), vec![0; 1001]).unwrap();
     assert_eq!(a.frame().await.1.len(), 1000);
     let next = until(&mut a.events, |event| match event {
-        Event::Rejected { reason, .. } => Some(Ok(reason)),
-        Event::Frame { bytes, .. } => Some(Err(bytes.len())),
+        NetworkEvent::Rejected { reason, .. } => Some(Ok(reason)),
+        NetworkEvent::Frame { bytes, .. } => Some(Err(bytes.len())),
         _ => None,
     });
     assert_eq!(next.await, Ok(RejectReason::FrameTooLarge));
@@ -135,8 +135,8 @@ async fn two_nodes_that_dial_each_other_at_once_get_one_stable_link() {
         for node in [&mut a, &mut b] {
             for n in 0..100u8 {
                 let next = until(&mut node.events, |event| match event {
-                    Event::Frame { bytes, .. } => Some(Ok(bytes)),
-                    Event::Up { .. } | Event::Down { .. } => Some(Err(event)),
+                    NetworkEvent::Frame { bytes, .. } => Some(Ok(bytes)),
+                    NetworkEvent::Up { .. } | NetworkEvent::Down { .. } => Some(Err(event)),
                     _ => None,
                 });
                 assert_eq!(next.await, Ok(vec![n]), "no flapping");

@@ -8,7 +8,7 @@ use std::{
 
 use crate::pace::Pace;
 use crate::support::{config, node, node_with, secret, start, until};
-use rc_p2p::{Event, Multiaddr, PeerId, identity};
+use rc_p2p::{Multiaddr, NetworkEvent, PeerId, identity};
 use tokio::time::Instant;
 
 /// From the loss of a link until a refused connection proves that the process is dead: part of the half second in which
@@ -59,7 +59,7 @@ async fn member_process() {
     config.peers = vec![std::env::var("RC_P2P_TEST_PEER").unwrap().parse().unwrap()];
     let (client, mut events) = rc_p2p::start(config).await.unwrap();
     while let Some(event) = events.next().await {
-        if let Event::Frame { from, bytes } = event {
+        if let NetworkEvent::Frame { from, bytes } = event {
             // Echoes the frame; a full queue or a lost link is up to the other side.
             let _ = client.send(from, bytes);
         }
@@ -88,8 +88,8 @@ async fn a_killed_member_is_down_then_refused_then_up_again() {
         // Its addresses arrive with its Identify message, shortly before or after the link is up.
         let (mut up, mut introduced) = (false, round > 0);
         until(&mut a.events, |event| {
-            up |= matches!(event, Event::Up { peer, .. } if peer == id);
-            introduced |= matches!(event, Event::Addresses { peer, .. } if peer == id);
+            up |= matches!(event, NetworkEvent::Up { peer, .. } if peer == id);
+            introduced |= matches!(event, NetworkEvent::Addresses { peer, .. } if peer == id);
             (up && introduced).then_some(())
         })
         .await;
@@ -103,8 +103,8 @@ async fn a_killed_member_is_down_then_refused_then_up_again() {
         a.down(id).await;
         let down = Instant::now();
         let verdict = until(&mut a.events, |event| match event {
-            Event::Refused { peer } if peer == id => Some(true),
-            Event::Unreachable { peer } if peer == id => Some(false),
+            NetworkEvent::Refused { peer } if peer == id => Some(true),
+            NetworkEvent::Unreachable { peer } if peer == id => Some(false),
             _ => None,
         });
         assert!(verdict.await, "a refused connection is proof of death");
@@ -132,7 +132,8 @@ async fn gossip_of_a_restarted_member_arrives_while_the_connection_of_its_old_pr
     let mut new = node_with(&[&a], |config| config.keypair = key).await;
     new.up_with(a.id()).await;
     new.client.gossip(&b"news"[..]).unwrap();
-    until(&mut a.events, |event| matches!(event, Event::Gossip { bytes, .. } if bytes == b"news").then_some(())).await;
+    until(&mut a.events, |event| matches!(event, NetworkEvent::Gossip { bytes, .. } if bytes == b"news").then_some(()))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -143,7 +144,7 @@ async fn a_member_that_shuts_down_is_down_and_refused_too() {
     a.up_with(id).await;
     b.client.shutdown().await;
     a.down(id).await;
-    until(&mut a.events, |event| matches!(event, Event::Refused { peer } if peer == id).then_some(())).await;
+    until(&mut a.events, |event| matches!(event, NetworkEvent::Refused { peer } if peer == id).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -169,9 +170,9 @@ async fn the_first_result_for_saved_members_is_reported() {
     let (mut refused, mut unreachable, mut up) = (Vec::new(), Vec::new(), Vec::new());
     until(&mut events, |event| {
         match event {
-            Event::Refused { peer } => refused.push(peer),
-            Event::Unreachable { peer } => unreachable.push(peer),
-            Event::Up { peer, .. } => up.push(peer),
+            NetworkEvent::Refused { peer } => refused.push(peer),
+            NetworkEvent::Unreachable { peer } => unreachable.push(peer),
+            NetworkEvent::Up { peer, .. } => up.push(peer),
             _ => {}
         }
         (refused.len() + unreachable.len() + up.len() == 3).then_some(())

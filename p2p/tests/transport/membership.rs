@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::support::{Node, PATIENCE, config, eventually, node, node_with, pair, secret, start, until};
-use rc_p2p::{Event, RejectReason, Search, SearchError, Ticket, Welcome, identity, search};
+use rc_p2p::{InviterSearch, JoinCredentials, JoinTicket, NetworkEvent, RejectReason, SearchError, identity, search};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -26,8 +26,8 @@ async fn a_node_of_another_cluster_is_refused_and_told_so() {
     foreign.peers = vec![a.address.clone()];
     let mut outsider = start(foreign).await;
     let rejected = until(&mut outsider.events, |event| match event {
-        Event::Rejected { address, reason } => Some((address, reason)),
-        Event::Up { .. } => panic!("an outsider was admitted"),
+        NetworkEvent::Rejected { address, reason } => Some((address, reason)),
+        NetworkEvent::Up { .. } => panic!("an outsider was admitted"),
         _ => None,
     });
     assert_eq!(rejected.await, (a.address.clone(), RejectReason::NotAMember));
@@ -35,14 +35,14 @@ async fn a_node_of_another_cluster_is_refused_and_told_so() {
     // A frame between the members arrives after any event that the outsider could have caused.
     b.client.send(a.id(), "marker").unwrap();
     let first = until(&mut a.events, |event| match event {
-        Event::Frame { .. } => Some(None),
-        Event::Up { peer, .. } | Event::Down { peer } => Some(Some(peer)),
+        NetworkEvent::Frame { .. } => Some(None),
+        NetworkEvent::Up { peer, .. } | NetworkEvent::Down { peer } => Some(Some(peer)),
         _ => None,
     });
     assert_eq!(first.await, None, "an outsider causes no events");
     assert!(outsider.client.stats().peers.is_empty());
     assert_eq!(b.client.stats().peers.len(), 1);
-    assert!(b.events.try_next().is_none_or(|event| !matches!(event, Event::Down { .. })));
+    assert!(b.events.try_next().is_none_or(|event| !matches!(event, NetworkEvent::Down { .. })));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,7 +97,7 @@ async fn only_the_device_that_a_ticket_names_is_told_the_words() {
     let (inviter, other) = pair().await;
     let mut guests = inviter.client.invite("canal ozone lizard".to_owned());
     let join = |named: &Node| {
-        search(Search {
+        search(InviterSearch {
             keypair: identity::generate(),
             words: "canal ozone lizard".to_owned(),
             inviter: Some(named.id()),
@@ -107,7 +107,7 @@ async fn only_the_device_that_a_ticket_names_is_told_the_words() {
         })
     };
     assert!(matches!(join(&other).await, Err(SearchError::Nobody)));
-    let given = Welcome { ticket: Ticket::new(secret(1), []), statements: Vec::new() };
+    let given = JoinCredentials { ticket: JoinTicket::new(secret(1), []), statements: Vec::new() };
     let welcome = async { guests.next().await.unwrap().welcome(given.clone()) };
     assert_eq!(tokio::join!(join(&inviter), welcome).0.unwrap(), given);
 }

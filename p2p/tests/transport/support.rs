@@ -1,30 +1,33 @@
 //! Helpers that start real nodes over loopback TCP and wait for their events. Every wait has a time limit.
 
 pub(crate) use crate::eventually::{PATIENCE, eventually};
-use rc_p2p::{Client, Config, Event, Events, Limits, Multiaddr, PeerId, Secret, identity};
+use rc_p2p::{
+    ClusterSecret, EventReceiver, Multiaddr, NetworkClient, NetworkConfig, NetworkEvent, NetworkLimits, PeerId,
+    identity,
+};
 use tokio::time::{Instant, timeout_at};
 
 pub(crate) struct Node {
-    pub(crate) client: Client,
-    pub(crate) events: Events,
+    pub(crate) client: NetworkClient,
+    pub(crate) events: EventReceiver,
     pub(crate) address: Multiaddr,
 }
 
-pub(crate) fn secret(n: u8) -> Secret {
-    Secret::from([n; 32])
+pub(crate) fn secret(n: u8) -> ClusterSecret {
+    ClusterSecret::from([n; 32])
 }
 
-pub(crate) fn config(secret: Secret) -> Config {
-    let mut config = Config::new(identity::generate(), secret);
+pub(crate) fn config(secret: ClusterSecret) -> NetworkConfig {
+    let mut config = NetworkConfig::new(identity::generate(), secret);
     config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
     config.mdns = false;
     config
 }
 
-pub(crate) async fn start(config: Config) -> Node {
+pub(crate) async fn start(config: NetworkConfig) -> Node {
     let (client, mut events) = rc_p2p::start(config).await.unwrap();
     let address = until(&mut events, |event| match event {
-        Event::Listening(address) => Some(address),
+        NetworkEvent::Listening(address) => Some(address),
         _ => None,
     })
     .await;
@@ -35,21 +38,21 @@ pub(crate) async fn node(peers: &[&Node]) -> Node {
     node_with(peers, |_| {}).await
 }
 
-pub(crate) async fn node_with(peers: &[&Node], change: impl FnOnce(&mut Config)) -> Node {
+pub(crate) async fn node_with(peers: &[&Node], change: impl FnOnce(&mut NetworkConfig)) -> Node {
     let mut config = config(secret(1));
     config.peers = peers.iter().map(|node| node.address.clone()).collect();
     change(&mut config);
     start(config).await
 }
 
-pub(crate) fn limits(change: impl FnOnce(&mut Limits)) -> Limits {
-    let mut limits = Limits::default();
+pub(crate) fn limits(change: impl FnOnce(&mut NetworkLimits)) -> NetworkLimits {
+    let mut limits = NetworkLimits::default();
     change(&mut limits);
     limits
 }
 
 /// Returns the first result of `found`; drops the other events.
-pub(crate) async fn until<T>(events: &mut Events, mut found: impl FnMut(Event) -> Option<T>) -> T {
+pub(crate) async fn until<T>(events: &mut EventReceiver, mut found: impl FnMut(NetworkEvent) -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     let mut seen = Vec::new();
     loop {
@@ -75,23 +78,25 @@ impl Node {
 
     pub(crate) async fn up(&mut self) -> PeerId {
         until(&mut self.events, |event| match event {
-            Event::Up { peer, .. } => Some(peer),
+            NetworkEvent::Up { peer, .. } => Some(peer),
             _ => None,
         })
         .await
     }
 
     pub(crate) async fn up_with(&mut self, other: PeerId) {
-        until(&mut self.events, |event| matches!(event, Event::Up { peer, .. } if peer == other).then_some(())).await;
+        until(&mut self.events, |event| matches!(event, NetworkEvent::Up { peer, .. } if peer == other).then_some(()))
+            .await;
     }
 
     pub(crate) async fn down(&mut self, other: PeerId) {
-        until(&mut self.events, |event| matches!(event, Event::Down { peer } if peer == other).then_some(())).await;
+        until(&mut self.events, |event| matches!(event, NetworkEvent::Down { peer } if peer == other).then_some(()))
+            .await;
     }
 
     pub(crate) async fn frame(&mut self) -> (PeerId, Vec<u8>) {
         until(&mut self.events, |event| match event {
-            Event::Frame { from, bytes } => Some((from, bytes)),
+            NetworkEvent::Frame { from, bytes } => Some((from, bytes)),
             _ => None,
         })
         .await

@@ -20,14 +20,14 @@ fn address() -> Multiaddr {
     "/ip4/127.0.0.1/tcp/1".parse().unwrap()
 }
 
-fn start(peer: PeerId, n: usize, stream: u8) -> Action<u8> {
-    Action::Start { peer, connection: id(n), address: address(), stream }
+fn start(peer: PeerId, n: usize, stream: u8) -> LinkAction<u8> {
+    LinkAction::Start { peer, connection: id(n), address: address(), stream }
 }
 
 /// A peer that opened its link on connection 1, the other side, and when that was.
-fn linked() -> (Table<u8>, PeerId, Instant) {
+fn linked() -> (LinkTable<u8>, PeerId, Instant) {
     let (Pair { low, high }, now) = (pair(), Instant::now());
-    let mut opener = Table::new(low);
+    let mut opener = LinkTable::new(low);
     opener.established(now, high, id(1), false, address());
     opener.stream(now, high, id(1), false, 7);
     (opener, high, now)
@@ -37,13 +37,13 @@ fn linked() -> (Table<u8>, PeerId, Instant) {
 fn the_lower_id_opens_the_link_stream() {
     let Pair { low, high } = pair();
     let now = Instant::now();
-    let mut opener = Table::<u8>::new(low);
+    let mut opener = LinkTable::<u8>::new(low);
     assert_eq!(
         opener.established(now, high, id(1), false, address()),
-        [Action::Open { peer: high, connection: id(1) }]
+        [LinkAction::Open { peer: high, connection: id(1) }]
     );
     assert_eq!(opener.stream(now, high, id(1), false, 7), [start(high, 1, 7)]);
-    let mut other = Table::<u8>::new(high);
+    let mut other = LinkTable::<u8>::new(high);
     assert_eq!(other.established(now, low, id(1), true, address()), []);
     assert_eq!(other.stream(now, low, id(1), true, 7), [start(low, 1, 7)]);
 }
@@ -52,13 +52,13 @@ fn the_lower_id_opens_the_link_stream() {
 fn a_simultaneous_dial_leaves_one_connection() {
     let Pair { low, high } = pair();
     let now = Instant::now();
-    let mut opener = Table::<u8>::new(low);
+    let mut opener = LinkTable::<u8>::new(low);
     opener.established(now, high, id(1), false, address());
     assert_eq!(opener.established(now, high, id(2), true, address()), [], "decided when the stream has opened");
-    assert_eq!(opener.stream(now, high, id(1), false, 7), [Action::Close { connection: id(2) }, start(high, 1, 7)]);
+    assert_eq!(opener.stream(now, high, id(1), false, 7), [LinkAction::Close { connection: id(2) }, start(high, 1, 7)]);
     assert_eq!(
         opener.established(now, high, id(3), true, address()),
-        [Action::Close { connection: id(3) }],
+        [LinkAction::Close { connection: id(3) }],
         "no flapping"
     );
 }
@@ -69,12 +69,12 @@ fn a_peer_that_comes_back_replaces_its_dead_connection() {
     let later = now + SIMULTANEOUS * 2;
     assert_eq!(
         opener.established(later, high, id(2), true, address()),
-        [Action::Open { peer: high, connection: id(2) }]
+        [LinkAction::Open { peer: high, connection: id(2) }]
     );
     let actions = opener.stream(later, high, id(2), false, 8);
     assert_eq!(
         actions,
-        [Action::Stop { peer: high }, Action::Close { connection: id(1) }],
+        [LinkAction::Stop { peer: high }, LinkAction::Close { connection: id(1) }],
         "the new one waits for the old one's Down"
     );
     assert_eq!(opener.ended(later, high, id(1)), [start(high, 2, 8)]);
@@ -85,30 +85,30 @@ fn a_new_connection_replaces_a_silent_link_only() {
     let (mut opener, high, now) = linked();
     opener.heard(&high, false);
     opener.heard(&high, true);
-    assert_eq!(opener.established(now, high, id(2), false, address()), [Action::Close { connection: id(2) }]);
+    assert_eq!(opener.established(now, high, id(2), false, address()), [LinkAction::Close { connection: id(2) }]);
     opener.heard(&high, false);
     assert_eq!(
         opener.established(now, high, id(3), false, address()),
-        [Action::Open { peer: high, connection: id(3) }]
+        [LinkAction::Open { peer: high, connection: id(3) }]
     );
     opener.stream(now, high, id(3), false, 8);
     assert_eq!(opener.ended(now, high, id(1)), [start(high, 3, 8)]);
-    assert_eq!(opener.established(now, high, id(4), false, address()), [Action::Close { connection: id(4) }]);
+    assert_eq!(opener.established(now, high, id(4), false, address()), [LinkAction::Close { connection: id(4) }]);
 }
 
 #[test]
 fn the_newest_accepted_stream_replaces_the_link() {
     let Pair { low, high } = pair();
     let now = Instant::now();
-    let mut other = Table::<u8>::new(high);
+    let mut other = LinkTable::<u8>::new(high);
     other.established(now, low, id(1), true, address());
     other.stream(now, low, id(1), true, 7);
     other.established(now, low, id(2), true, address());
-    assert_eq!(other.stream(now, low, id(2), true, 8), [Action::Stop { peer: low }]);
-    assert_eq!(other.stream(now, low, id(2), true, 9), [Action::Stop { peer: low }]);
+    assert_eq!(other.stream(now, low, id(2), true, 8), [LinkAction::Stop { peer: low }]);
+    assert_eq!(other.stream(now, low, id(2), true, 9), [LinkAction::Stop { peer: low }]);
     assert_eq!(
         other.ended(now, low, id(1)),
-        [start(low, 2, 9), Action::Close { connection: id(1) }],
+        [start(low, 2, 9), LinkAction::Close { connection: id(1) }],
         "only the last one"
     );
 }
@@ -117,7 +117,7 @@ fn the_newest_accepted_stream_replaces_the_link() {
 fn a_stream_from_the_wrong_side_is_ignored() {
     let Pair { low, high } = pair();
     let now = Instant::now();
-    let mut opener = Table::<u8>::new(low);
+    let mut opener = LinkTable::<u8>::new(low);
     opener.established(now, high, id(1), false, address());
     assert_eq!(opener.stream(now, high, id(1), true, 7), []);
 }
@@ -126,7 +126,7 @@ fn a_stream_from_the_wrong_side_is_ignored() {
 fn a_loss_is_reported_once_and_after_the_link_ended() {
     let (mut opener, high, now) = linked();
     assert_eq!(opener.closed(high, id(1)), []);
-    assert_eq!(opener.ended(now, high, id(1)), [Action::Lost { peer: high, had_link: true }]);
+    assert_eq!(opener.ended(now, high, id(1)), [LinkAction::Lost { peer: high, had_link: true }]);
     assert_eq!(opener.closed(high, id(1)), []);
     assert_eq!(opener.len(), 0);
 }
@@ -135,10 +135,10 @@ fn a_loss_is_reported_once_and_after_the_link_ended() {
 fn a_replacement_that_fails_leaves_the_link_alone() {
     let (mut opener, high, now) = linked();
     opener.established(now + SIMULTANEOUS * 2, high, id(2), true, address());
-    assert_eq!(opener.failed(high, id(2)), [Action::Close { connection: id(2) }]);
+    assert_eq!(opener.failed(high, id(2)), [LinkAction::Close { connection: id(2) }]);
     assert_eq!(
         opener.ended(now, high, id(1)),
-        [Action::Close { connection: id(1) }, Action::Lost { peer: high, had_link: true }]
+        [LinkAction::Close { connection: id(1) }, LinkAction::Lost { peer: high, had_link: true }]
     );
 }
 
@@ -149,7 +149,7 @@ fn a_link_that_breaks_reopens_on_the_connection_that_is_left() {
     opener.established(later, high, id(2), true, address());
     assert_eq!(
         opener.ended(later, high, id(1)),
-        [Action::Close { connection: id(1) }],
+        [LinkAction::Close { connection: id(1) }],
         "the stream on connection 2 is already being opened"
     );
     assert_eq!(opener.stream(later, high, id(2), false, 8), [start(high, 2, 8)]);
@@ -158,8 +158,8 @@ fn a_link_that_breaks_reopens_on_the_connection_that_is_left() {
 #[test]
 fn reset_drops_everything() {
     let (mut opener, high, now) = linked();
-    assert_eq!(opener.reset(high), [Action::Stop { peer: high }, Action::Close { connection: id(1) }]);
-    assert_eq!(opener.ended(now, high, id(1)), [Action::Lost { peer: high, had_link: true }]);
+    assert_eq!(opener.reset(high), [LinkAction::Stop { peer: high }, LinkAction::Close { connection: id(1) }]);
+    assert_eq!(opener.ended(now, high, id(1)), [LinkAction::Lost { peer: high, had_link: true }]);
     assert_eq!(opener.reset(high), []);
 }
 
@@ -168,15 +168,18 @@ fn a_direct_connection_replaces_one_through_a_relay() {
     let Pair { low, high } = pair();
     let now = Instant::now();
     let relay = crate::relay::address(PeerId::random());
-    let mut opener = Table::<u8>::new(low);
+    let mut opener = LinkTable::<u8>::new(low);
     opener.established(now, high, id(1), false, relay.clone());
     opener.stream(now, high, id(1), false, 7);
     assert!(opener.is_only_relayed(&high) && opener.neighbours().is_empty());
-    assert_eq!(opener.established(now, high, id(2), true, relay), [Action::Close { connection: id(2) }]);
-    assert_eq!(opener.established(now, high, id(3), true, address()), [Action::Open { peer: high, connection: id(3) }]);
+    assert_eq!(opener.established(now, high, id(2), true, relay), [LinkAction::Close { connection: id(2) }]);
+    assert_eq!(
+        opener.established(now, high, id(3), true, address()),
+        [LinkAction::Open { peer: high, connection: id(3) }]
+    );
     assert_eq!(
         opener.stream(now, high, id(3), false, 8),
-        [Action::Stop { peer: high }, Action::Close { connection: id(1) }]
+        [LinkAction::Stop { peer: high }, LinkAction::Close { connection: id(1) }]
     );
     assert_eq!(opener.ended(now, high, id(1)), [start(high, 3, 8)]);
     assert_eq!((opener.direct(&high), opener.neighbours()), (Some(id(3)), vec![high]));

@@ -10,24 +10,24 @@ use libp2p::{Multiaddr, Stream, core::transport::ListenerId};
 use tokio::sync::mpsc;
 
 use super::{
-    Asker, parse,
-    wire::{self, Request},
+    RelayQuerySender, parse,
+    wire::{self, RelayRequest},
 };
 
 /// Connections that have arrived and that the transport has not accepted; further ones wait.
 const ARRIVALS_MAX: usize = 8;
 
 /// Where relayed connections begin and arrive.
-pub(crate) struct Door {
-    asker: Asker,
+pub(crate) struct RelayTransport {
+    asker: RelayQuerySender,
     arrivals: mpsc::Receiver<(Multiaddr, Stream)>,
     /// The transport's interface demands a listener for each connection that arrives.
     pub(crate) listener: ListenerId,
 }
 
-impl Door {
+impl RelayTransport {
     /// Also returns the end for connections that arrive.
-    pub(crate) fn new(asker: Asker) -> (Self, mpsc::Sender<(Multiaddr, Stream)>) {
+    pub(crate) fn new(asker: RelayQuerySender) -> (Self, mpsc::Sender<(Multiaddr, Stream)>) {
         let (sender, arrivals) = mpsc::channel(ARRIVALS_MAX);
         (Self { asker, arrivals, listener: ListenerId::next() }, sender)
     }
@@ -37,7 +37,7 @@ impl Door {
         let (via, peer) = parse(address)?;
         let asker = self.asker.clone();
         let dial = async move {
-            let mut stream = asker.open(via, Request::To(peer)).await?;
+            let mut stream = asker.open(via, RelayRequest::To(peer)).await?;
             wire::read_ready(&mut stream).await?;
             Ok(stream)
         };

@@ -14,7 +14,7 @@ use std::io;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::PeerId;
 
-use super::{AdmissionError, Membership, proof::send};
+use super::{AdmissionError, LocalMembership, proof::send};
 
 /// Longest part in bytes: thousands of devices.
 pub(super) const PART_BYTES_MAX: usize = 4 << 20;
@@ -48,7 +48,7 @@ where
 /// Answers whether the peer belongs to the cluster, and with what it needs to know.
 async fn judge<S>(
     stream: &mut S,
-    membership: &Membership,
+    membership: &LocalMembership,
     peer: &PeerId,
     is_in: bool,
     knows_all: bool,
@@ -64,8 +64,8 @@ where
     send_part(stream, &[IN], &if knows_all { Vec::new() } else { membership.tell_all() }).await
 }
 
-/// Hears the peer's judgement; `true` if it had nothing new to tell.
-async fn hear<S>(stream: &mut S, membership: &Membership, peer: &PeerId) -> Result<bool, AdmissionError>
+/// Reads the peer's verdict; `true` if it sent no statements.
+async fn read_verdict<S>(stream: &mut S, membership: &LocalMembership, peer: &PeerId) -> Result<bool, AdmissionError>
 where
     S: AsyncRead + Unpin,
 {
@@ -78,17 +78,25 @@ where
 }
 
 /// Runs on the side that dialled.
-pub(super) async fn initiate<S>(stream: &mut S, membership: &Membership, peer: &PeerId) -> Result<(), AdmissionError>
+pub(super) async fn initiate<S>(
+    stream: &mut S,
+    membership: &LocalMembership,
+    peer: &PeerId,
+) -> Result<(), AdmissionError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     send_part(stream, &membership.statements_hash(), &membership.papers()).await?;
-    let knows_all = hear(stream, membership, peer).await?;
+    let knows_all = read_verdict(stream, membership, peer).await?;
     judge(stream, membership, peer, membership.belongs(peer), knows_all).await
 }
 
 /// Runs on the side that was dialled.
-pub(super) async fn respond<S>(stream: &mut S, membership: &Membership, peer: &PeerId) -> Result<(), AdmissionError>
+pub(super) async fn respond<S>(
+    stream: &mut S,
+    membership: &LocalMembership,
+    peer: &PeerId,
+) -> Result<(), AdmissionError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -97,18 +105,18 @@ where
     let is_in = membership.hear(peer, papers);
     let knows_all = hash == membership.statements_hash();
     judge(stream, membership, peer, is_in, knows_all).await?;
-    hear(stream, membership, peer).await?;
+    read_verdict(stream, membership, peer).await?;
     if membership.belongs(peer) { Ok(()) } else { Err(AdmissionError::NotAMember(*peer)) }
 }
 
 #[cfg(test)]
 mod tests {
-    use rc_membership::{Rights, SecretKey, Signed, Standing, Statements};
+    use rc_membership::{CertifiedRights, DeviceStanding, SecretKey, SignedStatement, StatementSet};
 
     use super::*;
     use crate::{
-        membership::{Secret, certified::peer_of, key_of, proof},
-        parsers::Pipe,
+        membership::{ClusterSecret, certified::peer_of, key_of, proof},
+        parsers::MemoryPipe,
     };
 
     /// Devices are called by a number, from which their keys are made; 0 is the recovery phrase.
@@ -116,36 +124,36 @@ mod tests {
         SecretKey::new(&[device; 32])
     }
 
-    fn certificate(device: u8, by: u8, rights: Rights) -> Signed {
-        Signed::certificate(key(0).public(), &key(by), key(device).public(), rights)
+    fn certificate(device: u8, by: u8, rights: CertifiedRights) -> SignedStatement {
+        SignedStatement::certificate(key(0).public(), &key(by), key(device).public(), rights)
     }
 
-    fn revocation(device: u8, by: u8) -> Signed {
-        Signed::revocation(key(0).public(), &key(by), key(device).public(), [])
+    fn revocation(device: u8, by: u8) -> SignedStatement {
+        SignedStatement::revocation(key(0).public(), &key(by), key(device).public(), [])
     }
 
-    fn node(device: u8, known: impl IntoIterator<Item = Signed>) -> Membership {
-        let mut all = Statements::new(key(0).public());
+    fn node(device: u8, known: impl IntoIterator<Item = SignedStatement>) -> LocalMembership {
+        let mut all = StatementSet::new(key(0).public());
         all.merge(known);
         plain(device).with_statements(Some(all), None)
     }
 
-    fn plain(device: u8) -> Membership {
+    fn plain(device: u8) -> LocalMembership {
         let me = peer_of(&key(device).public()).expect("a peer id");
-        Membership::new(&Secret::from([1; 32]), me, [], 8)
+        LocalMembership::new(&ClusterSecret::from([1; 32]), me, [], 8)
     }
 
-    fn standing(at: &Membership, device: u8) -> Option<Standing> {
+    fn standing(at: &LocalMembership, device: u8) -> Option<DeviceStanding> {
         at.statements().map(|all| all.view().standing(key(device).public()))
     }
 
     /// Whether both ends admit each other; they always agree.
-    async fn meet(one: &Membership, other: &Membership) -> bool {
+    async fn meet(one: &LocalMembership, other: &LocalMembership) -> bool {
         let (left, right) = tokio::io::duplex(1 << 20);
         let (one_me, other_me) = (one.me(), other.me());
         // Each end closes the connection when it is done.
-        let initiator = async move { proof::initiate(&mut Pipe(left), one, &other_me).await };
-        let responder = async move { proof::respond(&mut Pipe(right), other, &one_me).await };
+        let initiator = async move { proof::initiate(&mut MemoryPipe(left), one, &other_me).await };
+        let responder = async move { proof::respond(&mut MemoryPipe(right), other, &one_me).await };
         let (one, other) = tokio::join!(initiator, responder);
         assert_eq!(one.is_ok(), other.is_ok(), "{one:?} {other:?}");
         one.is_ok()
@@ -160,53 +168,56 @@ mod tests {
 
     #[tokio::test]
     async fn devices_that_meet_know_the_same_afterwards() {
-        let members = [certificate(1, 0, Rights::MEMBER), certificate(2, 0, Rights::MEMBER)];
+        let members = [certificate(1, 0, CertifiedRights::MEMBER), certificate(2, 0, CertifiedRights::MEMBER)];
         // Each has let in a device that the other has not heard of.
-        let one = node(1, members.iter().cloned().chain([certificate(3, 1, Rights::WORKER)]));
-        let two = node(2, members.iter().cloned().chain([certificate(4, 2, Rights::WORKER)]));
+        let one = node(1, members.iter().cloned().chain([certificate(3, 1, CertifiedRights::WORKER)]));
+        let two = node(2, members.iter().cloned().chain([certificate(4, 2, CertifiedRights::WORKER)]));
         assert!(meet(&one, &two).await);
         assert_eq!(one.statements_hash(), two.statements_hash());
-        assert_eq!(standing(&two, 3), Some(Standing::In(Rights::WORKER)));
+        assert_eq!(standing(&two, 3), Some(DeviceStanding::In(CertifiedRights::WORKER)));
         // A new device shows its own papers to one that has not heard of it.
-        let five = node(5, members.iter().cloned().chain([certificate(5, 1, Rights::WORKER)]));
+        let five = node(5, members.iter().cloned().chain([certificate(5, 1, CertifiedRights::WORKER)]));
         assert!(meet(&five, &two).await && meet(&two, &five).await);
     }
 
     #[tokio::test]
     async fn a_revoked_device_is_refused_and_learns_why() {
-        let all =
-            [certificate(1, 0, Rights::MEMBER), certificate(2, 0, Rights::MEMBER), certificate(3, 1, Rights::WORKER)];
+        let all = [
+            certificate(1, 0, CertifiedRights::MEMBER),
+            certificate(2, 0, CertifiedRights::MEMBER),
+            certificate(3, 1, CertifiedRights::WORKER),
+        ];
         let (one, three) = (node(1, all.iter().cloned().chain([revocation(3, 2)])), node(3, all.clone()));
         assert!(!meet(&three, &one).await);
-        assert_eq!(standing(&three, 3), Some(Standing::Revoked));
+        assert_eq!(standing(&three, 3), Some(DeviceStanding::Revoked));
         // A thief with the key of a revoked member tells his own statements to nobody who knows.
-        let thief = node(2, all.iter().cloned().chain([revocation(1, 2), certificate(9, 2, Rights::WORKER)]));
+        let thief = node(2, all.iter().cloned().chain([revocation(1, 2), certificate(9, 2, CertifiedRights::WORKER)]));
         let knows = node(1, all.iter().cloned().chain([revocation(2, 1)]));
         assert!(!meet(&thief, &knows).await && !meet(&knows, &thief).await);
         assert_eq!(
             (standing(&knows, 1), standing(&knows, 9)),
-            (Some(Standing::In(Rights::MEMBER)), Some(Standing::Unknown))
+            (Some(DeviceStanding::In(CertifiedRights::MEMBER)), Some(DeviceStanding::Unknown))
         );
     }
 
     #[test]
     fn a_device_says_itself_that_it_leaves() {
-        let all = [certificate(1, 0, Rights::MEMBER), certificate(2, 1, Rights::WORKER)];
+        let all = [certificate(1, 0, CertifiedRights::MEMBER), certificate(2, 1, CertifiedRights::WORKER)];
         let (one, two) = (node(1, all.clone()), node(2, all.iter().cloned().chain([revocation(2, 2)])));
         assert!(!one.hear(&two.me(), &two.tell_all()));
-        assert_eq!(standing(&one, 2), Some(Standing::Revoked));
+        assert_eq!(standing(&one, 2), Some(DeviceStanding::Revoked));
     }
 
     #[tokio::test]
     async fn the_secret_alone_opens_nothing_in_a_certified_cluster() {
-        let one = node(1, [certificate(1, 0, Rights::MEMBER), certificate(2, 0, Rights::MEMBER)]);
+        let one = node(1, [certificate(1, 0, CertifiedRights::MEMBER), certificate(2, 0, CertifiedRights::MEMBER)]);
         assert!(!meet(&plain(3), &one).await && !meet(&one, &plain(3)).await);
         // A device that agreed, and missed the rest.
         let two = plain(2);
         assert!(!meet(&two, &one).await, "it did not agree to this root key");
         two.promise(key(0).public());
         assert!(meet(&two, &one).await);
-        assert_eq!(standing(&two, 1), Some(Standing::In(Rights::MEMBER)));
+        assert_eq!(standing(&two, 1), Some(DeviceStanding::In(CertifiedRights::MEMBER)));
         assert!(meet(&one, &two).await, "from now on, it is certified");
     }
 }

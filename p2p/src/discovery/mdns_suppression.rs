@@ -11,9 +11,9 @@ const TOO_FEW: usize = 3;
 
 /// The members that answer in place of this node; none while it takes part.
 #[derive(Default)]
-pub(crate) struct StandIns(Vec<PeerId>);
+pub(crate) struct MdnsSuppression(Vec<PeerId>);
 
-impl StandIns {
+impl MdnsSuppression {
     /// Returns whether the node may rest. `heard` are the peers whose announcements arrive, in ascending order.
     pub(crate) fn update(
         &mut self,
@@ -39,7 +39,7 @@ mod tests {
     fn the_smallest_ids_stand_in_for_the_others_until_most_of_them_are_gone() {
         let mut ids: Vec<_> = (0..20).map(|_| PeerId::random()).collect();
         ids.sort();
-        let (heard, mut stand_ins) = (|| ids.iter().copied(), StandIns::default());
+        let (heard, mut stand_ins) = (|| ids.iter().copied(), MdnsSuppression::default());
         assert!(!stand_ins.update(ids[7], heard(), |_| true));
         assert!(!stand_ins.update(ids[8], heard(), |peer| *peer != ids[0]), "one belongs to another cluster");
         assert!(stand_ins.update(ids[8], heard(), |_| true));
