@@ -6,10 +6,10 @@ mod coordinated;
 mod crash;
 mod departed;
 mod dependencies;
-mod duty;
 mod faults;
 mod lease;
 mod live;
+mod next_action;
 mod offer;
 mod overtaken;
 mod place;
@@ -18,26 +18,26 @@ mod settle;
 mod slow_devices;
 mod straggler;
 
-pub(crate) use coordinated::Coordinated;
+pub(crate) use coordinated::CoordinatedTask;
 pub(crate) use faults::why_avoided;
 pub(crate) use live::{handle_live, progress};
 pub(crate) use rebalance::watch_waiting;
 pub(crate) use settle::alert;
 
 use crate::id::{DeviceId, Epoch, TaskId};
-use crate::queue::{Queue, RunTimes};
-use crate::time::{Mono, Span};
-use account::{Account, Accounts};
+use crate::queue::{RunTimes, TaskQueue};
+use crate::time::{MonoTime, TimeSpan};
+use account::{CreditAccount, CreditAccounts};
 use alloc::collections::{BTreeMap, BTreeSet};
-use dependencies::Awaits;
-use faults::{Faults, KnownNeeds};
-use straggler::Copies;
+use dependencies::DependencyTracker;
+use faults::{FaultHistory, KnownNeeds};
+use straggler::StragglerQueue;
 
 /// This device's state as a coordinator.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Coordinator {
     /// Tasks that may be leased as soon as a device has room.
-    queue: Queue,
+    queue: TaskQueue,
     /// Something changed that may allow any waiting task to be placed.
     recheck_all: bool,
     /// Devices with news, such as free room: waiting tasks that fit them may be placed.
@@ -46,26 +46,26 @@ pub(crate) struct Coordinator {
     room_here: u32,
     /// How long tasks run, by type.
     runs: RunTimes,
-    accounts: Accounts,
+    accounts: CreditAccounts,
     /// The open leases that the accounts count, with their expected duration.
-    leased: BTreeMap<(DeviceId, TaskId), Span>,
+    leased: BTreeMap<(DeviceId, TaskId), TimeSpan>,
     /// Devices that had no room, and will offer credits as soon as they have some.
     full: BTreeSet<DeviceId>,
     /// How often waiting leases were asked back.
     moves: usize,
     /// When it was last reported that the cluster could use another device.
-    shortage_reported: Option<Mono>,
+    shortage_reported: Option<MonoTime>,
     /// Devices that could not run some kind of work.
-    faults: Faults,
+    faults: FaultHistory,
     /// Stragglers that wait for a device for a copy.
-    copies: Copies,
+    copies: StragglerQueue,
     /// Dependencies of waiting tasks.
-    awaits: Awaits,
+    awaits: DependencyTracker,
 }
 
 impl Coordinator {
     /// The tasks that wait for a device.
-    pub(crate) const fn queue(&self) -> &Queue {
+    pub(crate) const fn queue(&self) -> &TaskQueue {
         &self.queue
     }
 
@@ -75,7 +75,7 @@ impl Coordinator {
     }
 
     /// Learns how long an attempt ran.
-    pub(crate) fn learn_run(&mut self, task_type: &str, device: DeviceId, run: Span, is_ok: bool) {
+    pub(crate) fn learn_run(&mut self, task_type: &str, device: DeviceId, run: TimeSpan, is_ok: bool) {
         self.runs.sample(task_type, device, run, is_ok);
     }
 
@@ -90,7 +90,7 @@ impl Coordinator {
     }
 
     /// The dependencies of waiting tasks.
-    pub(crate) const fn awaits_mut(&mut self) -> &mut Awaits {
+    pub(crate) const fn awaits_mut(&mut self) -> &mut DependencyTracker {
         &mut self.awaits
     }
 
@@ -114,11 +114,11 @@ impl Coordinator {
         self.accounts.values().map(|account| account.leases).sum()
     }
 
-    fn account(&self, device: DeviceId) -> Account {
+    fn account(&self, device: DeviceId) -> CreditAccount {
         self.accounts.get(&device).copied().unwrap_or_default()
     }
 
-    fn account_mut(&mut self, device: DeviceId) -> &mut Account {
+    fn account_mut(&mut self, device: DeviceId) -> &mut CreditAccount {
         self.accounts.entry(device).or_default()
     }
 }

@@ -2,32 +2,33 @@
 //!
 //! A handler is a method of the part that it changes, with the others that it needs as parameters. It is a method of
 //! [`Scheduler`] only if it needs most of them. Where several methods need the same parts, a type borrows just these:
-//! `Case` and `Chooser` decide for the coordinator, `Window` for the holder, `Replicator` and `Purger` keep the records.
+//! `DecisionInputs` and `DeviceChooser` decide for the coordinator, `LeaseWindow` for the holder, `RecordReplicator`
+//! and `TaskPurger` keep the records.
 
 mod agenda;
 mod environment;
 
-pub(crate) use agenda::Agenda;
-pub(crate) use environment::Environment;
+pub(crate) use agenda::PendingWork;
+pub(crate) use environment::LocalContext;
 
 use crate::coordinator::{self, Coordinator};
-use crate::device::Devices;
-use crate::disk::Disk;
-use crate::effect::{Entry as DiskEntry, Event, Output};
-use crate::handler::Commands;
-use crate::holder::Holder;
+use crate::device::DeviceRecords;
+use crate::disk::WriteTracker;
+use crate::effect::{DiskEntry, PollOutput, SchedulerEvent};
+use crate::handler::PendingCommands;
+use crate::holder::LeaseHolder;
 use crate::id::{DeviceId, TaskId};
-use crate::input::Input;
-use crate::message::Message;
-use crate::replication::Replication;
-use crate::session::Peers;
-use crate::store::{EndChange, Store};
-use crate::time::Now;
-use crate::timers::Timer;
+use crate::input::SchedulerInput;
+use crate::message::PeerMessage;
+use crate::replication::ReplicationState;
+use crate::session::PeerSessions;
+use crate::store::{EndChange, RecordStore};
+use crate::time::ClockTimes;
+use crate::timers::TimerKind;
 
 /// Counters of dropped input, for the operator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Counters {
+pub struct DropCounters {
     /// Invalid inputs: for a closed session, for an unknown attempt, or malformed.
     pub dropped: u64,
     /// Facts that do not match the task id they came under, or have absurd values.
@@ -41,39 +42,39 @@ pub struct Counters {
 /// The scheduler core of one device.
 #[derive(Clone, Debug)]
 pub struct Scheduler {
-    pub(crate) env: Environment,
-    pub(crate) agenda: Agenda,
-    pub(crate) store: Store,
-    pub(crate) replication: Replication,
-    pub(crate) peers: Peers,
-    pub(crate) devices: Devices,
-    pub(crate) disk: Disk,
+    pub(crate) env: LocalContext,
+    pub(crate) agenda: PendingWork,
+    pub(crate) store: RecordStore,
+    pub(crate) replication: ReplicationState,
+    pub(crate) peers: PeerSessions,
+    pub(crate) devices: DeviceRecords,
+    pub(crate) disk: WriteTracker,
     pub(crate) coordinator: Coordinator,
-    pub(crate) holder: Holder,
-    pub(crate) commands: Commands,
+    pub(crate) holder: LeaseHolder,
+    pub(crate) commands: PendingCommands,
 }
 
 impl Scheduler {
     /// An empty core; `restore` fills it.
-    pub(crate) fn empty(env: Environment, seed: [u8; 32], series: Option<u32>) -> Self {
+    pub(crate) fn empty(env: LocalContext, seed: [u8; 32], series: Option<u32>) -> Self {
         let (me, inc) = (env.me(), env.inc());
         Self {
             env,
-            agenda: Agenda::default(),
-            store: Store::new(me),
-            replication: Replication::default(),
-            peers: Peers::new(me),
-            devices: Devices::new(me, inc, u32::from_le_bytes([seed[0], seed[1], seed[2], seed[3]])),
-            disk: Disk::default(),
+            agenda: PendingWork::default(),
+            store: RecordStore::new(me),
+            replication: ReplicationState::default(),
+            peers: PeerSessions::new(me),
+            devices: DeviceRecords::new(me, inc, u32::from_le_bytes([seed[0], seed[1], seed[2], seed[3]])),
+            disk: WriteTracker::default(),
             coordinator: Coordinator::default(),
-            holder: Holder::default(),
-            commands: Commands::new(seed, series),
+            holder: LeaseHolder::default(),
+            commands: PendingCommands::new(seed, series),
         }
     }
 
     /// Handles one input. Infallible: invalid messages from peers are counted and dropped, bad commands are answered.
     /// `poll` must have been drained to `Idle` since the previous input.
-    pub fn handle(&mut self, now: Now, input: Input) {
+    pub fn handle(&mut self, now: ClockTimes, input: SchedulerInput) {
         let planned = self.agenda.planned();
         let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated);
         self.env.advance(now, planned.filter(|_| overslept).unwrap_or(now.mono));
@@ -84,29 +85,29 @@ impl Scheduler {
             self.timer_due(timer);
         }
         match input {
-            Input::Tick => {}
-            Input::PeerUp(device) => self.peer_up(device),
-            Input::PeerDown(device) => self.peer_down(device),
-            Input::PeerRefused(device) => self.peer_refused(device),
-            Input::Message { from, message } => self.handle_message(from, message),
-            Input::Belongs(devices) => self.handle_belongs(devices),
-            Input::Device(record) => self.handle_device(None, *record),
-            Input::Command { id, command } => self.handle_command(id, command),
-            Input::Attempt { task, epoch, event } => self.handle_attempt(task, epoch, event),
-            Input::Capacity(capacity) => self.handle_capacity(*capacity),
-            Input::OwnUsage { cpu_ppm } => self.handle_own_usage(cpu_ppm),
-            Input::Look => self.look(),
-            Input::Reclaim => self.reclaim(),
-            Input::Persisted { upto } => self.handle_persisted(upto),
-            Input::Loaded { task, facts } => self.handle_loaded(task, facts),
-            Input::Storage { healthy } => self.handle_storage(healthy),
+            SchedulerInput::Tick => {}
+            SchedulerInput::PeerUp(device) => self.peer_up(device),
+            SchedulerInput::PeerDown(device) => self.peer_down(device),
+            SchedulerInput::PeerRefused(device) => self.peer_refused(device),
+            SchedulerInput::Message { from, message } => self.handle_message(from, message),
+            SchedulerInput::Belongs(devices) => self.handle_belongs(devices),
+            SchedulerInput::Device(record) => self.handle_device(None, *record),
+            SchedulerInput::Command { id, command } => self.handle_command(id, command),
+            SchedulerInput::Attempt { task, epoch, event } => self.handle_attempt(task, epoch, event),
+            SchedulerInput::Capacity(capacity) => self.handle_capacity(*capacity),
+            SchedulerInput::OwnUsage { cpu_ppm } => self.handle_own_usage(cpu_ppm),
+            SchedulerInput::RefreshReadings => self.look(),
+            SchedulerInput::Reclaim => self.reclaim(),
+            SchedulerInput::Persisted { upto } => self.handle_persisted(upto),
+            SchedulerInput::Loaded { task, facts } => self.handle_loaded(task, facts),
+            SchedulerInput::Storage { healthy } => self.handle_storage(healthy),
         }
         self.finish();
     }
 
     /// The next thing to do. Effects may be carried out in any order, except that `Persist` effects keep theirs, and so
     /// do the `Send` effects to one device.
-    pub fn poll(&mut self) -> Output {
+    pub fn poll(&mut self) -> PollOutput {
         self.agenda.poll()
     }
 
@@ -164,8 +165,8 @@ impl Scheduler {
             Some(EndChange::Ended) => {
                 let alert =
                     self.store.get(task).and_then(|entry| coordinator::alert(self.env.me(), task, entry.record()));
-                self.agenda.clear(Timer::Task(task));
-                self.agenda.notify(Event::Settled { task });
+                self.agenda.clear(TimerKind::Task(task));
+                self.agenda.notify(SchedulerEvent::Settled { task });
                 alert.into_iter().for_each(|alert| self.agenda.notify(alert));
                 self.coordinator.awaits_mut().ended(&self.env, &self.store, &mut self.agenda, task);
             }
@@ -174,33 +175,33 @@ impl Scheduler {
         }
     }
 
-    fn timer_due(&mut self, timer: Timer) {
+    fn timer_due(&mut self, timer: TimerKind) {
         let Self { env, agenda, store, replication, peers, coordinator, commands, .. } = self;
         match timer {
-            Timer::Beat(device) => self.beat_due(device),
-            Timer::Silence(device) => self.silence_due(device),
-            Timer::Reserve(_) => self.dirty_open(),
-            Timer::Digest(device) => self.replicator().digest_due(device),
-            Timer::Compare(device) => self.replicator().end_compare(device),
-            Timer::Gather(device) => self.replicator().gather_due(device),
-            Timer::Sync => self.sync_due(),
-            Timer::Task(task) => agenda.recheck(task),
-            Timer::Ack => commands.touch_late(env.now()),
-            Timer::Gossip | Timer::Quiet | Timer::Recall | Timer::Probe(_) => {}
-            Timer::Readings => self.readings_due(),
-            Timer::Copies => coordinator.recheck_copies(),
-            Timer::Query => self.query_due(),
-            Timer::Place => coordinator.recheck_all(),
-            Timer::Rebalance => self.rebalance(),
-            Timer::Purge => self.purge_due(),
-            Timer::Await => coordinator.awaits_mut().ask_again(env, peers, store, replication, agenda),
+            TimerKind::Beat(device) => self.beat_due(device),
+            TimerKind::Silence(device) => self.silence_due(device),
+            TimerKind::Reserve(_) => self.dirty_open(),
+            TimerKind::Digest(device) => self.replicator().digest_due(device),
+            TimerKind::Compare(device) => self.replicator().end_compare(device),
+            TimerKind::Gather(device) => self.replicator().gather_due(device),
+            TimerKind::Sync => self.sync_due(),
+            TimerKind::Task(task) => agenda.recheck(task),
+            TimerKind::Ack => commands.touch_late(env.now()),
+            TimerKind::Gossip | TimerKind::Quiet | TimerKind::Recall | TimerKind::Probe(_) => {}
+            TimerKind::Readings => self.readings_due(),
+            TimerKind::Copies => coordinator.recheck_copies(),
+            TimerKind::Query => self.query_due(),
+            TimerKind::Place => coordinator.recheck_all(),
+            TimerKind::Rebalance => self.rebalance(),
+            TimerKind::Purge => self.purge_due(),
+            TimerKind::Await => coordinator.awaits_mut().ask_again(env, peers, store, replication, agenda),
         }
     }
 
-    fn handle_message(&mut self, from: DeviceId, message: Message) {
+    fn handle_message(&mut self, from: DeviceId, message: PeerMessage) {
         match message {
-            Message::Hello(hello) if from != self.env.me() => return self.handle_hello(from, hello),
-            Message::Members(members) => {
+            PeerMessage::Hello(hello) if from != self.env.me() => return self.handle_hello(from, hello),
+            PeerMessage::Members(members) => {
                 members.into_iter().for_each(|member| self.learn_member(from, member));
                 return;
             }
@@ -216,44 +217,44 @@ impl Scheduler {
         // A handler that needs only a few parts gets no others.
         let Self { env, agenda, store, replication, peers, disk, coordinator, holder, commands, .. } = self;
         match message {
-            Message::Hello(_) | Message::Members(_) => {}
-            Message::Beat(beat) => self.handle_beat(from, beat),
-            Message::Facts(facts) => self.handle_facts(from, facts),
-            Message::Stored(stored) => self.replicator().handle_stored(from, stored),
-            Message::Ask(ask) => peers.handle_ask(env, disk, replication, from, ask),
-            Message::Answer(answer) => self.handle_answer(from, answer),
-            Message::Want(want) => {
+            PeerMessage::Hello(_) | PeerMessage::Members(_) => {}
+            PeerMessage::Beat(beat) => self.handle_beat(from, beat),
+            PeerMessage::Facts(facts) => self.handle_facts(from, facts),
+            PeerMessage::Stored(stored) => self.replicator().handle_stored(from, stored),
+            PeerMessage::Ask(ask) => peers.handle_ask(env, disk, replication, from, ask),
+            PeerMessage::Answer(answer) => self.handle_answer(from, answer),
+            PeerMessage::Want(want) => {
                 holder.handle_want(env, from, want);
                 if want.count > 0 {
                     self.show_readings(from);
                 }
             }
-            Message::Look => self.show_readings(from),
-            Message::Grant(grant) => coordinator.handle_grant(env, agenda, from, grant),
-            Message::Move(back) => self.handle_move(from, back),
-            Message::Announce(announce) => {
+            PeerMessage::Look => self.show_readings(from),
+            PeerMessage::Grant(grant) => coordinator.handle_grant(env, agenda, from, grant),
+            PeerMessage::Move(back) => self.handle_move(from, back),
+            PeerMessage::Announce(announce) => {
                 let horizon = disk.horizon();
                 self.replicator().handle_announce(from, announce, horizon);
             }
-            Message::Digest(digest) => self.replicator().handle_digest(from, digest),
-            Message::Summary(summary) => self.replicator().handle_summary(from, summary),
-            Message::Lack(lack) => self.replicator().handle_lack(from, lack),
-            Message::Strays(strays) => self.replicator().handle_strays(from, strays),
-            Message::Strayed(strayed) => self.replicator().handle_strayed(from, strayed),
-            Message::PurgedNumbers(rows) => self.handle_purged_numbers(Some(from), rows),
-            Message::Tombstones(tombstones) => self.handle_tombstones(tombstones),
-            Message::Resend(_) => self.replicator().resend(from),
-            Message::Query(query) => self.handle_query(from, query),
-            Message::Reply(reply) => self.handle_query_reply(from, reply),
-            Message::BatchReply(reply) => commands.handle_batch_reply(peers, agenda, from, reply),
-            Message::Live(live) => {
+            PeerMessage::Digest(digest) => self.replicator().handle_digest(from, digest),
+            PeerMessage::Summary(summary) => self.replicator().handle_summary(from, summary),
+            PeerMessage::Lack(lack) => self.replicator().handle_lack(from, lack),
+            PeerMessage::Strays(strays) => self.replicator().handle_strays(from, strays),
+            PeerMessage::Strayed(strayed) => self.replicator().handle_strayed(from, strayed),
+            PeerMessage::PurgedNumbers(rows) => self.handle_purged_numbers(Some(from), rows),
+            PeerMessage::Tombstones(tombstones) => self.handle_tombstones(tombstones),
+            PeerMessage::Resend(_) => self.replicator().resend(from),
+            PeerMessage::Query(query) => self.handle_query(from, query),
+            PeerMessage::Reply(reply) => self.handle_query_reply(from, reply),
+            PeerMessage::BatchReply(reply) => commands.handle_batch_reply(peers, agenda, from, reply),
+            PeerMessage::Live(live) => {
                 commands.add_live(from, &live);
                 coordinator::handle_live(env, peers, store, agenda, from, live);
             }
-            Message::Await(asked) => coordinator.awaits_mut().handle_await(env, store, replication, from, asked),
-            Message::Awaited(told) => coordinator.awaits_mut().handle_awaited(peers, store, agenda, from, told),
-            Message::Gone(gone) => self.handle_gone(gone),
-            Message::Record(record) => {
+            PeerMessage::Await(asked) => coordinator.awaits_mut().handle_await(env, store, replication, from, asked),
+            PeerMessage::Awaited(told) => coordinator.awaits_mut().handle_awaited(peers, store, agenda, from, told),
+            PeerMessage::Gone(gone) => self.handle_gone(gone),
+            PeerMessage::Record(record) => {
                 // Records of devices that are not members are not stored, so flooding this device with them achieves
                 // nothing.
                 if self.peers.members().get(record.device).is_some() {
@@ -269,14 +270,14 @@ impl Scheduler {
             if !healthy {
                 self.refuse_unwritten();
             }
-            self.able_changed();
+            self.disk_health_changed();
         }
     }
 
     /// The disk works again, or has stopped. Others take over while it does not work, so continuing afterwards takes a
     /// new incarnation.
-    pub(crate) fn able_changed(&mut self) {
-        if !self.is_able() {
+    pub(crate) fn disk_health_changed(&mut self) {
+        if !self.is_disk_healthy() {
             self.suspend_isolated();
         } else if self.peers.knows_any() {
             self.wake();
@@ -287,8 +288,8 @@ impl Scheduler {
     }
 
     /// Whether this device's disk works; without it the device may neither decide anything nor accept work.
-    pub(crate) fn is_able(&self) -> bool {
-        self.disk.is_able(self.env.now(), self.env.config().patience)
+    pub(crate) fn is_disk_healthy(&self) -> bool {
+        self.disk.is_usable(self.env.now(), self.env.config().patience)
     }
 
     pub(crate) fn dirty_open(&mut self) {

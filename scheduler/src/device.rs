@@ -4,7 +4,7 @@
 mod readings;
 mod records;
 
-pub(crate) use records::{Devices, GOSSIP_MAX, GOSSIP_MIN};
+pub(crate) use records::{DeviceRecords, GOSSIP_MAX, GOSSIP_MIN};
 
 use crate::id::{DeviceId, Incarnation};
 use crate::task::Role;
@@ -18,7 +18,7 @@ pub const TEXT_BYTES_MAX: usize = 256;
 /// Most entries of a list in a device record that are accepted from a peer.
 pub const LIST_MAX: usize = 256;
 
-/// A device accepts no new work after its own attempts have used more of its processor than this, in parts per million,
+/// A device accepts no new work after its own attempts have used more of its CPU than this, in parts per million,
 /// in [`OVERLOAD_LOOKS`] consecutive measurements.
 pub const OVERLOAD_PPM: u32 = 850_000;
 /// Consecutive measurements above [`OVERLOAD_PPM`] that make a device overloaded.
@@ -210,7 +210,7 @@ impl DeviceRecord {
         (self.incarnation, self.sequence) > (other.incarnation, other.sequence)
     }
 
-    /// Whether texts and lists are within the limits for records from peers.
+    /// Whether strings and lists are within the limits for records from peers.
     #[must_use]
     pub fn is_bounded(&self) -> bool {
         let c = &self.capacity;

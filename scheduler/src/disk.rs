@@ -1,15 +1,15 @@
 //! Tracks writes to disk: what is staged, what is in flight, and what must wait for it (rule 15).
 
-use crate::effect::{Effect, Entry as DiskEntry};
+use crate::effect::{DiskEntry, Effect};
 use crate::id::TaskId;
-use crate::time::{Mono, Span};
+use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::mem::take;
 
 /// A fact in flight to the disk: its slot and the hash of its key, because the slot may have been reused since.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Placed {
+pub(crate) struct InFlightFact {
     /// The task.
     pub(crate) task: TaskId,
     /// The slot in its record.
@@ -20,17 +20,17 @@ pub(crate) struct Placed {
 
 /// Numbered writes, in order.
 #[derive(Clone, Debug)]
-pub(crate) struct Disk {
+pub(crate) struct WriteTracker {
     /// The disk accepts new entries.
     healthy: bool,
     staged: Vec<DiskEntry>,
-    staged_facts: Vec<Placed>,
+    staged_facts: Vec<InFlightFact>,
     written: u64,
     persisted: u64,
-    in_flight: VecDeque<(u64, Mono, Vec<Placed>)>,
+    in_flight: VecDeque<(u64, MonoTime, Vec<InFlightFact>)>,
 }
 
-impl Default for Disk {
+impl Default for WriteTracker {
     fn default() -> Self {
         Self {
             healthy: true,
@@ -43,7 +43,7 @@ impl Default for Disk {
     }
 }
 
-impl Disk {
+impl WriteTracker {
     /// Whether the disk accepts new entries.
     pub(crate) const fn is_healthy(&self) -> bool {
         self.healthy
@@ -60,7 +60,7 @@ impl Disk {
     }
 
     /// Adds a fact to the next write.
-    pub(crate) fn stage_fact(&mut self, placed: Placed, entry: DiskEntry) {
+    pub(crate) fn stage_fact(&mut self, placed: InFlightFact, entry: DiskEntry) {
         self.staged_facts.push(placed);
         self.staged.push(entry);
     }
@@ -76,12 +76,12 @@ impl Disk {
     }
 
     /// Whether the disk accepts entries and answers in time: a disk that hangs must not make a zombie of this device.
-    pub(crate) fn is_able(&self, now: Mono, patience: Span) -> bool {
+    pub(crate) fn is_usable(&self, now: MonoTime, patience: TimeSpan) -> bool {
         self.healthy && self.in_flight.front().is_none_or(|(_, since, _)| now.since(*since) < patience)
     }
 
     /// The next write, if anything is staged.
-    pub(crate) fn flush(&mut self, now: Mono) -> Option<Effect> {
+    pub(crate) fn flush(&mut self, now: MonoTime) -> Option<Effect> {
         if self.staged.is_empty() {
             return None;
         }
@@ -99,7 +99,7 @@ impl Disk {
     }
 
     /// Notes that writes up to this number are on disk; returns the facts in them.
-    pub(crate) fn persisted(&mut self, upto: u64) -> Vec<Placed> {
+    pub(crate) fn persisted(&mut self, upto: u64) -> Vec<InFlightFact> {
         self.persisted = self.persisted.max(upto.min(self.written));
         let mut safe = Vec::new();
         while self.in_flight.front().is_some_and(|(number, ..)| *number <= self.persisted) {

@@ -1,33 +1,33 @@
 //! Everything that the core asks its driver to do. The driver may carry effects out in any order: what must wait for
-//! the disk is not issued before [`crate::Input::Persisted`].
+//! the disk is not issued before [`crate::SchedulerInput::Persisted`].
 
 use crate::bytes::Bytes;
 use crate::device::DeviceRecord;
 use crate::id::{BatchId, DeviceId, Epoch, Incarnation, TaskId};
 use crate::input::CommandId;
-use crate::member::Member;
-use crate::message::Message;
+use crate::member::ClusterMember;
+use crate::message::PeerMessage;
 use crate::record::{Fact, FactKey};
 use crate::store::LiveState;
 use crate::task::{ErrorClass, Status, TaskSpec};
-use crate::time::{Mono, Span};
+use crate::time::{MonoTime, TimeSpan};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// The text of [`Event::Alarm`].
+/// The text of [`SchedulerEvent::Alarm`].
 pub const CONFLICTING_FACTS: &str = "two values for one key";
 
 /// The result of [`crate::Scheduler::poll`].
 #[derive(Clone, PartialEq, Debug)]
-pub enum Output {
+pub enum PollOutput {
     /// Carry this out.
     Effect(Effect),
     /// Nothing to do until the next input or this time.
     Idle {
-        /// When to send [`crate::Input::Tick`], if no input comes before.
-        wake: Option<Mono>,
+        /// When to send [`crate::SchedulerInput::Tick`], if no input comes before.
+        wake: Option<MonoTime>,
     },
 }
 
@@ -39,7 +39,7 @@ pub enum Effect {
         /// The number to answer with; grows by one.
         upto: u64,
         /// The entries to write.
-        entries: Vec<Entry>,
+        entries: Vec<DiskEntry>,
     },
     /// Read all persisted facts of a task; answer with `Loaded`.
     Load {
@@ -51,12 +51,12 @@ pub enum Effect {
         /// The recipient.
         to: DeviceId,
         /// The message.
-        message: Message,
+        message: PeerMessage,
     },
     /// Gossip this device's record to all; may be lost.
     Gossip(Box<DeviceRecord>),
     /// Start an attempt.
-    Start(Start),
+    Start(StartAttempt),
     /// Stop an attempt; its `Ended` event is still expected.
     Stop {
         /// The task.
@@ -96,15 +96,15 @@ pub enum Effect {
         /// The command.
         id: CommandId,
         /// The answer.
-        reply: Reply,
+        reply: CommandReply,
     },
     /// Tell users and watchers about an event.
-    Notify(Event),
+    Notify(SchedulerEvent),
 }
 
 /// A change to what is on disk.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Entry {
+pub enum DiskEntry {
     /// Store a fact.
     Fact(TaskId, Fact),
     /// Delete a fact that is no longer needed.
@@ -125,7 +125,7 @@ pub enum Entry {
         series: u32,
     },
     /// Store a member.
-    Member(Member),
+    Member(ClusterMember),
 }
 
 /// The remains of an ended task until its acceptors have purged it.
@@ -141,7 +141,7 @@ pub struct Tombstone {
 
 /// An attempt to start.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Start {
+pub struct StartAttempt {
     /// The task.
     pub task: TaskId,
     /// The lease's epoch, the attempt's fencing token.
@@ -155,7 +155,7 @@ pub struct Start {
     /// The outcome bodies of the dependencies that the task uses, in the order in which it names them.
     pub inputs: Vec<(TaskId, Bytes)>,
     /// Longest run time.
-    pub timeout: Span,
+    pub timeout: TimeSpan,
 }
 
 /// Why an attempt is stopped.
@@ -175,7 +175,7 @@ pub enum StopReason {
 
 /// The answer to a command.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Reply {
+pub enum CommandReply {
     /// The tasks are accepted and on disk.
     Accepted {
         /// Their ids, in the order asked.
@@ -186,15 +186,15 @@ pub enum Reply {
         least: usize,
     },
     /// Nothing was done.
-    Refused(Refusal),
+    Refused(CommandRefusal),
     /// The status of a task after a cancel or a retry.
     Status(TaskId, Status),
     /// A task that was found.
-    Found(Found),
+    Found(FoundTask),
     /// The tasks found.
     Tasks {
         /// The tasks, without payloads.
-        tasks: Vec<Found>,
+        tasks: Vec<FoundTask>,
         /// Members that did not answer.
         silent: Vec<DeviceId>,
         /// More exist than were returned.
@@ -224,7 +224,7 @@ pub enum Reply {
 
 /// A task as found.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Found {
+pub struct FoundTask {
     /// The task.
     pub task: TaskId,
     /// Its merged facts.
@@ -249,7 +249,7 @@ pub struct BatchFound {
 
 /// Why a command was refused. Nothing was changed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Refusal {
+pub enum CommandRefusal {
     /// The specification is invalid.
     Spec {
         /// The index of the task in the request, from 0.
@@ -281,7 +281,7 @@ pub enum Refusal {
 /// Something that happened, for people and watchers; nothing depends on it.
 #[derive(Clone, PartialEq, Debug)]
 #[expect(missing_docs, reason = "the fields are named for what they are")]
-pub enum Event {
+pub enum SchedulerEvent {
     Submitted {
         task: TaskId,
     },
@@ -345,7 +345,7 @@ pub enum Event {
         /// The number of attempts.
         attempts: u32,
     },
-    /// The attempts that run here overload this device's processor, or no longer do; while they do, it accepts no new
+    /// The attempts that run here overload this device's CPU, or no longer do; while they do, it accepts no new
     /// work.
     Overloaded {
         is: bool,
@@ -355,12 +355,12 @@ pub enum Event {
     Twins {
         device: DeviceId,
     },
-    /// Tasks have waited longer than [`crate::Config::move_after`], and all devices that fit them are busy. Reported at
-    /// most once a minute.
+    /// Tasks have waited longer than [`crate::SchedulerConfig::move_after`], and all devices that fit them are busy.
+    /// Reported at most once a minute.
     AddDevice {
         /// The number of tasks waiting here for such devices.
         waiting: usize,
         /// The longest wait.
-        wait: Span,
+        wait: TimeSpan,
     },
 }

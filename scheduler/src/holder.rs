@@ -10,30 +10,30 @@ mod run;
 mod share;
 mod suspend;
 
-pub(crate) use credit::Window;
+pub(crate) use credit::LeaseWindow;
 pub(crate) use reclaim::is_blocked;
 
 use crate::coordinator::lease_hash;
-use crate::core::Agenda;
+use crate::core::PendingWork;
 use crate::device::{OVERLOAD_LOOKS, OVERLOAD_PPM};
 use crate::effect::{Effect, StopReason};
 use crate::id::{DeviceId, Epoch, Incarnation, TaskId};
-use crate::invariant::{Violation, check};
-use crate::message::Live;
-use crate::queue::Queue;
-use crate::time::Mono;
+use crate::invariant::{InvariantViolation, check};
+use crate::message::ProgressUpdate;
+use crate::queue::TaskQueue;
+use crate::time::MonoTime;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use credit::Credits;
+use credit::CreditLedger;
 use held::HeldLeases;
 
 /// This device's state as a holder of leases.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Holder {
+pub(crate) struct LeaseHolder {
     /// Leases that wait for a slot.
-    queue: Queue,
+    queue: TaskQueue,
     /// Leases held, waiting or running.
     runs: HeldLeases,
     /// How many of them have started and not ended.
@@ -46,10 +46,10 @@ pub(crate) struct Holder {
     overloaded: u8,
     /// Task types completed here recently, the latest last.
     affinity: VecDeque<String>,
-    credits: Credits,
+    credits: CreditLedger,
 }
 
-impl Holder {
+impl LeaseHolder {
     /// The leases held.
     pub(crate) const fn runs(&self) -> &HeldLeases {
         &self.runs
@@ -62,7 +62,7 @@ impl Holder {
         (busy, (self.runs.len() as u32).saturating_sub(self.active))
     }
 
-    /// Notes how much of the processor the attempts use. Returns whether they now overload the device, if that has
+    /// Notes how much of the CPU the attempts use. Returns whether they now overload the device, if that has
     /// changed.
     pub(crate) fn note_usage(&mut self, cpu_ppm: u32) -> Option<bool> {
         let was = self.is_overloaded();
@@ -77,13 +77,13 @@ impl Holder {
     }
 
     /// How many more leases a coordinator may grant to this device.
-    fn outstanding(&self, device: DeviceId, now: Mono) -> u32 {
+    fn outstanding(&self, device: DeviceId, now: MonoTime) -> u32 {
         self.credits.limit(device, now).saturating_sub(self.runs.count_of(device))
     }
 
     /// How many leases of a coordinator wait here.
     pub(crate) fn waiting_of(&self, granter: DeviceId) -> u32 {
-        let waits = |run: &Run| run.by == granter && run.phase == Phase::Waiting;
+        let waits = |run: &HeldLease| run.by == granter && run.phase == LeasePhase::Waiting;
         self.runs.iter().filter(|(_, run)| waits(run)).count() as u32
     }
 
@@ -95,23 +95,23 @@ impl Holder {
     /// The number of leases of a coordinator that are held in this incarnation, and the XOR of their hashes.
     pub(crate) fn held_of(&self, granter: DeviceId, inc: Incarnation) -> (u32, u64) {
         // The coordinator no longer counts a lease whose task has ended.
-        let ended = Phase::Stopping(StopReason::Superseded);
-        let counts = |run: &Run| run.by == granter && run.inc == inc && run.phase != ended;
+        let ended = LeasePhase::Stopping(StopReason::Superseded);
+        let counts = |run: &HeldLease| run.by == granter && run.inc == inc && run.phase != ended;
         let held = self.runs.iter().filter(|(_, run)| counts(run));
         held.fold((0, 0), |(count, hash), (task, run)| (count + 1, hash ^ lease_hash(task, run.epoch)))
     }
 
     /// Stops a running attempt.
-    fn stop(&mut self, task: TaskId, why: StopReason, agenda: &mut Agenda) {
+    fn stop(&mut self, task: TaskId, why: StopReason, agenda: &mut PendingWork) {
         self.suspended.remove(&task);
         if let Some(run) = self.runs.get_mut(task) {
-            run.phase = Phase::Stopping(why);
+            run.phase = LeasePhase::Stopping(why);
             agenda.emit(Effect::Stop { task, epoch: run.started_as, why });
         }
     }
 
     /// A lease of this coordinator has arrived.
-    pub(crate) fn leased(&mut self, now: Mono, by: DeviceId) {
+    pub(crate) fn leased(&mut self, now: MonoTime, by: DeviceId) {
         self.credits.leased(now, by);
     }
 
@@ -121,15 +121,15 @@ impl Holder {
     }
 
     /// Checks that the counts match the leases.
-    pub(crate) fn check(&self, is_blocked: bool) -> Result<(), Violation> {
-        let active = self.runs.iter().filter(|(_, run)| run.phase != Phase::Waiting).count() as u32;
+    pub(crate) fn check(&self, is_blocked: bool) -> Result<(), InvariantViolation> {
+        let active = self.runs.iter().filter(|(_, run)| run.phase != LeasePhase::Waiting).count() as u32;
         check(active == self.active, || format!("{active} attempts run, {} are counted", self.active))?;
         check(!self.exclusive || active == 1, || format!("an exclusive attempt runs beside {active}"))?;
         let mut granted = BTreeMap::new();
         for (task, run) in self.runs.iter() {
             *granted.entry(run.by).or_default() += 1;
             let queued = self.queue.contains(task);
-            check(queued == (run.phase == Phase::Waiting), || {
+            check(queued == (run.phase == LeasePhase::Waiting), || {
                 format!("{task} is in phase {:?}, queued: {queued}", run.phase)
             })?;
         }
@@ -140,7 +140,7 @@ impl Holder {
 
 /// A lease held by this device.
 #[derive(Clone, Debug)]
-pub(crate) struct Run {
+pub(crate) struct HeldLease {
     pub(crate) epoch: Epoch,
     /// The lease under which the attempt started. The driver knows it by this one.
     pub(crate) started_as: Epoch,
@@ -148,26 +148,26 @@ pub(crate) struct Run {
     pub(crate) by: DeviceId,
     /// Whether it is a copy of another attempt.
     pub(crate) is_copy: bool,
-    pub(crate) phase: Phase,
+    pub(crate) phase: LeasePhase,
     /// The devices that were told the latest progress.
     pub(crate) live_told: Vec<DeviceId>,
     pub(crate) started_wall_ms: Option<u64>,
-    pub(crate) started: Mono,
+    pub(crate) started: MonoTime,
     pub(crate) percent: Option<u8>,
     pub(crate) text: String,
 }
 
-impl Run {
+impl HeldLease {
     /// The progress report for other devices.
-    pub(crate) fn live(&self, task: TaskId) -> Live {
+    pub(crate) fn live(&self, task: TaskId) -> ProgressUpdate {
         let (epoch, started_wall_ms, percent) = (self.epoch, self.started_wall_ms, self.percent);
-        Live { task, epoch, started_wall_ms, percent, text: self.text.clone() }
+        ProgressUpdate { task, epoch, started_wall_ms, percent, text: self.text.clone() }
     }
 }
 
 /// The phase of a held lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Phase {
+pub(crate) enum LeasePhase {
     /// Waits for a slot.
     Waiting,
     /// Started.

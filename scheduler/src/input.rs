@@ -4,9 +4,9 @@ use crate::bytes::Bytes;
 use crate::device::{Capacity, DeviceRecord};
 use crate::effect::Tombstone;
 use crate::id::{BatchId, DeviceId, Epoch, Incarnation, TaskId};
-use crate::member::{Member, Rights};
-use crate::message::Message;
-use crate::record::{Fact, Outcome};
+use crate::member::{ClusterMember, MemberRights};
+use crate::message::PeerMessage;
+use crate::record::{AttemptOutcome, Fact};
 use crate::task::{Status, TaskSpec};
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -18,7 +18,7 @@ pub type CommandId = u64;
 
 /// One event for the core.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Input {
+pub enum SchedulerInput {
     /// The wake time that `poll` returned has come.
     Tick,
     /// A link to a member is up; as far as the transport can tell, both directions work.
@@ -32,10 +32,10 @@ pub enum Input {
         /// The sender, authenticated by the link.
         from: DeviceId,
         /// The message.
-        message: Message,
+        message: PeerMessage,
     },
     /// The cluster is certified, and these devices belong to it, with these rights; replaces what was said before.
-    Belongs(BTreeMap<DeviceId, Rights>),
+    Belongs(BTreeMap<DeviceId, MemberRights>),
     /// A gossiped record.
     Device(Box<DeviceRecord>),
     /// A command of this device's user.
@@ -43,7 +43,7 @@ pub enum Input {
         /// The id for the reply.
         id: CommandId,
         /// The command.
-        command: Command,
+        command: UserCommand,
     },
     /// An event of an attempt on this device.
     Attempt {
@@ -56,16 +56,16 @@ pub enum Input {
     },
     /// New measurements or settings of this device.
     Capacity(Box<Capacity>),
-    /// How much of this device's processor its own attempts use, whatever else keeps it busy. Need not be repeated
+    /// How much of this device's CPU its own attempts use, whatever else keeps it busy. Need not be repeated
     /// while it is low.
     OwnUsage {
         /// Parts per million of all its cores.
         cpu_ppm: u32,
     },
     /// Somebody looks at the records of all devices. In a large cluster, their readings are only then kept current.
-    Look,
+    RefreshReadings,
     /// The owner reclaims this device: attempts are stopped and handed back, to continue elsewhere. `blocked` in
-    /// [`Input::Capacity`] must have said before that the device accepts nothing new.
+    /// [`SchedulerInput::Capacity`] must have said before that the device accepts nothing new.
     Reclaim,
     /// All `Persist` effects up to this number are on disk.
     Persisted {
@@ -100,12 +100,12 @@ pub enum AttemptEvent {
         text: String,
     },
     /// It ended, by itself or because it was stopped. Exactly once for every start.
-    Ended(Outcome),
+    Ended(AttemptOutcome),
 }
 
 /// A command of this device's user.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Command {
+pub enum UserCommand {
     /// Accept all of these tasks, or none.
     Submit {
         /// The tasks.
@@ -167,13 +167,13 @@ impl NewTask {
 
 /// The state that a device finds on its disk when it starts.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Durable {
+pub struct DurableState {
     /// The incarnation for this start, already saved.
     pub incarnation: Incarnation,
     /// The known members.
-    pub members: Vec<Member>,
+    pub members: Vec<ClusterMember>,
     /// In a certified cluster, the devices that belong to it, with their rights.
-    pub belongs: Option<BTreeMap<DeviceId, Rights>>,
+    pub belongs: Option<BTreeMap<DeviceId, MemberRights>>,
     /// The last known records of other devices.
     pub devices: Vec<DeviceRecord>,
     /// All facts, in any order.

@@ -7,9 +7,9 @@ use core::fmt;
 
 /// A violated invariant, which is a bug.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Violation(pub String);
+pub struct InvariantViolation(pub String);
 
-impl fmt::Display for Violation {
+impl fmt::Display for InvariantViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -20,10 +20,10 @@ impl Scheduler {
     ///
     /// # Errors
     /// The first violation found.
-    pub fn check_invariants(&self) -> Result<(), Violation> {
+    pub fn check_invariants(&self) -> Result<(), InvariantViolation> {
         self.holder.check(self.is_blocked())?;
         for (task, entry) in self.store.entries().iter() {
-            entry.check().map_err(|Violation(what)| Violation(format!("{task}: {what}")))?;
+            entry.check().map_err(|InvariantViolation(what)| InvariantViolation(format!("{task}: {what}")))?;
             let ended = entry.record().resolve().is_reportable();
             check(ended != self.store.open().contains(task), || {
                 format!("{task} ended: {ended}, but its place in the index differs")
@@ -44,6 +44,6 @@ impl Scheduler {
 }
 
 /// `what` is only formatted when the invariant is violated.
-pub(crate) fn check(holds: bool, what: impl FnOnce() -> String) -> Result<(), Violation> {
-    if holds { Ok(()) } else { Err(Violation(what())) }
+pub(crate) fn check(holds: bool, what: impl FnOnce() -> String) -> Result<(), InvariantViolation> {
+    if holds { Ok(()) } else { Err(InvariantViolation(what())) }
 }

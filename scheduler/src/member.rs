@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// A member. Merging takes the larger of each field: joining, retiring and revoking are never undone.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Member {
+pub struct ClusterMember {
     /// The device.
     #[serde(rename = "d")]
     pub device: DeviceId,
@@ -27,42 +27,42 @@ pub struct Member {
 
 /// The rights of a device in a certified cluster, whatever it says of itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Rights {
+pub struct MemberRights {
     /// It may submit tasks.
     pub submits: bool,
     /// It may run tasks.
     pub runs: bool,
 }
 
-impl Rights {
+impl MemberRights {
     /// All of them.
     pub const ALL: Self = Self { submits: true, runs: true };
 }
 
 /// The members, by device.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Members {
-    map: BTreeMap<DeviceId, Member>,
+pub struct MemberSet {
+    map: BTreeMap<DeviceId, ClusterMember>,
     hash: u64,
     /// In a certified cluster, the devices that belong to it; `retired` and `revoked` count for nothing there, because any
     /// device may claim them of any other.
-    certified: Option<BTreeMap<DeviceId, Rights>>,
+    certified: Option<BTreeMap<DeviceId, MemberRights>>,
     certified_hash: u64,
 }
 
 /// Most members a cluster may have; more are ignored.
 pub const MEMBERS_MAX: usize = 4_096;
 
-impl Member {
+impl ClusterMember {
     /// Whether it has left or was removed.
     const fn has_left(&self) -> bool {
         self.retired || self.revoked
     }
 }
 
-impl Members {
+impl MemberSet {
     /// Merges an entry from elsewhere; returns the merged entry if anything changed.
-    pub fn merge(&mut self, other: Member) -> Option<Member> {
+    pub fn merge(&mut self, other: ClusterMember) -> Option<ClusterMember> {
         let full = self.map.len() >= MEMBERS_MAX;
         let merged = match self.map.get(&other.device) {
             None if full => return None,
@@ -73,7 +73,11 @@ impl Members {
                 } else {
                     mine
                 };
-                Member { retired: mine.retired || other.retired, revoked: mine.revoked || other.revoked, ..*newer }
+                ClusterMember {
+                    retired: mine.retired || other.retired,
+                    revoked: mine.revoked || other.revoked,
+                    ..*newer
+                }
             }
         };
         if self.map.get(&other.device) == Some(&merged) {
@@ -88,7 +92,7 @@ impl Members {
     }
 
     /// Replaces the devices that belong to a certified cluster; returns whether that changes anything.
-    pub fn certify(&mut self, devices: BTreeMap<DeviceId, Rights>) -> bool {
+    pub fn certify(&mut self, devices: BTreeMap<DeviceId, MemberRights>) -> bool {
         if self.certified.as_ref() == Some(&devices) {
             return false;
         }
@@ -106,7 +110,7 @@ impl Members {
     pub fn has_left(&self, device: DeviceId) -> bool {
         match &self.certified {
             Some(devices) => !devices.contains_key(&device),
-            None => self.get(device).is_some_and(Member::has_left),
+            None => self.get(device).is_some_and(ClusterMember::has_left),
         }
     }
 
@@ -140,7 +144,7 @@ impl Members {
     /// Whether a device may store and coordinate the tasks of others.
     #[must_use]
     pub fn may_serve(&self, device: DeviceId) -> bool {
-        self.certified.as_ref().is_none_or(|devices| devices.get(&device) == Some(&Rights::ALL))
+        self.certified.as_ref().is_none_or(|devices| devices.get(&device) == Some(&MemberRights::ALL))
     }
 
     /// A hash of the map and of the certified devices, equal if these are.
@@ -150,13 +154,13 @@ impl Members {
     }
 
     /// All members, in order of id.
-    pub fn iter(&self) -> impl Iterator<Item = &Member> {
+    pub fn iter(&self) -> impl Iterator<Item = &ClusterMember> {
         self.map.values()
     }
 
     /// The entry of `device`.
     #[must_use]
-    pub fn get(&self, device: DeviceId) -> Option<&Member> {
+    pub fn get(&self, device: DeviceId) -> Option<&ClusterMember> {
         self.map.get(&device)
     }
 
@@ -172,7 +176,7 @@ impl Members {
     }
 }
 
-fn hash(member: &Member) -> u64 {
+fn hash(member: &ClusterMember) -> u64 {
     let mut hasher = blake3::Hasher::new();
     hasher.update(&member.device.0);
     hasher.update(&member.version.to_le_bytes());
@@ -190,17 +194,17 @@ fn short(hasher: &blake3::Hasher) -> u64 {
 mod tests {
     use super::*;
 
-    fn member(n: u8) -> Member {
-        Member { device: DeviceId([n; 16]), version: 0, hosts_replicas: true, retired: false, revoked: false }
+    fn member(n: u8) -> ClusterMember {
+        ClusterMember { device: DeviceId([n; 16]), version: 0, hosts_replicas: true, retired: false, revoked: false }
     }
 
     #[test]
     fn merging_is_idempotent_and_never_forgets_a_departure() {
-        let mut members = Members::default();
+        let mut members = MemberSet::default();
         assert!(members.merge(member(1)).is_some());
         assert!(members.merge(member(1)).is_none());
         let before = members.hash();
-        assert!(members.merge(Member { retired: true, ..member(1) }).is_some());
+        assert!(members.merge(ClusterMember { retired: true, ..member(1) }).is_some());
         assert_ne!(before, members.hash());
         assert!(members.merge(member(1)).is_none());
         assert_eq!(members.present().count(), 0);
@@ -208,26 +212,28 @@ mod tests {
 
     #[test]
     fn in_a_certified_cluster_no_device_removes_another() {
-        let mut members = Members::default();
+        let mut members = MemberSet::default();
         assert!((1..=3).all(|n| members.merge(member(n)).is_some()));
         let before = members.hash();
-        assert!(members.certify([1, 2].map(|n| (DeviceId([n; 16]), Rights::ALL)).into()));
+        assert!(members.certify([1, 2].map(|n| (DeviceId([n; 16]), MemberRights::ALL)).into()));
         assert_ne!(members.hash(), before);
-        members.merge(Member { revoked: true, retired: true, ..member(2) });
+        members.merge(ClusterMember { revoked: true, retired: true, ..member(2) });
         assert_eq!(members.present().collect::<alloc::vec::Vec<_>>(), [DeviceId([1; 16]), DeviceId([2; 16])]);
         assert!(members.is_refused(DeviceId([3; 16])) && !members.is_refused(DeviceId([2; 16])));
     }
 
     #[test]
     fn only_devices_with_both_rights_store_tasks_of_others() {
-        let mut members = Members::default();
+        let mut members = MemberSet::default();
         assert!((1..=3).all(|n| members.merge(member(n)).is_some()));
         let device = |n| DeviceId([n; 16]);
-        let rights = |submits, runs| Rights { submits, runs };
-        members.certify([(device(1), Rights::ALL), (device(2), Rights::ALL), (device(3), Rights::ALL)].into());
+        let rights = |submits, runs| MemberRights { submits, runs };
+        members.certify(
+            [(device(1), MemberRights::ALL), (device(2), MemberRights::ALL), (device(3), MemberRights::ALL)].into(),
+        );
         let before = members.hash();
         members.certify(
-            [(device(1), Rights::ALL), (device(2), rights(true, false)), (device(3), rights(false, true))].into(),
+            [(device(1), MemberRights::ALL), (device(2), rights(true, false)), (device(3), rights(false, true))].into(),
         );
         assert_ne!(members.hash(), before, "the replica sets differ");
         assert_eq!(members.replica_hosts().collect::<alloc::vec::Vec<_>>(), [device(1)]);
@@ -239,12 +245,12 @@ mod tests {
     fn order_of_merging_does_not_matter() {
         let entries = [
             member(1),
-            Member { version: 1, hosts_replicas: false, ..member(1) },
-            Member { revoked: true, ..member(2) },
+            ClusterMember { version: 1, hosts_replicas: false, ..member(1) },
+            ClusterMember { revoked: true, ..member(2) },
             member(2),
         ];
-        let mut forward = Members::default();
-        let mut backward = Members::default();
+        let mut forward = MemberSet::default();
+        let mut backward = MemberSet::default();
         for entry in entries {
             forward.merge(entry);
         }

@@ -5,7 +5,7 @@ use crate::bytes::Bytes;
 use crate::device::DeviceRecord;
 use crate::effect::Tombstone;
 use crate::id::{BatchId, DeviceId, Epoch, Incarnation, TaskId, Term};
-use crate::member::Member;
+use crate::member::ClusterMember;
 use crate::record::Fact;
 use crate::task::{Priority, Status};
 use alloc::boxed::Box;
@@ -18,39 +18,39 @@ pub const PROTOCOL_VERSION: u16 = 1;
 /// One message from one device to another.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "each variant wraps the documented type of its name")]
-pub enum Message {
-    Hello(Hello),
-    Beat(Beat),
-    Facts(Facts),
-    Stored(Stored),
-    Members(Vec<Member>),
-    Ask(Ask),
-    Answer(Answer),
-    Want(Want),
-    Grant(Grant),
-    Move(Move),
-    Announce(Announce),
-    Digest(Digest),
-    Summary(Summary),
-    Lack(Lack),
-    Strays(Strays),
-    Strayed(Strayed),
+pub enum PeerMessage {
+    Hello(SessionHello),
+    Beat(Heartbeat),
+    Facts(FactsFrame),
+    Stored(StoredAck),
+    Members(Vec<ClusterMember>),
+    Ask(SyncRequest),
+    Answer(SyncReply),
+    Want(CreditRequest),
+    Grant(CreditGrant),
+    Move(MoveOffer),
+    Announce(RecordAnnouncement),
+    Digest(BucketDigest),
+    Summary(BucketSummary),
+    Lack(MissingRecords),
+    Strays(StrayRecords),
+    Strayed(StraysReply),
     PurgedNumbers(Vec<(DeviceId, Vec<(u64, u64)>)>),
-    Tombstones(Tombstones),
-    Resend(Resend),
-    Query(Query),
+    Tombstones(TombstoneList),
+    Resend(ResendRequest),
+    Query(RecordQuery),
     Reply(QueryReply),
-    Live(Live),
+    Live(ProgressUpdate),
     Record(Box<DeviceRecord>),
-    Await(Await),
-    Awaited(Awaited),
+    Await(DependencyQuery),
+    Awaited(DependencyReply),
     BatchReply(BatchReply),
-    Gone(Gone),
+    Gone(GoneDevices),
     /// Asks for the receiver's record, if its readings have changed since the sender got it.
     Look,
 }
 
-impl Message {
+impl PeerMessage {
     /// Whether devices that exchange it also exchange heartbeats, in a large cluster too (rule 19a).
     pub(crate) const fn needs_beats(&self) -> bool {
         !matches!(self, Self::Beat(_) | Self::Digest(_) | Self::Gone(_) | Self::Look | Self::Record(_))
@@ -59,7 +59,7 @@ impl Message {
 
 /// Opens a session: the first message on every link, and sent again when the incarnation changes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Hello {
+pub struct SessionHello {
     /// The sender's incarnation.
     pub incarnation: Incarnation,
     /// The sender's protocol version.
@@ -77,7 +77,7 @@ pub struct Hello {
 
 /// The heartbeat. One beat renews every lease between two devices.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Beat {
+pub struct Heartbeat {
     /// The sender's incarnation; a beat is dropped if it differs from that of its hello.
     pub incarnation: Incarnation,
     /// Grows by one with each beat between these two devices.
@@ -100,7 +100,7 @@ pub struct Beat {
 
 /// Facts that the sender has on disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Facts {
+pub struct FactsFrame {
     /// Grows by one with each frame between two devices.
     pub frame: u64,
     /// The oldest unacknowledged frame; facts of earlier ones are stored, or come again in later frames.
@@ -111,14 +111,14 @@ pub struct Facts {
 
 /// Acknowledges frames: the sender has the facts of all frames up to this one on disk and has missed none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Stored {
+pub struct StoredAck {
     /// The last acknowledged frame.
     pub upto: u64,
 }
 
 /// Sent by a device before it acts for others: after a start, a wake or a loss.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Ask {
+pub struct SyncRequest {
     /// Matches answers to rounds of questions.
     pub round: u64,
     /// The devices that the sender has lost but not confirmed dead; empty after a start or a wake.
@@ -127,9 +127,9 @@ pub struct Ask {
     pub term: Term,
 }
 
-/// The answer to an [`Ask`]; everything that the receiver had not stored was sent before it.
+/// The answer to a [`SyncRequest`]; everything that the receiver had not stored was sent before it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Answer {
+pub struct SyncReply {
     /// The round of the question.
     pub round: u64,
     /// The lost devices that the sender still hears: a veto. The sender relays facts between the two.
@@ -142,7 +142,7 @@ pub struct Answer {
 /// Tells which devices are gone for certain: the sender has asked all others. Only in clusters in which not every two
 /// devices exchange heartbeats.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Gone {
+pub struct GoneDevices {
     /// The devices, each with its last incarnation.
     pub devices: Vec<(DeviceId, Incarnation)>,
     /// Their hosts refused a connection.
@@ -151,7 +151,7 @@ pub struct Gone {
 
 /// Asks for credits to lease to the receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Want {
+pub struct CreditRequest {
     /// The number of tasks waiting for the receiver; zero withdraws the request.
     pub count: u32,
     /// The highest priority among them.
@@ -161,7 +161,7 @@ pub struct Want {
 /// Grants credits: the receiver may have this many open leases at the sender, including existing ones. Replaces earlier
 /// grants. A limit and not an increment, so that messages in flight cannot make the two sides disagree for long.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Grant {
+pub struct CreditGrant {
     /// The limit of open leases.
     pub limit: u32,
 }
@@ -169,7 +169,7 @@ pub struct Grant {
 /// The sender, a coordinator, has credits for an idle device: leases that it granted and that wait long at the receiver
 /// may be handed back.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Move {
+pub struct MoveOffer {
     /// The most leases to hand back.
     pub count: u32,
     /// The idle device.
@@ -178,7 +178,7 @@ pub struct Move {
 
 /// Hashes of the records that the sender has and believes both devices should have.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Digest {
+pub struct BucketDigest {
     /// Hash of the members; digests are only comparable if it is equal.
     pub members_hash: u64,
     /// XOR of the record hashes, by bucket.
@@ -190,19 +190,19 @@ pub struct Digest {
 /// Announces records that the sender has on disk and the receiver should have got from another device; at most
 /// [`SUMMARY_MAX`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Announce {
+pub struct RecordAnnouncement {
     /// Each record with its hash; zero for one that the sender does not have.
     pub entries: Vec<(TaskId, u64)>,
     /// Asks the receiver for its own hashes.
     pub reply: bool,
 }
 
-/// Most records in one [`Summary`].
+/// Most records in one [`BucketSummary`].
 pub const SUMMARY_MAX: usize = 4_096;
 
-/// The sender's records in buckets whose hashes differ, within a range of ids; answered with a [`Lack`].
+/// The sender's records in buckets whose hashes differ, within a range of ids; answered with a [`MissingRecords`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Summary {
+pub struct BucketSummary {
     /// The buckets, ascending.
     pub buckets: Vec<u8>,
     /// The first id of the range.
@@ -213,9 +213,9 @@ pub struct Summary {
     pub entries: Vec<(TaskId, u64)>,
 }
 
-/// The records of a [`Summary`] that the sender lacks or has with other contents.
+/// The records of a [`BucketSummary`] that the sender lacks or has with other contents.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Lack {
+pub struct MissingRecords {
     /// The records.
     pub tasks: Vec<TaskId>,
 }
@@ -223,14 +223,14 @@ pub struct Lack {
 /// Lists ended records that the sender has although it does not belong to their replica set, while the receiver does;
 /// at most [`SUMMARY_MAX`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Strays {
+pub struct StrayRecords {
     /// Each record with its hash, ascending.
     pub entries: Vec<(TaskId, u64)>,
 }
 
-/// Answers [`Strays`].
+/// Answers [`StrayRecords`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Strayed {
+pub struct StraysReply {
     /// The last record of the list that was examined.
     pub upto: TaskId,
     /// The records that the sender lacks or has with other contents.
@@ -239,7 +239,7 @@ pub struct Strayed {
 
 /// Purged tasks of which the sender has only tombstones.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Tombstones {
+pub struct TombstoneList {
     /// Each with its tombstone.
     pub tasks: Vec<(TaskId, Tombstone)>,
 }
@@ -247,20 +247,20 @@ pub struct Tombstones {
 /// Something was lost on a live link (a frame is missing, or counts of leases differ): asks the receiver to send
 /// everything again that is not acknowledged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Resend;
+pub struct ResendRequest;
 
 /// A query about a task or about many.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Query {
+pub struct RecordQuery {
     /// The sender's number for the query.
     pub id: u64,
     /// The subject.
-    pub about: About,
+    pub about: QuerySubject,
 }
 
 /// The subject of a query.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum About {
+pub enum QuerySubject {
     /// All facts of a task.
     Task(TaskId),
     /// Tasks whose written id starts with this text.
@@ -280,7 +280,7 @@ pub enum About {
 /// Most batches in one answer.
 pub const BATCHES_MAX: usize = 1_000;
 
-/// The answer to a [`Query`] about batches.
+/// The answer to a [`RecordQuery`] about batches.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BatchReply {
     /// The number of the query.
@@ -295,7 +295,7 @@ pub struct BatchReply {
     pub more: bool,
 }
 
-/// The answer to a [`Query`].
+/// The answer to a [`RecordQuery`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QueryReply {
     /// The number of the query.
@@ -306,20 +306,20 @@ pub struct QueryReply {
     pub more: bool,
 }
 
-/// Most tasks in one [`Await`], and in one [`Awaited`].
+/// Most tasks in one [`DependencyQuery`], and in one [`DependencyReply`].
 pub const AWAIT_MAX: usize = 1_024;
 
 /// Asks about dependencies of tasks that the sender coordinates. The receiver answers with what it knows, and reports
 /// the ends of those it has a record of if they come soon.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Await {
+pub struct DependencyQuery {
     /// The dependencies.
     pub tasks: Vec<TaskId>,
 }
 
-/// The answer to an [`Await`].
+/// The answer to a [`DependencyQuery`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Awaited {
+pub struct DependencyReply {
     /// Tasks whose end may be reported, with the outcome body of those that completed.
     pub ended: Vec<(TaskId, Status, Bytes)>,
     /// Tasks that the sender has no record of, or only a tombstone.
@@ -328,7 +328,7 @@ pub struct Awaited {
 
 /// Progress of an attempt, told to its coordinator and kept in memory only.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Live {
+pub struct ProgressUpdate {
     /// The task.
     pub task: TaskId,
     /// The lease.

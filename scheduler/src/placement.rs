@@ -2,7 +2,7 @@
 //!
 //! Pure functions of the task and of gossiped device records, in integers, so that peers with the same records reach
 //! the same answer. Knows nothing about queues, credits, leases or liveness: the caller puts what it knows of these
-//! into a [`Candidate`].
+//! into a [`PlacementCandidate`].
 
 mod candidate;
 mod contention;
@@ -16,13 +16,13 @@ mod tie_break;
 mod unmet;
 mod view;
 
-pub use candidate::Candidate;
-pub use contention::{Contention, Demand, Supply, contention};
-pub use explain::{Row, explain, nearest, nearest_row};
+pub use candidate::PlacementCandidate;
+pub use contention::{ContentionTerms, ResourceDemand, ResourceSupply, contention};
+pub use explain::{ExplanationRow, explain, nearest, nearest_row};
 pub use filter::{QUEUE_MAX, Requirements, fits, refusal, unmet};
 pub use names::namesakes;
-pub use pick::{Pick, pick, rank};
-pub use remedy::Remedy;
-pub use score::{PPM, Terms, score};
-pub use unmet::{GB_BYTES, Shortfall, Unmet};
+pub use pick::{PickedDevice, pick, rank};
+pub use remedy::PlacementRemedy;
+pub use score::{PPM, ScoreTerms, score};
+pub use unmet::{GB_BYTES, Shortfall, UnmetRequirement};
 pub use view::view_hash;

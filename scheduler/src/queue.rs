@@ -8,114 +8,69 @@
 
 mod class;
 mod fair;
+mod line;
 mod paces;
 mod rank;
 mod runs;
 mod waiting;
 
-pub(crate) use class::{Class, Share};
-pub(crate) use paces::Pace;
+pub(crate) use class::{SubmitterShare, TaskClass};
+pub(crate) use line::StuckReason;
+pub(crate) use paces::DevicePace;
 pub(crate) use runs::RunTimes;
-pub use waiting::Waiting;
+pub use waiting::WaitingTasks;
 
 use crate::id::{DeviceId, TaskId};
-use crate::placement::{Demand, Supply};
+use crate::placement::{ResourceDemand, ResourceSupply};
 use crate::task::{Priority, TaskSpec};
-use crate::time::{Mono, Span};
+use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use class::BatchKey;
-use fair::Turns;
+use fair::FairShareClocks;
+use line::{HeadKind, LineState, QueueLine};
 use rank::{best, dynamic, sorted, worth};
 
-#[derive(Clone, Debug)]
-struct Line {
-    kind: Kind,
-    tasks: BTreeSet<(Mono, TaskId)>,
-    /// The sum of the times since which they wait, in microseconds.
-    since_us: u128,
-    state: State,
-    /// Since when its head cannot be placed.
-    held: Option<Mono>,
-}
-
-impl Line {
-    /// How many tasks wait in it that this device cannot run.
-    fn elsewhere(&self) -> usize {
-        match self.state {
-            State::Stuck(Stuck { fits_here: false, .. }) => self.tasks.len(),
-            _ => 0,
-        }
-    }
-}
-
-/// Whether the head of a line may be placed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
-    /// It may, as far as is known.
-    Ready,
-    /// It could not, and nothing has changed for it since.
-    Stuck(Stuck),
-}
-
-/// Why the head of a line waits.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Stuck {
-    /// Only an answer of this device changes anything.
-    pub(crate) answer_of: Option<DeviceId>,
-    /// This device could run it, if it had room.
-    pub(crate) fits_here: bool,
-}
-
-/// Besides the waiting time, what the order among heads depends on.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct Kind {
-    /// First, so that the lines of a batch are next to each other.
-    batch_key: Option<BatchKey>,
-    task_type: String,
-    demand: Demand,
-}
-
 /// Heads of lines by kind, the oldest first.
-type Heads = BTreeMap<Kind, BTreeSet<(Mono, TaskId, Class)>>;
+type HeadsByKind = BTreeMap<HeadKind, BTreeSet<(MonoTime, TaskId, TaskClass)>>;
 
 /// The inputs for ordering a queue.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Scale<'a> {
+pub(crate) struct OrderInputs<'a> {
     /// The present.
-    pub(crate) now: Mono,
+    pub(crate) now: MonoTime,
     /// How long tasks of a type run.
     pub(crate) runs: &'a RunTimes,
     /// The resources available to waiting tasks.
-    pub(crate) supply: Supply,
+    pub(crate) supply: ResourceSupply,
 }
 
 /// A task's place in the queue.
 #[derive(Clone, Copy, Debug)]
-struct Standing {
+struct QueuePosition {
     /// Its line.
-    class: Class,
+    class: TaskClass,
     /// Its position in the line is by this time.
-    since: Mono,
+    since: MonoTime,
     /// When it joined the queue, which is later if it had to wait for something else first.
-    came: Mono,
+    came: MonoTime,
 }
 
 /// Lines of waiting tasks.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Queue {
-    lines: BTreeMap<Class, Line>,
-    places: BTreeMap<TaskId, Standing>,
+pub(crate) struct TaskQueue {
+    lines: BTreeMap<TaskClass, QueueLine>,
+    places: BTreeMap<TaskId, QueuePosition>,
     /// Heads of the lines that are not stuck.
-    ready: BTreeMap<Priority, BTreeMap<Share, Heads>>,
+    ready: BTreeMap<Priority, BTreeMap<SubmitterShare, HeadsByKind>>,
     /// Heads of stuck lines, by what they wait for.
-    stuck: BTreeMap<(Stuck, Priority), Heads>,
+    stuck: BTreeMap<(StuckReason, Priority), HeadsByKind>,
     /// The number of tasks in stuck lines that this device cannot run.
     elsewhere: usize,
-    turns: BTreeMap<Priority, Turns>,
+    turns: BTreeMap<Priority, FairShareClocks>,
     /// The number of lines of each batch.
-    batch_lines: BTreeMap<(Priority, Share), BTreeMap<BatchKey, usize>>,
+    batch_lines: BTreeMap<(Priority, SubmitterShare), BTreeMap<BatchKey, usize>>,
     /// The number of waiting tasks by type.
     types: BTreeMap<String, u32>,
     /// The number of lines with a demand for scarce resources.
@@ -124,9 +79,9 @@ pub(crate) struct Queue {
 
 /// The task that comes next.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Head {
+pub(crate) struct QueueHead {
     /// Its line.
-    pub(crate) class: Class,
+    pub(crate) class: TaskClass,
     /// The task.
     pub(crate) task: TaskId,
     /// Its priority, raised by waiting.
@@ -135,7 +90,7 @@ pub(crate) struct Head {
 
 /// A head of a line that waits for an answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Asking {
+pub(crate) struct AskingHead {
     /// The task.
     pub(crate) task: TaskId,
     /// The device that has to answer.
@@ -149,16 +104,16 @@ const ASKING_MAX: usize = 64;
 /// Most batches of one submitter and priority that have lines of their own. Comparing each head costs time for all.
 const BATCH_LINES_MAX: usize = 32;
 
-impl Queue {
+impl TaskQueue {
     /// Adds a task, positioned in its line by `since`. A queued task keeps its place unless its class has changed.
-    pub(crate) fn insert(&mut self, task: TaskId, spec: &TaskSpec, class: Class, since: Mono, now: Mono) {
+    pub(crate) fn insert(&mut self, task: TaskId, spec: &TaskSpec, class: TaskClass, since: MonoTime, now: MonoTime) {
         match self.places.get(&task) {
             Some(old) if old.class.is_like(class) => return,
             Some(_) => self.remove(task),
             None => {}
         }
         let class = class.with_batch(self.admit(class));
-        self.places.insert(task, Standing { class, since, came: now });
+        self.places.insert(task, QueuePosition { class, since, came: now });
         match self.types.get_mut(&spec.task_type) {
             Some(count) => *count += 1,
             None => _ = self.types.insert(spec.task_type.clone(), 1),
@@ -166,17 +121,21 @@ impl Queue {
         let is_less_urgent = self.lines.keys().next().is_some_and(|least| class.priority < least.priority);
         let (demanding, batch_lines) = (&mut self.demanding, &mut self.batch_lines);
         self.lines.entry(class).or_insert_with(|| {
-            let Class { priority, share, batch_key, .. } = class;
-            let kind = Kind { batch_key, task_type: spec.task_type.clone(), demand: Demand::of(&spec.requirements) };
+            let TaskClass { priority, share, batch_key, .. } = class;
+            let kind = HeadKind {
+                batch_key,
+                task_type: spec.task_type.clone(),
+                demand: ResourceDemand::of(&spec.requirements),
+            };
             *demanding += usize::from(!kind.demand.is_none());
             if let Some(batch_key) = batch_key {
                 *batch_lines.entry((priority, share)).or_default().entry(batch_key).or_default() += 1;
             }
-            Line { kind, tasks: BTreeSet::new(), since_us: 0, state: State::Ready, held: None }
+            QueueLine { kind, tasks: BTreeSet::new(), since_us: 0, state: LineState::Ready, held: None }
         });
         self.change(class, |line| {
             if line.tasks.first().is_none_or(|first| (since, task) < *first) {
-                line.state = State::Ready;
+                line.state = LineState::Ready;
             }
             line.since_us += u128::from(since.0);
             line.tasks.insert((since, task));
@@ -188,13 +147,13 @@ impl Queue {
     }
 
     /// The batch whose lines a task may use, if any.
-    fn admit(&self, class: Class) -> Option<BatchKey> {
+    fn admit(&self, class: TaskClass) -> Option<BatchKey> {
         let Some(batch_lines) = self.batch_lines.get(&(class.priority, class.share)) else { return class.batch_key };
         class.batch_key.filter(|batch_key| batch_lines.len() < BATCH_LINES_MAX || batch_lines.contains_key(batch_key))
     }
 
     /// Counts down when a line of a batch is gone.
-    fn leave(&mut self, Class { priority, share, batch_key, .. }: Class) {
+    fn leave(&mut self, TaskClass { priority, share, batch_key, .. }: TaskClass) {
         if let Some(batch_lines) = self.batch_lines.get_mut(&(priority, share))
             && let Some(batch_key) = batch_key
             && let Some(count) = batch_lines.get_mut(&batch_key)
@@ -211,7 +170,7 @@ impl Queue {
 
     /// Removes a task.
     pub(crate) fn remove(&mut self, task: TaskId) {
-        if let Some(Standing { class, since, .. }) = self.places.remove(&task) {
+        if let Some(QueuePosition { class, since, .. }) = self.places.remove(&task) {
             if let Some(line) = self.lines.get(&class)
                 && let Some(count) = self.types.get_mut(&line.kind.task_type)
             {
@@ -229,15 +188,15 @@ impl Queue {
 
     /// Removes a task whose turn has come, and charges its expected cost to its submitter.
     pub(crate) fn serve(&mut self, task: TaskId, runs: &RunTimes) {
-        if let Some(Standing { class, .. }) = self.places.get(&task).copied() {
-            let mean = self.lines.get(&class).map_or(Span::ZERO, |line| runs.mean(&line.kind.task_type));
+        if let Some(QueuePosition { class, .. }) = self.places.get(&task).copied() {
+            let mean = self.lines.get(&class).map_or(TimeSpan::ZERO, |line| runs.mean(&line.kind.task_type));
             self.turns.entry(class.priority).or_default().serve(class.share, mean);
             self.remove(task);
         }
     }
 
     /// Changes a line and updates the index of heads.
-    fn change(&mut self, class: Class, change: impl FnOnce(&mut Line)) {
+    fn change(&mut self, class: TaskClass, change: impl FnOnce(&mut QueueLine)) {
         let Some(line) = self.lines.get_mut(&class) else { return };
         let (before, elsewhere) = ((line.tasks.first().copied(), line.state), line.elsewhere());
         change(line);
@@ -249,11 +208,11 @@ impl Queue {
         if before.0 != after.0 {
             line.held = None;
         }
-        let Class { priority, share, .. } = class;
+        let TaskClass { priority, share, .. } = class;
         if let (Some((since, task)), state) = before {
             let lines = match state {
-                State::Stuck(why) => self.stuck.get_mut(&(why, priority)),
-                State::Ready => self.ready.get_mut(&priority).and_then(|shares| shares.get_mut(&share)),
+                LineState::Stuck(why) => self.stuck.get_mut(&(why, priority)),
+                LineState::Ready => self.ready.get_mut(&priority).and_then(|shares| shares.get_mut(&share)),
             };
             if let Some(lines) = lines
                 && let Some(heads) = lines.get_mut(&line.kind)
@@ -266,8 +225,8 @@ impl Queue {
         }
         if let (Some((since, task)), state) = after {
             let lines = match state {
-                State::Stuck(why) => self.stuck.entry((why, priority)).or_default(),
-                State::Ready => self.ready.entry(priority).or_default().entry(share).or_default(),
+                LineState::Stuck(why) => self.stuck.entry((why, priority)).or_default(),
+                LineState::Ready => self.ready.entry(priority).or_default().entry(share).or_default(),
             };
             match lines.get_mut(&line.kind) {
                 Some(heads) => _ = heads.insert((since, task, class)),
@@ -283,7 +242,7 @@ impl Queue {
         {
             shares.remove(&share);
         }
-        if let State::Stuck(why) = before.1
+        if let LineState::Stuck(why) = before.1
             && self.stuck.get(&(why, priority)).is_some_and(BTreeMap::is_empty)
         {
             self.stuck.remove(&(why, priority));
@@ -296,9 +255,10 @@ impl Queue {
     }
 
     /// Whether a task has been queued for at least `after` and nothing less urgent waits.
-    pub(crate) fn may_go_last(&self, task: TaskId, after: Span, now: Mono) -> bool {
+    pub(crate) fn may_go_last(&self, task: TaskId, after: TimeSpan, now: MonoTime) -> bool {
         let least = self.lines.keys().next().map(|class| class.priority);
-        let stands = |standing: &Standing| Some(standing.class.priority) == least && now.since(standing.came) >= after;
+        let stands =
+            |standing: &QueuePosition| Some(standing.class.priority) == least && now.since(standing.came) >= after;
         self.places.get(&task).is_some_and(stands)
     }
 
@@ -315,8 +275,8 @@ impl Queue {
     /// The next task of the lines that are not stuck: of the priority with the highest dynamic priority at the head of
     /// a line, the submitter that has had least, and of its tasks the one with the highest dynamic priority; of equal
     /// ones, the one with the largest demand. A batch has the dynamic priority of the head that goes first within it.
-    pub(crate) fn next(&self, scale: &Scale<'_>) -> Option<Head> {
-        let mut found: Option<(u64, Head)> = None;
+    pub(crate) fn next(&self, scale: &OrderInputs<'_>) -> Option<QueueHead> {
+        let mut found: Option<(u64, QueueHead)> = None;
         for (priority, shares) in self.ready.iter().rev() {
             let heads = shares.iter().filter_map(|(share, heads)| Some((*share, best(heads, scale)?)));
             let heads: Vec<_> = heads.collect();
@@ -327,16 +287,16 @@ impl Queue {
             let turns = self.turns.get(priority);
             let turn = |share| turns.map_or(0, |turns| turns.of(share));
             if let Some((_, first)) = heads.into_iter().min_by_key(|(share, head)| (turn(*share), *head)) {
-                found = Some((top, Head { class: first.class, task: first.task, priority: worth(top) }));
+                found = Some((top, QueueHead { class: first.class, task: first.task, priority: worth(top) }));
             }
         }
         found.map(|(_, head)| head)
     }
 
     /// Marks a line whose head cannot be placed until something changes for it.
-    pub(crate) fn stick(&mut self, class: Class, why: Stuck, now: Mono) {
+    pub(crate) fn stick(&mut self, class: TaskClass, why: StuckReason, now: MonoTime) {
         self.change(class, |line| {
-            line.state = State::Stuck(why);
+            line.state = LineState::Stuck(why);
             line.held.get_or_insert(now);
         });
     }
@@ -354,17 +314,17 @@ impl Queue {
             .flat_map(|((why, _), heads)| heads.values().flatten().map(move |head| (why.answer_of.is_some(), head)));
         let concerned = heads.filter(|(has_asked, (_, task, _))| *has_asked || is_concerned(*task));
         let classes: Vec<_> = concerned.map(|(_, (.., class))| *class).collect();
-        classes.into_iter().for_each(|class| self.change(class, |line| line.state = State::Ready));
+        classes.into_iter().for_each(|class| self.change(class, |line| line.state = LineState::Ready));
     }
 
     /// The heads that wait for the answer of a device and are more urgent than `priority`.
-    pub(crate) fn asking_above(&self, priority: Priority, scale: &Scale<'_>) -> Vec<Asking> {
+    pub(crate) fn asking_above(&self, priority: Priority, scale: &OrderInputs<'_>) -> Vec<AskingHead> {
         let asked = self.stuck.iter().filter_map(|((why, own), heads)| Some((why.answer_of?, *own, heads)));
         let heads = asked.flat_map(|(of, own, heads)| {
             heads.iter().flat_map(move |(kind, heads)| {
                 heads.iter().map(move |(since, task, class)| {
                     let dynamic = dynamic(own, scale.now.since(*since), scale.runs.mean(&kind.task_type));
-                    (worth(dynamic), Asking { task: *task, of, len: self.line_len(*class) })
+                    (worth(dynamic), AskingHead { task: *task, of, len: self.line_len(*class) })
                 })
             })
         });
@@ -377,7 +337,7 @@ impl Queue {
     }
 
     /// All queued tasks in order, each with the mean run time of its type.
-    pub(crate) fn in_order(&self, scale: &Scale<'_>) -> Vec<(TaskId, Span)> {
+    pub(crate) fn in_order(&self, scale: &OrderInputs<'_>) -> Vec<(TaskId, TimeSpan)> {
         sorted(&self.lines, self.len(), scale)
     }
 
@@ -392,13 +352,13 @@ impl Queue {
     }
 
     /// The total run time of all queued tasks.
-    pub(crate) fn work(&self, runs: &RunTimes) -> Span {
+    pub(crate) fn work(&self, runs: &RunTimes) -> TimeSpan {
         let takes = |(task_type, count): (&String, &u32)| runs.mean(task_type).0.saturating_mul(u64::from(*count));
-        Span(self.types.iter().map(takes).fold(0, u64::saturating_add))
+        TimeSpan(self.types.iter().map(takes).fold(0, u64::saturating_add))
     }
 
     /// The length of a line.
-    pub(crate) fn line_len(&self, class: Class) -> usize {
+    pub(crate) fn line_len(&self, class: TaskClass) -> usize {
         self.lines.get(&class).map_or(0, |line| line.tasks.len())
     }
 
@@ -409,7 +369,7 @@ impl Queue {
 
     /// The number of tasks to request room for when the first of this class has none. A device keeps slots for urgent
     /// tasks of any class (rule 28d), so all tasks at least as urgent count, unless nothing less urgent waits.
-    pub(crate) fn len_for(&self, class: Class) -> usize {
+    pub(crate) fn len_for(&self, class: TaskClass) -> usize {
         if self.least_urgent() == Some(class.priority) {
             return self.line_len(class);
         }
@@ -418,12 +378,12 @@ impl Queue {
     }
 
     /// Since when the head of a line cannot be placed, if that was tried.
-    pub(crate) fn held_since(&self, class: Class) -> Option<Mono> {
+    pub(crate) fn held_since(&self, class: TaskClass) -> Option<MonoTime> {
         self.lines.get(&class)?.held
     }
 
     /// The queued work of types that take at least `usual`, expressed as a number of tasks that take `usual`.
-    pub(crate) fn worth(&self, usual: Span, runs: &RunTimes, now: Mono) -> u64 {
+    pub(crate) fn worth(&self, usual: TimeSpan, runs: &RunTimes, now: MonoTime) -> u64 {
         let takes = |(task_type, count): (&String, &u32)| {
             let other = runs.usual(task_type, now).filter(|other| *other >= usual)?;
             Some(other.0.saturating_mul(u64::from(*count)))
@@ -437,8 +397,8 @@ impl Queue {
     }
 
     /// The highest priority, raised by waiting, among tasks that this device may run.
-    pub(crate) fn top_here(&self, now: Mono, runs: &RunTimes) -> Option<Priority> {
-        let scale = Scale { now, runs, supply: Supply::default() };
+    pub(crate) fn top_here(&self, now: MonoTime, runs: &RunTimes) -> Option<Priority> {
+        let scale = OrderInputs { now, runs, supply: ResourceSupply::default() };
         let ready = self.ready.values().flat_map(BTreeMap::values);
         let stuck = self.stuck.iter().filter(|((why, _), _)| why.fits_here).map(|(_, heads)| heads);
         let all = ready.chain(stuck).filter_map(|heads| best(heads, &scale));

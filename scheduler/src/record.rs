@@ -11,20 +11,20 @@ mod resolve;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use fact::Kind;
+pub(crate) use fact::FactKind;
 pub use fact::{
-    CancelAsked, Close, Closed, Committed, DepDone, Fact, FactKey, Grounds, Leased, Outcome, Released, Reopened,
-    Settled, Submitted, Verdict,
+    AttemptOutcome, CancelAsked, ClosedFact, CommittedFact, DepDone, Fact, FactKey, LeaseEnd, LeasedFact,
+    RefusalGrounds, ReleaseReason, ReopenedFact, SettledFact, SubmittedFact, TaskVerdict,
 };
 pub use fault::DeviceFault;
 pub(crate) use identity::is_still;
 pub use identity::{keyed_task_id, task_id, verify};
-pub use resolve::State;
+pub use resolve::ResolvedState;
 
 use alloc::vec::Vec;
 
 /// A set of slots, one bit each.
-pub type Slots = u64;
+pub type SlotSet = u64;
 
 /// Number of slots in a record. The normal form uses far fewer.
 pub const SLOTS_MAX: usize = 64;
@@ -50,14 +50,14 @@ mod keep {
 
 /// The facts known of one task.
 #[derive(Clone, Debug, Default)]
-pub struct Record {
+pub struct FactRecord {
     slots: Vec<Option<Fact>>,
     hash: u64,
     resolved: resolve::ResolvedSlots,
 }
 
 /// Records are equal if they have the same facts, in whatever slots.
-impl PartialEq for Record {
+impl PartialEq for FactRecord {
     fn eq(&self, other: &Self) -> bool {
         self.hash == other.hash
             && self.facts().count() == other.facts().count()
@@ -67,7 +67,7 @@ impl PartialEq for Record {
 
 /// The result of merging a fact.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Merged {
+pub enum MergeOutcome {
     /// It is new, and in this slot.
     New(usize),
     /// It was already known, in this slot.
@@ -78,7 +78,7 @@ pub enum Merged {
     Conflict(usize),
 }
 
-impl Record {
+impl FactRecord {
     /// A record of these facts.
     #[must_use]
     pub fn from_facts(facts: impl IntoIterator<Item = Fact>) -> Self {
@@ -119,17 +119,17 @@ impl Record {
 
     /// The occupied slots.
     #[must_use]
-    pub const fn all(&self) -> Slots {
+    pub const fn all(&self) -> SlotSet {
         self.resolved.all
     }
 
     /// The slots of all `Submitted` facts.
-    pub(crate) const fn submitted_slots(&self) -> Slots {
+    pub(crate) const fn submitted_slots(&self) -> SlotSet {
         self.resolved.all_submitted
     }
 
     /// The facts in these slots, with their slots.
-    pub(crate) fn facts_in(&self, mut slots: Slots) -> impl Iterator<Item = (usize, &Fact)> {
+    pub(crate) fn facts_in(&self, mut slots: SlotSet) -> impl Iterator<Item = (usize, &Fact)> {
         let each = core::iter::from_fn(move || {
             let slot = (slots != 0).then_some(slots.trailing_zeros() as usize)?;
             slots &= slots - 1;
@@ -151,28 +151,28 @@ impl Record {
         self.slots.len() == SLOTS_MAX && self.slots.iter().all(Option::is_some)
     }
 
-    /// Adds a fact. Commutative, associative and idempotent together with [`Record::normalise`].
-    pub fn merge(&mut self, fact: Fact) -> Merged {
+    /// Adds a fact. Commutative, associative and idempotent together with [`FactRecord::normalise`].
+    pub fn merge(&mut self, fact: Fact) -> MergeOutcome {
         let merged = self.add(fact);
-        if matches!(merged, Merged::New(_) | Merged::Conflict(_)) {
+        if matches!(merged, MergeOutcome::New(_) | MergeOutcome::Conflict(_)) {
             self.recompute();
         }
         merged
     }
 
     /// Adds a fact without recomputing the state.
-    fn add(&mut self, fact: Fact) -> Merged {
+    fn add(&mut self, fact: Fact) -> MergeOutcome {
         let key = fact.key();
         if let Some(slot) = self.slot_of(&key) {
-            let Some(mine) = &mut self.slots[slot] else { return Merged::Ignored };
+            let Some(mine) = &mut self.slots[slot] else { return MergeOutcome::Ignored };
             if *mine == fact {
-                return Merged::Known(slot);
+                return MergeOutcome::Known(slot);
             }
             if fact.is_kept_before(mine) {
                 self.hash ^= mine.hash() ^ fact.hash();
                 *mine = fact;
             }
-            return Merged::Conflict(slot);
+            return MergeOutcome::Conflict(slot);
         }
         let slot = match self.slots.iter().position(Option::is_none) {
             Some(free) => free,
@@ -183,11 +183,11 @@ impl Record {
                 self.slots.push(None);
                 self.slots.len() - 1
             }
-            None => return Merged::Ignored,
+            None => return MergeOutcome::Ignored,
         };
         self.hash ^= fact.hash();
         self.slots[slot] = Some(fact);
-        Merged::New(slot)
+        MergeOutcome::New(slot)
     }
 
     /// Removes a fact that no other device can have seen, or that the normal form drops; returns its key.
@@ -200,7 +200,7 @@ impl Record {
 
     /// The slots that normalising must keep: decisions that may have been reported, and the outcomes that the winning
     /// one names.
-    fn pinned(&self) -> Slots {
+    fn pinned(&self) -> SlotSet {
         let state = self.resolve();
         let named = state.settled.and_then(|settled| settled.verdict.epoch());
         self.slots()
@@ -247,7 +247,7 @@ impl Record {
             match fact {
                 Fact::Leased(_) => leases.push((key, slot)),
                 Fact::Closed(f) => match &f.close {
-                    Close::Finished(outcome) if outcome.is_ok() => good.push((key, slot)),
+                    LeaseEnd::Finished(outcome) if outcome.is_ok() => good.push((key, slot)),
                     _ => closed.push((key, slot)),
                 },
                 Fact::Settled(f) if f.round < round => out.push((slot, key)),

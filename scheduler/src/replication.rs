@@ -15,42 +15,42 @@ mod replicator;
 mod strays;
 mod sums;
 
-pub(crate) use digested::Digested;
-pub(crate) use load::Reader;
+pub(crate) use digested::DigestState;
+pub(crate) use load::LoadPurpose;
 pub(crate) use merge::TERM_LEAP_MAX;
 pub(crate) use purge::{TOMBSTONES_PER_MESSAGE, plan_purge};
 pub(crate) use purged_numbers::INTERVALS_MAX;
 pub(crate) use replica_set::{first, push_targets, rendezvous};
-pub(crate) use replicator::Replicator;
+pub(crate) use replicator::RecordReplicator;
 
-use crate::core::Agenda;
-use crate::disk::Disk;
+use crate::core::PendingWork;
+use crate::disk::WriteTracker;
 use crate::id::{DeviceId, TaskId};
-use crate::session::Peers;
-use crate::store::Store;
-use crate::time::Mono;
+use crate::session::PeerSessions;
+use crate::store::RecordStore;
+use crate::time::MonoTime;
 use alloc::collections::VecDeque;
-use delivery::Deliveries;
-use digest::Comparisons;
-use load::Loads;
-use purge::Purges;
-use strays::StraysTold;
-use sums::Sums;
+use delivery::PeerDeliveries;
+use digest::DigestComparisons;
+use load::RecordLoads;
+use purge::PurgeState;
+use strays::StrayReports;
+use sums::BucketSums;
 
 /// This device's state as a replica.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Replication {
-    deliveries: Deliveries,
-    comparisons: Comparisons,
-    strays: StraysTold,
-    sums: Sums,
+pub(crate) struct ReplicationState {
+    deliveries: PeerDeliveries,
+    comparisons: DigestComparisons,
+    strays: StrayReports,
+    sums: BucketSums,
     /// Records queued for digests and eviction, with the time since when they have been watched.
-    quiet: VecDeque<(Mono, TaskId)>,
-    loads: Loads,
-    purges: Purges,
+    quiet: VecDeque<(MonoTime, TaskId)>,
+    loads: RecordLoads,
+    purges: PurgeState,
 }
 
-impl Replication {
+impl ReplicationState {
     /// Adds a peer that is new here. `first_frame` is the number of the first frame to it.
     pub(crate) fn add_peer(&mut self, peer: DeviceId, first_frame: u64) {
         self.deliveries.add(peer, first_frame);
@@ -77,17 +77,23 @@ impl Replication {
     }
 
     /// Requests a read of an evicted record; returns whether it will happen.
-    pub(crate) fn load(&mut self, store: &Store, task: TaskId, reader: Reader) -> bool {
+    pub(crate) fn load(&mut self, store: &RecordStore, task: TaskId, reader: LoadPurpose) -> bool {
         self.loads.request(store, task, reader)
     }
 
     /// Tells a peer which tasks are purged; done at the start of a session, before records are compared.
-    pub(crate) fn tell_purged_numbers(&self, agenda: &mut Agenda, to: DeviceId) {
+    pub(crate) fn tell_purged_numbers(&self, agenda: &mut PendingWork, to: DeviceId) {
         self.purges.tell_numbers(agenda, to);
     }
 
     /// Tells the peers of purged tasks that they do not know of.
-    pub(crate) fn flush_purges(&mut self, disk: &Disk, peers: &Peers, store: &Store, agenda: &mut Agenda) {
+    pub(crate) fn flush_purges(
+        &mut self,
+        disk: &WriteTracker,
+        peers: &PeerSessions,
+        store: &RecordStore,
+        agenda: &mut PendingWork,
+    ) {
         self.purges.flush(disk, peers, store, agenda);
     }
 

@@ -2,9 +2,9 @@
 
 /// A generator; equal seeds give equal numbers.
 #[derive(Clone, Debug)]
-pub(crate) struct Rng(u64);
+pub(crate) struct SeededRng(u64);
 
-impl Rng {
+impl SeededRng {
     /// Folds a seed into a generator.
     pub(crate) fn new(seed: [u8; 32]) -> Self {
         let mut state = 0u64;

@@ -9,6 +9,9 @@ use crate::replication::rendezvous;
 use crate::task::words;
 use serde::{Deserialize, Serialize};
 
+// The names of earlier releases.
+pub use self::{ScheduleState as Sight, ScheduleStep as Step};
+
 /// How long a device waits for each one before it in line, milliseconds; less if due times are close together.
 pub const TURN_MS: u64 = 5_000;
 /// All devices behind this place act together with it: those before it may run a version without schedules.
@@ -44,7 +47,7 @@ words! {
 
 /// A device's knowledge of a schedule at one moment. All times are in milliseconds since 1970.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Sight {
+pub struct ScheduleState {
     /// The present.
     pub now_ms: u64,
     /// The latest due time that has come.
@@ -67,7 +70,7 @@ pub struct Sight {
 
 /// The next step for a schedule.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Step {
+pub enum ScheduleStep {
     /// Nothing is left to do for this due time.
     Done,
     /// Look again at this time, or when something has changed.
@@ -82,19 +85,19 @@ pub enum Step {
     SkipBusy,
 }
 
-impl Sight {
+impl ScheduleState {
     /// Decides what this device does now, if no due time follows soon.
     #[must_use]
     #[deprecated(since = "0.2.0", note = "use `step_before`")]
-    pub fn step(&self) -> Step {
+    pub fn step(&self) -> ScheduleStep {
         self.step_before(None)
     }
 
     /// Decides what this device does now. `next_ms` is the due time after `due_ms`, if there is one.
     #[must_use]
-    pub fn step_before(&self, next_ms: Option<u64>) -> Step {
+    pub fn step_before(&self, next_ms: Option<u64>) -> ScheduleStep {
         if self.done_ms >= self.due_ms {
-            return Step::Done;
+            return ScheduleStep::Done;
         }
         let queued_ms = if self.overlap == Overlap::Queue { self.busy_ms } else { 0 };
         let free_ms = self.due_ms.max(queued_ms);
@@ -103,17 +106,17 @@ impl Sight {
         let each_ms = TURN_MS.min(half_ms / TURN_MAX as u64);
         let turn_ms = free_ms.max(self.since_ms) + self.turn.min(TURN_MAX) as u64 * each_ms;
         if self.now_ms < turn_ms {
-            return Step::Wait(turn_ms);
+            return ScheduleStep::Wait(turn_ms);
         }
         if self.is_busy {
             return match self.overlap {
-                Overlap::Skip => Step::SkipBusy,
-                Overlap::Queue => Step::Wait(self.now_ms + BUSY_PAUSE_MS),
-                Overlap::Replace => Step::Replace,
+                Overlap::Skip => ScheduleStep::SkipBusy,
+                Overlap::Queue => ScheduleStep::Wait(self.now_ms + BUSY_PAUSE_MS),
+                Overlap::Replace => ScheduleStep::Replace,
             };
         }
         let is_missed = self.since_ms > free_ms + LATE_MS;
-        if is_missed && self.missed == Missed::Skip { Step::SkipMissed } else { Step::Submit }
+        if is_missed && self.missed == Missed::Skip { ScheduleStep::SkipMissed } else { ScheduleStep::Submit }
     }
 }
 
@@ -130,7 +133,7 @@ mod tests {
     use super::*;
 
     const DUE: u64 = 1_800_000_000_000;
-    const SIGHT: Sight = Sight {
+    const SIGHT: ScheduleState = ScheduleState {
         now_ms: DUE,
         due_ms: DUE,
         done_ms: DUE - 900_000,
@@ -144,49 +147,53 @@ mod tests {
 
     #[test]
     fn the_first_in_line_acts_at_once_and_the_others_in_turn() {
-        assert_eq!(SIGHT.step_before(None), Step::Submit);
-        assert_eq!(Sight { done_ms: DUE, ..SIGHT }.step_before(None), Step::Done);
-        let third = Sight { turn: 2, ..SIGHT };
-        assert_eq!(third.step_before(None), Step::Wait(DUE + 2 * TURN_MS));
-        assert_eq!(Sight { now_ms: DUE + 2 * TURN_MS, ..third }.step_before(None), Step::Submit);
+        assert_eq!(SIGHT.step_before(None), ScheduleStep::Submit);
+        assert_eq!(ScheduleState { done_ms: DUE, ..SIGHT }.step_before(None), ScheduleStep::Done);
+        let third = ScheduleState { turn: 2, ..SIGHT };
+        assert_eq!(third.step_before(None), ScheduleStep::Wait(DUE + 2 * TURN_MS));
+        assert_eq!(ScheduleState { now_ms: DUE + 2 * TURN_MS, ..third }.step_before(None), ScheduleStep::Submit);
         let last = DUE + TURN_MAX as u64 * TURN_MS;
-        assert_eq!(Sight { turn: 90, ..SIGHT }.step_before(None), Step::Wait(last));
+        assert_eq!(ScheduleState { turn: 90, ..SIGHT }.step_before(None), ScheduleStep::Wait(last));
     }
 
     #[test]
     fn every_turn_comes_in_the_first_half_of_the_time_to_the_next_due_time() {
-        let step = |turn, every_ms| Sight { turn, ..SIGHT }.step_before(Some(DUE + every_ms));
-        assert_eq!(step(0, 10_000), Step::Submit);
-        assert_eq!(step(2, 10_000), Step::Wait(DUE + 2_000));
-        assert_eq!(step(90, 10_000), Step::Wait(DUE + 5_000));
-        assert_eq!(step(2, 60_000), Step::Wait(DUE + 2 * TURN_MS));
+        let step = |turn, every_ms| ScheduleState { turn, ..SIGHT }.step_before(Some(DUE + every_ms));
+        assert_eq!(step(0, 10_000), ScheduleStep::Submit);
+        assert_eq!(step(2, 10_000), ScheduleStep::Wait(DUE + 2_000));
+        assert_eq!(step(90, 10_000), ScheduleStep::Wait(DUE + 5_000));
+        assert_eq!(step(2, 60_000), ScheduleStep::Wait(DUE + 2 * TURN_MS));
     }
 
     #[test]
     fn a_device_that_returns_waits_its_turn_from_then_on() {
         let back = DUE + 5 * LATE_MS;
-        let returned = Sight { since_ms: back, now_ms: back - 1, ..SIGHT };
-        assert_eq!(returned.step_before(None), Step::Wait(back));
-        assert_eq!(Sight { turn: 1, now_ms: back, ..returned }.step_before(None), Step::Wait(back + TURN_MS));
-        assert_eq!(Sight { now_ms: back, ..returned }.step_before(None), Step::Submit);
-        let skips = Sight { now_ms: back, missed: Missed::Skip, ..returned };
-        assert_eq!(skips.step_before(None), Step::SkipMissed);
+        let returned = ScheduleState { since_ms: back, now_ms: back - 1, ..SIGHT };
+        assert_eq!(returned.step_before(None), ScheduleStep::Wait(back));
+        assert_eq!(
+            ScheduleState { turn: 1, now_ms: back, ..returned }.step_before(None),
+            ScheduleStep::Wait(back + TURN_MS)
+        );
+        assert_eq!(ScheduleState { now_ms: back, ..returned }.step_before(None), ScheduleStep::Submit);
+        let skips = ScheduleState { now_ms: back, missed: Missed::Skip, ..returned };
+        assert_eq!(skips.step_before(None), ScheduleStep::SkipMissed);
         // Being a little late is no miss, and a device that was there all the time has missed nothing.
-        assert_eq!(Sight { since_ms: DUE + LATE_MS, ..skips }.step_before(None), Step::Submit);
-        assert_eq!(Sight { since_ms: SIGHT.since_ms, ..skips }.step_before(None), Step::Submit);
+        assert_eq!(ScheduleState { since_ms: DUE + LATE_MS, ..skips }.step_before(None), ScheduleStep::Submit);
+        assert_eq!(ScheduleState { since_ms: SIGHT.since_ms, ..skips }.step_before(None), ScheduleStep::Submit);
     }
 
     #[test]
     fn an_earlier_run_is_waited_for_replaced_or_left_alone() {
-        let busy = |overlap| Sight { is_busy: true, busy_ms: DUE, overlap, ..SIGHT };
-        assert_eq!(busy(Overlap::Skip).step_before(None), Step::SkipBusy);
-        assert_eq!(busy(Overlap::Replace).step_before(None), Step::Replace);
-        assert_eq!(busy(Overlap::Queue).step_before(None), Step::Wait(DUE + BUSY_PAUSE_MS));
+        let busy = |overlap| ScheduleState { is_busy: true, busy_ms: DUE, overlap, ..SIGHT };
+        assert_eq!(busy(Overlap::Skip).step_before(None), ScheduleStep::SkipBusy);
+        assert_eq!(busy(Overlap::Replace).step_before(None), ScheduleStep::Replace);
+        assert_eq!(busy(Overlap::Queue).step_before(None), ScheduleStep::Wait(DUE + BUSY_PAUSE_MS));
         // A queued run is not missed, however long it waited.
         let free = DUE + 9 * LATE_MS;
-        let queued = Sight { now_ms: free, busy_ms: free, missed: Missed::Skip, overlap: Overlap::Queue, ..SIGHT };
-        assert_eq!(queued.step_before(None), Step::Submit);
-        assert_eq!(Sight { turn: 1, ..queued }.step_before(None), Step::Wait(free + TURN_MS));
+        let queued =
+            ScheduleState { now_ms: free, busy_ms: free, missed: Missed::Skip, overlap: Overlap::Queue, ..SIGHT };
+        assert_eq!(queued.step_before(None), ScheduleStep::Submit);
+        assert_eq!(ScheduleState { turn: 1, ..queued }.step_before(None), ScheduleStep::Wait(free + TURN_MS));
     }
 
     #[test]

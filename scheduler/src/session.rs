@@ -12,51 +12,51 @@ mod peer;
 mod sync;
 mod term;
 
-pub(crate) use peer::{Life, Peer};
+pub(crate) use peer::{PeerLiveness, PeerSession};
 
-use crate::core::Environment;
+use crate::core::LocalContext;
 use crate::id::{DeviceId, Incarnation, Term};
-use crate::member::{Member, Members, Rights};
-use crate::time::Mono;
+use crate::member::{ClusterMember, MemberRights, MemberSet};
+use crate::time::MonoTime;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use neighbours::Ring;
-use sync::{PendingAnswer, Sync};
-use term::Terms;
+use neighbours::NeighbourRing;
+use sync::{PendingAnswer, SyncRound};
+use term::KnownTerms;
 
 /// The other devices: the members of the cluster, the sessions with them, and what they have to be asked before this
 /// device acts.
 #[derive(Clone, Debug)]
-pub(crate) struct Peers {
+pub(crate) struct PeerSessions {
     me: DeviceId,
-    members: Members,
+    members: MemberSet,
     /// When the members last changed; long ago if that was before this start.
-    members_changed: Mono,
+    members_changed: MonoTime,
     /// When this device learned that a member has left, for those that did since this start.
-    departures: BTreeMap<DeviceId, Mono>,
+    departures: BTreeMap<DeviceId, MonoTime>,
     /// When a lost device last came back.
-    returned: Option<Mono>,
-    by_id: BTreeMap<DeviceId, Peer>,
-    terms: Terms,
-    sync: Sync,
+    returned: Option<MonoTime>,
+    by_id: BTreeMap<DeviceId, PeerSession>,
+    terms: KnownTerms,
+    sync: SyncRound,
     answers: Vec<PendingAnswer>,
-    ring: Ring,
+    ring: NeighbourRing,
 }
 
-impl Peers {
+impl PeerSessions {
     /// The device `me` alone.
     pub(crate) fn new(me: DeviceId) -> Self {
         Self {
             me,
-            members: Members::default(),
-            members_changed: Mono(0),
+            members: MemberSet::default(),
+            members_changed: MonoTime(0),
             departures: BTreeMap::new(),
             returned: None,
             by_id: BTreeMap::new(),
-            terms: Terms::default(),
-            sync: Sync::default(),
+            terms: KnownTerms::default(),
+            sync: SyncRound::default(),
             answers: Vec::new(),
-            ring: Ring::default(),
+            ring: NeighbourRing::default(),
         }
     }
 
@@ -66,32 +66,32 @@ impl Peers {
     }
 
     /// The members of the cluster.
-    pub(crate) const fn members(&self) -> &Members {
+    pub(crate) const fn members(&self) -> &MemberSet {
         &self.members
     }
 
     /// When the members last changed; long ago if that was before this start.
-    pub(crate) const fn members_changed(&self) -> Mono {
+    pub(crate) const fn members_changed(&self) -> MonoTime {
         self.members_changed
     }
 
     /// The members that have left since this time, as far as this device has seen them leave.
-    pub(crate) fn departed_since(&self, since: Mono) -> impl Iterator<Item = DeviceId> {
+    pub(crate) fn departed_since(&self, since: MonoTime) -> impl Iterator<Item = DeviceId> {
         self.departures.iter().filter(move |(_, at)| **at >= since).map(|(device, _)| *device)
     }
 
     /// When a lost device last came back.
-    pub(crate) const fn returned(&self) -> Option<Mono> {
+    pub(crate) const fn returned(&self) -> Option<MonoTime> {
         self.returned
     }
 
     /// All peers.
-    pub(crate) const fn all(&self) -> &BTreeMap<DeviceId, Peer> {
+    pub(crate) const fn all(&self) -> &BTreeMap<DeviceId, PeerSession> {
         &self.by_id
     }
 
     /// One peer.
-    pub(crate) fn get(&self, device: DeviceId) -> Option<&Peer> {
+    pub(crate) fn get(&self, device: DeviceId) -> Option<&PeerSession> {
         self.by_id.get(&device)
     }
 
@@ -102,11 +102,11 @@ impl Peers {
 
     /// Whether a peer is online.
     pub(crate) fn is_up(&self, device: DeviceId) -> bool {
-        self.get(device).is_some_and(Peer::is_up)
+        self.get(device).is_some_and(PeerSession::is_up)
     }
 
     /// Whether a device is online in this incarnation. It may be this device.
-    pub(crate) fn is_online_as(&self, env: &Environment, device: DeviceId, inc: Incarnation) -> bool {
+    pub(crate) fn is_online_as(&self, env: &LocalContext, device: DeviceId, inc: Incarnation) -> bool {
         if device == self.me { inc == env.inc() } else { self.is_up(device) && self.inc_of(device) == Some(inc) }
     }
 
@@ -117,7 +117,7 @@ impl Peers {
 
     /// Whether a peer has said hello on its link.
     pub(crate) fn is_in_session(&self, device: DeviceId) -> bool {
-        self.get(device).is_some_and(Peer::is_in_session)
+        self.get(device).is_some_and(PeerSession::is_in_session)
     }
 
     /// The peers that have said hello on their link.
@@ -139,7 +139,7 @@ impl Peers {
     /// The device that relays facts to a peer, if this one cannot hear it directly.
     pub(crate) fn relay_to(&self, device: DeviceId) -> Option<DeviceId> {
         match self.get(device)?.life() {
-            Life::Vetoed { by, .. } => Some(by),
+            PeerLiveness::Vetoed { by, .. } => Some(by),
             _ => None,
         }
     }
@@ -150,7 +150,7 @@ impl Peers {
     }
 
     /// When a round of questions last ended with vetoes.
-    pub(crate) const fn heard_of(&self) -> Mono {
+    pub(crate) const fn heard_of(&self) -> MonoTime {
         self.sync.heard_of
     }
 
@@ -165,12 +165,12 @@ impl Peers {
     }
 
     /// Adds a member from disk.
-    pub(crate) fn restore_member(&mut self, member: Member) {
+    pub(crate) fn restore_member(&mut self, member: ClusterMember) {
         self.members.merge(member);
     }
 
     /// Replaces the devices that belong to a certified cluster; returns whether that changes anything.
-    pub(crate) fn certify(&mut self, devices: BTreeMap<DeviceId, Rights>) -> bool {
+    pub(crate) fn certify(&mut self, devices: BTreeMap<DeviceId, MemberRights>) -> bool {
         self.members.certify(devices)
     }
 

@@ -1,4 +1,4 @@
-//! Writes texts as words for a POSIX shell, for commands that people copy from messages.
+//! Writes strings as words for a POSIX shell, for commands that people copy from messages.
 
 use alloc::borrow::ToOwned;
 use alloc::format;

@@ -9,21 +9,21 @@ mod seen;
 mod status_byte;
 mod table;
 
-pub(crate) use batches::Batches;
-pub(crate) use cold::{Cold, ColdTable, numbers};
+pub(crate) use batches::BatchIndex;
+pub(crate) use cold::{ColdRecord, ColdTable, numbers};
 pub use entry::LiveState;
-pub(crate) use entry::{EndChange, Entry};
-pub(crate) use replicas::Replicas;
-pub(crate) use seen::Seen;
+pub(crate) use entry::{EndChange, RecordEntry};
+pub(crate) use replicas::ReplicaStates;
+pub(crate) use seen::SeenTimes;
 pub(crate) use status_byte::{StatusByte, round, status};
-pub(crate) use table::Table;
+pub(crate) use table::SortedTable;
 
 use crate::effect::Tombstone;
 use crate::id::{DeviceId, TaskId};
-use crate::record::{self, Fact, Record};
-use crate::replication::Digested;
+use crate::record::{self, Fact, FactRecord};
+use crate::replication::DigestState;
 use crate::task::TaskSpec;
-use crate::time::Mono;
+use crate::time::MonoTime;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -31,8 +31,8 @@ use alloc::vec::Vec;
 
 /// The records and their indexes.
 #[derive(Clone, Debug)]
-pub(crate) struct Store {
-    entries: Table<Entry>,
+pub(crate) struct RecordStore {
+    entries: SortedTable<RecordEntry>,
     cold: ColdTable,
     /// Tasks whose end cannot be reported yet.
     open: BTreeSet<TaskId>,
@@ -41,40 +41,40 @@ pub(crate) struct Store {
     keys: BTreeMap<String, TaskId>,
     /// At most this many entries of `keys` belong to tasks that are gone.
     keys_stale: usize,
-    batches: Batches,
+    batches: BatchIndex,
 }
 
-impl Store {
+impl RecordStore {
     /// An empty store of the device `me`.
     pub(crate) fn new(me: DeviceId) -> Self {
         Self {
-            entries: Table::default(),
+            entries: SortedTable::default(),
             cold: ColdTable::new(me),
             open: BTreeSet::new(),
             needs_internet: BTreeSet::new(),
             keys: BTreeMap::new(),
             keys_stale: 0,
-            batches: Batches::default(),
+            batches: BatchIndex::default(),
         }
     }
 
     /// A task whose record is in memory.
-    pub(crate) fn get(&self, task: TaskId) -> Option<&Entry> {
+    pub(crate) fn get(&self, task: TaskId) -> Option<&RecordEntry> {
         self.entries.get(&task)
     }
 
-    /// The same, to change it. After a change of its facts, [`Store::update_end`] updates the indexes.
-    pub(crate) fn get_mut(&mut self, task: TaskId) -> Option<&mut Entry> {
+    /// The same, to change it. After a change of its facts, [`RecordStore::update_end`] updates the indexes.
+    pub(crate) fn get_mut(&mut self, task: TaskId) -> Option<&mut RecordEntry> {
         self.entries.get_mut(&task)
     }
 
     /// All tasks whose records are in memory.
-    pub(crate) const fn entries(&self) -> &Table<Entry> {
+    pub(crate) const fn entries(&self) -> &SortedTable<RecordEntry> {
         &self.entries
     }
 
     /// The same, to change them, in no order: nothing may depend on which comes first.
-    pub(crate) fn entries_mut(&mut self) -> impl Iterator<Item = (TaskId, &mut Entry)> {
+    pub(crate) fn entries_mut(&mut self) -> impl Iterator<Item = (TaskId, &mut RecordEntry)> {
         self.entries.all_mut()
     }
 
@@ -99,7 +99,7 @@ impl Store {
     }
 
     /// The tasks by batch.
-    pub(crate) const fn batches(&self) -> &Batches {
+    pub(crate) const fn batches(&self) -> &BatchIndex {
         &self.batches
     }
 
@@ -129,9 +129,9 @@ impl Store {
     }
 
     /// Creates the entry of a task that is new here.
-    pub(crate) fn add(&mut self, task: TaskId, spec: Arc<TaskSpec>, now: Mono) {
+    pub(crate) fn add(&mut self, task: TaskId, spec: Arc<TaskSpec>, now: MonoTime) {
         self.index(task, &spec);
-        self.entries.add(task, || Entry::new(spec, now));
+        self.entries.add(task, || RecordEntry::new(spec, now));
     }
 
     fn index(&mut self, task: TaskId, spec: &TaskSpec) {
@@ -143,7 +143,7 @@ impl Store {
 
     /// Creates the entry of a task that this device accepts, and counts it among the open ones before its first fact is
     /// there. `only_here` tells whether no other device can have accepted it before.
-    pub(crate) fn accept(&mut self, task: TaskId, spec: Arc<TaskSpec>, only_here: bool, now: Mono) {
+    pub(crate) fn accept(&mut self, task: TaskId, spec: Arc<TaskSpec>, only_here: bool, now: MonoTime) {
         self.add(task, spec, now);
         if let Some(entry) = self.entries.get_mut(&task) {
             entry.set_accepted_here(only_here);
@@ -158,9 +158,9 @@ impl Store {
     }
 
     /// Adds a record from disk whose end cannot be reported yet, or for which there is no room in the table of the others.
-    pub(crate) fn restore(&mut self, task: TaskId, spec: Arc<TaskSpec>, record: Record, ended: u32, now: Mono) {
+    pub(crate) fn restore(&mut self, task: TaskId, spec: Arc<TaskSpec>, record: FactRecord, ended: u32, now: MonoTime) {
         self.index(task, &spec);
-        self.entries.insert(task, Entry::from_disk(spec, record, ended, now));
+        self.entries.insert(task, RecordEntry::from_disk(spec, record, ended, now));
     }
 
     /// Updates the indexes after a change of a task's facts. `ran_s` is this device's running time in seconds.
@@ -194,7 +194,7 @@ impl Store {
     }
 
     /// Adds an ended record that is on disk only; `false` if there is no room for it in the table.
-    pub(crate) fn add_evicted(&mut self, task: TaskId, spec: &TaskSpec, record: &Record, ended: u32) -> bool {
+    pub(crate) fn add_evicted(&mut self, task: TaskId, spec: &TaskSpec, record: &FactRecord, ended: u32) -> bool {
         let added = self.cold.add(task, record, (record.hash(), ended), Vec::new());
         if added {
             self.index(task, spec);
@@ -204,17 +204,17 @@ impl Store {
 
     /// Takes a record that was read from disk back into memory; `false` if it is no record of an evicted task. `sharers`
     /// are the devices that compare it.
-    pub(crate) fn reload(&mut self, task: TaskId, record: Record, sharers: Vec<DeviceId>, now: Mono) -> bool {
+    pub(crate) fn reload(&mut self, task: TaskId, record: FactRecord, sharers: Vec<DeviceId>, now: MonoTime) -> bool {
         let spec = record.facts().find_map(|fact| match fact {
             Fact::Submitted(submitted) => record::verify(task, submitted),
             _ => None,
         });
         let (Some(spec), Some(cold)) = (spec, self.cold.get(task).copied()) else { return false };
-        let mut entry = Entry::from_disk(Arc::new(spec), record, cold.ended, now);
+        let mut entry = RecordEntry::from_disk(Arc::new(spec), record, cold.ended, now);
         for device in &self.cold.locations(&cold).stored {
             entry.compared(*device, true);
         }
-        *entry.digested_mut() = Digested::with(cold.hash, sharers);
+        *entry.digested_mut() = DigestState::with(cold.hash, sharers);
         self.cold.remove(task);
         self.entries.insert(task, entry);
         true
@@ -283,9 +283,9 @@ mod tests {
     #[test]
     fn a_dropped_task_leaves_the_indexes() {
         // The id of a keyed task contains no time.
-        let (mut store, task) = (Store::new(DeviceId([1; 16])), TaskId([0; 16]));
+        let (mut store, task) = (RecordStore::new(DeviceId([1; 16])), TaskId([0; 16]));
         let spec = TaskSpec { idempotency_key: Some("key".into()), ..TaskSpec::default() };
-        store.accept(task, Arc::new(spec), false, Mono(1));
+        store.accept(task, Arc::new(spec), false, MonoTime(1));
         assert_eq!((store.with_key("key"), store.open().len(), store.keeps(task)), (Some(task), 1, true));
         assert!(store.drop(task) && !store.drop(task));
         assert_eq!((store.with_key("key"), store.open().len(), store.keeps(task)), (None, 0, false));

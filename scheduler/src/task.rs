@@ -7,7 +7,7 @@ mod spec;
 mod status;
 
 pub use after::{AFTER_MAX, DEPENDENCY_FACTS_MAX, DependencyGroup, USES_MAX, dependency_groups};
-pub use needs::{Needs, ReadNeeds};
+pub use needs::{ReadNeeds, TaskNeeds};
 pub use retry::{Backoff, CRASH_LIMIT_MAX, RetryPolicy};
 pub use spec::{BATCH_TASKS_MAX, BatchPlace, PAYLOAD_BYTES_MAX, Priority, Role, SPEC_BYTES_MAX, SpecError, TaskSpec};
 pub(crate) use status::words;

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 /// A point on a monotonic clock that also runs while the device is suspended (`CLOCK_BOOTTIME`), in microseconds since
 /// an arbitrary start.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Mono(pub u64);
+pub struct MonoTime(pub u64);
 
 /// A span of time in microseconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Span(pub u64);
+pub struct TimeSpan(pub u64);
 
-impl Span {
+impl TimeSpan {
     /// No time at all.
     pub const ZERO: Self = Self(0);
 
@@ -37,33 +37,33 @@ impl Span {
     }
 }
 
-impl Mono {
+impl MonoTime {
     /// Time passed since `earlier`; zero if `earlier` is later.
     #[must_use]
-    pub const fn since(self, earlier: Self) -> Span {
-        Span(self.0.saturating_sub(earlier.0))
+    pub const fn since(self, earlier: Self) -> TimeSpan {
+        TimeSpan(self.0.saturating_sub(earlier.0))
     }
 }
 
-impl Add<Span> for Mono {
+impl Add<TimeSpan> for MonoTime {
     type Output = Self;
-    fn add(self, span: Span) -> Self {
+    fn add(self, span: TimeSpan) -> Self {
         Self(self.0.saturating_add(span.0))
     }
 }
 
-impl Sub<Span> for Mono {
+impl Sub<TimeSpan> for MonoTime {
     type Output = Self;
-    fn sub(self, span: Span) -> Self {
+    fn sub(self, span: TimeSpan) -> Self {
         Self(self.0.saturating_sub(span.0))
     }
 }
 
 /// The clocks at the moment of one input.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Now {
+pub struct ClockTimes {
     /// The monotonic clock, used for all decisions.
-    pub mono: Mono,
+    pub mono: MonoTime,
     /// Milliseconds since 1970 by the device's clock; shown to people, never used for decisions.
     pub wall_ms: u64,
 }

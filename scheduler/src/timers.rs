@@ -1,12 +1,12 @@
 //! The table of all deadlines. The core's next wake time is its minimum.
 
 use crate::id::{DeviceId, TaskId};
-use crate::time::Mono;
+use crate::time::MonoTime;
 use alloc::collections::{BTreeMap, BTreeSet};
 
 /// The action at a deadline. Each timer has at most one deadline.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Timer {
+pub(crate) enum TimerKind {
     /// Send a heartbeat to a peer.
     Beat(DeviceId),
     /// Check whether a peer has gone silent.
@@ -51,22 +51,22 @@ pub(crate) enum Timer {
 
 /// The deadlines.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Timers {
-    by_time: BTreeSet<(Mono, Timer)>,
+pub(crate) struct TimerTable {
+    by_time: BTreeSet<(MonoTime, TimerKind)>,
     /// Timers of tasks have a table of their own: each evaluation of a task looks for one, and most devices have none.
-    by_timer: [BTreeMap<Timer, Mono>; 2],
+    by_timer: [BTreeMap<TimerKind, MonoTime>; 2],
 }
 
-impl Timer {
+impl TimerKind {
     /// Its table in `by_timer`.
     const fn table(self) -> usize {
         matches!(self, Self::Task(_)) as usize
     }
 }
 
-impl Timers {
+impl TimerTable {
     /// Sets a deadline, replacing an earlier one.
-    pub(crate) fn set(&mut self, timer: Timer, at: Mono) {
+    pub(crate) fn set(&mut self, timer: TimerKind, at: MonoTime) {
         match self.by_timer[timer.table()].insert(timer, at) {
             Some(old) if old == at => return,
             Some(old) => _ = self.by_time.remove(&(old, timer)),
@@ -76,26 +76,26 @@ impl Timers {
     }
 
     /// Sets a deadline unless an earlier one is set.
-    pub(crate) fn set_earlier(&mut self, timer: Timer, at: Mono) {
+    pub(crate) fn set_earlier(&mut self, timer: TimerKind, at: MonoTime) {
         if self.by_timer[timer.table()].get(&timer).is_none_or(|old| at < *old) {
             self.set(timer, at);
         }
     }
 
     /// The deadline, if one is set.
-    pub(crate) fn at(&self, timer: Timer) -> Option<Mono> {
+    pub(crate) fn at(&self, timer: TimerKind) -> Option<MonoTime> {
         self.by_timer[timer.table()].get(&timer).copied()
     }
 
     /// Clears a deadline.
-    pub(crate) fn clear(&mut self, timer: Timer) {
+    pub(crate) fn clear(&mut self, timer: TimerKind) {
         if let Some(at) = self.by_timer[timer.table()].remove(&timer) {
             self.by_time.remove(&(at, timer));
         }
     }
 
     /// Removes and returns the earliest timer that is due.
-    pub(crate) fn pop_due(&mut self, now: Mono) -> Option<Timer> {
+    pub(crate) fn pop_due(&mut self, now: MonoTime) -> Option<TimerKind> {
         let (at, timer) = *self.by_time.first()?;
         if at > now {
             return None;
@@ -106,7 +106,7 @@ impl Timers {
     }
 
     /// The earliest deadline.
-    pub(crate) fn next(&self) -> Option<Mono> {
+    pub(crate) fn next(&self) -> Option<MonoTime> {
         self.by_time.first().map(|(at, _)| *at)
     }
 }
@@ -117,15 +117,15 @@ mod tests {
 
     #[test]
     fn each_timer_has_one_deadline_and_they_come_in_order() {
-        let mut timers = Timers::default();
-        timers.set(Timer::Ack, Mono(5));
-        timers.set(Timer::Place, Mono(3));
-        timers.set(Timer::Ack, Mono(9));
-        timers.set_earlier(Timer::Ack, Mono(10));
-        assert_eq!(timers.next(), Some(Mono(3)));
-        assert_eq!(timers.pop_due(Mono(9)), Some(Timer::Place));
-        assert_eq!(timers.pop_due(Mono(8)), None);
-        assert_eq!(timers.pop_due(Mono(9)), Some(Timer::Ack));
+        let mut timers = TimerTable::default();
+        timers.set(TimerKind::Ack, MonoTime(5));
+        timers.set(TimerKind::Place, MonoTime(3));
+        timers.set(TimerKind::Ack, MonoTime(9));
+        timers.set_earlier(TimerKind::Ack, MonoTime(10));
+        assert_eq!(timers.next(), Some(MonoTime(3)));
+        assert_eq!(timers.pop_due(MonoTime(9)), Some(TimerKind::Place));
+        assert_eq!(timers.pop_due(MonoTime(8)), None);
+        assert_eq!(timers.pop_due(MonoTime(9)), Some(TimerKind::Ack));
         assert_eq!(timers.next(), None);
     }
 }

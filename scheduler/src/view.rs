@@ -6,25 +6,25 @@ mod only_here;
 pub use ended::EndedAsk;
 
 use crate::coordinator::progress;
-use crate::core::{Counters, Scheduler};
+use crate::core::{DropCounters, Scheduler};
 use crate::device::DeviceRecord;
-use crate::effect::Refusal;
+use crate::effect::CommandRefusal;
 use crate::id::{BatchId, DeviceId, Epoch, Incarnation, TaskId};
 use crate::input::NewTask;
-use crate::member::Members;
-use crate::queue::Waiting;
-use crate::record::Record;
-use crate::session::Life;
+use crate::member::MemberSet;
+use crate::queue::WaitingTasks;
+use crate::record::FactRecord;
+use crate::session::PeerLiveness;
 use crate::store::LiveState;
 use crate::task::{Priority, Reason, Status, TaskSpec};
-use crate::time::{Mono, Span};
+use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 /// A read-only view of the core.
 #[derive(Clone, Copy, Debug)]
-pub struct View<'a>(&'a Scheduler);
+pub struct SchedulerView<'a>(&'a Scheduler);
 
 /// Whether a device is online, as this one sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -41,7 +41,7 @@ pub enum Liveness {
 
 /// A peer as this device sees it.
 #[derive(Clone, Debug)]
-pub struct PeerView<'a> {
+pub struct PeerSnapshot<'a> {
     /// The device.
     pub device: DeviceId,
     /// Its gossiped record.
@@ -51,9 +51,9 @@ pub struct PeerView<'a> {
     /// The incarnation of its last hello.
     pub incarnation: Option<Incarnation>,
     /// When it was last heard.
-    pub heard: Mono,
+    pub heard: MonoTime,
     /// Round trip of beats.
-    pub rtt: Option<Span>,
+    pub rtt: Option<TimeSpan>,
     /// Two hosts use its identity, or its disk was restored from an older image; reported recently.
     pub duplicate_identity: bool,
 }
@@ -61,12 +61,12 @@ pub struct PeerView<'a> {
 impl Scheduler {
     /// A view of the core.
     #[must_use]
-    pub const fn view(&self) -> View<'_> {
-        View(self)
+    pub const fn view(&self) -> SchedulerView<'_> {
+        SchedulerView(self)
     }
 }
 
-impl<'a> View<'a> {
+impl<'a> SchedulerView<'a> {
     pub(crate) const fn core(&self) -> &'a Scheduler {
         self.0
     }
@@ -90,7 +90,8 @@ impl<'a> View<'a> {
     }
 
     /// Whether the readings of sensors in the records of other devices are current. In a large cluster they are only
-    /// after an [`Input::Look`](crate::Input::Look), once the devices have answered.
+    /// after a [`SchedulerInput::RefreshReadings`](crate::SchedulerInput::RefreshReadings), once the devices have
+    /// answered.
     #[must_use]
     pub fn has_readings(&self) -> bool {
         self.0.has_readings()
@@ -104,7 +105,7 @@ impl<'a> View<'a> {
 
     /// The members.
     #[must_use]
-    pub const fn members(&self) -> &'a Members {
+    pub const fn members(&self) -> &'a MemberSet {
         self.0.peers.members()
     }
 
@@ -115,16 +116,16 @@ impl<'a> View<'a> {
     }
 
     /// The other devices.
-    pub fn peers(&self) -> impl Iterator<Item = PeerView<'a>> + use<'a> {
+    pub fn peers(&self) -> impl Iterator<Item = PeerSnapshot<'a>> + use<'a> {
         let core = self.0;
-        core.peers.all().iter().map(|(device, peer)| PeerView {
+        core.peers.all().iter().map(|(device, peer)| PeerSnapshot {
             device: *device,
             record: core.devices.get(*device),
             liveness: match peer.life() {
-                Life::Unknown => Liveness::Unknown,
-                Life::Up if peer.is_in_session() => Liveness::Online,
-                Life::Up | Life::Vetoed { .. } => Liveness::NotResponding,
-                Life::Lost { .. } => Liveness::Offline,
+                PeerLiveness::Unknown => Liveness::Unknown,
+                PeerLiveness::Up if peer.is_in_session() => Liveness::Online,
+                PeerLiveness::Up | PeerLiveness::Vetoed { .. } => Liveness::NotResponding,
+                PeerLiveness::Lost { .. } => Liveness::Offline,
             },
             incarnation: peer.inc(),
             heard: peer.heard(),
@@ -154,8 +155,8 @@ impl<'a> View<'a> {
 
     /// How long this device has run over all its starts; sleep does not count.
     #[must_use]
-    pub const fn ran(&self) -> Span {
-        Span(self.0.env.ran_us())
+    pub const fn ran(&self) -> TimeSpan {
+        TimeSpan(self.0.env.ran_us())
     }
 
     /// The number of tasks that have not ended.
@@ -167,7 +168,7 @@ impl<'a> View<'a> {
     /// The tasks that this device coordinates and that wait for a device, by priority. No other device counts them.
     /// `counts` tells which task types to count.
     #[must_use]
-    pub fn waiting(&self, now: Mono, counts: impl Fn(&str) -> bool) -> BTreeMap<Priority, Waiting> {
+    pub fn waiting(&self, now: MonoTime, counts: impl Fn(&str) -> bool) -> BTreeMap<Priority, WaitingTasks> {
         self.0.coordinator.queue().waiting(now, counts)
     }
 
@@ -204,7 +205,7 @@ impl<'a> View<'a> {
 
     /// The record of a task, if it is in memory.
     #[must_use]
-    pub fn record(&self, task: TaskId) -> Option<&'a Record> {
+    pub fn record(&self, task: TaskId) -> Option<&'a FactRecord> {
         self.0.store.get(task).map(|entry| entry.record())
     }
 
@@ -238,14 +239,14 @@ impl<'a> View<'a> {
     ///
     /// # Errors
     /// The reason for the refusal.
-    pub fn would_accept(&self, tasks: &[NewTask]) -> Result<(), Refusal> {
+    pub fn would_accept(&self, tasks: &[NewTask]) -> Result<(), CommandRefusal> {
         self.0.would_accept(tasks)
     }
 
     /// The attempts running here.
     pub fn running(&self) -> impl Iterator<Item = (TaskId, Epoch)> + use<'a> {
         let runs = self.0.holder.runs().iter();
-        runs.filter(|(_, run)| run.phase != crate::holder::Phase::Waiting).map(|(task, run)| (task, run.epoch))
+        runs.filter(|(_, run)| run.phase != crate::holder::LeasePhase::Waiting).map(|(task, run)| (task, run.epoch))
     }
 
     /// Whether short attempts complete here in quick succession while more wait for a slot: a driver may then write
@@ -277,7 +278,7 @@ impl<'a> View<'a> {
 
     /// Counters of dropped input.
     #[must_use]
-    pub const fn counters(&self) -> Counters {
+    pub const fn counters(&self) -> DropCounters {
         self.0.agenda.counters()
     }
 }

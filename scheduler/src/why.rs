@@ -5,20 +5,20 @@
 use crate::coordinator::why_avoided;
 use crate::device::DeviceRecord;
 use crate::id::{DeviceId, TaskId};
-use crate::placement::{Candidate, Row, explain, view_hash};
-use crate::record::Record;
+use crate::placement::{ExplanationRow, PlacementCandidate, explain, view_hash};
+use crate::record::FactRecord;
 use crate::task::TaskSpec;
-use crate::view::View;
+use crate::view::SchedulerView;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// An explanation with a fingerprint of the data behind it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Explained {
+pub struct PlacementExplanation {
     /// Equal fingerprints mean equal rows.
     pub view_hash: u64,
     /// All known devices, the best first.
-    pub rows: Vec<Row>,
+    pub rows: Vec<ExplanationRow>,
 }
 
 /// Why a task waits although devices fit it.
@@ -55,12 +55,12 @@ pub const fn why_it_waits(fit: usize, free: usize) -> &'static str {
 }
 
 /// Why some devices are chosen only if no other one fits.
-type Avoided = BTreeMap<DeviceId, &'static str>;
+type AvoidedDevices = BTreeMap<DeviceId, &'static str>;
 
-impl View<'_> {
+impl SchedulerView<'_> {
     /// Scores, unmet requirements and remedies of every device for a task, the best first.
     #[must_use]
-    pub fn explain(&self, task: TaskId, spec: &TaskSpec, record: &Record) -> Explained {
+    pub fn explain(&self, task: TaskId, spec: &TaskSpec, record: &FactRecord) -> PlacementExplanation {
         let (candidates, avoided) = self.candidates(task, spec, record);
         let mut hasher = blake3::Hasher::new();
         hasher.update(&view_hash(candidates.iter().map(|candidate| candidate.record)).to_le_bytes());
@@ -74,27 +74,32 @@ impl View<'_> {
         head.copy_from_slice(&hasher.finalize().as_bytes()[..8]);
         let mut rows = explain(task, spec, candidates, &avoided.keys().copied().collect());
         rows.iter_mut().for_each(|row| row.objection = avoided.get(&row.device).copied());
-        Explained { view_hash: u64::from_le_bytes(head), rows }
+        PlacementExplanation { view_hash: u64::from_le_bytes(head), rows }
     }
 
     /// Only the rows: the fingerprint takes longer than all the rest, and a list of tasks does not need it.
     #[must_use]
-    pub fn rows(&self, task: TaskId, spec: &TaskSpec, record: &Record) -> Vec<Row> {
+    pub fn rows(&self, task: TaskId, spec: &TaskSpec, record: &FactRecord) -> Vec<ExplanationRow> {
         let (candidates, avoided) = self.candidates(task, spec, record);
         explain(task, spec, candidates, &avoided.into_keys().collect())
     }
 
     /// All known devices as candidates, and those that the task is kept away from while others fit, each with the reason.
-    fn candidates(&self, task: TaskId, spec: &TaskSpec, record: &Record) -> (Vec<Candidate<'_>>, Avoided) {
+    fn candidates(
+        &self,
+        task: TaskId,
+        spec: &TaskSpec,
+        record: &FactRecord,
+    ) -> (Vec<PlacementCandidate<'_>>, AvoidedDevices) {
         let core = self.core();
         let objections = core.coordinator.objections_to(&core.env, &core.peers, core.store.get(task), spec, record);
         let candidates: Vec<_> = self
             .told_by_all()
-            .map(|(record, reachable)| Candidate {
+            .map(|(record, reachable)| PlacementCandidate {
                 reachable,
                 refused: objections.past().is_refused_by(record),
                 may_run: core.peers.members().may_run(record.device),
-                ..Candidate::new(record)
+                ..PlacementCandidate::new(record)
             })
             .collect();
         let against = |record: &DeviceRecord| Some(objections.against(record)).filter(|against| *against > 0);
@@ -109,12 +114,12 @@ impl View<'_> {
     /// # Panics
     /// Never: a vector takes every specification's bytes.
     #[must_use]
-    pub fn plan(&self, spec: &TaskSpec) -> Explained {
+    pub fn plan(&self, spec: &TaskSpec) -> PlacementExplanation {
         let mut encoded = Vec::new();
         ciborium::into_writer(spec, &mut encoded).expect("a vector takes every specification's bytes");
         let mut id = [0; 16];
         id.copy_from_slice(&blake3::hash(&encoded).as_bytes()[..16]);
-        self.explain(TaskId(id), spec, &Record::default())
+        self.explain(TaskId(id), spec, &FactRecord::default())
     }
 
     /// The latest record of every device in order of id, and whether the device is online. Changes that this device has

@@ -44,7 +44,7 @@ fn to_cbor<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 fn from_cbor<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
-    // Longer texts and byte strings are read in parts. The default buffer is sixteen times as long, and clearing it
+    // Longer strings and byte strings are read in parts. The default buffer is sixteen times as long, and clearing it
     // would cost more than reading most messages.
     ciborium::de::from_reader_with_buffer(bytes, &mut [0; 256]).map_err(|_| WireError::Malformed)
 }

@@ -41,21 +41,21 @@ fn released(tag: u64) -> Epoch {
 
 fn facts() -> Vec<(&'static str, Fact)> {
     let epoch = released(0xabc);
-    let outcome = |error| Outcome {
+    let outcome = |error| AttemptOutcome {
         error,
         body: b"{\"x\":1}".as_slice().into(),
         started_wall_ms: 1_700_000_000_000,
         finished_wall_ms: 1_700_000_001_000,
-        run: Span::from_secs(1),
+        run: TimeSpan::from_secs(1),
     };
-    let close = |close| Fact::Closed(Closed { epoch, by: device(2), by_inc: inc(), close });
-    let refused = |grounds| close(Close::Released(Released::Refused { record_sequence: 77, grounds }));
-    let settle = |verdict| Fact::Settled(Settled { round: 1, term: 6, by: device(1), by_inc: inc(), verdict });
-    let failed = |epoch| Verdict::Failed { class: ErrorClass::Task, message: "no".to_owned(), epoch };
+    let close = |close| Fact::Closed(ClosedFact { epoch, by: device(2), by_inc: inc(), close });
+    let refused = |grounds| close(LeaseEnd::Released(ReleaseReason::Refused { record_sequence: 77, grounds }));
+    let settle = |verdict| Fact::Settled(SettledFact { round: 1, term: 6, by: device(1), by_inc: inc(), verdict });
+    let failed = |epoch| TaskVerdict::Failed { class: ErrorClass::Task, message: "no".to_owned(), epoch };
     vec![
         (
             "submitted",
-            Fact::Submitted(Submitted {
+            Fact::Submitted(SubmittedFact {
                 by: device(1),
                 by_inc: inc(),
                 number: 4,
@@ -67,7 +67,7 @@ fn facts() -> Vec<(&'static str, Fact)> {
         ),
         (
             "leased",
-            Fact::Leased(Leased {
+            Fact::Leased(LeasedFact {
                 epoch,
                 to: device(2),
                 to_inc: inc(),
@@ -79,15 +79,15 @@ fn facts() -> Vec<(&'static str, Fact)> {
                 copy_of: None,
             }),
         ),
-        ("closed finished", close(Close::Finished(outcome(None)))),
-        ("closed failed", close(Close::Finished(outcome(Some((ErrorClass::Timeout, "slow".to_owned())))))),
-        ("closed superseded", close(Close::Released(Released::Superseded))),
-        ("closed stale", close(Close::Released(Released::Stale))),
-        ("closed refused", refused(Grounds::Busy)),
-        ("closed isolated", close(Close::Released(Released::Isolated))),
-        ("closed drained", close(Close::Released(Released::Drained))),
+        ("closed finished", close(LeaseEnd::Finished(outcome(None)))),
+        ("closed failed", close(LeaseEnd::Finished(outcome(Some((ErrorClass::Timeout, "slow".to_owned())))))),
+        ("closed superseded", close(LeaseEnd::Released(ReleaseReason::Superseded))),
+        ("closed stale", close(LeaseEnd::Released(ReleaseReason::Stale))),
+        ("closed refused", refused(RefusalGrounds::Busy)),
+        ("closed isolated", close(LeaseEnd::Released(ReleaseReason::Isolated))),
+        ("closed drained", close(LeaseEnd::Released(ReleaseReason::Drained))),
         ("cancel asked", Fact::CancelAsked(CancelAsked { by: device(3), round: 0 })),
-        ("reopened", Fact::Reopened(Reopened { round: 2, by: device(3), settled_term: 6, epoch: Epoch(0) })),
+        ("reopened", Fact::Reopened(ReopenedFact { round: 2, by: device(3), settled_term: 6, epoch: Epoch(0) })),
         (
             "dependency done",
             Fact::DepDone(DepDone {
@@ -97,16 +97,16 @@ fn facts() -> Vec<(&'static str, Fact)> {
                 values: b"1".as_slice().into(),
             }),
         ),
-        ("settled result", settle(Verdict::Result(epoch))),
+        ("settled result", settle(TaskVerdict::Result(epoch))),
         ("settled failed", settle(failed(Some(epoch)))),
         ("settled failed without a lease", settle(failed(None))),
-        ("settled cancelled", settle(Verdict::Cancelled)),
-        ("settled timeout", settle(Verdict::Timeout(epoch))),
-        ("stable", Fact::Committed(Committed { round: 1, term: 6, by: device(1), disks: 2 })),
+        ("settled cancelled", settle(TaskVerdict::Cancelled)),
+        ("settled timeout", settle(TaskVerdict::Timeout(epoch))),
+        ("stable", Fact::Committed(CommittedFact { round: 1, term: 6, by: device(1), disks: 2 })),
         ("of a later version", Fact::Unknown { kind: 200, body: [0xff, 1, 2].as_slice().into() }),
         (
             LATER[0],
-            Fact::Submitted(Submitted {
+            Fact::Submitted(SubmittedFact {
                 by: device(1),
                 by_inc: inc(),
                 number: 5,
@@ -121,15 +121,15 @@ fn facts() -> Vec<(&'static str, Fact)> {
                 payload: Bytes::default(),
             }),
         ),
-        (LATER[1], refused(Grounds::TaskType)),
-        (LATER[2], refused(Grounds::Permissions)),
-        (LATER[3], refused(Grounds::Sandbox)),
+        (LATER[1], refused(RefusalGrounds::TaskType)),
+        (LATER[2], refused(RefusalGrounds::Permissions)),
+        (LATER[3], refused(RefusalGrounds::Sandbox)),
         (LATER[4], Fact::CancelAsked(CancelAsked { by: device(3), round: 2 })),
-        (LATER[5], Fact::Reopened(Reopened { round: 2, by: device(3), settled_term: 6, epoch: released(1) })),
-        (LATER[6], close(Close::Released(Released::Died))),
+        (LATER[5], Fact::Reopened(ReopenedFact { round: 2, by: device(3), settled_term: 6, epoch: released(1) })),
+        (LATER[6], close(LeaseEnd::Released(ReleaseReason::Died))),
         (
             LATER[7],
-            Fact::Submitted(Submitted {
+            Fact::Submitted(SubmittedFact {
                 by: device(1),
                 by_inc: inc(),
                 number: 6,
@@ -145,7 +145,7 @@ fn facts() -> Vec<(&'static str, Fact)> {
         ),
         (
             LATER[8],
-            Fact::Leased(Leased {
+            Fact::Leased(LeasedFact {
                 epoch: Epoch(epoch.0 + (1 << 12)),
                 to: device(3),
                 to_inc: inc(),
@@ -188,14 +188,14 @@ fn record() -> DeviceRecord {
     }
 }
 
-fn messages() -> Vec<(&'static str, Message)> {
+fn messages() -> Vec<(&'static str, PeerMessage)> {
     let all: Vec<_> =
         facts().into_iter().filter(|(name, _)| !LATER.contains(name)).map(|(_, fact)| (task(), fact)).collect();
-    let member = Member { device: device(1), version: 2, hosts_replicas: true, retired: false, revoked: true };
+    let member = ClusterMember { device: device(1), version: 2, hosts_replicas: true, retired: false, revoked: true };
     vec![
         (
             "hello",
-            Message::Hello(Hello {
+            PeerMessage::Hello(SessionHello {
                 incarnation: inc(),
                 protocol: 1,
                 members_hash: 42,
@@ -206,7 +206,7 @@ fn messages() -> Vec<(&'static str, Message)> {
         ),
         (
             "beat",
-            Message::Beat(Beat {
+            PeerMessage::Beat(Heartbeat {
                 incarnation: inc(),
                 number: 7,
                 echo: 6,
@@ -218,45 +218,48 @@ fn messages() -> Vec<(&'static str, Message)> {
                 held_hash: u64::MAX,
             }),
         ),
-        ("facts", Message::Facts(Facts { frame: 1 << 32, first: 3, facts: all.clone() })),
-        ("stored", Message::Stored(Stored { upto: 9 })),
-        ("members", Message::Members(vec![member])),
-        ("ask", Message::Ask(Ask { round: 8, lost: vec![(device(2), inc())], term: 6 })),
-        ("answer", Message::Answer(Answer { round: 8, heard: vec![device(2)], term: (5, device(3)) })),
-        ("want", Message::Want(Want { count: 3, priority: Priority::Urgent })),
-        ("grant", Message::Grant(Grant { limit: 4 })),
-        ("move", Message::Move(Move { count: 3, to: device(2) })),
-        ("digest", Message::Digest(Digest { members_hash: 42, buckets: vec![1, u64::MAX], reply: true })),
+        ("facts", PeerMessage::Facts(FactsFrame { frame: 1 << 32, first: 3, facts: all.clone() })),
+        ("stored", PeerMessage::Stored(StoredAck { upto: 9 })),
+        ("members", PeerMessage::Members(vec![member])),
+        ("ask", PeerMessage::Ask(SyncRequest { round: 8, lost: vec![(device(2), inc())], term: 6 })),
+        ("answer", PeerMessage::Answer(SyncReply { round: 8, heard: vec![device(2)], term: (5, device(3)) })),
+        ("want", PeerMessage::Want(CreditRequest { count: 3, priority: Priority::Urgent })),
+        ("grant", PeerMessage::Grant(CreditGrant { limit: 4 })),
+        ("move", PeerMessage::Move(MoveOffer { count: 3, to: device(2) })),
+        ("digest", PeerMessage::Digest(BucketDigest { members_hash: 42, buckets: vec![1, u64::MAX], reply: true })),
         (
             "summary",
-            Message::Summary(Summary {
+            PeerMessage::Summary(BucketSummary {
                 buckets: vec![0, 255],
                 from: TaskId([0; 16]),
                 upto: TaskId([0xff; 16]),
                 entries: vec![(task(), u64::MAX)],
             }),
         ),
-        ("lack", Message::Lack(Lack { tasks: vec![task()] })),
-        ("kept", Message::Announce(Announce { entries: vec![(task(), u64::MAX)], reply: true })),
-        ("strays", Message::Strays(Strays { entries: vec![(task(), u64::MAX)] })),
-        ("strayed", Message::Strayed(Strayed { upto: task(), lack: vec![task()] })),
-        ("graves", Message::PurgedNumbers(vec![(device(1), vec![(1, 7), (1 << 33, u64::MAX)])])),
+        ("lack", PeerMessage::Lack(MissingRecords { tasks: vec![task()] })),
+        ("kept", PeerMessage::Announce(RecordAnnouncement { entries: vec![(task(), u64::MAX)], reply: true })),
+        ("strays", PeerMessage::Strays(StrayRecords { entries: vec![(task(), u64::MAX)] })),
+        ("strayed", PeerMessage::Strayed(StraysReply { upto: task(), lack: vec![task()] })),
+        ("graves", PeerMessage::PurgedNumbers(vec![(device(1), vec![(1, 7), (1 << 33, u64::MAX)])])),
         (
             "buried",
-            Message::Tombstones(Tombstones {
+            PeerMessage::Tombstones(TombstoneList {
                 tasks: vec![(task(), Tombstone { hash: u64::MAX, ended_s: 0, numbers: vec![(device(1), 1 << 33)] })],
             }),
         ),
-        ("resend", Message::Resend(Resend)),
-        ("query task", Message::Query(Query { id: 1, about: About::Task(task()) })),
-        ("query prefix", Message::Query(Query { id: 2, about: About::Prefix("01h".to_owned()) })),
-        ("query list", Message::Query(Query { id: 3, about: About::List(20, 0) })),
-        ("query open of a type", Message::Query(Query { id: 4, about: About::OpenOf("wasm_type".to_owned()) })),
-        ("query batch", Message::Query(Query { id: 5, about: About::Batch(BatchId([6; 16]), 0x180) })),
-        ("query batches", Message::Query(Query { id: 6, about: About::Batches(20) })),
+        ("resend", PeerMessage::Resend(ResendRequest)),
+        ("query task", PeerMessage::Query(RecordQuery { id: 1, about: QuerySubject::Task(task()) })),
+        ("query prefix", PeerMessage::Query(RecordQuery { id: 2, about: QuerySubject::Prefix("01h".to_owned()) })),
+        ("query list", PeerMessage::Query(RecordQuery { id: 3, about: QuerySubject::List(20, 0) })),
+        (
+            "query open of a type",
+            PeerMessage::Query(RecordQuery { id: 4, about: QuerySubject::OpenOf("wasm_type".to_owned()) }),
+        ),
+        ("query batch", PeerMessage::Query(RecordQuery { id: 5, about: QuerySubject::Batch(BatchId([6; 16]), 0x180) })),
+        ("query batches", PeerMessage::Query(RecordQuery { id: 6, about: QuerySubject::Batches(20) })),
         (
             "batch reply",
-            Message::BatchReply(BatchReply {
+            PeerMessage::BatchReply(BatchReply {
                 id: 5,
                 batches: vec![(BatchId([6; 16]), 1_000)],
                 status_bytes: [0, 7, 0x11].as_slice().into(),
@@ -264,10 +267,10 @@ fn messages() -> Vec<(&'static str, Message)> {
                 more: true,
             }),
         ),
-        ("reply", Message::Reply(QueryReply { id: 1, facts: all[1..3].to_vec(), more: true })),
+        ("reply", PeerMessage::Reply(QueryReply { id: 1, facts: all[1..3].to_vec(), more: true })),
         (
             "live",
-            Message::Live(Live {
+            PeerMessage::Live(ProgressUpdate {
                 task: task(),
                 epoch: released(1),
                 started_wall_ms: Some(1_700_000_000_000),
@@ -275,17 +278,17 @@ fn messages() -> Vec<(&'static str, Message)> {
                 text: "half".to_owned(),
             }),
         ),
-        ("record", Message::Record(Box::new(record()))),
-        ("await", Message::Await(Await { tasks: vec![task()] })),
+        ("record", PeerMessage::Record(Box::new(record()))),
+        ("await", PeerMessage::Await(DependencyQuery { tasks: vec![task()] })),
         (
             "awaited",
-            Message::Awaited(Awaited {
+            PeerMessage::Awaited(DependencyReply {
                 ended: vec![(task(), Status::Completed, b"{}".as_slice().into())],
                 lacking: vec![TaskId([3; 16])],
             }),
         ),
-        ("gone", Message::Gone(Gone { devices: vec![(device(1), inc())], proven: true })),
-        ("look", Message::Look),
+        ("gone", PeerMessage::Gone(GoneDevices { devices: vec![(device(1), inc())], proven: true })),
+        ("look", PeerMessage::Look),
     ]
 }
 
@@ -330,9 +333,9 @@ fn the_encoding_of_version_1_is_unchanged() {
 #[test]
 fn a_fact_of_an_unknown_kind_is_passed_on_unchanged() {
     let unknown = Fact::Unknown { kind: 99, body: [1, 2, 3].as_slice().into() };
-    let message = Message::Facts(Facts { frame: 1, first: 1, facts: vec![(task(), unknown.clone())] });
-    let Ok(Message::Facts(frame)) = decode(&encode(&message)) else { panic!("a frame of facts") };
-    let record = Record::from_facts(frame.facts.into_iter().map(|(_, fact)| fact));
+    let message = PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts: vec![(task(), unknown.clone())] });
+    let Ok(PeerMessage::Facts(frame)) = decode(&encode(&message)) else { panic!("a frame of facts") };
+    let record = FactRecord::from_facts(frame.facts.into_iter().map(|(_, fact)| fact));
     let kept: Vec<_> = record.facts().map(encode_fact).collect();
     assert_eq!(kept, [(99, vec![1, 2, 3])]);
 }

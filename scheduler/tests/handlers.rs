@@ -33,7 +33,7 @@ const FIRST: u64 = 1 << 32 | 1;
 
 struct Core {
     core: Scheduler,
-    now: Now,
+    now: ClockTimes,
 }
 
 impl Core {
@@ -42,18 +42,18 @@ impl Core {
     }
 
     fn of(me: u8) -> Self {
-        Self::with(me, Config::default())
+        Self::with(me, SchedulerConfig::default())
     }
 
-    fn with(me: u8, config: Config) -> Self {
-        let now = Now { mono: Mono(1_000_000), wall_ms: 1_700_000_000_000 };
-        let durable = Durable { incarnation: INC, ..Durable::default() };
+    fn with(me: u8, config: SchedulerConfig) -> Self {
+        let now = ClockTimes { mono: MonoTime(1_000_000), wall_ms: 1_700_000_000_000 };
+        let durable = DurableState { incarnation: INC, ..DurableState::default() };
         let core = Scheduler::restore(device(me), config, [7; 32], durable, now).expect("counted up");
         let mut it = Self { core, now };
         it.drain();
         let capacity =
             Capacity { max_concurrent_tasks: 1, task_types: ["echo".to_owned()].into(), ..Capacity::default() };
-        it.does(Input::Capacity(Box::new(capacity)));
+        it.does(SchedulerInput::Capacity(Box::new(capacity)));
         it.persisted();
         it
     }
@@ -68,10 +68,16 @@ impl Core {
 
     /// Connects a peer that is synced, announces its records and answers the first questions.
     fn meets_peer(&mut self) -> Vec<String> {
-        let mut lines = self.does(Input::PeerUp(device(PEER)));
-        let hello =
-            |known| Hello { incarnation: INC, protocol: 1, members_hash: 0, declared_dead: None, known, reply: false };
-        lines.extend(self.says(Message::Hello(hello(Some(INC)))));
+        let mut lines = self.does(SchedulerInput::PeerUp(device(PEER)));
+        let hello = |known| SessionHello {
+            incarnation: INC,
+            protocol: 1,
+            members_hash: 0,
+            declared_dead: None,
+            known,
+            reply: false,
+        };
+        lines.extend(self.says(PeerMessage::Hello(hello(Some(INC)))));
         lines.extend(self.persisted());
         lines.extend(self.beats(true));
         lines
@@ -79,7 +85,7 @@ impl Core {
 
     /// The peer answers the first heartbeat, and says whether its disk works.
     fn beats(&mut self, disk_works: bool) -> Vec<String> {
-        self.says(Message::Beat(Beat {
+        self.says(PeerMessage::Beat(Heartbeat {
             incarnation: INC,
             number: 1,
             echo: 1,
@@ -94,35 +100,35 @@ impl Core {
 
     fn drain(&mut self) -> Vec<Effect> {
         let mut effects = Vec::new();
-        while let Output::Effect(effect) = self.core.poll() {
+        while let PollOutput::Effect(effect) = self.core.poll() {
             effects.push(effect);
         }
         self.core.check_invariants().expect("after every input");
         effects
     }
 
-    fn effects(&mut self, input: Input) -> Vec<Effect> {
-        self.now.mono = self.now.mono + Span::from_ms(1);
+    fn effects(&mut self, input: SchedulerInput) -> Vec<Effect> {
+        self.now.mono = self.now.mono + TimeSpan::from_ms(1);
         self.core.handle(self.now, input);
         self.drain()
     }
 
-    fn does(&mut self, input: Input) -> Vec<String> {
+    fn does(&mut self, input: SchedulerInput) -> Vec<String> {
         self.effects(input).iter().filter_map(line).collect()
     }
 
-    fn says(&mut self, message: Message) -> Vec<String> {
-        self.does(Input::Message { from: device(PEER), message })
+    fn says(&mut self, message: PeerMessage) -> Vec<String> {
+        self.does(SchedulerInput::Message { from: device(PEER), message })
     }
 
     /// Reports that everything given to the disk is durable.
     fn persisted(&mut self) -> Vec<String> {
-        self.does(Input::Persisted { upto: u64::MAX })
+        self.does(SchedulerInput::Persisted { upto: u64::MAX })
     }
 
     fn submit(&mut self, spec: TaskSpec) -> Vec<String> {
         let tasks = vec![NewTask::new(spec, b"{}".as_slice().into())];
-        self.does(Input::Command { id: 1, command: Command::Submit { tasks, disks: None } })
+        self.does(SchedulerInput::Command { id: 1, command: UserCommand::Submit { tasks, disks: None } })
     }
 
     fn task(&self) -> TaskId {
@@ -142,17 +148,17 @@ fn fact(fact: &Fact) -> &'static str {
     match fact {
         Fact::Submitted(_) => "submitted",
         Fact::Leased(_) => "leased",
-        Fact::Closed(Closed { close: Close::Finished(_), .. }) => "finished",
-        Fact::Closed(Closed { close: Close::Released(why), .. }) => match why {
-            Released::Superseded => "released superseded",
-            Released::Stale => "released stale",
-            Released::Refused { grounds: Grounds::Busy, .. } => "refused",
-            Released::Refused { grounds: Grounds::TaskType, .. } => "refused for its type",
-            Released::Refused { grounds: Grounds::Permissions, .. } => "refused for its permissions",
-            Released::Refused { grounds: Grounds::Sandbox, .. } => "refused for its sandbox",
-            Released::Isolated => "released isolated",
-            Released::Drained => "released drained",
-            Released::Died => "released died",
+        Fact::Closed(ClosedFact { close: LeaseEnd::Finished(_), .. }) => "finished",
+        Fact::Closed(ClosedFact { close: LeaseEnd::Released(why), .. }) => match why {
+            ReleaseReason::Superseded => "released superseded",
+            ReleaseReason::Stale => "released stale",
+            ReleaseReason::Refused { grounds: RefusalGrounds::Busy, .. } => "refused",
+            ReleaseReason::Refused { grounds: RefusalGrounds::TaskType, .. } => "refused for its type",
+            ReleaseReason::Refused { grounds: RefusalGrounds::Permissions, .. } => "refused for its permissions",
+            ReleaseReason::Refused { grounds: RefusalGrounds::Sandbox, .. } => "refused for its sandbox",
+            ReleaseReason::Isolated => "released isolated",
+            ReleaseReason::Drained => "released drained",
+            ReleaseReason::Died => "released died",
         },
         Fact::CancelAsked(_) => "cancel",
         Fact::Reopened(_) => "reopened",
@@ -168,27 +174,27 @@ fn line(effect: &Effect) -> Option<String> {
             let names: Vec<_> = entries
                 .iter()
                 .map(|entry| match entry {
-                    Entry::Fact(_, it) | Entry::Ended(_, it, _) => fact(it),
-                    Entry::Member(_) => "member",
-                    Entry::Forget(..) => "forget",
-                    Entry::Drop(_) => "drop",
-                    Entry::Purge(..) => "purge",
-                    Entry::PurgedNumbers(..) => "purged numbers",
-                    Entry::Clock { .. } => "clock",
+                    DiskEntry::Fact(_, it) | DiskEntry::Ended(_, it, _) => fact(it),
+                    DiskEntry::Member(_) => "member",
+                    DiskEntry::Forget(..) => "forget",
+                    DiskEntry::Drop(_) => "drop",
+                    DiskEntry::Purge(..) => "purge",
+                    DiskEntry::PurgedNumbers(..) => "purged numbers",
+                    DiskEntry::Clock { .. } => "clock",
                 })
                 .collect();
             format!("persist {}", names.join(", "))
         }
         Effect::Send { message, .. } => match message {
-            Message::Beat(_) | Message::Record(_) => return None,
-            Message::Facts(frame) => {
+            PeerMessage::Beat(_) | PeerMessage::Record(_) => return None,
+            PeerMessage::Facts(frame) => {
                 let names: Vec<_> = frame.facts.iter().map(|(_, it)| fact(it)).collect();
                 format!("send facts {}", names.join(", "))
             }
-            Message::Stored(_) => "send stored".to_owned(),
-            Message::Hello(hello) => format!("send hello {}", hello.incarnation),
-            Message::Ask(_) => "send ask".to_owned(),
-            Message::Members(_) => "send members".to_owned(),
+            PeerMessage::Stored(_) => "send stored".to_owned(),
+            PeerMessage::Hello(hello) => format!("send hello {}", hello.incarnation),
+            PeerMessage::Ask(_) => "send ask".to_owned(),
+            PeerMessage::Members(_) => "send members".to_owned(),
             other => format!("send {other:?}"),
         },
         Effect::Load { .. } => "load".to_owned(),
@@ -198,17 +204,23 @@ fn line(effect: &Effect) -> Option<String> {
         Effect::Resume { .. } => "resume".to_owned(),
         Effect::Continue { .. } => "continue under a later lease".to_owned(),
         Effect::Reply { reply, .. } => match reply {
-            Reply::Accepted { disks, .. } => format!("reply accepted on {}", disks.len()),
-            Reply::Status(_, status) => format!("reply {status}"),
+            CommandReply::Accepted { disks, .. } => format!("reply accepted on {}", disks.len()),
+            CommandReply::Status(_, status) => format!("reply {status}"),
             other => format!("reply {other:?}"),
         },
         Effect::Gossip(_) | Effect::Notify(_) => return None,
     })
 }
 
-fn outcome(error: Option<ErrorClass>) -> Outcome {
+fn outcome(error: Option<ErrorClass>) -> AttemptOutcome {
     let error = error.map(|class| (class, "why".to_owned()));
-    Outcome { error, body: b"{}".as_slice().into(), started_wall_ms: 0, finished_wall_ms: 0, run: Span::from_ms(5) }
+    AttemptOutcome {
+        error,
+        body: b"{}".as_slice().into(),
+        started_wall_ms: 0,
+        finished_wall_ms: 0,
+        run: TimeSpan::from_ms(5),
+    }
 }
 
 #[test]
@@ -225,7 +237,7 @@ fn alone_an_end_is_reported_when_it_is_on_disk() {
     core.submit(echo());
     core.persisted();
     let (task, epoch) = core.core.view().running().next().expect("it runs");
-    let ended = |error| Input::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(error)) };
+    let ended = |error| SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(error)) };
     assert_eq!(core.does(ended(None)), ["persist finished, settled"]);
     assert_eq!(core.status(), Status::Running);
     assert_eq!(core.persisted(), ["persist committed"]);
@@ -240,10 +252,13 @@ fn a_cancel_is_a_request_until_the_holder_has_stopped() {
     core.submit(echo());
     core.persisted();
     let (task, epoch) = core.core.view().running().next().expect("it runs");
-    let cancel = core.does(Input::Command { id: 2, command: Command::Cancel(task) });
+    let cancel = core.does(SchedulerInput::Command { id: 2, command: UserCommand::Cancel(task) });
     assert_eq!(cancel, ["stop Cancelled", "reply cancelling", "persist cancel"]);
     let stopped = AttemptEvent::Ended(outcome(Some(ErrorClass::Preempted)));
-    assert_eq!(core.does(Input::Attempt { task, epoch, event: stopped }), ["persist released superseded, settled"]);
+    assert_eq!(
+        core.does(SchedulerInput::Attempt { task, epoch, event: stopped }),
+        ["persist released superseded, settled"]
+    );
     core.persisted();
     assert_eq!(core.status(), Status::Cancelled);
 }
@@ -262,21 +277,22 @@ fn with_a_peer_a_submit_waits_for_its_disk() {
     let mut core = Core::with_peer();
     assert_eq!(core.submit(echo()), ["persist submitted, leased"]);
     assert_eq!(core.persisted(), ["start attempt 1", "send facts submitted, leased"]);
-    assert_eq!(core.says(Message::Stored(Stored { upto: FIRST })), ["reply accepted on 2"]);
+    assert_eq!(core.says(PeerMessage::Stored(StoredAck { upto: FIRST })), ["reply accepted on 2"]);
 }
 
 #[test]
 fn a_link_is_greeted_and_a_hello_is_answered_with_questions() {
     let mut core = Core::new();
-    assert_eq!(core.does(Input::PeerUp(device(PEER))), ["send hello 1.0"]);
-    let hello = Hello { incarnation: INC, protocol: 1, members_hash: 0, declared_dead: None, known: None, reply: true };
-    assert_eq!(core.says(Message::Hello(hello)), ["send hello 1.0", "send members", "persist member"]);
+    assert_eq!(core.does(SchedulerInput::PeerUp(device(PEER))), ["send hello 1.0"]);
+    let hello =
+        SessionHello { incarnation: INC, protocol: 1, members_hash: 0, declared_dead: None, known: None, reply: true };
+    assert_eq!(core.says(PeerMessage::Hello(hello)), ["send hello 1.0", "send members", "persist member"]);
 }
 
 #[test]
 fn a_device_declared_dead_starts_a_new_incarnation_and_asks() {
     let mut core = Core::with_peer();
-    let hello = Hello {
+    let hello = SessionHello {
         incarnation: INC,
         protocol: 1,
         members_hash: 0,
@@ -284,7 +300,7 @@ fn a_device_declared_dead_starts_a_new_incarnation_and_asks() {
         known: Some(INC),
         reply: true,
     };
-    let effects = core.says(Message::Hello(hello));
+    let effects = core.says(PeerMessage::Hello(hello));
     assert!(effects.contains(&"send hello 1.1".to_owned()), "{effects:?}");
     assert!(effects.contains(&"send ask".to_owned()), "{effects:?}");
     assert!(!core.core.view().is_synced());
@@ -304,7 +320,7 @@ fn lease_of(spec: TaskSpec, to_inc: Incarnation) -> (TaskId, Vec<(TaskId, Fact)>
     let (to, by) = (device(ME), device(PEER));
     facts.retain(|fact| matches!(fact, Fact::Submitted(_)));
     let (attempt, losses, score_ppm, copy_of) = (1, 0, 0, None);
-    facts.push(Fact::Leased(Leased { epoch, to, to_inc, by, by_inc: INC, attempt, losses, score_ppm, copy_of }));
+    facts.push(Fact::Leased(LeasedFact { epoch, to, to_inc, by, by_inc: INC, attempt, losses, score_ppm, copy_of }));
     (task, facts.into_iter().map(|fact| (task, fact)).collect())
 }
 
@@ -312,7 +328,7 @@ fn lease_of(spec: TaskSpec, to_inc: Incarnation) -> (TaskId, Vec<(TaskId, Fact)>
 fn a_lease_to_this_incarnation_is_started_and_acknowledged_when_it_is_on_disk() {
     let mut core = Core::with_peer();
     let (_, facts) = lease_to_me(INC);
-    let effects = core.says(Message::Facts(Facts { frame: 1, first: 1, facts }));
+    let effects = core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts }));
     assert_eq!(effects, ["start attempt 1", "persist submitted, leased"]);
     assert_eq!(core.persisted(), ["send stored"]);
 }
@@ -321,7 +337,7 @@ fn a_lease_to_this_incarnation_is_started_and_acknowledged_when_it_is_on_disk() 
 fn a_lease_to_an_earlier_incarnation_is_given_back() {
     let mut core = Core::with_peer();
     let (_, facts) = lease_to_me(Incarnation { boots: 0, wakes: 9 });
-    let effects = core.says(Message::Facts(Facts { frame: 1, first: 1, facts }));
+    let effects = core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts }));
     assert_eq!(effects, ["persist submitted, leased, released died"]);
 }
 
@@ -331,24 +347,24 @@ fn nothing_is_acknowledged_past_a_missing_frame() {
     let (_, facts) = lease_to_me(INC);
     let submitted = facts[..1].to_vec();
     assert_eq!(
-        core.says(Message::Facts(Facts { frame: 1, first: 1, facts: submitted.clone() })),
+        core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts: submitted.clone() })),
         ["persist submitted"]
     );
     assert_eq!(core.persisted(), ["send stored"]);
-    let frame = Message::Facts(Facts { frame: 3, first: 2, facts: submitted });
-    assert_eq!(core.says(frame), ["send Resend(Resend)"]);
+    let frame = PeerMessage::Facts(FactsFrame { frame: 3, first: 2, facts: submitted });
+    assert_eq!(core.says(frame), ["send Resend(ResendRequest)"]);
     assert_eq!(core.persisted(), [""; 0]);
 }
 
 /// The owner reclaims the device, or releases it.
-fn blocked(blocked: &[Blocked]) -> Input {
+fn blocked(blocked: &[Blocked]) -> SchedulerInput {
     let capacity = Capacity {
         max_concurrent_tasks: 1,
         task_types: ["echo".to_owned()].into(),
         blocked: blocked.iter().copied().collect(),
         ..Capacity::default()
     };
-    Input::Capacity(Box::new(capacity))
+    SchedulerInput::Capacity(Box::new(capacity))
 }
 
 #[test]
@@ -359,21 +375,21 @@ fn a_reclaimed_device_gives_back_waiting_tasks_and_then_running_ones() {
     let mine = core.task();
     let (task, epoch) = core.core.view().running().next().expect("it runs");
     let (_, facts) = lease_to_me(INC);
-    assert_eq!(core.says(Message::Facts(Facts { frame: 1, first: 1, facts })), ["persist submitted, leased"]);
+    assert_eq!(core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts })), ["persist submitted, leased"]);
 
     let effects = core.effects(blocked(&[Blocked::Policy]));
     let takes = effects.iter().find_map(|effect| match effect {
-        Effect::Send { message: Message::Beat(beat), .. } => Some(beat.take),
+        Effect::Send { message: PeerMessage::Beat(beat), .. } => Some(beat.take),
         _ => None,
     });
     assert_eq!(takes, Some(false), "everybody hears it at once");
     let lines: Vec<_> = effects.iter().filter_map(line).collect();
     assert_eq!(lines, ["persist released drained"], "what runs may finish");
 
-    assert_eq!(core.does(Input::Reclaim), ["stop Drained"]);
-    assert_eq!(core.does(Input::Reclaim), [""; 0], "once is enough");
+    assert_eq!(core.does(SchedulerInput::Reclaim), ["stop Drained"]);
+    assert_eq!(core.does(SchedulerInput::Reclaim), [""; 0], "once is enough");
     let stopped = AttemptEvent::Ended(outcome(Some(ErrorClass::Preempted)));
-    assert_eq!(core.does(Input::Attempt { task, epoch, event: stopped }), ["persist released drained"]);
+    assert_eq!(core.does(SchedulerInput::Attempt { task, epoch, event: stopped }), ["persist released drained"]);
     assert_eq!(core.core.view().running().count(), 0);
 
     let again = core.does(blocked(&[]));
@@ -390,7 +406,7 @@ fn a_success_during_a_reclaim_counts() {
     core.persisted();
     let (task, epoch) = core.core.view().running().next().expect("it runs");
     core.does(blocked(&[Blocked::Paused]));
-    core.does(Input::Reclaim);
+    core.does(SchedulerInput::Reclaim);
     let ended = AttemptEvent::Ended(outcome(None));
-    assert_eq!(core.does(Input::Attempt { task, epoch, event: ended }), ["persist finished, settled"]);
+    assert_eq!(core.does(SchedulerInput::Attempt { task, epoch, event: ended }), ["persist finished, settled"]);
 }

@@ -3,8 +3,9 @@
 
 use proptest::prelude::*;
 use rc_scheduler::{
-    CancelAsked, Close, Closed, Committed, DepDone, DeviceId, Epoch, ErrorClass, Fact, FactKey, Incarnation, Leased,
-    Outcome, Record, Released, Reopened, Settled, Span, Status, Submitted, TaskId, Verdict,
+    AttemptOutcome, CancelAsked, ClosedFact, CommittedFact, DepDone, DeviceId, Epoch, ErrorClass, Fact, FactKey,
+    FactRecord, Incarnation, LeaseEnd, LeasedFact, ReleaseReason, ReopenedFact, SettledFact, Status, SubmittedFact,
+    TaskId, TaskVerdict, TimeSpan,
 };
 
 fn device(n: u8) -> DeviceId {
@@ -21,7 +22,7 @@ fn fact() -> impl Strategy<Value = Fact> {
     (0u8..10, small.clone(), small.clone(), 0u32..3, 0u32..5).prop_map(|(kind, d, i, term, n)| {
         let epoch = Epoch::new(term, n, u32::from(d));
         match kind {
-            0 => Fact::Submitted(Submitted {
+            0 => Fact::Submitted(SubmittedFact {
                 by: device(d),
                 by_inc: inc(d),
                 number: 1,
@@ -30,7 +31,7 @@ fn fact() -> impl Strategy<Value = Fact> {
                 spec: vec![1u8].into(),
                 payload: vec![2u8].into(),
             }),
-            1 => Fact::Leased(Leased {
+            1 => Fact::Leased(LeasedFact {
                 epoch,
                 to: device(d),
                 to_inc: inc(d),
@@ -42,23 +43,23 @@ fn fact() -> impl Strategy<Value = Fact> {
                 // Some are leases of copies: beside another lease, a later one, or themselves.
                 copy_of: (i > 2).then(|| Epoch::new(term, n.saturating_sub(u32::from(i) % 3), u32::from(d))),
             }),
-            2 | 3 => Fact::Closed(Closed {
+            2 | 3 => Fact::Closed(ClosedFact {
                 epoch,
                 by: device(d),
                 by_inc: inc(d),
                 close: match n % 3 {
-                    0 => Close::Released(Released::Stale),
-                    outcome => Close::Finished(Outcome {
+                    0 => LeaseEnd::Released(ReleaseReason::Stale),
+                    outcome => LeaseEnd::Finished(AttemptOutcome {
                         error: (outcome == 1).then(|| (ErrorClass::Task, "no".to_owned())),
                         body: vec![n as u8].into(),
                         started_wall_ms: 1,
                         finished_wall_ms: 2,
-                        run: Span(1),
+                        run: TimeSpan(1),
                     }),
                 },
             }),
             4 => Fact::CancelAsked(CancelAsked { by: device(d), round: term % 3 }),
-            5 => Fact::Reopened(Reopened {
+            5 => Fact::Reopened(ReopenedFact {
                 round: term,
                 by: device(d),
                 settled_term: term,
@@ -70,20 +71,20 @@ fn fact() -> impl Strategy<Value = Fact> {
                 status: Status::Completed,
                 values: vec![].into(),
             }),
-            7 | 9 => Fact::Settled(Settled {
+            7 | 9 => Fact::Settled(SettledFact {
                 round: term,
                 term: n,
                 by: device(d),
                 by_inc: inc(i),
                 verdict: match n % 4 {
-                    0 => Verdict::Cancelled,
-                    1 => Verdict::Timeout(epoch),
-                    2 => Verdict::Failed { class: ErrorClass::Task, message: "no".to_owned(), epoch: Some(epoch) },
-                    _ => Verdict::Result(epoch),
+                    0 => TaskVerdict::Cancelled,
+                    1 => TaskVerdict::Timeout(epoch),
+                    2 => TaskVerdict::Failed { class: ErrorClass::Task, message: "no".to_owned(), epoch: Some(epoch) },
+                    _ => TaskVerdict::Result(epoch),
                 },
             }),
             _ if i == 0 => Fact::Unknown { kind: 100 + d, body: vec![n as u8].into() },
-            _ => Fact::Committed(Committed { round: term, term: n, by: device(d), disks: 2 }),
+            _ => Fact::Committed(CommittedFact { round: term, term: n, by: device(d), disks: 2 }),
         }
     })
 }
@@ -92,20 +93,20 @@ fn facts() -> impl Strategy<Value = Vec<Fact>> {
     prop::collection::vec(fact(), 0..40)
 }
 
-fn record(facts: impl IntoIterator<Item = Fact>) -> Record {
-    let mut record = Record::from_facts(facts);
+fn record(facts: impl IntoIterator<Item = Fact>) -> FactRecord {
+    let mut record = FactRecord::from_facts(facts);
     record.normalise();
     record
 }
 
 /// Sorted, because two replicas may store the same facts in different slots.
-fn keys(record: &Record) -> Vec<FactKey> {
+fn keys(record: &FactRecord) -> Vec<FactKey> {
     let mut keys: Vec<_> = record.facts().map(Fact::key).collect();
     keys.sort_unstable();
     keys
 }
 
-fn union(a: &Record, b: &Record) -> Record {
+fn union(a: &FactRecord, b: &FactRecord) -> FactRecord {
     record(a.facts().chain(b.facts()).cloned())
 }
 
@@ -117,7 +118,7 @@ fn fitting(facts: Vec<Fact>) -> Vec<Fact> {
     let room = |fact: &Fact| match fact {
         Fact::Settled(_) => Some((0, 4)),
         Fact::Closed(closed) => match &closed.close {
-            Close::Finished(outcome) if outcome.error.is_none() => Some((1, 4)),
+            LeaseEnd::Finished(outcome) if outcome.error.is_none() => Some((1, 4)),
             _ => Some((2, 8)),
         },
         _ => None,
@@ -132,7 +133,7 @@ fn fitting(facts: Vec<Fact>) -> Vec<Fact> {
 }
 
 /// Splits facts that fit together into parts of about these lengths.
-fn parts<const N: usize>(lists: [Vec<Fact>; N]) -> [Record; N] {
+fn parts<const N: usize>(lists: [Vec<Fact>; N]) -> [FactRecord; N] {
     let lengths = lists.each_ref().map(Vec::len);
     let mut all = fitting(lists.into_iter().flatten().collect()).into_iter();
     lengths.map(|length| record(all.by_ref().take(length)))
@@ -176,7 +177,7 @@ proptest! {
     #[test]
     fn a_replica_may_be_normalized_at_any_time(facts in facts(), every in 1usize..6) {
         let facts = fitting(facts);
-        let mut often = Record::default();
+        let mut often = FactRecord::default();
         for (index, fact) in facts.iter().enumerate() {
             often.merge(fact.clone());
             if index % every == 0 {
@@ -201,8 +202,9 @@ proptest! {
     /// No fact that is added later reverses the end of a task, except a new round.
     #[test]
     fn a_committed_end_stays_an_end(facts in facts(), told in 0u32..5, by in 0u8..4) {
-        let settled = Settled { round: 0, term: told, by: device(by), by_inc: inc(0), verdict: Verdict::Cancelled };
-        let committed = Committed { round: 0, term: told, by: device(by), disks: 2 };
+        let settled =
+            SettledFact { round: 0, term: told, by: device(by), by_inc: inc(0), verdict: TaskVerdict::Cancelled };
+        let committed = CommittedFact { round: 0, term: told, by: device(by), disks: 2 };
         let more = facts.into_iter().filter(|fact| match fact {
             // A device uses a new term in each of its incarnations.
             Fact::Settled(rival) if (rival.term, rival.by) == (told, device(by)) => false,

@@ -1,86 +1,86 @@
 //! The account of each device with this coordinator: its open leases there, how much work they are, and the credits for
 //! more (rules 19, 28).
 
-use super::offer::Room;
+use super::offer::LeaseRoom;
 use super::place::{ASK_AGAIN, ASK_PATIENCE};
 use crate::id::DeviceId;
-use crate::session::Peer;
+use crate::session::PeerSession;
 use crate::task::Priority;
-use crate::time::{Mono, Span};
+use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::BTreeMap;
 
 /// The accounts by device, this one included.
-pub(super) type Accounts = BTreeMap<DeviceId, Account>;
+pub(super) type CreditAccounts = BTreeMap<DeviceId, CreditAccount>;
 
 /// The account of one device.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Account {
+pub(super) struct CreditAccount {
     /// The number of open leases.
     pub(super) leases: u32,
     /// The XOR of their hashes.
     hash: u64,
     /// Their expected duration.
-    work: Span,
+    work: TimeSpan,
     /// Most open leases that the device accepts, until `until`.
     limit: u32,
-    until: Mono,
+    until: MonoTime,
     /// When it was last asked for credits, if it has not answered since.
-    asked: Option<Mono>,
+    asked: Option<MonoTime>,
     /// The priority for which it was last asked.
     asked_for: Option<Priority>,
     /// It answered that it is full, and remembers the request until this time.
-    denied_until: Mono,
+    denied_until: MonoTime,
     /// When this coordinator last granted it a lease.
-    leased: Mono,
+    leased: MonoTime,
 }
 
-impl Account {
+impl CreditAccount {
     /// The number of open leases, and the XOR of their hashes.
     pub(super) const fn counted(&self) -> (u32, u64) {
         (self.leases, self.hash)
     }
 
     /// The expected duration of the open leases.
-    pub(super) const fn work(&self) -> Span {
+    pub(super) const fn work(&self) -> TimeSpan {
         self.work
     }
 
     /// Counts a lease with its expected duration.
-    pub(super) const fn open(&mut self, hash: u64, takes: Span) {
+    pub(super) const fn open(&mut self, hash: u64, takes: TimeSpan) {
         self.leases += 1;
         self.hash ^= hash;
         self.work.0 += takes.0;
     }
 
     /// Counts the end of a lease.
-    pub(super) const fn close(&mut self, hash: u64, took: Span) {
+    pub(super) const fn close(&mut self, hash: u64, took: TimeSpan) {
         self.leases = self.leases.saturating_sub(1);
         self.hash ^= hash;
         self.work.0 = self.work.0.saturating_sub(took.0);
     }
 
     /// How many more leases the device accepts now.
-    pub(super) fn credit(&self, now: Mono) -> u32 {
+    pub(super) fn credit(&self, now: MonoTime) -> u32 {
         self.limit(now).saturating_sub(self.leases)
     }
 
-    fn limit(&self, now: Mono) -> u32 {
+    fn limit(&self, now: MonoTime) -> u32 {
         if now < self.until { self.limit } else { 0 }
     }
 
     /// Whether the peer has room for another lease.
-    pub(super) fn room_at(&self, peer: &Peer, now: Mono) -> Room {
-        if peer.takes_leases() { self.room(now) } else { Room::No }
+    pub(super) fn room_at(&self, peer: &PeerSession, now: MonoTime) -> LeaseRoom {
+        if peer.takes_leases() { self.room(now) } else { LeaseRoom::No }
     }
 
     /// Whether a device that takes leases has room for another one.
-    fn room(&self, now: Mono) -> Room {
+    fn room(&self, now: MonoTime) -> LeaseRoom {
         match self.asked {
-            _ if self.credit(now) > 0 => Room::Yes,
-            _ if now < self.denied_until => Room::Full,
-            Some(asked) if now < asked + ASK_PATIENCE => Room::Asked,
-            Some(asked) if now < asked + ASK_AGAIN => Room::No,
-            _ => Room::Unknown,
+            _ if self.credit(now) > 0 => LeaseRoom::Yes,
+            _ if now < self.denied_until => LeaseRoom::Full,
+            Some(asked) if now < asked + ASK_PATIENCE => LeaseRoom::Asked,
+            Some(asked) if now < asked + ASK_AGAIN => LeaseRoom::No,
+            _ => LeaseRoom::Unknown,
         }
     }
 
@@ -90,23 +90,23 @@ impl Account {
     }
 
     /// Notes that the device is asked for credits.
-    pub(super) const fn ask(&mut self, priority: Priority, now: Mono) {
+    pub(super) const fn ask(&mut self, priority: Priority, now: MonoTime) {
         (self.asked, self.asked_for) = (Some(now), Some(priority));
     }
 
     /// Notes that the device is told that this coordinator wants none. It forgets the last request.
-    pub(super) const fn ask_none(&mut self, now: Mono) {
+    pub(super) const fn ask_none(&mut self, now: MonoTime) {
         self.denied_until = now;
     }
 
     /// Notes that the device is granted a lease.
-    pub(super) const fn lease(&mut self, now: Mono) {
+    pub(super) const fn lease(&mut self, now: MonoTime) {
         self.leased = now;
     }
 
     /// Notes how many leases the device accepts until `until`. Returns whether that is fewer than before, and when to ask
     /// again if it is full and the answer may not count all leases.
-    pub(super) fn grant(&mut self, limit: u32, now: Mono, until: Mono) -> (bool, Option<Mono>) {
+    pub(super) fn grant(&mut self, limit: u32, now: MonoTime, until: MonoTime) -> (bool, Option<MonoTime>) {
         let (is_lower, is_full) = (limit < self.limit(now), limit <= self.leases);
         // The question may have overtaken a lease, which was written to disk first. The answer then does not count it.
         let overtook = self.asked.take().is_some_and(|asked| asked < self.leased + ASK_PATIENCE);
@@ -129,20 +129,24 @@ mod tests {
 
     #[test]
     fn a_device_is_asked_until_it_answers_and_again_when_it_was_full() {
-        let (mut account, now) = (Account::default(), Mono(1_000_000));
-        assert_eq!(account.room(now), Room::Unknown);
+        let (mut account, now) = (CreditAccount::default(), MonoTime(1_000_000));
+        assert_eq!(account.room(now), LeaseRoom::Unknown);
         account.ask(Priority::Low, now);
-        assert_eq!(account.room(now), Room::Asked);
-        assert_eq!(account.room(now + ASK_PATIENCE), Room::No, "it does not answer");
-        assert_eq!(account.room(now + ASK_AGAIN), Room::Unknown);
+        assert_eq!(account.room(now), LeaseRoom::Asked);
+        assert_eq!(account.room(now + ASK_PATIENCE), LeaseRoom::No, "it does not answer");
+        assert_eq!(account.room(now + ASK_AGAIN), LeaseRoom::Unknown);
         assert!(account.was_asked_below(Priority::High) && !account.was_asked_below(Priority::Low));
         assert_eq!(account.grant(1, now, now + ASK_AGAIN), (false, None));
-        assert_eq!((account.room(now), account.room(now + ASK_AGAIN)), (Room::Yes, Room::Unknown), "credits expire");
-        account.open(7, Span(5));
-        assert_eq!(account.room(now), Room::Unknown, "the credit is used");
+        assert_eq!(
+            (account.room(now), account.room(now + ASK_AGAIN)),
+            (LeaseRoom::Yes, LeaseRoom::Unknown),
+            "credits expire"
+        );
+        account.open(7, TimeSpan(5));
+        assert_eq!(account.room(now), LeaseRoom::Unknown, "the credit is used");
         assert_eq!(account.grant(1, now, now + ASK_AGAIN), (false, None));
         assert_eq!(account.grant(0, now, now + ASK_AGAIN), (true, None));
-        assert_eq!((account.room(now), account.room(now + ASK_PATIENCE)), (Room::Full, Room::Full));
+        assert_eq!((account.room(now), account.room(now + ASK_PATIENCE)), (LeaseRoom::Full, LeaseRoom::Full));
         account.lease(now);
         account.ask(Priority::Low, now);
         assert_eq!(
@@ -150,10 +154,10 @@ mod tests {
             (false, Some(now + ASK_PATIENCE)),
             "the lease is on its way"
         );
-        assert_eq!(account.room(now + ASK_PATIENCE), Room::Unknown);
+        assert_eq!(account.room(now + ASK_PATIENCE), LeaseRoom::Unknown);
         account.restart();
-        assert_eq!((account.room(now), account.counted(), account.work()), (Room::Unknown, (1, 7), Span(5)));
-        account.close(7, Span(5));
-        assert_eq!(account, Account::default());
+        assert_eq!((account.room(now), account.counted(), account.work()), (LeaseRoom::Unknown, (1, 7), TimeSpan(5)));
+        account.close(7, TimeSpan(5));
+        assert_eq!(account, CreditAccount::default());
     }
 }

@@ -6,7 +6,7 @@ use crate::id::DeviceId;
 
 /// Kept with a task that this device coordinates.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Coordinated {
+pub(crate) struct CoordinatedTask {
     /// For the lease and for its copy: the holder under which it is counted among this device's open leases, and its
     /// hash there.
     pub(super) counted: [Option<(DeviceId, u64)>; 2],
@@ -16,7 +16,7 @@ pub(crate) struct Coordinated {
     pub(super) awaits: bool,
 }
 
-impl Coordinated {
+impl CoordinatedTask {
     /// How many of its leases are counted among this device's open ones.
     pub(crate) fn open_leases(&self) -> u32 {
         self.counted.iter().flatten().count() as u32

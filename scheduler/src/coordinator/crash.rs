@@ -6,16 +6,21 @@
 //! that is merely silent or asleep may only have closed its lid, and one that handed the lease back, because it was
 //! reclaimed or shut down, has ended it. Each incarnation counts once, however many leases it held.
 
-use crate::core::{Environment, Scheduler};
+use crate::core::{LocalContext, Scheduler};
 use crate::id::{DeviceId, Epoch, Incarnation};
-use crate::record::{Close, Fact, Leased, Record, Released};
-use crate::session::Peers;
+use crate::record::{Fact, FactRecord, LeaseEnd, LeasedFact, ReleaseReason};
+use crate::session::PeerSessions;
 use crate::task::TaskSpec;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 /// The number of crashes with the task, if its crash limit is reached.
-pub(super) fn crashed_too_often(env: &Environment, peers: &Peers, spec: &TaskSpec, record: &Record) -> Option<usize> {
+pub(super) fn crashed_too_often(
+    env: &LocalContext,
+    peers: &PeerSessions,
+    spec: &TaskSpec,
+    record: &FactRecord,
+) -> Option<usize> {
     let limit = usize::try_from(spec.retry.crash_limit).unwrap_or(usize::MAX);
     if limit == 0 {
         return None;
@@ -25,7 +30,7 @@ pub(super) fn crashed_too_often(env: &Environment, peers: &Peers, spec: &TaskSpe
 }
 
 /// How many incarnations crashed with the task.
-pub(super) fn crashes(env: &Environment, peers: &Peers, record: &Record) -> usize {
+pub(super) fn crashes(env: &LocalContext, peers: &PeerSessions, record: &FactRecord) -> usize {
     // A retry gives the task a new chance: earlier crashes no longer count.
     let begun_again = record.facts().filter_map(|fact| match fact {
         Fact::Reopened(reopened) => Some(reopened.epoch),
@@ -36,9 +41,9 @@ pub(super) fn crashes(env: &Environment, peers: &Peers, record: &Record) -> usiz
 
 /// The incarnations that crashed with the task, of those that held it by a lease above `floor`.
 pub(super) fn died_with(
-    env: &Environment,
-    peers: &Peers,
-    record: &Record,
+    env: &LocalContext,
+    peers: &PeerSessions,
+    record: &FactRecord,
     floor: Epoch,
 ) -> BTreeSet<(DeviceId, Incarnation)> {
     let leases = record.facts().filter_map(|fact| match fact {
@@ -46,14 +51,14 @@ pub(super) fn died_with(
         _ => None,
     });
     let died = leases.filter(|lease| match close_of(record, lease) {
-        Some(close) => *close == Close::Released(Released::Died),
+        Some(close) => *close == LeaseEnd::Released(ReleaseReason::Died),
         None => has_ended(env, peers, lease.to, lease.to_inc),
     });
     died.map(|lease| (lease.to, lease.to_inc)).collect()
 }
 
 /// Whether the process of this incarnation of a device is gone for certain.
-fn has_ended(env: &Environment, peers: &Peers, device: DeviceId, life: Incarnation) -> bool {
+fn has_ended(env: &LocalContext, peers: &PeerSessions, device: DeviceId, life: Incarnation) -> bool {
     if device == env.me() {
         return env.inc().boots > life.boots;
     }
@@ -74,12 +79,12 @@ impl Scheduler {
                 _ => None,
             }));
         }
-        died.into_iter().for_each(|(task, lease)| self.close(task, &lease, Close::Released(Released::Died)));
+        died.into_iter().for_each(|(task, lease)| self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Died)));
     }
 }
 
 /// How the holder closed a lease.
-fn close_of<'a>(record: &'a Record, lease: &Leased) -> Option<&'a Close> {
+fn close_of<'a>(record: &'a FactRecord, lease: &LeasedFact) -> Option<&'a LeaseEnd> {
     record.facts().find_map(|fact| match fact {
         Fact::Closed(closed) if (closed.epoch, closed.by, closed.by_inc) == (lease.epoch, lease.to, lease.to_inc) => {
             Some(&closed.close)

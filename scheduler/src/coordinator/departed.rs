@@ -1,26 +1,26 @@
 //! Fails tasks that only devices which have left the cluster could run (rule 24e).
 
-use super::duty::{Case, Duty};
+use super::next_action::{DecisionInputs, NextAction};
 use crate::device::DeviceRecord;
 use crate::id::DeviceId;
-use crate::placement::{Candidate, Unmet, unmet};
-use crate::record::Verdict;
-use crate::session::Life;
+use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
+use crate::record::TaskVerdict;
+use crate::session::PeerLiveness;
 use crate::task::ErrorClass;
-use crate::time::Span;
+use crate::time::TimeSpan;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 /// The members must be unchanged for this long. A newcomer counts as shut out until its certificate has arrived, and
 /// results of a device that left may still be on their way.
-const GRACE: Span = Span::from_secs(3);
+const GRACE: TimeSpan = TimeSpan::from_secs(3);
 /// Most devices named in the message.
 const NAMED_MAX: usize = 8;
 
-impl Case<'_> {
+impl DecisionInputs<'_> {
     /// The next step in place of a lease, if all devices that could run the task have left.
-    pub(super) fn after_departures(&self) -> Option<Duty> {
+    pub(super) fn after_departures(&self) -> Option<NextAction> {
         let (members, only) = (self.peers.members(), &self.entry.spec().requirements.only_devices);
         // A task that names no devices and was submitted after the departure waits for a new device.
         let since = self.peers.departed_since(self.entry.seen().record()).filter(|_| only.is_empty());
@@ -32,9 +32,9 @@ impl Case<'_> {
         }
         let due = self.peers.members_changed() + GRACE;
         if self.env.now() < due {
-            return Some(Duty::Wait(due));
+            return Some(NextAction::Wait(due));
         }
-        Some(Duty::Settle(Verdict::Failed {
+        Some(NextAction::Settle(TaskVerdict::Failed {
             class: ErrorClass::DeviceLost,
             message: self.who_left(&gone),
             epoch: None,
@@ -44,7 +44,7 @@ impl Case<'_> {
     /// Whether a device has left or was removed. One that was only forgotten works as long as it is online.
     fn is_gone(&self, device: DeviceId) -> bool {
         let members = self.peers.members();
-        let is_lost = || self.peers.get(device).is_some_and(|peer| matches!(peer.life(), Life::Lost { .. }));
+        let is_lost = || self.peers.get(device).is_some_and(|peer| matches!(peer.life(), PeerLiveness::Lost { .. }));
         members.get(device).is_some() && members.has_left(device) && (members.is_refused(device) || is_lost())
     }
 
@@ -57,7 +57,7 @@ impl Case<'_> {
 
     /// Whether a device is and has what the task needs, whatever its load and state.
     fn could_fit(&self, record: &DeviceRecord) -> bool {
-        !unmet(self.entry.spec(), &Candidate::new(record)).iter().any(Unmet::is_lasting)
+        !unmet(self.entry.spec(), &PlacementCandidate::new(record)).iter().any(UnmetRequirement::is_lasting)
     }
 
     fn who_left(&self, gone: &[DeviceId]) -> String {

@@ -2,18 +2,18 @@
 //! 29). Ends of tasks with a record here are known; for the others it asks their replica sets, and every few seconds
 //! all peers. Only an end that may be reported counts.
 
-use super::duty::Duty;
+use super::next_action::NextAction;
 use crate::bytes::Bytes;
-use crate::core::{Agenda, Environment};
+use crate::core::{LocalContext, PendingWork};
 use crate::id::{DeviceId, TaskId};
-use crate::message::{AWAIT_MAX, Await, Awaited, Message};
-use crate::record::{DepDone, Fact, Record, Verdict};
-use crate::replication::{Reader, Replication, first};
-use crate::session::Peers;
-use crate::store::{Entry, Store};
+use crate::message::{AWAIT_MAX, DependencyQuery, DependencyReply, PeerMessage};
+use crate::record::{DepDone, Fact, FactRecord, TaskVerdict};
+use crate::replication::{LoadPurpose, ReplicationState, first};
+use crate::session::PeerSessions;
+use crate::store::{RecordEntry, RecordStore};
 use crate::task::{DependencyGroup, ErrorClass, Status, dependency_groups};
-use crate::time::{Mono, Span};
-use crate::timers::Timer;
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
@@ -21,9 +21,9 @@ use alloc::vec::Vec;
 
 /// Interval at which all peers are asked. A retried task waits this long before it believes that a dependency has
 /// failed.
-const PERIOD: Span = Span::from_secs(5);
+const PERIOD: TimeSpan = TimeSpan::from_secs(5);
 /// How long a peer that asked is told of ends that come later.
-const WATCH: Span = Span::from_secs(12);
+const WATCH: TimeSpan = TimeSpan::from_secs(12);
 /// Most tasks watched for peers; for more, the answer comes when they ask again.
 const WATCHERS_MAX: usize = 65_536;
 /// Limit for outcome bodies in one message, bytes.
@@ -31,7 +31,7 @@ const BODIES_MAX: usize = 128 * 1024;
 
 /// How a dependency ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum End {
+enum DependencyOutcome {
     /// Completed, with this outcome body.
     Completed(Bytes),
     /// Ended in another way.
@@ -42,31 +42,31 @@ enum End {
 
 /// A dependency of tasks that this device coordinates.
 #[derive(Clone, Debug, Default)]
-struct Dependency {
+struct AwaitedDependency {
     /// The tasks that wait for it, each with the number of the group that it is in there.
     by: BTreeMap<TaskId, u8>,
-    end: Option<End>,
+    end: Option<DependencyOutcome>,
     /// The peers without a record of it, since all were last asked.
     lacking: BTreeSet<DeviceId>,
 }
 
 /// Tasks awaited by this device and by its peers.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Awaits {
-    dependencies: BTreeMap<TaskId, Dependency>,
+pub(crate) struct DependencyTracker {
+    dependencies: BTreeMap<TaskId, AwaitedDependency>,
     /// For each group of a waiting task, at most the number of dependencies whose end is unknown. Evaluating a task
     /// takes time for each of its dependencies, so it is done once for a group, and not once for each end.
     unknown: BTreeMap<(TaskId, u8), u32>,
     /// Dependencies to query at once.
     fresh: BTreeSet<TaskId>,
     /// For tasks with a record here, the peers that wait for their end, and until when they are told.
-    watchers: BTreeMap<TaskId, BTreeMap<DeviceId, Mono>>,
+    watchers: BTreeMap<TaskId, BTreeMap<DeviceId, MonoTime>>,
     /// Answers to be sent.
-    answers: BTreeMap<DeviceId, Awaited>,
+    answers: BTreeMap<DeviceId, DependencyReply>,
 }
 
 /// The groups of dependencies not recorded as completed.
-fn open_groups(entry: &Entry) -> impl Iterator<Item = DependencyGroup> + '_ {
+fn open_groups(entry: &RecordEntry) -> impl Iterator<Item = DependencyGroup> + '_ {
     let done =
         |task: TaskId| entry.record().facts().any(|fact| matches!(fact, Fact::DepDone(done) if done.dep == task));
     dependency_groups(entry.spec())
@@ -75,21 +75,21 @@ fn open_groups(entry: &Entry) -> impl Iterator<Item = DependencyGroup> + '_ {
 }
 
 /// How a task ended, if that may be reported.
-fn end_of(record: &Record) -> Option<End> {
+fn end_of(record: &FactRecord) -> Option<DependencyOutcome> {
     let state = record.resolve();
     let status = state.status();
     match state.outcome {
         _ if !status.is_terminal() => None,
-        Some(outcome) if status == Status::Completed => Some(End::Completed(outcome.body.clone())),
-        _ => Some(End::Other(status)),
+        Some(outcome) if status == Status::Completed => Some(DependencyOutcome::Completed(outcome.body.clone())),
+        _ => Some(DependencyOutcome::Other(status)),
     }
 }
 
-impl Awaits {
+impl DependencyTracker {
     /// Learns how a dependency ended. A task that waits for it is evaluated again if it failed or completed a group.
-    fn learn(&mut self, dep: TaskId, end: End, agenda: &mut Agenda) {
+    fn learn(&mut self, dep: TaskId, end: DependencyOutcome, agenda: &mut PendingWork) {
         let Some(dependency) = self.dependencies.get_mut(&dep) else { return };
-        let is_completed = matches!(end, End::Completed(_));
+        let is_completed = matches!(end, DependencyOutcome::Completed(_));
         dependency.end = Some(end);
         self.fresh.remove(&dep);
         for (task, group) in &dependency.by {
@@ -116,23 +116,23 @@ impl Awaits {
     }
 
     /// Queues an answer to a peer that asked how a task ended.
-    fn tell(&mut self, device: DeviceId, task: TaskId, end: &End) {
+    fn tell(&mut self, device: DeviceId, task: TaskId, end: &DependencyOutcome) {
         let told = match end {
-            End::Completed(body) => (task, Status::Completed, body.clone()),
-            End::Other(status) => (task, *status, Bytes::default()),
-            End::Gone => return,
+            DependencyOutcome::Completed(body) => (task, Status::Completed, body.clone()),
+            DependencyOutcome::Other(status) => (task, *status, Bytes::default()),
+            DependencyOutcome::Gone => return,
         };
         self.answers.entry(device).or_default().ended.push(told);
     }
 
     /// Sends the answers that are due.
-    fn flush_answers(&mut self, agenda: &mut Agenda) {
+    fn flush_answers(&mut self, agenda: &mut PendingWork) {
         for (device, answer) in core::mem::take(&mut self.answers) {
-            let mut part = Awaited::default();
+            let mut part = DependencyReply::default();
             let mut bytes = 0;
             for ended in answer.ended {
                 if !part.ended.is_empty() && (part.ended.len() == AWAIT_MAX || bytes + ended.2.len() > BODIES_MAX) {
-                    agenda.send(device, Message::Awaited(core::mem::take(&mut part)));
+                    agenda.send(device, PeerMessage::Awaited(core::mem::take(&mut part)));
                     bytes = 0;
                 }
                 bytes += ended.2.len();
@@ -140,15 +140,18 @@ impl Awaits {
             }
             let mut lacking = answer.lacking.chunks(AWAIT_MAX);
             part.lacking = lacking.next().map(<[TaskId]>::to_vec).unwrap_or_default();
-            agenda.send(device, Message::Awaited(part));
+            agenda.send(device, PeerMessage::Awaited(part));
             for lacking in lacking {
-                agenda.send(device, Message::Awaited(Awaited { ended: Vec::new(), lacking: lacking.to_vec() }));
+                agenda.send(
+                    device,
+                    PeerMessage::Awaited(DependencyReply { ended: Vec::new(), lacking: lacking.to_vec() }),
+                );
             }
         }
     }
 
     /// The next step for the dependencies of a task that was never leased; `None` if all have completed.
-    pub(super) fn duty(&self, env: &Environment, entry: &Entry) -> Option<Duty> {
+    pub(super) fn duty(&self, env: &LocalContext, entry: &RecordEntry) -> Option<NextAction> {
         if entry.spec().after.is_empty() {
             return None;
         }
@@ -156,19 +159,21 @@ impl Awaits {
             && env.now() < retried + PERIOD
             && open_groups(entry).next().is_some()
         {
-            return Some(Duty::Wait(retried + PERIOD));
+            return Some(NextAction::Wait(retried + PERIOD));
         }
         let (mut done, mut waits) = (Vec::new(), false);
         for group in open_groups(entry) {
             let (mut values, mut whole) = (Bytes::default(), true);
             for task in &group.tasks {
                 match self.dependencies.get(task).and_then(|dependency| dependency.end.as_ref()) {
-                    Some(End::Completed(body)) if group.used => values = body.clone(),
-                    Some(End::Completed(_)) => {}
-                    Some(End::Other(status)) => {
+                    Some(DependencyOutcome::Completed(body)) if group.used => values = body.clone(),
+                    Some(DependencyOutcome::Completed(_)) => {}
+                    Some(DependencyOutcome::Other(status)) => {
                         return Some(failed(format!("dependency {task} did not complete: {status}")));
                     }
-                    Some(End::Gone) => return Some(failed(format!("no device has a record of dependency {task}"))),
+                    Some(DependencyOutcome::Gone) => {
+                        return Some(failed(format!("no device has a record of dependency {task}")));
+                    }
                     None => whole = false,
                 }
             }
@@ -178,8 +183,8 @@ impl Awaits {
             }
         }
         match (done.is_empty(), waits) {
-            (false, _) => Some(Duty::RecordDependencies(done)),
-            (true, true) => Some(Duty::Await),
+            (false, _) => Some(NextAction::RecordDependencies(done)),
+            (true, true) => Some(NextAction::Await),
             (true, false) => None,
         }
     }
@@ -187,14 +192,14 @@ impl Awaits {
     /// Starts to query the dependencies of a task.
     pub(super) fn start(
         &mut self,
-        env: &Environment,
-        store: &mut Store,
-        replication: &mut Replication,
-        agenda: &mut Agenda,
+        env: &LocalContext,
+        store: &mut RecordStore,
+        replication: &mut ReplicationState,
+        agenda: &mut PendingWork,
         task: TaskId,
     ) {
         let Some(entry) = store.get_mut(task) else { return };
-        agenda.set_earlier(Timer::Await, env.now() + PERIOD);
+        agenda.set_earlier(TimerKind::Await, env.now() + PERIOD);
         if core::mem::replace(&mut entry.coordinated_mut().awaits, true) {
             return;
         }
@@ -214,7 +219,7 @@ impl Awaits {
     }
 
     /// Stops querying for a task that no longer waits or has another coordinator.
-    pub(super) fn stop(&mut self, store: &mut Store, task: TaskId) {
+    pub(super) fn stop(&mut self, store: &mut RecordStore, task: TaskId) {
         let Some(entry) = store.get_mut(task) else { return };
         if !core::mem::take(&mut entry.coordinated_mut().awaits) {
             return;
@@ -223,7 +228,13 @@ impl Awaits {
     }
 
     /// Looks for the end of a dependency here; queues a query if there is no record.
-    fn look_for(&mut self, store: &Store, replication: &mut Replication, agenda: &mut Agenda, dep: TaskId) {
+    fn look_for(
+        &mut self,
+        store: &RecordStore,
+        replication: &mut ReplicationState,
+        agenda: &mut PendingWork,
+        dep: TaskId,
+    ) {
         if let Some(entry) = store.get(dep) {
             if let Some(end) = end_of(entry.record()) {
                 self.learn(dep, end, agenda);
@@ -231,8 +242,8 @@ impl Awaits {
         } else if let Some(cold) = store.cold().record(dep) {
             match cold.status() {
                 // Retried later if there is no room for another read.
-                Status::Completed => _ = replication.load(store, dep, Reader::Coordinator),
-                status => self.learn(dep, End::Other(status), agenda),
+                Status::Completed => _ = replication.load(store, dep, LoadPurpose::Coordinator),
+                status => self.learn(dep, DependencyOutcome::Other(status), agenda),
             }
         } else {
             self.fresh.insert(dep);
@@ -240,7 +251,7 @@ impl Awaits {
     }
 
     /// Handles that a task's end became known here.
-    pub(crate) fn ended(&mut self, env: &Environment, store: &Store, agenda: &mut Agenda, task: TaskId) {
+    pub(crate) fn ended(&mut self, env: &LocalContext, store: &RecordStore, agenda: &mut PendingWork, task: TaskId) {
         let watchers = self.watchers.remove(&task);
         if watchers.is_none() && !self.dependencies.contains_key(&task) {
             return;
@@ -262,10 +273,16 @@ impl Awaits {
     }
 
     /// Handles a record that was read from disk for its end.
-    pub(crate) fn loaded(&mut self, agenda: &mut Agenda, reader: Reader, task: TaskId, record: Option<&Record>) {
+    pub(crate) fn loaded(
+        &mut self,
+        agenda: &mut PendingWork,
+        reader: LoadPurpose,
+        task: TaskId,
+        record: Option<&FactRecord>,
+    ) {
         let Some(end) = record.and_then(end_of) else { return };
         match reader {
-            Reader::Awaiting(device) => self.tell(device, task, &end),
+            LoadPurpose::Awaiting(device) => self.tell(device, task, &end),
             _ => self.learn(task, end, agenda),
         }
     }
@@ -273,11 +290,11 @@ impl Awaits {
     /// A peer that coordinates tasks asks about their dependencies.
     pub(crate) fn handle_await(
         &mut self,
-        env: &Environment,
-        store: &Store,
-        replication: &mut Replication,
+        env: &LocalContext,
+        store: &RecordStore,
+        replication: &mut ReplicationState,
         from: DeviceId,
-        asked: Await,
+        asked: DependencyQuery,
     ) {
         let until = env.now() + WATCH;
         for task in asked.tasks {
@@ -292,8 +309,8 @@ impl Awaits {
                 continue;
             }
             match store.cold().record(task).map(|cold| cold.status()) {
-                Some(Status::Completed) => _ = replication.load(store, task, Reader::Awaiting(from)),
-                Some(status) => self.tell(from, task, &End::Other(status)),
+                Some(Status::Completed) => _ = replication.load(store, task, LoadPurpose::Awaiting(from)),
+                Some(status) => self.tell(from, task, &DependencyOutcome::Other(status)),
                 None => self.answers.entry(from).or_default().lacking.push(task),
             }
         }
@@ -302,17 +319,17 @@ impl Awaits {
     /// A peer answers about dependencies.
     pub(crate) fn handle_awaited(
         &mut self,
-        peers: &Peers,
-        store: &Store,
-        agenda: &mut Agenda,
+        peers: &PeerSessions,
+        store: &RecordStore,
+        agenda: &mut PendingWork,
         from: DeviceId,
-        told: Awaited,
+        told: DependencyReply,
     ) {
         for (task, status, body) in told.ended {
             let unknown = self.dependencies.get(&task).is_some_and(|dependency| dependency.end.is_none());
             match status {
-                Status::Completed if unknown => self.learn(task, End::Completed(body), agenda),
-                status if unknown && status.is_terminal() => self.learn(task, End::Other(status), agenda),
+                Status::Completed if unknown => self.learn(task, DependencyOutcome::Completed(body), agenda),
+                status if unknown && status.is_terminal() => self.learn(task, DependencyOutcome::Other(status), agenda),
                 _ => {}
             }
         }
@@ -329,7 +346,7 @@ impl Awaits {
         }
         for task in gone {
             if !store.entries().contains_key(&task) && !store.cold().has(task) {
-                self.learn(task, End::Gone, agenda);
+                self.learn(task, DependencyOutcome::Gone, agenda);
             }
         }
     }
@@ -337,11 +354,11 @@ impl Awaits {
     /// Repeats the query for every dependency whose end is unknown, to all peers.
     pub(crate) fn ask_again(
         &mut self,
-        env: &Environment,
-        peers: &Peers,
-        store: &Store,
-        replication: &mut Replication,
-        agenda: &mut Agenda,
+        env: &LocalContext,
+        peers: &PeerSessions,
+        store: &RecordStore,
+        replication: &mut ReplicationState,
+        agenda: &mut PendingWork,
     ) {
         let open = self.dependencies.iter_mut().filter(|(_, dependency)| dependency.end.is_none());
         let open: Vec<_> = open
@@ -357,17 +374,17 @@ impl Awaits {
         let up: Vec<_> = peers.up().collect();
         let fresh: Vec<_> = core::mem::take(&mut self.fresh).into_iter().collect();
         for (device, tasks) in up.iter().flat_map(|device| fresh.chunks(AWAIT_MAX).map(|tasks| (*device, tasks))) {
-            agenda.send(device, Message::Await(Await { tasks: tasks.to_vec() }));
+            agenda.send(device, PeerMessage::Await(DependencyQuery { tasks: tasks.to_vec() }));
         }
         if !peers.members().present().any(|member| member != env.me()) {
             // There is nobody to ask.
-            fresh.into_iter().for_each(|task| self.learn(task, End::Gone, agenda));
+            fresh.into_iter().for_each(|task| self.learn(task, DependencyOutcome::Gone, agenda));
         }
-        agenda.set_earlier(Timer::Await, env.now() + PERIOD);
+        agenda.set_earlier(TimerKind::Await, env.now() + PERIOD);
     }
 
     /// Queries the replica sets of new dependencies, and sends the answers that are due.
-    pub(crate) fn flush(&mut self, env: &Environment, peers: &Peers, agenda: &mut Agenda) {
+    pub(crate) fn flush(&mut self, env: &LocalContext, peers: &PeerSessions, agenda: &mut PendingWork) {
         if self.fresh.is_empty() && self.answers.is_empty() {
             return;
         }
@@ -381,7 +398,7 @@ impl Awaits {
         }
         for (device, tasks) in asks {
             for tasks in tasks.chunks(AWAIT_MAX) {
-                agenda.send(device, Message::Await(Await { tasks: tasks.to_vec() }));
+                agenda.send(device, PeerMessage::Await(DependencyQuery { tasks: tasks.to_vec() }));
             }
         }
         self.flush_answers(agenda);
@@ -389,7 +406,7 @@ impl Awaits {
 }
 
 /// The dependencies that a task still waits for, in words.
-pub(super) fn waits_for(entry: &Entry) -> Option<String> {
+pub(super) fn waits_for(entry: &RecordEntry) -> Option<String> {
     let open: Vec<_> = open_groups(entry).flat_map(|group| group.tasks).collect();
     match &open[..] {
         [] => None,
@@ -398,8 +415,8 @@ pub(super) fn waits_for(entry: &Entry) -> Option<String> {
     }
 }
 
-fn failed(message: String) -> Duty {
-    Duty::Settle(Verdict::Failed { class: ErrorClass::DependencyFailed, message, epoch: None })
+fn failed(message: String) -> NextAction {
+    NextAction::Settle(TaskVerdict::Failed { class: ErrorClass::DependencyFailed, message, epoch: None })
 }
 
 #[cfg(test)]

@@ -3,17 +3,17 @@
 
 use super::Coordinator;
 use super::crash::crashes;
-use super::duty::{Case, Duty};
-use super::offer::{Past, past};
-use crate::core::{Agenda, Environment};
-use crate::device::{DeviceRecord, Devices};
+use super::next_action::{DecisionInputs, NextAction};
+use super::offer::{PlacementHistory, past};
+use crate::core::{LocalContext, PendingWork};
+use crate::device::{DeviceRecord, DeviceRecords};
 use crate::id::{DeviceId, Epoch, TaskId};
-use crate::placement::{Candidate, fits};
-use crate::record::{Close, Closed, DeviceFault, Fact, Leased, Outcome, Record};
-use crate::session::{Life, Peer, Peers};
-use crate::store::{Entry, Store};
-use crate::task::{Needs, TaskSpec};
-use crate::time::{Mono, Span};
+use crate::placement::{PlacementCandidate, fits};
+use crate::record::{AttemptOutcome, ClosedFact, DeviceFault, Fact, FactRecord, LeaseEnd, LeasedFact};
+use crate::session::{PeerLiveness, PeerSession, PeerSessions};
+use crate::store::{RecordEntry, RecordStore};
+use crate::task::{TaskNeeds, TaskSpec};
+use crate::time::{MonoTime, TimeSpan};
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -24,21 +24,21 @@ use alloc::vec::Vec;
 const FAULTS_MAX: usize = 4_096;
 
 /// Pause before a device that killed a task gets it again, if no other one fits; multiplied by the number of times.
-const KILLED_PAUSE: Span = Span::from_secs(1);
+const KILLED_PAUSE: TimeSpan = TimeSpan::from_secs(1);
 
 /// How long after a device fell silent a task that only it may be able to run waits for it. Longer than most dropouts;
 /// a mistyped program fails that much later.
-const ABSENCE_MAX: Span = Span::from_secs(120);
+const ABSENCE_MAX: TimeSpan = TimeSpan::from_secs(120);
 
 /// When devices last failed work by their own fault, by kind of work. Not stored: a new coordinator finds out again.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Faults {
-    seen: BTreeMap<(u64, DeviceId), Mono>,
-    last: Mono,
+pub(crate) struct FaultHistory {
+    seen: BTreeMap<(u64, DeviceId), MonoTime>,
+    last: MonoTime,
 }
 
-impl Faults {
-    fn note(&mut self, work: u64, device: DeviceId, now: Mono) {
+impl FaultHistory {
+    fn note(&mut self, work: u64, device: DeviceId, now: MonoTime) {
         if self.seen.len() >= FAULTS_MAX {
             self.seen.pop_first();
         }
@@ -47,7 +47,7 @@ impl Faults {
     }
 
     /// Whether no device was at fault lately, so that nobody needs to know the kind of a task.
-    fn is_over(&self, now: Mono, pause: Span) -> bool {
+    fn is_over(&self, now: MonoTime, pause: TimeSpan) -> bool {
         self.seen.is_empty() || now >= self.last + pause
     }
 }
@@ -61,24 +61,24 @@ pub(crate) enum KnownNeeds {
     /// The task type says all.
     Nothing,
     /// These.
-    These(Box<Needs>),
+    These(Box<TaskNeeds>),
 }
 
-static NOTHING: Needs = Needs { program: String::new(), paths: Vec::new() };
+static NOTHING: TaskNeeds = TaskNeeds { program: String::new(), paths: Vec::new() };
 
-/// Objections to devices that fit a task. A device gets it only if less speaks against no other one that fits.
-pub(crate) struct Objections<'a> {
-    env: &'a Environment,
+/// Penalties of the devices that fit a task. The device with the fewest penalties wins.
+pub(crate) struct DevicePenalties<'a> {
+    env: &'a LocalContext,
     /// The faults of devices with any work.
-    faults: &'a Faults,
-    past: Past,
+    faults: &'a FaultHistory,
+    past: PlacementHistory,
     /// The devices that were at fault with it since it was submitted or retried.
     at_fault: BTreeSet<DeviceId>,
-    needs: Cow<'a, Needs>,
+    needs: Cow<'a, TaskNeeds>,
     /// The kind of work, if any device was at fault lately.
     work: Option<u64>,
     /// Since when a fault of the same kind means that the device need not be tried.
-    since: Mono,
+    since: MonoTime,
 }
 
 /// The owner does not grant the paths that the task uses.
@@ -91,9 +91,9 @@ const BLAMED: u8 = 2;
 /// It could not run the same kind of work lately.
 const FAULTY: u8 = 1;
 
-impl Objections<'_> {
+impl DevicePenalties<'_> {
     /// How devices have dealt with the task so far.
-    pub(crate) const fn past(&self) -> &Past {
+    pub(crate) const fn past(&self) -> &PlacementHistory {
         &self.past
     }
 
@@ -123,7 +123,7 @@ pub(crate) const fn why_avoided(against: u8) -> &'static str {
 }
 
 /// Whether another device may run a task that one could not run.
-enum Other {
+enum AlternativeDevice {
     /// One fits and has not been tried.
     Ready,
     /// One would fit, but has been silent for a moment.
@@ -136,19 +136,24 @@ enum Other {
 
 impl Coordinator {
     /// The objections to each device for a task with a record here.
-    pub(super) fn objections<'a>(&'a self, env: &'a Environment, peers: &Peers, entry: &'a Entry) -> Objections<'a> {
+    pub(super) fn objections<'a>(
+        &'a self,
+        env: &'a LocalContext,
+        peers: &PeerSessions,
+        entry: &'a RecordEntry,
+    ) -> DevicePenalties<'a> {
         self.objections_to(env, peers, Some(entry), entry.spec(), entry.record())
     }
 
     /// The objections to each device for any task. `entry` is its record here, if there is one.
     pub(crate) fn objections_to<'a>(
         &'a self,
-        env: &'a Environment,
-        peers: &Peers,
-        entry: Option<&'a Entry>,
+        env: &'a LocalContext,
+        peers: &PeerSessions,
+        entry: Option<&'a RecordEntry>,
         spec: &TaskSpec,
-        record: &Record,
-    ) -> Objections<'a> {
+        record: &FactRecord,
+    ) -> DevicePenalties<'a> {
         let (now, state) = (env.now(), record.resolve());
         let needs = match entry.map(|entry| &entry.coordinated().needs) {
             Some(KnownNeeds::These(needs)) => Cow::Borrowed(&**needs),
@@ -156,7 +161,7 @@ impl Coordinator {
             Some(KnownNeeds::Unread) | None => Cow::Owned(read_needs(env, spec, record)),
         };
         let known = !self.faults.is_over(now, env.config().fault_pause);
-        Objections {
+        DevicePenalties {
             env,
             faults: &self.faults,
             past: past(env, peers, record),
@@ -170,10 +175,10 @@ impl Coordinator {
     /// The devices that a task should be kept away from, for the class in which it waits.
     pub(super) fn kept_from(
         &self,
-        env: &Environment,
-        peers: &Peers,
-        devices: &Devices,
-        entry: &Entry,
+        env: &LocalContext,
+        peers: &PeerSessions,
+        devices: &DeviceRecords,
+        entry: &RecordEntry,
     ) -> Vec<DeviceId> {
         let objections = self.objections(env, peers, entry);
         let mut kept_from = objections.past.devices();
@@ -187,12 +192,12 @@ impl Coordinator {
     /// Learns from the end of an attempt whether its device can run this kind of work.
     pub(crate) fn learn_fault(
         &mut self,
-        env: &Environment,
-        store: &Store,
-        agenda: &mut Agenda,
+        env: &LocalContext,
+        store: &RecordStore,
+        agenda: &mut PendingWork,
         task: TaskId,
         device: DeviceId,
-        outcome: &Outcome,
+        outcome: &AttemptOutcome,
     ) {
         let (now, fault) = (env.now(), outcome.device_fault());
         if fault.is_none() && (!outcome.is_ok() || self.faults.is_over(now, env.config().fault_pause)) {
@@ -216,10 +221,10 @@ impl Coordinator {
     /// as. Otherwise it is a new attempt.
     pub(super) fn handed_over(
         &self,
-        env: &Environment,
-        peers: &Peers,
-        devices: &Devices,
-        entry: &Entry,
+        env: &LocalContext,
+        peers: &PeerSessions,
+        devices: &DeviceRecords,
+        entry: &RecordEntry,
         to: DeviceId,
     ) -> Option<u32> {
         let (_, outcome) = entry.record().resolve().failure()?;
@@ -233,10 +238,15 @@ impl Coordinator {
     }
 }
 
-impl Case<'_> {
+impl DecisionInputs<'_> {
     /// The next step after a device failed a task by its own fault; `None` if the failure counts like any other,
     /// because no device can do better.
-    pub(super) fn after_fault(&self, lease: &Leased, closed: &Closed, outcome: &Outcome) -> Option<Duty> {
+    pub(super) fn after_fault(
+        &self,
+        lease: &LeasedFact,
+        closed: &ClosedFact,
+        outcome: &AttemptOutcome,
+    ) -> Option<NextAction> {
         let (now, ended, record) = (self.env.now(), self.entry.seen().end(), self.entry.record());
         match (outcome.device_fault()?, self.other_device()) {
             (DeviceFault::Killed, other) => {
@@ -245,58 +255,63 @@ impl Case<'_> {
                 let (limit, all) =
                     (self.entry.spec().retry.crash_limit as usize, killed + crashes(self.env, self.peers, record));
                 if (limit > 0 && all >= limit) || lease.losses >= self.env.config().releases_max {
-                    return Some(Duty::fail(closed.epoch, outcome));
+                    return Some(NextAction::fail(closed.epoch, outcome));
                 }
                 // Memory that was short may be free a little later.
-                let pause = Span(KILLED_PAUSE.0.saturating_mul(all as u64));
-                Some(if matches!(other, Other::Ready) { Duty::Lease } else { self.lease_from(ended + pause) })
+                let pause = TimeSpan(KILLED_PAUSE.0.saturating_mul(all as u64));
+                Some(if matches!(other, AlternativeDevice::Ready) {
+                    NextAction::Lease
+                } else {
+                    self.lease_from(ended + pause)
+                })
             }
-            (DeviceFault::Unable, Other::Ready) => Some(Duty::Lease),
-            (DeviceFault::Unable, Other::Silent) if now < ended + self.env.config().dead => {
-                Some(Duty::Wait(ended + self.env.config().dead))
+            (DeviceFault::Unable, AlternativeDevice::Ready) => Some(NextAction::Lease),
+            (DeviceFault::Unable, AlternativeDevice::Silent) if now < ended + self.env.config().dead => {
+                Some(NextAction::Wait(ended + self.env.config().dead))
             }
             // Nothing happens when its time is over, so look again.
-            (DeviceFault::Unable, Other::Absent) => Some(Duty::Wait(now + self.env.config().dead)),
+            (DeviceFault::Unable, AlternativeDevice::Absent) => Some(NextAction::Wait(now + self.env.config().dead)),
             (DeviceFault::Unable, _) => None,
         }
     }
 
     /// Whether another device should be tried: placement would choose one that was not at fault with the task.
-    fn other_device(&self) -> Other {
+    fn other_device(&self) -> AlternativeDevice {
         let objections = self.coordinator.objections(self.env, self.peers, self.entry);
         let is_best_new = |may: &dyn Fn(DeviceId) -> bool| {
             let fit = self.devices.all().filter(|record| {
                 let refused = objections.past.is_refused_by(record);
                 let may_run = self.peers.members().may_run(record.device);
-                let candidate = Candidate { refused, may_run, ..Candidate::new(record) };
+                let candidate = PlacementCandidate { refused, may_run, ..PlacementCandidate::new(record) };
                 may(record.device) && fits(self.entry.spec(), &candidate)
             });
             fit.map(|record| objections.against(record)).min().is_some_and(|least| least & TRIED == 0)
         };
         let peer = |device| self.peers.get(device);
         if is_best_new(&|device| device == self.env.me() || peer(device).is_some_and(|peer| peer.is_up())) {
-            Other::Ready
+            AlternativeDevice::Ready
         } else if is_best_new(&|device| {
-            device == self.env.me() || peer(device).is_some_and(|peer| !matches!(peer.life(), Life::Lost { .. }))
+            device == self.env.me()
+                || peer(device).is_some_and(|peer| !matches!(peer.life(), PeerLiveness::Lost { .. }))
         }) {
-            Other::Silent
+            AlternativeDevice::Silent
         } else if is_best_new(&|device| {
-            peer(device).and_then(Peer::silent_since).is_some_and(|since| self.env.now() < since + ABSENCE_MAX)
+            peer(device).and_then(PeerSession::silent_since).is_some_and(|since| self.env.now() < since + ABSENCE_MAX)
         }) {
-            Other::Absent
+            AlternativeDevice::Absent
         } else {
-            Other::No
+            AlternativeDevice::No
         }
     }
 }
 
-fn read_needs(env: &Environment, spec: &TaskSpec, record: &Record) -> Needs {
+fn read_needs(env: &LocalContext, spec: &TaskSpec, record: &FactRecord) -> TaskNeeds {
     let payload = record.resolve().submitted.map_or(&[][..], |submitted| &submitted.payload);
     (env.config().read_needs)(spec, payload)
 }
 
 /// Reads the needs of a task that starts to wait here.
-pub(super) fn learn_needs(env: &Environment, entry: &mut Entry) {
+pub(super) fn learn_needs(env: &LocalContext, entry: &mut RecordEntry) {
     if matches!(entry.coordinated().needs, KnownNeeds::Unread) {
         let needs = read_needs(env, entry.spec(), entry.record());
         let known = if needs == NOTHING { KnownNeeds::Nothing } else { KnownNeeds::These(Box::new(needs)) };
@@ -305,11 +320,11 @@ pub(super) fn learn_needs(env: &Environment, entry: &mut Entry) {
 }
 
 /// The faults of devices with a task, in leases above `floor`.
-fn faults(record: &Record, floor: Epoch) -> impl Iterator<Item = (DeviceId, DeviceFault)> {
+fn faults(record: &FactRecord, floor: Epoch) -> impl Iterator<Item = (DeviceId, DeviceFault)> {
     record.facts().filter_map(move |fact| match fact {
         Fact::Closed(closed) if closed.epoch > floor => match &closed.close {
-            Close::Finished(outcome) => Some((closed.by, outcome.device_fault()?)),
-            Close::Released(_) => None,
+            LeaseEnd::Finished(outcome) => Some((closed.by, outcome.device_fault()?)),
+            LeaseEnd::Released(_) => None,
         },
         _ => None,
     })

@@ -1,16 +1,16 @@
 //! Tracks the progress of leased attempts as their holders report it (rule 8). In memory only.
 
-use crate::core::{Agenda, Environment};
-use crate::effect::Event;
-use crate::holder::Holder;
+use crate::core::{LocalContext, PendingWork};
+use crate::effect::SchedulerEvent;
+use crate::holder::LeaseHolder;
 use crate::id::{DeviceId, TaskId};
-use crate::message::Live;
-use crate::record::Leased;
-use crate::session::Peers;
-use crate::store::{LiveState, Store};
+use crate::message::ProgressUpdate;
+use crate::record::LeasedFact;
+use crate::session::PeerSessions;
+use crate::store::{LiveState, RecordStore};
 
 /// The progress of a running attempt, if this device holds or granted it.
-pub(crate) fn progress(store: &Store, holder: &Holder, task: TaskId) -> Option<LiveState> {
+pub(crate) fn progress(store: &RecordStore, holder: &LeaseHolder, task: TaskId) -> Option<LiveState> {
     if let Some(run) = holder.runs().get(task) {
         return (run.started_wall_ms.is_some() || !run.text.is_empty()).then(|| run.live(task).into());
     }
@@ -19,17 +19,17 @@ pub(crate) fn progress(store: &Store, holder: &Holder, task: TaskId) -> Option<L
 
 /// Handles a holder's progress report for an attempt that this device granted or has a record of.
 pub(crate) fn handle_live(
-    env: &Environment,
-    peers: &Peers,
-    store: &mut Store,
-    agenda: &mut Agenda,
+    env: &LocalContext,
+    peers: &PeerSessions,
+    store: &mut RecordStore,
+    agenda: &mut PendingWork,
     from: DeviceId,
-    live: Live,
+    live: ProgressUpdate,
 ) {
     let Some(entry) = store.get_mut(live.task) else { return };
     let state = entry.record().resolve();
     let is_up = |device: DeviceId| peers.is_up(device);
-    let is_of = |lease: &Leased| lease.epoch == live.epoch && lease.to == from;
+    let is_of = |lease: &LeasedFact| lease.epoch == live.epoch && lease.to == from;
     let first = state.lease.is_some_and(is_of) && state.closed.is_none();
     // A copy's progress is shown only when there is none of the original attempt.
     let copy = state.copy.is_some_and(is_of)
@@ -48,10 +48,10 @@ pub(crate) fn handle_live(
         let begins = has_started && was.as_ref().is_none_or(|was| was.started_wall_ms.is_none());
         let (said, words) = was.map_or_else(Default::default, |was| (was.percent, was.text));
         if begins {
-            agenda.notify(Event::Started { task, epoch });
+            agenda.notify(SchedulerEvent::Started { task, epoch });
         }
         if (said, &words) != (percent, &text) {
-            agenda.notify(Event::Progress { task, epoch, percent, text });
+            agenda.notify(SchedulerEvent::Progress { task, epoch, percent, text });
         }
     }
 }

@@ -1,16 +1,16 @@
 //! Turns the known devices into candidates for a task: their records, whether they are online, and whether they have
 //! room for another lease of this device.
 
-use super::account::Account;
-use super::chooser::Chooser;
+use super::account::CreditAccount;
+use super::chooser::DeviceChooser;
 use super::crash::died_with;
 use super::dependencies::waits_for;
-use crate::core::Environment;
+use crate::core::LocalContext;
 use crate::device::DeviceRecord;
 use crate::id::{DeviceId, Epoch, Incarnation, TaskId};
-use crate::placement::{Candidate, explain, fits, nearest};
-use crate::record::{Close, Fact, Record, Released};
-use crate::session::{Peer, Peers};
+use crate::placement::{PlacementCandidate, explain, fits, nearest};
+use crate::record::{Fact, FactRecord, LeaseEnd, ReleaseReason};
+use crate::session::{PeerSession, PeerSessions};
 use crate::task::{Priority, Reason};
 use crate::why::why_it_waits;
 use alloc::collections::{BTreeMap, BTreeSet, btree_map};
@@ -20,7 +20,7 @@ use core::iter::Peekable;
 
 /// Whether a device has room for another lease of this coordinator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Room {
+pub(super) enum LeaseRoom {
     /// There is a credit.
     Yes,
     /// It was asked a moment ago.
@@ -33,7 +33,7 @@ pub(super) enum Room {
     No,
 }
 
-impl Room {
+impl LeaseRoom {
     /// Whether it has room or may have.
     pub(super) const fn may_be(self) -> bool {
         matches!(self, Self::Yes | Self::Asked | Self::Unknown)
@@ -42,27 +42,27 @@ impl Room {
 
 /// A device that could get the task.
 #[derive(Clone, Copy)]
-pub(super) struct Offer<'a> {
+pub(super) struct DeviceOffer<'a> {
     /// The candidate for placement.
-    pub(super) candidate: Candidate<'a>,
-    /// The objections to it; see [`super::faults::Objections`].
+    pub(super) candidate: PlacementCandidate<'a>,
+    /// The objections to it; see [`super::faults::DevicePenalties`].
     pub(super) against: u8,
     /// Whether it is to be avoided: something speaks against it, or, once a device is being chosen, more than against
     /// another one that fits.
     pub(super) avoid: bool,
     /// Whether it has room.
-    pub(super) room: Room,
+    pub(super) room: LeaseRoom,
 }
 
 /// How devices have dealt with a task so far.
-pub(crate) struct Past {
+pub(crate) struct PlacementHistory {
     /// Devices that failed it or crashed with it.
     pub(crate) blamed: BTreeSet<DeviceId>,
     /// Devices that refused it, with the incarnation and record sequence on which the refusal was based.
     refused: Vec<(DeviceId, Incarnation, u64)>,
 }
 
-impl Past {
+impl PlacementHistory {
     /// All these devices; one that did both appears twice.
     pub(super) fn devices(&self) -> Vec<DeviceId> {
         self.blamed.iter().copied().chain(self.refused.iter().map(|(device, ..)| *device)).collect()
@@ -92,15 +92,16 @@ impl<'a, V> SortedLookup<'a, V> {
 }
 
 /// How devices have dealt with a task. Silence, sleep, shutdown and reclaiming are not held against a device.
-pub(super) fn past(env: &Environment, peers: &Peers, record: &Record) -> Past {
+pub(super) fn past(env: &LocalContext, peers: &PeerSessions, record: &FactRecord) -> PlacementHistory {
     let died = died_with(env, peers, record, Epoch::default());
-    let mut past = Past { blamed: died.into_iter().map(|(device, _)| device).collect(), refused: Vec::new() };
+    let mut past =
+        PlacementHistory { blamed: died.into_iter().map(|(device, _)| device).collect(), refused: Vec::new() };
     for fact in record.facts() {
         let Fact::Closed(closed) = fact else { continue };
         match &closed.close {
-            Close::Finished(outcome) if outcome.waits_for_data() => {}
-            Close::Finished(outcome) if !outcome.is_ok() => _ = past.blamed.insert(closed.by),
-            Close::Released(Released::Refused { record_sequence, .. }) => {
+            LeaseEnd::Finished(outcome) if outcome.waits_for_data() => {}
+            LeaseEnd::Finished(outcome) if !outcome.is_ok() => _ = past.blamed.insert(closed.by),
+            LeaseEnd::Released(ReleaseReason::Refused { record_sequence, .. }) => {
                 past.refused.push((closed.by, closed.by_inc, *record_sequence));
             }
             _ => {}
@@ -109,9 +110,9 @@ pub(super) fn past(env: &Environment, peers: &Peers, record: &Record) -> Past {
     past
 }
 
-impl<'a> Chooser<'a> {
+impl<'a> DeviceChooser<'a> {
     /// Every known device as a candidate, this one first.
-    pub(super) fn offers(&self, task: TaskId) -> Vec<Offer<'a>> {
+    pub(super) fn offers(&self, task: TaskId) -> Vec<DeviceOffer<'a>> {
         let Some(entry) = self.store.get(task) else { return Vec::new() };
         let (me, now, members) = (self.env.me(), self.env.now(), self.peers.members());
         let objections = self.coordinator.objections(self.env, self.peers, entry);
@@ -122,24 +123,24 @@ impl<'a> Chooser<'a> {
             .devices
             .others()
             .map(|(device, record)| (record, peers.next(device), accounts.next(device).copied().unwrap_or_default()));
-        let offer = |(record, peer, account): (_, Option<&Peer>, Account)| {
+        let offer = |(record, peer, account): (_, Option<&PeerSession>, CreditAccount)| {
             let record: &DeviceRecord = record;
             let device = record.device;
             let shown = record.active_tasks.saturating_add(record.queued_tasks);
-            let candidate = Candidate {
+            let candidate = PlacementCandidate {
                 record,
                 leased_unseen: account.leases.saturating_sub(shown),
-                reachable: device == me || peer.is_some_and(Peer::is_up),
+                reachable: device == me || peer.is_some_and(PeerSession::is_up),
                 refused: objections.past().is_refused_by(record),
                 may_run: members.may_run(device),
             };
             let room = match peer {
                 _ if device == me => self.room_here(),
                 Some(peer) => account.room_at(peer, now),
-                None => Room::No,
+                None => LeaseRoom::No,
             };
             let against = objections.against(record);
-            Offer { candidate, against, avoid: against > 0, room }
+            DeviceOffer { candidate, against, avoid: against > 0, room }
         };
         let mut offers = Vec::with_capacity(1 + self.devices.others().len());
         offers.extend(mine.chain(others).map(offer));
@@ -148,29 +149,29 @@ impl<'a> Chooser<'a> {
 
     /// The best room that any device has for a task of this priority, found without looking at more devices than
     /// needed.
-    pub(super) fn any_room(&self, priority: Priority) -> Room {
+    pub(super) fn any_room(&self, priority: Priority) -> LeaseRoom {
         let (now, mut accounts) = (self.env.now(), SortedLookup::new(&self.coordinator.accounts));
         let rooms = core::iter::once(self.room_here()).chain(self.peers.all().iter().map(|(device, peer)| {
             let account = accounts.next(*device).copied().unwrap_or_default();
             match account.room_at(peer, now) {
                 // It does not know yet that a more urgent task waits.
-                Room::Full if account.was_asked_below(priority) => Room::Unknown,
+                LeaseRoom::Full if account.was_asked_below(priority) => LeaseRoom::Unknown,
                 room => room,
             }
         }));
-        let mut any = Room::No;
+        let mut any = LeaseRoom::No;
         for room in rooms {
             match room {
-                Room::Yes | Room::Unknown => return room,
-                Room::Asked => any = Room::Asked,
-                Room::Full | Room::No => {}
+                LeaseRoom::Yes | LeaseRoom::Unknown => return room,
+                LeaseRoom::Asked => any = LeaseRoom::Asked,
+                LeaseRoom::Full | LeaseRoom::No => {}
             }
         }
         any
     }
 
-    fn room_here(&self) -> Room {
-        if self.window.local_room() > 0 { Room::Yes } else { Room::No }
+    fn room_here(&self) -> LeaseRoom {
+        if self.window.local_room() > 0 { LeaseRoom::Yes } else { LeaseRoom::No }
     }
 
     /// Why a task waits for a device, as far as this device knows, with a sentence for people.
@@ -182,7 +183,7 @@ impl<'a> Chooser<'a> {
         let candidates: Vec<_> = self.offers(task).into_iter().map(|offer| offer.candidate).collect();
         let fit: Vec<_> = candidates.iter().filter(|candidate| fits(entry.spec(), candidate)).collect();
         if !fit.is_empty() {
-            let has_slot = |c: &&&Candidate<'_>| c.active_tasks() < c.record.capacity.max_concurrent_tasks;
+            let has_slot = |c: &&&PlacementCandidate<'_>| c.active_tasks() < c.record.capacity.max_concurrent_tasks;
             let free = fit.iter().filter(has_slot).count();
             return Some((Reason::Resources, why_it_waits(fit.len(), free).to_string()));
         }

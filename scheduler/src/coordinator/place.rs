@@ -2,38 +2,38 @@
 //! device granted (rule 28), so stale gossip cannot overload anyone; if the best device has not been asked for credits,
 //! it is asked first.
 
-use super::chooser::Chooser;
-use super::offer::{Offer, Room};
+use super::chooser::DeviceChooser;
+use super::offer::{DeviceOffer, LeaseRoom};
 use super::{Coordinator, watch_waiting};
-use crate::core::{Agenda, Environment, Scheduler};
-use crate::device::Devices;
+use crate::core::{LocalContext, PendingWork, Scheduler};
+use crate::device::DeviceRecords;
 use crate::id::{DeviceId, TaskId};
-use crate::message::{Grant, Message, Want};
-use crate::placement::{Candidate, Pick, Supply, fits, pick, score};
-use crate::queue::{Asking, Class, Head, Scale, Stuck};
-use crate::record::{Close, Grounds, Released};
+use crate::message::{CreditGrant, CreditRequest, PeerMessage};
+use crate::placement::{PickedDevice, PlacementCandidate, ResourceSupply, fits, pick, score};
+use crate::queue::{AskingHead, OrderInputs, QueueHead, StuckReason, TaskClass};
+use crate::record::{LeaseEnd, RefusalGrounds, ReleaseReason};
 use crate::replication::rendezvous;
-use crate::store::Store;
+use crate::store::RecordStore;
 use crate::task::Priority;
-use crate::time::Span;
-use crate::timers::Timer;
+use crate::time::TimeSpan;
+use crate::timers::TimerKind;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 /// How long an unanswered request for credits delays a task that would best go there.
-pub(super) const ASK_PATIENCE: Span = Span::from_ms(100);
+pub(super) const ASK_PATIENCE: TimeSpan = TimeSpan::from_ms(100);
 /// Most devices asked for credits at once: a task must not cost more messages the more devices there are.
 pub(super) const ASK_MAX: usize = 8;
 /// Devices asked for a single task; the second may have room when the best has none.
 const ASK_MIN: usize = 2;
 /// When a full device is asked again, if it has not offered credits by itself.
-pub(super) const ASK_AGAIN: Span = Span::from_secs(1);
+pub(super) const ASK_AGAIN: TimeSpan = TimeSpan::from_secs(1);
 
 /// The decision about a waiting task.
-enum Next {
+enum PlacementDecision {
     /// Lease it to this device.
-    Lease(Pick),
+    Lease(PickedDevice),
     /// Ask devices for credits.
     Ask {
         /// Devices that have not been asked, the best first.
@@ -41,41 +41,47 @@ enum Next {
         /// How many others answered that they are full.
         full: usize,
         /// The device whose answer the task waits for; nothing changes before it answers or times out.
-        why: Stuck,
+        why: StuckReason,
     },
     /// No device that fits may have room.
-    Wait(Stuck),
+    Wait(StuckReason),
 }
 
 impl Coordinator {
     /// Withdraws the request for credits. The device forgets that this one asked, so it is asked again as soon as there
     /// is a task for it.
-    fn want_none(&mut self, env: &Environment, agenda: &mut Agenda, device: DeviceId) {
+    fn want_none(&mut self, env: &LocalContext, agenda: &mut PendingWork, device: DeviceId) {
         self.account_mut(device).ask_none(env.now());
-        agenda.send(device, Message::Want(Want { count: 0, priority: Priority::Background }));
+        agenda.send(device, PeerMessage::Want(CreditRequest { count: 0, priority: Priority::Background }));
     }
 
     /// Asks a device for credits for so many leases.
     pub(super) fn want(
         &mut self,
-        env: &Environment,
-        agenda: &mut Agenda,
+        env: &LocalContext,
+        agenda: &mut PendingWork,
         device: DeviceId,
         count: u32,
         priority: Priority,
     ) {
         self.account_mut(device).ask(priority, env.now());
-        agenda.send(device, Message::Want(Want { count, priority }));
+        agenda.send(device, PeerMessage::Want(CreditRequest { count, priority }));
     }
 
     /// A device answered how many leases it accepts from this coordinator.
-    pub(crate) fn handle_grant(&mut self, env: &Environment, agenda: &mut Agenda, from: DeviceId, grant: Grant) {
+    pub(crate) fn handle_grant(
+        &mut self,
+        env: &LocalContext,
+        agenda: &mut PendingWork,
+        from: DeviceId,
+        grant: CreditGrant,
+    ) {
         let (now, until) = (env.now(), env.now() + env.config().credit_ttl);
         let account = self.account_mut(from);
         let (lower, again) = account.grant(grant.limit, now, until);
         let counted = account.leases;
         if let Some(again) = again {
-            agenda.set_earlier(Timer::Place, again);
+            agenda.set_earlier(TimerKind::Place, again);
         }
         if grant.limit <= counted {
             self.full.insert(from);
@@ -93,7 +99,7 @@ impl Coordinator {
 
     /// Makes queue lines eligible again for which something may have changed. `room` is how many more leases this device
     /// accepts of its own.
-    fn look_again(&mut self, store: &Store, devices: &Devices, room: u32) {
+    fn look_again(&mut self, store: &RecordStore, devices: &DeviceRecords, room: u32) {
         if room > core::mem::replace(&mut self.room_here, room) {
             self.changed_devices.insert(devices.own().device);
         }
@@ -104,7 +110,8 @@ impl Coordinator {
         if self.queue.len() == 0 || news.is_empty() {
             return;
         }
-        let records: Vec<_> = news.iter().filter_map(|device| devices.get(*device)).map(Candidate::new).collect();
+        let records: Vec<_> =
+            news.iter().filter_map(|device| devices.get(*device)).map(PlacementCandidate::new).collect();
         self.queue.unstick(
             |device| news.contains(&device),
             |task| store.get(task).is_none_or(|entry| records.iter().any(|record| fits(entry.spec(), record))),
@@ -115,43 +122,46 @@ impl Coordinator {
 impl Scheduler {
     /// Places waiting tasks until none can be placed.
     pub(crate) fn place(&mut self) {
-        if !self.is_able() {
+        if !self.is_disk_healthy() {
             return;
         }
         // This device's room can grow without anything having ended: a lease that waited may have started.
         let room = if self.coordinator.queue.len() == 0 { 0 } else { self.window().local_room() };
         self.coordinator.look_again(&self.store, &self.devices, room);
-        let supply =
-            if self.coordinator.queue.is_demanding() { self.chooser().most_there_is() } else { Supply::default() };
+        let supply = if self.coordinator.queue.is_demanding() {
+            self.chooser().most_there_is()
+        } else {
+            ResourceSupply::default()
+        };
         loop {
-            let scale = Scale { now: self.env.now(), runs: &self.coordinator.runs, supply };
-            let Some(Head { class, task, priority }) = self.coordinator.queue.next(&scale) else { break };
+            let scale = OrderInputs { now: self.env.now(), runs: &self.coordinator.runs, supply };
+            let Some(QueueHead { class, task, priority }) = self.coordinator.queue.next(&scale) else { break };
             // If no device has room, no task needs to be checked.
             let room = if self.holder.is_slot_kept_here(&self.env, priority) {
-                Room::Yes
+                LeaseRoom::Yes
             } else {
                 self.chooser().any_room(priority)
             };
             match room {
-                Room::Yes | Room::Unknown => {}
+                LeaseRoom::Yes | LeaseRoom::Unknown => {}
                 room => {
-                    let again = if room == Room::Asked { ASK_PATIENCE } else { ASK_AGAIN };
-                    self.agenda.set_earlier(Timer::Place, self.env.now() + again);
+                    let again = if room == LeaseRoom::Asked { ASK_PATIENCE } else { ASK_AGAIN };
+                    self.agenda.set_earlier(TimerKind::Place, self.env.now() + again);
                     break;
                 }
             }
             let next = self.chooser().choose(class, task, priority);
             match next {
-                Next::Lease(chosen) => {
+                PlacementDecision::Lease(chosen) => {
                     self.lease(task, chosen.device, chosen.terms.total());
                     if chosen.device == self.env.me() {
                         self.holder.leased_here();
                     }
                     self.settle_dirty();
                 }
-                Next::Ask { devices, full, why } => {
+                PlacementDecision::Ask { devices, full, why } => {
                     self.coordinator.queue.stick(class, why, self.env.now());
-                    self.agenda.set_earlier(Timer::Place, self.env.now() + ASK_PATIENCE);
+                    self.agenda.set_earlier(TimerKind::Place, self.env.now() + ASK_PATIENCE);
                     let line = self.coordinator.queue.line_len(class);
                     let most = line.max(2 * full).clamp(ASK_MIN, ASK_MAX);
                     let count = self.coordinator.queue.len_for(class) as u32;
@@ -159,9 +169,9 @@ impl Scheduler {
                         self.coordinator.want(&self.env, &mut self.agenda, device, count, priority);
                     }
                 }
-                Next::Wait(why) => {
+                PlacementDecision::Wait(why) => {
                     self.coordinator.queue.stick(class, why, self.env.now());
-                    self.agenda.set_earlier(Timer::Place, self.env.now() + ASK_AGAIN);
+                    self.agenda.set_earlier(TimerKind::Place, self.env.now() + ASK_AGAIN);
                 }
             }
         }
@@ -179,21 +189,21 @@ impl Scheduler {
     }
 }
 
-impl Chooser<'_> {
+impl DeviceChooser<'_> {
     /// The largest supply of each resource that any device has to spare.
-    fn most_there_is(&self) -> Supply {
+    fn most_there_is(&self) -> ResourceSupply {
         let takes = self.devices.all().filter(|record| record.capacity.blocked.is_empty());
-        takes.map(|record| Supply::of(&record.capacity)).fold(Supply::default(), Supply::max)
+        takes.map(|record| ResourceSupply::of(&record.capacity)).fold(ResourceSupply::default(), ResourceSupply::max)
     }
 
-    fn choose(&self, class: Class, task: TaskId, priority: Priority) -> Next {
+    fn choose(&self, class: TaskClass, task: TaskId, priority: Priority) -> PlacementDecision {
         let Some(entry) = self.store.get(task) else {
-            return Next::Wait(Stuck { answer_of: None, fits_here: false });
+            return PlacementDecision::Wait(StuckReason { answer_of: None, fits_here: false });
         };
         let spec = entry.spec();
         let mut offers = self.offers(task);
         if let Some(here) = offers.first_mut().filter(|_| self.holder.is_slot_kept_here(self.env, priority)) {
-            here.room = Room::Yes;
+            here.room = LeaseRoom::Yes;
         }
         offers.retain(|offer| offer.candidate.reachable);
         // Devices that failed this task or crashed with it are avoided while another one fits, even a busy one.
@@ -203,81 +213,95 @@ impl Chooser<'_> {
         }
         self.skip_slow_devices(task, class, &mut offers);
         let held_for = self.reserve_for_more_urgent(&mut offers, priority);
-        let best_of = |may: fn(Room) -> bool| {
+        let best_of = |may: fn(LeaseRoom) -> bool| {
             let fit = offers.iter().filter(|offer| may(offer.room) && !offer.avoid);
             pick(task, spec, fit.map(|offer| offer.candidate))
         };
         let here = offers.iter().find(|offer| offer.candidate.record.device == self.env.me());
         let fits_here = here.is_some_and(|offer| fits(spec, &offer.candidate) && !offer.avoid);
-        let Some(best) = best_of(Room::may_be) else {
+        let Some(best) = best_of(LeaseRoom::may_be) else {
             // A full device keeps its next free slot for the most urgent task that it knows of (rule 28d).
-            let asked = |offer: &&Offer<'_>| {
-                offer.room == Room::Full
+            let asked = |offer: &&DeviceOffer<'_>| {
+                offer.room == LeaseRoom::Full
                     && !offer.avoid
                     && self.coordinator.account(offer.candidate.record.device).was_asked_below(priority)
             };
             let full = offers.iter().filter(asked).filter(|offer| fits(spec, &offer.candidate));
             let devices: Vec<_> = full.map(|offer| offer.candidate.record.device).collect();
-            let why = Stuck { answer_of: None, fits_here };
-            return if devices.is_empty() { Next::Wait(why) } else { Next::Ask { full: devices.len(), devices, why } };
+            let why = StuckReason { answer_of: None, fits_here };
+            return if devices.is_empty() {
+                PlacementDecision::Wait(why)
+            } else {
+                PlacementDecision::Ask { full: devices.len(), devices, why }
+            };
         };
-        let is_best = |offer: &&Offer<'_>| offer.candidate.record.device == best.device;
-        if offers.iter().find(is_best).is_some_and(|offer| offer.room == Room::Yes) {
-            return Next::Lease(best);
+        let is_best = |offer: &&DeviceOffer<'_>| offer.candidate.record.device == best.device;
+        if offers.iter().find(is_best).is_some_and(|offer| offer.room == LeaseRoom::Yes) {
+            return PlacementDecision::Lease(best);
         }
         // A lease that was handed back because it waited goes where it can start at once.
         let has_waited = entry.record().resolve().closed.is_some_and(|closed| match closed.close {
-            Close::Released(why) => matches!(why, Released::Refused { grounds: Grounds::Busy, .. }),
-            Close::Finished(_) => false,
+            LeaseEnd::Released(why) => matches!(why, ReleaseReason::Refused { grounds: RefusalGrounds::Busy, .. }),
+            LeaseEnd::Finished(_) => false,
         });
         if has_waited {
-            let idle = offers.iter().filter(|offer| offer.room == Room::Yes && !offer.avoid);
+            let idle = offers.iter().filter(|offer| offer.room == LeaseRoom::Yes && !offer.avoid);
             let idle = idle.filter(|offer| self.idle_slots(offer.candidate.record.device) > 0);
             if let Some(idle) = pick(task, spec, idle.map(|offer| offer.candidate)) {
-                return Next::Lease(idle);
+                return PlacementDecision::Lease(idle);
             }
         }
         // Many coordinators have the same view, and so the same best device. Once that one is full, the view of the
         // others is just as old: the best of those with credits is good enough. So it is in a large cluster once many
         // have answered: each device that was not asked yet may look better than it is (rule 19c).
-        let full = offers.iter().filter(|offer| offer.room == Room::Full).count();
-        let usable = |offer: &&Offer<'_>| offer.room == Room::Yes && !offer.avoid && fits(spec, &offer.candidate);
+        let full = offers.iter().filter(|offer| offer.room == LeaseRoom::Full).count();
+        let usable =
+            |offer: &&DeviceOffer<'_>| offer.room == LeaseRoom::Yes && !offer.avoid && fits(spec, &offer.candidate);
         if (full > 0 || self.peers.is_large() && offers.iter().filter(usable).count() >= ASK_MAX)
-            && let Some(in_hand) = best_of(|room| room == Room::Yes)
+            && let Some(in_hand) = best_of(|room| room == LeaseRoom::Yes)
         {
-            return Next::Lease(in_hand);
+            return PlacementDecision::Lease(in_hand);
         }
-        offers.retain(|offer| offer.room == Room::Unknown && fits(spec, &offer.candidate));
-        let device = |offer: &Offer<'_>| offer.candidate.record.device;
+        offers.retain(|offer| offer.room == LeaseRoom::Unknown && fits(spec, &offer.candidate));
+        let device = |offer: &DeviceOffer<'_>| offer.candidate.record.device;
         if full > 0 {
             // In an order specific to the task, or all coordinators would ask the same next devices.
             offers.sort_by_cached_key(|offer| Reverse(rendezvous(device(offer), task)));
         } else {
-            let total = |offer: &Offer<'_>| Reverse(score(spec, &offer.candidate).total());
+            let total = |offer: &DeviceOffer<'_>| Reverse(score(spec, &offer.candidate).total());
             offers.sort_by_cached_key(|offer| (device(offer) != best.device, total(offer), device(offer)));
         }
         // The task does not take credits elsewhere while the best device may have room, so only that device's answer
         // matters; or, if credits are reserved for more urgent tasks, the answer that those wait for.
         let answer_of = held_for.get(&best.device).copied().or((full == 0).then_some(best.device));
-        Next::Ask { devices: offers.iter().map(device).collect(), full, why: Stuck { answer_of, fits_here } }
+        PlacementDecision::Ask {
+            devices: offers.iter().map(device).collect(),
+            full,
+            why: StuckReason { answer_of, fits_here },
+        }
     }
 
     /// Reserves credits for more urgent tasks that wait for an answer of their best device: if that one is full, they
     /// go where credits are in hand. Returns the devices whose credits are all reserved, each with the device whose
     /// answer decides.
-    fn reserve_for_more_urgent(&self, offers: &mut [Offer<'_>], priority: Priority) -> BTreeMap<DeviceId, DeviceId> {
-        let scale = Scale { now: self.env.now(), runs: &self.coordinator.runs, supply: Supply::default() };
+    fn reserve_for_more_urgent(
+        &self,
+        offers: &mut [DeviceOffer<'_>],
+        priority: Priority,
+    ) -> BTreeMap<DeviceId, DeviceId> {
+        let scale =
+            OrderInputs { now: self.env.now(), runs: &self.coordinator.runs, supply: ResourceSupply::default() };
         let asking = self.coordinator.queue.asking_above(priority, &scale);
         let mut held = BTreeMap::new();
         if asking.is_empty() {
             return held;
         }
-        for offer in offers.iter_mut().filter(|offer| offer.room == Room::Yes) {
+        for offer in offers.iter_mut().filter(|offer| offer.room == LeaseRoom::Yes) {
             let device = offer.candidate.record.device;
-            let fit = |asking: &&Asking| {
+            let fit = |asking: &&AskingHead| {
                 self.store
                     .get(asking.task)
-                    .is_some_and(|entry| fits(entry.spec(), &Candidate::new(offer.candidate.record)))
+                    .is_some_and(|entry| fits(entry.spec(), &PlacementCandidate::new(offer.candidate.record)))
             };
             let waiting: Vec<_> = asking.iter().filter(fit).collect();
             let in_hand = if device == self.env.me() {
@@ -289,7 +313,7 @@ impl Chooser<'_> {
             if let Some(first) = waiting.first()
                 && waiting.iter().map(|asking| asking.len).sum::<usize>() >= in_hand as usize
             {
-                offer.room = Room::Asked;
+                offer.room = LeaseRoom::Asked;
                 held.insert(device, first.of);
             }
         }
@@ -301,17 +325,17 @@ impl Chooser<'_> {
 mod tests {
     use super::*;
     use crate::effect::Effect;
-    use crate::time::Mono;
+    use crate::time::MonoTime;
 
     #[test]
     fn unused_credits_are_returned_when_they_are_recalled() {
         let (me, peer) = (DeviceId([1; 16]), DeviceId([2; 16]));
-        let (env, mut agenda) = (Environment::of_test(me, Mono(1)), Agenda::default());
+        let (env, mut agenda) = (LocalContext::of_test(me, MonoTime(1)), PendingWork::default());
         let mut coordinator = Coordinator::default();
-        coordinator.handle_grant(&env, &mut agenda, peer, Grant { limit: 3 });
+        coordinator.handle_grant(&env, &mut agenda, peer, CreditGrant { limit: 3 });
         assert_eq!(agenda.take_effects(), []);
-        coordinator.handle_grant(&env, &mut agenda, peer, Grant { limit: 1 });
-        let none = Message::Want(Want { count: 0, priority: Priority::Background });
+        coordinator.handle_grant(&env, &mut agenda, peer, CreditGrant { limit: 1 });
+        let none = PeerMessage::Want(CreditRequest { count: 0, priority: Priority::Background });
         assert_eq!(agenda.take_effects(), [Effect::Send { to: peer, message: none }]);
     }
 }

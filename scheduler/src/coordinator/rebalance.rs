@@ -4,35 +4,35 @@
 //! could use another device.
 
 use super::Coordinator;
-use super::chooser::Chooser;
-use super::offer::Room;
+use super::chooser::DeviceChooser;
+use super::offer::LeaseRoom;
 use super::place::ASK_MAX;
-use crate::core::{Agenda, Environment, Scheduler};
-use crate::device::{Blocked, Devices};
-use crate::effect::Event;
+use crate::core::{LocalContext, PendingWork, Scheduler};
+use crate::device::{Blocked, DeviceRecords};
+use crate::effect::SchedulerEvent;
 use crate::holder::is_blocked;
 use crate::id::DeviceId;
-use crate::message::{Message, Move};
-use crate::placement::{Candidate, Unmet, unmet};
-use crate::session::Peer;
+use crate::message::{MoveOffer, PeerMessage};
+use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
+use crate::session::PeerSession;
 use crate::task::Priority;
-use crate::time::{Mono, Span};
-use crate::timers::Timer;
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
 use alloc::vec::Vec;
 
 /// Interval of the checks while anything waits.
-const EVERY: Span = Span::from_ms(500);
+const EVERY: TimeSpan = TimeSpan::from_ms(500);
 /// Shortest interval between two reports that a device is missing.
-const SAID_EVERY: Span = Span::from_secs(60);
+const SAID_EVERY: TimeSpan = TimeSpan::from_secs(60);
 
 /// Schedules a check because leases or tasks of this coordinator may be waiting.
-pub(crate) fn watch_waiting(env: &Environment, agenda: &mut Agenda) {
-    agenda.set_earlier(Timer::Rebalance, env.now() + EVERY);
+pub(crate) fn watch_waiting(env: &LocalContext, agenda: &mut PendingWork) {
+    agenda.set_earlier(TimerKind::Rebalance, env.now() + EVERY);
 }
 
 impl Coordinator {
     /// At least how many of the leases that this device granted to a peer wait there, as far as it can tell.
-    pub(crate) fn waiting_at(&self, devices: &Devices, device: DeviceId) -> u32 {
+    pub(crate) fn waiting_at(&self, devices: &DeviceRecords, device: DeviceId) -> u32 {
         let counted = self.counted_at(device).0;
         let Some(record) = devices.get(device).filter(|_| counted > 0) else { return 0 };
         counted.saturating_sub(record.capacity.max_concurrent_tasks).max(counted.min(record.queued_tasks))
@@ -49,7 +49,7 @@ impl Scheduler {
         crowded.push((here, self.env.me()));
         crowded.retain(|(waiting, _)| *waiting > 0);
         let queued = self.coordinator.queue.len() > 0;
-        if !self.is_able() || (crowded.is_empty() && !queued) {
+        if !self.is_disk_healthy() || (crowded.is_empty() && !queued) {
             return;
         }
         watch_waiting(&self.env, &mut self.agenda);
@@ -75,11 +75,11 @@ impl Scheduler {
                     continue;
                 }
                 (free, *waits, moved) = (free - count, *waits - count, true);
-                let back = Move { count, to };
+                let back = MoveOffer { count, to };
                 if *from == self.env.me() {
                     self.handle_move(self.env.me(), back);
                 } else {
-                    self.agenda.send(*from, Message::Move(back));
+                    self.agenda.send(*from, PeerMessage::Move(back));
                 }
             }
         }
@@ -103,7 +103,7 @@ impl Scheduler {
     /// Reports that the cluster could use another device, but not all the time.
     fn report_shortage(&mut self) {
         let now = self.env.now();
-        if self.coordinator.shortage_reported.is_some_and(|said: Mono| now < said + SAID_EVERY) {
+        if self.coordinator.shortage_reported.is_some_and(|said: MonoTime| now < said + SAID_EVERY) {
             return;
         }
         if let Some(shortage) = self.chooser().shortage() {
@@ -113,7 +113,7 @@ impl Scheduler {
     }
 }
 
-impl Chooser<'_> {
+impl DeviceChooser<'_> {
     /// The devices where an attempt of this coordinator could start at once, with the number of slots.
     fn idle_in_hand(&self) -> Vec<(DeviceId, u32)> {
         let mine = (self.env.me(), self.idle_slots(self.env.me()).min(self.window.local_room()));
@@ -126,8 +126,9 @@ impl Chooser<'_> {
 
     /// The devices that seem idle and have not been asked for credits, with the number of slots.
     fn idle_unasked(&self) -> impl Iterator<Item = (DeviceId, u32)> {
-        let room = |device: &DeviceId, peer: &Peer| self.coordinator.account(*device).room_at(peer, self.env.now());
-        let unasked = self.peers.all().iter().filter(move |(device, peer)| room(device, peer) == Room::Unknown);
+        let room =
+            |device: &DeviceId, peer: &PeerSession| self.coordinator.account(*device).room_at(peer, self.env.now());
+        let unasked = self.peers.all().iter().filter(move |(device, peer)| room(device, peer) == LeaseRoom::Unknown);
         unasked.map(|(device, _)| (*device, self.idle_slots(*device))).filter(|(_, idle)| *idle > 0)
     }
 
@@ -146,13 +147,13 @@ impl Chooser<'_> {
     }
 
     /// Tasks have waited for a while although devices fit them, because all of those are overloaded.
-    fn shortage(&self) -> Option<Event> {
+    fn shortage(&self) -> Option<SchedulerEvent> {
         let (now, after) = (self.env.now(), self.env.config().move_after);
-        let is_busy = |unmet: &_| matches!(unmet, Unmet::Blocked { by: Blocked::Busy, .. });
+        let is_busy = |unmet: &_| matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. });
         let fits_somewhere = |spec: &_| {
             self.devices.all().any(|record| {
                 let may_run = self.peers.members().may_run(record.device);
-                unmet(spec, &Candidate { may_run, ..Candidate::new(record) }).iter().all(is_busy)
+                unmet(spec, &PlacementCandidate { may_run, ..PlacementCandidate::new(record) }).iter().all(is_busy)
             })
         };
         let waits = self.coordinator.queue.heads().filter_map(|task| {
@@ -164,6 +165,6 @@ impl Chooser<'_> {
         let heads = self.coordinator.queue.heads();
         let fitting = heads.filter(|task| self.store.get(*task).is_some_and(|entry| fits_somewhere(entry.spec())));
         let waiting = fitting.map(|task| self.coordinator.queue.len_behind(task)).sum();
-        Some(Event::AddDevice { waiting, wait })
+        Some(SchedulerEvent::AddDevice { waiting, wait })
     }
 }

@@ -1,34 +1,34 @@
 //! Carries out the coordinator's next step. A decision is a fact, written once and never derived again (rules 7, 24,
 //! 25).
 
-use super::duty::Duty;
 use super::faults::learn_needs;
+use super::next_action::NextAction;
 use super::{Coordinator, lease_hash, watch_waiting};
-use crate::core::{Agenda, Environment, Scheduler};
-use crate::device::Devices;
-use crate::effect::Event;
+use crate::core::{LocalContext, PendingWork, Scheduler};
+use crate::device::DeviceRecords;
+use crate::effect::SchedulerEvent;
 use crate::id::{DeviceId, TaskId};
-use crate::queue::{Class, Share};
-use crate::record::{Fact, Leased, Record, Settled, Verdict};
-use crate::session::Peers;
-use crate::store::{Entry, Store};
+use crate::queue::{SubmitterShare, TaskClass};
+use crate::record::{Fact, FactRecord, LeasedFact, SettledFact, TaskVerdict};
+use crate::session::PeerSessions;
+use crate::store::{RecordEntry, RecordStore};
 use crate::task::ErrorClass;
-use crate::timers::Timer;
+use crate::timers::TimerKind;
 
 impl Coordinator {
     /// Updates the count of this device's open leases by holder.
     fn count_leases(
         &mut self,
-        env: &Environment,
-        peers: &Peers,
-        devices: &Devices,
-        store: &mut Store,
-        agenda: &mut Agenda,
+        env: &LocalContext,
+        peers: &PeerSessions,
+        devices: &DeviceRecords,
+        store: &mut RecordStore,
+        agenda: &mut PendingWork,
         task: TaskId,
     ) {
         let Some(entry) = store.get_mut(task) else { return };
         let state = entry.record().resolve();
-        let counts = |lease: &&Leased| {
+        let counts = |lease: &&LeasedFact| {
             lease.by == env.me()
                 && state.settled.is_none()
                 && (lease.to == env.me() || peers.inc_of(lease.to) == Some(lease.to_inc))
@@ -47,8 +47,8 @@ impl Coordinator {
     /// Counts these leases of a task instead of the earlier ones. Returns whether they differ.
     fn recount(
         &mut self,
-        env: &Environment,
-        entry: &mut Entry,
+        env: &LocalContext,
+        entry: &mut RecordEntry,
         task: TaskId,
         now: [Option<(DeviceId, u64)>; 2],
     ) -> bool {
@@ -72,7 +72,7 @@ impl Coordinator {
     }
 
     /// Forgets a dropped task: no longer leases it, counts its leases, or awaits its dependencies.
-    pub(crate) fn forget(&mut self, env: &Environment, store: &mut Store, task: TaskId) {
+    pub(crate) fn forget(&mut self, env: &LocalContext, store: &mut RecordStore, task: TaskId) {
         self.awaits.stop(store, task);
         self.queue.remove(task);
         self.copies.remove(task);
@@ -82,14 +82,21 @@ impl Coordinator {
     }
 
     /// Queues a task that may be leased as soon as a device has room.
-    fn line_up(&mut self, env: &Environment, peers: &Peers, devices: &Devices, store: &mut Store, task: TaskId) {
+    fn line_up(
+        &mut self,
+        env: &LocalContext,
+        peers: &PeerSessions,
+        devices: &DeviceRecords,
+        store: &mut RecordStore,
+        task: TaskId,
+    ) {
         let Some(entry) = store.get_mut(task) else { return };
         learn_needs(env, entry);
         let kept_from = self.kept_from(env, peers, devices, entry);
         // While the task waits, a device may turn out to have crashed with it.
         if !self.queue.contains(task) || !kept_from.is_empty() {
-            let share = Share::of(entry.spec(), entry.acceptors().min());
-            let class = Class::of(entry.spec(), share, &kept_from);
+            let share = SubmitterShare::of(entry.spec(), entry.acceptors().min());
+            let class = TaskClass::of(entry.spec(), share, &kept_from);
             self.queue.insert(task, entry.spec(), class, entry.seen().record(), env.now());
         }
     }
@@ -104,43 +111,45 @@ impl Scheduler {
         let Some(entry) = self.store.get(task) else { return };
         let duty = self.case(task, entry).duty();
         let awaits = entry.coordinated().awaits;
-        if !matches!(duty, Duty::Copy { .. }) {
+        if !matches!(duty, NextAction::Copy { .. }) {
             self.coordinator.copies.remove(task);
         }
-        if duty != Duty::Lease {
+        if duty != NextAction::Lease {
             self.coordinator.queue.remove(task);
         }
-        if awaits && !matches!(duty, Duty::Await | Duty::RecordDependencies(_)) {
+        if awaits && !matches!(duty, NextAction::Await | NextAction::RecordDependencies(_)) {
             self.coordinator.awaits.stop(&mut self.store, task);
         }
         match duty {
-            Duty::Nothing => self.agenda.clear(Timer::Task(task)),
-            Duty::Wait(until) => self.agenda.set(Timer::Task(task), until),
-            Duty::Await => {
+            NextAction::Nothing => self.agenda.clear(TimerKind::Task(task)),
+            NextAction::Wait(until) => self.agenda.set(TimerKind::Task(task), until),
+            NextAction::Await => {
                 let Self { env, store, replication, agenda, coordinator, .. } = self;
                 coordinator.awaits.start(env, store, replication, agenda, task);
             }
-            Duty::RecordDependencies(done) => done.into_iter().for_each(|done| self.write(task, Fact::DepDone(done))),
-            Duty::Lease => {
+            NextAction::RecordDependencies(done) => {
+                done.into_iter().for_each(|done| self.write(task, Fact::DepDone(done)))
+            }
+            NextAction::Lease => {
                 let Self { env, agenda, store, peers, devices, coordinator, .. } = self;
-                agenda.clear(Timer::Task(task));
+                agenda.clear(TimerKind::Task(task));
                 coordinator.line_up(env, peers, devices, store, task);
             }
-            Duty::Copy { since, until } => {
-                self.agenda.set(Timer::Task(task), until);
+            NextAction::Copy { since, until } => {
+                self.agenda.set(TimerKind::Task(task), until);
                 self.coordinator.copies.insert(task, since);
             }
-            Duty::Settle(verdict) => self.settle(task, verdict),
-            Duty::Commit(committed) => self.write(task, Fact::Committed(committed)),
+            NextAction::Settle(verdict) => self.settle(task, verdict),
+            NextAction::Commit(committed) => self.write(task, Fact::Committed(committed)),
         }
     }
 
-    pub(super) fn settle(&mut self, task: TaskId, verdict: Verdict) {
+    pub(super) fn settle(&mut self, task: TaskId, verdict: TaskVerdict) {
         let Some(entry) = self.store.get(task) else { return };
         let state = entry.record().resolve();
         let seen = state.settled.map_or(0, |settled| settled.term.saturating_add(1));
         let fenced = state.fence.map_or(0, |lease| lease.epoch.term());
-        let term = self.peers.term().max(fenced).max(seen).max(Settled::BY_HOLDER + 1);
+        let term = self.peers.term().max(fenced).max(seen).max(SettledFact::BY_HOLDER + 1);
         let (by, by_inc, round) = (self.env.me(), self.env.inc(), state.round);
         let outbid = state.settled.map(|settled| settled.by).filter(|other| *other != by);
         if let Some(other) = outbid.filter(|other| self.peers.is_up(*other))
@@ -149,22 +158,24 @@ impl Scheduler {
             // With the same facts it would not have acted: it lacks some that it has acknowledged.
             entry.replicas_mut().doubt(other);
         }
-        self.write(task, Fact::Settled(Settled { round, term, by, by_inc, verdict }));
+        self.write(task, Fact::Settled(SettledFact { round, term, by, by_inc, verdict }));
     }
 }
 
 /// The alert for a task that this device decided to fail after its last attempt. Tasks that failed only because of a
 /// dependency had no attempt, and the alert was about that one.
-pub(crate) fn alert(me: DeviceId, task: TaskId, record: &Record) -> Option<Event> {
+pub(crate) fn alert(me: DeviceId, task: TaskId, record: &FactRecord) -> Option<SchedulerEvent> {
     let state = record.resolve();
     let verdict = &state.settled.filter(|settled| settled.by == me)?.verdict;
     let told = state.outcome.and_then(|outcome| outcome.error.as_ref()).map(|(_, message)| message.clone());
     let (class, message) = match verdict {
-        Verdict::Failed { class: ErrorClass::DependencyFailed, .. } | Verdict::Result(_) | Verdict::Cancelled => None,
-        Verdict::Failed { class, message, .. } => Some((*class, message.clone())),
-        Verdict::Timeout(_) => Some((ErrorClass::Timeout, told.unwrap_or_default())),
+        TaskVerdict::Failed { class: ErrorClass::DependencyFailed, .. }
+        | TaskVerdict::Result(_)
+        | TaskVerdict::Cancelled => None,
+        TaskVerdict::Failed { class, message, .. } => Some((*class, message.clone())),
+        TaskVerdict::Timeout(_) => Some((ErrorClass::Timeout, told.unwrap_or_default())),
     }?;
-    Some(Event::Alert { task, class, message, attempts: state.lease.map_or(0, |lease| lease.attempt) })
+    Some(SchedulerEvent::Alert { task, class, message, attempts: state.lease.map_or(0, |lease| lease.attempt) })
 }
 
 #[cfg(test)]
@@ -172,16 +183,17 @@ mod tests {
     use super::*;
     use crate::id::Epoch;
     use crate::task::TaskSpec;
-    use crate::time::Mono;
+    use crate::time::MonoTime;
     use alloc::sync::Arc;
 
     #[test]
     fn a_lease_counts_until_its_task_is_dropped() {
         let (me, task) = (DeviceId([1; 16]), TaskId([7; 16]));
-        let (env, peers, mut agenda) = (Environment::of_test(me, Mono(1)), Peers::new(me), Agenda::default());
-        let (devices, mut store) = (Devices::new(me, env.inc(), 0), Store::new(me));
+        let (env, peers, mut agenda) =
+            (LocalContext::of_test(me, MonoTime(1)), PeerSessions::new(me), PendingWork::default());
+        let (devices, mut store) = (DeviceRecords::new(me, env.inc(), 0), RecordStore::new(me));
         let (epoch, inc) = (Epoch::new(1, 0, 0), env.inc());
-        let lease = Leased {
+        let lease = LeasedFact {
             epoch,
             to: me,
             to_inc: inc,

@@ -3,22 +3,22 @@
 //! attempts; a wrong estimate costs time and nothing else.
 
 use super::Coordinator;
-use super::chooser::Chooser;
-use super::offer::{Offer, Room};
+use super::chooser::DeviceChooser;
+use super::offer::{DeviceOffer, LeaseRoom};
 use super::place::ASK_PATIENCE;
 use crate::id::{DeviceId, TaskId};
 use crate::placement::fits;
-use crate::queue::{Class, Pace};
-use crate::store::Store;
+use crate::queue::{DevicePace, TaskClass};
+use crate::store::RecordStore;
 use crate::task::Priority;
-use crate::time::Span;
+use crate::time::TimeSpan;
 use alloc::vec::Vec;
 
 /// No task is held back longer than this, whatever its estimated duration.
-const HELD_MAX: Span = Span::from_secs(600);
+const HELD_MAX: TimeSpan = TimeSpan::from_secs(600);
 /// Work that a device is given beyond its slots: enough to go on with while the end of an attempt is in flight to the
 /// coordinator and to its disk.
-const AHEAD: Span = Span::from_ms(200);
+const AHEAD: TimeSpan = TimeSpan::from_ms(200);
 /// An attempt that has run longer than expected is assumed to go on for this fraction of its run time.
 const MORE: u64 = 4;
 /// With more attempts than this on a device, they are not examined one by one: all its slots count as free when the
@@ -26,7 +26,7 @@ const MORE: u64 = 4;
 const EACH_MAX: u32 = 64;
 
 /// Slots that become free at the same time.
-struct Slots {
+struct SlotGroup {
     count: u32,
     wait: u64,
     /// How long the task would run in one of them.
@@ -45,15 +45,15 @@ impl Coordinator {
     }
 
     /// Whether so many of them are for tasks of at least this priority.
-    fn has_leases(&self, store: &Store, device: DeviceId, count: u32, priority: Priority) -> bool {
+    fn has_leases(&self, store: &RecordStore, device: DeviceId, count: u32, priority: Priority) -> bool {
         let is_ahead = |task: &TaskId| store.get(*task).is_some_and(|entry| entry.spec().priority >= priority);
         self.leased_to(device).filter(is_ahead).take(count as usize).count() == count as usize
     }
 }
 
-impl Chooser<'_> {
+impl DeviceChooser<'_> {
     /// Removes the devices that should not be given this task now.
-    pub(super) fn skip_slow_devices(&self, task: TaskId, class: Class, offers: &mut [Offer<'_>]) {
+    pub(super) fn skip_slow_devices(&self, task: TaskId, class: TaskClass, offers: &mut [DeviceOffer<'_>]) {
         let Some(entry) = self.store.get(task) else { return };
         let (queue, runs, now) = (&self.coordinator.queue, &self.coordinator.runs, self.env.now());
         if entry.spec().batch.is_some() {
@@ -67,7 +67,7 @@ impl Chooser<'_> {
         }
         // The work of all devices while the slowest does one task: if more tasks are left, there is enough for
         // everybody.
-        let paces: Vec<Pace> = offers.iter().map(|offer| runs.pace(offer.candidate.record.device)).collect();
+        let paces: Vec<DevicePace> = offers.iter().map(|offer| runs.pace(offer.candidate.record.device)).collect();
         let (Some(fastest), Some(slowest)) = (paces.iter().min(), paces.iter().max()) else { return };
         let meanwhile =
             offers.iter().zip(&paces).map(|(offer, pace)| slowest.relative_throughput(*pace, slots_of(offer)));
@@ -88,56 +88,56 @@ impl Chooser<'_> {
             if !offer.avoid && fits(entry.spec(), &offer.candidate) {
                 self.add_slots(offer, *pace, usual, &mut slots);
             }
-            ends.push(slots[first..].iter().map(|slots: &Slots| slots.wait + slots.takes).min());
+            ends.push(slots[first..].iter().map(|slots: &SlotGroup| slots.wait + slots.takes).min());
         }
         let done_before = |end: u64| {
-            let of = |slots: &Slots| u64::from(slots.count) * (end.saturating_sub(slots.wait + 1) / slots.takes);
+            let of = |slots: &SlotGroup| u64::from(slots.count) * (end.saturating_sub(slots.wait + 1) / slots.takes);
             slots.iter().map(of).fold(0, u64::saturating_add)
         };
         let mut in_order: Vec<_> = ends.iter().flatten().copied().collect();
         in_order.sort_unstable();
         let Some(late) = in_order.get(in_order.partition_point(|end| done_before(*end) < left)) else { return };
-        let held = queue.held_since(class).map_or(Span::ZERO, |since| now.since(since));
+        let held = queue.held_since(class).map_or(TimeSpan::ZERO, |since| now.since(since));
         for (offer, end) in offers.iter_mut().zip(ends) {
             if end.is_some_and(|end| end >= *late && held.0 < HELD_MAX.0.min(end)) {
-                offer.room = Room::No;
+                offer.room = LeaseRoom::No;
             }
         }
     }
 
     /// Removes devices that have enough queued work of at least this priority.
-    fn skip_busy_devices(&self, priority: Priority, offers: &mut [Offer<'_>]) {
-        for offer in offers.iter_mut().filter(|offer| offer.room == Room::Yes) {
+    fn skip_busy_devices(&self, priority: Priority, offers: &mut [DeviceOffer<'_>]) {
+        for offer in offers.iter_mut().filter(|offer| offer.room == LeaseRoom::Yes) {
             let (device, slots) = (offer.candidate.record.device, slots_of(offer));
             let most = AHEAD.0 * u64::from(slots);
             if self.coordinator.counted_at(device).0 >= slots
                 && self.coordinator.work_at(device) > most
                 && self.coordinator.has_leases(self.store, device, slots, priority)
             {
-                offer.room = Room::No;
+                offer.room = LeaseRoom::No;
             }
         }
     }
 
     /// Adds the slots of a device that this coordinator has or may get, for a task of the usual duration given.
-    fn add_slots(&self, offer: &Offer<'_>, pace: Pace, usual: Span, all: &mut Vec<Slots>) {
+    fn add_slots(&self, offer: &DeviceOffer<'_>, pace: DevicePace, usual: TimeSpan, all: &mut Vec<SlotGroup>) {
         let (now, device, slots) = (self.env.now(), offer.candidate.record.device, slots_of(offer));
         let runs = &self.coordinator.runs;
         let takes = pace.takes(usual).0.max(1);
         let counted = self.coordinator.counted_at(device).0;
         let room = match offer.room {
-            Room::Yes if device == self.env.me() => self.window.local_room(),
-            Room::Yes => self.coordinator.account(device).credit(now),
-            Room::Asked | Room::Unknown => self.idle_slots(device),
-            Room::Full | Room::No => 0,
+            LeaseRoom::Yes if device == self.env.me() => self.window.local_room(),
+            LeaseRoom::Yes => self.coordinator.account(device).credit(now),
+            LeaseRoom::Asked | LeaseRoom::Unknown => self.idle_slots(device),
+            LeaseRoom::Full | LeaseRoom::No => 0,
         };
         let idle = room.min(slots.saturating_sub(counted));
         if idle > 0 {
-            all.push(Slots { count: idle, wait: 0, takes });
+            all.push(SlotGroup { count: idle, wait: 0, takes });
         }
         if counted > slots.min(EACH_MAX) {
             let busy = counted.min(slots);
-            all.push(Slots { count: busy, wait: self.coordinator.work_at(device) / u64::from(busy.max(1)), takes });
+            all.push(SlotGroup { count: busy, wait: self.coordinator.work_at(device) / u64::from(busy.max(1)), takes });
             return;
         }
         let leased = self.coordinator.leased_to(device);
@@ -145,11 +145,11 @@ impl Chooser<'_> {
             let entry = self.store.get(task)?;
             let ran = now.since(entry.seen().lease()).0;
             let takes_all = pace.takes(runs.usual(&entry.spec().task_type, now)?).0;
-            Some(Slots { count: 1, wait: takes_all.saturating_sub(ran).max(ran / MORE), takes })
+            Some(SlotGroup { count: 1, wait: takes_all.saturating_sub(ran).max(ran / MORE), takes })
         }));
     }
 }
 
-const fn slots_of(offer: &Offer<'_>) -> u32 {
+const fn slots_of(offer: &DeviceOffer<'_>) -> u32 {
     offer.candidate.record.capacity.max_concurrent_tasks
 }

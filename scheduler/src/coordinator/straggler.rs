@@ -2,27 +2,27 @@
 //! for that, and the first result counts (rule 28c). The threshold follows from the attempts whose ends this device has
 //! heard of.
 
-use super::chooser::Chooser;
+use super::chooser::DeviceChooser;
 use super::crash::crashes;
-use super::duty::{Case, Duty};
-use super::offer::Room;
+use super::next_action::{DecisionInputs, NextAction};
+use super::offer::LeaseRoom;
 use super::place::ASK_PATIENCE;
 use crate::core::Scheduler;
-use crate::holder::Phase;
+use crate::holder::LeasePhase;
 use crate::id::{DeviceId, TaskId};
-use crate::placement::{Pick, fits, pick};
-use crate::record::{Close, Closed, Fact, Leased, Released};
-use crate::store::Entry;
+use crate::placement::{PickedDevice, fits, pick};
+use crate::record::{ClosedFact, Fact, LeaseEnd, LeasedFact, ReleaseReason};
+use crate::store::RecordEntry;
 use crate::task::Priority;
-use crate::time::{Mono, Span};
-use crate::timers::Timer;
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 /// Interval of the search for an idle device, unless news trigger one earlier.
-const EVERY: Span = Span::from_ms(500);
+const EVERY: TimeSpan = TimeSpan::from_ms(500);
 /// Interval at which an attempt is checked while too few of its type have ended to define a threshold.
-const UNKNOWN_EVERY: Span = Span::from_secs(2);
+const UNKNOWN_EVERY: TimeSpan = TimeSpan::from_secs(2);
 /// Most copies of one attempt, including those that were handed back before they started.
 const COPIES_MAX: usize = 3;
 /// Most stragglers examined at once, the oldest first.
@@ -30,16 +30,16 @@ const LOOKS_MAX: usize = 64;
 
 /// Stragglers that wait for a device for a copy.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Copies {
+pub(crate) struct StragglerQueue {
     /// Ordered by when they became stragglers.
-    in_order: BTreeSet<(Mono, TaskId)>,
-    since: BTreeMap<TaskId, Mono>,
+    in_order: BTreeSet<(MonoTime, TaskId)>,
+    since: BTreeMap<TaskId, MonoTime>,
     /// No search before this time.
-    rest_until: Mono,
+    rest_until: MonoTime,
 }
 
-impl Copies {
-    pub(crate) fn insert(&mut self, task: TaskId, since: Mono) {
+impl StragglerQueue {
+    pub(crate) fn insert(&mut self, task: TaskId, since: MonoTime) {
         if self.since.get(&task) != Some(&since) {
             self.remove(task);
             self.since.insert(task, since);
@@ -60,37 +60,37 @@ impl Copies {
 
     /// Allows a new search: something changed that may let a copy start.
     pub(crate) const fn look_again(&mut self) {
-        self.rest_until = Mono(0);
+        self.rest_until = MonoTime(0);
     }
 }
 
 /// The decision about a straggler.
-enum Next {
-    Lease(Pick),
+enum StragglerDecision {
+    Lease(PickedDevice),
     Ask(DeviceId),
     Wait,
 }
 
-impl Case<'_> {
+impl DecisionInputs<'_> {
     /// The next step for an attempt that a holder has: wait, or get it a copy.
-    pub(super) fn straggler(&self, lease: &Leased, until: Mono) -> Duty {
+    pub(super) fn straggler(&self, lease: &LeasedFact, until: MonoTime) -> NextAction {
         let (now, config) = (self.env.now(), self.env.config());
         let Some(running) = self.running_since(lease).filter(|_| self.may_copy(lease)) else {
-            return Duty::Wait(until);
+            return NextAction::Wait(until);
         };
         let Some(usual) = self.coordinator.runs.most_take(&self.entry.spec().task_type, config.straggler_samples)
         else {
-            return Duty::Wait(until.min(now + UNKNOWN_EVERY));
+            return NextAction::Wait(until.min(now + UNKNOWN_EVERY));
         };
         let long = usual.0.saturating_mul(u64::from(config.straggler_percent)) / 100;
-        let since = running + Span(long).max(config.straggler_floor);
-        if now < since { Duty::Wait(until.min(since)) } else { Duty::Copy { since, until } }
+        let since = running + TimeSpan(long).max(config.straggler_floor);
+        if now < since { NextAction::Wait(until.min(since)) } else { NextAction::Copy { since, until } }
     }
 
     /// Only the coordinator that granted the lease, in the same incarnation, makes a copy of it, and one per attempt
     /// that starts: so there is never a second one, whoever else acts meanwhile. A coordinator that took the task over
     /// makes none. A copy that was handed back before it started is replaced, but only a few times.
-    fn may_copy(&self, lease: &Leased) -> bool {
+    fn may_copy(&self, lease: &LeasedFact) -> bool {
         let (entry, state) = (self.entry, &self.state);
         let copies = || {
             entry.record().facts().filter_map(|fact| match fact {
@@ -110,10 +110,10 @@ impl Case<'_> {
     }
 
     /// Since when the attempt of a lease has run, as far as this device knows.
-    fn running_since(&self, lease: &Leased) -> Option<Mono> {
+    fn running_since(&self, lease: &LeasedFact) -> Option<MonoTime> {
         if lease.to == self.env.me() {
             let run = self.holder.runs().get(self.task).filter(|run| run.epoch == lease.epoch)?;
-            return (run.phase == Phase::Running && run.started_wall_ms.is_some()).then_some(run.started);
+            return (run.phase == LeasePhase::Running && run.started_wall_ms.is_some()).then_some(run.started);
         }
         self.entry.seen().running(lease.epoch)
     }
@@ -127,7 +127,7 @@ impl Scheduler {
             return;
         }
         self.coordinator.copies.rest_until = now + EVERY;
-        self.agenda.set_earlier(Timer::Copies, now + EVERY);
+        self.agenda.set_earlier(TimerKind::Copies, now + EVERY);
         let chooser = self.chooser();
         if !self.devices.all().any(|record| chooser.idle_slots(record.device) > 0) {
             return;
@@ -136,30 +136,30 @@ impl Scheduler {
         let mut asked: BTreeMap<DeviceId, u32> = BTreeMap::new();
         for task in tasks {
             match self.chooser().choose_copy(task) {
-                Next::Lease(chosen) => {
+                StragglerDecision::Lease(chosen) => {
                     self.coordinator.copies.remove(task);
                     self.lease_copy(task, chosen.device, chosen.terms.total());
                     self.settle_dirty();
                 }
-                Next::Ask(device) => *asked.entry(device).or_default() += 1,
-                Next::Wait => {}
+                StragglerDecision::Ask(device) => *asked.entry(device).or_default() += 1,
+                StragglerDecision::Wait => {}
             }
         }
         for (device, count) in asked {
             // Tasks that wait for their first lease go before those that have one.
             let count = count.min(self.chooser().idle_slots(device));
             self.coordinator.want(&self.env, &mut self.agenda, device, count, Priority::Background);
-            self.agenda.set_earlier(Timer::Copies, now + ASK_PATIENCE);
+            self.agenda.set_earlier(TimerKind::Copies, now + ASK_PATIENCE);
         }
     }
 }
 
-impl Chooser<'_> {
+impl DeviceChooser<'_> {
     /// Picks the best device with an idle slot and mains power, other than the current holder and those that failed the
     /// task or gave it back.
-    fn choose_copy(&self, task: TaskId) -> Next {
-        let Some(entry) = self.store.get(task) else { return Next::Wait };
-        let Some(lease) = entry.record().resolve().lease else { return Next::Wait };
+    fn choose_copy(&self, task: TaskId) -> StragglerDecision {
+        let Some(entry) = self.store.get(task) else { return StragglerDecision::Wait };
+        let Some(lease) = entry.record().resolve().lease else { return StragglerDecision::Wait };
         let mut offers = self.offers(task);
         offers.retain(|offer| {
             let record = offer.candidate.record;
@@ -170,21 +170,21 @@ impl Chooser<'_> {
                 && self.idle_slots(record.device) > 0
                 && fits(entry.spec(), &offer.candidate)
         });
-        let best = |room: Room| {
+        let best = |room: LeaseRoom| {
             pick(task, entry.spec(), offers.iter().filter(|offer| offer.room == room).map(|offer| offer.candidate))
         };
-        match (best(Room::Yes), best(Room::Unknown)) {
-            (Some(chosen), _) => Next::Lease(chosen),
-            (None, Some(unknown)) => Next::Ask(unknown.device),
-            (None, None) => Next::Wait,
+        match (best(LeaseRoom::Yes), best(LeaseRoom::Unknown)) {
+            (Some(chosen), _) => StragglerDecision::Lease(chosen),
+            (None, Some(unknown)) => StragglerDecision::Ask(unknown.device),
+            (None, None) => StragglerDecision::Wait,
         }
     }
 }
 
 /// Whether the holder handed the lease back before it started.
-fn was_refused(entry: &Entry, lease: &Leased) -> bool {
+fn was_refused(entry: &RecordEntry, lease: &LeasedFact) -> bool {
     entry.record().facts().any(|fact| match fact {
-        Fact::Closed(Closed { epoch, by, by_inc, close: Close::Released(Released::Refused { .. }) }) => {
+        Fact::Closed(ClosedFact { epoch, by, by_inc, close: LeaseEnd::Released(ReleaseReason::Refused { .. }) }) => {
             (*epoch, *by, *by_inc) == (lease.epoch, lease.to, lease.to_inc)
         }
         _ => false,

@@ -1,13 +1,13 @@
 //! The agenda: what follows from an input. Effects for the driver, deadlines, and tasks to evaluate again. Every part
 //! may add to it; only the state machine works it off.
 
-use crate::core::Counters;
-use crate::effect::{Effect, Event, Output, Reply};
+use crate::core::DropCounters;
+use crate::effect::{CommandReply, Effect, PollOutput, SchedulerEvent};
 use crate::id::{DeviceId, TaskId};
 use crate::input::CommandId;
-use crate::message::Message;
-use crate::time::Mono;
-use crate::timers::{Timer, Timers};
+use crate::message::PeerMessage;
+use crate::time::MonoTime;
+use crate::timers::{TimerKind, TimerTable};
 use alloc::collections::{BTreeSet, BinaryHeap, VecDeque};
 #[cfg(test)]
 use alloc::vec::Vec;
@@ -18,26 +18,26 @@ const TASKS_KEPT: usize = 1024;
 
 /// The effects, deadlines and tasks that inputs leave behind.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Agenda {
+pub(crate) struct PendingWork {
     effects: VecDeque<Effect>,
-    timers: Timers,
+    timers: TimerTable,
     /// Peers that were sent more than heartbeats.
     talked_to: BTreeSet<DeviceId>,
     /// Tasks to evaluate again before this input is finished, as often as they were marked.
     tasks: BinaryHeap<Reverse<TaskId>>,
-    counters: Counters,
+    counters: DropCounters,
     /// When the driver was asked to call again.
-    planned: Option<Mono>,
+    planned: Option<MonoTime>,
 }
 
-impl Agenda {
+impl PendingWork {
     /// Adds an effect.
     pub(crate) fn emit(&mut self, effect: Effect) {
         self.effects.push_back(effect);
     }
 
     /// Sends a message to a peer.
-    pub(crate) fn send(&mut self, to: DeviceId, message: Message) {
+    pub(crate) fn send(&mut self, to: DeviceId, message: PeerMessage) {
         if message.needs_beats() {
             self.talked_to.insert(to);
         }
@@ -45,32 +45,32 @@ impl Agenda {
     }
 
     /// Tells the driver of an event.
-    pub(crate) fn notify(&mut self, event: Event) {
+    pub(crate) fn notify(&mut self, event: SchedulerEvent) {
         self.emit(Effect::Notify(event));
     }
 
     /// Answers a command.
-    pub(crate) fn reply(&mut self, id: CommandId, reply: Reply) {
+    pub(crate) fn reply(&mut self, id: CommandId, reply: CommandReply) {
         self.emit(Effect::Reply { id, reply });
     }
 
     /// Sets a deadline, replacing an earlier one.
-    pub(crate) fn set(&mut self, timer: Timer, at: Mono) {
+    pub(crate) fn set(&mut self, timer: TimerKind, at: MonoTime) {
         self.timers.set(timer, at);
     }
 
     /// Sets a deadline unless an earlier one is set.
-    pub(crate) fn set_earlier(&mut self, timer: Timer, at: Mono) {
+    pub(crate) fn set_earlier(&mut self, timer: TimerKind, at: MonoTime) {
         self.timers.set_earlier(timer, at);
     }
 
     /// Clears a deadline.
-    pub(crate) fn clear(&mut self, timer: Timer) {
+    pub(crate) fn clear(&mut self, timer: TimerKind) {
         self.timers.clear(timer);
     }
 
     /// The deadline, if one is set.
-    pub(crate) fn deadline(&self, timer: Timer) -> Option<Mono> {
+    pub(crate) fn deadline(&self, timer: TimerKind) -> Option<MonoTime> {
         self.timers.at(timer)
     }
 
@@ -113,7 +113,7 @@ impl Agenda {
     }
 
     /// The counters of dropped input.
-    pub(crate) const fn counters(&self) -> Counters {
+    pub(crate) const fn counters(&self) -> DropCounters {
         self.counters
     }
 
@@ -135,17 +135,17 @@ impl Agenda {
     }
 
     /// Removes and returns the earliest deadline that is due.
-    pub(super) fn next_due(&mut self, now: Mono) -> Option<Timer> {
+    pub(super) fn next_due(&mut self, now: MonoTime) -> Option<TimerKind> {
         self.timers.pop_due(now)
     }
 
     /// The next effect, or when to call again.
-    pub(super) fn poll(&mut self) -> Output {
+    pub(super) fn poll(&mut self) -> PollOutput {
         if let Some(effect) = self.effects.pop_front() {
-            return Output::Effect(effect);
+            return PollOutput::Effect(effect);
         }
         self.planned = self.timers.next();
-        Output::Idle { wake: self.planned }
+        PollOutput::Idle { wake: self.planned }
     }
 
     /// All effects so far, for tests of single parts.
@@ -155,7 +155,7 @@ impl Agenda {
     }
 
     /// When the driver was asked to call again.
-    pub(super) const fn planned(&self) -> Option<Mono> {
+    pub(super) const fn planned(&self) -> Option<MonoTime> {
         self.planned
     }
 }

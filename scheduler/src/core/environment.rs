@@ -1,31 +1,43 @@
 //! The environment in which inputs are handled: this device, the constants, the time, and the incarnation. Everything
 //! may read it; only the state machine moves the time.
 
-use crate::config::Config;
+use crate::config::SchedulerConfig;
 use crate::id::{DeviceId, Incarnation};
-use crate::time::{Mono, Now};
+use crate::time::{ClockTimes, MonoTime};
 
 /// This device, its constants and its clocks.
 #[derive(Clone, Debug)]
-pub(crate) struct Environment {
+pub(crate) struct LocalContext {
     me: DeviceId,
-    config: Config,
-    now: Now,
+    config: SchedulerConfig,
+    now: ClockTimes,
     inc: Incarnation,
     /// How long this device has run over all its starts, in microseconds.
     ran_us: u64,
 }
 
-impl Environment {
+impl LocalContext {
     /// The environment of a device that starts now, and has run for so many seconds before.
-    pub(crate) const fn new(me: DeviceId, config: Config, inc: Incarnation, now: Now, ran_s: u64) -> Self {
+    pub(crate) const fn new(
+        me: DeviceId,
+        config: SchedulerConfig,
+        inc: Incarnation,
+        now: ClockTimes,
+        ran_s: u64,
+    ) -> Self {
         Self { me, config, now, inc, ran_us: ran_s.saturating_mul(1_000_000) }
     }
 
     /// The environment of a device with the usual constants, for tests of single parts.
     #[cfg(test)]
-    pub(crate) fn of_test(me: DeviceId, mono: Mono) -> Self {
-        Self::new(me, Config::default(), Incarnation { boots: 1, wakes: 0 }, Now { mono, wall_ms: 0 }, 0)
+    pub(crate) fn of_test(me: DeviceId, mono: MonoTime) -> Self {
+        Self::new(
+            me,
+            SchedulerConfig::default(),
+            Incarnation { boots: 1, wakes: 0 },
+            ClockTimes { mono, wall_ms: 0 },
+            0,
+        )
     }
 
     /// This device.
@@ -34,12 +46,12 @@ impl Environment {
     }
 
     /// The constants of the protocol.
-    pub(crate) const fn config(&self) -> &Config {
+    pub(crate) const fn config(&self) -> &SchedulerConfig {
         &self.config
     }
 
     /// The time of the input being handled. Never goes back.
-    pub(crate) const fn now(&self) -> Mono {
+    pub(crate) const fn now(&self) -> MonoTime {
         self.now.mono
     }
 
@@ -64,14 +76,14 @@ impl Environment {
     }
 
     /// Sets the clocks at the end of a start, which does not count as running time.
-    pub(crate) const fn start_at(&mut self, now: Now) {
+    pub(crate) const fn start_at(&mut self, now: ClockTimes) {
         self.now = now;
     }
 
     /// Moves the clocks on. The device was awake until `awake_until`.
-    pub(super) fn advance(&mut self, now: Now, awake_until: Mono) {
+    pub(super) fn advance(&mut self, now: ClockTimes, awake_until: MonoTime) {
         self.ran_us += awake_until.since(self.now.mono).0;
-        self.now = Now { mono: self.now.mono.max(now.mono), wall_ms: now.wall_ms };
+        self.now = ClockTimes { mono: self.now.mono.max(now.mono), wall_ms: now.wall_ms };
     }
 
     /// Takes up an incarnation that others know and this device's disk has forgotten; a later one must follow at once.
@@ -88,21 +100,21 @@ impl Environment {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Span;
+    use crate::time::TimeSpan;
 
-    fn at(s: u64) -> Now {
-        Now { mono: Mono(s * 1_000_000), wall_ms: s }
+    fn at(s: u64) -> ClockTimes {
+        ClockTimes { mono: MonoTime(s * 1_000_000), wall_ms: s }
     }
 
     #[test]
     fn time_never_goes_back_and_sleep_is_no_running_time() {
         let inc = Incarnation { boots: 1, wakes: 0 };
-        let mut env = Environment::new(DeviceId([1; 16]), Config::default(), inc, at(100), 1_000);
+        let mut env = LocalContext::new(DeviceId([1; 16]), SchedulerConfig::default(), inc, at(100), 1_000);
         env.advance(at(110), at(110).mono);
         assert_eq!(env.ran_s(), 1_010);
         env.advance(at(90), at(90).mono);
         assert_eq!((env.now(), env.wall_ms(), env.ran_s()), (at(110).mono, 90, 1_010), "the wall clock may go back");
         env.advance(at(500), at(112).mono);
-        assert_eq!((env.now().since(at(500).mono), env.ran_s()), (Span::ZERO, 1_012), "it slept from 112 on");
+        assert_eq!((env.now().since(at(500).mono), env.ran_s()), (TimeSpan::ZERO, 1_012), "it slept from 112 on");
     }
 }

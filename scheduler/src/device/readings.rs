@@ -9,7 +9,7 @@ const STEPS: u64 = 25;
 
 /// The values that the sensors of a device show. `None` is unknown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Readings {
+pub(super) struct DeviceReadings {
     cpu_usage_ppm: Option<u32>,
     load_milli: Option<u32>,
     memory_available_bytes: Option<u64>,
@@ -18,7 +18,7 @@ pub(super) struct Readings {
     temperature_milli_c: Option<i32>,
 }
 
-impl Readings {
+impl DeviceReadings {
     /// The readings in a capacity.
     pub(super) const fn of(capacity: &Capacity) -> Self {
         Self {
@@ -72,10 +72,13 @@ mod tests {
         };
         let known = with(Some(500_000), 50, 500);
         for better in [with(Some(450_000), 50, 500), with(Some(500_000), 55, 500), with(Some(500_000), 50, 550)] {
-            assert!(Readings::of(&known).underrate(&better) && !Readings::of(&better).underrate(&known), "{better:?}");
+            assert!(
+                DeviceReadings::of(&known).underrate(&better) && !DeviceReadings::of(&better).underrate(&known),
+                "{better:?}"
+            );
         }
-        assert!(Readings::of(&with(None, 50, 500)).underrate(&known));
+        assert!(DeviceReadings::of(&with(None, 50, 500)).underrate(&known));
         let hardly = Capacity { load_milli: Some(0), battery_ppm: Some(PPM), ..with(Some(460_000), 54, 540) };
-        assert!(!Readings::of(&known).underrate(&hardly));
+        assert!(!DeviceReadings::of(&known).underrate(&hardly));
     }
 }

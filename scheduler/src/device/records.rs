@@ -1,43 +1,43 @@
 //! The records of all devices: the own one, whose sequence grows with every change, and the latest of each other one.
 //! Knows neither which devices are online nor how records travel.
 
-use super::readings::Readings;
+use super::readings::DeviceReadings;
 use super::{Capacity, DeviceRecord};
 use crate::id::{DeviceId, Incarnation};
 use crate::message::PROTOCOL_VERSION;
-use crate::time::{Mono, Span};
+use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use core::iter;
 use core::mem;
 
 /// Shortest interval between gossip of changes in load.
-pub(crate) const GOSSIP_MIN: Span = Span::from_secs(1);
+pub(crate) const GOSSIP_MIN: TimeSpan = TimeSpan::from_secs(1);
 /// A record is gossiped again after this long even if nothing changed, for devices that missed it; later in a large
 /// cluster.
-pub(crate) const GOSSIP_MAX: Span = Span::from_secs(60);
+pub(crate) const GOSSIP_MAX: TimeSpan = TimeSpan::from_secs(60);
 /// A sequence this far above the previous one is absurd: at one record per second, it would take twelve days.
 const SEQUENCE_LEAP_MAX: u64 = 1 << 20;
 
 /// The records, and when the own one was last gossiped.
 #[derive(Clone, Debug)]
-pub(crate) struct Devices {
+pub(crate) struct DeviceRecords {
     own: DeviceRecord,
     others: BTreeMap<DeviceId, DeviceRecord>,
     /// When the own record was last gossiped, if it was, and with what.
-    gossiped: (Mono, Gossiped),
+    gossiped: (MonoTime, GossipFingerprint),
     /// The record that last went to all devices, and when.
-    told_all: Option<(Mono, DeviceRecord)>,
+    told_all: Option<(MonoTime, DeviceRecord)>,
     /// The readings that single peers were sent since then.
-    shown: BTreeMap<DeviceId, Readings>,
+    shown: BTreeMap<DeviceId, DeviceReadings>,
     /// When this device last asked all others for their readings.
-    looked: Option<Mono>,
+    looked: Option<MonoTime>,
 }
 
 /// The parts of this device's record that decide whether it is gossiped again: the sequence covers the capacity, the
 /// other fields change without it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-struct Gossiped {
+struct GossipFingerprint {
     incarnation: Incarnation,
     sequence: u64,
     active_tasks: u32,
@@ -45,14 +45,14 @@ struct Gossiped {
     asks_internet: bool,
 }
 
-impl Gossiped {
+impl GossipFingerprint {
     fn of(own: &DeviceRecord) -> Self {
         let DeviceRecord { incarnation, sequence, active_tasks, queued_tasks, asks_internet, .. } = *own;
         Self { incarnation, sequence, active_tasks, queued_tasks, asks_internet }
     }
 }
 
-impl Devices {
+impl DeviceRecords {
     /// The record of this device alone. `start` is a random number.
     pub(crate) fn new(device: DeviceId, incarnation: Incarnation, start: u32) -> Self {
         let own = DeviceRecord {
@@ -63,7 +63,7 @@ impl Devices {
             start,
             ..DeviceRecord::default()
         };
-        let gossiped = (Mono(0), Gossiped::default());
+        let gossiped = (MonoTime(0), GossipFingerprint::default());
         Self { own, others: BTreeMap::new(), gossiped, told_all: None, shown: BTreeMap::new(), looked: None }
     }
 
@@ -156,19 +156,19 @@ impl Devices {
 
     /// This device's record, to be sent to one peer.
     pub(crate) fn show(&mut self, to: DeviceId) -> DeviceRecord {
-        self.shown.insert(to, Readings::of(&self.own.capacity));
+        self.shown.insert(to, DeviceReadings::of(&self.own.capacity));
         self.own.clone()
     }
 
     /// The readings of this device that a peer was sent last.
-    fn readings_at(&self, peer: DeviceId) -> Readings {
-        let told_all = || self.told_all.as_ref().map(|(_, told)| Readings::of(&told.capacity));
+    fn readings_at(&self, peer: DeviceId) -> DeviceReadings {
+        let told_all = || self.told_all.as_ref().map(|(_, told)| DeviceReadings::of(&told.capacity));
         self.shown.get(&peer).copied().or_else(told_all).unwrap_or_default()
     }
 
     /// Whether a peer has this device's current readings.
     pub(crate) fn knows_readings(&self, peer: DeviceId) -> bool {
-        self.readings_at(peer) == Readings::of(&self.own.capacity)
+        self.readings_at(peer) == DeviceReadings::of(&self.own.capacity)
     }
 
     /// Whether this device has clearly more of something than a peer knows.
@@ -177,27 +177,27 @@ impl Devices {
     }
 
     /// Notes that this device asks all others for their readings.
-    pub(crate) const fn look(&mut self, now: Mono) {
+    pub(crate) const fn look(&mut self, now: MonoTime) {
         self.looked = Some(now);
     }
 
     /// When it last did.
-    pub(crate) const fn looked(&self) -> Option<Mono> {
+    pub(crate) const fn looked(&self) -> Option<MonoTime> {
         self.looked
     }
 
     /// Before this time, this device's record is not gossiped again, whatever changes.
-    pub(crate) fn gossip_earliest(&self) -> Mono {
+    pub(crate) fn gossip_earliest(&self) -> MonoTime {
         self.gossiped.0 + GOSSIP_MIN
     }
 
     /// When this device's record is to be gossiped, as it is now: `again` after the last time if nothing has changed,
     /// and `load_pause` after all devices last got it if only some have the latest.
-    pub(crate) fn gossip_due(&self, again: Span, load_pause: Span) -> Mono {
+    pub(crate) fn gossip_due(&self, again: TimeSpan, load_pause: TimeSpan) -> MonoTime {
         let (last, told) = self.gossiped;
         match last {
-            Mono(0) => last,
-            _ if told != Gossiped::of(&self.own) => last + GOSSIP_MIN,
+            MonoTime(0) => last,
+            _ if told != GossipFingerprint::of(&self.own) => last + GOSSIP_MIN,
             _ => match self.told_all {
                 Some((at, _)) if at < last => (at + load_pause).max(last + GOSSIP_MIN),
                 _ => last + again,
@@ -207,11 +207,12 @@ impl Devices {
 
     /// The record to gossip now, with the median round trip to the peers, and whether it is for all devices. It is
     /// not, if they got one less than `load_pause` ago that differs only in its load (rule 19b).
-    pub(crate) fn gossip(&mut self, now: Mono, latency_us: u32, load_pause: Span) -> (DeviceRecord, bool) {
+    pub(crate) fn gossip(&mut self, now: MonoTime, latency_us: u32, load_pause: TimeSpan) -> (DeviceRecord, bool) {
         self.own.sequence += 1;
         self.own.latency_us = Some(latency_us);
-        self.gossiped = (now, Gossiped::of(&self.own));
-        let is_news = |(at, told): &(Mono, _)| now >= *at + load_pause || without_load(told) != without_load(&self.own);
+        self.gossiped = (now, GossipFingerprint::of(&self.own));
+        let is_news =
+            |(at, told): &(MonoTime, _)| now >= *at + load_pause || without_load(told) != without_load(&self.own);
         let is_for_all = self.told_all.as_ref().is_none_or(is_news);
         if is_for_all {
             self.told_all = Some((now, self.own.clone()));
@@ -223,7 +224,7 @@ impl Devices {
 
 /// The parts of a record that do not change with every task.
 fn without_load(record: &DeviceRecord) -> (Incarnation, bool, Capacity) {
-    (record.incarnation, record.asks_internet, Readings::removed_from(&record.capacity))
+    (record.incarnation, record.asks_internet, DeviceReadings::removed_from(&record.capacity))
 }
 
 #[cfg(test)]
@@ -238,7 +239,7 @@ mod tests {
 
     #[test]
     fn only_a_device_itself_can_take_back_its_sequence() {
-        let mut devices = Devices::new(DeviceId([1; 16]), INC, 0);
+        let mut devices = DeviceRecords::new(DeviceId([1; 16]), INC, 0);
         assert!(devices.learn(record(5), false) && !devices.learn(record(5), false));
         assert!(!devices.learn(record(6 + SEQUENCE_LEAP_MAX), false), "it will not get there for days");
         assert!(devices.learn(record(6 + SEQUENCE_LEAP_MAX), true));
@@ -250,7 +251,7 @@ mod tests {
 
     #[test]
     fn every_change_of_the_capacity_has_a_sequence_of_its_own() {
-        let mut devices = Devices::new(DeviceId([1; 16]), INC, 0);
+        let mut devices = DeviceRecords::new(DeviceId([1; 16]), INC, 0);
         let was = devices.set_capacity(Capacity { max_concurrent_tasks: 3, ..Capacity::default() });
         assert_eq!((was, devices.own().sequence), (Capacity::default(), 1));
         let forged = DeviceRecord { sequence: 9, capacity: Capacity::default(), ..devices.own().clone() };
@@ -262,8 +263,8 @@ mod tests {
 
     #[test]
     fn a_change_is_gossiped_within_a_second_and_an_old_record_within_a_minute() {
-        let (mut devices, now) = (Devices::new(DeviceId([1; 16]), INC, 0), Mono(7));
-        assert_eq!(devices.gossip_due(GOSSIP_MAX, GOSSIP_MIN), Mono(0), "at once after a start");
+        let (mut devices, now) = (DeviceRecords::new(DeviceId([1; 16]), INC, 0), MonoTime(7));
+        assert_eq!(devices.gossip_due(GOSSIP_MAX, GOSSIP_MIN), MonoTime(0), "at once after a start");
         devices.gossip(now, 1, GOSSIP_MIN);
         assert_eq!(devices.gossip_due(GOSSIP_MAX, GOSSIP_MIN), now + GOSSIP_MAX);
         devices.set_load(1, 0, false);
@@ -272,8 +273,8 @@ mod tests {
 
     #[test]
     fn all_devices_learn_of_load_after_a_pause_and_of_other_changes_at_once() {
-        let (mut devices, pause) = (Devices::new(DeviceId([1; 16]), INC, 0), Span::from_secs(12));
-        let at = |seconds| Mono(7) + Span::from_secs(seconds);
+        let (mut devices, pause) = (DeviceRecords::new(DeviceId([1; 16]), INC, 0), TimeSpan::from_secs(12));
+        let at = |seconds| MonoTime(7) + TimeSpan::from_secs(seconds);
         assert!(devices.gossip(at(0), 1, pause).1);
         devices.set_load(1, 0, false);
         assert!(!devices.gossip(at(1), 1, pause).1);

@@ -3,7 +3,7 @@
 //! can tell that it was restored, so every start begins a new series at a random distance above the known numbers.
 
 use crate::id::{BatchId, TaskId};
-use crate::rng::Rng;
+use crate::rng::SeededRng;
 
 /// A new series begins at most this many above the last one. With 31 random bits below it, two starts from one backup
 /// begin at the same number once in 2^41 times, and the series last for four million starts.
@@ -11,10 +11,10 @@ const SERIES_LEAP_MAX: u64 = 1 << 10;
 
 /// The numbers given so far, and the newest tasks.
 #[derive(Clone, Debug)]
-pub(crate) struct Accepted {
-    rng: Rng,
+pub(crate) struct AcceptanceLog {
+    rng: SeededRng,
     /// Draws where a series begins.
-    leaps: Rng,
+    leaps: SeededRng,
     /// The highest number known to be given.
     last: u64,
     /// Whether `last` was given since this start, so that the numbers after it are free.
@@ -25,12 +25,12 @@ pub(crate) struct Accepted {
     newest_batch: Option<(u64, BatchId)>,
 }
 
-impl Accepted {
+impl AcceptanceLog {
     /// The numbers will be above the series that the disk knows, or above a random one.
     pub(crate) fn new(seed: [u8; 32], series: Option<u32>) -> Self {
-        let mut rng = Rng::new(seed);
+        let mut rng = SeededRng::new(seed);
         let series = series.unwrap_or_else(|| rng.next() as u32 >> 1);
-        let leaps = Rng::new(*blake3::hash(&seed).as_bytes());
+        let leaps = SeededRng::new(*blake3::hash(&seed).as_bytes());
         Self { rng, leaps, last: u64::from(series) << 32, is_in_series: false, newest: None, newest_batch: None }
     }
 
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn numbers_go_on_above_all_that_are_known() {
-        let (mut accepted, task) = (Accepted::new([7; 32], Some(3)), |n| TaskId([n; 16]));
+        let (mut accepted, task) = (AcceptanceLog::new([7; 32], Some(3)), |n| TaskId([n; 16]));
         accepted.note_task(3 << 32 | 5, task(1));
         accepted.note_task(3 << 32 | 2, task(2));
         accepted.note_number(9 << 32 | 8);
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn starts_from_one_backup_give_numbers_that_are_far_apart() {
-        let first = |seed| Accepted::new([seed; 32], Some(3)).next(TaskId::default(), None);
+        let first = |seed| AcceptanceLog::new([seed; 32], Some(3)).next(TaskId::default(), None);
         let mut numbers: alloc::vec::Vec<_> = (0..100).map(first).collect();
         numbers.sort_unstable();
         assert!(numbers.windows(2).all(|pair| pair[1] - pair[0] > 1_000_000), "{numbers:?}");

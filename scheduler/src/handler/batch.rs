@@ -1,19 +1,19 @@
 //! Answers queries about batches: every device sends one byte of status for each of its tasks, and the device that
 //! asked merges the answers (rule 17). Nothing is read from disk, so 10,000 tasks cost 10 KB from each device.
 
-use super::{Commands, patience};
+use super::{PendingCommands, patience};
 use crate::coordinator::progress;
-use crate::core::{Agenda, Environment, Scheduler};
-use crate::effect::{BatchFound, Reply};
-use crate::holder::Holder;
+use crate::core::{LocalContext, PendingWork, Scheduler};
+use crate::effect::{BatchFound, CommandReply};
+use crate::holder::LeaseHolder;
 use crate::id::{BatchId, DeviceId, TaskId};
 use crate::input::CommandId;
-use crate::message::{About, BATCHES_MAX, BatchReply, Message, Query};
-use crate::session::Peers;
-use crate::store::{StatusByte, Store, round, status};
+use crate::message::{BATCHES_MAX, BatchReply, PeerMessage, QuerySubject, RecordQuery};
+use crate::session::PeerSessions;
+use crate::store::{RecordStore, StatusByte, round, status};
 use crate::task::Status;
-use crate::time::Mono;
-use crate::timers::Timer;
+use crate::time::MonoTime;
+use crate::timers::TimerKind;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -22,25 +22,25 @@ use alloc::vec::Vec;
 const QUERIES_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
-struct Pending {
+struct PendingBatchQuery {
     command: CommandId,
-    about: About,
+    about: QuerySubject,
     waiting: BTreeSet<DeviceId>,
     answered: BTreeSet<DeviceId>,
-    found: Found,
-    until: Mono,
+    found: MergedBatchAnswers,
+    until: MonoTime,
 }
 
 /// The merged answers so far.
 #[derive(Clone, Debug, Default)]
-struct Found {
+struct MergedBatchAnswers {
     status_bytes: Vec<u8>,
     tasks: BTreeMap<u32, TaskId>,
     batches: BTreeMap<BatchId, u32>,
     more: bool,
 }
 
-impl Found {
+impl MergedBatchAnswers {
     fn add(&mut self, reply: &BatchReply) {
         if self.status_bytes.len() < reply.status_bytes.len() {
             self.status_bytes.resize(reply.status_bytes.len(), 0);
@@ -60,7 +60,7 @@ impl Found {
 
 /// Queries about batches in progress.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BatchQueries(BTreeMap<u64, Pending>);
+pub(crate) struct BatchQueries(BTreeMap<u64, PendingBatchQuery>);
 
 /// The place of the first task in the latest round, if any task was retried.
 fn began_again(status_bytes: &[u8]) -> Option<u32> {
@@ -81,10 +81,10 @@ pub(super) const fn bit(status: Status) -> u16 {
 }
 
 /// The answer of this device to a query.
-pub(super) fn known_of_batches(store: &Store, holder: &Holder, id: u64, about: &About) -> BatchReply {
+pub(super) fn known_of_batches(store: &RecordStore, holder: &LeaseHolder, id: u64, about: &QuerySubject) -> BatchReply {
     let mut reply = BatchReply { id, ..BatchReply::default() };
     match about {
-        About::Batch(batch, which) => {
+        QuerySubject::Batch(batch, which) => {
             let Some(known) = store.batches().get(*batch) else { return reply };
             let mut status_bytes = vec![0; known.of as usize];
             for (index, task) in &known.tasks {
@@ -105,7 +105,7 @@ pub(super) fn known_of_batches(store: &Store, holder: &Holder, id: u64, about: &
             }
             reply.status_bytes = status_bytes.into();
         }
-        About::Batches(limit) => {
+        QuerySubject::Batches(limit) => {
             let limit = (*limit as usize).min(BATCHES_MAX);
             let all = store.batches().iter().rev();
             let mut kept = all.filter(|(_, batch)| batch.tasks.iter().any(|(_, task)| store.keeps(*task)));
@@ -118,7 +118,7 @@ pub(super) fn known_of_batches(store: &Store, holder: &Holder, id: u64, about: &
 }
 
 /// The round and status of a task, as far as this device knows.
-pub(super) fn stands(store: &Store, holder: &Holder, task: TaskId) -> Option<StatusByte> {
+pub(super) fn stands(store: &RecordStore, holder: &LeaseHolder, task: TaskId) -> Option<StatusByte> {
     let Some(entry) = store.get(task) else {
         return store.cold().record(task).map(|cold| cold.status_byte);
     };
@@ -130,7 +130,7 @@ pub(super) fn stands(store: &Store, holder: &Holder, task: TaskId) -> Option<Sta
     Some(StatusByte::new(state.round, status))
 }
 
-fn has_started(store: &Store, holder: &Holder, task: TaskId) -> bool {
+fn has_started(store: &RecordStore, holder: &LeaseHolder, task: TaskId) -> bool {
     let lease = store.get(task).and_then(|entry| entry.record().resolve().lease.map(|lease| lease.epoch));
     let live = progress(store, holder, task);
     live.is_some_and(|live| Some(live.epoch) == lease && live.started_wall_ms.is_some())
@@ -139,35 +139,41 @@ fn has_started(store: &Store, holder: &Holder, task: TaskId) -> bool {
 impl Scheduler {
     /// Queries the status of a batch's tasks.
     pub(crate) fn batch(&mut self, command: CommandId, batch: BatchId, which: &[Status]) {
-        self.ask_about_batches(command, About::Batch(batch, bits(which)));
+        self.ask_about_batches(command, QuerySubject::Batch(batch, bits(which)));
     }
 
     /// Queries the cluster's newest batches.
     pub(crate) fn batches(&mut self, command: CommandId, limit: u32) {
-        self.ask_about_batches(command, About::Batches(limit));
+        self.ask_about_batches(command, QuerySubject::Batches(limit));
     }
 
-    fn ask_about_batches(&mut self, command: CommandId, about: About) {
-        let mut found = Found::default();
+    fn ask_about_batches(&mut self, command: CommandId, about: QuerySubject) {
+        let mut found = MergedBatchAnswers::default();
         found.add(&known_of_batches(&self.store, &self.holder, 0, &about));
         let full = self.commands.batch_queries.0.len() >= QUERIES_MAX;
         let waiting: BTreeSet<_> =
             self.peers.all().iter().filter(|(_, peer)| !full && peer.is_up()).map(|(id, _)| *id).collect();
         let id = self.commands.queries.next_number();
         for device in &waiting {
-            self.agenda.send(*device, Message::Query(Query { id, about: about.clone() }));
+            self.agenda.send(*device, PeerMessage::Query(RecordQuery { id, about: about.clone() }));
         }
         let until = patience(&self.env);
         let answered = BTreeSet::new();
-        self.commands.batch_queries.0.insert(id, Pending { command, about, waiting, answered, found, until });
-        self.agenda.set_earlier(Timer::Query, until);
+        self.commands.batch_queries.0.insert(id, PendingBatchQuery { command, about, waiting, answered, found, until });
+        self.agenda.set_earlier(TimerKind::Query, until);
         self.commands.finish_batch_query(&self.peers, &mut self.agenda, id);
     }
 }
 
-impl Commands {
+impl PendingCommands {
     /// Handles a peer's answer.
-    pub(crate) fn handle_batch_reply(&mut self, peers: &Peers, agenda: &mut Agenda, from: DeviceId, reply: BatchReply) {
+    pub(crate) fn handle_batch_reply(
+        &mut self,
+        peers: &PeerSessions,
+        agenda: &mut PendingWork,
+        from: DeviceId,
+        reply: BatchReply,
+    ) {
         let Some(pending) = self.batch_queries.0.get_mut(&reply.id) else { return };
         if pending.waiting.remove(&from) {
             pending.answered.insert(from);
@@ -177,14 +183,14 @@ impl Commands {
     }
 
     /// Handles the loss of a peer that had not answered.
-    pub(super) fn batch_query_lost(&mut self, peers: &Peers, agenda: &mut Agenda, device: DeviceId) {
-        let waits = |(id, pending): (&u64, &mut Pending)| pending.waiting.remove(&device).then_some(*id);
+    pub(super) fn batch_query_lost(&mut self, peers: &PeerSessions, agenda: &mut PendingWork, device: DeviceId) {
+        let waits = |(id, pending): (&u64, &mut PendingBatchQuery)| pending.waiting.remove(&device).then_some(*id);
         let ids: Vec<_> = self.batch_queries.0.iter_mut().filter_map(waits).collect();
         ids.into_iter().for_each(|id| self.finish_batch_query(peers, agenda, id));
     }
 
     /// Answers the queries whose time is up.
-    pub(super) fn batch_query_due(&mut self, env: &Environment, peers: &Peers, agenda: &mut Agenda) {
+    pub(super) fn batch_query_due(&mut self, env: &LocalContext, peers: &PeerSessions, agenda: &mut PendingWork) {
         let now = env.now();
         let mut due = Vec::new();
         for (id, pending) in &mut self.batch_queries.0 {
@@ -195,26 +201,22 @@ impl Commands {
         }
         due.into_iter().for_each(|id| self.finish_batch_query(peers, agenda, id));
         if let Some(next) = self.batch_queries.0.values().map(|pending| pending.until).min() {
-            agenda.set_earlier(Timer::Query, next);
+            agenda.set_earlier(TimerKind::Query, next);
         }
     }
 
-    fn finish_batch_query(&mut self, peers: &Peers, agenda: &mut Agenda, id: u64) {
+    fn finish_batch_query(&mut self, peers: &PeerSessions, agenda: &mut PendingWork, id: u64) {
         if !self.batch_queries.0.get(&id).is_some_and(|pending| pending.waiting.is_empty()) {
             return;
         }
         let Some(pending) = self.batch_queries.0.remove(&id) else { return };
         let silent = peers.silent(&pending.answered);
-        let Found { status_bytes, tasks, batches, more } = pending.found;
+        let MergedBatchAnswers { status_bytes, tasks, batches, more } = pending.found;
         let reply = match pending.about {
-            About::Batch(..) if status_bytes.iter().all(|status_byte| *status_byte == 0) => {
-                if silent.is_empty() {
-                    Reply::NotFound
-                } else {
-                    Reply::Unknown(silent)
-                }
+            QuerySubject::Batch(..) if status_bytes.iter().all(|status_byte| *status_byte == 0) => {
+                if silent.is_empty() { CommandReply::NotFound } else { CommandReply::Unknown(silent) }
             }
-            About::Batch(batch, which) => {
+            QuerySubject::Batch(batch, which) => {
                 let again = began_again(&status_bytes);
                 let rounds = status_bytes.iter().map(|status_byte| round(*status_byte)).collect();
                 let statuses: Vec<_> = status_bytes.into_iter().map(status).collect();
@@ -224,12 +226,12 @@ impl Commands {
                     index == 0 || again == Some(index) || status.is_some_and(|status| which & bit(status) != 0)
                 };
                 let tasks = tasks.into_iter().filter(|(index, _)| wanted(*index)).collect();
-                Reply::Batch { found: BatchFound { batch, statuses, rounds, tasks }, silent }
+                CommandReply::Batch { found: BatchFound { batch, statuses, rounds, tasks }, silent }
             }
-            About::Batches(limit) => {
+            QuerySubject::Batches(limit) => {
                 let limit = limit as usize;
                 let more = more || batches.len() > limit;
-                Reply::Batches { batches: batches.into_iter().rev().take(limit).collect(), silent, more }
+                CommandReply::Batches { batches: batches.into_iter().rev().take(limit).collect(), silent, more }
             }
             _ => return,
         };

@@ -3,14 +3,14 @@
 use crate::coordinator::watch_waiting;
 use crate::core::Scheduler;
 use crate::device::{Blocked, Capacity, DeviceRecord, GOSSIP_MAX, GOSSIP_MIN};
-use crate::effect::{Effect, Event};
+use crate::effect::{Effect, SchedulerEvent};
 use crate::id::DeviceId;
-use crate::session::{Peer, Peers};
-use crate::timers::Timer;
+use crate::session::{PeerSession, PeerSessions};
+use crate::timers::TimerKind;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-impl Peers {
+impl PeerSessions {
     /// Whether a record that a device has not sent itself may count: the device must not be able to say better.
     fn may_pass_on(&self, from: Option<DeviceId>, record: &DeviceRecord) -> bool {
         let peer = self.get(record.device).filter(|peer| peer.is_in_session());
@@ -20,7 +20,7 @@ impl Peers {
     /// The median round trip to the peers that are online, in microseconds.
     fn median_round_trip_us(&self) -> u32 {
         let up = self.all().values().filter(|peer| peer.is_up());
-        let mut rtts: Vec<_> = up.filter_map(Peer::rtt).collect();
+        let mut rtts: Vec<_> = up.filter_map(PeerSession::rtt).collect();
         let middle = rtts.len() / 2;
         if rtts.is_empty() {
             return 0;
@@ -57,17 +57,17 @@ impl Scheduler {
         }
     }
 
-    /// Handles the processor use of this device's own attempts. After several high measurements it accepts no new work
+    /// Handles the CPU use of this device's own attempts. After several high measurements it accepts no new work
     /// and hands back leases that have not started, like a reclaimed device (rule 27a); running attempts go on. A
     /// device that other programs keep busy scores lower but still gets work: it would be no less busy without.
     pub(crate) fn handle_own_usage(&mut self, cpu_ppm: u32) {
         if let Some(is) = self.holder.note_usage(cpu_ppm) {
             self.handle_capacity(self.devices.own().capacity.clone());
-            self.agenda.notify(Event::Overloaded { is });
+            self.agenda.notify(SchedulerEvent::Overloaded { is });
         }
     }
 
-    /// The last attempt has ended: whatever keeps the processor busy now is not ours.
+    /// The last attempt has ended: whatever keeps the CPU busy now is not ours.
     pub(crate) fn all_ended(&mut self) {
         self.handle_own_usage(0);
     }
@@ -105,7 +105,7 @@ impl Scheduler {
         self.devices.set_load(active, queued, self.store.needs_internet());
         let now = self.env.now();
         let earliest = self.devices.gossip_earliest();
-        if now < earliest && self.agenda.deadline(Timer::Gossip).is_some_and(|at| at <= earliest) {
+        if now < earliest && self.agenda.deadline(TimerKind::Gossip).is_some_and(|at| at <= earliest) {
             return;
         }
         let again = self.peers.rarely(GOSSIP_MAX);
@@ -113,20 +113,20 @@ impl Scheduler {
         let load_pause = if can_wait { again } else { self.peers.stretched(GOSSIP_MIN) };
         let due = self.devices.gossip_due(again, load_pause);
         if now < due {
-            self.agenda.set_earlier(Timer::Gossip, due);
+            self.agenda.set_earlier(TimerKind::Gossip, due);
             return;
         }
         // Not computed with every input, as there may be many peers.
         let latency_us = self.peers.median_round_trip_us();
         let (record, is_for_all) = self.devices.gossip(now, latency_us, load_pause);
-        self.agenda.set(Timer::Gossip, self.devices.gossip_due(again, load_pause));
+        self.agenda.set(TimerKind::Gossip, self.devices.gossip_due(again, load_pause));
         if !is_for_all {
             let granters: Vec<_> =
                 self.peers.in_session().filter(|peer| self.holder.runs().count_of(*peer) > 0).collect();
             granters.into_iter().for_each(|granter| self.send_record(granter));
             // Meanwhile the readings may change again.
-            self.agenda.set_earlier(Timer::Readings, now + self.peers.rarely(GOSSIP_MIN));
-        } else if self.peers.all().values().any(Peer::is_linked) {
+            self.agenda.set_earlier(TimerKind::Readings, now + self.peers.rarely(GOSSIP_MIN));
+        } else if self.peers.all().values().any(PeerSession::is_linked) {
             self.agenda.emit(Effect::Gossip(Box::new(record)));
         }
     }

@@ -4,20 +4,20 @@
 use crate::core::Scheduler;
 use crate::device::GOSSIP_MIN;
 use crate::id::DeviceId;
-use crate::message::Message;
-use crate::time::Span;
+use crate::message::PeerMessage;
+use crate::time::TimeSpan;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 /// Readings that were asked for count as current for so many pauses between two looks, and this long at least.
 const CURRENT_PAUSES: u64 = 2;
-const CURRENT_MIN: Span = Span::from_secs(30);
+const CURRENT_MIN: TimeSpan = TimeSpan::from_secs(30);
 
 impl Scheduler {
     /// Sends this device's record to one peer.
     pub(crate) fn send_record(&mut self, to: DeviceId) {
         let record = self.devices.show(to);
-        self.agenda.send(to, Message::Record(Box::new(record)));
+        self.agenda.send(to, PeerMessage::Record(Box::new(record)));
     }
 
     /// A peer looks at this device or wants room on it: it gets the readings, unless it has them.
@@ -37,17 +37,17 @@ impl Scheduler {
     pub(crate) fn look(&mut self) {
         if self.peers.is_large() && !self.has_looked_within(self.peers.stretched(GOSSIP_MIN)) {
             self.devices.look(self.env.now());
-            self.peers.in_session().for_each(|peer| self.agenda.send(peer, Message::Look));
+            self.peers.in_session().for_each(|peer| self.agenda.send(peer, PeerMessage::Look));
         }
     }
 
     /// Whether the readings in the records of other devices are current, or about to be.
     pub(crate) fn has_readings(&self) -> bool {
-        let current = Span(self.peers.stretched(GOSSIP_MIN).0 * CURRENT_PAUSES).max(CURRENT_MIN);
+        let current = TimeSpan(self.peers.stretched(GOSSIP_MIN).0 * CURRENT_PAUSES).max(CURRENT_MIN);
         !self.peers.is_large() || self.has_looked_within(current)
     }
 
-    fn has_looked_within(&self, time: Span) -> bool {
+    fn has_looked_within(&self, time: TimeSpan) -> bool {
         self.devices.looked().is_some_and(|at| self.env.now() < at + time)
     }
 }

@@ -1,14 +1,14 @@
 //! Rebuilds a core from what is on disk.
 
-use crate::config::Config;
-use crate::core::{Environment, Scheduler};
+use crate::config::SchedulerConfig;
+use crate::core::{LocalContext, Scheduler};
 use crate::effect::Tombstone;
 use crate::id::{DeviceId, Incarnation, TaskId};
-use crate::input::Durable;
-use crate::member::Member;
-use crate::record::{self, Fact, Record};
+use crate::input::DurableState;
+use crate::member::ClusterMember;
+use crate::record::{self, Fact, FactRecord};
 use crate::replication::plan_purge;
-use crate::time::Now;
+use crate::time::ClockTimes;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -31,22 +31,28 @@ impl core::error::Error for RestoreError {}
 
 /// A core being restored: it is given the records one by one, so that they need never all be in memory at once.
 #[derive(Debug)]
-pub struct Restore {
+pub struct SchedulerRestore {
     core: Scheduler,
     /// The latest incarnation of each device that appears in facts.
     seen: BTreeMap<DeviceId, Incarnation>,
 }
 
-impl Restore {
+impl SchedulerRestore {
     /// Starts with everything but the records, and with those in `durable`.
     ///
     /// # Errors
     /// [`RestoreError::NoIncarnation`] if `durable.incarnation` has no boots.
-    pub fn new(me: DeviceId, config: Config, seed: [u8; 32], durable: Durable, now: Now) -> Result<Self, RestoreError> {
+    pub fn new(
+        me: DeviceId,
+        config: SchedulerConfig,
+        seed: [u8; 32],
+        durable: DurableState,
+        now: ClockTimes,
+    ) -> Result<Self, RestoreError> {
         if durable.incarnation.boots == 0 {
             return Err(RestoreError::NoIncarnation);
         }
-        let env = Environment::new(me, config, durable.incarnation, now, durable.ran_s);
+        let env = LocalContext::new(me, config, durable.incarnation, now, durable.ran_s);
         let mut core = Scheduler::empty(env, seed, durable.series);
         durable.members.into_iter().for_each(|member| core.peers.restore_member(member));
         if let Some(devices) = durable.belongs {
@@ -122,12 +128,15 @@ impl Restore {
 
     /// Starts the core. It does not know yet which peers are alive, and acts for others only after it has asked them.
     #[must_use]
-    pub fn finish(self, now: Now) -> Scheduler {
+    pub fn finish(self, now: ClockTimes) -> Scheduler {
         let Self { mut core, seen } = self;
         let me = core.env.me();
         core.env.start_at(now);
         core.peers.restore_incarnations(&seen);
-        core.learn_member(me, Member { device: me, version: 0, hosts_replicas: true, retired: false, revoked: false });
+        core.learn_member(
+            me,
+            ClusterMember { device: me, version: 0, hosts_replicas: true, retired: false, revoked: false },
+        );
         core.start_sync();
         core.drop_covered();
         plan_purge(&core.env, &mut core.agenda);
@@ -138,18 +147,18 @@ impl Restore {
 }
 
 impl Scheduler {
-    /// Starts a core with what the device had on disk; see [`Restore`].
+    /// Starts a core with what the device had on disk; see [`SchedulerRestore`].
     ///
     /// # Errors
     /// [`RestoreError::NoIncarnation`] if `durable.incarnation` has no boots.
     pub fn restore(
         me: DeviceId,
-        config: Config,
+        config: SchedulerConfig,
         seed: [u8; 32],
-        durable: Durable,
-        now: Now,
+        durable: DurableState,
+        now: ClockTimes,
     ) -> Result<Self, RestoreError> {
-        Ok(Restore::new(me, config, seed, durable, now)?.finish(now))
+        Ok(SchedulerRestore::new(me, config, seed, durable, now)?.finish(now))
     }
 
     fn restore_task(&mut self, task: TaskId, mut facts: Vec<Fact>, ended: Option<u32>) {
@@ -167,7 +176,7 @@ impl Scheduler {
         if let Some(place) = spec.batch.filter(|_| by == self.env.me()) {
             self.commands.accepted.note_batch(number, place.batch);
         }
-        let record = Record::from_facts(facts);
+        let record = FactRecord::from_facts(facts);
         if record.resolve().is_reportable() && self.store.add_evicted(task, &spec, &record, ended) {
             return;
         }

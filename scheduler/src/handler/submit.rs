@@ -2,16 +2,16 @@
 //! once the task is on disk here, it never answers with an error (rule 16).
 
 use crate::blob::BLOBS_PER_TASK_MAX;
-use crate::core::{Agenda, Environment, Scheduler};
-use crate::effect::{Refusal, Reply};
+use crate::core::{LocalContext, PendingWork, Scheduler};
+use crate::effect::{CommandRefusal, CommandReply};
 use crate::id::{DeviceId, TaskId};
-use crate::input::{Command, CommandId, NewTask};
-use crate::record::{CancelAsked, Fact, Submitted, keyed_task_id, task_id};
-use crate::session::{Peer, Peers};
-use crate::store::Store;
+use crate::input::{CommandId, NewTask, UserCommand};
+use crate::record::{CancelAsked, Fact, SubmittedFact, keyed_task_id, task_id};
+use crate::session::{PeerSession, PeerSessions};
+use crate::store::RecordStore;
 use crate::task::{AFTER_MAX, PAYLOAD_BYTES_MAX, SPEC_BYTES_MAX, SpecError, TaskSpec, USES_MAX};
-use crate::time::Mono;
-use crate::timers::Timer;
+use crate::time::MonoTime;
+use crate::timers::TimerKind;
 use crate::wire::encode_spec;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -20,21 +20,21 @@ use alloc::vec::Vec;
 
 /// An unanswered submit.
 #[derive(Clone, Debug)]
-struct Submit {
+struct PendingSubmit {
     id: CommandId,
     tasks: Vec<TaskId>,
     /// How many of the tasks, from the first on, are on enough disks.
     stored: usize,
     disks: usize,
-    until: Mono,
+    until: MonoTime,
 }
 
 /// Unanswered submits. There may be thousands, and each is examined only when something happened to the task that
 /// delays it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Submits {
+pub(crate) struct PendingSubmits {
     /// In order of arrival.
-    waiting: BTreeMap<u64, Submit>,
+    waiting: BTreeMap<u64, PendingSubmit>,
     next: u64,
     /// The submits by the first of their tasks that is not on enough disks.
     held_up_by: BTreeMap<TaskId, BTreeSet<u64>>,
@@ -46,8 +46,8 @@ pub(crate) struct Submits {
     live: usize,
 }
 
-impl Submits {
-    fn add(&mut self, submit: Submit) {
+impl PendingSubmits {
+    fn add(&mut self, submit: PendingSubmit) {
         self.touched.insert(self.next);
         *self.disks.entry(submit.disks).or_default() += 1;
         self.waiting.insert(self.next, submit);
@@ -55,7 +55,7 @@ impl Submits {
     }
 
     /// Forgets an answered submit.
-    fn done(&mut self, submit: &Submit) {
+    fn done(&mut self, submit: &PendingSubmit) {
         if let Some(count) = self.disks.get_mut(&submit.disks) {
             *count -= 1;
             if *count == 0 {
@@ -77,18 +77,24 @@ impl Submits {
     }
 
     /// The largest number of disks, this one included, that an unanswered submit waits for.
-    pub(crate) fn disks_awaited(&self, env: &Environment) -> usize {
+    pub(crate) fn disks_awaited(&self, env: &LocalContext) -> usize {
         self.disks.keys().next_back().map_or(1, |most| *most).max(env.config().ack_disks).max(1)
     }
 
     /// Answers the submits that are ready.
-    pub(crate) fn flush(&mut self, env: &Environment, peers: &Peers, store: &Store, agenda: &mut Agenda) {
+    pub(crate) fn flush(
+        &mut self,
+        env: &LocalContext,
+        peers: &PeerSessions,
+        store: &RecordStore,
+        agenda: &mut PendingWork,
+    ) {
         if self.waiting.is_empty() {
             return;
         }
         // The others never store it, so nobody waits for them.
         let hosts = peers.members().replica_hosts();
-        let can_store = |peer: &Peer| peer.is_live() && !peer.stores_nothing();
+        let can_store = |peer: &PeerSession| peer.is_live() && !peer.stores_nothing();
         let live = hosts.filter(|device| peers.get(*device).is_some_and(can_store)).count();
         let all_anew = core::mem::replace(&mut self.live, live) != live;
         let touched = core::mem::take(&mut self.touched);
@@ -109,16 +115,16 @@ impl Submits {
             self.done(&submit);
             let disks = disks_of_all(env, peers, store, &submit.tasks);
             let least = submit.tasks.iter().map(|task| store.disks_of(*task)).min().unwrap_or(1);
-            agenda.reply(submit.id, Reply::Accepted { tasks: submit.tasks, disks, least });
+            agenda.reply(submit.id, CommandReply::Accepted { tasks: submit.tasks, disks, least });
         }
         if let Some(next) = self.waiting.values().map(|submit| submit.until).find(|until| *until > env.now()) {
-            agenda.set_earlier(Timer::Ack, next);
+            agenda.set_earlier(TimerKind::Ack, next);
         }
     }
 
     /// Takes out the submits with a task that is not on this device's disk.
-    fn take_unwritten(&mut self, store: &Store) -> Vec<Submit> {
-        let is_unwritten = |submit: &Submit| submit.tasks.iter().any(|task| store.disks_of(*task) == 0);
+    fn take_unwritten(&mut self, store: &RecordStore) -> Vec<PendingSubmit> {
+        let is_unwritten = |submit: &PendingSubmit| submit.tasks.iter().any(|task| store.disks_of(*task) == 0);
         let taken = self.waiting.extract_if(.., |_, submit| is_unwritten(submit));
         let taken: Vec<_> = taken.map(|(_, submit)| submit).collect();
         taken.iter().for_each(|submit| self.done(submit));
@@ -126,13 +132,13 @@ impl Submits {
     }
 
     /// Marks the submits whose time is up.
-    pub(crate) fn touch_late(&mut self, now: Mono) {
+    pub(crate) fn touch_late(&mut self, now: MonoTime) {
         self.touched.extend(self.waiting.iter().filter(|(_, submit)| now >= submit.until).map(|(number, _)| *number));
     }
 }
 
 /// The devices that have all these tasks, this one first.
-fn disks_of_all(env: &Environment, peers: &Peers, store: &Store, tasks: &[TaskId]) -> Vec<DeviceId> {
+fn disks_of_all(env: &LocalContext, peers: &PeerSessions, store: &RecordStore, tasks: &[TaskId]) -> Vec<DeviceId> {
     let has_all = |device: &DeviceId| tasks.iter().all(|task| store.is_stored_by(*task, *device));
     let mut disks = vec![env.me()];
     disks.extend(peers.all().keys().copied().filter(has_all));
@@ -189,57 +195,57 @@ fn check_after(spec: &TaskSpec) -> Result<(), SpecError> {
 }
 
 /// An idempotency key belongs to one task.
-fn check_key(store: &Store, task: &NewTask, id: TaskId) -> Result<(), Refusal> {
+fn check_key(store: &RecordStore, task: &NewTask, id: TaskId) -> Result<(), CommandRefusal> {
     match task.spec.idempotency_key.as_ref().and_then(|key| store.with_key(key)) {
-        Some(earlier) if earlier != id => Err(Refusal::KeyConflict { earlier }),
+        Some(earlier) if earlier != id => Err(CommandRefusal::KeyConflict { earlier }),
         _ => Ok(()),
     }
 }
 
 impl Scheduler {
     /// Handles a command of this device's user.
-    pub(crate) fn handle_command(&mut self, id: CommandId, command: Command) {
+    pub(crate) fn handle_command(&mut self, id: CommandId, command: UserCommand) {
         match command {
-            Command::Submit { tasks, disks } => match self.submit(tasks) {
+            UserCommand::Submit { tasks, disks } => match self.submit(tasks) {
                 Ok(tasks) => {
                     let disks = disks.unwrap_or(self.env.config().ack_disks).max(1);
                     let until = self.env.now() + self.env.config().ack_timeout;
-                    self.commands.submits.add(Submit { id, tasks, stored: 0, disks, until });
-                    self.agenda.set_earlier(Timer::Ack, until);
+                    self.commands.submits.add(PendingSubmit { id, tasks, stored: 0, disks, until });
+                    self.agenda.set_earlier(TimerKind::Ack, until);
                 }
-                Err(refusal) => self.agenda.reply(id, Reply::Refused(refusal)),
+                Err(refusal) => self.agenda.reply(id, CommandReply::Refused(refusal)),
             },
-            Command::Cancel(task) => self.cancel(id, task),
-            Command::Reopen(task) => self.reopen(id, task, false),
-            Command::Read(task) => self.read(id, task),
-            Command::Find(prefix) => self.find(id, &prefix),
-            Command::List { limit, which } => self.list(id, limit, &which),
-            Command::OpenOf(task_type) => self.open_of(id, task_type),
-            Command::Batch { batch, which } => self.batch(id, batch, &which),
-            Command::Batches { limit } => self.batches(id, limit),
+            UserCommand::Cancel(task) => self.cancel(id, task),
+            UserCommand::Reopen(task) => self.reopen(id, task, false),
+            UserCommand::Read(task) => self.read(id, task),
+            UserCommand::Find(prefix) => self.find(id, &prefix),
+            UserCommand::List { limit, which } => self.list(id, limit, &which),
+            UserCommand::OpenOf(task_type) => self.open_of(id, task_type),
+            UserCommand::Batch { batch, which } => self.batch(id, batch, &which),
+            UserCommand::Batches { limit } => self.batches(id, limit),
         }
     }
 
     /// Whether this many tasks can be accepted.
-    fn admit(&self, tasks: usize) -> Result<(), Refusal> {
+    fn admit(&self, tasks: usize) -> Result<(), CommandRefusal> {
         let (members, me) = (self.peers.members(), self.env.me());
         if !members.may_submit(me) || members.is_shut_out(me) {
-            return Err(Refusal::MayNotSubmit);
+            return Err(CommandRefusal::MayNotSubmit);
         }
         if !self.disk.is_healthy() {
-            return Err(Refusal::Storage);
+            return Err(CommandRefusal::Storage);
         }
         if self.store.open().len() + tasks > self.env.config().queue_max {
-            return Err(Refusal::QueueFull { limit: self.env.config().queue_max });
+            return Err(CommandRefusal::QueueFull { limit: self.env.config().queue_max });
         }
         Ok(())
     }
 
     /// Whether these tasks would be accepted now, ignoring dependencies among them.
-    pub(crate) fn would_accept(&self, tasks: &[NewTask]) -> Result<(), Refusal> {
+    pub(crate) fn would_accept(&self, tasks: &[NewTask]) -> Result<(), CommandRefusal> {
         self.admit(tasks.len())?;
         for (index, task) in tasks.iter().enumerate() {
-            let spec = check(task).map_err(|error| Refusal::Spec { index, error })?;
+            let spec = check(task).map_err(|error| CommandRefusal::Spec { index, error })?;
             if let Some(key) = &task.spec.idempotency_key {
                 check_key(&self.store, task, keyed_task_id(key, &spec, &task.payload))?;
             }
@@ -247,17 +253,17 @@ impl Scheduler {
         Ok(())
     }
 
-    fn submit(&mut self, tasks: Vec<NewTask>) -> Result<Vec<TaskId>, Refusal> {
+    fn submit(&mut self, tasks: Vec<NewTask>) -> Result<Vec<TaskId>, CommandRefusal> {
         self.admit(tasks.len())?;
         let mut accepted: Vec<(TaskId, _, _, _)> = Vec::with_capacity(tasks.len());
         for (index, mut task) in tasks.into_iter().enumerate() {
             for place in core::mem::take(&mut task.after_new) {
                 let Some((earlier, ..)) = accepted.get(place as usize) else {
-                    return Err(Refusal::Spec { index, error: SpecError::NotEarlier(place) });
+                    return Err(CommandRefusal::Spec { index, error: SpecError::NotEarlier(place) });
                 };
                 task.spec.after.push(*earlier);
             }
-            let spec = check(&task).map_err(|error| Refusal::Spec { index, error })?;
+            let spec = check(&task).map_err(|error| CommandRefusal::Spec { index, error })?;
             let nonce = if task.spec.idempotency_key.is_some() { 0 } else { self.commands.accepted.nonce() };
             let id = match &task.spec.idempotency_key {
                 Some(key) => keyed_task_id(key, &spec, &task.payload),
@@ -284,7 +290,10 @@ impl Scheduler {
         self.store.accept(id, Arc::new(task.spec), accepted_here, self.env.now());
         let number = self.commands.accepted.next(id, batch);
         let (by, by_inc, wall_ms) = (self.env.me(), self.env.inc(), self.env.wall_ms());
-        self.write(id, Fact::Submitted(Submitted { by, by_inc, number, nonce, wall_ms, spec, payload: task.payload }));
+        self.write(
+            id,
+            Fact::Submitted(SubmittedFact { by, by_inc, number, nonce, wall_ms, spec, payload: task.payload }),
+        );
     }
 
     /// Refuses the submits that the disk has no room for. Their tasks have never left this device, and are dropped.
@@ -297,7 +306,7 @@ impl Scheduler {
                     self.drop_hot(task);
                 }
             }
-            self.agenda.reply(submit.id, Reply::Refused(Refusal::Storage));
+            self.agenda.reply(submit.id, CommandReply::Refused(CommandRefusal::Storage));
         }
         self.store.sweep();
     }
@@ -311,7 +320,7 @@ impl Scheduler {
         self.ask_cancel(task);
         self.settle_dirty();
         let status = self.store.entries()[&task].record().resolve().status();
-        self.agenda.reply(id, Reply::Status(task, status));
+        self.agenda.reply(id, CommandReply::Status(task, status));
     }
 
     pub(crate) fn ask_cancel(&mut self, task: TaskId) {

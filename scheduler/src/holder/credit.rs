@@ -3,21 +3,21 @@
 
 mod window;
 
-pub(crate) use window::Window;
+pub(crate) use window::LeaseWindow;
 
-use super::Holder;
+use super::LeaseHolder;
 use super::kept_slot::KeptSlot;
-use crate::core::{Agenda, Environment, Scheduler};
+use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::id::DeviceId;
-use crate::message::{Grant, Message, Want};
+use crate::message::{CreditGrant, CreditRequest, PeerMessage};
 use crate::task::Priority;
-use crate::time::{Mono, Span};
-use crate::timers::Timer;
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// Length of a bucket of the completion rate.
-const BUCKET: Span = Span::from_ms(100);
+const BUCKET: TimeSpan = TimeSpan::from_ms(100);
 /// Number of buckets.
 const BUCKETS: usize = 10;
 /// With this many ends per second and more leases waiting, the exact moment at which each end is on disk does not
@@ -26,33 +26,33 @@ const STREAM: u32 = 200;
 
 /// Credits unused for this long are recalled when other coordinators have none: a coordinator that has not leased by
 /// then has most likely found another device. They remain valid until they are returned or expire.
-const IDLE: Span = Span::from_ms(100);
+const IDLE: TimeSpan = TimeSpan::from_ms(100);
 
 /// A coordinator's request for credits.
 #[derive(Clone, Copy, Debug)]
-struct Wanted {
+struct CreditDemand {
     count: u32,
     priority: Priority,
-    until: Mono,
+    until: MonoTime,
     answered: bool,
 }
 
 /// The credits granted to a coordinator.
 #[derive(Clone, Copy, Debug, Default)]
-struct Given {
+struct GrantedCredits {
     limit: u32,
-    until: Mono,
+    until: MonoTime,
     /// When credits were last added or used.
-    used: Mono,
+    used: MonoTime,
     /// Recalled down to this limit.
     recalled: Option<u32>,
 }
 
 /// Requests, grants, and the completion rate that limits them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Credits {
-    wants: BTreeMap<DeviceId, Wanted>,
-    given: BTreeMap<DeviceId, Given>,
+pub(crate) struct CreditLedger {
+    wants: BTreeMap<DeviceId, CreditDemand>,
+    given: BTreeMap<DeviceId, GrantedCredits>,
     /// Free slots kept for more urgent tasks.
     pub(super) kept: Vec<KeptSlot>,
     /// The coordinator for which the last one was kept.
@@ -61,7 +61,7 @@ pub(crate) struct Credits {
     bucket: u64,
 }
 
-impl Credits {
+impl CreditLedger {
     /// Forgets the credits of a device: counts restart with each session.
     pub(crate) fn forget(&mut self, device: DeviceId) {
         self.wants.remove(&device);
@@ -87,9 +87,9 @@ impl Credits {
     }
 
     /// Notes a request for credits. A count of zero withdraws it and returns recalled credits.
-    fn want(&mut self, from: DeviceId, Want { count, priority }: Want, until: Mono) {
+    fn want(&mut self, from: DeviceId, CreditRequest { count, priority }: CreditRequest, until: MonoTime) {
         if count > 0 {
-            self.wants.insert(from, Wanted { count, priority, until, answered: false });
+            self.wants.insert(from, CreditDemand { count, priority, until, answered: false });
             return;
         }
         self.wants.remove(&from);
@@ -101,20 +101,20 @@ impl Credits {
     }
 
     /// Grants a coordinator this many leases in total.
-    fn give(&mut self, to: DeviceId, given: Given) {
+    fn give(&mut self, to: DeviceId, given: GrantedCredits) {
         self.given.insert(to, given);
         self.answered(to, given.until);
     }
 
     /// Notes that a coordinator gets an answer. It does not ask again for a while, so its request lasts longer.
-    fn answered(&mut self, device: DeviceId, until: Mono) {
+    fn answered(&mut self, device: DeviceId, until: MonoTime) {
         if let Some(want) = self.wants.get_mut(&device) {
             (want.answered, want.until) = (true, until);
         }
     }
 
     /// Lowers the limits of coordinators that have more than their share; returns the new ones.
-    fn level(&mut self, targets: &BTreeMap<DeviceId, u32>, now: Mono) -> Vec<(DeviceId, u32)> {
+    fn level(&mut self, targets: &BTreeMap<DeviceId, u32>, now: MonoTime) -> Vec<(DeviceId, u32)> {
         let Self { given, kept, .. } = self;
         let mut lower = Vec::new();
         for (device, given) in given {
@@ -130,17 +130,17 @@ impl Credits {
         lower
     }
 
-    fn is_slot_kept_for(&self, device: DeviceId, now: Mono) -> bool {
+    fn is_slot_kept_for(&self, device: DeviceId, now: MonoTime) -> bool {
         self.kept.iter().any(|slot| slot.coordinator == device && now < slot.until)
     }
 
     /// Counts a completed attempt.
-    pub(crate) fn completed(&mut self, now: Mono) {
+    pub(crate) fn completed(&mut self, now: MonoTime) {
         self.advance(now);
         self.completed[(self.bucket % BUCKETS as u64) as usize] += 1;
     }
 
-    fn advance(&mut self, now: Mono) {
+    fn advance(&mut self, now: MonoTime) {
         let bucket = now.0 / BUCKET.0;
         let stale = bucket.saturating_sub(self.bucket).min(BUCKETS as u64);
         for passed in 0..stale {
@@ -150,7 +150,7 @@ impl Credits {
     }
 
     /// Attempts completed in the last second.
-    pub(super) fn rate(&self, now: Mono) -> u32 {
+    pub(super) fn rate(&self, now: MonoTime) -> u32 {
         let bucket = now.0 / BUCKET.0;
         let stale = bucket.saturating_sub(self.bucket).min(BUCKETS as u64) as usize;
         let slot = |age: usize| ((bucket + (BUCKETS - age) as u64) % BUCKETS as u64) as usize;
@@ -158,7 +158,7 @@ impl Credits {
     }
 
     /// Notes that a lease of `from` arrived.
-    pub(crate) fn leased(&mut self, now: Mono, from: DeviceId) {
+    pub(crate) fn leased(&mut self, now: MonoTime, from: DeviceId) {
         if let Some(given) = self.given.get_mut(&from) {
             (given.used, given.recalled) = (now, None);
         }
@@ -168,33 +168,39 @@ impl Credits {
         }
     }
 
-    pub(super) fn limit(&self, device: DeviceId, now: Mono) -> u32 {
+    pub(super) fn limit(&self, device: DeviceId, now: MonoTime) -> u32 {
         self.given.get(&device).filter(|given| now < given.until).map_or(0, |given| given.limit)
     }
 }
 
-impl Holder {
+impl LeaseHolder {
     /// Whether short attempts complete here in quick succession while more wait for a slot.
-    pub(crate) fn is_streaming(&self, env: &Environment) -> bool {
+    pub(crate) fn is_streaming(&self, env: &LocalContext) -> bool {
         self.queue.len() > 0 && self.credits.rate(env.now()) >= STREAM
     }
 
     /// Handles a request for credits.
-    pub(crate) fn handle_want(&mut self, env: &Environment, from: DeviceId, want: Want) {
+    pub(crate) fn handle_want(&mut self, env: &LocalContext, from: DeviceId, want: CreditRequest) {
         self.credits.want(from, want, env.now() + env.config().credit_ttl);
     }
 
     /// Grants a coordinator more leases, whatever the window, because a slot is kept for it.
-    pub(super) fn grant_kept(&mut self, env: &Environment, agenda: &mut Agenda, device: DeviceId, more: u32) {
+    pub(super) fn grant_kept(&mut self, env: &LocalContext, agenda: &mut PendingWork, device: DeviceId, more: u32) {
         let (now, until) = (env.now(), env.now() + env.config().credit_ttl);
         let limit = self.runs.count_of(device) + self.outstanding(device, now) + more;
-        self.credits.give(device, Given { limit, until, used: now, recalled: None });
-        agenda.send(device, Message::Grant(Grant { limit }));
+        self.credits.give(device, GrantedCredits { limit, until, used: now, recalled: None });
+        agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
     }
 
     /// Lowers the limit of a coordinator for which a slot was kept, or its next lease would take the place of the more
     /// urgent one. `window` is the number of leases that this device accepts.
-    pub(super) fn take_kept_back(&mut self, env: &Environment, agenda: &mut Agenda, window: u32, device: DeviceId) {
+    pub(super) fn take_kept_back(
+        &mut self,
+        env: &LocalContext,
+        agenda: &mut PendingWork,
+        window: u32,
+        device: DeviceId,
+    ) {
         if self.credits.is_slot_kept_for(device, env.now()) {
             return;
         }
@@ -206,12 +212,12 @@ impl Holder {
         {
             given.limit = limit;
             self.credits.answered(device, env.now() + env.config().credit_ttl);
-            agenda.send(device, Message::Grant(Grant { limit }));
+            agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
         }
     }
 
     /// Recalls unused credits, enough for each coordinator without any to get some.
-    fn recall(&mut self, env: &Environment, agenda: &mut Agenda, window: u32, hungry: u32) {
+    fn recall(&mut self, env: &LocalContext, agenda: &mut PendingWork, window: u32, hungry: u32) {
         let now = env.now();
         let given = self.credits.given.iter().map(|(device, given)| (given.used, *device, given.recalled.is_some()));
         let mut idle: Vec<_> = given
@@ -227,7 +233,7 @@ impl Holder {
                 continue;
             }
             if now < used + IDLE {
-                agenda.set_earlier(Timer::Recall, used + IDLE);
+                agenda.set_earlier(TimerKind::Recall, used + IDLE);
                 return;
             }
             missing = missing.saturating_sub(self.outstanding(device, now));
@@ -235,7 +241,7 @@ impl Holder {
             if let Some(given) = self.credits.given.get_mut(&device) {
                 (given.recalled, given.until) = (Some(limit), now + env.config().credit_ttl);
             }
-            agenda.send(device, Message::Grant(Grant { limit }));
+            agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
         }
     }
 }
@@ -249,8 +255,9 @@ impl Scheduler {
         let now = self.env.now();
         self.holder.credits.wants.retain(|_, want| now < want.until && want.count > 0);
         self.holder.credits.given.retain(|_, given| now < given.until);
-        let is_served =
-            |(device, want): (&DeviceId, &Wanted)| want.answered && self.holder.outstanding(*device, now) >= want.count;
+        let is_served = |(device, want): (&DeviceId, &CreditDemand)| {
+            want.answered && self.holder.outstanding(*device, now) >= want.count
+        };
         if self.holder.credits.wants.iter().all(is_served) {
             return;
         }
@@ -282,15 +289,15 @@ impl Scheduler {
                 _ => now,
             };
             let until = now + self.env.config().credit_ttl;
-            self.holder.credits.give(device, Given { limit, until, used, recalled: None });
-            self.agenda.send(device, Message::Grant(Grant { limit }));
+            self.holder.credits.give(device, GrantedCredits { limit, until, used, recalled: None });
+            self.agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
         }
         if hungry > 0 {
             let window = self.window().size();
             self.holder.recall(&self.env, &mut self.agenda, window, hungry);
             // Ended leases will not be replaced, because another coordinator has none.
             for (device, limit) in self.holder.credits.level(&targets, now) {
-                self.agenda.send(device, Message::Grant(Grant { limit }));
+                self.agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
             }
         }
     }

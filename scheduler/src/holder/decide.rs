@@ -4,7 +4,7 @@
 
 use crate::core::Scheduler;
 use crate::id::TaskId;
-use crate::record::{Fact, Settled, Verdict};
+use crate::record::{Fact, SettledFact, TaskVerdict};
 
 impl Scheduler {
     /// Decides a task that has just succeeded here, if its coordinator is online to commit the decision.
@@ -18,8 +18,8 @@ impl Scheduler {
             && is_good(lease.epoch)
         {
             let (verdict, round, by, by_inc) =
-                (Verdict::Result(lease.epoch), state.round, self.env.me(), self.env.inc());
-            self.write(task, Fact::Settled(Settled { round, term: Settled::BY_HOLDER, by, by_inc, verdict }));
+                (TaskVerdict::Result(lease.epoch), state.round, self.env.me(), self.env.inc());
+            self.write(task, Fact::Settled(SettledFact { round, term: SettledFact::BY_HOLDER, by, by_inc, verdict }));
         }
     }
 }

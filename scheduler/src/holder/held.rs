@@ -1,7 +1,7 @@
 //! The leases held by this device, counted by coordinator: the counts are needed for every grant, so they are
 //! maintained and not searched.
 
-use super::Run;
+use super::HeldLease;
 use crate::id::{DeviceId, TaskId};
 use alloc::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use alloc::collections::BTreeMap;
 /// here.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeldLeases {
-    runs: BTreeMap<TaskId, Run>,
+    runs: BTreeMap<TaskId, HeldLease>,
     by: BTreeMap<DeviceId, u32>,
 }
 
 impl HeldLeases {
     /// Adds a lease, replacing one of the same task.
-    pub(crate) fn insert(&mut self, task: TaskId, run: Run) {
+    pub(crate) fn insert(&mut self, task: TaskId, run: HeldLease) {
         *self.by.entry(run.by).or_default() += 1;
         if let Some(old) = self.runs.insert(task, run) {
             self.uncount(old.by);
@@ -23,7 +23,7 @@ impl HeldLeases {
     }
 
     /// Removes a lease.
-    pub(crate) fn remove(&mut self, task: TaskId) -> Option<Run> {
+    pub(crate) fn remove(&mut self, task: TaskId) -> Option<HeldLease> {
         let run = self.runs.remove(&task)?;
         self.uncount(run.by);
         Some(run)
@@ -39,22 +39,22 @@ impl HeldLeases {
     }
 
     /// The lease of a task.
-    pub(crate) fn get(&self, task: TaskId) -> Option<&Run> {
+    pub(crate) fn get(&self, task: TaskId) -> Option<&HeldLease> {
         self.runs.get(&task)
     }
 
     /// The lease of a task, mutable; its coordinator must not change.
-    pub(crate) fn get_mut(&mut self, task: TaskId) -> Option<&mut Run> {
+    pub(crate) fn get_mut(&mut self, task: TaskId) -> Option<&mut HeldLease> {
         self.runs.get_mut(&task)
     }
 
     /// All leases, by task.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (TaskId, &Run)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (TaskId, &HeldLease)> {
         self.runs.iter().map(|(task, run)| (*task, run))
     }
 
     /// All leases, mutable.
-    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (TaskId, &mut Run)> {
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (TaskId, &mut HeldLease)> {
         self.runs.iter_mut().map(|(task, run)| (*task, run))
     }
 

@@ -1,20 +1,20 @@
 //! Keeps a slot that becomes free for a more urgent task (rule 28d). How much work a device takes ahead depends on how
 //! short earlier tasks were, and what it took may be long.
 
-use super::Holder;
+use super::LeaseHolder;
 use super::hand_back::scale;
-use super::share::Claim;
-use crate::core::{Environment, Scheduler};
+use super::share::CapacityClaim;
+use crate::core::{LocalContext, Scheduler};
 use crate::id::DeviceId;
-use crate::placement::{Candidate, fits};
+use crate::placement::{PlacementCandidate, fits};
 use crate::task::Priority;
-use crate::time::{Mono, Span};
-use crate::timers::Timer;
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 /// How long a slot is kept: a credit, two writes to slow disks and a lease take less on a slow Wi-Fi.
-const KEPT_FOR: Span = Span::from_ms(500);
+const KEPT_FOR: TimeSpan = TimeSpan::from_ms(500);
 /// With a kept slot go credits for this fraction of the attempts that ended in the last second.
 const BATCH: u32 = 8;
 
@@ -24,16 +24,16 @@ pub(super) struct KeptSlot {
     /// The coordinator that has the more urgent task.
     pub(super) coordinator: DeviceId,
     priority: Priority,
-    pub(super) until: Mono,
+    pub(super) until: MonoTime,
     /// How many tasks this device may still lease to itself.
     own: u32,
     /// Whether it has leased one, which is not on disk yet.
     leased: bool,
 }
 
-impl Holder {
+impl LeaseHolder {
     /// Whether a slot is kept here for a task of this device that is so urgent.
-    pub(crate) fn is_slot_kept_here(&self, env: &Environment, priority: Priority) -> bool {
+    pub(crate) fn is_slot_kept_here(&self, env: &LocalContext, priority: Priority) -> bool {
         let now = env.now();
         self.credits.kept.iter().any(|slot| slot.own > 0 && priority >= slot.priority && now < slot.until)
     }
@@ -78,7 +78,7 @@ impl Scheduler {
         // Equally urgent coordinators take turns.
         let last = self.holder.credits.last_kept_for;
         let first = claims.into_iter().min_by_key(|claim| (Reverse(claim.priority), claim.who <= last, claim.who));
-        let Some(Claim { who: coordinator, priority, needs, .. }) = first else { return };
+        let Some(CapacityClaim { who: coordinator, priority, needs, .. }) = first else { return };
         // Each kept slot costs a round trip, which is long for short tasks.
         let leases = needs.min(self.holder.credits.rate(now) / BATCH).max(1);
         let own = if coordinator == self.env.me() { leases } else { 0 };
@@ -110,19 +110,19 @@ impl Scheduler {
             }
         }
         let kept = self.holder.credits.kept.iter().filter(|slot| slot.priority > priority);
-        let (count, until) = kept.fold((0, None), |(count, until): (u32, Option<Mono>), slot| {
+        let (count, until) = kept.fold((0, None), |(count, until): (u32, Option<MonoTime>), slot| {
             (count + 1, Some(until.map_or(slot.until, |until| until.min(slot.until))))
         });
         let are_kept = self.holder.active + count >= self.devices.own().capacity.max_concurrent_tasks;
         if let Some(until) = until.filter(|_| are_kept) {
-            self.agenda.set_earlier(Timer::Recall, until);
+            self.agenda.set_earlier(TimerKind::Recall, until);
         }
         are_kept
     }
 
     /// Whether a more urgent task of this device that could run here waits for the answer of a better device.
     fn waits_for_answer_above(&self, priority: Priority) -> bool {
-        let here = Candidate::new(self.devices.own());
+        let here = PlacementCandidate::new(self.devices.own());
         let scale = scale(&self.env, &self.devices, &self.coordinator);
         let asking = self.coordinator.queue().asking_above(priority, &scale);
         asking.iter().any(|asking| self.store.get(asking.task).is_some_and(|entry| fits(entry.spec(), &here)))

@@ -1,16 +1,16 @@
 //! Reclaiming and draining: when the owner wants the device back or it is being drained, its work goes elsewhere (rule
 //! 27a). The core does not know why or for how long.
 
-use super::Phase;
+use super::LeasePhase;
 use crate::core::Scheduler;
-use crate::device::Devices;
+use crate::device::DeviceRecords;
 use crate::effect::StopReason;
-use crate::record::Released;
-use crate::session::Peers;
+use crate::record::ReleaseReason;
+use crate::session::PeerSessions;
 use alloc::vec::Vec;
 
 /// Whether the owner, a rule of the owner's or the cluster keeps this device from working.
-pub(crate) fn is_blocked(peers: &Peers, devices: &Devices) -> bool {
+pub(crate) fn is_blocked(peers: &PeerSessions, devices: &DeviceRecords) -> bool {
     let own = devices.own();
     !own.capacity.blocked.is_empty() || !peers.members().may_run(own.device)
 }
@@ -26,10 +26,10 @@ impl Scheduler {
     pub(crate) fn blocked_changed(&mut self) {
         self.beat_all();
         if self.is_blocked() {
-            let waits = |phase| phase == Phase::Waiting;
+            let waits = |phase| phase == LeasePhase::Waiting;
             let waiting: Vec<_> =
                 self.holder.runs.iter().filter(|(_, run)| waits(run.phase)).map(|(task, _)| task).collect();
-            waiting.into_iter().for_each(|task| self.release(task, Released::Drained));
+            waiting.into_iter().for_each(|task| self.release(task, ReleaseReason::Drained));
         }
     }
 

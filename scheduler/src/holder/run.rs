@@ -2,38 +2,38 @@
 
 use super::hand_back::{scale, too_busy};
 use super::suspend::goes_on;
-use super::{Holder, Phase, Run};
+use super::{HeldLease, LeaseHolder, LeasePhase};
 use crate::bytes::Bytes;
 use crate::coordinator::watch_waiting;
-use crate::core::{Agenda, Environment, Scheduler};
-use crate::effect::{Effect, Event, Start, StopReason};
+use crate::core::{LocalContext, PendingWork, Scheduler};
+use crate::effect::{Effect, SchedulerEvent, StartAttempt, StopReason};
 use crate::id::{DeviceId, TaskId};
 use crate::input::AttemptEvent;
-use crate::message::Message;
-use crate::placement::{Unmet, refusal};
-use crate::queue::{Class, Head, Share};
-use crate::record::{Close, Closed, Fact, FactKey, Grounds, Leased, Outcome, Released};
-use crate::store::{Entry, Store};
-use crate::time::Span;
+use crate::message::PeerMessage;
+use crate::placement::{UnmetRequirement, refusal};
+use crate::queue::{QueueHead, SubmitterShare, TaskClass};
+use crate::record::{AttemptOutcome, ClosedFact, Fact, FactKey, LeaseEnd, LeasedFact, RefusalGrounds, ReleaseReason};
+use crate::store::{RecordEntry, RecordStore};
+use crate::time::TimeSpan;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 /// Attempts shorter than this are not worth a progress report.
-const LIVE_AFTER: Span = Span::from_ms(500);
+const LIVE_AFTER: TimeSpan = TimeSpan::from_ms(500);
 /// Task types remembered as recently completed.
 const AFFINITY_MAX: usize = 8;
 
 /// The recorded reason for an attempt that was stopped or never started.
-pub(super) const fn released(why: StopReason) -> Released {
+pub(super) const fn released(why: StopReason) -> ReleaseReason {
     match why {
-        StopReason::Cancelled | StopReason::Superseded => Released::Superseded,
-        StopReason::Isolated | StopReason::Woke => Released::Isolated,
-        StopReason::Drained => Released::Drained,
+        StopReason::Cancelled | StopReason::Superseded => ReleaseReason::Superseded,
+        StopReason::Isolated | StopReason::Woke => ReleaseReason::Isolated,
+        StopReason::Drained => ReleaseReason::Drained,
     }
 }
 
 /// The results that a task uses, if all of them are here.
-fn inputs(entry: &Entry) -> Option<Vec<(TaskId, Bytes)>> {
+fn inputs(entry: &RecordEntry) -> Option<Vec<(TaskId, Bytes)>> {
     let given = |dep: TaskId| {
         entry.record().facts().find_map(|fact| match fact {
             Fact::DepDone(done) if done.dep == dep => Some((dep, done.values.clone())),
@@ -44,27 +44,27 @@ fn inputs(entry: &Entry) -> Option<Vec<(TaskId, Bytes)>> {
     used.map(|dep| given(*dep)).collect()
 }
 
-impl Holder {
+impl LeaseHolder {
     /// Drops the lease of a purged task. A running attempt is stopped.
-    pub(crate) fn drop_run(&mut self, agenda: &mut Agenda, task: TaskId) {
+    pub(crate) fn drop_run(&mut self, agenda: &mut PendingWork, task: TaskId) {
         match self.runs.get(task).map(|run| run.phase) {
-            Some(Phase::Waiting) => {
+            Some(LeasePhase::Waiting) => {
                 self.queue.remove(task);
                 self.runs.remove(task);
             }
-            Some(Phase::Running) => self.stop(task, StopReason::Superseded, agenda),
-            Some(Phase::Stopping(_)) | None => {}
+            Some(LeasePhase::Running) => self.stop(task, StopReason::Superseded, agenda),
+            Some(LeasePhase::Stopping(_)) | None => {}
         }
     }
 
     /// Removes an attempt that has ended. Returns its lease, and why it was stopped, if it was.
-    fn end(&mut self, task: TaskId, outcome: &Outcome) -> Option<(Run, Option<StopReason>)> {
+    fn end(&mut self, task: TaskId, outcome: &AttemptOutcome) -> Option<(HeldLease, Option<StopReason>)> {
         let was_suspended = self.suspended.remove(&task);
         let run = self.runs.remove(task)?;
         self.active -= 1;
         self.exclusive = false;
         let stopped = match run.phase {
-            Phase::Stopping(why) => Some(why),
+            LeasePhase::Stopping(why) => Some(why),
             // It could not be suspended.
             _ if was_suspended && outcome.is_preempted() => Some(StopReason::Isolated),
             _ => None,
@@ -86,26 +86,33 @@ impl Holder {
     }
 
     /// The leases of a coordinator that have waited so long that it would soon consider them lost.
-    fn overdue(&self, env: &Environment, granter: DeviceId) -> Vec<TaskId> {
-        let (now, limit) = (env.now(), Span(env.config().overrun.0 / 2));
-        let is_overdue = |run: &Run| run.by == granter && run.phase == Phase::Waiting && now.since(run.started) > limit;
+    fn overdue(&self, env: &LocalContext, granter: DeviceId) -> Vec<TaskId> {
+        let (now, limit) = (env.now(), TimeSpan(env.config().overrun.0 / 2));
+        let is_overdue =
+            |run: &HeldLease| run.by == granter && run.phase == LeasePhase::Waiting && now.since(run.started) > limit;
         self.runs.iter().filter(|(_, run)| is_overdue(run)).map(|(task, _)| task).collect()
     }
 
     /// Sends the progress of longer attempts to a peer that has their record or granted them; called with each beat.
-    pub(crate) fn send_live(&mut self, env: &Environment, store: &Store, agenda: &mut Agenda, to: DeviceId) {
+    pub(crate) fn send_live(
+        &mut self,
+        env: &LocalContext,
+        store: &RecordStore,
+        agenda: &mut PendingWork,
+        to: DeviceId,
+    ) {
         let now = env.now();
         let mut news = Vec::new();
         for (task, run) in self.runs.iter_mut() {
             let keeps = store.get(task).is_some_and(|entry| entry.replicas().stored_by(to) != 0);
-            let long = run.phase == Phase::Running && now.since(run.started) >= LIVE_AFTER;
+            let long = run.phase == LeasePhase::Running && now.since(run.started) >= LIVE_AFTER;
             if long && (keeps || run.by == to) && !run.live_told.contains(&to) {
                 run.live_told.push(to);
                 news.push(run.live(task));
             }
         }
         for live in news {
-            agenda.send(to, Message::Live(live));
+            agenda.send(to, PeerMessage::Live(live));
         }
     }
 }
@@ -131,9 +138,9 @@ impl Scheduler {
             }
             let why = if state.cancel_asked { StopReason::Cancelled } else { StopReason::Superseded };
             match run.phase {
-                Phase::Waiting => self.release(task, Released::Superseded),
-                Phase::Running => self.holder.stop(task, why, &mut self.agenda),
-                Phase::Stopping(_) => {}
+                LeasePhase::Waiting => self.release(task, ReleaseReason::Superseded),
+                LeasePhase::Running => self.holder.stop(task, why, &mut self.agenda),
+                LeasePhase::Stopping(_) => {}
             }
             return;
         }
@@ -143,22 +150,26 @@ impl Scheduler {
             // left behind.
             if self.peers.is_synced() && lease.to_inc < self.env.inc() {
                 let died = lease.to_inc.boots < self.env.inc().boots;
-                self.close(task, &lease, Close::Released(if died { Released::Died } else { Released::Stale }));
+                self.close(
+                    task,
+                    &lease,
+                    LeaseEnd::Released(if died { ReleaseReason::Died } else { ReleaseReason::Stale }),
+                );
             }
             return;
         }
         if pointless {
-            self.close(task, &lease, Close::Released(Released::Superseded));
+            self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Superseded));
         } else if !self.peers.is_online_as(&self.env, lease.by, lease.by_inc)
             || !self.peers.may_coordinate(lease.by, entry)
         {
-            self.close(task, &lease, Close::Released(Released::Stale));
+            self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Stale));
         } else if lease.copy_of.is_some() && !entry.spec().may_be_copied() {
             // The task does not allow copies.
-            self.close(task, &lease, Close::Released(Released::Superseded));
+            self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Superseded));
         } else if let Some(grounds) = self.grounds(task, lease.copy_of.is_some()) {
             let record_sequence = self.devices.own().sequence;
-            self.close(task, &lease, Close::Released(Released::Refused { record_sequence, grounds }));
+            self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Refused { record_sequence, grounds }));
         } else if inputs(entry).is_none() {
             // Its inputs are still in flight.
         } else if durable || lease.by != self.env.me() || !self.store.entries()[&task].spec().side_effects {
@@ -170,31 +181,31 @@ impl Scheduler {
 
     /// Why this device refuses a task now, if it does: its owner's policy is checked here, whatever the coordinator
     /// believed.
-    fn grounds(&self, task: TaskId, is_copy: bool) -> Option<Grounds> {
+    fn grounds(&self, task: TaskId, is_copy: bool) -> Option<RefusalGrounds> {
         let spec = self.store.entries()[&task].spec();
         let capacity = &self.devices.own().capacity;
         if is_copy && !capacity.mains {
-            return Some(Grounds::Busy);
+            return Some(RefusalGrounds::Busy);
         }
         match refusal(spec, capacity) {
-            Some(Unmet::TaskType { .. }) => Some(Grounds::TaskType),
-            Some(Unmet::Permissions { .. }) => Some(Grounds::Permissions),
-            Some(_) => Some(Grounds::Sandbox),
-            None => (!self.is_able() || self.is_blocked()).then_some(Grounds::Busy),
+            Some(UnmetRequirement::TaskType { .. }) => Some(RefusalGrounds::TaskType),
+            Some(UnmetRequirement::Permissions { .. }) => Some(RefusalGrounds::Permissions),
+            Some(_) => Some(RefusalGrounds::Sandbox),
+            None => (!self.is_disk_healthy() || self.is_blocked()).then_some(RefusalGrounds::Busy),
         }
     }
 
-    fn take(&mut self, task: TaskId, lease: &Leased) {
+    fn take(&mut self, task: TaskId, lease: &LeasedFact) {
         let entry = &self.store.entries()[&task];
-        let class = Class::of(entry.spec(), Share::of(entry.spec(), entry.acceptors().min()), &[]);
+        let class = TaskClass::of(entry.spec(), SubmitterShare::of(entry.spec(), entry.acceptors().min()), &[]);
         self.holder.queue.insert(task, entry.spec(), class, entry.seen().record(), self.env.now());
-        let run = Run {
+        let run = HeldLease {
             epoch: lease.epoch,
             started_as: lease.epoch,
             inc: lease.to_inc,
             by: lease.by,
             is_copy: lease.copy_of.is_some(),
-            phase: Phase::Waiting,
+            phase: LeasePhase::Waiting,
             live_told: Vec::new(),
             started_wall_ms: None,
             started: self.env.now(),
@@ -215,9 +226,9 @@ impl Scheduler {
     /// Starts waiting leases while slots are free.
     pub(crate) fn start_next(&mut self) {
         let slots = self.devices.own().capacity.max_concurrent_tasks;
-        while self.holder.active < slots && !self.holder.exclusive && self.is_able() && !self.is_blocked() {
+        while self.holder.active < slots && !self.holder.exclusive && self.is_disk_healthy() && !self.is_blocked() {
             let scale = scale(&self.env, &self.devices, &self.coordinator);
-            let Some(Head { task, priority, .. }) = self.holder.queue.next(&scale) else { return };
+            let Some(QueueHead { task, priority, .. }) = self.holder.queue.next(&scale) else { return };
             if self.are_slots_kept_from(priority) {
                 return;
             }
@@ -230,17 +241,17 @@ impl Scheduler {
                 return;
             };
             if !self.peers.is_online_as(&self.env, lease.by, lease.by_inc) {
-                self.release(task, Released::Stale);
+                self.release(task, ReleaseReason::Stale);
                 continue;
             }
             // The owner may have changed the policy while it waited.
             if let Some(grounds) = self.grounds(task, lease.copy_of.is_some()) {
                 let record_sequence = self.devices.own().sequence;
-                self.release(task, Released::Refused { record_sequence, grounds });
+                self.release(task, ReleaseReason::Refused { record_sequence, grounds });
                 continue;
             }
             let Some(inputs) = inputs(entry) else { return };
-            let start = Start {
+            let start = StartAttempt {
                 task,
                 inputs,
                 epoch: lease.epoch,
@@ -253,7 +264,7 @@ impl Scheduler {
             self.holder.exclusive = entry.spec().requirements.exclusive;
             self.holder.active += 1;
             if let Some(run) = self.holder.runs.get_mut(task) {
-                run.phase = Phase::Running;
+                run.phase = LeasePhase::Running;
                 run.started = self.env.now();
             }
             self.agenda.emit(Effect::Start(start));
@@ -261,17 +272,21 @@ impl Scheduler {
     }
 
     /// Releases a lease that has not started.
-    pub(super) fn release(&mut self, task: TaskId, why: Released) {
+    pub(super) fn release(&mut self, task: TaskId, why: ReleaseReason) {
         self.holder.queue.remove(task);
         if let Some(run) = self.holder.runs.remove(task) {
-            let closed = Closed { epoch: run.epoch, by: self.env.me(), by_inc: run.inc, close: Close::Released(why) };
+            let closed =
+                ClosedFact { epoch: run.epoch, by: self.env.me(), by_inc: run.inc, close: LeaseEnd::Released(why) };
             self.write(task, Fact::Closed(closed));
         }
     }
 
     /// Records how a lease of this device ended.
-    pub(crate) fn close(&mut self, task: TaskId, lease: &Leased, close: Close) {
-        self.write(task, Fact::Closed(Closed { epoch: lease.epoch, by: self.env.me(), by_inc: lease.to_inc, close }));
+    pub(crate) fn close(&mut self, task: TaskId, lease: &LeasedFact, close: LeaseEnd) {
+        self.write(
+            task,
+            Fact::Closed(ClosedFact { epoch: lease.epoch, by: self.env.me(), by_inc: lease.to_inc, close }),
+        );
     }
 
     /// Handles an event of an attempt on this device.
@@ -292,7 +307,7 @@ impl Scheduler {
                     // From now on it may become a straggler.
                     self.agenda.recheck(task);
                 }
-                self.agenda.notify(Event::Started { task, epoch });
+                self.agenda.notify(SchedulerEvent::Started { task, epoch });
             }
             AttemptEvent::Progress { percent, text } => {
                 run.percent = percent;
@@ -301,10 +316,10 @@ impl Scheduler {
                 if let Some(entry) = self.store.get_mut(task) {
                     entry.note_transfer(&run.live(task).into(), self.env.now());
                 }
-                self.agenda.notify(Event::Progress { task, epoch, percent, text });
+                self.agenda.notify(SchedulerEvent::Progress { task, epoch, percent, text });
             }
             AttemptEvent::Ended(outcome) => {
-                if run.phase == Phase::Waiting {
+                if run.phase == LeasePhase::Waiting {
                     self.agenda.count_dropped();
                     return;
                 }
@@ -314,7 +329,7 @@ impl Scheduler {
     }
 
     /// Records the end of an attempt.
-    fn end(&mut self, task: TaskId, outcome: Outcome) {
+    fn end(&mut self, task: TaskId, outcome: AttemptOutcome) {
         let Some((run, stopped)) = self.holder.end(task, &outcome) else { return };
         let (me, ok) = (self.env.me(), outcome.is_ok());
         if self.holder.active == 0 {
@@ -334,20 +349,20 @@ impl Scheduler {
         self.keep_slot();
         // A success counts even if the attempt was told to stop meanwhile (rule 27).
         let close = match stopped {
-            Some(why) if !ok => Close::Released(released(why)),
-            _ => Close::Finished(outcome),
+            Some(why) if !ok => LeaseEnd::Released(released(why)),
+            _ => LeaseEnd::Finished(outcome),
         };
         self.coordinator.device_changed(me);
-        self.write(task, Fact::Closed(Closed { epoch: run.epoch, by: me, by_inc: run.inc, close }));
+        self.write(task, Fact::Closed(ClosedFact { epoch: run.epoch, by: me, by_inc: run.inc, close }));
         self.decide(task);
     }
 
-    pub(super) fn stop_where(&mut self, why: StopReason, which: impl Fn(&Run) -> bool) {
+    pub(super) fn stop_where(&mut self, why: StopReason, which: impl Fn(&HeldLease) -> bool) {
         let tasks: Vec<_> = self.holder.runs.iter().filter(|(_, run)| which(run)).map(|(task, _)| task).collect();
         for task in tasks {
             match self.holder.runs.get(task).map(|run| run.phase) {
-                Some(Phase::Waiting) => self.release(task, released(why)),
-                Some(Phase::Running) => self.holder.stop(task, why, &mut self.agenda),
+                Some(LeasePhase::Waiting) => self.release(task, released(why)),
+                Some(LeasePhase::Running) => self.holder.stop(task, why, &mut self.agenda),
                 _ => {}
             }
         }

@@ -7,7 +7,7 @@ use core::cmp::Reverse;
 
 /// A claim for room.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Claim<T> {
+pub(super) struct CapacityClaim<T> {
     /// The claimant.
     pub(super) who: T,
     /// The urgency.
@@ -19,7 +19,7 @@ pub(super) struct Claim<T> {
 }
 
 /// The share of each claim, the more urgent first; of equal ones, those who have least are filled up first.
-pub(super) fn share_out<T: Copy + Ord>(mut free: u32, mut claims: Vec<Claim<T>>) -> Vec<(T, u32)> {
+pub(super) fn share_out<T: Copy + Ord>(mut free: u32, mut claims: Vec<CapacityClaim<T>>) -> Vec<(T, u32)> {
     claims.sort_by_key(|claim| (Reverse(claim.priority), claim.has, claim.who));
     let mut shares = Vec::with_capacity(claims.len());
     for equals in claims.chunk_by(|a, b| a.priority == b.priority) {
@@ -39,12 +39,12 @@ pub(super) fn share_out<T: Copy + Ord>(mut free: u32, mut claims: Vec<Claim<T>>)
 }
 
 /// The number of places that a claim needs to reach this level.
-fn up_to<T>(claim: &Claim<T>, level: u32) -> u32 {
+fn up_to<T>(claim: &CapacityClaim<T>, level: u32) -> u32 {
     level.saturating_sub(claim.has).min(claim.needs)
 }
 
 /// The highest level to which all claims can be filled.
-fn level<T>(free: u32, claims: &[Claim<T>]) -> u32 {
+fn level<T>(free: u32, claims: &[CapacityClaim<T>]) -> u32 {
     let takes = |level| claims.iter().map(|claim| u64::from(up_to(claim, level))).sum::<u64>();
     let highest = claims.iter().map(|claim| claim.has).max().unwrap_or(0).saturating_add(free);
     let (mut low, mut high) = (0, highest);
@@ -63,11 +63,11 @@ fn level<T>(free: u32, claims: &[Claim<T>]) -> u32 {
 mod tests {
     use super::*;
 
-    fn claim(who: u8, priority: Priority, has: u32, needs: u32) -> Claim<u8> {
-        Claim { who, priority, has, needs }
+    fn claim(who: u8, priority: Priority, has: u32, needs: u32) -> CapacityClaim<u8> {
+        CapacityClaim { who, priority, has, needs }
     }
 
-    fn of(free: u32, claims: &[Claim<u8>]) -> Vec<u32> {
+    fn of(free: u32, claims: &[CapacityClaim<u8>]) -> Vec<u32> {
         let mut shares = share_out(free, claims.to_vec());
         shares.sort_unstable();
         shares.into_iter().map(|(_, share)| share).collect()

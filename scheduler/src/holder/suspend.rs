@@ -2,29 +2,29 @@
 //! not cost their work (rule 27). They go on when it is certain that no other device has the task.
 
 use super::run::released;
-use super::{Holder, Phase, Run};
-use crate::core::{Agenda, Environment, Scheduler};
+use super::{HeldLease, LeaseHolder, LeasePhase};
+use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::effect::{Effect, StopReason};
 use crate::id::{DeviceId, Epoch, TaskId};
-use crate::record::{Fact, FactKey, Leased, Record};
-use crate::store::Entry;
+use crate::record::{Fact, FactKey, FactRecord, LeasedFact};
+use crate::store::RecordEntry;
 use alloc::vec::Vec;
 
 /// Whether a second attempt of a task would do harm and another device may begin one. A task that names this device alone
 /// needs no protection, however long the others do not hear it.
-fn must_not_overlap(entry: Option<&Entry>, me: DeviceId) -> bool {
+fn must_not_overlap(entry: Option<&RecordEntry>, me: DeviceId) -> bool {
     entry.is_some_and(|entry| {
         let only = &entry.spec().requirements.only_devices;
         entry.spec().side_effects && !(only.len() == 1 && only.contains(&me))
     })
 }
 
-impl Holder {
+impl LeaseHolder {
     /// Continues an attempt under a later lease of this device to itself, which is on disk.
-    pub(super) fn continue_as(&mut self, env: &Environment, agenda: &mut Agenda, task: TaskId, later: Epoch) {
+    pub(super) fn continue_as(&mut self, env: &LocalContext, agenda: &mut PendingWork, task: TaskId, later: Epoch) {
         let Some(run) = self.runs.remove(task) else { return };
         agenda.emit(Effect::Continue { task, epoch: run.started_as, later });
-        self.runs.insert(task, Run { epoch: later, inc: env.inc(), by: env.me(), ..run });
+        self.runs.insert(task, HeldLease { epoch: later, inc: env.inc(), by: env.me(), ..run });
     }
 }
 
@@ -39,19 +39,21 @@ impl Scheduler {
     /// Leases that have not started name the earlier incarnation and are void.
     pub(crate) fn suspend_after_wake(&mut self) {
         let me = self.env.me();
-        self.suspend_where(StopReason::Woke, |entry, run| run.phase == Phase::Waiting || must_not_overlap(entry, me));
+        self.suspend_where(StopReason::Woke, |entry, run| {
+            run.phase == LeasePhase::Waiting || must_not_overlap(entry, me)
+        });
     }
 
-    fn suspend_where(&mut self, why: StopReason, which: impl Fn(Option<&Entry>, &Run) -> bool) {
+    fn suspend_where(&mut self, why: StopReason, which: impl Fn(Option<&RecordEntry>, &HeldLease) -> bool) {
         let runs = self.holder.runs.iter().filter(|(task, run)| which(self.store.get(*task), run));
         let runs: Vec<_> = runs.map(|(task, run)| (task, run.started_as, run.phase)).collect();
         for (task, epoch, phase) in runs {
             match phase {
-                Phase::Waiting => self.release(task, released(why)),
-                Phase::Running if self.holder.suspended.insert(task) => {
+                LeasePhase::Waiting => self.release(task, released(why)),
+                LeasePhase::Running if self.holder.suspended.insert(task) => {
                     self.agenda.emit(Effect::Suspend { task, epoch });
                 }
-                Phase::Running | Phase::Stopping(_) => {}
+                LeasePhase::Running | LeasePhase::Stopping(_) => {}
             }
         }
     }
@@ -59,7 +61,7 @@ impl Scheduler {
     /// Lets suspended attempts go on once this device has asked its peers: those whose lease was superseded meanwhile
     /// have been stopped.
     pub(crate) fn resume_suspended(&mut self) {
-        if self.holder.suspended.is_empty() || !self.peers.is_synced() || !self.is_able() {
+        if self.holder.suspended.is_empty() || !self.peers.is_synced() || !self.is_disk_healthy() {
             return;
         }
         let (now, limit) = (self.env.now(), self.env.config().isolated);
@@ -80,7 +82,7 @@ impl Scheduler {
         let Some(entry) = self.store.get(task) else { return false };
         let state = entry.record().resolve();
         let Some(lease) = state.lease_to(self.env.me()).copied() else { return false };
-        if self.peers.coordinator_of(task, entry, &state, self.is_able()) != Some(self.env.me()) {
+        if self.peers.coordinator_of(task, entry, &state, self.is_disk_healthy()) != Some(self.env.me()) {
             return false;
         }
         if lease.by != self.env.me() {
@@ -92,7 +94,7 @@ impl Scheduler {
 }
 
 /// Whether the attempt under the lease `epoch` goes on under another one.
-pub(super) fn goes_on(record: &Record, epoch: Epoch, later: &Leased) -> bool {
+pub(super) fn goes_on(record: &FactRecord, epoch: Epoch, later: &LeasedFact) -> bool {
     let earlier = record.slot_of(&FactKey::Leased(epoch)).and_then(|slot| record.get(slot));
     matches!(earlier, Some(Fact::Leased(earlier)) if later.continues(earlier))
 }

@@ -4,7 +4,7 @@ use crate::device::DeviceRecord;
 
 /// A device that may get the task. If a device appears twice, the better candidate counts.
 #[derive(Clone, Copy, Debug)]
-pub struct Candidate<'a> {
+pub struct PlacementCandidate<'a> {
     /// Its latest record.
     pub record: &'a DeviceRecord,
     /// Leases that the caller granted and the record does not show yet; they count as active.
@@ -17,7 +17,7 @@ pub struct Candidate<'a> {
     pub may_run: bool,
 }
 
-impl<'a> Candidate<'a> {
+impl<'a> PlacementCandidate<'a> {
     /// A reachable device about which only its record is known.
     #[must_use]
     pub const fn new(record: &'a DeviceRecord) -> Self {

@@ -5,18 +5,18 @@
 use super::filter::Requirements;
 use super::score::{PPM, share_ppm};
 use crate::device::Capacity;
-use crate::time::Span;
+use crate::time::TimeSpan;
 
-/// The processor cores and bandwidth that a task asks for (`min_cpu_cores`, `bandwidth_mbps`); unset is zero.
+/// The CPU cores and bandwidth that a task asks for (`min_cpu_cores`, `bandwidth_mbps`); unset is zero.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub struct Demand {
+pub struct ResourceDemand {
     /// Cores, in thousandths.
     pub cpu_milli: u32,
     /// Kilobits per second.
     pub io_kbps: u64,
 }
 
-impl Demand {
+impl ResourceDemand {
     /// The demand of a task with these requirements.
     #[must_use]
     pub fn of(needs: &Requirements) -> Self {
@@ -30,16 +30,16 @@ impl Demand {
     }
 }
 
-/// The processor cores and bandwidth that are available.
+/// The CPU cores and bandwidth that are available.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Supply {
+pub struct ResourceSupply {
     /// Idle cores, in thousandths.
     pub cpu_milli: u64,
     /// Kilobits per second.
     pub io_kbps: u64,
 }
 
-impl Supply {
+impl ResourceSupply {
     /// The supply of a device. Unknown values count as zero and are never guessed.
     #[must_use]
     pub fn of(capacity: &Capacity) -> Self {
@@ -57,8 +57,8 @@ impl Supply {
 
 /// The terms, each from 0 to [`PPM`] and not yet weighted.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-pub struct Contention {
-    /// The share of the idle processor that the task asks for.
+pub struct ContentionTerms {
+    /// The share of the idle CPU that the task asks for.
     pub cpu: u32,
     /// The share of the bandwidth.
     pub io: u32,
@@ -66,7 +66,7 @@ pub struct Contention {
     pub wait: u32,
 }
 
-impl Contention {
+impl ContentionTerms {
     /// The weighted sum, rounded down: at most [`PPM`].
     #[must_use]
     pub const fn total(&self) -> u32 {
@@ -78,9 +78,9 @@ impl Contention {
 
 /// The share of the supply that a task asks for; of an empty supply, any demand is all.
 #[must_use]
-pub fn contention(demand: Demand, supply: Supply, wait: Span) -> Contention {
+pub fn contention(demand: ResourceDemand, supply: ResourceSupply, wait: TimeSpan) -> ContentionTerms {
     let share = |part: u64, whole: u64| if part > 0 && whole == 0 { PPM } else { share_ppm(part, whole) };
-    Contention {
+    ContentionTerms {
         cpu: share(demand.cpu_milli.into(), supply.cpu_milli),
         io: share(demand.io_kbps, supply.io_kbps),
         wait: u32::try_from(wait.0).map_or(PPM, |micros| micros.min(PPM)),

@@ -1,17 +1,17 @@
 //! Explains a placement: for every device, what rules it out, what would help, and its score.
 
-use super::candidate::Candidate;
-use super::contention::{Contention, Demand, Supply, contention};
+use super::candidate::PlacementCandidate;
+use super::contention::{ContentionTerms, ResourceDemand, ResourceSupply, contention};
 use super::filter::unmet;
 use super::names::namesakes;
 use super::pick::sort;
-use super::remedy::Remedy;
-use super::score::{Terms, score};
-use super::unmet::Unmet;
+use super::remedy::PlacementRemedy;
+use super::score::{ScoreTerms, score};
+use super::unmet::UnmetRequirement;
 use crate::device::DeviceRecord;
 use crate::id::{DeviceId, TaskId};
 use crate::task::{Reason, TaskSpec};
-use crate::time::Span;
+use crate::time::TimeSpan;
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -19,22 +19,22 @@ use alloc::vec::Vec;
 
 /// One device in an explanation.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Row {
+pub struct ExplanationRow {
     /// The device.
     pub device: DeviceId,
     /// Its name according to its record; if another device has the same, with the first characters of its id.
     pub name: String,
     /// Everything that rules it out; empty if it fits.
-    pub unmet: Vec<Unmet>,
+    pub unmet: Vec<UnmetRequirement>,
     /// For each of these, what would remove it.
-    pub remedies: Vec<Remedy>,
+    pub remedies: Vec<PlacementRemedy>,
     /// Its score, or what it would score if it fitted.
-    pub terms: Terms,
+    pub terms: ScoreTerms,
     /// The weighted sum of the terms, parts per million.
     pub total: u32,
     /// The share of its free resources that the task asks for: among waiting tasks of equal dynamic priority, the one
     /// with the highest total goes first. Leaves out the waiting time, which is equal for tasks submitted together.
-    pub contention: Contention,
+    pub contention: ContentionTerms,
     /// It failed this task or work like it, crashed with it, or does not grant its paths, and is avoided while another
     /// device fits.
     pub avoided: bool,
@@ -55,9 +55,9 @@ pub struct Row {
 pub fn explain<'a>(
     task: TaskId,
     spec: &TaskSpec,
-    candidates: impl IntoIterator<Item = Candidate<'a>>,
+    candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
     failed: &BTreeSet<DeviceId>,
-) -> Vec<Row> {
+) -> Vec<ExplanationRow> {
     let candidates: Vec<_> = candidates.into_iter().collect();
     let mut names =
         namesakes(candidates.iter().map(|candidate| (candidate.record.device, &*candidate.record.capacity.name)));
@@ -81,14 +81,16 @@ pub fn explain<'a>(
 
 /// The device that comes closest to fitting; `None` if a device fits, or none is known.
 #[must_use]
-pub fn nearest_row(rows: &[Row]) -> Option<&Row> {
-    rows.iter().min_by_key(|row| (Unmet::distance(&row.unmet), row.device)).filter(|row| !row.unmet.is_empty())
+pub fn nearest_row(rows: &[ExplanationRow]) -> Option<&ExplanationRow> {
+    rows.iter()
+        .min_by_key(|row| (UnmetRequirement::distance(&row.unmet), row.device))
+        .filter(|row| !row.unmet.is_empty())
 }
 
 /// The device that comes closest to fitting, as text with everything that rules it out, and the reason to show for a
 /// task that waits for it. `None` if a device fits, or none is known.
 #[must_use]
-pub fn nearest(rows: &[Row]) -> Option<(Reason, String)> {
+pub fn nearest(rows: &[ExplanationRow]) -> Option<(Reason, String)> {
     let nearest = nearest_row(rows)?;
     // A lack of the device decides, because the task would still wait after the rest has passed.
     let lasting = nearest.unmet.iter().find(|unmet| !unmet.passes());
@@ -98,18 +100,27 @@ pub fn nearest(rows: &[Row]) -> Option<(Reason, String)> {
     Some((reason, format!("nearest is {name}: {}", unmet.join("; "))))
 }
 
-fn row(spec: &TaskSpec, candidate: &Candidate<'_>, name: String, failed: &BTreeSet<DeviceId>) -> Row {
+fn row(
+    spec: &TaskSpec,
+    candidate: &PlacementCandidate<'_>,
+    name: String,
+    failed: &BTreeSet<DeviceId>,
+) -> ExplanationRow {
     let record = candidate.record;
     let terms = score(spec, candidate);
     let unmet = unmet(spec, candidate);
-    Row {
+    ExplanationRow {
         device: record.device,
         remedies: unmet.iter().map(|unmet| unmet.remedy_as(record, &name)).collect(),
         name,
         unmet,
         terms,
         total: terms.total(),
-        contention: contention(Demand::of(&spec.requirements), Supply::of(&record.capacity), Span::ZERO),
+        contention: contention(
+            ResourceDemand::of(&spec.requirements),
+            ResourceSupply::of(&record.capacity),
+            TimeSpan::ZERO,
+        ),
         avoided: failed.contains(&record.device),
         objection: None,
         active_tasks: candidate.active_tasks(),

@@ -4,9 +4,9 @@
 //! [`unmet`] collects all of them. An unknown value never satisfies a requirement. A device without free slots still
 //! fits: that lowers its score, and leases wait for its credits.
 
-use super::candidate::Candidate;
+use super::candidate::PlacementCandidate;
 use super::score::{PPM, share_ppm};
-use super::unmet::Unmet;
+use super::unmet::UnmetRequirement;
 use crate::device::Capacity;
 use crate::id::DeviceId;
 use crate::task::{Role, TaskSpec};
@@ -23,7 +23,7 @@ pub const QUEUE_MAX: u32 = 1_000_000;
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Requirements {
-    /// Processor cores, in thousandths.
+    /// CPU cores, in thousandths.
     #[serde(rename = "c", skip_serializing_if = "Option::is_none")]
     pub min_cpu_cores_milli: Option<u32>,
     /// Free memory, bytes.
@@ -32,7 +32,7 @@ pub struct Requirements {
     /// Free storage, bytes.
     #[serde(rename = "s", skip_serializing_if = "Option::is_none")]
     pub min_storage_bytes: Option<u64>,
-    /// Idle processor share, parts per million.
+    /// Idle CPU share, parts per million.
     #[serde(rename = "i", skip_serializing_if = "Option::is_none")]
     pub min_cpu_available_ppm: Option<u32>,
     /// `linux android windows macos`.
@@ -47,13 +47,13 @@ pub struct Requirements {
     /// Tags the device must all have.
     #[serde(rename = "t", skip_serializing_if = "BTreeSet::is_empty")]
     pub required_tags: BTreeSet<String>,
-    /// Processor use at placement, parts per million, at most.
+    /// CPU use at placement, parts per million, at most.
     #[serde(rename = "u", skip_serializing_if = "Option::is_none")]
     pub max_cpu_usage_ppm: Option<u32>,
     /// Memory use at placement, parts per million, at most.
     #[serde(rename = "v", skip_serializing_if = "Option::is_none")]
     pub max_memory_usage_ppm: Option<u32>,
-    /// A graphics processor.
+    /// A graphics CPU.
     #[serde(rename = "g", skip_serializing_if = "core::ops::Not::not")]
     pub requires_gpu: bool,
     /// Internet access.
@@ -81,7 +81,7 @@ pub struct Requirements {
 
 /// Everything that rules this device out for the task, in a fixed order; empty if it fits.
 #[must_use]
-pub fn unmet(spec: &TaskSpec, candidate: &Candidate<'_>) -> Vec<Unmet> {
+pub fn unmet(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> Vec<UnmetRequirement> {
     let mut all = Vec::new();
     let _: ControlFlow<()> = check(spec, candidate, &mut all);
     all
@@ -89,14 +89,14 @@ pub fn unmet(spec: &TaskSpec, candidate: &Candidate<'_>) -> Vec<Unmet> {
 
 /// Whether nothing rules this device out for the task.
 #[must_use]
-pub fn fits(spec: &TaskSpec, candidate: &Candidate<'_>) -> bool {
+pub fn fits(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> bool {
     check(spec, candidate, &mut StopAtFirst).is_continue()
 }
 
 /// The first reason, if any, for a device to refuse a task because of what its owner grants or what it can enforce. A
 /// device checks this itself right before it starts an attempt, whatever others believed.
 #[must_use]
-pub fn refusal(spec: &TaskSpec, has: &Capacity) -> Option<Unmet> {
+pub fn refusal(spec: &TaskSpec, has: &Capacity) -> Option<UnmetRequirement> {
     let mut all = Vec::new();
     let _: ControlFlow<()> = owner(spec, has, &mut all);
     let _: ControlFlow<()> = sandbox(spec, has, &mut all);
@@ -105,26 +105,26 @@ pub fn refusal(spec: &TaskSpec, has: &Capacity) -> Option<Unmet> {
 
 /// Collects unmet requirements. Takes a closure, so that a caller who only wants to know whether there is one pays for
 /// no text.
-trait Sink {
-    fn add(&mut self, unmet: impl FnOnce() -> Unmet) -> ControlFlow<()>;
+trait UnmetSink {
+    fn add(&mut self, unmet: impl FnOnce() -> UnmetRequirement) -> ControlFlow<()>;
 }
 
 struct StopAtFirst;
 
-impl Sink for StopAtFirst {
-    fn add(&mut self, _: impl FnOnce() -> Unmet) -> ControlFlow<()> {
+impl UnmetSink for StopAtFirst {
+    fn add(&mut self, _: impl FnOnce() -> UnmetRequirement) -> ControlFlow<()> {
         ControlFlow::Break(())
     }
 }
 
-impl Sink for Vec<Unmet> {
-    fn add(&mut self, unmet: impl FnOnce() -> Unmet) -> ControlFlow<()> {
+impl UnmetSink for Vec<UnmetRequirement> {
+    fn add(&mut self, unmet: impl FnOnce() -> UnmetRequirement) -> ControlFlow<()> {
         self.push(unmet());
         ControlFlow::Continue(())
     }
 }
 
-fn check(spec: &TaskSpec, candidate: &Candidate<'_>, sink: &mut impl Sink) -> ControlFlow<()> {
+fn check(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     state(candidate, sink)?;
     owner(spec, &candidate.record.capacity, sink)?;
     sandbox(spec, &candidate.record.capacity, sink)?;
@@ -136,144 +136,146 @@ fn check(spec: &TaskSpec, candidate: &Candidate<'_>, sink: &mut impl Sink) -> Co
 }
 
 /// Whether the device accepts work at all now.
-fn state(candidate: &Candidate<'_>, sink: &mut impl Sink) -> ControlFlow<()> {
+fn state(candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     if !candidate.reachable {
-        sink.add(|| Unmet::Unreachable)?;
+        sink.add(|| UnmetRequirement::Unreachable)?;
     }
     if candidate.refused {
-        sink.add(|| Unmet::Refused)?;
+        sink.add(|| UnmetRequirement::Refused)?;
     }
     if !candidate.may_run {
-        sink.add(|| Unmet::MayNotRun)?;
+        sink.add(|| UnmetRequirement::MayNotRun)?;
     }
     let has = &candidate.record.capacity;
     for by in has.blocked.iter().filter(|by| candidate.reachable || has.stays_blocked(**by)) {
-        sink.add(|| Unmet::Blocked { by: *by, why: has.blocked_why.get(by).cloned().unwrap_or_default() })?;
+        sink.add(|| UnmetRequirement::Blocked { by: *by, why: has.blocked_why.get(by).cloned().unwrap_or_default() })?;
     }
     let queued = candidate.record.queued_tasks;
     if queued >= QUEUE_MAX {
-        sink.add(|| Unmet::QueueFull { limit: QUEUE_MAX, queued })?;
+        sink.add(|| UnmetRequirement::QueueFull { limit: QUEUE_MAX, queued })?;
     }
     ControlFlow::Continue(())
 }
 
 /// Task types and permissions granted by the owner.
-fn owner(spec: &TaskSpec, has: &Capacity, sink: &mut impl Sink) -> ControlFlow<()> {
+fn owner(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     if !has.task_types.contains(&spec.task_type) {
         sink.add(|| {
             let why = has.lacks.get(&spec.task_type).copied();
-            Unmet::TaskType { needed: spec.task_type.clone(), why }
+            UnmetRequirement::TaskType { needed: spec.task_type.clone(), why }
         })?;
     }
     if !spec.required_permissions.is_subset(&has.permissions) {
-        sink.add(|| Unmet::Permissions { missing: missing(&spec.required_permissions, &has.permissions) })?;
+        sink.add(|| UnmetRequirement::Permissions { missing: missing(&spec.required_permissions, &has.permissions) })?;
     }
     ControlFlow::Continue(())
 }
 
 /// Sandbox limits that the device can enforce.
-fn sandbox(spec: &TaskSpec, has: &Capacity, sink: &mut impl Sink) -> ControlFlow<()> {
+fn sandbox(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements.enforced;
     if !needs.is_subset(&has.enforces) {
-        sink.add(|| Unmet::Sandbox { missing: missing(needs, &has.enforces), level: has.sandbox_level })?;
+        sink.add(|| UnmetRequirement::Sandbox { missing: missing(needs, &has.enforces), level: has.sandbox_level })?;
     }
     ControlFlow::Continue(())
 }
 
 /// Devices that the task names or excludes.
-fn choice(spec: &TaskSpec, candidate: &Candidate<'_>, sink: &mut impl Sink) -> ControlFlow<()> {
+fn choice(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements;
     let device = &candidate.record.device;
     if needs.exclude_devices.contains(device) {
-        sink.add(|| Unmet::ExcludeDevices)?;
+        sink.add(|| UnmetRequirement::ExcludeDevices)?;
     }
     if !needs.only_devices.is_empty() && !needs.only_devices.contains(device) {
-        sink.add(|| Unmet::OnlyDevices)?;
+        sink.add(|| UnmetRequirement::OnlyDevices)?;
     }
     ControlFlow::Continue(())
 }
 
 /// Minimum amounts of resources.
-fn amounts(spec: &TaskSpec, has: &Capacity, sink: &mut impl Sink) -> ControlFlow<()> {
+fn amounts(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements;
     if let Some(needed_milli) = below(needs.min_cpu_cores_milli, has.cpu_cores_milli) {
-        sink.add(|| Unmet::MinCpuCores { needed_milli, actual_milli: has.cpu_cores_milli })?;
+        sink.add(|| UnmetRequirement::MinCpuCores { needed_milli, actual_milli: has.cpu_cores_milli })?;
     }
     if let Some(needed_bytes) = below(needs.min_memory_bytes, has.memory_available_bytes) {
-        sink.add(|| Unmet::MinMemory {
+        sink.add(|| UnmetRequirement::MinMemory {
             needed_bytes,
             actual_bytes: has.memory_available_bytes,
             total_bytes: has.memory_total_bytes,
         })?;
     }
     if let Some(needed_bytes) = below(needs.min_storage_bytes, has.storage_available_bytes) {
-        sink.add(|| Unmet::MinStorage { needed_bytes, actual_bytes: has.storage_available_bytes })?;
+        sink.add(|| UnmetRequirement::MinStorage { needed_bytes, actual_bytes: has.storage_available_bytes })?;
     }
     let idle = has.cpu_usage_ppm.map(|usage| PPM.saturating_sub(usage));
     if let Some(needed_ppm) = below(needs.min_cpu_available_ppm, idle) {
-        sink.add(|| Unmet::MinCpuAvailable { needed_ppm, actual_ppm: idle })?;
+        sink.add(|| UnmetRequirement::MinCpuAvailable { needed_ppm, actual_ppm: idle })?;
     }
     ControlFlow::Continue(())
 }
 
 /// Platform, architecture, role and tags.
-fn kind(spec: &TaskSpec, has: &Capacity, sink: &mut impl Sink) -> ControlFlow<()> {
+fn kind(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements;
     if let Some(needed) = &needs.required_platform
         && (has.platform.is_empty() || one_name(needed) != one_name(&has.platform))
     {
-        sink.add(|| Unmet::RequiredPlatform { needed: needed.clone(), actual: known(&has.platform) })?;
+        sink.add(|| UnmetRequirement::RequiredPlatform { needed: needed.clone(), actual: known(&has.platform) })?;
     }
     if let Some(needed) = &needs.required_arch
         && (has.arch.is_empty() || *needed != has.arch)
     {
-        sink.add(|| Unmet::RequiredArch { needed: needed.clone(), actual: known(&has.arch) })?;
+        sink.add(|| UnmetRequirement::RequiredArch { needed: needed.clone(), actual: known(&has.arch) })?;
     }
     if let Some(needed) = needs.required_role
         && has.role != Some(needed)
     {
-        sink.add(|| Unmet::RequiredRole { needed, actual: has.role })?;
+        sink.add(|| UnmetRequirement::RequiredRole { needed, actual: has.role })?;
     }
     if !needs.required_tags.is_subset(&has.tags) {
-        sink.add(|| Unmet::RequiredTags { missing: missing(&needs.required_tags, &has.tags) })?;
+        sink.add(|| UnmetRequirement::RequiredTags { missing: missing(&needs.required_tags, &has.tags) })?;
     }
     ControlFlow::Continue(())
 }
 
 /// Limits on current usage.
-fn usage(spec: &TaskSpec, has: &Capacity, sink: &mut impl Sink) -> ControlFlow<()> {
+fn usage(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements;
     let cpu = has.cpu_usage_ppm.map(|usage| usage.min(PPM));
     if let Some(max_ppm) = above(needs.max_cpu_usage_ppm, cpu) {
-        sink.add(|| Unmet::MaxCpuUsage { max_ppm, actual_ppm: cpu })?;
+        sink.add(|| UnmetRequirement::MaxCpuUsage { max_ppm, actual_ppm: cpu })?;
     }
     if needs.max_memory_usage_ppm.is_some() {
         let memory = memory_usage_ppm(has);
         if let Some(max_ppm) = above(needs.max_memory_usage_ppm, memory) {
-            sink.add(|| Unmet::MaxMemoryUsage { max_ppm, actual_ppm: memory })?;
+            sink.add(|| UnmetRequirement::MaxMemoryUsage { max_ppm, actual_ppm: memory })?;
         }
     }
     ControlFlow::Continue(())
 }
 
-/// Graphics processor, internet, bandwidth and sensors.
-fn extras(spec: &TaskSpec, has: &Capacity, sink: &mut impl Sink) -> ControlFlow<()> {
+/// Graphics CPU, internet, bandwidth and sensors.
+fn extras(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements;
     if needs.requires_gpu && has.gpu != Some(true) {
-        sink.add(|| Unmet::RequiresGpu { actual: has.gpu })?;
+        sink.add(|| UnmetRequirement::RequiresGpu { actual: has.gpu })?;
     }
     if needs.requires_internet && has.internet != Some(true) {
-        sink.add(|| Unmet::RequiresInternet { actual: has.internet })?;
+        sink.add(|| UnmetRequirement::RequiresInternet { actual: has.internet })?;
     }
     if let Some(needed_kbps) = below(needs.bandwidth_kbps, has.bandwidth_kbps) {
-        sink.add(|| Unmet::Bandwidth { needed_kbps, actual_kbps: has.bandwidth_kbps })?;
+        sink.add(|| UnmetRequirement::Bandwidth { needed_kbps, actual_kbps: has.bandwidth_kbps })?;
     }
     let sensors = &needs.requires_sensors;
     match &has.sensors {
         Some(has) if sensors.is_subset(has) => {}
         None if sensors.is_empty() => {}
-        Some(has) => sink.add(|| Unmet::RequiresSensors { missing: missing(sensors, has), known: true })?,
-        None => sink.add(|| Unmet::RequiresSensors { missing: sensors.iter().cloned().collect(), known: false })?,
+        Some(has) => sink.add(|| UnmetRequirement::RequiresSensors { missing: missing(sensors, has), known: true })?,
+        None => {
+            sink.add(|| UnmetRequirement::RequiresSensors { missing: sensors.iter().cloned().collect(), known: false })?
+        }
     }
     ControlFlow::Continue(())
 }

@@ -1,9 +1,9 @@
 //! Picks the device with the highest total score. Equal totals are ordered by a hash of task and device, so that equal
 //! devices share the work and all peers agree.
 
-use super::candidate::Candidate;
+use super::candidate::PlacementCandidate;
 use super::filter::fits;
-use super::score::{Terms, score};
+use super::score::{ScoreTerms, score};
 use super::tie_break::{rank_of, ranks};
 use crate::id::{DeviceId, TaskId};
 use crate::task::TaskSpec;
@@ -13,25 +13,29 @@ use core::mem;
 
 /// A placement.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Pick {
+pub struct PickedDevice {
     /// Where the task goes.
     pub device: DeviceId,
     /// Its score.
-    pub terms: Terms,
+    pub terms: ScoreTerms,
     /// The second best, if more than one device fits.
-    pub runner_up: Option<(DeviceId, Terms)>,
+    pub runner_up: Option<(DeviceId, ScoreTerms)>,
 }
 
 /// The best device that fits; `None` if none does. The order of the candidates does not matter.
 #[must_use]
-pub fn pick<'a>(task: TaskId, spec: &TaskSpec, candidates: impl IntoIterator<Item = Candidate<'a>>) -> Option<Pick> {
+pub fn pick<'a>(
+    task: TaskId,
+    spec: &TaskSpec,
+    candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
+) -> Option<PickedDevice> {
     // Groups the devices with the highest and second highest total: a device is hashed only if its total leaves it a
     // chance.
-    let (mut first, mut second) = (Group::default(), Group::default());
+    let (mut first, mut second) = (TiedDevices::default(), TiedDevices::default());
     for candidate in candidates {
         let terms = score(spec, &candidate);
         let total = terms.total();
-        let is_low = |group: &Group<'_>| !group.devices.is_empty() && total < group.total;
+        let is_low = |group: &TiedDevices<'_>| !group.devices.is_empty() && total < group.total;
         let is_beaten = is_low(&second) || (is_low(&first) && first.devices.len() > 1);
         // Most devices lose by their totals, which are cheaper to compare than the texts of the filter. In a large
         // group with the same total, only the first two are filtered.
@@ -40,34 +44,34 @@ pub fn pick<'a>(task: TaskId, spec: &TaskSpec, candidates: impl IntoIterator<Ite
             continue;
         }
         if first.devices.is_empty() || total > first.total {
-            second = mem::replace(&mut first, Group { total, devices: Vec::new() });
+            second = mem::replace(&mut first, TiedDevices { total, devices: Vec::new() });
         }
         let group = if total == first.total { &mut first } else { &mut second };
         if total != group.total {
-            *group = Group { total, devices: Vec::new() };
+            *group = TiedDevices { total, devices: Vec::new() };
         }
         group.devices.push((candidate, terms));
     }
     let [best, next] = first.best_two(task, spec);
     let next = next.or_else(|| second.best_two(task, spec)[0]);
-    let named = |(candidate, terms): Scored<'a>| (candidate.record.device, terms);
-    best.map(named).map(|(device, terms)| Pick { device, terms, runner_up: next.map(named) })
+    let named = |(candidate, terms): ScoredCandidate<'a>| (candidate.record.device, terms);
+    best.map(named).map(|(device, terms)| PickedDevice { device, terms, runner_up: next.map(named) })
 }
 
-type Scored<'a> = (Candidate<'a>, Terms);
+type ScoredCandidate<'a> = (PlacementCandidate<'a>, ScoreTerms);
 
 /// Devices with the same total; only the first two are known to fit.
 #[derive(Default)]
-struct Group<'a> {
+struct TiedDevices<'a> {
     total: u32,
-    devices: Vec<Scored<'a>>,
+    devices: Vec<ScoredCandidate<'a>>,
 }
 
-impl<'a> Group<'a> {
+impl<'a> TiedDevices<'a> {
     /// The first two that fit, in the order for this task.
-    fn best_two(&mut self, task: TaskId, spec: &TaskSpec) -> [Option<Scored<'a>>; 2] {
+    fn best_two(&mut self, task: TaskId, spec: &TaskSpec) -> [Option<ScoredCandidate<'a>>; 2] {
         let best = self.first_two(task);
-        let fit = |found: &Scored<'a>| fits(spec, &found.0);
+        let fit = |found: &ScoredCandidate<'a>| fits(spec, &found.0);
         if best.iter().flatten().all(fit) {
             return best;
         }
@@ -75,7 +79,7 @@ impl<'a> Group<'a> {
         self.first_two(task)
     }
 
-    fn first_two(&self, task: TaskId) -> [Option<Scored<'a>>; 2] {
+    fn first_two(&self, task: TaskId) -> [Option<ScoredCandidate<'a>>; 2] {
         if let [only] = self.devices[..] {
             return [Some(only), None];
         }
@@ -105,8 +109,8 @@ impl<'a> Group<'a> {
 pub fn rank<'a>(
     task: TaskId,
     spec: &TaskSpec,
-    candidates: impl IntoIterator<Item = Candidate<'a>>,
-) -> Vec<(DeviceId, Terms)> {
+    candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
+) -> Vec<(DeviceId, ScoreTerms)> {
     let mut ranked: Vec<_> = candidates
         .into_iter()
         .filter(|candidate| fits(spec, candidate))
@@ -117,7 +121,7 @@ pub fn rank<'a>(
 }
 
 /// Sorts by total, the best first, then by [`rank_of`], which is computed only for equal totals.
-pub(super) fn sort<T>(task: TaskId, items: &mut [T], key: impl Fn(&T) -> (DeviceId, Terms)) {
+pub(super) fn sort<T>(task: TaskId, items: &mut [T], key: impl Fn(&T) -> (DeviceId, ScoreTerms)) {
     items.sort_by_cached_key(|item| Reverse(key(item).1.total()));
     for equals in items.chunk_by_mut(|a, b| key(a).1.total() == key(b).1.total()) {
         if equals.len() > 1 {

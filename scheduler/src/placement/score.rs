@@ -1,6 +1,6 @@
 //! Scores how well a device suits a task (formula score/v1), in parts per million. Does not check whether it fits.
 
-use super::candidate::Candidate;
+use super::candidate::PlacementCandidate;
 use crate::task::TaskSpec;
 
 /// One whole, in parts per million.
@@ -11,8 +11,8 @@ const LATENCY_US_MAX: u32 = 100_000;
 
 /// The terms of score/v1, each from 0 to [`PPM`] and not yet weighted. Unknown values count as 0 and are never guessed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub struct Terms {
-    /// The idle share of the processor; 0 if unknown or below `min_cpu_available`.
+pub struct ScoreTerms {
+    /// The idle share of the CPU; 0 if unknown or below `min_cpu_available`.
     pub cpu: u32,
     /// `min(1, available/min_memory_gb)`; without a minimum (or with one of 0) the free share of the memory. 0 if
     /// unknown.
@@ -26,7 +26,7 @@ pub struct Terms {
     pub affinity: u32,
 }
 
-impl Terms {
+impl ScoreTerms {
     /// The weighted sum, parts per million, rounded down: at most 1 050 000 for terms within their range.
     #[must_use]
     pub const fn total(&self) -> u32 {
@@ -42,7 +42,7 @@ impl Terms {
 
 /// The terms of a device for a task, whether or not it fits.
 #[must_use]
-pub fn score(spec: &TaskSpec, candidate: &Candidate<'_>) -> Terms {
+pub fn score(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> ScoreTerms {
     let record = candidate.record;
     let capacity = &record.capacity;
     let needs = &spec.requirements;
@@ -53,7 +53,7 @@ pub fn score(spec: &TaskSpec, candidate: &Candidate<'_>) -> Terms {
     let slots = capacity.max_concurrent_tasks;
     let free = slots.saturating_sub(candidate.active_tasks());
 
-    Terms {
+    ScoreTerms {
         cpu: if idle < needs.min_cpu_available_ppm.unwrap_or(0) { 0 } else { idle },
         memory: share_ppm(available, enough.unwrap_or(0)),
         load: share_ppm(free.into(), slots.into()),

@@ -6,7 +6,7 @@
 use crate::id::{DeviceId, TaskId};
 use alloc::vec::Vec;
 
-/// Hashes computed side by side: two vector registers on every 64-bit processor.
+/// Hashes computed side by side: two vector registers on every 64-bit CPU.
 const LANES: usize = 8;
 
 /// blake3's initial values.
@@ -18,10 +18,10 @@ const BYTES: u32 = 32;
 const FLAGS: u32 = 1 | 2 | 8;
 
 /// A device's place in the order; the smallest comes first.
-pub(super) type Rank = u64;
+pub(super) type TieBreakRank = u64;
 
 /// The ranks of some devices for a task, in the order given.
-pub(super) fn ranks(task: TaskId, devices: impl Iterator<Item = DeviceId>) -> Vec<Rank> {
+pub(super) fn ranks(task: TaskId, devices: impl Iterator<Item = DeviceId>) -> Vec<TieBreakRank> {
     let mut out = Vec::with_capacity(devices.size_hint().0);
     let mut devices = devices.fuse();
     loop {
@@ -42,7 +42,7 @@ pub(super) fn ranks(task: TaskId, devices: impl Iterator<Item = DeviceId>) -> Ve
 }
 
 /// The rank of one device.
-pub(super) fn rank_of(task: TaskId, device: DeviceId) -> Rank {
+pub(super) fn rank_of(task: TaskId, device: DeviceId) -> TieBreakRank {
     hash(task, &[device; LANES])[0]
 }
 
@@ -51,14 +51,14 @@ fn word(id: &[u8; 16], at: usize) -> u32 {
 }
 
 /// The state of one hash.
-type State = [u32; 16];
+type HashState = [u32; 16];
 
 #[inline(always)]
 #[expect(
     clippy::inline_always,
     reason = "the loop over the lanes becomes vector instructions only if all of it is in one body"
 )]
-fn quarter(v: &mut State, [a, b, c, d]: [usize; 4], x: u32, y: u32) {
+fn quarter(v: &mut HashState, [a, b, c, d]: [usize; 4], x: u32, y: u32) {
     v[a] = v[a].wrapping_add(v[b]).wrapping_add(x);
     v[d] = (v[d] ^ v[a]).rotate_right(16);
     v[c] = v[c].wrapping_add(v[d]);
@@ -72,7 +72,7 @@ fn quarter(v: &mut State, [a, b, c, d]: [usize; 4], x: u32, y: u32) {
 /// One of blake3's seven rounds; `order` gives the order of the message words.
 #[inline(always)]
 #[expect(clippy::inline_always, reason = "as above")]
-fn round(v: &mut State, message: &State, order: [usize; 16]) {
+fn round(v: &mut HashState, message: &HashState, order: [usize; 16]) {
     let m = |at: usize| message[order[at]];
     quarter(v, [0, 4, 8, 12], m(0), m(1));
     quarter(v, [1, 5, 9, 13], m(2), m(3));
@@ -85,7 +85,7 @@ fn round(v: &mut State, message: &State, order: [usize; 16]) {
 }
 
 /// blake3 of 32 bytes, in each lane.
-fn hash(task: TaskId, devices: &[DeviceId; LANES]) -> [Rank; LANES] {
+fn hash(task: TaskId, devices: &[DeviceId; LANES]) -> [TieBreakRank; LANES] {
     let task: [u32; 4] = core::array::from_fn(|at| word(&task.0, at));
     let words: [[u32; LANES]; 4] = core::array::from_fn(|at| core::array::from_fn(|lane| word(&devices[lane].0, at)));
     let mut out = [[0; LANES]; 2];

@@ -12,7 +12,7 @@ pub const GB_BYTES: u64 = 1 << 30;
 /// An unmet requirement of the task or rule of the device's owner. An `actual` of `None` is unknown.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the names are those of the task's requirements, with the unit last")]
-pub enum Unmet {
+pub enum UnmetRequirement {
     /// The placing device does not hear it.
     Unreachable,
     /// It refused this task and has published no new record since.
@@ -106,7 +106,7 @@ pub enum Unmet {
     },
 }
 
-impl Unmet {
+impl UnmetRequirement {
     /// How far a device is from fitting, for finding the nearest one: first devices that the task does not exclude,
     /// then those that lack the least, then reachable ones. A device that only has to come back, to be resumed or to
     /// have less to do is nearer than one that lacks something.
@@ -163,7 +163,7 @@ impl Unmet {
     }
 }
 
-impl Display for Unmet {
+impl Display for UnmetRequirement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreachable => f.write_str("not reachable"),
@@ -181,10 +181,10 @@ impl Display for Unmet {
                 write!(f, "task type {} {why}", needed.escape_debug())
             }
             Self::Permissions { missing } => {
-                write!(f, "required_permissions {}: not granted by the device's owner", List(missing))
+                write!(f, "required_permissions {}: not granted by the device's owner", ListDisplay(missing))
             }
             Self::Sandbox { missing, level } => {
-                write!(f, "sandbox: cannot enforce {} here (level {level})", List(missing))
+                write!(f, "sandbox: cannot enforce {} here (level {level})", ListDisplay(missing))
             }
             Self::ExcludeDevices => f.write_str("exclude_devices names it"),
             Self::OnlyDevices => f.write_str("only_devices does not name it"),
@@ -194,11 +194,11 @@ impl Display for Unmet {
 }
 
 /// How a device misses a requirement.
-pub(super) enum Lack<'a> {
+pub(super) enum ShortfallKind<'a> {
     /// It has less than needed.
-    Less(Unit, u64, Option<u64>),
+    Less(AmountUnit, u64, Option<u64>),
     /// It has more than allowed.
-    More(Unit, u64, Option<u64>),
+    More(AmountUnit, u64, Option<u64>),
     /// It is something else than needed.
     Other(&'a str, Option<&'a str>),
     /// It lacks these words, or is not known to have them.
@@ -209,7 +209,7 @@ pub(super) enum Lack<'a> {
 
 /// The unit of an amount.
 #[derive(Clone, Copy)]
-pub(super) enum Unit {
+pub(super) enum AmountUnit {
     /// Thousandths of what the request counts in.
     Milli,
     /// Bytes, which the request gives in GB.
@@ -218,42 +218,44 @@ pub(super) enum Unit {
     Ppm,
 }
 
-impl Unmet {
+impl UnmetRequirement {
     /// The field of the request, which is also the name of the flag, and how the device misses it. `None` for devices
     /// that the task names, and for what is up to the device and its owner.
-    pub(super) fn requirement(&self) -> Option<(&'static str, Lack<'_>)> {
+    pub(super) fn requirement(&self) -> Option<(&'static str, ShortfallKind<'_>)> {
         let wide = |actual: &Option<u32>| actual.map(u64::from);
         Some(match self {
             Self::MinCpuCores { needed_milli: needed, actual_milli: actual } => {
-                ("min_cpu_cores", Lack::Less(Unit::Milli, u64::from(*needed), wide(actual)))
+                ("min_cpu_cores", ShortfallKind::Less(AmountUnit::Milli, u64::from(*needed), wide(actual)))
             }
             Self::MinMemory { needed_bytes, actual_bytes, .. } => {
-                ("min_memory_gb", Lack::Less(Unit::Bytes, *needed_bytes, *actual_bytes))
+                ("min_memory_gb", ShortfallKind::Less(AmountUnit::Bytes, *needed_bytes, *actual_bytes))
             }
             Self::MinStorage { needed_bytes, actual_bytes } => {
-                ("min_storage_gb", Lack::Less(Unit::Bytes, *needed_bytes, *actual_bytes))
+                ("min_storage_gb", ShortfallKind::Less(AmountUnit::Bytes, *needed_bytes, *actual_bytes))
             }
             Self::MinCpuAvailable { needed_ppm: needed, actual_ppm: actual } => {
-                ("min_cpu_available", Lack::Less(Unit::Ppm, u64::from(*needed), wide(actual)))
+                ("min_cpu_available", ShortfallKind::Less(AmountUnit::Ppm, u64::from(*needed), wide(actual)))
             }
-            Self::RequiredPlatform { needed, actual } => ("required_platform", Lack::Other(needed, actual.as_deref())),
-            Self::RequiredArch { needed, actual } => ("required_arch", Lack::Other(needed, actual.as_deref())),
+            Self::RequiredPlatform { needed, actual } => {
+                ("required_platform", ShortfallKind::Other(needed, actual.as_deref()))
+            }
+            Self::RequiredArch { needed, actual } => ("required_arch", ShortfallKind::Other(needed, actual.as_deref())),
             Self::RequiredRole { needed, actual } => {
-                ("required_role", Lack::Other(needed.word(), actual.map(Role::word)))
+                ("required_role", ShortfallKind::Other(needed.word(), actual.map(Role::word)))
             }
-            Self::RequiredTags { missing } => ("required_tags", Lack::Words(missing, true)),
+            Self::RequiredTags { missing } => ("required_tags", ShortfallKind::Words(missing, true)),
             Self::MaxCpuUsage { max_ppm, actual_ppm } => {
-                ("max_cpu_usage", Lack::More(Unit::Ppm, u64::from(*max_ppm), wide(actual_ppm)))
+                ("max_cpu_usage", ShortfallKind::More(AmountUnit::Ppm, u64::from(*max_ppm), wide(actual_ppm)))
             }
             Self::MaxMemoryUsage { max_ppm, actual_ppm } => {
-                ("max_memory_usage", Lack::More(Unit::Ppm, u64::from(*max_ppm), wide(actual_ppm)))
+                ("max_memory_usage", ShortfallKind::More(AmountUnit::Ppm, u64::from(*max_ppm), wide(actual_ppm)))
             }
-            Self::RequiresGpu { actual } => ("requires_gpu", Lack::Thing(actual.is_some())),
-            Self::RequiresInternet { actual } => ("requires_internet", Lack::Thing(actual.is_some())),
+            Self::RequiresGpu { actual } => ("requires_gpu", ShortfallKind::Thing(actual.is_some())),
+            Self::RequiresInternet { actual } => ("requires_internet", ShortfallKind::Thing(actual.is_some())),
             Self::Bandwidth { needed_kbps, actual_kbps } => {
-                ("bandwidth_mbps", Lack::Less(Unit::Milli, *needed_kbps, *actual_kbps))
+                ("bandwidth_mbps", ShortfallKind::Less(AmountUnit::Milli, *needed_kbps, *actual_kbps))
             }
-            Self::RequiresSensors { missing, known } => ("requires_sensors", Lack::Words(missing, *known)),
+            Self::RequiresSensors { missing, known } => ("requires_sensors", ShortfallKind::Words(missing, *known)),
             Self::Unreachable
             | Self::Refused
             | Self::MayNotRun
@@ -280,7 +282,7 @@ pub struct Shortfall {
     pub actual: Option<String>,
 }
 
-impl Unmet {
+impl UnmetRequirement {
     /// The values of an unmet requirement that asks for an amount or a name.
     #[must_use]
     pub fn shortfall(&self) -> Option<Shortfall> {
@@ -290,7 +292,7 @@ impl Unmet {
     }
 }
 
-impl Lack<'_> {
+impl ShortfallKind<'_> {
     /// The needed and the actual value.
     fn values(&self) -> Option<(String, Option<String>)> {
         match self {
@@ -304,11 +306,11 @@ impl Lack<'_> {
     fn write(&self, f: &mut fmt::Formatter<'_>, field: &str) -> fmt::Result {
         let no = |known: &bool| if *known { "no" } else { "unknown" };
         let (sign, noun) = match self {
-            Self::Less(Unit::Bytes, ..) => (">", " available"),
+            Self::Less(AmountUnit::Bytes, ..) => (">", " available"),
             Self::Less(..) => (">", ""),
             Self::More(..) => ("<", ""),
             Self::Other(..) => ("≠", ""),
-            Self::Words(missing, known) => return write!(f, "{field} {}: {}", List(missing), no(known)),
+            Self::Words(missing, known) => return write!(f, "{field} {}: {}", ListDisplay(missing), no(known)),
             Self::Thing(known) => return write!(f, "{field}: {}", no(known)),
         };
         self.values().map_or(Ok(()), |(needed, actual)| match actual {
@@ -318,11 +320,11 @@ impl Lack<'_> {
     }
 }
 
-impl Unit {
+impl AmountUnit {
     fn values(self, needed: u64, actual: Option<u64>) -> (String, Option<String>) {
         match self {
             Self::Milli => texts(milli(needed), actual.map(milli)),
-            Self::Ppm => texts(Percent(needed), actual.map(Percent)),
+            Self::Ppm => texts(PercentDisplay(needed), actual.map(PercentDisplay)),
             Self::Bytes => {
                 // Three decimals are enough to read, unless they make a shortage of a few bytes look like none; ten
                 // distinguish any two amounts.
@@ -356,21 +358,21 @@ fn blocked(f: &mut fmt::Formatter<'_>, by: Blocked, why: &str) -> fmt::Result {
 
 /// A number with a fixed count of decimals; trailing zeros are not printed.
 #[derive(Clone, Copy, PartialEq)]
-struct Decimal {
+struct FixedDecimal {
     value: u128,
     digits: u32,
 }
 
-fn milli(value: u64) -> Decimal {
-    Decimal { value: value.into(), digits: 3 }
+fn milli(value: u64) -> FixedDecimal {
+    FixedDecimal { value: value.into(), digits: 3 }
 }
 
 /// Rounded down.
-fn gb(bytes: u64, digits: u32) -> Decimal {
-    Decimal { value: u128::from(bytes) * 10_u128.pow(digits) / u128::from(GB_BYTES), digits }
+fn gb(bytes: u64, digits: u32) -> FixedDecimal {
+    FixedDecimal { value: u128::from(bytes) * 10_u128.pow(digits) / u128::from(GB_BYTES), digits }
 }
 
-impl Display for Decimal {
+impl Display for FixedDecimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let unit = 10_u128.pow(self.digits);
         write!(f, "{}", self.value / unit)?;
@@ -388,18 +390,18 @@ impl Display for Decimal {
 }
 
 /// Parts per million, printed in percent.
-struct Percent(u64);
+struct PercentDisplay(u64);
 
-impl Display for Percent {
+impl Display for PercentDisplay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let value = Decimal { value: self.0.into(), digits: 4 };
+        let value = FixedDecimal { value: self.0.into(), digits: 4 };
         write!(f, "{value} %")
     }
 }
 
-struct List<'a>(&'a [String]);
+struct ListDisplay<'a>(&'a [String]);
 
-impl Display for List<'_> {
+impl Display for ListDisplay<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (place, text) in self.0.iter().enumerate() {
             let comma = if place == 0 { "" } else { ", " };

@@ -6,9 +6,9 @@ use core::num::NonZeroU64;
 
 /// The account that a task is charged to: submitters share the capacity (rule 22a).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(crate) struct Share(u64);
+pub(crate) struct SubmitterShare(u64);
 
-impl Share {
+impl SubmitterShare {
     /// The account of the submitter named in the task, else of the device that accepted it.
     pub(crate) fn of(spec: &TaskSpec, acceptor: Option<DeviceId>) -> Self {
         let mut hasher = blake3::Hasher::new();
@@ -34,17 +34,17 @@ impl BatchKey {
 
 /// Identifies a line: its tasks differ only in what no filter examines.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Class {
+pub(crate) struct TaskClass {
     pub(super) priority: Priority,
-    pub(super) share: Share,
+    pub(super) share: SubmitterShare,
     pub(super) batch_key: Option<BatchKey>,
     hash: u64,
 }
 
-impl Class {
+impl TaskClass {
     /// The class of a specification. A task that devices have failed or refused has a class of its own, and so have the
     /// tasks of a batch.
-    pub(crate) fn of(spec: &TaskSpec, share: Share, past: &[DeviceId]) -> Self {
+    pub(crate) fn of(spec: &TaskSpec, share: SubmitterShare, past: &[DeviceId]) -> Self {
         let mut hasher = blake3::Hasher::new();
         hasher.update(spec.task_type.as_bytes());
         let written = ciborium::into_writer(&(&spec.requirements, &spec.required_permissions), HashWriter(&mut hasher));
@@ -54,7 +54,7 @@ impl Class {
     }
 }
 
-impl Class {
+impl TaskClass {
     /// Whether they differ in the batch at most.
     pub(super) fn is_like(self, other: Self) -> bool {
         self.with_batch(None) == other.with_batch(None)

@@ -2,12 +2,12 @@
 //! how long it usually takes.
 
 use crate::id::DeviceId;
-use crate::time::Span;
+use crate::time::TimeSpan;
 use alloc::collections::BTreeMap;
 
 /// How long attempts take on a device, in parts per million of the usual duration.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Pace(u64);
+pub(crate) struct DevicePace(u64);
 
 /// The usual speed, also used when nothing is known.
 const USUAL: u64 = 1_000_000;
@@ -20,10 +20,10 @@ const COUNT_MAX: u32 = 32;
 /// Most devices remembered; beyond that, the one with the smallest id is forgotten.
 const DEVICES_MAX: usize = 1_024;
 
-impl Pace {
+impl DevicePace {
     /// The duration on this device of a task with the given usual duration.
-    pub(crate) const fn takes(self, usual: Span) -> Span {
-        Span(usual.0.saturating_mul(self.0) / USUAL)
+    pub(crate) const fn takes(self, usual: TimeSpan) -> TimeSpan {
+        TimeSpan(usual.0.saturating_mul(self.0) / USUAL)
     }
 
     /// Whether it is slower by more than an eighth, the accuracy of the estimate.
@@ -39,24 +39,24 @@ impl Pace {
 
 /// The speeds of known devices, each with the number of attempts it is based on.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Paces(BTreeMap<DeviceId, (Pace, u32)>);
+pub(super) struct DevicePaces(BTreeMap<DeviceId, (DevicePace, u32)>);
 
-impl Paces {
-    pub(super) fn of(&self, device: DeviceId) -> Pace {
-        self.0.get(&device).map_or(Pace(USUAL), |(pace, _)| *pace)
+impl DevicePaces {
+    pub(super) fn of(&self, device: DeviceId) -> DevicePace {
+        self.0.get(&device).map_or(DevicePace(USUAL), |(pace, _)| *pace)
     }
 
     /// The usual duration of a task that took `run` on this device.
-    pub(super) fn usual(&self, device: DeviceId, run: Span) -> Span {
-        Span(run.0.saturating_mul(USUAL) / self.of(device).0)
+    pub(super) fn usual(&self, device: DeviceId, run: TimeSpan) -> TimeSpan {
+        TimeSpan(run.0.saturating_mul(USUAL) / self.of(device).0)
     }
 
     /// Updates a device's speed with an attempt that took `run`, when others of its type usually take `usual`.
-    pub(super) fn compare(&mut self, device: DeviceId, run: Span, usual: Span) {
+    pub(super) fn compare(&mut self, device: DeviceId, run: TimeSpan, usual: TimeSpan) {
         if self.0.len() >= DEVICES_MAX && !self.0.contains_key(&device) {
             self.0.pop_first();
         }
-        let (pace, count) = self.0.entry(device).or_insert((Pace(USUAL), 0));
+        let (pace, count) = self.0.entry(device).or_insert((DevicePace(USUAL), 0));
         *count = (*count + 1).min(COUNT_MAX);
         let here = run.0.saturating_mul(USUAL) / usual.0.max(1);
         let here = here.clamp(pace.0 / ODD, pace.0 * ODD);
@@ -71,7 +71,7 @@ impl Paces {
 mod tests {
     use crate::id::DeviceId;
     use crate::queue::RunTimes;
-    use crate::time::{Mono, Span};
+    use crate::time::{MonoTime, TimeSpan};
 
     const FAST: DeviceId = DeviceId([1; 16]);
     const SLOW: DeviceId = DeviceId([2; 16]);
@@ -82,23 +82,25 @@ mod tests {
     fn common_task_types_show_the_relative_speed_of_devices() {
         let mut runs = RunTimes::default();
         for _ in 0..40 {
-            runs.sample("short", FAST, Span::from_ms(20), true);
-            runs.sample("short", SLOW, Span::from_ms(160), true);
-            runs.sample("long", FAST, Span::from_secs(2), true);
+            runs.sample("short", FAST, TimeSpan::from_ms(20), true);
+            runs.sample("short", SLOW, TimeSpan::from_ms(160), true);
+            runs.sample("long", FAST, TimeSpan::from_secs(2), true);
         }
         let percent = |kind: &str| 100 * runs.takes(kind, SLOW).0 / runs.takes(kind, FAST).0;
         assert!((700..900).contains(&percent("short")) && (700..900).contains(&percent("long")), "{}", percent("long"));
-        assert!(runs.takes("long", FAST) > Span::from_ms(1_800) && runs.takes("long", FAST) < Span::from_ms(2_200));
+        assert!(
+            runs.takes("long", FAST) > TimeSpan::from_ms(1_800) && runs.takes("long", FAST) < TimeSpan::from_ms(2_200)
+        );
     }
 
     #[test]
     fn an_absurd_run_time_does_no_lasting_harm() {
         let mut runs = RunTimes::default();
-        runs.sample("echo", SLOW, Span(u64::MAX), true);
-        runs.sample("echo", FAST, Span(0), true);
+        runs.sample("echo", SLOW, TimeSpan(u64::MAX), true);
+        runs.sample("echo", FAST, TimeSpan(0), true);
         for _ in 0..2_000 {
-            runs.sample("echo", FAST, Span::from_ms(10), true);
-            runs.sample("echo", SLOW, Span::from_ms(10), true);
+            runs.sample("echo", FAST, TimeSpan::from_ms(10), true);
+            runs.sample("echo", SLOW, TimeSpan::from_ms(10), true);
         }
         for device in [FAST, SLOW] {
             let takes = runs.takes("echo", device).0;
@@ -109,11 +111,11 @@ mod tests {
     #[test]
     fn before_the_first_end_a_task_counts_as_twice_its_time_so_far() {
         let mut runs = RunTimes::default();
-        assert_eq!(runs.usual("new", Mono(9)), None);
-        runs.begins("new", Mono(1_000));
-        runs.begins("new", Mono(3_000));
-        assert_eq!(runs.usual("new", Mono(4_000)), Some(Span(6_000)));
-        runs.sample("new", FAST, Span(500), true);
-        assert_eq!(runs.usual("new", Mono(4_000)), Some(Span(500)));
+        assert_eq!(runs.usual("new", MonoTime(9)), None);
+        runs.begins("new", MonoTime(1_000));
+        runs.begins("new", MonoTime(3_000));
+        assert_eq!(runs.usual("new", MonoTime(4_000)), Some(TimeSpan(6_000)));
+        runs.sample("new", FAST, TimeSpan(500), true);
+        assert_eq!(runs.usual("new", MonoTime(4_000)), Some(TimeSpan(500)));
     }
 }

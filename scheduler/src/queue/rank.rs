@@ -1,16 +1,16 @@
 //! Ranks heads of lines: by dynamic priority, and within a batch by how long their type runs (rules 22a, 22b).
 
-use super::{BatchKey, Class, Heads, Kind, Line, Scale};
+use super::{BatchKey, HeadKind, HeadsByKind, OrderInputs, QueueLine, TaskClass};
 use crate::id::TaskId;
 use crate::placement::contention;
 use crate::task::Priority;
-use crate::time::{Mono, Span};
+use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 /// The dynamic priority in thousandths.
-pub(super) fn dynamic(priority: Priority, wait: Span, mean_run: Span) -> u64 {
+pub(super) fn dynamic(priority: Priority, wait: TimeSpan, mean_run: TimeSpan) -> u64 {
     let weight = u64::from(priority.weight_permille()) * 1_000;
     weight + wait.0.saturating_mul(1_000) / (1_000_000 + mean_run.0)
 }
@@ -23,26 +23,26 @@ pub(super) fn worth(dynamic: u64) -> Priority {
 
 /// A head's rank; the smallest goes first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Rank {
+pub(super) struct HeadRank {
     pub(super) dynamic: Reverse<u64>,
     contention: Reverse<u32>,
-    since: Mono,
+    since: MonoTime,
     pub(super) task: TaskId,
-    pub(super) class: Class,
+    pub(super) class: TaskClass,
 }
 
 /// A head's rank within its batch; the smallest goes first. A batch ends with its last task, so the longest tasks must
 /// not start last; types of unknown duration are tried first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
-    length: Reverse<Span>,
-    rank: Rank,
+struct RankInBatch {
+    length: Reverse<TimeSpan>,
+    rank: HeadRank,
 }
 
-impl Place {
-    fn of(kind: &Kind, (since, task, class): (Mono, TaskId, Class), scale: &Scale<'_>) -> Self {
+impl RankInBatch {
+    fn of(kind: &HeadKind, (since, task, class): (MonoTime, TaskId, TaskClass), scale: &OrderInputs<'_>) -> Self {
         let (wait, mean) = (scale.now.since(since), scale.runs.mean(&kind.task_type));
-        let rank = Rank {
+        let rank = HeadRank {
             dynamic: Reverse(dynamic(class.priority, wait, mean)),
             contention: Reverse(contention(kind.demand, scale.supply, wait).total()),
             since,
@@ -50,16 +50,16 @@ impl Place {
             class,
         };
         let usual = scale.runs.usual(&kind.task_type, scale.now);
-        Self { length: Reverse(usual.unwrap_or(Span(u64::MAX))), rank }
+        Self { length: Reverse(usual.unwrap_or(TimeSpan(u64::MAX))), rank }
     }
 }
 
 /// The head that goes first. Of each batch, only the first of its own heads is compared with others.
-pub(super) fn best(heads: &Heads, scale: &Scale<'_>) -> Option<Rank> {
+pub(super) fn best(heads: &HeadsByKind, scale: &OrderInputs<'_>) -> Option<HeadRank> {
     let firsts =
-        heads.iter().filter_map(|(kind, heads)| Some((kind.batch_key, Place::of(kind, *heads.first()?, scale))));
-    let (mut best, mut of_one_batch): (Option<Rank>, Option<(BatchKey, Place)>) = (None, None);
-    let least = |best: Option<Rank>, rank| Some(best.map_or(rank, |best: Rank| best.min(rank)));
+        heads.iter().filter_map(|(kind, heads)| Some((kind.batch_key, RankInBatch::of(kind, *heads.first()?, scale))));
+    let (mut best, mut of_one_batch): (Option<HeadRank>, Option<(BatchKey, RankInBatch)>) = (None, None);
+    let least = |best: Option<HeadRank>, rank| Some(best.map_or(rank, |best: HeadRank| best.min(rank)));
     for (batch_key, place) in firsts {
         match (batch_key, of_one_batch) {
             (Some(batch_key), Some((same, first))) if batch_key == same => {
@@ -76,10 +76,15 @@ pub(super) fn best(heads: &Heads, scale: &Scale<'_>) -> Option<Rank> {
 }
 
 /// All tasks of these lines in order, each with the mean run time of its type.
-pub(super) fn sorted(lines: &BTreeMap<Class, Line>, tasks: usize, scale: &Scale<'_>) -> Vec<(TaskId, Span)> {
-    let place =
-        |class: &Class, line: &Line, (since, task): (Mono, TaskId)| Place::of(&line.kind, (since, task, *class), scale);
-    let mut firsts: BTreeMap<(Priority, BatchKey), Place> = BTreeMap::new();
+pub(super) fn sorted(
+    lines: &BTreeMap<TaskClass, QueueLine>,
+    tasks: usize,
+    scale: &OrderInputs<'_>,
+) -> Vec<(TaskId, TimeSpan)> {
+    let place = |class: &TaskClass, line: &QueueLine, (since, task): (MonoTime, TaskId)| {
+        RankInBatch::of(&line.kind, (since, task, *class), scale)
+    };
+    let mut firsts: BTreeMap<(Priority, BatchKey), RankInBatch> = BTreeMap::new();
     for (class, line) in lines {
         if let (Some(batch_key), Some(first)) = (class.batch_key, line.tasks.first()) {
             let place = place(class, line, *first);

@@ -12,28 +12,28 @@ fn task(n: u32) -> TaskId {
     TaskId(id)
 }
 
-const fn at(seconds: u64) -> Mono {
-    Mono(seconds * 1_000_000)
+const fn at(seconds: u64) -> MonoTime {
+    MonoTime(seconds * 1_000_000)
 }
 
-impl Queue {
-    fn put(&mut self, n: u32, spec: &TaskSpec, since: Mono) {
-        self.insert(task(n), spec, Class::of(spec, Share::of(spec, None), &[]), since, since);
+impl TaskQueue {
+    fn put(&mut self, n: u32, spec: &TaskSpec, since: MonoTime) {
+        self.insert(task(n), spec, TaskClass::of(spec, SubmitterShare::of(spec, None), &[]), since, since);
     }
 
-    fn head(&self, now: Mono, runs: &RunTimes) -> Option<Head> {
-        self.next(&Scale { now, runs, supply: Supply::default() })
+    fn head(&self, now: MonoTime, runs: &RunTimes) -> Option<QueueHead> {
+        self.next(&OrderInputs { now, runs, supply: ResourceSupply::default() })
     }
 
-    fn first(&self, now: Mono) -> Option<TaskId> {
+    fn first(&self, now: MonoTime) -> Option<TaskId> {
         self.head(now, &RunTimes::default()).map(|head| head.task)
     }
 }
 
 #[test]
 fn urgent_tasks_go_first_and_background_ones_are_not_starved() {
-    let mut queue = Queue::default();
-    queue.put(1, &spec("echo", Priority::Background), Mono(0));
+    let mut queue = TaskQueue::default();
+    queue.put(1, &spec("echo", Priority::Background), MonoTime(0));
     queue.put(2, &spec("echo", Priority::Urgent), at(1));
     assert_eq!(queue.first(at(2)), Some(task(2)));
     queue.remove(task(2));
@@ -47,9 +47,9 @@ fn urgent_tasks_go_first_and_background_ones_are_not_starved() {
 
 #[test]
 fn tasks_of_long_types_gain_less_by_waiting() {
-    let (mut queue, mut runs) = (Queue::default(), RunTimes::default());
-    runs.sample("long", DeviceId::default(), Span::from_secs(9), true);
-    queue.put(1, &spec("long", Priority::Low), Mono(0));
+    let (mut queue, mut runs) = (TaskQueue::default(), RunTimes::default());
+    runs.sample("long", DeviceId::default(), TimeSpan::from_secs(9), true);
+    queue.put(1, &spec("long", Priority::Low), MonoTime(0));
     queue.put(2, &spec("echo", Priority::Low), at(90));
     // 300 + 100 / 10 against 300 + 10.
     assert_eq!(queue.head(at(99), &runs).map(|head| head.task), Some(task(1)));
@@ -58,96 +58,96 @@ fn tasks_of_long_types_gain_less_by_waiting() {
 
 #[test]
 fn an_absurdly_long_run_breaks_nothing_and_is_soon_forgotten() {
-    let (mut queue, mut runs) = (Queue::default(), RunTimes::default());
-    runs.sample("echo", DeviceId::default(), Span(u64::MAX), true);
-    queue.put(1, &spec("echo", Priority::Low), Mono(0));
+    let (mut queue, mut runs) = (TaskQueue::default(), RunTimes::default());
+    runs.sample("echo", DeviceId::default(), TimeSpan(u64::MAX), true);
+    queue.put(1, &spec("echo", Priority::Low), MonoTime(0));
     queue.put(2, &spec("other", Priority::Low), at(1));
     assert_eq!(queue.head(at(2), &runs).map(|head| head.task), Some(task(2)));
-    (0..100).for_each(|_| runs.sample("echo", DeviceId::default(), Span::from_ms(10), true));
-    assert!(runs.mean("echo") < Span::from_secs(1), "{:?}", runs.mean("echo"));
+    (0..100).for_each(|_| runs.sample("echo", DeviceId::default(), TimeSpan::from_ms(10), true));
+    assert!(runs.mean("echo") < TimeSpan::from_secs(1), "{:?}", runs.mean("echo"));
 }
 
 /// Stuck for lack of room.
-const STUCK: Stuck = Stuck { answer_of: None, fits_here: true };
+const STUCK: StuckReason = StuckReason { answer_of: None, fits_here: true };
 
 #[test]
 fn tasks_for_other_devices_claim_nothing_here() {
-    let (mut queue, runs) = (Queue::default(), RunTimes::default());
-    (1..4).for_each(|n| queue.put(n, &spec("rare", Priority::Urgent), Mono(0)));
-    queue.put(4, &spec("echo", Priority::Low), Mono(0));
+    let (mut queue, runs) = (TaskQueue::default(), RunTimes::default());
+    (1..4).for_each(|n| queue.put(n, &spec("rare", Priority::Urgent), MonoTime(0)));
+    queue.put(4, &spec("echo", Priority::Low), MonoTime(0));
     assert_eq!(queue.len_here(), 4, "as long as nobody has looked");
-    let rare = queue.head(Mono(1), &runs).unwrap();
-    queue.stick(rare.class, Stuck { fits_here: false, ..STUCK }, Mono(1));
-    assert_eq!((queue.len_here(), queue.top_here(Mono(1), &runs)), (1, Some(Priority::Low)));
-    queue.put(5, &spec("rare", Priority::Urgent), Mono(1));
+    let rare = queue.head(MonoTime(1), &runs).unwrap();
+    queue.stick(rare.class, StuckReason { fits_here: false, ..STUCK }, MonoTime(1));
+    assert_eq!((queue.len_here(), queue.top_here(MonoTime(1), &runs)), (1, Some(Priority::Low)));
+    queue.put(5, &spec("rare", Priority::Urgent), MonoTime(1));
     assert_eq!(queue.len_here(), 1);
     queue.remove(task(2));
-    queue.stick(queue.head(Mono(1), &runs).unwrap().class, STUCK, Mono(1));
+    queue.stick(queue.head(MonoTime(1), &runs).unwrap().class, STUCK, MonoTime(1));
     assert_eq!(queue.len_here(), 1);
     queue.unstick_all();
-    assert_eq!((queue.len_here(), queue.top_here(Mono(1), &runs)), (4, Some(Priority::Urgent)));
+    assert_eq!((queue.len_here(), queue.top_here(MonoTime(1), &runs)), (4, Some(Priority::Urgent)));
     (1..6).for_each(|n| queue.remove(task(n)));
-    assert_eq!((queue.len_here(), queue.top_here(Mono(1), &runs)), (0, None));
+    assert_eq!((queue.len_here(), queue.top_here(MonoTime(1), &runs)), (0, None));
 }
 
 #[test]
 fn a_stuck_head_blocks_only_its_own_line() {
-    let mut queue = Queue::default();
-    queue.put(1, &spec("rare", Priority::Urgent), Mono(0));
-    queue.put(2, &spec("echo", Priority::Low), Mono(0));
-    let head = queue.head(Mono(1), &RunTimes::default()).unwrap();
+    let mut queue = TaskQueue::default();
+    queue.put(1, &spec("rare", Priority::Urgent), MonoTime(0));
+    queue.put(2, &spec("echo", Priority::Low), MonoTime(0));
+    let head = queue.head(MonoTime(1), &RunTimes::default()).unwrap();
     assert_eq!((head.task, head.priority), (task(1), Priority::Urgent));
-    queue.stick(head.class, STUCK, Mono(1));
-    assert_eq!(queue.first(Mono(1)), Some(task(2)));
-    assert_eq!(queue.top_here(Mono(1), &RunTimes::default()), Some(Priority::Urgent));
+    queue.stick(head.class, STUCK, MonoTime(1));
+    assert_eq!(queue.first(MonoTime(1)), Some(task(2)));
+    assert_eq!(queue.top_here(MonoTime(1), &RunTimes::default()), Some(Priority::Urgent));
     queue.unstick(|_| false, |head| head != task(1));
-    assert_eq!(queue.first(Mono(1)), Some(task(2)));
+    assert_eq!(queue.first(MonoTime(1)), Some(task(2)));
     queue.unstick(|_| false, |head| head == task(1));
-    assert_eq!(queue.first(Mono(1)), Some(task(1)));
+    assert_eq!(queue.first(MonoTime(1)), Some(task(1)));
     // A line that waits for an answer is not affected by anything else.
     let asked = DeviceId([9; 16]);
-    queue.stick(head.class, Stuck { answer_of: Some(asked), ..STUCK }, Mono(1));
+    queue.stick(head.class, StuckReason { answer_of: Some(asked), ..STUCK }, MonoTime(1));
     queue.unstick(|device| device != asked, |_| true);
-    assert_eq!(queue.first(Mono(1)), Some(task(2)));
+    assert_eq!(queue.first(MonoTime(1)), Some(task(2)));
     let runs = RunTimes::default();
-    let scale = Scale { now: Mono(1), runs: &runs, supply: Supply::default() };
-    assert_eq!(queue.asking_above(Priority::Low, &scale), [Asking { task: task(1), of: asked, len: 1 }]);
+    let scale = OrderInputs { now: MonoTime(1), runs: &runs, supply: ResourceSupply::default() };
+    assert_eq!(queue.asking_above(Priority::Low, &scale), [AskingHead { task: task(1), of: asked, len: 1 }]);
     assert_eq!(queue.asking_above(Priority::Urgent, &scale), []);
     queue.unstick(|device| device == asked, |_| false);
-    assert_eq!(queue.first(Mono(1)), Some(task(1)));
+    assert_eq!(queue.first(MonoTime(1)), Some(task(1)));
 }
 
 #[test]
 fn within_a_line_the_oldest_is_first() {
-    let mut queue = Queue::default();
-    queue.put(2, &spec("echo", Priority::Normal), Mono(5));
-    queue.put(1, &spec("echo", Priority::Normal), Mono(9));
-    queue.put(2, &spec("echo", Priority::Normal), Mono(99));
-    assert_eq!(queue.first(Mono(10)), Some(task(2)));
+    let mut queue = TaskQueue::default();
+    queue.put(2, &spec("echo", Priority::Normal), MonoTime(5));
+    queue.put(1, &spec("echo", Priority::Normal), MonoTime(9));
+    queue.put(2, &spec("echo", Priority::Normal), MonoTime(99));
+    assert_eq!(queue.first(MonoTime(10)), Some(task(2)));
     assert_eq!(queue.len(), 2);
     queue.remove(task(2));
     queue.remove(task(1));
-    assert_eq!(queue.first(Mono(10)), None);
-    assert_eq!(queue.top_here(Mono(10), &RunTimes::default()), None);
+    assert_eq!(queue.first(MonoTime(10)), None);
+    assert_eq!(queue.top_here(MonoTime(10), &RunTimes::default()), None);
 }
 
 #[test]
 fn a_task_that_failed_on_a_device_does_not_block_those_behind_it() {
-    let mut queue = Queue::default();
+    let mut queue = TaskQueue::default();
     let echo = spec("echo", Priority::Normal);
-    let failed = Class::of(&echo, Share::default(), &[crate::id::DeviceId([7; 16])]);
-    queue.insert(task(1), &echo, failed, Mono(0), Mono(0));
-    queue.insert(task(2), &echo, Class::of(&echo, Share::default(), &[]), Mono(1), Mono(1));
-    queue.stick(failed, STUCK, Mono(1));
-    assert_eq!(queue.first(Mono(2)), Some(task(2)));
+    let failed = TaskClass::of(&echo, SubmitterShare::default(), &[crate::id::DeviceId([7; 16])]);
+    queue.insert(task(1), &echo, failed, MonoTime(0), MonoTime(0));
+    queue.insert(task(2), &echo, TaskClass::of(&echo, SubmitterShare::default(), &[]), MonoTime(1), MonoTime(1));
+    queue.stick(failed, STUCK, MonoTime(1));
+    assert_eq!(queue.first(MonoTime(2)), Some(task(2)));
 }
 
 /// One submitter has a thousand tasks, another submits ten later: the ten are done after about twenty.
 #[test]
 fn submitters_take_turns_however_many_tasks_they_have() {
-    let (mut queue, runs) = (Queue::default(), RunTimes::default());
+    let (mut queue, runs) = (TaskQueue::default(), RunTimes::default());
     let of = |name: &str| TaskSpec { submitter: Some(name.to_string()), ..spec("echo", Priority::Normal) };
-    (0..1_000).for_each(|n| queue.put(n, &of("many"), Mono(n.into())));
+    (0..1_000).for_each(|n| queue.put(n, &of("many"), MonoTime(n.into())));
     for n in 0..100 {
         let first = queue.first(at(1)).unwrap();
         assert_eq!(first, task(n));
@@ -168,13 +168,13 @@ fn submitters_take_turns_however_many_tasks_they_have() {
 /// Turns are counted in time, not in tasks: a submitter whose tasks take ten times as long gets a tenth as many.
 #[test]
 fn turns_are_counted_in_time() {
-    let (mut queue, mut runs) = (Queue::default(), RunTimes::default());
-    runs.sample("long", DeviceId::default(), Span::from_ms(100), true);
-    runs.sample("short", DeviceId::default(), Span::from_ms(10), true);
+    let (mut queue, mut runs) = (TaskQueue::default(), RunTimes::default());
+    runs.sample("long", DeviceId::default(), TimeSpan::from_ms(100), true);
+    runs.sample("short", DeviceId::default(), TimeSpan::from_ms(10), true);
     for n in 0..1_000 {
         for (name, offset) in [("long", 0), ("short", 10_000)] {
             let spec = TaskSpec { submitter: Some(name.to_string()), ..spec(name, Priority::Normal) };
-            queue.put(offset + n, &spec, Mono(0));
+            queue.put(offset + n, &spec, MonoTime(0));
         }
     }
     let mut long = 0;
@@ -189,11 +189,11 @@ fn turns_are_counted_in_time() {
 /// Taking the next task does not examine all lines, however many there are.
 #[test]
 fn many_lines_are_kept_in_order() {
-    let (mut queue, runs) = (Queue::default(), RunTimes::default());
+    let (mut queue, runs) = (TaskQueue::default(), RunTimes::default());
     for n in 0..10_000u32 {
         let mut spec = spec("echo", Priority::ALL[n as usize % 5]);
         spec.requirements.required_tags.insert(format!("t{}", n % 1_000));
-        queue.put(n, &spec, Mono(u64::from(n * 7 % 10_000)));
+        queue.put(n, &spec, MonoTime(u64::from(n * 7 % 10_000)));
     }
     let mut last = None;
     for _ in 0..10_000 {
@@ -218,7 +218,7 @@ fn under_contention_the_largest_demand_goes_first() {
         ((4_000, 100_000), (1_000, 0), (2_000, 0), 2),
         ((4_000, 100_000), (3_000, 0), (2_000, 0), 1),
         ((4_000, 100_000), (0, 10_000), (0, 20_000), 2),
-        // All of the processor weighs less than all of the bandwidth.
+        // All of the CPU weighs less than all of the bandwidth.
         ((4_000, 100_000), (4_000, 0), (0, 100_000), 2),
         // 0.4 against 0.5 × 0.8: equal, so the smaller id goes first.
         ((4_000, 100_000), (4_000, 0), (0, 80_000), 1),
@@ -237,16 +237,16 @@ fn under_contention_the_largest_demand_goes_first() {
     };
     let runs = RunTimes::default();
     for (there_is, one, other, first) in table {
-        let mut queue = Queue::default();
+        let mut queue = TaskQueue::default();
         queue.put(1, &spec(one), at(1));
         queue.put(2, &spec(other), at(1));
-        let supply = Supply { cpu_milli: there_is.0.into(), io_kbps: there_is.1 };
-        let scale = Scale { now: at(2), runs: &runs, supply };
+        let supply = ResourceSupply { cpu_milli: there_is.0.into(), io_kbps: there_is.1 };
+        let scale = OrderInputs { now: at(2), runs: &runs, supply };
         assert_eq!(queue.next(&scale).map(|head| head.task), Some(task(first)), "{one:?}, {other:?} of {there_is:?}");
         assert_eq!(queue.in_order(&scale).first().map(|(task, _)| *task), Some(task(first)));
         assert!(queue.is_demanding());
         // It only breaks ties: a task that came a millisecond earlier goes first whatever its demand.
-        queue.put(3, &spec((0, 0)), Mono(at(1).0 - 1_000));
+        queue.put(3, &spec((0, 0)), MonoTime(at(1).0 - 1_000));
         assert_eq!(queue.next(&scale).map(|head| head.task), Some(task(3)));
         (1..=3).for_each(|n| queue.remove(task(n)));
         assert!(!queue.is_demanding() && queue.lines.is_empty());
@@ -259,7 +259,7 @@ fn of_batch(batch: u8, spec: TaskSpec) -> TaskSpec {
 }
 
 /// Takes all tasks in turn.
-fn all_in_turn(queue: &mut Queue, now: Mono, runs: &RunTimes) -> alloc::vec::Vec<TaskId> {
+fn all_in_turn(queue: &mut TaskQueue, now: MonoTime, runs: &RunTimes) -> alloc::vec::Vec<TaskId> {
     let mut all = alloc::vec::Vec::new();
     while let Some(head) = queue.head(now, runs) {
         queue.serve(head.task, runs);
@@ -272,15 +272,15 @@ fn all_in_turn(queue: &mut Queue, now: Mono, runs: &RunTimes) -> alloc::vec::Vec
 /// overtakes its long tasks once it has waited long enough, as if the short ones were not there.
 #[test]
 fn the_longest_tasks_of_a_batch_go_first() {
-    let (mut queue, mut runs) = (Queue::default(), RunTimes::default());
+    let (mut queue, mut runs) = (TaskQueue::default(), RunTimes::default());
     for (name, ms) in [("short", 10), ("long", 9_000), ("middle", 500), ("other", 10)] {
-        runs.sample(name, DeviceId::default(), Span::from_ms(ms), true);
+        runs.sample(name, DeviceId::default(), TimeSpan::from_ms(ms), true);
     }
     for (n, name) in ["short", "long", "new", "middle", "short", "long"].into_iter().enumerate() {
-        queue.put(n as u32, &of_batch(1, spec(name, Priority::Normal)), Mono(n as u64));
+        queue.put(n as u32, &of_batch(1, spec(name, Priority::Normal)), MonoTime(n as u64));
     }
     let order = [2, 1, 5, 3, 0, 4].map(task);
-    let scale = Scale { now: at(20), runs: &runs, supply: Supply::default() };
+    let scale = OrderInputs { now: at(20), runs: &runs, supply: ResourceSupply::default() };
     assert_eq!(queue.in_order(&scale).into_iter().map(|(task, _)| task).collect::<alloc::vec::Vec<_>>(), order);
     assert_eq!(all_in_turn(&mut queue.clone(), at(20), &runs), order);
     queue.remove(task(2));
@@ -288,7 +288,7 @@ fn the_longest_tasks_of_a_batch_go_first() {
     for name in ["short", "other"] {
         for (since, overtakes) in [(18_100, false), (17_900, true)] {
             let mut queue = queue.clone();
-            queue.put(9, &spec(name, Priority::Normal), Mono(since * 1_000));
+            queue.put(9, &spec(name, Priority::Normal), MonoTime(since * 1_000));
             assert_eq!(queue.head(at(20), &runs).unwrap().task, task(if overtakes { 9 } else { 1 }), "{name} {since}");
             let ahead = queue.in_order(&scale)[0].0;
             assert_eq!(ahead, queue.head(at(20), &runs).unwrap().task);
@@ -304,14 +304,14 @@ fn the_longest_tasks_of_a_batch_go_first() {
 /// A stuck head of a batch delays no other head.
 #[test]
 fn a_stuck_head_of_a_batch_leaves_its_turn_to_the_next() {
-    let (mut queue, mut runs) = (Queue::default(), RunTimes::default());
-    runs.sample("long", DeviceId::default(), Span::from_secs(9), true);
-    runs.sample("short", DeviceId::default(), Span::from_ms(9), true);
-    queue.put(1, &of_batch(1, spec("long", Priority::Normal)), Mono(0));
-    queue.put(2, &of_batch(1, spec("short", Priority::Normal)), Mono(0));
+    let (mut queue, mut runs) = (TaskQueue::default(), RunTimes::default());
+    runs.sample("long", DeviceId::default(), TimeSpan::from_secs(9), true);
+    runs.sample("short", DeviceId::default(), TimeSpan::from_ms(9), true);
+    queue.put(1, &of_batch(1, spec("long", Priority::Normal)), MonoTime(0));
+    queue.put(2, &of_batch(1, spec("short", Priority::Normal)), MonoTime(0));
     let head = queue.head(at(1), &runs).unwrap();
     assert_eq!(head.task, task(1));
-    queue.stick(head.class, STUCK, Mono(1));
+    queue.stick(head.class, STUCK, MonoTime(1));
     assert_eq!(queue.head(at(1), &runs).unwrap().task, task(2));
     queue.unstick_all();
     assert_eq!(queue.head(at(1), &runs).unwrap().task, task(1));
@@ -321,7 +321,7 @@ fn a_stuck_head_of_a_batch_leaves_its_turn_to_the_next() {
 /// turn.
 #[test]
 fn few_of_many_batches_have_their_own_line() {
-    let (mut queue, runs) = (Queue::default(), RunTimes::default());
+    let (mut queue, runs) = (TaskQueue::default(), RunTimes::default());
     let id = |n: u32| {
         let mut id = [0; 16];
         id[..4].copy_from_slice(&n.to_be_bytes());
@@ -330,7 +330,7 @@ fn few_of_many_batches_have_their_own_line() {
     for n in 0..10_000u32 {
         let place = crate::task::BatchPlace { batch: id(n / 2), index: n % 2, of: 2 };
         let one = TaskSpec { batch: Some(place), ..spec("echo", Priority::ALL[n as usize % 5]) };
-        queue.put(n, &one, Mono(u64::from(n)));
+        queue.put(n, &one, MonoTime(u64::from(n)));
     }
     assert_eq!(queue.lines.len(), 5 * (BATCH_LINES_MAX + 1));
     let all = all_in_turn(&mut queue, at(1), &runs);

@@ -2,17 +2,17 @@
 //! incarnation, or something only that writer can have. An honest key therefore has one value, and merging is set
 //! union.
 
-use super::kind::{Mix, Part, facts};
+use super::kind::{KeyHasher, KeyPart, facts};
 use crate::bytes::Bytes;
 use crate::id::{DeviceId, Epoch, Incarnation, TaskId, Term};
 use crate::task::{ErrorClass, Status};
-use crate::time::Span;
+use crate::time::TimeSpan;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 /// A device accepted the task and has it on disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Submitted {
+pub struct SubmittedFact {
     /// The accepting device.
     pub by: DeviceId,
     /// Its incarnation at that time.
@@ -32,7 +32,7 @@ pub struct Submitted {
 
 /// A coordinator leased the task to a device.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Leased {
+pub struct LeasedFact {
     /// The fencing token, greater than that of every earlier lease.
     pub epoch: Epoch,
     /// The device that is to run it.
@@ -53,7 +53,7 @@ pub struct Leased {
     pub copy_of: Option<Epoch>,
 }
 
-impl Leased {
+impl LeasedFact {
     /// Whether the attempt under `earlier` goes on under this lease: its holder has taken the task over from a lost
     /// coordinator (rule 27).
     #[must_use]
@@ -68,7 +68,7 @@ impl Leased {
 
 /// The holder closed a lease.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Closed {
+pub struct ClosedFact {
     /// The lease.
     pub epoch: Epoch,
     /// The holder.
@@ -76,21 +76,21 @@ pub struct Closed {
     /// The holder's incarnation, as in the lease.
     pub by_inc: Incarnation,
     /// How it ended.
-    pub close: Close,
+    pub close: LeaseEnd,
 }
 
 /// How a lease ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Close {
+pub enum LeaseEnd {
     /// The attempt finished, successfully or not.
-    Finished(Outcome),
+    Finished(AttemptOutcome),
     /// It did not start, or was stopped.
-    Released(Released),
+    Released(ReleaseReason),
 }
 
 /// The outcome of an attempt.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Outcome {
+pub struct AttemptOutcome {
     /// The error; `None` is success.
     pub error: Option<(ErrorClass, String)>,
     /// Result, output, resource usage: JSON text that the core does not read.
@@ -100,10 +100,10 @@ pub struct Outcome {
     /// When it ended by the holder's clock.
     pub finished_wall_ms: u64,
     /// How long it ran.
-    pub run: Span,
+    pub run: TimeSpan,
 }
 
-impl Outcome {
+impl AttemptOutcome {
     /// Whether the attempt succeeded.
     #[must_use]
     pub const fn is_ok(&self) -> bool {
@@ -119,7 +119,7 @@ impl Outcome {
 
 /// Why a holder released a lease.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Released {
+pub enum ReleaseReason {
     /// A later lease, a settlement or a cancel made it obsolete.
     Superseded,
     /// The lease names another incarnation of the holder or of its coordinator.
@@ -129,7 +129,7 @@ pub enum Released {
         /// The sequence of the device record on which the refusal is based.
         record_sequence: u64,
         /// The reason.
-        grounds: Grounds,
+        grounds: RefusalGrounds,
     },
     /// The device was isolated, or slept.
     Isolated,
@@ -139,18 +139,18 @@ pub enum Released {
     Died,
 }
 
-impl Released {
+impl ReleaseReason {
     /// Whether the release counts neither against the task nor as a lost device: owners reclaim their devices, and work
     /// moves from busy devices to idle ones, as often as they like.
     #[must_use]
     pub const fn is_free(&self) -> bool {
-        matches!(self, Self::Drained | Self::Refused { grounds: Grounds::Busy, .. })
+        matches!(self, Self::Drained | Self::Refused { grounds: RefusalGrounds::Busy, .. })
     }
 }
 
 /// Why a device refuses a lease.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Grounds {
+pub enum RefusalGrounds {
     /// It is busy or accepts nothing now; an idle device can start the task sooner.
     Busy,
     /// Its owner does not allow this type, or it has no handler for it.
@@ -172,7 +172,7 @@ pub struct CancelAsked {
 
 /// A task that ended without a result was retried, or a newer attempt has overtaken its end (rule 24f).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Reopened {
+pub struct ReopenedFact {
     /// The new round, one above the settled one.
     pub round: u32,
     /// The device that wrote this.
@@ -199,7 +199,7 @@ pub struct DepDone {
 
 /// The coordinator, or the holder, decided how the task ended. Never derived again.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Settled {
+pub struct SettledFact {
     /// The round that it ends.
     pub round: u32,
     /// The term of the decision; the highest wins.
@@ -209,12 +209,12 @@ pub struct Settled {
     /// Its incarnation.
     pub by_inc: Incarnation,
     /// The decision.
-    pub verdict: Verdict,
+    pub verdict: TaskVerdict,
 }
 
 /// How a task ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Verdict {
+pub enum TaskVerdict {
     /// With the outcome of this lease, found in the `Closed` of the same epoch.
     Result(Epoch),
     /// With an error; `epoch` is the lease whose outcome has details, if any.
@@ -234,7 +234,7 @@ pub enum Verdict {
 
 /// The settlement is on the disks of two devices (or its writer is alone) and may be reported. Never revoked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Committed {
+pub struct CommittedFact {
     /// The round of the settlement.
     pub round: u32,
     /// Its term.
@@ -246,14 +246,14 @@ pub struct Committed {
 }
 
 facts! {
-    Submitted = 1 { by: DeviceId }
-    Leased = 2 { epoch: Epoch }
-    Closed = 3 { epoch: Epoch, by: DeviceId, by_inc: Incarnation }
-    CancelAsked = 4 { by: DeviceId, round: u32 }
-    Reopened = 5 { round: u32, by: DeviceId }
-    DepDone = 6 { dep: TaskId, by: DeviceId }
-    Settled = 7 { round: u32, term: Term, by: DeviceId, by_inc: Incarnation }
-    Committed = 8 { round: u32, term: Term, by: DeviceId }
+    Submitted(SubmittedFact) = 1 { by: DeviceId }
+    Leased(LeasedFact) = 2 { epoch: Epoch }
+    Closed(ClosedFact) = 3 { epoch: Epoch, by: DeviceId, by_inc: Incarnation }
+    CancelAsked(CancelAsked) = 4 { by: DeviceId, round: u32 }
+    Reopened(ReopenedFact) = 5 { round: u32, by: DeviceId }
+    DepDone(DepDone) = 6 { dep: TaskId, by: DeviceId }
+    Settled(SettledFact) = 7 { round: u32, term: Term, by: DeviceId, by_inc: Incarnation }
+    Committed(CommittedFact) = 8 { round: u32, term: Term, by: DeviceId }
 }
 
 impl Fact {
@@ -268,7 +268,7 @@ impl Fact {
     #[must_use]
     pub fn is_kept_before(&self, other: &Self) -> bool {
         let rank = |fact: &Self| match fact {
-            Self::Closed(Closed { close: Close::Finished(outcome), .. }) => u8::from(!outcome.is_ok()),
+            Self::Closed(ClosedFact { close: LeaseEnd::Finished(outcome), .. }) => u8::from(!outcome.is_ok()),
             _ => 2,
         };
         (rank(self), self.content_hash()) < (rank(other), other.content_hash())
@@ -278,19 +278,19 @@ impl Fact {
     /// find out. Not cryptographic: digests repair, they prove nothing.
     #[must_use]
     pub fn hash(&self) -> u64 {
-        let mut mix = Mix(self.key().hash());
+        let mut mix = KeyHasher(self.key().hash());
         match self {
             Self::Submitted(f) => mix.word(f.number),
             Self::Leased(f) => mix.id(&f.to.0),
             Self::Closed(f) => match &f.close {
-                Close::Finished(outcome) => mix.word(outcome.finished_wall_ms).word(outcome.run.0),
-                Close::Released(_) => &mut mix,
+                LeaseEnd::Finished(outcome) => mix.word(outcome.finished_wall_ms).word(outcome.run.0),
+                LeaseEnd::Released(_) => &mut mix,
             },
             Self::Settled(f) => match &f.verdict {
-                Verdict::Result(epoch) => mix.tag(1).word(epoch.0),
-                Verdict::Failed { epoch, .. } => mix.tag(2).word(epoch.map_or(0, |epoch| epoch.0)),
-                Verdict::Cancelled => mix.tag(3),
-                Verdict::Timeout(epoch) => mix.tag(4).word(epoch.0),
+                TaskVerdict::Result(epoch) => mix.tag(1).word(epoch.0),
+                TaskVerdict::Failed { epoch, .. } => mix.tag(2).word(epoch.map_or(0, |epoch| epoch.0)),
+                TaskVerdict::Cancelled => mix.tag(3),
+                TaskVerdict::Timeout(epoch) => mix.tag(4).word(epoch.0),
             },
             Self::CancelAsked(_) | Self::Reopened(_) | Self::DepDone(_) | Self::Committed(_) => &mut mix,
             Self::Unknown { .. } => &mut mix,

@@ -4,7 +4,7 @@
 //! The mark is the last field of the outcome's body. Versions without it store the body, pass it on, and treat the
 //! failure by its class alone.
 
-use super::Outcome;
+use super::AttemptOutcome;
 use crate::id::DeviceId;
 use alloc::format;
 use alloc::string::ToString;
@@ -34,7 +34,7 @@ const OWN_LIMIT: &[u8] = b"\"own_limit\":true}";
 /// The name of the field that lists devices in one string, separated by commas.
 const DATA_ON: &str = "\"data_on\":";
 
-impl Outcome {
+impl AttemptOutcome {
     /// Whether the device failed the task, and how.
     #[must_use]
     pub fn device_fault(&self) -> Option<DeviceFault> {
@@ -115,16 +115,16 @@ impl Outcome {
 mod tests {
     use super::*;
     use crate::task::ErrorClass;
-    use crate::time::Span;
+    use crate::time::TimeSpan;
 
     #[test]
     fn a_mark_becomes_the_last_field_of_the_body() {
-        let failed = |body: &str| Outcome {
+        let failed = |body: &str| AttemptOutcome {
             error: Some((ErrorClass::Task, "no".into())),
             body: body.as_bytes().into(),
             started_wall_ms: 0,
             finished_wall_ms: 0,
-            run: Span::ZERO,
+            run: TimeSpan::ZERO,
         };
         for (body, marked) in [
             ("", "{\"device_fault\":\"killed\"}"),
@@ -135,7 +135,7 @@ mod tests {
             let outcome = failed(body).with_device_fault(DeviceFault::Killed);
             assert_eq!((&*outcome.body, outcome.device_fault()), (marked.as_bytes(), Some(DeviceFault::Killed)));
             assert_eq!(outcome.clone().with_device_fault(DeviceFault::Unable), outcome, "the first mark stays");
-            assert_eq!(Outcome { error: None, ..outcome }.device_fault(), None, "a success is nobody's fault");
+            assert_eq!(AttemptOutcome { error: None, ..outcome }.device_fault(), None, "a success is nobody's fault");
         }
         let away = [DeviceId([1; 16]), DeviceId([2; 16])];
         let waits = failed("{\"result\":null}").with_data_on(&away);
@@ -148,6 +148,6 @@ mod tests {
         assert_eq!(limited.clone().with_own_limit(), limited);
         let short = limited.clone().without_body();
         assert!(short.is_over_own_limit() && short.body.len() < limited.body.len());
-        assert!(!failed("{}").is_over_own_limit() && !Outcome { error: None, ..limited }.is_over_own_limit());
+        assert!(!failed("{}").is_over_own_limit() && !AttemptOutcome { error: None, ..limited }.is_over_own_limit());
     }
 }

@@ -1,11 +1,11 @@
 //! Orders the attempts of a task by their fencing tokens, as a resource that checks them does (rules 24, 24f). Decides
 //! only what a device writes: the meaning of written facts is the same in every version.
 
-use super::{Close, Closed, DeviceFault, Fact, Leased, Record, Released, keep};
+use super::{ClosedFact, DeviceFault, Fact, FactRecord, LeaseEnd, LeasedFact, ReleaseReason, keep};
 use crate::id::Epoch;
 use crate::task::TaskSpec;
 
-impl Record {
+impl FactRecord {
     /// The lease whose successful outcome should become the result. With side effects, that is the newest attempt that
     /// may have started: a resource has kept its writes, and refused those of the others.
     pub(crate) fn result(&self, spec: &TaskSpec) -> Option<Epoch> {
@@ -22,7 +22,9 @@ impl Record {
     /// The leases with a successful outcome.
     pub(crate) fn successes(&self) -> impl Iterator<Item = Epoch> {
         self.facts().filter_map(|fact| match fact {
-            Fact::Closed(Closed { epoch, close: Close::Finished(outcome), .. }) if outcome.is_ok() => Some(*epoch),
+            Fact::Closed(ClosedFact { epoch, close: LeaseEnd::Finished(outcome), .. }) if outcome.is_ok() => {
+                Some(*epoch)
+            }
             _ => None,
         })
     }
@@ -37,8 +39,8 @@ impl Record {
         self.leases().any(|lease| {
             self.is_newer(lease.epoch, epoch)
                 && self.close_of(lease).is_none_or(|close| match close {
-                    Close::Finished(outcome) => outcome.device_fault() != Some(DeviceFault::Unable),
-                    Close::Released(why) => !matches!(why, Released::Refused { .. } | Released::Stale),
+                    LeaseEnd::Finished(outcome) => outcome.device_fault() != Some(DeviceFault::Unable),
+                    LeaseEnd::Released(why) => !matches!(why, ReleaseReason::Refused { .. } | ReleaseReason::Stale),
                 })
         })
     }
@@ -51,11 +53,11 @@ impl Record {
         earlier.map(|earlier| earlier.epoch).min().unwrap_or(epoch)
     }
 
-    fn leases(&self) -> impl Iterator<Item = &Leased> {
+    fn leases(&self) -> impl Iterator<Item = &LeasedFact> {
         self.facts().filter_map(|fact| if let Fact::Leased(lease) = fact { Some(lease) } else { None })
     }
 
-    fn close_of(&self, lease: &Leased) -> Option<&Close> {
+    fn close_of(&self, lease: &LeasedFact) -> Option<&LeaseEnd> {
         self.facts().find_map(|fact| match fact {
             Fact::Closed(closed) if closed.epoch == lease.epoch => Some(&closed.close),
             _ => None,

@@ -1,7 +1,7 @@
 //! Computes and verifies task ids. An id is a hash of the request, so two different requests can never share one (rule
 //! 2).
 
-use super::Submitted;
+use super::SubmittedFact;
 use crate::blob::BLOBS_PER_TASK_MAX;
 use crate::bytes::Bytes;
 use crate::id::{DeviceId, TaskId};
@@ -28,20 +28,20 @@ pub fn keyed_task_id(key: &str, spec: &Bytes, payload: &Bytes) -> TaskId {
     TaskId::new(0, &hash(b"keyed", spec, payload, &[key.as_bytes()]))
 }
 
-fn unkeyed(task: TaskId, submitted: &Submitted) -> TaskId {
+fn unkeyed(task: TaskId, submitted: &SubmittedFact) -> TaskId {
     task_id(task.wall_ms(), &submitted.spec, &submitted.payload, submitted.by, submitted.nonce)
 }
 
 /// Whether a `Submitted` that was verified before still matches its id. Parsing would cost more than the rest of
 /// reading a record, and is only needed to find an idempotency key.
 #[must_use]
-pub(crate) fn is_still(task: TaskId, submitted: &Submitted) -> bool {
+pub(crate) fn is_still(task: TaskId, submitted: &SubmittedFact) -> bool {
     unkeyed(task, submitted) == task || verify(task, submitted).is_some()
 }
 
 /// Verifies that a `Submitted` matches its task id and is within the size limits; returns the parsed specification.
 #[must_use]
-pub fn verify(task: TaskId, submitted: &Submitted) -> Option<TaskSpec> {
+pub fn verify(task: TaskId, submitted: &SubmittedFact) -> Option<TaskSpec> {
     if submitted.spec.len() > SPEC_BYTES_MAX {
         return None;
     }

@@ -3,15 +3,15 @@
 use crate::id::{DeviceId, Epoch, Incarnation, TaskId};
 use alloc::vec::Vec;
 
-/// Defines [`Fact`](super::Fact), [`FactKey`](super::FactKey) and [`Kind`](super::Kind). A row of the table names the
-/// type of a fact, the number of its kind, and those of its fields that make up its key.
+/// Defines [`Fact`](super::Fact), [`FactKey`](super::FactKey) and [`FactKind`](super::FactKind). A row of the table
+/// names a variant, the type of its fact, the number of its kind, and those of its fields that make up its key.
 macro_rules! facts {
-    ($($name:ident = $number:literal { $($field:ident: $type:ty),+ })+) => {
+    ($($name:ident($body:ty) = $number:literal { $($field:ident: $type:ty),+ })+) => {
         /// One fact.
         #[derive(Clone, PartialEq, Eq, Debug)]
-        #[expect(missing_docs, reason = "each variant wraps the documented type of its name")]
+        #[expect(missing_docs, reason = "each variant wraps a documented type")]
         pub enum Fact {
-            $($name($name),)+
+            $($name($body),)+
             /// A fact of a newer version: stored and passed on, not interpreted.
             Unknown {
                 /// The number of its kind on the wire.
@@ -33,19 +33,19 @@ macro_rules! facts {
         /// The kinds that this version knows, with their numbers on the wire, in hashes and on disk.
         #[derive(Clone, Copy)]
         #[repr(u8)]
-        pub(crate) enum Kind {
+        pub(crate) enum FactKind {
             $($name = $number,)+
         }
 
         $(const _: () = assert!(!super::kind::is_reserved($number), "this number has another meaning");)+
 
         /// The places of the kinds in the table.
-        enum Place {
+        enum KindIndex {
             $($name,)+
             Unknown,
         }
 
-        impl Kind {
+        impl FactKind {
             /// The kind with this number; `None` if this version does not know it.
             pub(crate) const fn of(number: u8) -> Option<Self> {
                 match number {
@@ -73,8 +73,8 @@ macro_rules! facts {
             #[must_use]
             pub const fn kind(&self) -> usize {
                 match self {
-                    $(Self::$name(_) => Place::$name as usize,)+
-                    Self::Unknown { .. } => Place::Unknown as usize,
+                    $(Self::$name(_) => KindIndex::$name as usize,)+
+                    Self::Unknown { .. } => KindIndex::Unknown as usize,
                 }
             }
 
@@ -90,34 +90,34 @@ macro_rules! facts {
 
         impl FactKey {
             /// How many kinds of keys there are.
-            pub const KINDS: usize = Place::Unknown as usize + 1;
+            pub const KINDS: usize = KindIndex::Unknown as usize + 1;
 
             /// The place of its kind in the table of kinds, from 0.
             #[must_use]
             pub const fn kind(&self) -> usize {
                 match self {
-                    $(Self::$name(..) => Place::$name as usize,)+
-                    Self::Unknown(..) => Place::Unknown as usize,
+                    $(Self::$name(..) => KindIndex::$name as usize,)+
+                    Self::Unknown(..) => KindIndex::Unknown as usize,
                 }
             }
 
             /// Passes on the number of the kind and the fields.
             #[inline]
-            fn parts(&self, mut next: impl FnMut(Part)) {
+            fn parts(&self, mut next: impl FnMut(KeyPart)) {
                 match *self {
                     // The first round is left out, as in versions without rounds.
                     Self::CancelAsked(by, 0) => {
-                        next(Part::Byte(Kind::CancelAsked as u8));
+                        next(KeyPart::Byte(FactKind::CancelAsked as u8));
                         next(by.into());
                     }
                     $(Self::$name($($field),+) => {
-                        next(Part::Byte($number));
+                        next(KeyPart::Byte($number));
                         $(next($field.into());)+
                     })+
                     Self::Unknown(kind, hash) => {
-                        next(Part::Byte(super::kind::UNKNOWN));
-                        next(Part::Byte(kind));
-                        next(Part::Id(hash));
+                        next(KeyPart::Byte(super::kind::UNKNOWN));
+                        next(KeyPart::Byte(kind));
+                        next(KeyPart::Id(hash));
                     }
                 }
             }
@@ -125,7 +125,7 @@ macro_rules! facts {
             /// A 64-bit hash that identifies a fact.
             #[must_use]
             pub fn hash(&self) -> u64 {
-                let mut mix = Mix::default();
+                let mut mix = KeyHasher::default();
                 self.parts(|part| part.mix(&mut mix));
                 mix.0
             }
@@ -148,44 +148,44 @@ pub(super) const fn is_reserved(number: u8) -> bool {
 }
 
 /// A part of a key: an id, or an integer in the width that it has on disk.
-pub(super) enum Part {
+pub(super) enum KeyPart {
     Byte(u8),
     Number(u32),
     Long(u64),
     Id([u8; 16]),
 }
 
-impl From<u32> for Part {
+impl From<u32> for KeyPart {
     fn from(number: u32) -> Self {
         Self::Number(number)
     }
 }
 
-impl From<Epoch> for Part {
+impl From<Epoch> for KeyPart {
     fn from(epoch: Epoch) -> Self {
         Self::Long(epoch.0)
     }
 }
 
-impl From<Incarnation> for Part {
+impl From<Incarnation> for KeyPart {
     fn from(inc: Incarnation) -> Self {
         Self::Long(u64::from(inc.boots) << 32 | u64::from(inc.wakes))
     }
 }
 
-impl From<DeviceId> for Part {
+impl From<DeviceId> for KeyPart {
     fn from(device: DeviceId) -> Self {
         Self::Id(device.0)
     }
 }
 
-impl From<TaskId> for Part {
+impl From<TaskId> for KeyPart {
     fn from(task: TaskId) -> Self {
         Self::Id(task.0)
     }
 }
 
-impl Part {
+impl KeyPart {
     pub(super) fn write(self, out: &mut Vec<u8>) {
         match self {
             Self::Byte(byte) => out.push(byte),
@@ -195,7 +195,7 @@ impl Part {
         }
     }
 
-    pub(super) fn mix(self, into: &mut Mix) {
+    pub(super) fn mix(self, into: &mut KeyHasher) {
         match self {
             Self::Byte(byte) => into.word(byte.into()),
             Self::Number(number) => into.word(number.into()),
@@ -206,15 +206,15 @@ impl Part {
 }
 
 /// A small multiplicative hash (the finaliser of SplitMix64 over a running sum).
-pub(super) struct Mix(pub(super) u64);
+pub(super) struct KeyHasher(pub(super) u64);
 
-impl Default for Mix {
+impl Default for KeyHasher {
     fn default() -> Self {
         Self(0x9e37_79b9_7f4a_7c15)
     }
 }
 
-impl Mix {
+impl KeyHasher {
     pub(super) fn word(&mut self, word: u64) -> &mut Self {
         let mut z = (self.0 ^ word).wrapping_add(0x9e37_79b9_7f4a_7c15);
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,46 +1,49 @@
 //! Derives a task's state from its facts alone: never from which devices are online, never from a clock.
 
-use super::{Close, Closed, Committed, Fact, FactKey, Leased, Outcome, Record, Settled, Slots, Submitted, Verdict};
+use super::{
+    AttemptOutcome, ClosedFact, CommittedFact, Fact, FactKey, FactRecord, LeaseEnd, LeasedFact, SettledFact, SlotSet,
+    SubmittedFact, TaskVerdict,
+};
 use crate::id::{DeviceId, Epoch, Incarnation, Term};
 use crate::task::{ErrorClass, Status};
 
 /// The state of a task according to its facts.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct State<'a> {
+pub struct ResolvedState<'a> {
     /// How often it was retried after it had ended.
     pub round: u32,
     /// The highest lease of all rounds; the next one has to be above it.
-    pub fence: Option<&'a Leased>,
+    pub fence: Option<&'a LeasedFact>,
     /// The highest lease of earlier rounds; zero if there was none.
     pub floor: Epoch,
     /// The request; with several acceptors, that of the smallest id.
-    pub submitted: Option<&'a Submitted>,
+    pub submitted: Option<&'a SubmittedFact>,
     /// The highest lease of this round that is not a copy.
-    pub lease: Option<&'a Leased>,
+    pub lease: Option<&'a LeasedFact>,
     /// The holder's close of that lease.
-    pub closed: Option<&'a Closed>,
+    pub closed: Option<&'a ClosedFact>,
     /// The lease of its copy; the highest, if there are several. Copies of other leases do not count.
-    pub copy: Option<&'a Leased>,
+    pub copy: Option<&'a LeasedFact>,
     /// The holder's close of the copy.
-    pub copy_closed: Option<&'a Closed>,
+    pub copy_closed: Option<&'a ClosedFact>,
     /// The successful outcome of the lowest lease.
-    pub good: Option<(Epoch, &'a Outcome)>,
+    pub good: Option<(Epoch, &'a AttemptOutcome)>,
     /// The decision of this round: a committed one before others, then the one with the highest term.
-    pub settled: Option<&'a Settled>,
+    pub settled: Option<&'a SettledFact>,
     /// The commit of that decision, if it may be reported.
-    pub committed: Option<&'a Committed>,
+    pub committed: Option<&'a CommittedFact>,
     /// The outcome that the decision names.
-    pub outcome: Option<&'a Outcome>,
+    pub outcome: Option<&'a AttemptOutcome>,
     /// Whether the task was cancelled in this round.
     pub cancel_asked: bool,
 }
 
-/// The slots of the facts in a [`State`]. The state is read far more often than the record changes, so the slots are
-/// determined at each change.
+/// The slots of the facts in a [`ResolvedState`]. The state is read far more often than the record changes, so the
+/// slots are determined at each change.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ResolvedSlots {
-    pub(super) all: Slots,
-    pub(super) all_submitted: Slots,
+    pub(super) all: SlotSet,
+    pub(super) all_submitted: SlotSet,
     /// No kind of fact occurs twice, and the task was not retried: such a record is in normal form.
     pub(super) is_plain: bool,
     round: u32,
@@ -58,19 +61,19 @@ pub(super) struct ResolvedSlots {
     cancel_asked: bool,
 }
 
-impl Record {
+impl FactRecord {
     /// The task's state; rules 10 to 12.
     #[must_use]
     // Most callers read one or two fields, and then only these facts are fetched from memory.
     #[inline(always)]
-    pub fn resolve(&self) -> State<'_> {
+    pub fn resolve(&self) -> ResolvedState<'_> {
         let found = &self.resolved;
         let at = |slot: Option<u8>| slot.and_then(|slot| self.get(slot.into()));
         let finished = |slot| match at(slot) {
-            Some(Fact::Closed(Closed { epoch, close: Close::Finished(outcome), .. })) => Some((*epoch, outcome)),
+            Some(Fact::Closed(ClosedFact { epoch, close: LeaseEnd::Finished(outcome), .. })) => Some((*epoch, outcome)),
             _ => None,
         };
-        State {
+        ResolvedState {
             round: found.round,
             floor: found.floor,
             fence: if let Some(Fact::Leased(f)) = at(found.fence) { Some(f) } else { None },
@@ -103,7 +106,7 @@ impl Record {
         let mut kinds = [false; FactKey::KINDS];
         for (slot, fact) in self.slots() {
             found.all |= 1 << slot;
-            found.all_submitted |= Slots::from(matches!(fact, Fact::Submitted(_))) << slot;
+            found.all_submitted |= SlotSet::from(matches!(fact, Fact::Submitted(_))) << slot;
             found.is_plain &= !core::mem::replace(&mut kinds[fact.kind()], true) && !matches!(fact, Fact::Reopened(_));
             let slot = Some(slot as u8);
             match fact {
@@ -128,7 +131,7 @@ impl Record {
                     if is(state.copy_closed, f) {
                         found.copy_closed = slot;
                     }
-                    if let Close::Finished(outcome) = &f.close {
+                    if let LeaseEnd::Finished(outcome) = &f.close {
                         if is(state.good.map(|(_, good)| good), outcome) {
                             found.good = slot;
                         }
@@ -144,8 +147,8 @@ impl Record {
     }
 
     /// Derives the state from the facts.
-    fn look(&self) -> State<'_> {
-        let mut state = State {
+    fn look(&self) -> ResolvedState<'_> {
+        let mut state = ResolvedState {
             round: 0,
             floor: Epoch(0),
             fence: None,
@@ -182,17 +185,17 @@ impl Record {
             let copies = leases().filter(|lease| lease.copy_of == Some(first.epoch) && lease.epoch > first.epoch);
             copies.max_by_key(|lease| lease.epoch)
         });
-        let mut good: Option<&Closed> = None;
+        let mut good: Option<&ClosedFact> = None;
         for fact in self.facts() {
             match fact {
                 Fact::Closed(f) => {
-                    let ends = |l: &Leased| l.epoch == f.epoch && l.to == f.by && l.to_inc == f.by_inc;
+                    let ends = |l: &LeasedFact| l.epoch == f.epoch && l.to == f.by && l.to_inc == f.by_inc;
                     if state.lease.is_some_and(ends) {
                         state.closed = Some(f);
                     } else if state.copy.is_some_and(ends) {
                         state.copy_closed = Some(f);
                     }
-                    if let Close::Finished(outcome) = &f.close
+                    if let LeaseEnd::Finished(outcome) = &f.close
                         && outcome.is_ok()
                         && good.is_none_or(|best| (f.epoch, f.by, f.by_inc) < (best.epoch, best.by, best.by_inc))
                     {
@@ -205,7 +208,7 @@ impl Record {
                     // A committed decision may have been reported; one that is not has been reported to nobody, and
                     // gives way.
                     let committed = self.committed(f);
-                    let wins = |best: &Settled| match (committed.is_some(), state.committed.is_some()) {
+                    let wins = |best: &SettledFact| match (committed.is_some(), state.committed.is_some()) {
                         (mine, theirs) if mine != theirs => mine,
                         _ => f.beats(best),
                     };
@@ -221,11 +224,11 @@ impl Record {
     }
 
     /// Whether a decision was committed, and so may have been reported.
-    pub(crate) fn is_marked(&self, settled: &Settled) -> bool {
+    pub(crate) fn is_marked(&self, settled: &SettledFact) -> bool {
         self.committed(settled).is_some()
     }
 
-    fn committed(&self, settled: &Settled) -> Option<&Committed> {
+    fn committed(&self, settled: &SettledFact) -> Option<&CommittedFact> {
         self.facts().find_map(|fact| match fact {
             Fact::Committed(f) if f.round == settled.round && f.term == settled.term && f.by == settled.by => Some(f),
             _ => None,
@@ -235,9 +238,9 @@ impl Record {
     /// The outcome of a lease, if it finished. There can be several only if two hosts share a key: then a successful
     /// one wins, and of several that of the smallest id.
     #[must_use]
-    pub fn outcome(&self, epoch: Epoch) -> Option<&Outcome> {
+    pub fn outcome(&self, epoch: Epoch) -> Option<&AttemptOutcome> {
         let ends = self.facts().filter_map(|fact| match fact {
-            Fact::Closed(Closed { epoch: of, by, by_inc, close: Close::Finished(outcome) }) if *of == epoch => {
+            Fact::Closed(ClosedFact { epoch: of, by, by_inc, close: LeaseEnd::Finished(outcome) }) if *of == epoch => {
                 Some((!outcome.is_ok(), *by, *by_inc, outcome))
             }
             _ => None,
@@ -246,7 +249,7 @@ impl Record {
     }
 }
 
-impl<'a> State<'a> {
+impl<'a> ResolvedState<'a> {
     /// Whether the decision is known with its outcome and may be reported.
     #[must_use]
     #[inline]
@@ -263,7 +266,7 @@ impl<'a> State<'a> {
     /// Whether the holder made the decision (rule 24b).
     #[must_use]
     pub fn is_decided_by_holder(&self) -> bool {
-        self.settled.is_some_and(|settled| settled.term == Settled::BY_HOLDER)
+        self.settled.is_some_and(|settled| settled.term == SettledFact::BY_HOLDER)
     }
 
     /// The device, and its incarnation, that commits the decision once others have stored it: the coordinator that made
@@ -274,12 +277,14 @@ impl<'a> State<'a> {
         if !self.is_decided_by_holder() {
             return Some((settled.by, settled.by_inc));
         }
-        self.lease.filter(|lease| settled.verdict == Verdict::Result(lease.epoch)).map(|lease| (lease.by, lease.by_inc))
+        self.lease
+            .filter(|lease| settled.verdict == TaskVerdict::Result(lease.epoch))
+            .map(|lease| (lease.by, lease.by_inc))
     }
 
     /// The lease that `device` may run: the current one or its copy, unless its holder has closed it.
     #[must_use]
-    pub fn lease_to(&self, device: DeviceId) -> Option<&'a Leased> {
+    pub fn lease_to(&self, device: DeviceId) -> Option<&'a LeasedFact> {
         let first = self.lease.filter(|lease| lease.to == device && self.closed.is_none());
         first.or_else(|| self.copy.filter(|copy| copy.to == device && self.copy_closed.is_none()))
     }
@@ -287,18 +292,18 @@ impl<'a> State<'a> {
     /// The failure of the attempt once neither its lease nor the copy is running: that of the lease, else that of the
     /// copy. If both failed, the attempt failed once.
     #[must_use]
-    pub fn failure(&self) -> Option<(&'a Closed, &'a Outcome)> {
+    pub fn failure(&self) -> Option<(&'a ClosedFact, &'a AttemptOutcome)> {
         [self.closed, self.copy_closed].into_iter().flatten().find_map(|closed| match &closed.close {
-            Close::Finished(outcome) if !outcome.is_ok() && !outcome.waits_for_data() => Some((closed, outcome)),
+            LeaseEnd::Finished(outcome) if !outcome.is_ok() && !outcome.waits_for_data() => Some((closed, outcome)),
             _ => None,
         })
     }
 
     /// The end of the current lease, if its holder could not get the task's data (rule 31g).
     #[must_use]
-    pub fn data_wait(&self) -> Option<&'a Outcome> {
+    pub fn data_wait(&self) -> Option<&'a AttemptOutcome> {
         match &self.closed?.close {
-            Close::Finished(outcome) if outcome.waits_for_data() => Some(outcome),
+            LeaseEnd::Finished(outcome) if outcome.waits_for_data() => Some(outcome),
             _ => None,
         }
     }
@@ -311,7 +316,7 @@ impl<'a> State<'a> {
         {
             return settled.verdict.status();
         }
-        let is_good = |closed: &Closed| matches!(&closed.close, Close::Finished(outcome) if outcome.is_ok());
+        let is_good = |closed: &ClosedFact| matches!(&closed.close, LeaseEnd::Finished(outcome) if outcome.is_ok());
         match self.lease {
             _ if self.cancel_asked => Status::Cancelling,
             None => Status::Pending,
@@ -325,7 +330,7 @@ impl<'a> State<'a> {
     }
 }
 
-impl Settled {
+impl SettledFact {
     /// The term of decisions made by holders (rule 24b). Coordinators have higher ones.
     pub const BY_HOLDER: Term = 0;
 
@@ -336,7 +341,7 @@ impl Settled {
     }
 }
 
-impl Verdict {
+impl TaskVerdict {
     /// The lease whose outcome belongs to the verdict.
     #[must_use]
     pub const fn epoch(&self) -> Option<Epoch> {

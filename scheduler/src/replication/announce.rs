@@ -1,12 +1,12 @@
 //! Announces record hashes instead of resending facts: of two devices that both get a record from its writer, one tells
 //! the other only the hash of what it has (rule 14a).
 
-use super::Replicator;
+use super::RecordReplicator;
 use crate::id::DeviceId;
-use crate::message::{Announce, Message, SUMMARY_MAX};
+use crate::message::{PeerMessage, RecordAnnouncement, SUMMARY_MAX};
 use alloc::vec::Vec;
 
-impl Replicator<'_> {
+impl RecordReplicator<'_> {
     /// Announces the batched records to a device.
     pub(super) fn announce(&mut self, device: DeviceId) {
         if !self.peers.is_in_session(device) {
@@ -23,13 +23,14 @@ impl Replicator<'_> {
         }
         self.replication.deliveries.announced(device, &entries, self.env.now());
         for entries in entries.chunks(SUMMARY_MAX) {
-            self.agenda.send(device, Message::Announce(Announce { entries: entries.to_vec(), reply: true }));
+            self.agenda
+                .send(device, PeerMessage::Announce(RecordAnnouncement { entries: entries.to_vec(), reply: true }));
         }
     }
 
     /// Handles a peer's announcement: answers with the hashes of this device's records, once the write `horizon` is on
     /// disk, or sends the facts that the peer turns out to lack.
-    pub(crate) fn handle_announce(&mut self, from: DeviceId, announce: Announce, horizon: u64) {
+    pub(crate) fn handle_announce(&mut self, from: DeviceId, announce: RecordAnnouncement, horizon: u64) {
         let mut mine = Vec::new();
         for (task, theirs) in announce.entries {
             let cold = || self.store.cold().record(task).map(|cold| cold.hash);

@@ -1,19 +1,19 @@
 //! The delivery of facts to and from each peer: what is queued, batched, announced and in flight to it, and the
 //! acknowledgements that it is owed (rules 14, 15). Does not know what the facts mean, nor who should have them.
 
-use crate::core::{Agenda, Environment};
-use crate::disk::{Disk, Placed};
+use crate::core::{LocalContext, PendingWork};
+use crate::disk::{InFlightFact, WriteTracker};
 use crate::id::{DeviceId, TaskId};
-use crate::message::{Facts, Message};
-use crate::record::{Close, Fact};
-use crate::store::Store;
-use crate::time::{Mono, Span};
-use crate::timers::Timer;
+use crate::message::{FactsFrame, PeerMessage};
+use crate::record::{Fact, LeaseEnd};
+use crate::store::RecordStore;
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::mem;
 
-/// Approximate size of a fact without its texts and payloads, bytes.
+/// Approximate size of a fact without its strings and payloads, bytes.
 const FACT_BYTES: usize = 96;
 
 fn size(fact: &Fact) -> usize {
@@ -21,8 +21,8 @@ fn size(fact: &Fact) -> usize {
         + match fact {
             Fact::Submitted(f) => f.spec.len() + f.payload.len(),
             Fact::Closed(f) => match &f.close {
-                Close::Finished(outcome) => outcome.body.len(),
-                Close::Released(_) => 0,
+                LeaseEnd::Finished(outcome) => outcome.body.len(),
+                LeaseEnd::Released(_) => 0,
             },
             Fact::DepDone(f) => f.values.len(),
             Fact::Unknown { body, .. } => body.len(),
@@ -39,14 +39,14 @@ fn join(all: &mut BTreeSet<TaskId>, more: &mut BTreeSet<TaskId>) {
 }
 
 /// Hashes of records.
-type Hashes = Vec<(TaskId, u64)>;
+type RecordHashes = Vec<(TaskId, u64)>;
 
 /// An unacknowledged frame.
 #[derive(Clone, Debug)]
-struct Frame {
+struct UnackedFrame {
     number: u64,
-    sent: Mono,
-    facts: Vec<Placed>,
+    sent: MonoTime,
+    facts: Vec<InFlightFact>,
 }
 
 /// An acknowledgement owed to a peer.
@@ -56,29 +56,29 @@ struct ToAck {
     horizon: u64,
     /// and, unless it is zero, all facts that arrived up to this ticket are in their records.
     ticket: u64,
-    what: Ack,
+    what: AckKind,
 }
 
 #[derive(Clone, Debug)]
-enum Ack {
+enum AckKind {
     /// The facts of the frame with this number are stored.
     Frame(u64),
     /// The records with these hashes are stored.
-    Announced(Hashes),
+    Announced(RecordHashes),
 }
 
 /// The acknowledgements that can be sent to a peer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Acks {
+pub(super) struct PendingAcks {
     /// All frames up to this one.
     pub(super) frames: Option<u64>,
     /// Its announcements, each with the hashes of the records here.
-    pub(super) announced: Vec<Hashes>,
+    pub(super) announced: Vec<RecordHashes>,
 }
 
 /// The delivery to and from one peer.
 #[derive(Clone, Debug)]
-struct Delivery {
+struct PeerDelivery {
     /// Tasks with facts to send in the next frame.
     outbox: BTreeSet<TaskId>,
     /// Tasks of which it lacks only facts that others send as well: batched to be announced.
@@ -88,11 +88,11 @@ struct Delivery {
     /// Announced tasks, each with the record's hash at that time.
     announced: BTreeMap<TaskId, u64>,
     /// When an answer about any of them last arrived.
-    answered: Mono,
+    answered: MonoTime,
     /// Smoothed time from a frame to its acknowledgement: a round trip and a disk write.
-    stores_in: Span,
+    stores_in: TimeSpan,
     /// Unacknowledged frames.
-    frames: VecDeque<Frame>,
+    frames: VecDeque<UnackedFrame>,
     next_frame: u64,
     /// The number of its next frame, if none is missing.
     expected: u64,
@@ -101,7 +101,7 @@ struct Delivery {
     to_ack: VecDeque<ToAck>,
 }
 
-impl Delivery {
+impl PeerDelivery {
     /// Whether anything is batched.
     fn is_gathering(&self) -> bool {
         !(self.gathered.is_empty() && self.later.is_empty() && self.announced.is_empty())
@@ -110,8 +110,8 @@ impl Delivery {
 
 /// The deliveries, with an index of those that need attention: they are looked at after every input.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Deliveries {
-    by_peer: BTreeMap<DeviceId, Delivery>,
+pub(super) struct PeerDeliveries {
+    by_peer: BTreeMap<DeviceId, PeerDelivery>,
     /// Peers whose outbox may not be empty.
     unsent: BTreeSet<DeviceId>,
     /// Peers for which facts or announcements are being batched.
@@ -120,16 +120,16 @@ pub(super) struct Deliveries {
     unacked: BTreeSet<DeviceId>,
 }
 
-impl Deliveries {
+impl PeerDeliveries {
     /// Adds a peer that is new here. `first_frame` is the number of the first frame to it.
     pub(super) fn add(&mut self, peer: DeviceId, first_frame: u64) {
-        self.by_peer.entry(peer).or_insert_with(|| Delivery {
+        self.by_peer.entry(peer).or_insert_with(|| PeerDelivery {
             outbox: BTreeSet::new(),
             gathered: BTreeSet::new(),
             later: BTreeSet::new(),
             announced: BTreeMap::new(),
-            answered: Mono(0),
-            stores_in: Span(0),
+            answered: MonoTime(0),
+            stores_in: TimeSpan(0),
             frames: VecDeque::new(),
             next_frame: first_frame,
             expected: 0,
@@ -208,7 +208,7 @@ impl Deliveries {
     }
 
     /// Notes which records are announced to a peer.
-    pub(super) fn announced(&mut self, to: DeviceId, records: &[(TaskId, u64)], now: Mono) {
+    pub(super) fn announced(&mut self, to: DeviceId, records: &[(TaskId, u64)], now: MonoTime) {
         if let Some(delivery) = self.by_peer.get_mut(&to) {
             if delivery.announced.is_empty() {
                 delivery.answered = now;
@@ -223,7 +223,7 @@ impl Deliveries {
     }
 
     /// Notes the answer to an announcement; returns the hash that was announced.
-    pub(super) fn answered(&mut self, by: DeviceId, task: TaskId, now: Mono) -> Option<u64> {
+    pub(super) fn answered(&mut self, by: DeviceId, task: TaskId, now: MonoTime) -> Option<u64> {
         let delivery = self.by_peer.get_mut(&by)?;
         delivery.answered = now;
         delivery.announced.remove(&task)
@@ -245,17 +245,17 @@ impl Deliveries {
     pub(super) fn next_frame(
         &mut self,
         to: DeviceId,
-        env: &Environment,
-        store: &mut Store,
-        agenda: &mut Agenda,
-    ) -> Option<Message> {
+        env: &LocalContext,
+        store: &mut RecordStore,
+        agenda: &mut PendingWork,
+    ) -> Option<PeerMessage> {
         let delivery = self.by_peer.get_mut(&to)?;
         if !delivery.outbox.is_empty() && !delivery.later.is_empty() {
             // A frame is sent anyway.
             join(&mut delivery.outbox, &mut delivery.later);
             if !delivery.is_gathering() {
                 self.gathering.remove(&to);
-                agenda.clear(Timer::Gather(to));
+                agenda.clear(TimerKind::Gather(to));
             }
         }
         let (mut facts, mut placed, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -265,7 +265,7 @@ impl Deliveries {
             let missing = entry.missing_at(to);
             for (slot, fact) in entry.record().facts_in(missing) {
                 bytes += size(fact);
-                placed.push(Placed { task, slot: slot as u8, key: fact.key().hash() });
+                placed.push(InFlightFact { task, slot: slot as u8, key: fact.key().hash() });
                 facts.push((task, fact.clone()));
             }
             entry.replicas_mut().note_sent(to, missing);
@@ -275,26 +275,26 @@ impl Deliveries {
         }
         let frame = delivery.next_frame;
         delivery.next_frame += 1;
-        delivery.frames.push_back(Frame { number: frame, sent: env.now(), facts: placed });
+        delivery.frames.push_back(UnackedFrame { number: frame, sent: env.now(), facts: placed });
         let first = delivery.frames.front().map_or(frame, |oldest| oldest.number);
-        Some(Message::Facts(Facts { frame, first, facts }))
+        Some(PeerMessage::Facts(FactsFrame { frame, first, facts }))
     }
 
     /// Whether the oldest frame has waited for its acknowledgement for so long.
-    pub(super) fn is_frame_overdue(&self, to: DeviceId, is_overdue: impl Fn(Mono) -> bool) -> bool {
+    pub(super) fn is_frame_overdue(&self, to: DeviceId, is_overdue: impl Fn(MonoTime) -> bool) -> bool {
         let oldest = self.by_peer.get(&to).and_then(|delivery| delivery.frames.front());
         oldest.is_some_and(|frame| is_overdue(frame.sent))
     }
 
     /// Whether announcements have waited for an answer for so long.
-    pub(super) fn is_answer_overdue(&self, to: DeviceId, is_overdue: impl Fn(Mono) -> bool) -> bool {
+    pub(super) fn is_answer_overdue(&self, to: DeviceId, is_overdue: impl Fn(MonoTime) -> bool) -> bool {
         let delivery = self.by_peer.get(&to);
         delivery.is_some_and(|delivery| !delivery.announced.is_empty() && is_overdue(delivery.answered))
     }
 
     /// How slowly a peer stores facts, as a power of two, so that devices of similar speed share the work. A silent
     /// device becomes slow.
-    pub(super) fn slowness(&self, peer: DeviceId, now: Mono) -> u32 {
+    pub(super) fn slowness(&self, peer: DeviceId, now: MonoTime) -> u32 {
         let Some(delivery) = self.by_peer.get(&peer) else { return 0 };
         let waits = delivery.frames.front().map_or(0, |oldest| now.since(oldest.sent).0);
         delivery.stores_in.0.max(waits).checked_ilog2().unwrap_or(0)
@@ -302,12 +302,12 @@ impl Deliveries {
 
     /// Notes that a peer has stored all frames up to this one; returns the facts in them, or `None` if it was never sent
     /// such a frame.
-    pub(super) fn stored(&mut self, by: DeviceId, upto: u64, now: Mono) -> Option<Vec<Placed>> {
+    pub(super) fn stored(&mut self, by: DeviceId, upto: u64, now: MonoTime) -> Option<Vec<InFlightFact>> {
         let delivery = self.by_peer.get_mut(&by).filter(|delivery| upto < delivery.next_frame)?;
         let acknowledged = delivery.frames.partition_point(|frame| frame.number <= upto);
         let mut facts = Vec::new();
         for frame in delivery.frames.drain(..acknowledged) {
-            delivery.stores_in = Span((delivery.stores_in.0 * 7 + now.since(frame.sent).0) / 8);
+            delivery.stores_in = TimeSpan((delivery.stores_in.0 * 7 + now.since(frame.sent).0) / 8);
             facts.extend(frame.facts);
         }
         Some(facts)
@@ -328,12 +328,12 @@ impl Deliveries {
 
     /// Queues the acknowledgement of a frame for when this write is on disk and the facts of this ticket are merged.
     pub(super) fn owe_frame(&mut self, to: DeviceId, frame: u64, horizon: u64, ticket: u64) {
-        self.owe(to, ToAck { horizon, ticket, what: Ack::Frame(frame) });
+        self.owe(to, ToAck { horizon, ticket, what: AckKind::Frame(frame) });
     }
 
     /// Queues the answer to an announcement for when this write is on disk.
-    pub(super) fn owe_answer(&mut self, to: DeviceId, records: Hashes, horizon: u64) {
-        self.owe(to, ToAck { horizon, ticket: 0, what: Ack::Announced(records) });
+    pub(super) fn owe_answer(&mut self, to: DeviceId, records: RecordHashes, horizon: u64) {
+        self.owe(to, ToAck { horizon, ticket: 0, what: AckKind::Announced(records) });
     }
 
     fn owe(&mut self, to: DeviceId, ack: ToAck) {
@@ -356,12 +356,16 @@ impl Deliveries {
 
     /// Takes the acknowledgements whose facts are on disk, by peer. `is_merged` tells whether the facts of a ticket are
     /// in their records.
-    pub(super) fn take_acks(&mut self, disk: &Disk, is_merged: impl Fn(u64) -> bool) -> Vec<(DeviceId, Acks)> {
+    pub(super) fn take_acks(
+        &mut self,
+        disk: &WriteTracker,
+        is_merged: impl Fn(u64) -> bool,
+    ) -> Vec<(DeviceId, PendingAcks)> {
         let mut all = Vec::new();
         // Runs with every input, so only peers that may be owed something are examined.
         for device in mem::take(&mut self.unacked) {
             let Some(delivery) = self.by_peer.get_mut(&device) else { continue };
-            let mut acks = Acks::default();
+            let mut acks = PendingAcks::default();
             while let Some(ack) = delivery.to_ack.front_mut()
                 && is_merged(ack.ticket)
             {
@@ -372,15 +376,15 @@ impl Deliveries {
                     break;
                 }
                 match delivery.to_ack.pop_front().map(|ack| ack.what) {
-                    Some(Ack::Frame(number)) => acks.frames = Some(number),
-                    Some(Ack::Announced(records)) => acks.announced.push(records),
+                    Some(AckKind::Frame(number)) => acks.frames = Some(number),
+                    Some(AckKind::Announced(records)) => acks.announced.push(records),
                     None => {}
                 }
             }
             if !delivery.to_ack.is_empty() {
                 self.unacked.insert(device);
             }
-            if acks != Acks::default() {
+            if acks != PendingAcks::default() {
                 all.push((device, acks));
             }
         }
@@ -395,7 +399,7 @@ impl Deliveries {
     }
 
     /// Drops what is queued for a peer and the acknowledgements owed to it; returns the facts that were in flight.
-    pub(super) fn unsend(&mut self, to: DeviceId) -> Vec<Placed> {
+    pub(super) fn unsend(&mut self, to: DeviceId) -> Vec<InFlightFact> {
         let Some(delivery) = self.by_peer.get_mut(&to) else { return Vec::new() };
         delivery.outbox.clear();
         delivery.to_ack.clear();

@@ -2,18 +2,18 @@
 //! allows every other delivery to fail. The first exchange is a single number; if it differs, one number per bucket;
 //! then lists of the records in differing buckets, and finally the missing facts.
 
-use super::Replicator;
+use super::RecordReplicator;
 use super::sums::{BUCKETS, bucket};
 use crate::id::{DeviceId, TaskId};
-use crate::message::{Digest, Lack, Message, SUMMARY_MAX, Summary};
-use crate::store::Entry;
-use crate::time::Span;
-use crate::timers::Timer;
+use crate::message::{BucketDigest, BucketSummary, MissingRecords, PeerMessage, SUMMARY_MAX};
+use crate::store::RecordEntry;
+use crate::time::TimeSpan;
+use crate::timers::TimerKind;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// How long old records wait, at the start of a session, for the comparison before they are sent.
-const COMPARE_PATIENCE: Span = Span::from_secs(2);
+const COMPARE_PATIENCE: TimeSpan = TimeSpan::from_secs(2);
 /// Most lists sent for one digest; the rest is compared next time.
 const SUMMARIES_MAX: u32 = 16;
 
@@ -21,10 +21,10 @@ const LAST: TaskId = TaskId([0xff; 16]);
 
 /// The comparison with each peer.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Comparisons(BTreeMap<DeviceId, Comparison>);
+pub(super) struct DigestComparisons(BTreeMap<DeviceId, DigestComparison>);
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Comparison {
+struct DigestComparison {
     /// Old records are being compared and are not sent meanwhile.
     holds_back: bool,
     /// Lists sent to the peer and not yet answered.
@@ -33,22 +33,23 @@ struct Comparison {
     next: TaskId,
 }
 
-impl Comparisons {
+impl DigestComparisons {
     /// Whether old records wait for the end of a comparison.
     pub(super) fn is_comparing(&self, with: DeviceId) -> bool {
         self.0.get(&with).is_some_and(|comparison| comparison.holds_back)
     }
 }
 
-impl Replicator<'_> {
+impl RecordReplicator<'_> {
     /// At the start of a session, old records that the peer may already have are compared before they are sent.
     pub(crate) fn begin_compare(&mut self, device: DeviceId) {
         let (now, quiet) = (self.env.now(), self.env.config().digest_quiet);
-        let unsure = |entry: &Entry| entry.replicas().stored_by(device) == 0 && !entry.seen().is_recent(now, quiet);
+        let unsure =
+            |entry: &RecordEntry| entry.replicas().stored_by(device) == 0 && !entry.seen().is_recent(now, quiet);
         if !self.store.cold().is_empty() || self.store.entries().values().any(unsure) {
             let until = now + COMPARE_PATIENCE;
             self.replication.comparisons.0.entry(device).or_default().holds_back = true;
-            self.agenda.set(Timer::Compare(device), until);
+            self.agenda.set(TimerKind::Compare(device), until);
             self.send_digest(device, true);
         } else {
             self.end_compare(device);
@@ -60,7 +61,7 @@ impl Replicator<'_> {
         let comparison = self.replication.comparisons.0.entry(device).or_default();
         comparison.unanswered = 0;
         if core::mem::take(&mut comparison.holds_back) {
-            self.agenda.clear(Timer::Compare(device));
+            self.agenda.clear(TimerKind::Compare(device));
         }
         self.dirty_missing(device);
     }
@@ -70,19 +71,19 @@ impl Replicator<'_> {
         let mine = self.summing().buckets(to);
         let buckets = if full { mine.to_vec() } else { Vec::from([total(&mine)]) };
         let members_hash = self.peers.members().hash();
-        self.agenda.send(to, Message::Digest(Digest { members_hash, buckets, reply: true }));
+        self.agenda.send(to, PeerMessage::Digest(BucketDigest { members_hash, buckets, reply: true }));
     }
 
     /// Starts the periodic comparison.
     pub(crate) fn digest_due(&mut self, to: DeviceId) {
         if self.peers.is_in_session(to) {
             self.send_digest(to, false);
-            self.agenda.set(Timer::Digest(to), self.env.now() + self.peers.rarely(self.env.config().digest_period));
+            self.agenda.set(TimerKind::Digest(to), self.env.now() + self.peers.rarely(self.env.config().digest_period));
         }
     }
 
     /// Handles a peer's digest.
-    pub(crate) fn handle_digest(&mut self, from: DeviceId, digest: Digest) {
+    pub(crate) fn handle_digest(&mut self, from: DeviceId, digest: BucketDigest) {
         if digest.members_hash != self.peers.members().hash() {
             self.peers.send_members(from, self.agenda);
             return;
@@ -91,7 +92,7 @@ impl Replicator<'_> {
             // No task of it counts here, so there is nothing to compare. Told that this device lacks them, it would offer
             // them for ever.
             if digest.reply && digest.buckets.len() > 1 {
-                self.agenda.send(from, Message::Digest(Digest { reply: false, ..digest }));
+                self.agenda.send(from, PeerMessage::Digest(BucketDigest { reply: false, ..digest }));
             }
             self.end_compare(from);
             return;
@@ -127,7 +128,8 @@ impl Replicator<'_> {
         if digest.reply {
             self.send_summaries(from, &differing);
             let members_hash = self.peers.members().hash();
-            self.agenda.send(from, Message::Digest(Digest { members_hash, buckets: mine.to_vec(), reply: false }));
+            self.agenda
+                .send(from, PeerMessage::Digest(BucketDigest { members_hash, buckets: mine.to_vec(), reply: false }));
         }
         // The device that sent lists waits for the answers; the one that received them has already examined them.
         if self.replication.comparisons.0.get(&from).is_none_or(|comparison| comparison.unanswered == 0) {
@@ -178,8 +180,8 @@ impl Replicator<'_> {
         for (at, entries) in chunks.into_iter().enumerate() {
             let end = at + 1 == count && !cut;
             let upto = entries.last().map_or(LAST, |(task, _)| if end { LAST } else { *task });
-            let summary = Summary { buckets: buckets.to_vec(), from, upto, entries };
-            self.agenda.send(to, Message::Summary(summary));
+            let summary = BucketSummary { buckets: buckets.to_vec(), from, upto, entries };
+            self.agenda.send(to, PeerMessage::Summary(summary));
             from = if end { TaskId::default() } else { after(upto) };
         }
         let comparison = self.replication.comparisons.0.entry(to).or_default();
@@ -187,7 +189,7 @@ impl Replicator<'_> {
     }
 
     /// Handles a peer's list: sends what differs and asks for what is missing here.
-    pub(crate) fn handle_summary(&mut self, from: DeviceId, summary: Summary) {
+    pub(crate) fn handle_summary(&mut self, from: DeviceId, summary: BucketSummary) {
         let sorted = |list: &[u8]| list.windows(2).all(|pair| pair[0] < pair[1]);
         if summary.from > summary.upto || !sorted(&summary.buckets) {
             self.agenda.count_dropped();
@@ -219,11 +221,11 @@ impl Replicator<'_> {
             }
         }
         mine.into_keys().for_each(|task| self.repair(task, from));
-        self.agenda.send(from, Message::Lack(Lack { tasks: lack }));
+        self.agenda.send(from, PeerMessage::Lack(MissingRecords { tasks: lack }));
     }
 
     /// Handles the records that a peer lacks from this device's list.
-    pub(crate) fn handle_lack(&mut self, from: DeviceId, lack: Lack) {
+    pub(crate) fn handle_lack(&mut self, from: DeviceId, lack: MissingRecords) {
         lack.tasks.into_iter().for_each(|task| self.repair(task, from));
         let comparison = self.replication.comparisons.0.entry(from).or_default();
         comparison.unanswered = comparison.unanswered.saturating_sub(1);

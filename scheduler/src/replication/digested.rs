@@ -6,14 +6,14 @@ use alloc::vec::Vec;
 
 /// Kept with a record until it is evicted.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Digested {
+pub(crate) struct DigestState {
     /// The hash under which it counts in digests, and the devices whose digests include it.
     pub(super) summed: Option<(u64, Vec<DeviceId>)>,
     /// Queued for eviction from memory.
     pub(super) watched: bool,
 }
 
-impl Digested {
+impl DigestState {
     /// A record that counts in digests already.
     pub(crate) const fn with(hash: u64, sharers: Vec<DeviceId>) -> Self {
         Self { summed: Some((hash, sharers)), watched: false }

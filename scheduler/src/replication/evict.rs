@@ -1,10 +1,10 @@
 //! Evicts ended records from memory.
 
-use super::{Replicator, push_targets};
+use super::{RecordReplicator, push_targets};
 use crate::core::Scheduler;
 use crate::id::{DeviceId, TaskId};
-use crate::store::Entry;
-use crate::timers::Timer;
+use crate::store::RecordEntry;
+use crate::timers::TimerKind;
 
 impl Scheduler {
     /// Examines the records that have been queued long enough.
@@ -21,7 +21,7 @@ impl Scheduler {
     }
 }
 
-impl Replicator<'_> {
+impl RecordReplicator<'_> {
     /// Queues a record to be examined once it has not changed for a while.
     pub(crate) fn watch_quiet(&mut self, task: TaskId) {
         let Some(entry) = self.store.get(task) else { return };
@@ -42,7 +42,7 @@ impl Replicator<'_> {
     /// The head of the queue is always due first.
     fn look_when_quiet(&mut self) {
         if let Some((since, _)) = self.replication.quiet.front() {
-            self.agenda.set(Timer::Quiet, *since + self.env.config().digest_quiet);
+            self.agenda.set(TimerKind::Quiet, *since + self.env.config().digest_quiet);
         }
     }
 
@@ -93,7 +93,7 @@ impl Replicator<'_> {
     }
 
     /// Whether every device that should have the whole record has it, or will be found out by a digest.
-    fn is_cared_for(&self, task: TaskId, entry: &Entry, sharers: &[DeviceId]) -> bool {
+    fn is_cared_for(&self, task: TaskId, entry: &RecordEntry, sharers: &[DeviceId]) -> bool {
         let has_all = |device: DeviceId| entry.is_complete_at(device);
         let compares = sharers.contains(&self.env.me());
         let here = |device: DeviceId| self.peers.is_in_session(device);

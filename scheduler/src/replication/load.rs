@@ -1,14 +1,14 @@
 //! Reads evicted records back from disk: for queries, for late facts, and for peers that lack them. A limited number at
 //! a time, in order of request.
 
-use super::Replicator;
+use super::RecordReplicator;
 use super::replica_set::sharers;
 use crate::core::Scheduler;
 use crate::effect::Effect;
 use crate::id::{DeviceId, TaskId};
 use crate::input::CommandId;
-use crate::record::{Fact, Record};
-use crate::store::{Cold, Store, numbers};
+use crate::record::{Fact, FactRecord};
+use crate::store::{ColdRecord, RecordStore, numbers};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
@@ -19,7 +19,7 @@ const WAITING_MAX: usize = 4_096;
 
 /// The purpose of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Reader {
+pub(crate) enum LoadPurpose {
     /// A peer lacks facts of the record.
     Peer(DeviceId),
     /// A query of this device's user.
@@ -35,27 +35,27 @@ pub(crate) enum Reader {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Load {
+struct RecordLoad {
     ticket: u64,
-    readers: Vec<Reader>,
+    readers: Vec<LoadPurpose>,
     /// Facts that arrived meanwhile, with the peer that has them on disk.
     facts: Vec<(Option<DeviceId>, Fact)>,
 }
 
 /// Reads in progress and waiting.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Loads {
+pub(crate) struct RecordLoads {
     last_ticket: u64,
     /// Reads by ticket that delay acknowledgements because facts wait for them.
     tickets: BTreeMap<u64, TaskId>,
-    wanted: BTreeMap<TaskId, Load>,
+    wanted: BTreeMap<TaskId, RecordLoad>,
     waiting: BTreeMap<u64, TaskId>,
     in_flight: usize,
     /// Devices that lack more records than there was room to read.
     lack_more: BTreeSet<DeviceId>,
 }
 
-impl Loads {
+impl RecordLoads {
     /// Whether all facts that arrived up to this ticket are in their records.
     pub(crate) fn is_done(&self, ticket: u64) -> bool {
         ticket == 0 || self.tickets.first_key_value().is_none_or(|(first, _)| *first > ticket)
@@ -73,7 +73,7 @@ impl Loads {
 
     /// Whether a record that this peer lacks facts of is still to be read.
     pub(crate) fn are_awaited_by(&self, device: DeviceId) -> bool {
-        self.wanted.values().any(|load| load.readers.contains(&Reader::Peer(device)))
+        self.wanted.values().any(|load| load.readers.contains(&LoadPurpose::Peer(device)))
     }
 
     /// Reads a record because a fact of it has arrived.
@@ -87,7 +87,7 @@ impl Loads {
     }
 
     /// Requests a read of an evicted record; returns whether it will happen.
-    pub(super) fn request(&mut self, store: &Store, task: TaskId, reader: Reader) -> bool {
+    pub(super) fn request(&mut self, store: &RecordStore, task: TaskId, reader: LoadPurpose) -> bool {
         let room = self.wanted.len() < WAITING_MAX || self.wanted.contains_key(&task);
         let will = room && store.cold().has(task);
         if will {
@@ -100,22 +100,22 @@ impl Loads {
     }
 
     /// Requests a read for a peer that lacks facts of the record.
-    pub(super) fn request_for_peer(&mut self, store: &Store, task: TaskId, device: DeviceId) {
-        if store.cold().has(task) && !self.request(store, task, Reader::Peer(device)) {
+    pub(super) fn request_for_peer(&mut self, store: &RecordStore, task: TaskId, device: DeviceId) {
+        if store.cold().has(task) && !self.request(store, task, LoadPurpose::Peer(device)) {
             self.lack_more.insert(device);
         }
     }
 
-    fn want(&mut self, task: TaskId) -> &mut Load {
+    fn want(&mut self, task: TaskId) -> &mut RecordLoad {
         self.wanted.entry(task).or_insert_with(|| {
             self.last_ticket += 1;
             self.waiting.insert(self.last_ticket, task);
-            Load { ticket: self.last_ticket, ..Load::default() }
+            RecordLoad { ticket: self.last_ticket, ..RecordLoad::default() }
         })
     }
 }
 
-impl Replicator<'_> {
+impl RecordReplicator<'_> {
     /// Starts the next reads.
     pub(crate) fn flush_loads(&mut self) {
         while self.replication.loads.in_flight < IN_FLIGHT_MAX {
@@ -138,8 +138,8 @@ impl Replicator<'_> {
 
     /// Checks the record read from disk. If it is damaged, it is treated as missing here: other devices have it, and
     /// digests show that.
-    fn loaded_record(&mut self, task: TaskId, cold: Cold, facts: Vec<Fact>) -> Option<Record> {
-        let record = Record::from_facts(facts);
+    fn loaded_record(&mut self, task: TaskId, cold: ColdRecord, facts: Vec<Fact>) -> Option<FactRecord> {
+        let record = FactRecord::from_facts(facts);
         let whole = record.hash() == cold.hash
             && record.resolve().submitted.is_some_and(|submitted| crate::record::is_still(task, submitted));
         if !whole {
@@ -166,7 +166,7 @@ impl Scheduler {
             Some(cold) => self.replicator().loaded_record(task, cold, facts),
             None => self.store.get(task).map(|entry| entry.record().clone()),
         };
-        let to_peer = |reader: &Reader| matches!(reader, Reader::Peer(_) | Reader::Reopen(_));
+        let to_peer = |reader: &LoadPurpose| matches!(reader, LoadPurpose::Peer(_) | LoadPurpose::Reopen(_));
         let needed = !load.facts.is_empty() || load.readers.iter().any(to_peer);
         if let (Some(_), Some(record), true) = (rested, &record, needed) {
             let sharers = sharers(&self.env, self.peers.members(), task, numbers(record).into_iter().map(|(by, _)| by));
@@ -176,18 +176,18 @@ impl Scheduler {
         }
         for reader in load.readers {
             match reader {
-                Reader::Peer(device) => {
+                LoadPurpose::Peer(device) => {
                     if let Some(entry) = self.store.get_mut(task) {
                         entry.replicas_mut().doubt(device);
                         self.agenda.recheck(task);
                     }
                 }
-                Reader::Question(id) => self.question_loaded(id, task, record.as_ref()),
-                Reader::Coordinator | Reader::Awaiting(_) => {
+                LoadPurpose::Question(id) => self.question_loaded(id, task, record.as_ref()),
+                LoadPurpose::Coordinator | LoadPurpose::Awaiting(_) => {
                     self.coordinator.awaits_mut().loaded(&mut self.agenda, reader, task, record.as_ref())
                 }
-                Reader::Reopen(id) => self.reopen(id, task, false),
-                Reader::Served(device, id) => {
+                LoadPurpose::Reopen(id) => self.reopen(id, task, false),
+                LoadPurpose::Served(device, id) => {
                     self.commands.served_loaded(&self.holder, &mut self.agenda, (device, id), task, record.as_ref())
                 }
             }

@@ -1,11 +1,11 @@
 //! Adds facts to records: checks and merges them, stages them for the disk, and notes what they show of their writers.
 
 use crate::core::Scheduler;
-use crate::disk::Placed;
-use crate::effect::{Entry as DiskEntry, Event};
+use crate::disk::InFlightFact;
+use crate::effect::{DiskEntry, SchedulerEvent};
 use crate::id::{DeviceId, Incarnation, TaskId, Term};
-use crate::record::{self, Close, Fact, Leased, Merged};
-use crate::session::Peers;
+use crate::record::{self, Fact, LeaseEnd, LeasedFact, MergeOutcome};
+use crate::session::PeerSessions;
 use alloc::sync::Arc;
 
 /// A term this far above the highest known one is absurd, and its fact is dropped: accepting it would end all leasing.
@@ -15,7 +15,7 @@ pub(crate) const TERM_LEAP_MAX: Term = 1 << 20;
 pub(crate) const ROUNDS_MAX: u32 = 1 << 20;
 
 /// Whether a fact of another device has values that no device reaches.
-fn is_absurd(peers: &Peers, fact: &Fact) -> bool {
+fn is_absurd(peers: &PeerSessions, fact: &Fact) -> bool {
     match fact {
         Fact::Leased(lease) => peers.is_absurd(lease.epoch.term()),
         Fact::Closed(closed) => peers.is_absurd(closed.epoch.term()),
@@ -84,27 +84,27 @@ impl Scheduler {
         }
         let merged = entry.merge(&fact, now);
         let slot = match merged {
-            Merged::New(slot) => {
+            MergeOutcome::New(slot) => {
                 let key = fact.key().hash();
                 // The commit is stored with the current running time, from which the retention counts.
                 let on_disk = match &fact {
                     Fact::Committed(_) => DiskEntry::Ended(task, fact.clone(), self.env.ran_s()),
                     fact => DiskEntry::Fact(task, fact.clone()),
                 };
-                self.disk.stage_fact(Placed { task, slot: slot as u8, key }, on_disk);
+                self.disk.stage_fact(InFlightFact { task, slot: slot as u8, key }, on_disk);
                 slot
             }
-            Merged::Known(slot) => slot,
-            Merged::Conflict(slot) => {
+            MergeOutcome::Known(slot) => slot,
+            MergeOutcome::Conflict(slot) => {
                 self.resolve_conflict(task, slot, &fact, from);
                 return;
             }
-            Merged::Ignored => return,
+            MergeOutcome::Ignored => return,
         };
         if let Some(from) = from {
             self.replicator().see_copy(task, from, 1 << slot);
         }
-        if !matches!(merged, Merged::New(_)) {
+        if !matches!(merged, MergeOutcome::New(_)) {
             return;
         }
         self.agenda.recheck(task);
@@ -117,15 +117,15 @@ impl Scheduler {
                 if lease.to == self.env.me() {
                     self.holder.leased(now, lease.by);
                 }
-                let Leased { epoch, to, .. } = *lease;
+                let LeasedFact { epoch, to, .. } = *lease;
                 self.agenda.notify(match lease.copy_of {
-                    None => Event::Leased { task, epoch, to },
-                    Some(_) => Event::Speculated { task, epoch, to },
+                    None => SchedulerEvent::Leased { task, epoch, to },
+                    Some(_) => SchedulerEvent::Speculated { task, epoch, to },
                 });
             }
             Fact::Settled(settled) => self.peers.see_term(settled.term, settled.by),
             Fact::Closed(closed) => {
-                if let Close::Finished(outcome) = &closed.close {
+                if let LeaseEnd::Finished(outcome) = &closed.close {
                     let Self { env, store, agenda, coordinator, .. } = self;
                     coordinator.learn_fault(env, store, agenda, task, closed.by, outcome);
                     if closed.by != self.env.me()
@@ -135,13 +135,13 @@ impl Scheduler {
                         self.coordinator.learn_run(&entry.spec().task_type, closed.by, outcome.run, outcome.is_ok());
                         // An attempt may end before its holder reports progress.
                         if !entry.has_ended() && !entry.has_started(closed.epoch) {
-                            self.agenda.notify(Event::Started { task, epoch: closed.epoch });
+                            self.agenda.notify(SchedulerEvent::Started { task, epoch: closed.epoch });
                         }
                     }
                 }
-                self.agenda.notify(Event::Closed { task, epoch: closed.epoch });
+                self.agenda.notify(SchedulerEvent::Closed { task, epoch: closed.epoch });
             }
-            Fact::Submitted(_) => self.agenda.notify(Event::Submitted { task }),
+            Fact::Submitted(_) => self.agenda.notify(SchedulerEvent::Submitted { task }),
             _ => {}
         }
     }
@@ -162,17 +162,17 @@ impl Scheduler {
         let Some(entry) = self.store.get_mut(task) else { return };
         if entry.resolve_conflict(slot, fact, from, self.env.now()) {
             let key = fact.key().hash();
-            self.disk.stage_fact(Placed { task, slot: slot as u8, key }, DiskEntry::Fact(task, fact.clone()));
+            self.disk.stage_fact(InFlightFact { task, slot: slot as u8, key }, DiskEntry::Fact(task, fact.clone()));
         }
         self.agenda.count_conflict();
-        self.agenda.notify(Event::Alarm { task, what: crate::effect::CONFLICTING_FACTS });
+        self.agenda.notify(SchedulerEvent::Alarm { task, what: crate::effect::CONFLICTING_FACTS });
         self.agenda.recheck(task);
     }
 
     /// Handles a completed write: its facts may be sent now.
     pub(crate) fn handle_persisted(&mut self, upto: u64) {
-        let was_able = self.is_able();
-        if !was_able {
+        let was_disk_healthy = self.is_disk_healthy();
+        if !was_disk_healthy {
             self.withdraw_decisions();
         }
         for placed in self.disk.persisted(upto) {
@@ -181,8 +181,8 @@ impl Scheduler {
                 self.agenda.recheck(placed.task);
             }
         }
-        if !was_able && self.is_able() {
-            self.able_changed();
+        if !was_disk_healthy && self.is_disk_healthy() {
+            self.disk_health_changed();
         }
     }
 

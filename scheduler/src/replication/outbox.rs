@@ -1,21 +1,21 @@
 //! Sends facts in numbered frames once they are on disk here, and again until the peer has acknowledged that it stored
 //! them (rules 14, 15), or if heartbeats show that leases are missing (rule 19).
 
-use super::{Replication, Replicator, push_targets};
-use crate::core::{Agenda, Scheduler};
-use crate::disk::Disk;
+use super::{RecordReplicator, ReplicationState, push_targets};
+use crate::core::{PendingWork, Scheduler};
+use crate::disk::WriteTracker;
 use crate::id::{DeviceId, FewDevices, TaskId};
-use crate::message::{Announce, Facts, Message, Resend, Stored};
-use crate::record::{Fact, Leased, Slots};
-use crate::session::Peers;
-use crate::store::Entry;
-use crate::time::{Mono, Span};
-use crate::timers::Timer;
+use crate::message::{FactsFrame, PeerMessage, RecordAnnouncement, ResendRequest, StoredAck};
+use crate::record::{Fact, LeasedFact, SlotSet};
+use crate::session::PeerSessions;
+use crate::store::RecordEntry;
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
 use core::cell::OnceCell;
 
 /// When missing facts are sent to a device (rule 14).
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum When {
+enum SendUrgency {
     /// Immediately, because another device waits for them.
     Now,
     /// With the next frame or after a short delay: no other device sends them.
@@ -24,7 +24,7 @@ enum When {
     Perhaps,
 }
 
-impl Replicator<'_> {
+impl RecordReplicator<'_> {
     /// Decides for each target device of a task what it still has to be sent, and when.
     pub(crate) fn push(&mut self, task: TaskId) {
         let (now, quiet, gather) = (self.env.now(), self.env.config().digest_quiet, self.env.config().gather.0);
@@ -44,7 +44,7 @@ impl Replicator<'_> {
             let first = || first.get_or_init(|| self.first_to_have(entry, &targets));
             let when = self.when(entry, missing, target, || first().contains(&target));
             let (is_recent, comes) = (entry.seen().is_recent(now, quiet), missing & entry.submitted_slots() != 0);
-            if when == When::Now {
+            if when == SendUrgency::Now {
                 self.stop_gathering(target, task);
             }
             let is_held_back = !is_recent && self.replication.comparisons.is_comparing(target);
@@ -55,20 +55,20 @@ impl Replicator<'_> {
             entry.replicas_mut().note_coming(target, comes);
             let deliveries = &mut self.replication.deliveries;
             let wait = match when {
-                When::Now => {
+                SendUrgency::Now => {
                     deliveries.queue(target, task);
                     continue;
                 }
                 // The device is about to answer what it has.
-                When::Perhaps if deliveries.is_announced(target, task, entry.record().hash()) => continue,
-                When::Later => gather,
+                SendUrgency::Perhaps if deliveries.is_announced(target, task, entry.record().hash()) => continue,
+                SendUrgency::Later => gather,
                 // One of a pair announces first, so that the other need not.
-                When::Perhaps if self.env.me() < target => 2 * gather,
-                When::Perhaps => 4 * gather,
+                SendUrgency::Perhaps if self.env.me() < target => 2 * gather,
+                SendUrgency::Perhaps => 4 * gather,
             };
             entry.replicas_mut().note_batched(target);
-            if deliveries.gather(target, task, when == When::Perhaps) {
-                self.agenda.set_earlier(Timer::Gather(target), now + Span(wait));
+            if deliveries.gather(target, task, when == SendUrgency::Perhaps) {
+                self.agenda.set_earlier(TimerKind::Gather(target), now + TimeSpan(wait));
             }
         }
     }
@@ -77,18 +77,18 @@ impl Replicator<'_> {
         if self.store.get_mut(task).is_some_and(|entry| entry.replicas_mut().unbatch(device))
             && self.replication.deliveries.stop_gathering(device, task)
         {
-            self.agenda.clear(Timer::Gather(device));
+            self.agenda.clear(TimerKind::Gather(device));
         }
     }
 
     /// The devices that get this device's facts at once: those that coordinate or run the task, and as many others as
     /// an unanswered submit waits for, the fastest first. The remaining replicas get a frame now and then.
-    fn first_to_have(&self, entry: &Entry, targets: &[DeviceId]) -> FewDevices {
+    fn first_to_have(&self, entry: &RecordEntry, targets: &[DeviceId]) -> FewDevices {
         let up = |device: &&DeviceId| self.peers.is_up(**device);
         let state = entry.record().resolve();
         let mut first = FewDevices::new();
         // The end and decision of a holder are safe with its coordinator.
-        let is_granted = |lease: &Leased| lease.to == self.env.me() && lease.by != self.env.me() && up(&&lease.by);
+        let is_granted = |lease: &LeasedFact| lease.to == self.env.me() && lease.by != self.env.me() && up(&&lease.by);
         if !state.is_decided_by_holder() && !state.lease.is_some_and(is_granted) {
             first.extend(targets.iter().filter(up).copied());
             first.sort_by_key(|device| self.replication.deliveries.slowness(*device, self.env.now()));
@@ -105,11 +105,17 @@ impl Replicator<'_> {
     }
 
     /// When the missing facts of a task are sent to a device. Nothing is delayed while a peer asks what is known.
-    fn when(&self, entry: &Entry, missing: Slots, target: DeviceId, is_first: impl Fn() -> bool) -> When {
+    fn when(
+        &self,
+        entry: &RecordEntry,
+        missing: SlotSet,
+        target: DeviceId,
+        is_first: impl Fn() -> bool,
+    ) -> SendUrgency {
         if self.peers.is_awaited() {
-            return When::Now;
+            return SendUrgency::Now;
         }
-        let mut when = When::Perhaps;
+        let mut when = SendUrgency::Perhaps;
         let state = entry.record().resolve();
         // A holder's decision is spread by the device that commits it.
         let marker = state.marker().filter(|_| state.is_decided_by_holder()).map(|(marker, _)| marker);
@@ -127,9 +133,9 @@ impl Replicator<'_> {
                 Fact::CancelAsked(_) | Fact::Reopened(_) | Fact::Unknown { .. } => false,
             };
             if !may_wait {
-                return When::Now;
+                return SendUrgency::Now;
             }
-            when = When::Later;
+            when = SendUrgency::Later;
         }
         when
     }
@@ -144,7 +150,7 @@ impl Replicator<'_> {
 
     /// Sends everything batched for a device, including records announced but not yet answered.
     fn pass_on(&mut self, device: DeviceId) {
-        self.agenda.clear(Timer::Gather(device));
+        self.agenda.clear(TimerKind::Gather(device));
         let is_in_session = self.peers.is_in_session(device);
         self.replication.deliveries.send_all(device, is_in_session);
     }
@@ -201,7 +207,7 @@ impl Replicator<'_> {
 
     /// Sends overdue frames and announcements again; called with each beat.
     pub(crate) fn check_frames(&mut self, to: DeviceId) {
-        let is_overdue = |sent: Mono| self.env.now().since(sent) >= self.env.config().dead;
+        let is_overdue = |sent: MonoTime| self.env.now().since(sent) >= self.env.config().dead;
         if self.replication.deliveries.is_frame_overdue(to, is_overdue) {
             self.resend(to);
         } else if self.replication.deliveries.is_answer_overdue(to, is_overdue) {
@@ -210,7 +216,7 @@ impl Replicator<'_> {
     }
 
     /// Handles a peer's acknowledgement.
-    pub(crate) fn handle_stored(&mut self, from: DeviceId, stored: Stored) {
+    pub(crate) fn handle_stored(&mut self, from: DeviceId, stored: StoredAck) {
         let Some(facts) = self.replication.deliveries.stored(from, stored.upto, self.env.now()) else {
             self.agenda.count_dropped();
             return;
@@ -226,7 +232,7 @@ impl Replicator<'_> {
     /// Notes that a peer has these facts on disk. The task is re-evaluated only if that may change what to do: if the
     /// replica is new, if this device has decided the task and waits for others to store that, or if the record might
     /// be evicted.
-    pub(super) fn see_copy(&mut self, task: TaskId, device: DeviceId, slots: Slots) {
+    pub(super) fn see_copy(&mut self, task: TaskId, device: DeviceId, slots: SlotSet) {
         let Some(entry) = self.store.get_mut(task) else { return };
         let is_new = entry.replicas_mut().note_stored(device, slots);
         let state = entry.record().resolve();
@@ -248,7 +254,7 @@ impl Replicator<'_> {
             self.refresh_replica_set(task);
             let me = self.env.me();
             let Some(entry) = self.store.get_mut(task) else { continue };
-            let shares = |entry: &crate::store::Entry, device: DeviceId| {
+            let shares = |entry: &crate::store::RecordEntry, device: DeviceId| {
                 entry.replica_set().contains(&device) || entry.acceptors().any(|by| by == device)
             };
             if shares(entry, device) && !shares(entry, me) {
@@ -273,7 +279,7 @@ impl Replicator<'_> {
         if is_in_session {
             // Otherwise the tasks are re-evaluated with the next session.
             self.agenda.recheck_all(self.replication.deliveries.ungather(device));
-            self.agenda.clear(Timer::Gather(device));
+            self.agenda.clear(TimerKind::Gather(device));
         }
         for placed in self.replication.deliveries.unsend(device) {
             if let Some(entry) = self.store.get_mut(placed.task) {
@@ -284,19 +290,19 @@ impl Replicator<'_> {
     }
 }
 
-impl Replication {
+impl ReplicationState {
     /// Acknowledges frames and announcements whose facts are on disk.
-    pub(crate) fn flush_acks(&mut self, disk: &Disk, peers: &Peers, agenda: &mut Agenda) {
+    pub(crate) fn flush_acks(&mut self, disk: &WriteTracker, peers: &PeerSessions, agenda: &mut PendingWork) {
         let Self { deliveries, loads, .. } = self;
         for (device, acks) in deliveries.take_acks(disk, |ticket| loads.is_done(ticket)) {
             if !peers.is_in_session(device) {
                 continue;
             }
             for entries in acks.announced {
-                agenda.send(device, Message::Announce(Announce { entries, reply: false }));
+                agenda.send(device, PeerMessage::Announce(RecordAnnouncement { entries, reply: false }));
             }
             if let Some(upto) = acks.frames {
-                agenda.send(device, Message::Stored(Stored { upto }));
+                agenda.send(device, PeerMessage::Stored(StoredAck { upto }));
             }
         }
     }
@@ -304,7 +310,7 @@ impl Replication {
 
 impl Scheduler {
     /// Handles a frame of facts.
-    pub(crate) fn handle_facts(&mut self, from: DeviceId, frame: Facts) {
+    pub(crate) fn handle_facts(&mut self, from: DeviceId, frame: FactsFrame) {
         // Frame numbers start with the sender's boot count. A number beyond its current boots is false; accepting it
         // would hide every missing frame from then on.
         let life = self.peers.inc_of(from).map_or(0, |inc| inc.boots);
@@ -319,7 +325,7 @@ impl Scheduler {
         let deliveries = &mut self.replication.deliveries;
         match deliveries.arrived(from, frame.first, frame.frame) {
             Ok(()) => deliveries.owe_frame(from, frame.frame, horizon, ticket),
-            Err(true) => self.agenda.send(from, Message::Resend(Resend)),
+            Err(true) => self.agenda.send(from, PeerMessage::Resend(ResendRequest)),
             Err(false) => {}
         }
     }

@@ -2,22 +2,22 @@
 //! device drops the record. A replica whose retention ends before it hears of that keeps a tombstone. Time is this
 //! device's running time over all its starts.
 
-use super::Replication;
+use super::ReplicationState;
 use super::purged_numbers::PurgedNumbers;
 use super::replica_set::sharers;
-use super::sums::{Summing, Sums};
-use crate::core::{Agenda, Environment, Scheduler};
-use crate::disk::Disk;
-use crate::effect::{Entry as DiskEntry, Tombstone};
-use crate::handler::Accepted;
+use super::sums::{BucketSums, SumUpdater};
+use crate::core::{LocalContext, PendingWork, Scheduler};
+use crate::disk::WriteTracker;
+use crate::effect::{DiskEntry, Tombstone};
+use crate::handler::AcceptanceLog;
 use crate::id::{DeviceId, TaskId};
-use crate::member::Members;
-use crate::message::{Message, Tombstones};
+use crate::member::MemberSet;
+use crate::message::{PeerMessage, TombstoneList};
 use crate::record::Fact;
-use crate::session::Peers;
-use crate::store::{self, Cold, Store};
-use crate::time::Span;
-use crate::timers::Timer;
+use crate::session::PeerSessions;
+use crate::store::{self, ColdRecord, RecordStore};
+use crate::time::TimeSpan;
+use crate::timers::TimerKind;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
@@ -39,7 +39,7 @@ pub(crate) const TOMBSTONES_PER_MESSAGE: usize = 1_024;
 
 /// The purged tasks, and the peers that have to be told of them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Purges {
+pub(super) struct PurgeState {
     numbers: PurgedNumbers,
     /// The write after which all peers are told of new purges.
     to_tell: Option<u64>,
@@ -51,7 +51,7 @@ pub(super) struct Purges {
     ran_saved_s: u64,
 }
 
-impl Purges {
+impl PurgeState {
     /// Whether every acceptor of a task has purged it.
     fn cover(&self, numbers: &[(DeviceId, u64)]) -> bool {
         !numbers.is_empty() && numbers.iter().all(|(by, number)| self.numbers.covers(*by, *number))
@@ -66,22 +66,28 @@ impl Purges {
     }
 
     /// Saves the purged numbers of an acceptor with the next write, after which all peers are told.
-    fn save(&mut self, by: DeviceId, disk: &mut Disk) {
+    fn save(&mut self, by: DeviceId, disk: &mut WriteTracker) {
         disk.stage(DiskEntry::PurgedNumbers(by, self.numbers.row(by)));
         self.to_tell = Some(disk.horizon());
     }
 
     /// Sends all purged numbers; done at the start of a session, before records are compared.
-    pub(super) fn tell_numbers(&self, agenda: &mut Agenda, to: DeviceId) {
+    pub(super) fn tell_numbers(&self, agenda: &mut PendingWork, to: DeviceId) {
         let all = self.numbers.all();
         if !all.is_empty() {
-            agenda.send(to, Message::PurgedNumbers(all));
+            agenda.send(to, PeerMessage::PurgedNumbers(all));
         }
     }
 
     /// Sends new purged numbers to all peers, and purged numbers or tombstones to peers that sent facts of purged
     /// tasks.
-    pub(super) fn flush(&mut self, disk: &Disk, peers: &Peers, store: &Store, agenda: &mut Agenda) {
+    pub(super) fn flush(
+        &mut self,
+        disk: &WriteTracker,
+        peers: &PeerSessions,
+        store: &RecordStore,
+        agenda: &mut PendingWork,
+    ) {
         if self.to_tell.is_some_and(|horizon| disk.is_safe(horizon)) {
             self.to_tell = None;
             peers.in_session().for_each(|device| self.tell_numbers(agenda, device));
@@ -94,26 +100,26 @@ impl Purges {
         for (device, tasks) in core::mem::take(&mut self.tombstones) {
             let told: Vec<_> = tasks.into_iter().filter_map(|task| Some((task, tombstone(store, task)?))).collect();
             if !told.is_empty() {
-                agenda.send(device, Message::Tombstones(Tombstones { tasks: told }));
+                agenda.send(device, PeerMessage::Tombstones(TombstoneList { tasks: told }));
             }
         }
     }
 }
 
 /// Schedules the next check.
-pub(crate) fn plan_purge(env: &Environment, agenda: &mut Agenda) {
-    let part = Span(env.config().retention.0 / 64).min(env.config().clock_save);
-    agenda.set(Timer::Purge, env.now() + part.max(Span::from_secs(1)));
+pub(crate) fn plan_purge(env: &LocalContext, agenda: &mut PendingWork) {
+    let part = TimeSpan(env.config().retention.0 / 64).min(env.config().clock_save);
+    agenda.set(TimerKind::Purge, env.now() + part.max(TimeSpan::from_secs(1)));
 }
 
-fn tombstone(store: &Store, task: TaskId) -> Option<Tombstone> {
+fn tombstone(store: &RecordStore, task: TaskId) -> Option<Tombstone> {
     let cold = store.cold().get(task).filter(|cold| cold.is_tombstone)?;
     Some(Tombstone { hash: cold.hash, ended_s: 0, numbers: store.cold().numbers(task, cold) })
 }
 
 /// The evicted tasks that ended first, `count` of them. `which` selects, and is told whether this device accepted the task.
-fn oldest(store: &Store, me: DeviceId, count: usize, which: impl Fn(bool, &Cold) -> bool) -> Vec<TaskId> {
-    let mine = |cold: &Cold| store.cold().locations(cold).acceptors.contains(&me);
+fn oldest(store: &RecordStore, me: DeviceId, count: usize, which: impl Fn(bool, &ColdRecord) -> bool) -> Vec<TaskId> {
+    let mine = |cold: &ColdRecord| store.cold().locations(cold).acceptors.contains(&me);
     let all = store.cold().iter().filter(|(_, cold)| which(mine(cold), cold));
     let mut all: Vec<_> = all.map(|(task, cold)| (cold.ended, task)).collect();
     if count == 0 || count >= all.len() {
@@ -126,17 +132,17 @@ fn oldest(store: &Store, me: DeviceId, count: usize, which: impl Fn(bool, &Cold)
 
 /// Borrows the parts of the core that purging tasks takes. Reaches neither leases nor attempts: only a record on disk is
 /// purged by time.
-pub(crate) struct Purger<'a> {
-    env: &'a Environment,
-    members: &'a Members,
-    store: &'a mut Store,
-    sums: &'a mut Sums,
-    purges: &'a mut Purges,
-    disk: &'a mut Disk,
-    accepted: &'a mut Accepted,
+pub(crate) struct TaskPurger<'a> {
+    env: &'a LocalContext,
+    members: &'a MemberSet,
+    store: &'a mut RecordStore,
+    sums: &'a mut BucketSums,
+    purges: &'a mut PurgeState,
+    disk: &'a mut WriteTracker,
+    accepted: &'a mut AcceptanceLog,
 }
 
-impl Purger<'_> {
+impl TaskPurger<'_> {
     /// Restores what the disk knows of purged tasks and of the running time; returns the highest number that this device
     /// has purged.
     pub(crate) fn restore_purges(&mut self, rows: Vec<(DeviceId, Vec<(u64, u64)>)>) -> Option<u64> {
@@ -296,7 +302,8 @@ impl Purger<'_> {
 
     /// Drops all records on disk whose acceptors have purged them. Returns the tasks of those in memory.
     fn drop_covered(&mut self) -> Vec<TaskId> {
-        let is_covered = |(task, cold): &(TaskId, &Cold)| self.purges.cover(&self.store.cold().numbers(*task, cold));
+        let is_covered =
+            |(task, cold): &(TaskId, &ColdRecord)| self.purges.cover(&self.store.cold().numbers(*task, cold));
         let cold: Vec<_> = self.store.cold().iter().filter(is_covered).map(|(task, _)| task).collect();
         cold.into_iter().for_each(|task| self.drop_cold(task));
         let entries = self.store.entries().iter();
@@ -313,17 +320,17 @@ impl Purger<'_> {
         }
     }
 
-    const fn summing(&mut self) -> Summing<'_> {
-        Summing { env: self.env, members: self.members, store: self.store, sums: self.sums }
+    const fn summing(&mut self) -> SumUpdater<'_> {
+        SumUpdater { env: self.env, members: self.members, store: self.store, sums: self.sums }
     }
 }
 
 impl Scheduler {
     /// Borrows the parts that purging tasks takes.
-    pub(crate) const fn purger(&mut self) -> Purger<'_> {
+    pub(crate) const fn purger(&mut self) -> TaskPurger<'_> {
         let Self { env, peers, store, replication, disk, commands, .. } = self;
-        let Replication { sums, purges, .. } = replication;
-        Purger { env, members: peers.members(), store, sums, purges, disk, accepted: commands.accepted_mut() }
+        let ReplicationState { sums, purges, .. } = replication;
+        TaskPurger { env, members: peers.members(), store, sums, purges, disk, accepted: commands.accepted_mut() }
     }
 
     /// Purges tasks whose retention is over, and schedules the next check.
@@ -337,7 +344,7 @@ impl Scheduler {
         self.holder.drop_run(&mut self.agenda, task);
         self.coordinator.forget(&self.env, &mut self.store, task);
         self.replicator().summing().remove(task);
-        self.agenda.clear(Timer::Task(task));
+        self.agenda.clear(TimerKind::Task(task));
         self.disk.forget(task);
         self.purger().drop_task(task);
     }
@@ -361,7 +368,7 @@ impl Scheduler {
     }
 
     /// Handles tombstones of a peer.
-    pub(crate) fn handle_tombstones(&mut self, tombstones: Tombstones) {
+    pub(crate) fn handle_tombstones(&mut self, tombstones: TombstoneList) {
         let (me, ended_s, mut mine) = (self.env.me(), self.env.ran_s(), false);
         for (task, tombstone) in tombstones.tasks {
             let Some(numbers) = self.store.get(task).map(|entry| store::numbers(entry.record())) else {

@@ -16,9 +16,9 @@ const SERIES_MAX: usize = 64;
 
 /// A set of numbers as disjoint intervals in ascending order, first to last inclusive.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Intervals(BTreeMap<u64, u64>);
+pub(crate) struct IntervalSet(BTreeMap<u64, u64>);
 
-impl Intervals {
+impl IntervalSet {
     /// Whether a number is in the set.
     pub(crate) fn has(&self, number: u64) -> bool {
         self.0.range(..=number).next_back().is_some_and(|(_, last)| number <= *last)
@@ -76,7 +76,7 @@ impl Intervals {
 
 /// The purged numbers by acceptor.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PurgedNumbers(BTreeMap<DeviceId, Intervals>);
+pub(crate) struct PurgedNumbers(BTreeMap<DeviceId, IntervalSet>);
 
 impl PurgedNumbers {
     /// Whether an acceptor has purged this number.
@@ -112,12 +112,12 @@ impl PurgedNumbers {
 
     /// The numbers purged by one acceptor.
     pub(crate) fn row(&self, by: DeviceId) -> Vec<(u64, u64)> {
-        self.0.get(&by).map(Intervals::to_vec).unwrap_or_default()
+        self.0.get(&by).map(IntervalSet::to_vec).unwrap_or_default()
     }
 
     /// The highest number purged by one acceptor.
     pub(crate) fn last(&self, by: DeviceId) -> Option<u64> {
-        self.0.get(&by).and_then(Intervals::last)
+        self.0.get(&by).and_then(IntervalSet::last)
     }
 
     /// The purged numbers of all acceptors.
@@ -139,7 +139,7 @@ mod tests {
             (state >> 33) % below
         };
         for _ in 0..200 {
-            let mut intervals = Intervals::default();
+            let mut intervals = IntervalSet::default();
             let mut set = BTreeSet::new();
             for _ in 0..next(30) {
                 let first = next(60);
@@ -152,7 +152,7 @@ mod tests {
             let list = intervals.to_vec();
             assert!(list.windows(2).all(|pair| pair[0].1 + 1 < pair[1].0), "they neither meet nor overlap: {list:?}");
         }
-        let mut whole = Intervals::default();
+        let mut whole = IntervalSet::default();
         assert!(whole.add(0, u64::MAX) && !whole.add(u64::MAX, u64::MAX) && whole.has(u64::MAX));
         assert!(!whole.add(9, 3));
     }

@@ -1,12 +1,12 @@
 //! Computes replica sets: a function of the members, not of which are online, so that one closed lid moves no data
 //! (rule 13).
 
-use super::Replicator;
-use crate::core::Environment;
+use super::RecordReplicator;
+use crate::core::LocalContext;
 use crate::id::{DeviceId, FewDevices, TaskId};
-use crate::member::Members;
-use crate::session::{Peer, Peers};
-use crate::store::Entry;
+use crate::member::MemberSet;
+use crate::session::{PeerSession, PeerSessions};
+use crate::store::RecordEntry;
 use alloc::vec::Vec;
 use smallvec::SmallVec;
 
@@ -39,8 +39,8 @@ pub(crate) fn first(devices: impl Iterator<Item = DeviceId>, task: TaskId, size:
 
 /// The devices that compare a task's record with each other: its replica set and its acceptors.
 pub(super) fn sharers(
-    env: &Environment,
-    members: &Members,
+    env: &LocalContext,
+    members: &MemberSet,
     task: TaskId,
     acceptors: impl Iterator<Item = DeviceId>,
 ) -> Vec<DeviceId> {
@@ -49,7 +49,7 @@ pub(super) fn sharers(
     sharers.into_vec()
 }
 
-impl Replicator<'_> {
+impl RecordReplicator<'_> {
     /// The devices that compare a task's record with each other.
     pub(super) fn sharers(&self, task: TaskId, acceptors: impl Iterator<Item = DeviceId>) -> Vec<DeviceId> {
         sharers(self.env, self.peers.members(), task, acceptors)
@@ -64,7 +64,7 @@ impl Replicator<'_> {
 }
 
 /// The other devices to which this one pushes facts of a task that they have not stored (rule 14).
-pub(crate) fn push_targets(env: &Environment, peers: &Peers, task: TaskId, entry: &Entry) -> FewDevices {
+pub(crate) fn push_targets(env: &LocalContext, peers: &PeerSessions, task: TaskId, entry: &RecordEntry) -> FewDevices {
     let mut targets = FewDevices::from_slice(entry.replica_set());
     entry.acceptors().for_each(|device| add(&mut targets, device));
     // Any device with a replica may come to coordinate the task, and must then know what is known here.
@@ -82,7 +82,13 @@ pub(crate) fn push_targets(env: &Environment, peers: &Peers, task: TaskId, entry
 }
 
 /// Adds replicas in reserve and relays for the targets that are not here.
-fn add_stand_ins(env: &Environment, peers: &Peers, task: TaskId, entry: &Entry, targets: &mut FewDevices) {
+fn add_stand_ins(
+    env: &LocalContext,
+    peers: &PeerSessions,
+    task: TaskId,
+    entry: &RecordEntry,
+    targets: &mut FewDevices,
+) {
     let state = entry.record().resolve();
     // While no other online device has a replica, even a short absence is too long.
     let single = !entry.replicas().devices().any(|device| is_here(env, peers, device));
@@ -102,12 +108,12 @@ fn add(devices: &mut FewDevices, device: DeviceId) {
 }
 
 /// Whether a device can store a record now.
-fn is_here(env: &Environment, peers: &Peers, device: DeviceId) -> bool {
+fn is_here(env: &LocalContext, peers: &PeerSessions, device: DeviceId) -> bool {
     device == env.me() || peers.get(device).is_some_and(|peer| peer.is_up() && !peer.stores_nothing())
 }
 
 /// Whether a device counts as available when replicas in reserve are chosen: a short absence moves no data.
-fn in_reserve(env: &Environment, peers: &Peers, device: DeviceId) -> bool {
-    let is_near = |peer: &Peer| peer.is_live() || env.now().since(peer.heard()) < env.config().reserve_after;
+fn in_reserve(env: &LocalContext, peers: &PeerSessions, device: DeviceId) -> bool {
+    let is_near = |peer: &PeerSession| peer.is_live() || env.now().since(peer.heard()) < env.config().reserve_after;
     device == env.me() || peers.get(device).is_some_and(|peer| is_near(peer) && !peer.stores_nothing())
 }

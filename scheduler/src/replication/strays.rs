@@ -2,33 +2,33 @@
 //! part in its digests (rule 18d). No digest would reveal a difference, and a restarted device has forgotten where else
 //! replicas are. Strays are therefore listed to the devices that should know them whenever either side has restarted.
 
-use super::Replicator;
+use super::RecordReplicator;
 use super::digest::after;
 use crate::id::{DeviceId, TaskId};
-use crate::member::Member;
-use crate::message::{Message, SUMMARY_MAX, Strayed, Strays};
+use crate::member::ClusterMember;
+use crate::message::{PeerMessage, SUMMARY_MAX, StrayRecords, StraysReply};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 /// The strays here of which each peer was told.
 #[derive(Clone, Debug, Default)]
-pub(super) struct StraysTold(BTreeMap<DeviceId, Told>);
+pub(super) struct StrayReports(BTreeMap<DeviceId, StrayProgress>);
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Told {
+struct StrayProgress {
     /// The peer's boot count when it was last told.
     boots: Option<u32>,
     /// The id at which the next list starts; `None` if the peer was told of all.
     next: Option<TaskId>,
 }
 
-impl Replicator<'_> {
+impl RecordReplicator<'_> {
     /// At the start of a session, lists the strays that concern the peer, unless it has heard of them since its start.
     pub(crate) fn begin_strays(&mut self, device: DeviceId) {
         let boots = self.peers.inc_of(device).map(|inc| inc.boots);
         let told = self.replication.strays.0.entry(device).or_default();
         if told.boots != boots {
-            *told = Told { boots, next: Some(TaskId::default()) };
+            *told = StrayProgress { boots, next: Some(TaskId::default()) };
         }
         self.tell_strays(device);
     }
@@ -42,13 +42,13 @@ impl Replicator<'_> {
         if entries.is_empty() {
             self.replication.strays.0.entry(to).or_default().next = None;
         } else {
-            self.agenda.send(to, Message::Strays(Strays { entries }));
+            self.agenda.send(to, PeerMessage::Strays(StrayRecords { entries }));
         }
     }
 
     /// If this device stores nothing for others any more, because it leaves the cluster, the new replica sets are sent what
     /// they lack, and confirm what they have.
-    pub(crate) fn hand_over_if_leaving(&mut self, changed: &Member) {
+    pub(crate) fn hand_over_if_leaving(&mut self, changed: &ClusterMember) {
         if changed.device != self.env.me() || changed.hosts_replicas {
             return;
         }
@@ -83,7 +83,7 @@ impl Replicator<'_> {
 
     /// Handles a peer's list of strays: notes that it has these records and asks for those that differ, after which it
     /// is sent what it lacks.
-    pub(crate) fn handle_strays(&mut self, from: DeviceId, strays: Strays) {
+    pub(crate) fn handle_strays(&mut self, from: DeviceId, strays: StrayRecords) {
         let mut lack = Vec::new();
         let last = strays.entries.last().map(|(task, _)| *task);
         for (task, theirs) in strays.entries {
@@ -104,12 +104,12 @@ impl Replicator<'_> {
             }
         }
         if let Some(upto) = last {
-            self.agenda.send(from, Message::Strayed(Strayed { upto, lack }));
+            self.agenda.send(from, PeerMessage::Strayed(StraysReply { upto, lack }));
         }
     }
 
     /// Handles the answer to a list of strays.
-    pub(crate) fn handle_strayed(&mut self, from: DeviceId, strayed: Strayed) {
+    pub(crate) fn handle_strayed(&mut self, from: DeviceId, strayed: StraysReply) {
         if self.is_leaving()
             && let Some(first) = self.replication.strays.0.get(&from).and_then(|told| told.next)
         {
@@ -137,32 +137,33 @@ impl Replicator<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::{Agenda, Environment};
+    use crate::core::{LocalContext, PendingWork};
     use crate::effect::Effect;
-    use crate::handler::Submits;
-    use crate::replication::Replication;
-    use crate::session::Peers;
-    use crate::store::Store;
+    use crate::handler::PendingSubmits;
+    use crate::replication::ReplicationState;
+    use crate::session::PeerSessions;
+    use crate::store::RecordStore;
     use crate::task::TaskSpec;
-    use crate::time::Mono;
+    use crate::time::MonoTime;
     use alloc::sync::Arc;
 
     #[test]
     fn a_device_asks_for_the_strays_that_it_lacks() {
         let (me, peer, known, unknown) = (DeviceId([1; 16]), DeviceId([2; 16]), TaskId([3; 16]), TaskId([4; 16]));
-        let (env, mut store, mut agenda) = (Environment::of_test(me, Mono(1)), Store::new(me), Agenda::default());
+        let (env, mut store, mut agenda) =
+            (LocalContext::of_test(me, MonoTime(1)), RecordStore::new(me), PendingWork::default());
         store.add(known, Arc::new(TaskSpec::default()), env.now());
         let hash = store.get(known).unwrap().record().hash();
-        let mut replicator = Replicator {
+        let mut replicator = RecordReplicator {
             env: &env,
-            peers: &Peers::new(me),
+            peers: &PeerSessions::new(me),
             store: &mut store,
-            submits: &mut Submits::default(),
-            replication: &mut Replication::default(),
+            submits: &mut PendingSubmits::default(),
+            replication: &mut ReplicationState::default(),
             agenda: &mut agenda,
         };
-        replicator.handle_strays(peer, Strays { entries: Vec::from([(known, hash), (unknown, 7)]) });
-        let message = Message::Strayed(Strayed { upto: unknown, lack: Vec::from([unknown]) });
+        replicator.handle_strays(peer, StrayRecords { entries: Vec::from([(known, hash), (unknown, 7)]) });
+        let message = PeerMessage::Strayed(StraysReply { upto: unknown, lack: Vec::from([unknown]) });
         assert_eq!(agenda.take_effects(), [Effect::Send { to: peer, message }]);
         assert!(store.get(known).unwrap().replicas().devices().eq([peer]));
     }

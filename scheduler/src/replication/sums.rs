@@ -1,12 +1,12 @@
 //! Maintains the hashes for digests incrementally, so that comparing costs nothing while nothing changes (rule 18).
 
-use super::Replication;
+use super::ReplicationState;
 use super::replica_set::sharers;
-use crate::core::Environment;
+use crate::core::LocalContext;
 use crate::id::{DeviceId, TaskId};
-use crate::invariant::{Violation, check};
-use crate::member::Members;
-use crate::store::Store;
+use crate::invariant::{InvariantViolation, check};
+use crate::member::MemberSet;
+use crate::store::RecordStore;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -17,7 +17,7 @@ pub(super) const BUCKETS: usize = 256;
 
 /// For each peer and bucket, the XOR of the hashes of shared records that have not changed for a while.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Sums {
+pub(crate) struct BucketSums {
     /// The hash of the members from which the replica sets were computed; with others, the sums are invalid.
     members: u64,
     by_peer: BTreeMap<DeviceId, Box<[u64; BUCKETS]>>,
@@ -37,9 +37,9 @@ pub(super) fn bucket(task: TaskId) -> usize {
     usize::from(task.0[15])
 }
 
-impl Sums {
+impl BucketSums {
     /// Adds all evicted records, or removes them.
-    fn toggle_all_cold(&mut self, store: &Store, members: &Members, env: &Environment) {
+    fn toggle_all_cold(&mut self, store: &RecordStore, members: &MemberSet, env: &LocalContext) {
         for (task, cold) in store.cold().iter() {
             let acceptors = store.cold().acceptors(cold);
             let sharers = sharers(env, members, task, acceptors);
@@ -58,21 +58,26 @@ impl Sums {
 }
 
 /// Keeps the sums in step with the records. Does not know what the records say.
-pub(super) struct Summing<'a> {
-    pub(super) env: &'a Environment,
-    pub(super) members: &'a Members,
-    pub(super) store: &'a mut Store,
-    pub(super) sums: &'a mut Sums,
+pub(super) struct SumUpdater<'a> {
+    pub(super) env: &'a LocalContext,
+    pub(super) members: &'a MemberSet,
+    pub(super) store: &'a mut RecordStore,
+    pub(super) sums: &'a mut BucketSums,
 }
 
-impl Replication {
+impl ReplicationState {
     /// Checks the incremental sums against freshly computed ones.
-    pub(crate) fn check_sums(&self, env: &Environment, members: &Members, store: &Store) -> Result<(), Violation> {
+    pub(crate) fn check_sums(
+        &self,
+        env: &LocalContext,
+        members: &MemberSet,
+        store: &RecordStore,
+    ) -> Result<(), InvariantViolation> {
         let sums = &self.sums;
         if sums.members != members.hash() {
             return Ok(());
         }
-        let mut fresh = Sums { members: sums.members, by_peer: BTreeMap::new() };
+        let mut fresh = BucketSums { members: sums.members, by_peer: BTreeMap::new() };
         for (task, entry) in store.entries().iter() {
             if let Some(hash) = entry.digested().hash() {
                 fresh.toggle(*task, hash, &sharers(env, members, *task, entry.acceptors()), env.me());
@@ -89,7 +94,7 @@ impl Replication {
     }
 }
 
-impl Summing<'_> {
+impl SumUpdater<'_> {
     /// With other members the replica sets differ, and all sums will be computed again.
     fn are_valid(&self) -> bool {
         self.sums.members == self.members.hash()
@@ -134,7 +139,7 @@ impl Summing<'_> {
     /// rare.
     pub(super) fn buckets(&mut self, device: DeviceId) -> [u64; BUCKETS] {
         if !self.are_valid() {
-            *self.sums = Sums { members: self.members.hash(), by_peer: BTreeMap::new() };
+            *self.sums = BucketSums { members: self.members.hash(), by_peer: BTreeMap::new() };
             let entries = self.store.entries().iter();
             let summed: Vec<_> =
                 entries.filter(|(_, entry)| entry.digested().summed.is_some()).map(|(task, _)| *task).collect();
@@ -153,15 +158,15 @@ impl Summing<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member::Member;
+    use crate::member::ClusterMember;
     use crate::task::TaskSpec;
-    use crate::time::Mono;
+    use crate::time::MonoTime;
     use alloc::sync::Arc;
 
     #[test]
     fn inserting_and_removing_leaves_nothing() {
         let (me, peer, other) = (DeviceId([1; 16]), DeviceId([2; 16]), DeviceId([3; 16]));
-        let mut sums = Sums::default();
+        let mut sums = BucketSums::default();
         sums.toggle(TaskId([7; 16]), 42, &[me, peer], me);
         sums.toggle(TaskId([8; 16]), 42, &[me, peer], me);
         sums.toggle(TaskId([9; 16]), 42, &[peer, other], me);
@@ -175,15 +180,15 @@ mod tests {
     #[test]
     fn sums_follow_the_records_and_the_members() {
         let (me, peer, other, task) = (DeviceId([1; 16]), DeviceId([2; 16]), DeviceId([3; 16]), TaskId([7; 16]));
-        let env = Environment::of_test(me, Mono(1));
-        let mut members = Members::default();
-        let joins = |device| Member { device, version: 0, hosts_replicas: true, retired: false, revoked: false };
+        let env = LocalContext::of_test(me, MonoTime(1));
+        let mut members = MemberSet::default();
+        let joins = |device| ClusterMember { device, version: 0, hosts_replicas: true, retired: false, revoked: false };
         members.merge(joins(me));
         members.merge(joins(peer));
-        let (mut store, mut sums) = (Store::new(me), Sums::default());
+        let (mut store, mut sums) = (RecordStore::new(me), BucketSums::default());
         store.add(task, Arc::new(TaskSpec::default()), env.now());
 
-        let mut summing = Summing { env: &env, members: &members, store: &mut store, sums: &mut sums };
+        let mut summing = SumUpdater { env: &env, members: &members, store: &mut store, sums: &mut sums };
         summing.add(task);
         let with = summing.buckets(peer);
         assert_ne!(with[7], 0);
@@ -193,7 +198,7 @@ mod tests {
         assert_eq!(summing.buckets(peer), with);
 
         members.merge(joins(other));
-        let mut summing = Summing { env: &env, members: &members, store: &mut store, sums: &mut sums };
+        let mut summing = SumUpdater { env: &env, members: &members, store: &mut store, sums: &mut sums };
         assert_eq!(summing.buckets(other), with, "a new member of the replica set compares the record, too");
     }
 }

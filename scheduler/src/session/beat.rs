@@ -1,11 +1,11 @@
 //! Heartbeats: one per pair of devices and second keeps all leases between the two alive (rule 19).
 
-use super::{Life, Peers};
-use crate::core::{Agenda, Environment, Scheduler};
+use super::{PeerLiveness, PeerSessions};
+use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::id::DeviceId;
-use crate::message::{Beat, Message, Resend};
-use crate::time::{Mono, Span};
-use crate::timers::Timer;
+use crate::message::{Heartbeat, PeerMessage, ResendRequest};
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
 use alloc::vec::Vec;
 
 /// Consecutive beats with the same mismatch before leases are sent again; with fewer, messages in flight would look
@@ -16,14 +16,14 @@ const MISMATCHES: u8 = 3;
 const TOGETHER_MAX: usize = 16;
 
 /// The news in a heartbeat.
-struct Heard {
+struct HeartbeatChanges {
     /// The peer can do more or less than before.
     has_changed: bool,
     /// The peer does not hold the leases that this device counts, and no message about them can still be in flight.
     lacks_leases: bool,
 }
 
-impl Peers {
+impl PeerSessions {
     /// Whether this device times the beats with a peer: of a pair, the one with the smaller id does. If it were whoever
     /// beats first, two that start at the same moment would both wait longer and start at the same moment again.
     fn leads(&self, other: DeviceId) -> bool {
@@ -31,15 +31,15 @@ impl Peers {
     }
 
     /// The peers in session whose beats this device times, with the next beat of each.
-    fn led(&self, agenda: &Agenda) -> Vec<(DeviceId, Mono)> {
+    fn led(&self, agenda: &PendingWork) -> Vec<(DeviceId, MonoTime)> {
         let led = self.by_id.iter().filter(|(device, peer)| peer.session && peer.beats && self.leads(**device));
-        led.filter_map(|(device, _)| Some((*device, agenda.deadline(Timer::Beat(*device))?))).collect()
+        led.filter_map(|(device, _)| Some((*device, agenda.deadline(TimerKind::Beat(*device))?))).collect()
     }
 
     /// Whether no peer has echoed for a while.
-    pub(super) fn are_silent(&self, env: &Environment) -> bool {
+    pub(super) fn are_silent(&self, env: &LocalContext) -> bool {
         let (now, limit) = (env.now(), env.config().isolated);
-        let mut up = self.by_id.values().filter(|peer| matches!(peer.life, Life::Up)).peekable();
+        let mut up = self.by_id.values().filter(|peer| matches!(peer.life, PeerLiveness::Up)).peekable();
         up.peek().is_some() && up.all(|peer| now.since(peer.heard) >= limit)
     }
 
@@ -47,12 +47,12 @@ impl Peers {
     /// peer should hold from this device.
     fn take_beat(
         &mut self,
-        env: &Environment,
-        agenda: &mut Agenda,
+        env: &LocalContext,
+        agenda: &mut PendingWork,
         from: DeviceId,
-        beat: &Beat,
+        beat: &Heartbeat,
         counted: (u32, u64),
-    ) -> Option<Heard> {
+    ) -> Option<HeartbeatChanges> {
         let (now, may_run) = (env.now(), self.members.may_run(from));
         let peer = self.by_id.get_mut(&from).filter(|peer| peer.session && peer.inc == Some(beat.incarnation))?;
         peer.their_beat = beat.number;
@@ -79,9 +79,9 @@ impl Peers {
         };
         peer.mismatch = (told, counted, times % MISMATCHES);
         if peer.beats {
-            agenda.set(Timer::Silence(from), peer.heard + env.config().isolated);
+            agenda.set(TimerKind::Silence(from), peer.heard + env.config().isolated);
         }
-        Some(Heard { has_changed, lacks_leases: times == MISMATCHES })
+        Some(HeartbeatChanges { has_changed, lacks_leases: times == MISMATCHES })
     }
 }
 
@@ -94,7 +94,8 @@ impl Scheduler {
         }
         // Everything due once per beat is done here, because only one side's timer ever fires.
         self.holder.send_live(&self.env, &self.store, &mut self.agenda, to);
-        if self.agenda.deadline(Timer::Digest(to)).is_some_and(|due| due <= self.env.now() + self.env.config().beat) {
+        if self.agenda.deadline(TimerKind::Digest(to)).is_some_and(|due| due <= self.env.now() + self.env.config().beat)
+        {
             self.replicator().digest_due(to);
         }
         self.replicator().check_frames(to);
@@ -102,7 +103,7 @@ impl Scheduler {
         let (held, held_hash) = self.holder.held_of(to, self.env.inc());
         let (now, incarnation) = (self.env.now(), self.env.inc());
         let synced = self.peers.sync.done && !self.holder.has_old_runs(self.env.inc());
-        let can_coordinate = self.is_able();
+        let can_coordinate = self.is_disk_healthy();
         let take = can_coordinate && !self.is_blocked();
         // A beat must not overtake the facts about the leases of an earlier incarnation.
         let synced = synced && self.replication.has_sent_all(to);
@@ -111,12 +112,22 @@ impl Scheduler {
         let echo = peer.their_beat;
         self.agenda.send(
             to,
-            Message::Beat(Beat { incarnation, number, echo, reply, can_coordinate, take, synced, held, held_hash }),
+            PeerMessage::Beat(Heartbeat {
+                incarnation,
+                number,
+                echo,
+                reply,
+                can_coordinate,
+                take,
+                synced,
+                held,
+                held_hash,
+            }),
         );
         let beat = self.env.config().beat;
-        let wait = if self.peers.leads(to) { beat } else { Span(beat.0 + beat.0 / 4) };
+        let wait = if self.peers.leads(to) { beat } else { TimeSpan(beat.0 + beat.0 / 4) };
         if !reply || self.peers.beats_with(to) {
-            self.agenda.set(Timer::Beat(to), now + wait);
+            self.agenda.set(TimerKind::Beat(to), now + wait);
         }
     }
 
@@ -127,7 +138,7 @@ impl Scheduler {
     }
 
     /// Handles a peer's beat.
-    pub(crate) fn handle_beat(&mut self, from: DeviceId, beat: Beat) {
+    pub(crate) fn handle_beat(&mut self, from: DeviceId, beat: Heartbeat) {
         let counted = self.coordinator.counted_at(from);
         let Some(heard) = self.peers.take_beat(&self.env, &mut self.agenda, from, &beat, counted) else {
             self.agenda.count_dropped();
@@ -135,7 +146,7 @@ impl Scheduler {
         };
         if heard.lacks_leases {
             self.replicator().resend(from);
-            self.agenda.send(from, Message::Resend(Resend));
+            self.agenda.send(from, PeerMessage::Resend(ResendRequest));
         }
         if heard.has_changed {
             self.view_changed();
@@ -150,7 +161,7 @@ impl Scheduler {
     /// Sends beats that are due within a quarter of the period together with one that is due now, and together from
     /// then on: a sleeping device wakes once for all of them. No beat is late because of this.
     fn join_in(&mut self) {
-        let soon = self.env.now() + Span(self.env.config().beat.0 / 4);
+        let soon = self.env.now() + TimeSpan(self.env.config().beat.0 / 4);
         for (device, _) in self.peers.led(&self.agenda).into_iter().filter(|(_, due)| *due <= soon) {
             self.beat_or_rest(device);
         }
@@ -165,16 +176,16 @@ impl Scheduler {
             return;
         }
         let (now, beat) = (self.env.now(), self.env.config().beat.0);
-        let (quarter, slack) = (Span(beat / 4), Span(beat / 16));
+        let (quarter, slack) = (TimeSpan(beat / 4), TimeSpan(beat / 16));
         for (device, due) in self.peers.led(&self.agenda) {
             if due <= now + quarter {
                 if self.beat_or_rest(device) {
-                    self.agenda.set(Timer::Beat(device), now + Span(beat) + slack);
+                    self.agenda.set(TimerKind::Beat(device), now + TimeSpan(beat) + slack);
                 }
-            } else if due <= now + Span(beat - quarter.0) {
-                self.agenda.set(Timer::Beat(device), Mono(due.0 - quarter.0));
-            } else if due <= now + Span(beat) {
-                self.agenda.set(Timer::Beat(device), due + slack);
+            } else if due <= now + TimeSpan(beat - quarter.0) {
+                self.agenda.set(TimerKind::Beat(device), MonoTime(due.0 - quarter.0));
+            } else if due <= now + TimeSpan(beat) {
+                self.agenda.set(TimerKind::Beat(device), due + slack);
             }
         }
     }
@@ -190,7 +201,7 @@ impl Scheduler {
         } else if peer.link {
             // The hello or its answer was lost.
             self.peers.say_hello(&self.env, &mut self.agenda, to, true);
-            self.agenda.set(Timer::Beat(to), self.env.now() + self.env.config().beat);
+            self.agenda.set(TimerKind::Beat(to), self.env.now() + self.env.config().beat);
         }
     }
 }

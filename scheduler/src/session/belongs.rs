@@ -1,16 +1,16 @@
 //! Handles changes to the devices that belong to a certified cluster, and to their rights (rule 13b).
 
-use super::Peers;
+use super::PeerSessions;
 use crate::core::Scheduler;
 use crate::id::DeviceId;
-use crate::member::Rights;
-use crate::store::Entry;
+use crate::member::MemberRights;
+use crate::store::RecordEntry;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-impl Peers {
+impl PeerSessions {
     /// Whether a device may coordinate a task: its own, or any if it has both rights.
-    pub(crate) fn may_coordinate(&self, device: DeviceId, entry: &Entry) -> bool {
+    pub(crate) fn may_coordinate(&self, device: DeviceId, entry: &RecordEntry) -> bool {
         self.members.may_serve(device) || entry.acceptors().any(|by| by == device)
     }
 }
@@ -18,7 +18,7 @@ impl Peers {
 impl Scheduler {
     /// Learns which devices belong to the cluster. The work of a device that does not any more passes to others, as if the
     /// device were lost.
-    pub(crate) fn handle_belongs(&mut self, devices: BTreeMap<DeviceId, Rights>) {
+    pub(crate) fn handle_belongs(&mut self, devices: BTreeMap<DeviceId, MemberRights>) {
         let was_blocked = self.is_blocked();
         let leavers: Vec<_> = self.peers.members.present().filter(|device| !devices.contains_key(device)).collect();
         if !self.peers.certify(devices) {

@@ -1,22 +1,22 @@
 //! Opens sessions: checks a peer's incarnation and rejects outdated ones (rules 1, 20).
 
-use super::{Life, Peers};
-use crate::core::{Agenda, Environment, Scheduler};
-use crate::effect::Event;
+use super::{PeerLiveness, PeerSessions};
+use crate::core::{LocalContext, PendingWork, Scheduler};
+use crate::effect::SchedulerEvent;
 use crate::id::DeviceId;
-use crate::member::Member;
-use crate::message::{Hello, Message, PROTOCOL_VERSION};
-use crate::timers::Timer;
+use crate::member::ClusterMember;
+use crate::message::{PROTOCOL_VERSION, PeerMessage, SessionHello};
+use crate::timers::TimerKind;
 
 /// An incarnation this far ahead of the current one is absurd: accepting it would soon leave no later ones.
 const LEAP_MAX: u32 = 1 << 20;
 
-impl Peers {
+impl PeerSessions {
     /// Says hello to a peer, and asks for an answer if `reply` is set.
-    pub(super) fn say_hello(&self, env: &Environment, agenda: &mut Agenda, to: DeviceId, reply: bool) {
+    pub(super) fn say_hello(&self, env: &LocalContext, agenda: &mut PendingWork, to: DeviceId, reply: bool) {
         let members_hash = self.members.hash();
         let Some(peer) = self.by_id.get(&to) else { return };
-        let hello = Hello {
+        let hello = SessionHello {
             incarnation: env.inc(),
             protocol: PROTOCOL_VERSION,
             members_hash,
@@ -24,7 +24,7 @@ impl Peers {
             known: peer.inc,
             reply,
         };
-        agenda.send(to, Message::Hello(hello));
+        agenda.send(to, PeerMessage::Hello(hello));
     }
 }
 
@@ -45,11 +45,11 @@ impl Scheduler {
         } else {
             self.peers.say_hello(&self.env, &mut self.agenda, device, true);
         }
-        self.agenda.set(Timer::Beat(device), self.env.now() + self.env.config().beat);
+        self.agenda.set(TimerKind::Beat(device), self.env.now() + self.env.config().beat);
     }
 
     /// Handles a peer's hello.
-    pub(crate) fn handle_hello(&mut self, from: DeviceId, hello: Hello) {
+    pub(crate) fn handle_hello(&mut self, from: DeviceId, hello: SessionHello) {
         // A peer that opens its first session since this start has not been told this incarnation yet. If it knows it, or
         // a later one, the disk was restored and has counted the same start twice.
         let is_first = hello.reply && self.peers.get(from).is_none_or(|peer| !peer.has_greeted);
@@ -65,7 +65,7 @@ impl Scheduler {
         }
         self.learn_member(
             from,
-            Member { device: from, version: 0, hosts_replicas: true, retired: false, revoked: false },
+            ClusterMember { device: from, version: 0, hosts_replicas: true, retired: false, revoked: false },
         );
         if self.peers.members.is_refused(from) {
             return;
@@ -76,7 +76,7 @@ impl Scheduler {
         if core::mem::take(&mut peer.declared_dead_unseen) {
             peer.declared_dead = Some(hello.incarnation);
         }
-        if matches!(peer.life, Life::Lost { proven, confirmed } if proven || confirmed)
+        if matches!(peer.life, PeerLiveness::Lost { proven, confirmed } if proven || confirmed)
             && peer.inc > Some(hello.incarnation)
         {
             // Its disk has lost the incarnation known here, which is dead, or heard by no device any more.
@@ -85,7 +85,7 @@ impl Scheduler {
         if peer.declared_dead.is_some_and(|declared_dead| hello.incarnation <= declared_dead) {
             peer.session = false;
             self.peers.say_hello(&self.env, &mut self.agenda, from, true);
-            self.agenda.set(Timer::Beat(from), now + self.env.config().beat);
+            self.agenda.set(TimerKind::Beat(from), now + self.env.config().beat);
             return;
         }
         if peer.inc.is_some_and(|inc| hello.incarnation < inc) {
@@ -107,10 +107,10 @@ impl Scheduler {
             return;
         }
         let peer = self.peer_mut(from);
-        let returns = matches!(peer.life, Life::Lost { .. });
-        let was_lost = !matches!(peer.life, Life::Up | Life::Unknown);
+        let returns = matches!(peer.life, PeerLiveness::Lost { .. });
+        let was_lost = !matches!(peer.life, PeerLiveness::Up | PeerLiveness::Unknown);
         peer.session = true;
-        peer.life = Life::Up;
+        peer.life = PeerLiveness::Up;
         peer.hear(now);
         peer.synced = false;
         peer.probed = None;
@@ -123,8 +123,8 @@ impl Scheduler {
         self.send_record(from);
         self.replication.tell_purged_numbers(&mut self.agenda, from);
         self.beat(from, false);
-        self.agenda.set(Timer::Silence(from), now + self.env.config().isolated);
-        self.agenda.set(Timer::Digest(from), now + self.env.config().digest_period);
+        self.agenda.set(TimerKind::Silence(from), now + self.env.config().isolated);
+        self.agenda.set(TimerKind::Digest(from), now + self.env.config().digest_period);
         if reborn {
             self.replicator().resend_after_restart(from);
         }
@@ -144,7 +144,7 @@ impl Scheduler {
             self.peers.include(from);
         }
         self.dirty_open();
-        self.agenda.notify(Event::PeerHeard { device: from, incarnation: hello.incarnation });
+        self.agenda.notify(SchedulerEvent::PeerHeard { device: from, incarnation: hello.incarnation });
     }
 
     /// Begins a new incarnation, because this device may have missed something (rule 1).
@@ -159,7 +159,7 @@ impl Scheduler {
         for device in linked {
             let peer = self.peer_mut(device);
             peer.hear(now);
-            if matches!(peer.life, Life::Lost { .. }) {
+            if matches!(peer.life, PeerLiveness::Lost { .. }) {
                 self.peers.sync.expected.insert(device);
             }
             self.coordinator.restart(device);
@@ -170,6 +170,6 @@ impl Scheduler {
         self.suspend_after_wake();
         self.begin_sync();
         self.dirty_open();
-        self.agenda.notify(Event::Woke { incarnation: self.env.inc() });
+        self.agenda.notify(SchedulerEvent::Woke { incarnation: self.env.inc() });
     }
 }

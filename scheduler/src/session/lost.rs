@@ -1,20 +1,21 @@
 //! Detects lost peers: by silence, or by proof (rule 20).
 
-use super::{Life, Peer, Peers};
-use crate::core::{Environment, Scheduler};
-use crate::effect::Event;
+use super::{PeerLiveness, PeerSession, PeerSessions};
+use crate::core::{LocalContext, Scheduler};
+use crate::effect::SchedulerEvent;
 use crate::id::DeviceId;
-use crate::time::Mono;
-use crate::timers::Timer;
+use crate::time::MonoTime;
+use crate::timers::TimerKind;
 
-impl Peers {
+impl PeerSessions {
     /// If several peers fell silent at the same time and nobody else is heard, it is this device that is cut off. Returns
     /// until when it leaves the work of the others alone.
-    pub(crate) fn is_cut_off_until(&self, env: &Environment) -> Option<Mono> {
+    pub(crate) fn is_cut_off_until(&self, env: &LocalContext) -> Option<MonoTime> {
         if !self.sync.alone {
             return None;
         }
-        let silent = |peer: &&Peer| peer.inc.is_some() && matches!(peer.life, Life::Lost { proven: false, .. });
+        let silent =
+            |peer: &&PeerSession| peer.inc.is_some() && matches!(peer.life, PeerLiveness::Lost { proven: false, .. });
         let silent = || self.by_id.values().filter(silent).map(|peer| peer.answered);
         let last = silent().max()?;
         let until = last + env.config().silent_holder_max;
@@ -23,15 +24,15 @@ impl Peers {
     }
 
     /// Notes that a peer is lost; the others have not been asked yet.
-    fn lose(&mut self, env: &Environment, device: DeviceId, proven: bool) {
+    fn lose(&mut self, env: &LocalContext, device: DeviceId, proven: bool) {
         self.ring.is_stale = true;
-        let silent_since = Mono(env.now().0.saturating_sub(env.config().dead.0));
+        let silent_since = MonoTime(env.now().0.saturating_sub(env.config().dead.0));
         let Some(peer) = self.by_id.get_mut(&device) else { return };
         if !peer.beats {
             // It was not listened to. Others were, and heard it until about then.
             (peer.heard, peer.answered) = (peer.heard.max(silent_since), peer.answered.max(silent_since));
         }
-        peer.life = Life::Lost { proven, confirmed: false };
+        peer.life = PeerLiveness::Lost { proven, confirmed: false };
         peer.asked = false;
         peer.session = false;
     }
@@ -39,9 +40,9 @@ impl Peers {
     /// Whether this device hears none of its peers, although some may live and take its tasks over.
     fn are_out_of_hearing(&self) -> bool {
         // One whose process has ended takes nothing over.
-        let may_live = |peer: &Peer| !matches!(peer.life, Life::Lost { proven: true, .. });
+        let may_live = |peer: &PeerSession| !matches!(peer.life, PeerLiveness::Lost { proven: true, .. });
         let peers = || self.by_id.values();
-        !peers().any(|peer| peer.life == Life::Up) && peers().any(may_live)
+        !peers().any(|peer| peer.life == PeerLiveness::Up) && peers().any(may_live)
     }
 }
 
@@ -52,18 +53,18 @@ impl Scheduler {
         let Some(peer) = self.peers.by_id.get_mut(&device) else { return };
         peer.link = false;
         peer.session = false;
-        if !peer.beats && peer.life == Life::Up {
+        if !peer.beats && peer.life == PeerLiveness::Up {
             // Nothing was expected of it until now.
             peer.hear(now);
-            self.agenda.set(Timer::Silence(device), now + self.env.config().isolated);
+            self.agenda.set(TimerKind::Silence(device), now + self.env.config().isolated);
         }
         self.end_session(device);
     }
 
     /// Forgets what counts only as long as a session lasts.
     fn end_session(&mut self, device: DeviceId) {
-        self.agenda.clear(Timer::Beat(device));
-        self.agenda.clear(Timer::Digest(device));
+        self.agenda.clear(TimerKind::Beat(device));
+        self.agenda.clear(TimerKind::Digest(device));
         self.replicator().unsend(device);
         self.holder.forget_credits(device);
         self.view_changed();
@@ -73,9 +74,11 @@ impl Scheduler {
     /// Handles a refused connection: the host answers and nobody listens there, so the process is dead.
     pub(crate) fn peer_refused(&mut self, device: DeviceId) {
         match self.peers.get(device).map(|peer| (peer.link, peer.life)) {
-            Some((false, Life::Up | Life::Unknown | Life::Vetoed { .. })) => self.lose(device, true),
-            Some((false, Life::Lost { proven: false, confirmed })) => {
-                self.peer_mut(device).life = Life::Lost { proven: true, confirmed };
+            Some((false, PeerLiveness::Up | PeerLiveness::Unknown | PeerLiveness::Vetoed { .. })) => {
+                self.lose(device, true)
+            }
+            Some((false, PeerLiveness::Lost { proven: false, confirmed })) => {
+                self.peer_mut(device).life = PeerLiveness::Lost { proven: true, confirmed };
                 self.dirty_open();
             }
             _ => {}
@@ -86,11 +89,11 @@ impl Scheduler {
     pub(crate) fn silence_due(&mut self, device: DeviceId) {
         let Some(peer) = self.peers.get(device) else { return };
         let due = match peer.life {
-            Life::Up if peer.session && !peer.beats => return,
-            Life::Up => peer.answered + self.env.config().dead,
+            PeerLiveness::Up if peer.session && !peer.beats => return,
+            PeerLiveness::Up => peer.answered + self.env.config().dead,
             // A member never heard since this device learned of it.
-            Life::Unknown => self.env.now(),
-            Life::Lost { .. } | Life::Vetoed { .. } => return,
+            PeerLiveness::Unknown => self.env.now(),
+            PeerLiveness::Lost { .. } | PeerLiveness::Vetoed { .. } => return,
         };
         if self.env.now() >= due {
             self.lose(device, false);
@@ -100,13 +103,13 @@ impl Scheduler {
             if self.peers.are_silent(&self.env) {
                 self.suspend_isolated();
             }
-            self.agenda.set(Timer::Silence(device), due);
+            self.agenda.set(TimerKind::Silence(device), due);
         }
     }
 
     /// Handles the removal of a member: it is ignored from now on, and its work passes to others as if it were lost.
     pub(crate) fn throw_out(&mut self, device: DeviceId) {
-        if !matches!(self.peer_mut(device).life, Life::Lost { .. }) {
+        if !matches!(self.peer_mut(device).life, PeerLiveness::Lost { .. }) {
             self.lose(device, false);
         }
     }
@@ -122,12 +125,12 @@ impl Scheduler {
 
     pub(super) fn lose_without_asking(&mut self, device: DeviceId, proven: bool) {
         self.peers.lose(&self.env, device, proven);
-        self.agenda.clear(Timer::Silence(device));
+        self.agenda.clear(TimerKind::Silence(device));
         self.end_session(device);
         if self.peers.are_out_of_hearing() {
             self.suspend_isolated();
         }
-        self.agenda.notify(Event::PeerLost { device, proven });
+        self.agenda.notify(SchedulerEvent::PeerLost { device, proven });
     }
 }
 
@@ -138,17 +141,18 @@ mod tests {
 
     #[test]
     fn a_device_is_cut_off_if_all_others_fell_silent_at_once() {
-        let (me, now) = (DeviceId([1; 16]), Mono(100_000_000));
-        let (env, mut peers) = (Environment::of_test(me, now), Peers::new(me));
+        let (me, now) = (DeviceId([1; 16]), MonoTime(100_000_000));
+        let (env, mut peers) = (LocalContext::of_test(me, now), PeerSessions::new(me));
         for (id, answered) in [(2, now), (3, now)] {
-            let mut peer = Peer::new(answered);
-            (peer.inc, peer.life) = (Some(Incarnation::default()), Life::Lost { proven: false, confirmed: true });
+            let mut peer = PeerSession::new(answered);
+            (peer.inc, peer.life) =
+                (Some(Incarnation::default()), PeerLiveness::Lost { proven: false, confirmed: true });
             peers.by_id.insert(DeviceId([id; 16]), peer);
         }
         assert_eq!(peers.is_cut_off_until(&env), None, "others are heard");
         peers.sync.alone = true;
         assert_eq!(peers.is_cut_off_until(&env), Some(now + env.config().silent_holder_max));
-        peers.by_id.values_mut().take(1).for_each(|peer| peer.answered = Mono(1));
+        peers.by_id.values_mut().take(1).for_each(|peer| peer.answered = MonoTime(1));
         assert_eq!(peers.is_cut_off_until(&env), None, "one after the other");
     }
 }

@@ -1,24 +1,24 @@
 //! Learns of members and passes them on (rule 13).
 
-use super::{Life, Peer, Peers};
-use crate::core::{Agenda, Environment, Scheduler};
-use crate::effect::Entry as DiskEntry;
+use super::{PeerLiveness, PeerSession, PeerSessions};
+use crate::core::{LocalContext, PendingWork, Scheduler};
+use crate::effect::DiskEntry;
 use crate::id::DeviceId;
-use crate::member::Member;
-use crate::message::Message;
-use crate::replication::Replication;
-use crate::timers::Timer;
+use crate::member::ClusterMember;
+use crate::message::PeerMessage;
+use crate::replication::ReplicationState;
+use crate::timers::TimerKind;
 use alloc::vec::Vec;
 
-impl Peers {
+impl PeerSessions {
     /// Tells a peer of all members.
-    pub(crate) fn send_members(&self, to: DeviceId, agenda: &mut Agenda) {
-        agenda.send(to, Message::Members(self.members.iter().copied().collect()));
+    pub(crate) fn send_members(&self, to: DeviceId, agenda: &mut PendingWork) {
+        agenda.send(to, PeerMessage::Members(self.members.iter().copied().collect()));
     }
 
     /// The peers to which this device passes on news of a member. In a large cluster, news from another device goes
     /// only to the nearest ids on both sides: otherwise every device would tell every other one (rule 19b).
-    fn to_tell(&self, env: &Environment, from: DeviceId) -> Vec<DeviceId> {
+    fn to_tell(&self, env: &LocalContext, from: DeviceId) -> Vec<DeviceId> {
         let (mut all, reach) = (self.in_session().collect::<Vec<_>>(), env.config().neighbours);
         if from != self.me && all.len() > env.config().all_beat_up_to.max(2 * reach) {
             let below = all.partition_point(|device| *device < self.me);
@@ -29,29 +29,34 @@ impl Peers {
     }
 
     /// Adds all members from disk as peers.
-    pub(crate) fn restore_peers(&mut self, env: &Environment, replication: &mut Replication) {
+    pub(crate) fn restore_peers(&mut self, env: &LocalContext, replication: &mut ReplicationState) {
         let others = self.members.iter().map(|member| member.device).filter(|device| *device != self.me);
         for device in others.collect::<Vec<_>>() {
             let is_refused = self.members.is_refused(device);
             let peer = self.get_or_add(env, replication, device);
             if is_refused {
-                peer.life = Life::Lost { proven: false, confirmed: true };
+                peer.life = PeerLiveness::Lost { proven: false, confirmed: true };
             }
         }
     }
 
-    fn get_or_add(&mut self, env: &Environment, replication: &mut Replication, device: DeviceId) -> &mut Peer {
+    fn get_or_add(
+        &mut self,
+        env: &LocalContext,
+        replication: &mut ReplicationState,
+        device: DeviceId,
+    ) -> &mut PeerSession {
         self.by_id.entry(device).or_insert_with(|| {
             self.ring.is_stale = true;
             replication.add_peer(device, u64::from(env.inc().boots) << 32 | 1);
-            Peer::new(env.now())
+            PeerSession::new(env.now())
         })
     }
 }
 
 impl Scheduler {
     /// Learns of a member from a device, which may be this one.
-    pub(crate) fn learn_member(&mut self, from: DeviceId, member: Member) {
+    pub(crate) fn learn_member(&mut self, from: DeviceId, member: ClusterMember) {
         let had_left = self.peers.members.has_left(member.device);
         let Some(merged) = self.peers.members.merge(member) else { return };
         if !had_left && self.peers.members.has_left(merged.device) {
@@ -62,21 +67,21 @@ impl Scheduler {
         self.disk.stage(DiskEntry::Member(merged));
         // Replica sets are computed from the members, so no peer should learn of a change late.
         for device in self.peers.to_tell(&self.env, from) {
-            self.agenda.send(device, Message::Members(Vec::from([merged])));
+            self.agenda.send(device, PeerMessage::Members(Vec::from([merged])));
         }
         if self.peers.members.is_refused(merged.device) && merged.device != self.env.me() {
             self.throw_out(merged.device);
         }
         self.replicator().hand_over_if_leaving(&merged);
-        if merged.device != self.env.me() && self.peer_mut(merged.device).life == Life::Unknown {
+        if merged.device != self.env.me() && self.peer_mut(merged.device).life == PeerLiveness::Unknown {
             let patience = self.env.config().patience;
-            self.agenda.set_earlier(Timer::Silence(merged.device), self.env.now() + patience);
+            self.agenda.set_earlier(TimerKind::Silence(merged.device), self.env.now() + patience);
         }
         self.dirty_open();
     }
 
     /// The state of a peer, created if there is none.
-    pub(super) fn peer_mut(&mut self, device: DeviceId) -> &mut Peer {
+    pub(super) fn peer_mut(&mut self, device: DeviceId) -> &mut PeerSession {
         self.peers.get_or_add(&self.env, &mut self.replication, device)
     }
 }

@@ -1,27 +1,27 @@
 //! Decides with which devices this one exchanges heartbeats in a large cluster: with its neighbours on a ring, and with
 //! those that it has business with. It believes that the others live until another device says otherwise (rule 19a).
 
-use super::{Life, Peer, Peers};
-use crate::core::{Agenda, Environment, Scheduler};
+use super::{PeerLiveness, PeerSession, PeerSessions};
+use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::id::{DeviceId, Incarnation, TaskId};
-use crate::message::{Gone, Message};
+use crate::message::{GoneDevices, PeerMessage};
 use crate::record::Fact;
 use crate::replication::rendezvous;
-use crate::store::{Entry, Store};
-use crate::time::{Mono, Span};
-use crate::timers::Timer;
+use crate::store::{RecordEntry, RecordStore};
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::mem;
 
 /// How long a device that another one asks about has time for an echo.
-const PROBE: Span = Span::from_ms(200);
+const PROBE: TimeSpan = TimeSpan::from_ms(200);
 /// The largest factor between a rare period and a stretched one.
 const RARER_MAX: u64 = 8;
 
 /// Derived from the number of devices that are not lost.
 #[derive(Clone, Debug)]
-pub(super) struct Ring {
+pub(super) struct NeighbourRing {
     /// A device came or went since the neighbours were determined.
     pub(super) is_stale: bool,
     /// Every two devices exchange heartbeats.
@@ -30,13 +30,13 @@ pub(super) struct Ring {
     stretch: u64,
 }
 
-impl Default for Ring {
+impl Default for NeighbourRing {
     fn default() -> Self {
         Self { is_stale: true, is_small: true, stretch: 1 }
     }
 }
 
-impl Peers {
+impl PeerSessions {
     /// Whether this device exchanges heartbeats with a peer of its own accord.
     pub(super) fn beats_with(&self, device: DeviceId) -> bool {
         self.get(device).is_some_and(|peer| peer.beats)
@@ -49,18 +49,18 @@ impl Peers {
 
     /// The period of something that is done with or for every other device. It grows with their number, so that each
     /// device has the same to do.
-    pub(crate) const fn stretched(&self, period: Span) -> Span {
-        Span(period.0 * self.ring.stretch)
+    pub(crate) const fn stretched(&self, period: TimeSpan) -> TimeSpan {
+        TimeSpan(period.0 * self.ring.stretch)
     }
 
     /// A period times the rare factor (rule 19a), for messages that even idle devices send to all others. In a large
     /// cluster, a device then receives about one of them in each `period`.
-    pub(crate) fn rarely(&self, period: Span) -> Span {
-        Span(self.stretched(period).0 * self.ring.stretch.min(RARER_MAX))
+    pub(crate) fn rarely(&self, period: TimeSpan) -> TimeSpan {
+        TimeSpan(self.stretched(period).0 * self.ring.stretch.min(RARER_MAX))
     }
 
     /// An answer of long ago says nothing about now.
-    pub(super) fn forget_probe(&mut self, device: DeviceId, now: Mono) {
+    pub(super) fn forget_probe(&mut self, device: DeviceId, now: MonoTime) {
         if let Some(peer) = self.by_id.get_mut(&device)
             && peer.probed.is_some_and(|since| now >= since + PROBE)
         {
@@ -70,7 +70,7 @@ impl Peers {
 
     /// The other devices that are not lost.
     fn alive(&self) -> impl Iterator<Item = DeviceId> {
-        let alive = self.by_id.iter().filter(|(_, peer)| !matches!(peer.life, Life::Lost { .. }));
+        let alive = self.by_id.iter().filter(|(_, peer)| !matches!(peer.life, PeerLiveness::Lost { .. }));
         alive.map(|(device, _)| *device).filter(|device| !self.members.has_left(*device))
     }
 
@@ -86,7 +86,7 @@ impl Peers {
     }
 
     /// Determines the neighbours if a device came or went. Returns the new ones that have not been heard lately.
-    fn find_neighbours(&mut self, env: &Environment, agenda: &mut Agenda) -> Vec<DeviceId> {
+    fn find_neighbours(&mut self, env: &LocalContext, agenda: &mut PendingWork) -> Vec<DeviceId> {
         if !mem::take(&mut self.ring.is_stale) {
             return Vec::new();
         }
@@ -105,43 +105,43 @@ impl Peers {
         let (now, isolated, dead) = (env.now(), env.config().isolated, env.config().dead);
         new.retain(|device| {
             self.wait_for_beats(env, agenda, *device);
-            let unheard = |peer: &&mut Peer| peer.session && now.since(peer.echoed) >= isolated;
+            let unheard = |peer: &&mut PeerSession| peer.session && now.since(peer.echoed) >= isolated;
             let Some(peer) = self.by_id.get_mut(device).filter(unheard) else { return false };
             // It may have been gone for as long as the device that stood between the two, and gets less time.
-            peer.hear(Mono(now.0.saturating_sub(isolated.0)));
-            agenda.set(Timer::Silence(*device), now + Span(dead.0 - isolated.0));
+            peer.hear(MonoTime(now.0.saturating_sub(isolated.0)));
+            agenda.set(TimerKind::Silence(*device), now + TimeSpan(dead.0 - isolated.0));
             true
         });
         new
     }
 
     /// Something is under way with a peer: exchanges heartbeats with it, at least once.
-    pub(crate) fn expect_beats(&mut self, env: &Environment, agenda: &mut Agenda, device: DeviceId) {
+    pub(crate) fn expect_beats(&mut self, env: &LocalContext, agenda: &mut PendingWork, device: DeviceId) {
         if !self.ring.is_small {
             self.wait_for_beats(env, agenda, device);
         }
     }
 
-    fn wait_for_beats(&mut self, env: &Environment, agenda: &mut Agenda, device: DeviceId) {
+    fn wait_for_beats(&mut self, env: &LocalContext, agenda: &mut PendingWork, device: DeviceId) {
         let (now, beat, isolated) = (env.now(), env.config().beat, env.config().isolated);
         let Some(peer) = self.by_id.get_mut(&device).filter(|peer| peer.session) else { return };
         if !mem::replace(&mut peer.beats, true) {
             // Nothing was expected of it until now.
             peer.hear(now);
-            agenda.set(Timer::Silence(device), now + isolated);
+            agenda.set(TimerKind::Silence(device), now + isolated);
         }
-        if agenda.deadline(Timer::Beat(device)).is_none() {
-            agenda.set(Timer::Beat(device), now + beat);
+        if agenda.deadline(TimerKind::Beat(device)).is_none() {
+            agenda.set(TimerKind::Beat(device), now + beat);
         }
     }
 
     /// The devices that are asked must be heard until they have answered.
-    pub(super) fn expect_answers(&mut self, env: &Environment, agenda: &mut Agenda) {
+    pub(super) fn expect_answers(&mut self, env: &LocalContext, agenda: &mut PendingWork) {
         self.awaited().into_iter().for_each(|device| self.expect_beats(env, agenda, device));
     }
 
     /// Whether this device might act differently on an open task because another one is gone or back.
-    pub(super) fn is_at_stake(&self, store: &Store, device: DeviceId) -> bool {
+    pub(super) fn is_at_stake(&self, store: &RecordStore, device: DeviceId) -> bool {
         let names = |task: &TaskId| {
             store.get(*task).is_some_and(|entry| {
                 entry.replica_set().contains(&device)
@@ -157,15 +157,15 @@ impl Peers {
     }
 
     /// Doubts the losses of which this device was only told, if it would act on a task because of them. Returns whether
-    /// there are any. `is_able` tells whether this device's own disk works.
-    fn doubt_hearsay(&mut self, task: TaskId, entry: &Entry, is_able: bool) -> bool {
+    /// there are any. `is_disk_healthy` tells whether this device's own disk works.
+    fn doubt_hearsay(&mut self, task: TaskId, entry: &RecordEntry, is_disk_healthy: bool) -> bool {
         if !self.sync.done {
             return false;
         }
         let state = entry.record().resolve();
         if entry.is_accepted_here()
             || state.committed.is_some()
-            || self.coordinator_of(task, entry, &state, is_able) != Some(self.me)
+            || self.coordinator_of(task, entry, &state, is_disk_healthy) != Some(self.me)
         {
             return false;
         }
@@ -179,7 +179,7 @@ impl Peers {
         for device in named {
             if let Some(peer) = self.by_id.get_mut(&device)
                 && !peer.asked
-                && let Life::Lost { confirmed, .. } = &mut peer.life
+                && let PeerLiveness::Lost { confirmed, .. } = &mut peer.life
             {
                 *confirmed = false;
                 asks = true;
@@ -189,7 +189,7 @@ impl Peers {
     }
 
     /// Tells all devices which ones are certainly gone, so that those with nothing at stake need not ask.
-    pub(super) fn tell_gone(&self, agenda: &mut Agenda, gone: &[(DeviceId, Incarnation, bool)]) {
+    pub(super) fn tell_gone(&self, agenda: &mut PendingWork, gone: &[(DeviceId, Incarnation, bool)]) {
         if self.ring.is_small {
             return;
         }
@@ -200,7 +200,7 @@ impl Peers {
                 continue;
             }
             for to in self.up() {
-                agenda.send(to, Message::Gone(Gone { devices: devices.clone(), proven }));
+                agenda.send(to, PeerMessage::Gone(GoneDevices { devices: devices.clone(), proven }));
             }
         }
     }
@@ -222,8 +222,8 @@ impl Scheduler {
         if goes_on {
             self.beat(to, false);
         } else {
-            self.agenda.clear(Timer::Beat(to));
-            self.agenda.clear(Timer::Silence(to));
+            self.agenda.clear(TimerKind::Beat(to));
+            self.agenda.clear(TimerKind::Silence(to));
         }
         goes_on
     }
@@ -242,8 +242,8 @@ impl Scheduler {
         if self.peers.ring.is_small {
             return;
         }
-        let is_able = self.is_able();
-        if self.store.get(task).is_some_and(|entry| self.peers.doubt_hearsay(task, entry, is_able)) {
+        let is_disk_healthy = self.is_disk_healthy();
+        if self.store.get(task).is_some_and(|entry| self.peers.doubt_hearsay(task, entry, is_disk_healthy)) {
             self.begin_sync();
         }
     }
@@ -254,7 +254,9 @@ impl Scheduler {
         if device == self.env.me() {
             return Some(true);
         }
-        let Some(peer) = self.peers.get(device).filter(|peer| peer.life == Life::Up) else { return Some(false) };
+        let Some(peer) = self.peers.get(device).filter(|peer| peer.life == PeerLiveness::Up) else {
+            return Some(false);
+        };
         if !peer.session || peer.beats && now.since(peer.heard) >= isolated {
             // Silent for so long that it may be dead: a device that is a moment behind must not object for that reason.
             return None;
@@ -269,26 +271,26 @@ impl Scheduler {
             None => {
                 self.peer_mut(device).probed = Some(now);
                 self.beat(device, false);
-                self.agenda.set(Timer::Probe(device), now + PROBE);
+                self.agenda.set(TimerKind::Probe(device), now + PROBE);
                 None
             }
         }
     }
 
     /// Handles the news that devices are gone.
-    pub(crate) fn handle_gone(&mut self, gone: Gone) {
+    pub(crate) fn handle_gone(&mut self, gone: GoneDevices) {
         for (device, inc) in gone.devices {
             let Some(peer) = self.peers.get(device).filter(|peer| peer.inc <= Some(inc)) else { continue };
             let proven = match peer.life {
-                Life::Vetoed { .. } => continue,
-                Life::Up | Life::Unknown => {
+                PeerLiveness::Vetoed { .. } => continue,
+                PeerLiveness::Up | PeerLiveness::Unknown => {
                     self.lose_without_asking(device, gone.proven);
                     gone.proven
                 }
-                Life::Lost { proven, .. } => proven || gone.proven,
+                PeerLiveness::Lost { proven, .. } => proven || gone.proven,
             };
             let peer = self.peer_mut(device);
-            peer.life = Life::Lost { proven, confirmed: true };
+            peer.life = PeerLiveness::Lost { proven, confirmed: true };
             peer.declare_dead(Some(inc));
             self.dirty_open();
         }

@@ -2,11 +2,11 @@
 
 use super::duplicate_identity::IdentityDoubts;
 use crate::id::{DeviceId, Incarnation, Term};
-use crate::time::{Mono, Span};
+use crate::time::{MonoTime, TimeSpan};
 
 /// Whether a peer is alive, as far as this device knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Life {
+pub(crate) enum PeerLiveness {
     /// Not heard since this device started, and not declared dead.
     Unknown,
     /// In session.
@@ -33,7 +33,7 @@ const BEATS: usize = 16;
 
 /// A peer.
 #[derive(Clone, Debug)]
-pub(crate) struct Peer {
+pub(crate) struct PeerSession {
     /// Whether the transport has a link.
     pub(super) link: bool,
     /// Whether it has said hello on this link and was accepted.
@@ -47,32 +47,32 @@ pub(crate) struct Peer {
     /// It was declared dead before its incarnation was known; its first hello is rejected.
     pub(super) declared_dead_unseen: bool,
     /// Whether it is alive.
-    pub(super) life: Life,
+    pub(super) life: PeerLiveness,
     /// When the latest echoed beat was sent: at that time both directions worked.
-    pub(super) heard: Mono,
+    pub(super) heard: MonoTime,
     /// When the first echo of that beat arrived. The answering side of a pair gets it with the next beat, so this shows
     /// better than `heard` since when the peer has been silent.
-    pub(super) answered: Mono,
+    pub(super) answered: MonoTime,
     /// When the latest echoed beat was sent. Unlike `heard`, nothing else counts.
-    pub(super) echoed: Mono,
+    pub(super) echoed: MonoTime,
     /// It is a neighbour.
     pub(super) is_neighbour: bool,
     /// This device sends it heartbeats and expects echoes.
     pub(super) beats: bool,
     /// Since when an echo is awaited because another device asks about it.
-    pub(super) probed: Option<Mono>,
+    pub(super) probed: Option<MonoTime>,
     /// This device has itself asked the others about its present loss.
     pub(super) asked: bool,
     /// Smoothed round trip of answered beats.
-    pub(super) rtt: Option<Span>,
+    pub(super) rtt: Option<TimeSpan>,
     /// The number of its last beat.
     pub(super) their_beat: u64,
     beat: u64,
-    beat_sent: [Mono; BEATS],
+    beat_sent: [MonoTime; BEATS],
     /// Whether it can coordinate tasks.
     pub(super) can_coordinate: bool,
     /// Since when it says that it cannot, because its disk does not work.
-    pub(super) unable_since: Option<Mono>,
+    pub(super) unable_since: Option<MonoTime>,
     /// Whether it accepts leases.
     pub(super) take: bool,
     /// Whether it has asked its peers since its last start, wake or loss.
@@ -86,9 +86,9 @@ pub(crate) struct Peer {
     pub(super) identity: IdentityDoubts,
 }
 
-impl Peer {
+impl PeerSession {
     /// A device of which only the id is known.
-    pub(super) fn new(now: Mono) -> Self {
+    pub(super) fn new(now: MonoTime) -> Self {
         Self {
             link: false,
             session: false,
@@ -97,10 +97,10 @@ impl Peer {
             identity: IdentityDoubts::default(),
             declared_dead: None,
             declared_dead_unseen: false,
-            life: Life::Unknown,
+            life: PeerLiveness::Unknown,
             heard: now,
             answered: now,
-            echoed: Mono(0),
+            echoed: MonoTime(0),
             is_neighbour: true,
             beats: true,
             probed: None,
@@ -108,7 +108,7 @@ impl Peer {
             rtt: None,
             their_beat: 0,
             beat: 0,
-            beat_sent: [Mono(0); BEATS],
+            beat_sent: [MonoTime(0); BEATS],
             can_coordinate: true,
             unable_since: None,
             take: true,
@@ -119,7 +119,7 @@ impl Peer {
     }
 
     /// Notes that it is alive now.
-    pub(super) const fn hear(&mut self, now: Mono) {
+    pub(super) const fn hear(&mut self, now: MonoTime) {
         (self.heard, self.answered) = (now, now);
     }
 
@@ -139,17 +139,17 @@ impl Peer {
     }
 
     /// Whether it is alive.
-    pub(crate) const fn life(&self) -> Life {
+    pub(crate) const fn life(&self) -> PeerLiveness {
         self.life
     }
 
     /// When the latest echoed beat was sent: at that time both directions worked.
-    pub(crate) const fn heard(&self) -> Mono {
+    pub(crate) const fn heard(&self) -> MonoTime {
         self.heard
     }
 
     /// Smoothed round trip of answered beats.
-    pub(crate) const fn rtt(&self) -> Option<Span> {
+    pub(crate) const fn rtt(&self) -> Option<TimeSpan> {
         self.rtt
     }
 
@@ -164,7 +164,7 @@ impl Peer {
     }
 
     /// Since when its disk does not work.
-    pub(crate) const fn unable_since(&self) -> Option<Mono> {
+    pub(crate) const fn unable_since(&self) -> Option<MonoTime> {
         self.unable_since
     }
 
@@ -176,38 +176,38 @@ impl Peer {
     /// Whether it can coordinate tasks. A peer not heard since this start may be doing so; that becomes clear within the
     /// patience.
     pub(crate) const fn may_coordinate(&self) -> bool {
-        (self.is_live() || matches!(self.life, Life::Unknown)) && self.can_coordinate
+        (self.is_live() || matches!(self.life, PeerLiveness::Unknown)) && self.can_coordinate
     }
 
     /// Whether the process of one of its incarnations is gone for certain.
     pub(crate) fn has_ended(&self, life: Incarnation) -> bool {
-        let proven = matches!(self.life, Life::Lost { confirmed: true, proven: true });
+        let proven = matches!(self.life, PeerLiveness::Lost { confirmed: true, proven: true });
         self.inc.is_some_and(|inc| inc.boots > life.boots || (proven && inc >= life))
     }
 
     /// Whether two hosts seem to use its identity.
-    pub(crate) fn is_duplicate(&self, now: Mono) -> bool {
+    pub(crate) fn is_duplicate(&self, now: MonoTime) -> bool {
         self.identity.is_doubted(now)
     }
 
     /// Whether it is alive, heard here or by another device.
     pub(crate) const fn is_live(&self) -> bool {
-        matches!(self.life, Life::Up | Life::Vetoed { .. })
+        matches!(self.life, PeerLiveness::Up | PeerLiveness::Vetoed { .. })
     }
 
     /// Whether it is in session now.
     pub(crate) const fn is_up(&self) -> bool {
-        self.session && matches!(self.life, Life::Up)
+        self.session && matches!(self.life, PeerLiveness::Up)
     }
 
     /// Whether it is lost and all reachable devices agree.
     pub(crate) const fn is_confirmed_lost(&self) -> bool {
-        matches!(self.life, Life::Lost { confirmed: true, .. })
+        matches!(self.life, PeerLiveness::Lost { confirmed: true, .. })
     }
 
     /// When it last answered, if it is lost and its process may still run.
-    pub(crate) fn silent_since(&self) -> Option<Mono> {
-        (self.inc.is_some() && matches!(self.life, Life::Lost { proven: false, .. })).then_some(self.answered)
+    pub(crate) fn silent_since(&self) -> Option<MonoTime> {
+        (self.inc.is_some() && matches!(self.life, PeerLiveness::Lost { proven: false, .. })).then_some(self.answered)
     }
 
     /// Notes the latest incarnation that the disk knows.
@@ -224,20 +224,20 @@ impl Peer {
     }
 
     /// Assigns the next beat number and remembers the sending time.
-    pub(super) fn next_beat(&mut self, now: Mono) -> u64 {
+    pub(super) fn next_beat(&mut self, now: MonoTime) -> u64 {
         self.beat += 1;
         self.beat_sent[(self.beat % BEATS as u64) as usize] = now;
         self.beat
     }
 
     /// The sending time of a beat, if it is remembered.
-    pub(super) fn beat_sent(&self, number: u64) -> Option<Mono> {
+    pub(super) fn beat_sent(&self, number: u64) -> Option<MonoTime> {
         let remembered = number > 0 && number <= self.beat && self.beat - number < BEATS as u64;
         remembered.then(|| self.beat_sent[(number % BEATS as u64) as usize])
     }
 
     /// Updates the smoothed round trip with weight 1/8, as TCP does.
-    pub(super) fn sample_rtt(&mut self, sample: Span) {
-        self.rtt = Some(self.rtt.map_or(sample, |old| Span((old.0 * 7 + sample.0) / 8)));
+    pub(super) fn sample_rtt(&mut self, sample: TimeSpan) {
+        self.rtt = Some(self.rtt.map_or(sample, |old| TimeSpan((old.0 * 7 + sample.0) / 8)));
     }
 }

@@ -1,28 +1,28 @@
 //! Asks before acting: after a start, a wake or a loss, a device acts on other devices' tasks only when every reachable
 //! peer has told it what it missed, and none still hears the device that was lost (rules 20, 21).
 
-use super::{Life, Peer, Peers};
-use crate::core::{Agenda, Environment, Scheduler};
-use crate::disk::Disk;
-use crate::effect::Event;
+use super::{PeerLiveness, PeerSession, PeerSessions};
+use crate::core::{LocalContext, PendingWork, Scheduler};
+use crate::disk::WriteTracker;
+use crate::effect::SchedulerEvent;
 use crate::id::{DeviceId, Incarnation, Term};
-use crate::message::{Answer, Ask, Message};
-use crate::replication::Replication;
-use crate::time::{Mono, Span};
-use crate::timers::Timer;
+use crate::message::{PeerMessage, SyncReply, SyncRequest};
+use crate::replication::ReplicationState;
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 /// Pause before the question is repeated after a veto.
-const VETO_AGAIN: Span = Span::from_secs(1);
+const VETO_AGAIN: TimeSpan = TimeSpan::from_secs(1);
 /// The same if the loss was proven: the peer that objected is most likely a moment behind. Doubles up to the other
 /// pause.
-const PROVEN_VETO_AGAIN: Span = Span::from_ms(100);
+const PROVEN_VETO_AGAIN: TimeSpan = TimeSpan::from_ms(100);
 
 /// One round of questions.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Sync {
+pub(super) struct SyncRound {
     /// All answers have arrived: this device may act.
     pub(super) done: bool,
     /// The last round ended without any answer: this device was alone, and asks again before it acts beside others.
@@ -40,19 +40,19 @@ pub(super) struct Sync {
     /// Peers whose loss was unconfirmed when the round began.
     lost: Vec<DeviceId>,
     /// When a round last ended with vetoes.
-    pub(super) heard_of: Mono,
+    pub(super) heard_of: MonoTime,
     /// Whether this round only asks if the vetoes still hold.
     recheck: bool,
     /// Pause before the question is repeated after the next veto.
-    again: Span,
-    until: Mono,
+    again: TimeSpan,
+    until: MonoTime,
 }
 
 /// An answer that waits: for the disk, for facts that have to be sent first, or for certainty about lost devices.
 #[derive(Clone, Debug)]
 pub(super) struct PendingAnswer {
     to: DeviceId,
-    ask: Ask,
+    ask: SyncRequest,
     /// The highest term known before the question, and its owner.
     term: (Term, DeviceId),
     /// The highest term of the asker known before.
@@ -64,11 +64,11 @@ pub(super) struct PendingAnswer {
 }
 
 /// Whether its loss is unconfirmed.
-const fn is_uncertain(peer: &Peer) -> bool {
-    matches!(peer.life, Life::Lost { confirmed: false, .. } | Life::Vetoed { .. })
+const fn is_uncertain(peer: &PeerSession) -> bool {
+    matches!(peer.life, PeerLiveness::Lost { confirmed: false, .. } | PeerLiveness::Vetoed { .. })
 }
 
-impl Peers {
+impl PeerSessions {
     /// The peers whose loss is unconfirmed.
     fn lost(&self) -> impl Iterator<Item = DeviceId> {
         self.by_id.iter().filter(|(_, peer)| is_uncertain(peer)).map(|(device, _)| *device)
@@ -94,7 +94,7 @@ impl Peers {
     }
 
     /// Asks the peers that have been sent everything they lack.
-    pub(crate) fn flush_asks(&mut self, replication: &Replication, agenda: &mut Agenda) {
+    pub(crate) fn flush_asks(&mut self, replication: &ReplicationState, agenda: &mut PendingWork) {
         if self.sync.to_ask.is_empty() {
             return;
         }
@@ -111,18 +111,18 @@ impl Peers {
             self.sync.to_ask.remove(&device);
             let others = lost.iter().filter(|(lost, _)| *lost != device);
             let lost = others.map(|(lost, inc)| (*lost, inc.unwrap_or_default())).collect();
-            agenda.send(device, Message::Ask(Ask { round: self.sync.round, lost, term: self.term() }));
+            agenda.send(device, PeerMessage::Ask(SyncRequest { round: self.sync.round, lost, term: self.term() }));
         }
     }
 
     /// Queues the answer for a peer that asks before it acts.
     pub(crate) fn handle_ask(
         &mut self,
-        env: &Environment,
-        disk: &Disk,
-        replication: &Replication,
+        env: &LocalContext,
+        disk: &WriteTracker,
+        replication: &ReplicationState,
         from: DeviceId,
-        ask: Ask,
+        ask: SyncRequest,
     ) {
         let (term, earlier) = (self.highest_term(), self.get(from).map_or(0, |peer| peer.term));
         self.see_term(ask.term, from);
@@ -135,24 +135,27 @@ impl Peers {
     }
 
     /// Schedules the next recheck.
-    fn ask_again_later(&mut self, env: &Environment, agenda: &mut Agenda) {
+    fn ask_again_later(&mut self, env: &LocalContext, agenda: &mut PendingWork) {
         let again = self.sync.again;
-        agenda.set(Timer::Sync, env.now() + again);
-        self.sync.again = Span(again.0 * 2).min(VETO_AGAIN);
+        agenda.set(TimerKind::Sync, env.now() + again);
+        self.sync.again = TimeSpan(again.0 * 2).min(VETO_AGAIN);
     }
 
     /// Starts a round, replacing any in progress.
-    fn begin_round(&mut self, env: &Environment, agenda: &mut Agenda) {
+    fn begin_round(&mut self, env: &LocalContext, agenda: &mut PendingWork) {
         if core::mem::take(&mut self.sync.alone) {
             // Nobody was there to object.
             for peer in self.by_id.values_mut() {
-                if let Life::Lost { confirmed, .. } = &mut peer.life {
+                if let PeerLiveness::Lost { confirmed, .. } = &mut peer.life {
                     *confirmed = false;
                 }
             }
         }
-        let proven = |peer: &Peer| {
-            matches!(peer.life, Life::Lost { proven: true, confirmed: false } | Life::Vetoed { proven: true, .. })
+        let proven = |peer: &PeerSession| {
+            matches!(
+                peer.life,
+                PeerLiveness::Lost { proven: true, confirmed: false } | PeerLiveness::Vetoed { proven: true, .. }
+            )
         };
         self.sync.again = if self.by_id.values().any(proven) { PROVEN_VETO_AGAIN } else { VETO_AGAIN };
         self.sync.until = env.now() + env.config().patience;
@@ -160,7 +163,7 @@ impl Peers {
     }
 
     /// Repeats the questions without extending the deadline.
-    fn repeat_round(&mut self, env: &Environment, agenda: &mut Agenda) {
+    fn repeat_round(&mut self, env: &LocalContext, agenda: &mut PendingWork) {
         self.raise_term();
         let Self { sync, by_id, .. } = self;
         sync.done = false;
@@ -168,17 +171,17 @@ impl Peers {
         sync.answered = 0;
         sync.round += 1;
         sync.vetoed.clear();
-        sync.waiting = by_id.iter().filter(|(_, peer)| peer.life == Life::Up).map(|(id, _)| *id).collect();
-        sync.unknown = by_id.iter().filter(|(_, peer)| peer.life == Life::Unknown).map(|(id, _)| *id).collect();
+        sync.waiting = by_id.iter().filter(|(_, peer)| peer.life == PeerLiveness::Up).map(|(id, _)| *id).collect();
+        sync.unknown = by_id.iter().filter(|(_, peer)| peer.life == PeerLiveness::Unknown).map(|(id, _)| *id).collect();
         sync.unknown.append(&mut sync.expected);
         sync.to_ask.clone_from(&sync.waiting);
         self.sync.lost = self.lost().collect();
-        agenda.set(Timer::Sync, self.sync.until);
+        agenda.set(TimerKind::Sync, self.sync.until);
         self.expect_answers(env, agenda);
     }
 
     /// Asks whether the vetoes still hold; meanwhile this device may continue to act.
-    fn recheck_vetoes(&mut self, env: &Environment, agenda: &mut Agenda) {
+    fn recheck_vetoes(&mut self, env: &LocalContext, agenda: &mut PendingWork) {
         let up: BTreeSet<_> = self.up().collect();
         self.sync.recheck = true;
         self.sync.round += 1;
@@ -186,12 +189,12 @@ impl Peers {
         self.sync.to_ask.clone_from(&up);
         self.sync.waiting = up;
         self.sync.lost = self.lost().collect();
-        agenda.set(Timer::Sync, env.now() + env.config().patience);
+        agenda.set(TimerKind::Sync, env.now() + env.config().patience);
         self.expect_answers(env, agenda);
     }
 
     /// The deadline of a round has come, or the time to repeat the question after a veto.
-    fn round_due(&mut self, env: &Environment, agenda: &mut Agenda) {
+    fn round_due(&mut self, env: &LocalContext, agenda: &mut PendingWork) {
         if self.sync.done && !self.sync.recheck {
             return self.recheck_vetoes(env, agenda);
         }
@@ -202,14 +205,14 @@ impl Peers {
         // Peers that never connected may still be heard by others: ask now.
         for device in unknown {
             if let Some(peer) = self.by_id.get_mut(&device) {
-                peer.life = Life::Lost { proven: false, confirmed: false };
+                peer.life = PeerLiveness::Lost { proven: false, confirmed: false };
             }
         }
         self.begin_round(env, agenda);
     }
 
     /// Takes a peer's answer; returns whether it concerns the present round.
-    fn take_answer(&mut self, env: &Environment, agenda: &mut Agenda, from: DeviceId, answer: Answer) -> bool {
+    fn take_answer(&mut self, env: &LocalContext, agenda: &mut PendingWork, from: DeviceId, answer: SyncReply) -> bool {
         let outbid = self.is_outbid(answer.term);
         self.see_term(answer.term.0, answer.term.1);
         if answer.round != self.sync.round || !self.sync.waiting.contains(&from) {
@@ -230,7 +233,7 @@ impl Peers {
     /// Whether a round has just got its last answer.
     fn has_all_answers(&mut self) -> bool {
         // Stops at the first match, because this runs for every answer.
-        if self.sync.waiting.iter().any(|device| self.get(*device).is_some_and(|peer| peer.life == Life::Up)) {
+        if self.sync.waiting.iter().any(|device| self.get(*device).is_some_and(|peer| peer.life == PeerLiveness::Up)) {
             return false;
         }
         self.sync.waiting.clear();
@@ -238,24 +241,24 @@ impl Peers {
     }
 
     /// Ends a round: this device may act, and knows which of the lost devices are dead.
-    fn end_round(&mut self, env: &Environment, agenda: &mut Agenda) {
+    fn end_round(&mut self, env: &LocalContext, agenda: &mut PendingWork) {
         self.sync.done = true;
         self.sync.to_ask.clear();
-        agenda.clear(Timer::Sync);
+        agenda.clear(TimerKind::Sync);
         let (now, vetoed) = (env.now(), core::mem::take(&mut self.sync.vetoed));
         // A device that was alone asks again before it acts beside others, but does not make the others start over.
         let alone = self.sync.answered == 0 && self.members.present().any(|device| device != self.me);
         self.sync.alone = alone;
         let mut gone = Vec::new();
         for (device, peer) in self.by_id.iter_mut().filter(|(_, peer)| is_uncertain(peer)) {
-            let (Life::Lost { proven, .. } | Life::Vetoed { proven, .. }) = peer.life else { continue };
+            let (PeerLiveness::Lost { proven, .. } | PeerLiveness::Vetoed { proven, .. }) = peer.life else { continue };
             if let Some(by) = vetoed.get(device) {
-                peer.life = Life::Vetoed { by: *by, proven };
+                peer.life = PeerLiveness::Vetoed { by: *by, proven };
                 peer.hear(now);
-                agenda.notify(Event::HeardThrough { device: *device, by: *by });
+                agenda.notify(SchedulerEvent::HeardThrough { device: *device, by: *by });
                 continue;
             }
-            peer.life = Life::Lost { proven, confirmed: true };
+            peer.life = PeerLiveness::Lost { proven, confirmed: true };
             peer.asked = true;
             if !alone {
                 peer.declare_dead(None);
@@ -263,7 +266,7 @@ impl Peers {
             }
             // Only now is it certain when it was last heard, as a veto counts too.
             let reserve = peer.heard + env.config().reserve_after;
-            agenda.set(Timer::Reserve(*device), reserve.max(now));
+            agenda.set(TimerKind::Reserve(*device), reserve.max(now));
         }
         self.ring.is_stale = true;
         self.tell_gone(agenda, &gone);
@@ -275,21 +278,21 @@ impl Peers {
 
     /// Ends the recheck of vetoes. Devices that no peer hears any more are lost, which takes a whole round to confirm:
     /// it begins at once.
-    fn end_recheck(&mut self, env: &Environment, agenda: &mut Agenda) {
+    fn end_recheck(&mut self, env: &LocalContext, agenda: &mut PendingWork) {
         self.sync.recheck = false;
         self.sync.to_ask.clear();
-        agenda.clear(Timer::Sync);
+        agenda.clear(TimerKind::Sync);
         let (now, vetoed) = (env.now(), core::mem::take(&mut self.sync.vetoed));
         let mut silent = false;
         for (device, peer) in &mut self.by_id {
-            let Life::Vetoed { by, proven } = &mut peer.life else { continue };
+            let PeerLiveness::Vetoed { by, proven } = &mut peer.life else { continue };
             if let Some(hears) = vetoed.get(device) {
                 if core::mem::replace(by, *hears) != *hears {
-                    agenda.notify(Event::HeardThrough { device: *device, by: *hears });
+                    agenda.notify(SchedulerEvent::HeardThrough { device: *device, by: *hears });
                 }
                 peer.hear(now);
             } else {
-                peer.life = Life::Lost { proven: *proven, confirmed: false };
+                peer.life = PeerLiveness::Lost { proven: *proven, confirmed: false };
                 silent = true;
             }
         }
@@ -305,29 +308,29 @@ impl Peers {
     /// progress has begun again.
     fn take_sign_of_life(
         &mut self,
-        env: &Environment,
-        agenda: &mut Agenda,
+        env: &LocalContext,
+        agenda: &mut PendingWork,
         from: DeviceId,
         device: DeviceId,
         inc: Incarnation,
     ) -> bool {
         let Some(peer) = self.by_id.get_mut(&device) else { return false };
-        if let Life::Vetoed { proven, .. } = &mut peer.life
+        if let PeerLiveness::Vetoed { proven, .. } = &mut peer.life
             && Some(inc) > peer.inc
         {
             // The proof concerned an earlier incarnation.
             *proven = false;
         }
-        if matches!(peer.life, Life::Lost { .. }) && Some(inc) > peer.inc.max(peer.declared_dead) {
+        if matches!(peer.life, PeerLiveness::Lost { .. }) && Some(inc) > peer.inc.max(peer.declared_dead) {
             peer.inc = Some(inc);
             peer.synced = false;
             peer.hear(env.now());
-            peer.life = Life::Vetoed { by: from, proven: false };
+            peer.life = PeerLiveness::Vetoed { by: from, proven: false };
             if !self.sync.done {
                 self.repeat_round(env, agenda);
                 return true;
             }
-            agenda.set_earlier(Timer::Sync, env.now() + VETO_AGAIN);
+            agenda.set_earlier(TimerKind::Sync, env.now() + VETO_AGAIN);
         }
         false
     }
@@ -347,7 +350,7 @@ impl Scheduler {
     }
 
     /// Handles a peer's answer.
-    pub(crate) fn handle_answer(&mut self, from: DeviceId, answer: Answer) {
+    pub(crate) fn handle_answer(&mut self, from: DeviceId, answer: SyncReply) {
         if self.peers.take_answer(&self.env, &mut self.agenda, from, answer) {
             self.check_sync();
         }
@@ -421,12 +424,12 @@ impl Scheduler {
             if let Some(asker) = self.devices.get(pending.to).cloned() {
                 for device in &heard {
                     if *device != self.env.me() {
-                        self.agenda.send(*device, Message::Record(Box::new(asker.clone())));
+                        self.agenda.send(*device, PeerMessage::Record(Box::new(asker.clone())));
                     }
                 }
             }
             let term = self.peers.term_for(pending.to, pending.ask.term, pending.earlier).unwrap_or(pending.term);
-            self.agenda.send(pending.to, Message::Answer(Answer { round: pending.ask.round, heard, term }));
+            self.agenda.send(pending.to, PeerMessage::Answer(SyncReply { round: pending.ask.round, heard, term }));
         }
         self.peers.answers = kept;
     }

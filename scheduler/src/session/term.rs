@@ -1,13 +1,13 @@
 //! Tracks terms and decides when a higher one is needed (rule 20). Work taken over from a lost device must continue in
 //! a term above its own; between live devices, terms need no order.
 
-use super::{Life, Peer, Peers};
+use super::{PeerLiveness, PeerSession, PeerSessions};
 use crate::id::{DeviceId, Term};
 use crate::replication::TERM_LEAP_MAX;
 
 /// The terms known here, besides those of the peers.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Terms {
+pub(super) struct KnownTerms {
     own: Term,
     /// The highest term known and its owner. Compared as pairs, so that two devices that pick the same term at once do
     /// not outbid each other for ever.
@@ -16,14 +16,14 @@ pub(super) struct Terms {
     stranger: (Term, DeviceId),
 }
 
-impl Terms {
+impl KnownTerms {
     /// This device's term.
     pub(super) const fn own(&self) -> Term {
         self.own
     }
 }
 
-impl Peers {
+impl PeerSessions {
     /// The highest term known, and its owner.
     pub(super) const fn highest_term(&self) -> (Term, DeviceId) {
         self.terms.seen
@@ -61,7 +61,7 @@ impl Peers {
     /// asker itself in an earlier incarnation (`earlier`). The highest term known may belong to a live device and would
     /// hide it.
     pub(super) fn term_for(&self, asker: DeviceId, asked: Term, earlier: Term) -> Option<(Term, DeviceId)> {
-        let is_gone = |peer: &Peer| matches!(peer.life, Life::Lost { .. } | Life::Unknown);
+        let is_gone = |peer: &PeerSession| matches!(peer.life, PeerLiveness::Lost { .. } | PeerLiveness::Unknown);
         let gone = self.by_id.iter().filter(|(_, peer)| is_gone(peer)).map(|(device, peer)| (peer.term, *device));
         let highest = gone.chain([self.terms.stranger, (earlier, asker)]).max();
         highest.filter(|highest| *highest > (asked, asker))
@@ -78,26 +78,26 @@ impl Peers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Mono;
+    use crate::time::MonoTime;
 
     fn device(n: u8) -> DeviceId {
         DeviceId([n; 16])
     }
 
-    fn hearing(others: &[(u8, Life)]) -> Peers {
-        let mut peers = Peers::new(device(1));
+    fn hearing(others: &[(u8, PeerLiveness)]) -> PeerSessions {
+        let mut peers = PeerSessions::new(device(1));
         for (other, life) in others {
-            let peer = peers.by_id.entry(device(*other)).or_insert_with(|| Peer::new(Mono(1)));
+            let peer = peers.by_id.entry(device(*other)).or_insert_with(|| PeerSession::new(MonoTime(1)));
             peer.life = *life;
-            peer.session = *life == Life::Up;
+            peer.session = *life == PeerLiveness::Up;
         }
         peers
     }
 
     #[test]
     fn the_term_of_a_lost_device_is_announced_even_if_a_live_one_is_higher() {
-        let lost = Life::Lost { proven: false, confirmed: true };
-        let mut peers = hearing(&[(2, Life::Up), (3, lost), (4, Life::Up)]);
+        let lost = PeerLiveness::Lost { proven: false, confirmed: true };
+        let mut peers = hearing(&[(2, PeerLiveness::Up), (3, lost), (4, PeerLiveness::Up)]);
         peers.see_term(7, device(3));
         peers.see_term(9, device(4));
         assert_eq!(peers.term_for(device(2), 6, 0), Some((7, device(3))));
@@ -122,8 +122,8 @@ mod tests {
 
     #[test]
     fn live_devices_do_not_outbid() {
-        let lost = Life::Lost { proven: false, confirmed: false };
-        let mut peers = hearing(&[(2, Life::Up), (3, lost)]);
+        let lost = PeerLiveness::Lost { proven: false, confirmed: false };
+        let mut peers = hearing(&[(2, PeerLiveness::Up), (3, lost)]);
         peers.see_term(4, device(2));
         peers.raise_term();
         assert_eq!(peers.term(), 5);

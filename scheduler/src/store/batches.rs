@@ -11,8 +11,8 @@ const GONE_MIN: usize = 1_024;
 
 /// The index.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Batches {
-    by_id: BTreeMap<BatchId, Batch>,
+pub(crate) struct BatchIndex {
+    by_id: BTreeMap<BatchId, IndexedBatch>,
     tasks: usize,
     /// How many of them are in parts of large batches.
     in_parts: usize,
@@ -22,18 +22,18 @@ pub(crate) struct Batches {
 
 /// One batch.
 #[derive(Clone, Debug)]
-pub(crate) struct Batch {
+pub(crate) struct IndexedBatch {
     /// The number of its tasks.
     pub(crate) of: u32,
     /// Place and task in ascending order; some may be gone.
     pub(crate) tasks: Vec<(u32, TaskId)>,
 }
 
-impl Batches {
+impl BatchIndex {
     /// Adds a task that this device has a record of.
     pub(crate) fn note(&mut self, task: TaskId, spec: &TaskSpec) {
         let Some(place) = spec.batch.filter(|place| place.is_sound()) else { return };
-        let batch = self.by_id.entry(place.batch).or_insert_with(|| Batch { of: place.of, tasks: Vec::new() });
+        let batch = self.by_id.entry(place.batch).or_insert_with(|| IndexedBatch { of: place.of, tasks: Vec::new() });
         let entry = (place.index, task);
         // The tasks of a batch nearly always arrive in order.
         let at = match batch.tasks.last() {
@@ -78,12 +78,12 @@ impl Batches {
     }
 
     /// One batch.
-    pub(crate) fn get(&self, batch: BatchId) -> Option<&Batch> {
+    pub(crate) fn get(&self, batch: BatchId) -> Option<&IndexedBatch> {
         self.by_id.get(&batch)
     }
 
     /// All batches in ascending order.
-    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (BatchId, &Batch)> {
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (BatchId, &IndexedBatch)> {
         self.by_id.iter().map(|(id, batch)| (*id, batch))
     }
 }
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn tasks_are_found_by_batch_in_whatever_order_they_came() {
-        let mut batches = Batches::default();
+        let mut batches = BatchIndex::default();
         for index in [2, 0, 1, 1, 3] {
             batches.note(task(index), &spec(1, index, 4));
         }
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn removed_tasks_are_forgotten_and_not_searched_again() {
-        let mut batches = Batches::default();
+        let mut batches = BatchIndex::default();
         for n in 0..4 * GONE_MIN as u32 {
             batches.note(task(n), &spec((n / GONE_MIN as u32) as u8, n % GONE_MIN as u32, GONE_MIN as u32));
         }

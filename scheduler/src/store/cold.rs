@@ -4,7 +4,7 @@
 use super::status_byte::StatusByte;
 use crate::effect::Tombstone;
 use crate::id::{DeviceId, TaskId};
-use crate::record::{Fact, Record};
+use crate::record::{Fact, FactRecord};
 use crate::task::Status;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,14 +12,14 @@ use core::ops::RangeBounds;
 
 /// The part of an evicted record that stays in memory: 24 bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Cold {
+pub(crate) struct ColdRecord {
     /// The record's hash for digests.
     pub(crate) hash: u64,
     /// Its number if it has a single acceptor, else zero.
     pub(crate) number: u64,
     /// This device's running time in seconds when its end was known here.
     pub(crate) ended: u32,
-    /// Index of its [`Locations`].
+    /// Index of its [`RecordLocations`].
     pub(crate) locations: u16,
     /// The round in which it ended, and its final status.
     pub(crate) status_byte: StatusByte,
@@ -30,7 +30,7 @@ pub(crate) struct Cold {
 /// The acceptors of a record, and the other devices that had stored all of it when it was evicted. Many records share
 /// the same locations.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(crate) struct Locations {
+pub(crate) struct RecordLocations {
     /// In order of id.
     pub(crate) acceptors: Vec<DeviceId>,
     /// In order of id.
@@ -44,9 +44,9 @@ const LOCATIONS_MAX: usize = 4_096;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ColdTable {
     me: DeviceId,
-    tasks: BTreeMap<TaskId, Cold>,
-    all_locations: Vec<Locations>,
-    index_by_locations: BTreeMap<Locations, u16>,
+    tasks: BTreeMap<TaskId, ColdRecord>,
+    all_locations: Vec<RecordLocations>,
+    index_by_locations: BTreeMap<RecordLocations, u16>,
     /// The numbers of tasks with several acceptors.
     shared: BTreeMap<TaskId, Vec<(DeviceId, u64)>>,
     tombstones: usize,
@@ -55,7 +55,7 @@ pub(crate) struct ColdTable {
 
 impl ColdTable {
     /// The index of these locations; `None` if there are too many.
-    fn locations_index(&mut self, mut locations: Locations) -> Option<u16> {
+    fn locations_index(&mut self, mut locations: RecordLocations) -> Option<u16> {
         locations.acceptors.sort_unstable();
         locations.acceptors.dedup();
         locations.stored.sort_unstable();
@@ -73,12 +73,12 @@ impl ColdTable {
     }
 
     /// The locations of a record.
-    pub(crate) fn locations(&self, cold: &Cold) -> &Locations {
+    pub(crate) fn locations(&self, cold: &ColdRecord) -> &RecordLocations {
         &self.all_locations[usize::from(cold.locations)]
     }
 
     /// The devices that accepted a task.
-    pub(crate) fn acceptors(&self, cold: &Cold) -> impl Iterator<Item = DeviceId> {
+    pub(crate) fn acceptors(&self, cold: &ColdRecord) -> impl Iterator<Item = DeviceId> {
         self.locations(cold).acceptors.iter().copied()
     }
 
@@ -88,7 +88,7 @@ impl ColdTable {
     }
 
     /// Adds a record that was accepted under these numbers.
-    fn insert(&mut self, task: TaskId, cold: Cold, numbers: &[(DeviceId, u64)]) {
+    fn insert(&mut self, task: TaskId, cold: ColdRecord, numbers: &[(DeviceId, u64)]) {
         self.remove(task);
         self.tombstones += usize::from(cold.is_tombstone);
         self.own += usize::from(self.is_own(&cold));
@@ -99,7 +99,7 @@ impl ColdTable {
     }
 
     /// Removes a record.
-    pub(super) fn remove(&mut self, task: TaskId) -> Option<Cold> {
+    pub(super) fn remove(&mut self, task: TaskId) -> Option<ColdRecord> {
         let cold = self.tasks.remove(&task)?;
         self.tombstones -= usize::from(cold.is_tombstone);
         self.own -= usize::from(self.is_own(&cold));
@@ -115,16 +115,16 @@ impl ColdTable {
     pub(super) fn add(
         &mut self,
         task: TaskId,
-        record: &Record,
+        record: &FactRecord,
         (hash, ended): (u64, u32),
         stored: Vec<DeviceId>,
     ) -> bool {
         let (state, numbers) = (record.resolve(), numbers(record));
         let acceptors = numbers.iter().map(|(by, _)| *by).collect();
-        let Some(locations) = self.locations_index(Locations { acceptors, stored }) else { return false };
+        let Some(locations) = self.locations_index(RecordLocations { acceptors, stored }) else { return false };
         let status_byte = StatusByte::new(state.round, state.status());
         let number = single(&numbers);
-        self.insert(task, Cold { hash, number, ended, locations, status_byte, is_tombstone: false }, &numbers);
+        self.insert(task, ColdRecord { hash, number, ended, locations, status_byte, is_tombstone: false }, &numbers);
         true
     }
 
@@ -132,9 +132,11 @@ impl ColdTable {
     /// acceptors.
     pub(super) fn bury(&mut self, task: TaskId, tombstone: &Tombstone) -> bool {
         let acceptors = tombstone.numbers.iter().map(|(by, _)| *by).collect();
-        let Some(locations) = self.locations_index(Locations { acceptors, stored: Vec::new() }) else { return false };
+        let Some(locations) = self.locations_index(RecordLocations { acceptors, stored: Vec::new() }) else {
+            return false;
+        };
         let was = self.tasks.get(&task).map(|was| was.status_byte);
-        let cold = Cold {
+        let cold = ColdRecord {
             hash: tombstone.hash,
             number: single(&tombstone.numbers),
             ended: tombstone.ended_s,
@@ -146,12 +148,12 @@ impl ColdTable {
         true
     }
 
-    fn is_own(&self, cold: &Cold) -> bool {
+    fn is_own(&self, cold: &ColdRecord) -> bool {
         !cold.is_tombstone && self.locations(cold).acceptors.contains(&self.me)
     }
 
     /// The acceptors of a record with the numbers they gave it.
-    pub(crate) fn numbers(&self, task: TaskId, cold: &Cold) -> Vec<(DeviceId, u64)> {
+    pub(crate) fn numbers(&self, task: TaskId, cold: &ColdRecord) -> Vec<(DeviceId, u64)> {
         match &self.locations(cold).acceptors[..] {
             [by] => Vec::from([(*by, cold.number)]),
             _ => self.shared.get(&task).cloned().unwrap_or_default(),
@@ -179,12 +181,12 @@ impl ColdTable {
     }
 
     /// The entry of a record or tombstone.
-    pub(crate) fn get(&self, task: TaskId) -> Option<&Cold> {
+    pub(crate) fn get(&self, task: TaskId) -> Option<&ColdRecord> {
         self.tasks.get(&task)
     }
 
     /// The entry of a record that can be read.
-    pub(crate) fn record(&self, task: TaskId) -> Option<&Cold> {
+    pub(crate) fn record(&self, task: TaskId) -> Option<&ColdRecord> {
         self.get(task).filter(|cold| !cold.is_tombstone)
     }
 
@@ -194,12 +196,15 @@ impl ColdTable {
     }
 
     /// All entries in a range of ids.
-    pub(crate) fn range(&self, range: impl RangeBounds<TaskId>) -> impl DoubleEndedIterator<Item = (TaskId, &Cold)> {
+    pub(crate) fn range(
+        &self,
+        range: impl RangeBounds<TaskId>,
+    ) -> impl DoubleEndedIterator<Item = (TaskId, &ColdRecord)> {
         self.tasks.range(range).map(|(task, cold)| (*task, cold))
     }
 
     /// All entries.
-    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (TaskId, &Cold)> {
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (TaskId, &ColdRecord)> {
         self.tasks.iter().map(|(task, cold)| (*task, cold))
     }
 
@@ -225,7 +230,7 @@ impl ColdTable {
 }
 
 /// The numbers under which a task was accepted, with its acceptors.
-pub(crate) fn numbers(record: &Record) -> Vec<(DeviceId, u64)> {
+pub(crate) fn numbers(record: &FactRecord) -> Vec<(DeviceId, u64)> {
     let number = |fact: &Fact| match fact {
         Fact::Submitted(submitted) => Some((submitted.by, submitted.number)),
         _ => None,
@@ -243,7 +248,7 @@ fn single(numbers: &[(DeviceId, u64)]) -> u64 {
     }
 }
 
-impl Cold {
+impl ColdRecord {
     /// The final status.
     pub(crate) fn status(&self) -> Status {
         self.status_byte.status()
@@ -256,14 +261,14 @@ mod tests {
 
     #[test]
     fn an_evicted_record_costs_little() {
-        assert_eq!(size_of::<Cold>(), 24);
+        assert_eq!(size_of::<ColdRecord>(), 24);
     }
 
     #[test]
     fn too_many_locations_drop_the_replicas_but_not_the_acceptors() {
         let mut table = ColdTable::default();
         let device = |n: u64| DeviceId(core::array::from_fn(|i| n.to_le_bytes()[i % 8]));
-        let locations = |n| Locations { acceptors: [device(1)].into(), stored: [device(n)].into() };
+        let locations = |n| RecordLocations { acceptors: [device(1)].into(), stored: [device(n)].into() };
         let first = table.locations_index(locations(2)).unwrap();
         for n in 3..6_000 {
             assert!(table.locations_index(locations(n)).is_some());
@@ -272,7 +277,7 @@ mod tests {
         let late = table.locations_index(locations(9_999)).unwrap();
         assert_eq!(
             table.all_locations[usize::from(late)],
-            Locations { acceptors: [device(1)].into(), stored: Vec::new() }
+            RecordLocations { acceptors: [device(1)].into(), stored: Vec::new() }
         );
     }
 }

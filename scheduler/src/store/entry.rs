@@ -1,30 +1,30 @@
 //! A task as this device holds it: the replicated record, and local knowledge about it.
 
-use super::{Replicas, Seen};
-use crate::coordinator::Coordinated;
+use super::{ReplicaStates, SeenTimes};
+use crate::coordinator::CoordinatedTask;
 use crate::id::{DeviceId, Epoch, FewDevices};
-use crate::invariant::{Violation, check};
-use crate::message::Live;
-use crate::record::{Fact, FactKey, Merged, Record, Settled, Slots};
-use crate::replication::Digested;
+use crate::invariant::{InvariantViolation, check};
+use crate::message::ProgressUpdate;
+use crate::record::{Fact, FactKey, FactRecord, MergeOutcome, SettledFact, SlotSet};
+use crate::replication::DigestState;
 use crate::task::TaskSpec;
-use crate::time::Mono;
+use crate::time::MonoTime;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 /// A record with what only this device knows.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct RecordEntry {
     /// The facts.
-    record: Record,
+    record: FactRecord,
     /// The specification, parsed and verified against the id.
     spec: Arc<TaskSpec>,
     /// The devices that have the facts.
-    replicas: Replicas,
+    replicas: ReplicaStates,
     /// The hash of the members that the replica set was computed from, and the replica set.
     replica_set: (u64, FewDevices),
-    seen: Seen,
+    seen: SeenTimes,
     /// Accepted here in this incarnation: no other device can have acted on it without contact with this one.
     accepted_here: bool,
     /// The latest progress of the running attempt.
@@ -35,8 +35,8 @@ pub(crate) struct Entry {
     is_listed_open: Option<bool>,
     /// This device's running time in seconds when its end became known here.
     ended: u32,
-    coordinated: Coordinated,
-    digested: Digested,
+    coordinated: CoordinatedTask,
+    digested: DigestState,
 }
 
 /// A change of whether a task has ended.
@@ -69,38 +69,38 @@ impl LiveState {
     }
 }
 
-impl From<Live> for LiveState {
-    fn from(live: Live) -> Self {
+impl From<ProgressUpdate> for LiveState {
+    fn from(live: ProgressUpdate) -> Self {
         Self { epoch: live.epoch, started_wall_ms: live.started_wall_ms, percent: live.percent, text: live.text }
     }
 }
 
-impl Entry {
+impl RecordEntry {
     /// A record that is new to this device.
-    pub(super) fn new(spec: Arc<TaskSpec>, now: Mono) -> Self {
+    pub(super) fn new(spec: Arc<TaskSpec>, now: MonoTime) -> Self {
         Self {
-            record: Record::default(),
+            record: FactRecord::default(),
             spec,
-            replicas: Replicas::default(),
+            replicas: ReplicaStates::default(),
             replica_set: (0, FewDevices::new()),
-            seen: Seen::new(now),
+            seen: SeenTimes::new(now),
             accepted_here: false,
             live: None,
             end_reported: false,
             is_listed_open: None,
             ended: 0,
-            coordinated: Coordinated::default(),
-            digested: Digested::default(),
+            coordinated: CoordinatedTask::default(),
+            digested: DigestState::default(),
         }
     }
 
     /// A record from this device's disk. `ended` is this device's running time in seconds when the end, if there is one,
     /// became known here.
-    pub(super) fn from_disk(spec: Arc<TaskSpec>, record: Record, ended: u32, now: Mono) -> Self {
+    pub(super) fn from_disk(spec: Arc<TaskSpec>, record: FactRecord, ended: u32, now: MonoTime) -> Self {
         let mut entry = Self::new(spec, now);
         entry.replicas.note_here(record.all());
         // Old records are compared with the peers' before they are sent to them.
-        entry.seen.note_change(Mono(0));
+        entry.seen.note_change(MonoTime(0));
         entry.seen.follow(&record, now);
         entry.end_reported = record.resolve().is_reportable();
         entry.ended = ended;
@@ -109,7 +109,7 @@ impl Entry {
     }
 
     /// The facts.
-    pub(crate) const fn record(&self) -> &Record {
+    pub(crate) const fn record(&self) -> &FactRecord {
         &self.record
     }
 
@@ -119,37 +119,37 @@ impl Entry {
     }
 
     /// The devices that have the facts.
-    pub(crate) const fn replicas(&self) -> &Replicas {
+    pub(crate) const fn replicas(&self) -> &ReplicaStates {
         &self.replicas
     }
 
     /// The same, to note what reaches them.
-    pub(crate) const fn replicas_mut(&mut self) -> &mut Replicas {
+    pub(crate) const fn replicas_mut(&mut self) -> &mut ReplicaStates {
         &mut self.replicas
     }
 
     /// When this device first saw the steps of the task.
-    pub(crate) const fn seen(&self) -> &Seen {
+    pub(crate) const fn seen(&self) -> &SeenTimes {
         &self.seen
     }
 
     /// Kept by the coordinator with the task.
-    pub(crate) const fn coordinated(&self) -> &Coordinated {
+    pub(crate) const fn coordinated(&self) -> &CoordinatedTask {
         &self.coordinated
     }
 
     /// The same, for the coordinator.
-    pub(crate) const fn coordinated_mut(&mut self) -> &mut Coordinated {
+    pub(crate) const fn coordinated_mut(&mut self) -> &mut CoordinatedTask {
         &mut self.coordinated
     }
 
     /// Kept by replication with the record.
-    pub(crate) const fn digested(&self) -> &Digested {
+    pub(crate) const fn digested(&self) -> &DigestState {
         &self.digested
     }
 
     /// The same, for replication.
-    pub(crate) const fn digested_mut(&mut self) -> &mut Digested {
+    pub(crate) const fn digested_mut(&mut self) -> &mut DigestState {
         &mut self.digested
     }
 
@@ -188,12 +188,12 @@ impl Entry {
     }
 
     /// Notes that the holder of a lease reports that the attempt runs; returns whether that is news.
-    pub(crate) fn note_running(&mut self, epoch: Epoch, now: Mono) -> bool {
+    pub(crate) fn note_running(&mut self, epoch: Epoch, now: MonoTime) -> bool {
         self.seen.note_running(epoch, now)
     }
 
     /// Notes a holder's report if it is about a transfer.
-    pub(crate) fn note_transfer(&mut self, live: &LiveState, now: Mono) {
+    pub(crate) fn note_transfer(&mut self, live: &LiveState, now: MonoTime) {
         if live.transfer().is_some() {
             self.seen.note_transfer(now);
         }
@@ -234,9 +234,9 @@ impl Entry {
     }
 
     /// Adds a fact. The record must not be full.
-    pub(crate) fn merge(&mut self, fact: &Fact, now: Mono) -> Merged {
+    pub(crate) fn merge(&mut self, fact: &Fact, now: MonoTime) -> MergeOutcome {
         let merged = self.record.merge(fact.clone());
-        if matches!(merged, Merged::New(_)) {
+        if matches!(merged, MergeOutcome::New(_)) {
             self.seen.note_change(now);
             if matches!(fact, Fact::Leased(_) | Fact::Closed(_) | Fact::Reopened(_)) {
                 self.seen.follow(&self.record, now);
@@ -248,7 +248,7 @@ impl Entry {
     /// Resolves two values of one key, after [`Self::merge`] has kept one; returns whether that is `fact`. A peer with the
     /// losing value is sent the winning one; and since it must have forgotten what it once stored, it is sent the whole
     /// record again.
-    pub(crate) fn resolve_conflict(&mut self, slot: usize, fact: &Fact, from: Option<DeviceId>, now: Mono) -> bool {
+    pub(crate) fn resolve_conflict(&mut self, slot: usize, fact: &Fact, from: Option<DeviceId>, now: MonoTime) -> bool {
         let replaced = self.record.get(slot) == Some(fact);
         if replaced {
             self.seen.note_change(now);
@@ -304,7 +304,7 @@ impl Entry {
     }
 
     /// The slots that `device` still has to be sent.
-    pub(crate) fn missing_at(&self, device: DeviceId) -> Slots {
+    pub(crate) fn missing_at(&self, device: DeviceId) -> SlotSet {
         self.replicas.here() & !self.replicas.given_to(device)
     }
 
@@ -337,7 +337,7 @@ impl Entry {
 
     /// Withdraws leases and settlements of `me` that are not on disk yet, and so have never left this device; returns
     /// their keys.
-    pub(crate) fn withdraw_decisions(&mut self, me: DeviceId, now: Mono) -> Vec<FactKey> {
+    pub(crate) fn withdraw_decisions(&mut self, me: DeviceId, now: MonoTime) -> Vec<FactKey> {
         let own = |fact: &Fact| match fact {
             Fact::Leased(lease) => lease.by == me,
             Fact::Settled(settled) => settled.by == me,
@@ -363,7 +363,7 @@ impl Entry {
 
     /// The slots that a device needs in order to know and report a decision: the decision and the outcome that it
     /// names.
-    pub(crate) fn settlement_slots(&self, settled: &Settled) -> Slots {
+    pub(crate) fn settlement_slots(&self, settled: &SettledFact) -> SlotSet {
         let named = settled.verdict.epoch();
         self.record
             .slots()
@@ -376,12 +376,12 @@ impl Entry {
     }
 
     /// The slots of all `Submitted` facts: a device that has one of them has the task.
-    pub(crate) const fn submitted_slots(&self) -> Slots {
+    pub(crate) const fn submitted_slots(&self) -> SlotSet {
         self.record.submitted_slots()
     }
 
     /// Checks that the replicas match the facts.
-    pub(crate) fn check(&self) -> Result<(), Violation> {
+    pub(crate) fn check(&self) -> Result<(), InvariantViolation> {
         self.replicas.check(self.record.all())?;
         check(self.submitted_slots() != 0, || "there is no Submitted".into())
     }

@@ -1,27 +1,27 @@
 //! Which devices have which facts of a record, as far as this device knows.
 
 use crate::id::DeviceId;
-use crate::invariant::{Violation, check};
-use crate::record::Slots;
+use crate::invariant::{InvariantViolation, check};
+use crate::record::SlotSet;
 use alloc::format;
 use smallvec::SmallVec;
 
 /// The replicas of a record, as the slots whose facts each device has.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Replicas {
+pub(crate) struct ReplicaStates {
     /// The slots on this device's disk.
-    here: Slots,
-    others: SmallVec<[Replica; 2]>,
+    here: SlotSet,
+    others: SmallVec<[ReplicaState; 2]>,
 }
 
 /// The parts of a record that another device has.
 #[derive(Clone, Copy, Debug)]
-struct Replica {
+struct ReplicaState {
     device: DeviceId,
     /// The slots on its disk.
-    stored: Slots,
+    stored: SlotSet,
     /// The slots sent in this session and not yet acknowledged.
-    sent: Slots,
+    sent: SlotSet,
     /// The task is being sent to it, until it has it or the session ends.
     coming: bool,
     /// The task may be batched for it, to be sent or announced.
@@ -30,32 +30,32 @@ struct Replica {
     has: bool,
 }
 
-impl Replicas {
-    fn get(&self, device: DeviceId) -> Option<&Replica> {
+impl ReplicaStates {
+    fn get(&self, device: DeviceId) -> Option<&ReplicaState> {
         self.others.iter().find(|other| other.device == device)
     }
 
     /// The replica at `device`, created if there is none.
-    fn at(&mut self, device: DeviceId) -> &mut Replica {
+    fn at(&mut self, device: DeviceId) -> &mut ReplicaState {
         let at = self.others.iter().position(|other| other.device == device).unwrap_or_else(|| {
-            self.others.push(Replica { device, stored: 0, sent: 0, coming: false, waits: false, has: false });
+            self.others.push(ReplicaState { device, stored: 0, sent: 0, coming: false, waits: false, has: false });
             self.others.len() - 1
         });
         &mut self.others[at]
     }
 
     /// The slots on this device's disk.
-    pub(crate) const fn here(&self) -> Slots {
+    pub(crate) const fn here(&self) -> SlotSet {
         self.here
     }
 
     /// The slots that another device has on its disk.
-    pub(crate) fn stored_by(&self, device: DeviceId) -> Slots {
+    pub(crate) fn stored_by(&self, device: DeviceId) -> SlotSet {
         self.get(device).map_or(0, |other| other.stored)
     }
 
     /// The slots that another device has on its disk or was sent in this session.
-    pub(super) fn given_to(&self, device: DeviceId) -> Slots {
+    pub(super) fn given_to(&self, device: DeviceId) -> SlotSet {
         self.get(device).map_or(0, |other| other.stored | other.sent)
     }
 
@@ -70,12 +70,12 @@ impl Replicas {
     }
 
     /// The other devices that have all these slots on their disks.
-    pub(crate) fn with_all(&self, slots: Slots) -> impl Iterator<Item = DeviceId> {
+    pub(crate) fn with_all(&self, slots: SlotSet) -> impl Iterator<Item = DeviceId> {
         self.others.iter().filter(move |other| other.stored & slots == slots).map(|other| other.device)
     }
 
     /// The other devices that have any of these slots on their disks.
-    pub(crate) fn with_any(&self, slots: Slots) -> impl Iterator<Item = DeviceId> {
+    pub(crate) fn with_any(&self, slots: SlotSet) -> impl Iterator<Item = DeviceId> {
         self.others.iter().filter(move |other| other.stored & slots != 0).map(|other| other.device)
     }
 
@@ -85,26 +85,26 @@ impl Replicas {
     }
 
     /// Notes that slots are on this device's disk.
-    pub(super) const fn note_here(&mut self, slots: Slots) {
+    pub(super) const fn note_here(&mut self, slots: SlotSet) {
         self.here |= slots;
     }
 
     /// Notes that a device has these slots on its disk; returns whether the task is new there.
-    pub(crate) fn note_stored(&mut self, device: DeviceId, slots: Slots) -> bool {
+    pub(crate) fn note_stored(&mut self, device: DeviceId, slots: SlotSet) -> bool {
         let other = self.at(device);
         other.stored |= slots;
         !core::mem::replace(&mut other.has, true)
     }
 
     /// Notes that a device has exactly these slots on its disk; returns whether that is news.
-    pub(super) fn note_exact(&mut self, device: DeviceId, slots: Slots) -> bool {
+    pub(super) fn note_exact(&mut self, device: DeviceId, slots: SlotSet) -> bool {
         let other = self.at(device);
         other.has = true;
         core::mem::replace(&mut other.stored, slots) != slots
     }
 
     /// Notes that a device has the task, and drops what it was known to have stored and was sent, but for these slots.
-    pub(super) fn start_over(&mut self, device: DeviceId, stored: Slots) {
+    pub(super) fn start_over(&mut self, device: DeviceId, stored: SlotSet) {
         let other = self.at(device);
         (other.stored, other.sent, other.has) = (stored, 0, true);
     }
@@ -115,14 +115,14 @@ impl Replicas {
     }
 
     /// Slots may not have reached a device: it is sent them again.
-    pub(crate) fn send_again(&mut self, device: DeviceId, slots: Slots) {
+    pub(crate) fn send_again(&mut self, device: DeviceId, slots: SlotSet) {
         let other = self.at(device);
         other.stored &= !slots;
         other.sent &= !slots;
     }
 
     /// Notes that slots are in flight to a device.
-    pub(crate) fn note_sent(&mut self, device: DeviceId, slots: Slots) {
+    pub(crate) fn note_sent(&mut self, device: DeviceId, slots: SlotSet) {
         self.at(device).sent |= slots;
     }
 
@@ -170,7 +170,7 @@ impl Replicas {
     }
 
     /// Checks that nobody has a slot that is free.
-    pub(super) fn check(&self, all: Slots) -> Result<(), Violation> {
+    pub(super) fn check(&self, all: SlotSet) -> Result<(), InvariantViolation> {
         check(self.here & !all == 0, || "free slots are durable".into())?;
         for other in &self.others {
             check((other.stored | other.sent) & !all == 0, || format!("{} has stored free slots", other.device))?;
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_device_has_a_task_from_the_first_fact_on() {
-        let (one, other, mut replicas) = (DeviceId([1; 16]), DeviceId([2; 16]), Replicas::default());
+        let (one, other, mut replicas) = (DeviceId([1; 16]), DeviceId([2; 16]), ReplicaStates::default());
         replicas.note_coming(other, true);
         assert_eq!((replicas.devices().count(), replicas.expected().count()), (0, 1));
         assert!(replicas.note_stored(one, 0b01) && !replicas.note_stored(one, 0b10));
@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn a_free_slot_is_nowhere() {
-        let (peer, mut replicas) = (DeviceId([1; 16]), Replicas::default());
+        let (peer, mut replicas) = (DeviceId([1; 16]), ReplicaStates::default());
         replicas.note_here(0b11);
         replicas.note_sent(peer, 0b11);
         replicas.note_stored(peer, 0b10);

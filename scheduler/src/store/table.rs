@@ -10,7 +10,7 @@ use core::ops::{Index, RangeBounds};
 
 /// A map in the order of the ids.
 #[derive(Clone, Debug)]
-pub(crate) struct Table<T> {
+pub(crate) struct SortedTable<T> {
     places: BTreeMap<TaskId, usize>,
     /// The entries without gaps, in no order. Boxed, because they are large and would be moved whenever others come and
     /// go.
@@ -20,13 +20,13 @@ pub(crate) struct Table<T> {
     hints: Vec<Cell<u32>>,
 }
 
-impl<T> Default for Table<T> {
+impl<T> Default for SortedTable<T> {
     fn default() -> Self {
         Self { places: BTreeMap::new(), rows: Vec::new(), hints: vec![Cell::new(0)] }
     }
 }
 
-impl<T> Table<T> {
+impl<T> SortedTable<T> {
     fn hint(&self, task: &TaskId) -> &Cell<u32> {
         &self.hints[u128::from_be_bytes(task.0) as usize & (self.hints.len() - 1)]
     }
@@ -124,7 +124,7 @@ impl<T> Table<T> {
     }
 }
 
-impl<T> Index<&TaskId> for Table<T> {
+impl<T> Index<&TaskId> for SortedTable<T> {
     type Output = T;
 
     /// Panics if the task is missing, as a map does.
@@ -136,11 +136,11 @@ impl<T> Index<&TaskId> for Table<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
+    use crate::rng::SeededRng;
 
     #[test]
     fn it_does_what_a_map_does() {
-        let (mut rng, mut table, mut map) = (Rng::new([7; 32]), Table::default(), BTreeMap::new());
+        let (mut rng, mut table, mut map) = (SeededRng::new([7; 32]), SortedTable::default(), BTreeMap::new());
         for step in 0..20_000_u32 {
             let task = TaskId([(rng.next() % 97) as u8; 16]);
             // Grows for a while, then shrinks, and so on.

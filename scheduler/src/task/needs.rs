@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 /// The needs of a task besides its [`Requirements`](crate::placement::Requirements).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Needs {
+pub struct TaskNeeds {
     /// The thing that it runs or reaches there, such as the name of a program: a device that cannot run one task of a
     /// type will not run others of the type with the same value either. Empty if the type says all.
     pub program: String,
@@ -17,9 +17,9 @@ pub struct Needs {
 }
 
 /// Reads a task's needs from its specification and payload.
-pub type ReadNeeds = fn(&TaskSpec, &[u8]) -> Needs;
+pub type ReadNeeds = fn(&TaskSpec, &[u8]) -> TaskNeeds;
 
-impl Needs {
+impl TaskNeeds {
     /// A reader for tasks whose type says all.
     #[must_use]
     pub const fn none(_: &TaskSpec, _: &[u8]) -> Self {
@@ -59,7 +59,7 @@ mod tests {
     fn paths_are_granted_with_everything_below_them() {
         let granted = |paths: Option<&[&str]>, path: &str| {
             let paths = paths.map(|paths| paths.iter().map(|path| (*path).to_owned()).collect());
-            let needs = Needs { paths: [path.to_owned()].into(), ..Needs::default() };
+            let needs = TaskNeeds { paths: [path.to_owned()].into(), ..TaskNeeds::default() };
             needs.are_granted(&Capacity { paths, ..Capacity::default() })
         };
         let some: Option<&[&str]> = Some(&["/srv/films", "/data/"]);
@@ -75,14 +75,14 @@ mod tests {
         }
         assert!(granted(Some(&["/"]), "/etc") && !granted(Some(&[]), "/etc"));
         assert!(granted(None, "/etc"), "an older version does not say what it grants");
-        assert!(Needs::default().are_granted(&Capacity { paths: Some([].into()), ..Capacity::default() }));
+        assert!(TaskNeeds::default().are_granted(&Capacity { paths: Some([].into()), ..Capacity::default() }));
     }
 
     #[test]
     fn work_is_told_apart_by_type_program_and_paths() {
         let of = |program: &str, path: &str| {
             let paths = if path.is_empty() { Vec::new() } else { [path.to_owned()].into() };
-            Needs { program: program.to_owned(), paths }
+            TaskNeeds { program: program.to_owned(), paths }
         };
         let all = [of("", "").work("a"), of("", "").work("b"), of("x", "").work("a"), of("", "x").work("a")];
         let different: alloc::collections::BTreeSet<_> = all.into_iter().collect();

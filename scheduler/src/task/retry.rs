@@ -2,7 +2,7 @@
 
 use super::status::{ErrorClass, words};
 use crate::id::TaskId;
-use crate::time::Span;
+use crate::time::TimeSpan;
 use alloc::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
@@ -29,10 +29,10 @@ pub struct RetryPolicy {
     pub backoff: Backoff,
     /// The first delay.
     #[serde(rename = "b")]
-    pub base_delay: Span,
+    pub base_delay: TimeSpan,
     /// The longest delay.
     #[serde(rename = "x")]
-    pub max_delay: Span,
+    pub max_delay: TimeSpan,
     /// The error classes that are retried; `None` for every retryable class.
     #[serde(rename = "o", default, skip_serializing_if = "Option::is_none")]
     pub retry_on: Option<BTreeSet<ErrorClass>>,
@@ -60,8 +60,8 @@ impl Default for RetryPolicy {
         Self {
             max_retries: 3,
             backoff: Backoff::Exponential,
-            base_delay: Span::from_secs(2),
-            max_delay: Span::from_secs(60),
+            base_delay: TimeSpan::from_secs(2),
+            max_delay: TimeSpan::from_secs(60),
             retry_on: None,
             crash_limit: CRASH_LIMIT_DEFAULT,
         }
@@ -79,7 +79,7 @@ impl RetryPolicy {
     /// task's id, so that tasks that failed together are not retried together. It is capped so that the tenth still
     /// ends at `max_delay`; cutting the sum off there would bring them together again.
     #[must_use]
-    pub fn delay(&self, task: TaskId, attempt: u32) -> Span {
+    pub fn delay(&self, task: TaskId, attempt: u32) -> TimeSpan {
         let base = self.base_delay.0;
         let grown = match self.backoff {
             Backoff::Exponential => {
@@ -90,7 +90,7 @@ impl RetryPolicy {
         };
         let capped = grown.min(self.max_delay.0 / 11 * 10);
         let share = u64::from(task.0[15] ^ (attempt as u8).wrapping_mul(37));
-        Span(capped.saturating_add((capped / 2_550).saturating_mul(share)))
+        TimeSpan(capped.saturating_add((capped / 2_550).saturating_mul(share)))
     }
 }
 
@@ -109,12 +109,15 @@ mod tests {
             let policy = RetryPolicy { backoff, ..RetryPolicy::default() };
             for (attempt, seconds) in (1..).zip(expected) {
                 let delay = policy.delay(task, attempt).0;
-                let floor = Span::from_secs(seconds).0;
+                let floor = TimeSpan::from_secs(seconds).0;
                 assert!(delay >= floor && delay <= floor + floor / 8, "{backoff} {attempt}: {delay}");
             }
         }
-        let policy =
-            RetryPolicy { base_delay: Span::from_secs(1), max_delay: Span::from_secs(1), ..RetryPolicy::default() };
+        let policy = RetryPolicy {
+            base_delay: TimeSpan::from_secs(1),
+            max_delay: TimeSpan::from_secs(1),
+            ..RetryPolicy::default()
+        };
         let waits: BTreeSet<_> = (0..=u8::MAX).map(|last| policy.delay(TaskId([last; 16]), 1)).collect();
         assert!(waits.iter().all(|wait| *wait <= policy.max_delay), "{waits:?}");
         assert!(waits.len() > 200, "who failed together does not return together");

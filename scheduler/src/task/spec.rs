@@ -8,7 +8,7 @@ use crate::blob::{BLOBS_PER_TASK_MAX, BlobRef};
 use crate::bytes::Bytes;
 use crate::id::{BatchId, TaskId};
 use crate::placement::Requirements;
-use crate::time::Span;
+use crate::time::TimeSpan;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -101,7 +101,7 @@ pub struct TaskSpec {
     pub priority: Priority,
     /// The longest run of one attempt.
     #[serde(rename = "l")]
-    pub timeout: Span,
+    pub timeout: TimeSpan,
     /// Requirements for the device.
     #[serde(rename = "r", default)]
     pub requirements: Requirements,
@@ -163,7 +163,7 @@ impl Default for TaskSpec {
         Self {
             task_type: String::new(),
             priority: Priority::Normal,
-            timeout: Span::from_secs(300),
+            timeout: TimeSpan::from_secs(300),
             requirements: Requirements::default(),
             retry: RetryPolicy::default(),
             required_permissions: BTreeSet::new(),

@@ -1,8 +1,8 @@
 //! Selects the ended tasks that this device should report, so that only one of several replicas does.
 
-use super::View;
+use super::SchedulerView;
 use crate::id::{DeviceId, TaskId};
-use crate::time::Span;
+use crate::time::TimeSpan;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -17,14 +17,14 @@ pub struct EndedAsk {
     pub before: Option<TaskId>,
     /// Only ends that became known here no longer ago than this, in running time of this device; recent ends may become
     /// known later.
-    pub within: Span,
+    pub within: TimeSpan,
     /// The devices asked, this one included.
     pub present: BTreeSet<DeviceId>,
     /// Most tasks to return.
     pub limit: usize,
 }
 
-impl View<'_> {
+impl SchedulerView<'_> {
     /// The next ended tasks, the newest id first, that this device should report: it is the first present member of the
     /// task's replica set or, if none is present, the first present acceptor. Also returns where to continue; `None` at
     /// the end.

@@ -1,9 +1,9 @@
 //! Counts the records that would be lost with this device, for an owner who wants to take it out of the cluster.
 
-use super::View;
+use super::SchedulerView;
 use crate::id::DeviceId;
 
-impl View<'_> {
+impl SchedulerView<'_> {
     /// The number of records here of which no other member is known to have everything. After a start, this is known
     /// of an ended task only once this device leaves the cluster, because then the others are asked.
     #[must_use]

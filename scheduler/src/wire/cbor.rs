@@ -13,9 +13,9 @@ const TRUE: u8 = 0xf5;
 const NULL: u8 = 0xf6;
 
 /// Writes items in sequence. The caller of `array` or `map` has to write as many items as announced.
-pub(super) struct Writer<'a>(pub(super) &'a mut Vec<u8>);
+pub(super) struct CborWriter<'a>(pub(super) &'a mut Vec<u8>);
 
-impl Writer<'_> {
+impl CborWriter<'_> {
     fn head(&mut self, major: u8, n: u64) -> &mut Self {
         let major = major << 5;
         let bytes = n.to_be_bytes();
@@ -85,9 +85,9 @@ impl Writer<'_> {
 
 /// Reads items in sequence; `None` if the next item is not of the requested type.
 #[derive(Clone, Copy)]
-pub(super) struct Reader<'a>(pub(super) &'a [u8]);
+pub(super) struct CborReader<'a>(pub(super) &'a [u8]);
 
-impl<'a> Reader<'a> {
+impl<'a> CborReader<'a> {
     fn take(&mut self, length: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
@@ -175,18 +175,18 @@ mod tests {
     fn numbers_and_strings_equal_those_of_the_general_encoder() {
         for n in [0, 23, 24, 255, 256, 65_535, 65_536, u64::from(u32::MAX), 1 << 32, u64::MAX] {
             let mut bytes = Vec::new();
-            Writer(&mut bytes).uint(n);
+            CborWriter(&mut bytes).uint(n);
             assert_eq!(bytes, to_cbor(&n));
-            assert_eq!(Reader(&bytes).uint(), Some(n));
-            assert_eq!(Reader(&bytes).uint::<u8>().map(u64::from), u8::try_from(n).ok().map(u64::from));
-            assert_eq!(Reader(&bytes[..bytes.len() - 1]).uint::<u64>(), None);
+            assert_eq!(CborReader(&bytes).uint(), Some(n));
+            assert_eq!(CborReader(&bytes).uint::<u8>().map(u64::from), u8::try_from(n).ok().map(u64::from));
+            assert_eq!(CborReader(&bytes[..bytes.len() - 1]).uint::<u64>(), None);
         }
         for length in [0, 23, 24, 300] {
             let (data, mut bytes) = (alloc::vec![7; length], Vec::new());
-            Writer(&mut bytes).bytes(&data);
+            CborWriter(&mut bytes).bytes(&data);
             assert_eq!(bytes, to_cbor(&crate::bytes::Bytes::from(data.clone())));
-            assert_eq!(Reader(&bytes).bytes(), Some(&data[..]));
-            assert_eq!(Reader(&bytes).uint::<u64>(), None);
+            assert_eq!(CborReader(&bytes).bytes(), Some(&data[..]));
+            assert_eq!(CborReader(&bytes).uint::<u64>(), None);
         }
     }
 }

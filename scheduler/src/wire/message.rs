@@ -1,16 +1,17 @@
 //! Encodes messages as a byte for the kind and the CBOR array of the fields.
 
-use super::cbor::{Reader, Writer};
+use super::cbor::{CborReader, CborWriter};
 use super::{WireError, decode_fact, encode_fact, from_cbor, to_cbor, write_fact};
 use crate::bytes::Bytes;
 use crate::device::DeviceRecord;
 use crate::effect::Tombstone;
 use crate::id::{BatchId, DeviceId, TaskId};
-use crate::member::{MEMBERS_MAX, Member};
+use crate::member::{ClusterMember, MEMBERS_MAX};
 use crate::message::{
-    AWAIT_MAX, About, Announce, Answer, Ask, Await, Awaited, BATCHES_MAX, BatchReply, Beat, Digest, Facts, Gone, Grant,
-    Hello, Lack, Live, Message, Move, Query, QueryReply, Resend, SUMMARY_MAX, Stored, Strayed, Strays, Summary,
-    Tombstones, Want,
+    AWAIT_MAX, BATCHES_MAX, BatchReply, BucketDigest, BucketSummary, CreditGrant, CreditRequest, DependencyQuery,
+    DependencyReply, FactsFrame, GoneDevices, Heartbeat, MissingRecords, MoveOffer, PeerMessage, ProgressUpdate,
+    QueryReply, QuerySubject, RecordAnnouncement, RecordQuery, ResendRequest, SUMMARY_MAX, SessionHello, StoredAck,
+    StrayRecords, StraysReply, SyncReply, SyncRequest, TombstoneList,
 };
 use crate::record::{Fact, SLOTS_MAX};
 use crate::replication::{INTERVALS_MAX, TOMBSTONES_PER_MESSAGE};
@@ -72,24 +73,24 @@ fn unpack(facts: WireFacts) -> Result<Vec<(TaskId, Fact)>, WireError> {
 }
 
 /// Encodes a frame of facts. Frames are most of the traffic, so each fact is written once and copied once.
-fn frame_of_facts(frame: &Facts) -> Vec<u8> {
+fn frame_of_facts(frame: &FactsFrame) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(64 + frame.facts.len() * 192);
     bytes.push(FACTS);
-    Writer(&mut bytes).array(3).uint(frame.frame).uint(frame.first).array(frame.facts.len());
+    CborWriter(&mut bytes).array(3).uint(frame.frame).uint(frame.first).array(frame.facts.len());
     let mut body = Vec::with_capacity(256);
     for (task, fact) in &frame.facts {
         body.clear();
         let kind = write_fact(fact, &mut body);
-        Writer(&mut bytes).array(3).bytes(&task.0).uint(kind).bytes(&body);
+        CborWriter(&mut bytes).array(3).bytes(&task.0).uint(kind).bytes(&body);
     }
     bytes
 }
 
 /// Decodes what [`frame_of_facts`] wrote; `None` if it has another form.
-fn read_facts(body: &[u8]) -> Option<Result<Facts, WireError>> {
+fn read_facts(body: &[u8]) -> Option<Result<FactsFrame, WireError>> {
     /// A fact in a frame has at least this many bytes.
     const FACT_BYTES_MIN: usize = 20;
-    let body = &mut Reader(body);
+    let body = &mut CborReader(body);
     body.array(3)?;
     let (frame, first, count) = (body.uint()?, body.uint()?, body.items()?);
     let mut facts = Vec::with_capacity(count.min(body.0.len() / FACT_BYTES_MIN));
@@ -101,7 +102,7 @@ fn read_facts(body: &[u8]) -> Option<Result<Facts, WireError>> {
             Err(error) => return Some(Err(error)),
         }
     }
-    Some(Ok(Facts { frame, first, facts }))
+    Some(Ok(FactsFrame { frame, first, facts }))
 }
 
 fn framed<T: serde::Serialize>(kind: u8, body: &T) -> Vec<u8> {
@@ -113,10 +114,10 @@ fn framed<T: serde::Serialize>(kind: u8, body: &T) -> Vec<u8> {
 }
 
 /// Encodes an announcement to the same bytes as the general writer, but faster: nearly every task is announced.
-fn announcement(Announce { entries, reply }: &Announce) -> Vec<u8> {
+fn announcement(RecordAnnouncement { entries, reply }: &RecordAnnouncement) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(8 + 27 * entries.len());
     bytes.push(ANNOUNCE);
-    let mut writer = Writer(&mut bytes);
+    let mut writer = CborWriter(&mut bytes);
     writer.array(2).array(entries.len());
     for (task, hash) in entries {
         writer.array(2).bytes(&task.0).uint(*hash);
@@ -127,7 +128,7 @@ fn announcement(Announce { entries, reply }: &Announce) -> Vec<u8> {
 
 /// Reads what [`announcement`] writes; `None` for any other form.
 fn read_announcement(body: &[u8]) -> Option<(Vec<(TaskId, u64)>, bool)> {
-    let mut reader = Reader(body);
+    let mut reader = CborReader(body);
     reader.array(2)?;
     let count = reader.items().filter(|count| *count <= SUMMARY_MAX)?;
     let mut entries = Vec::with_capacity(count);
@@ -141,55 +142,55 @@ fn read_announcement(body: &[u8]) -> Option<(Vec<(TaskId, u64)>, bool)> {
 
 /// Encodes a message.
 #[must_use]
-pub fn encode(message: &Message) -> Vec<u8> {
+pub fn encode(message: &PeerMessage) -> Vec<u8> {
     match message {
-        Message::Hello(m) => {
+        PeerMessage::Hello(m) => {
             framed(HELLO, &(m.incarnation, m.protocol, m.members_hash, m.declared_dead, m.known, m.reply))
         }
-        Message::Beat(m) => framed(
+        PeerMessage::Beat(m) => framed(
             BEAT,
             &(m.incarnation, m.number, m.echo, m.reply, m.can_coordinate, m.take, m.synced, m.held, m.held_hash),
         ),
-        Message::Facts(m) => frame_of_facts(m),
-        Message::Stored(m) => framed(STORED, &(m.upto,)),
-        Message::Members(members) => framed(MEMBERS, members),
-        Message::Ask(m) => framed(ASK, &(m.round, &m.lost, m.term)),
-        Message::Answer(m) => framed(ANSWER, &(m.round, &m.heard, m.term)),
-        Message::Want(m) => framed(WANT, &(m.count, m.priority)),
-        Message::Grant(m) => framed(GRANT, &(m.limit,)),
-        Message::Move(m) => framed(MOVE, &(m.count, m.to)),
-        Message::Announce(m) => announcement(m),
-        Message::Digest(m) => framed(DIGEST, &(m.members_hash, &m.buckets, m.reply)),
-        Message::Summary(m) => framed(SUMMARY, &(Bytes::from(m.buckets.clone()), m.from, m.upto, &m.entries)),
-        Message::Lack(m) => framed(LACK, &(&m.tasks,)),
-        Message::Strays(m) => framed(STRAYS, &(&m.entries,)),
-        Message::Strayed(m) => framed(STRAYED, &(m.upto, &m.lack)),
-        Message::PurgedNumbers(rows) => framed(PURGED_NUMBERS, rows),
-        Message::Tombstones(m) => {
+        PeerMessage::Facts(m) => frame_of_facts(m),
+        PeerMessage::Stored(m) => framed(STORED, &(m.upto,)),
+        PeerMessage::Members(members) => framed(MEMBERS, members),
+        PeerMessage::Ask(m) => framed(ASK, &(m.round, &m.lost, m.term)),
+        PeerMessage::Answer(m) => framed(ANSWER, &(m.round, &m.heard, m.term)),
+        PeerMessage::Want(m) => framed(WANT, &(m.count, m.priority)),
+        PeerMessage::Grant(m) => framed(GRANT, &(m.limit,)),
+        PeerMessage::Move(m) => framed(MOVE, &(m.count, m.to)),
+        PeerMessage::Announce(m) => announcement(m),
+        PeerMessage::Digest(m) => framed(DIGEST, &(m.members_hash, &m.buckets, m.reply)),
+        PeerMessage::Summary(m) => framed(SUMMARY, &(Bytes::from(m.buckets.clone()), m.from, m.upto, &m.entries)),
+        PeerMessage::Lack(m) => framed(LACK, &(&m.tasks,)),
+        PeerMessage::Strays(m) => framed(STRAYS, &(&m.entries,)),
+        PeerMessage::Strayed(m) => framed(STRAYED, &(m.upto, &m.lack)),
+        PeerMessage::PurgedNumbers(rows) => framed(PURGED_NUMBERS, rows),
+        PeerMessage::Tombstones(m) => {
             let tasks: Vec<_> =
                 m.tasks.iter().map(|(task, tombstone)| (*task, tombstone.hash, &tombstone.numbers)).collect();
             framed(TOMBSTONES, &tasks)
         }
-        Message::Resend(Resend) => Vec::from([RESEND]),
-        Message::Query(m) => {
+        PeerMessage::Resend(ResendRequest) => Vec::from([RESEND]),
+        PeerMessage::Query(m) => {
             let (kind, task, prefix, limit) = match &m.about {
-                About::Task(task) => (0u8, Some(*task), None, 0),
-                About::Prefix(prefix) => (1, None, Some(prefix.clone()), 0),
-                About::List(limit, which) => (2, None, None, u32::from(*which) << 16 | u32::from(*limit)),
-                About::OpenOf(task_type) => (3, None, Some(task_type.clone()), 0),
-                About::Batch(batch, which) => (4, Some(TaskId(batch.0)), None, u32::from(*which)),
-                About::Batches(limit) => (5, None, None, *limit),
+                QuerySubject::Task(task) => (0u8, Some(*task), None, 0),
+                QuerySubject::Prefix(prefix) => (1, None, Some(prefix.clone()), 0),
+                QuerySubject::List(limit, which) => (2, None, None, u32::from(*which) << 16 | u32::from(*limit)),
+                QuerySubject::OpenOf(task_type) => (3, None, Some(task_type.clone()), 0),
+                QuerySubject::Batch(batch, which) => (4, Some(TaskId(batch.0)), None, u32::from(*which)),
+                QuerySubject::Batches(limit) => (5, None, None, *limit),
             };
             framed(QUERY, &(m.id, kind, task, prefix, limit))
         }
-        Message::Reply(m) => framed(REPLY, &(m.id, pack(&m.facts), m.more)),
-        Message::BatchReply(m) => framed(BATCH_REPLY, &(m.id, &m.batches, &m.status_bytes, &m.tasks, m.more)),
-        Message::Live(m) => framed(LIVE, &(m.task, m.epoch, m.started_wall_ms, m.percent, &m.text)),
-        Message::Record(record) => framed(RECORD, record),
-        Message::Await(m) => framed(AWAIT, &(&m.tasks,)),
-        Message::Awaited(m) => framed(AWAITED, &(&m.ended, &m.lacking)),
-        Message::Gone(m) => framed(GONE, &(&m.devices, m.proven)),
-        Message::Look => Vec::from([LOOK]),
+        PeerMessage::Reply(m) => framed(REPLY, &(m.id, pack(&m.facts), m.more)),
+        PeerMessage::BatchReply(m) => framed(BATCH_REPLY, &(m.id, &m.batches, &m.status_bytes, &m.tasks, m.more)),
+        PeerMessage::Live(m) => framed(LIVE, &(m.task, m.epoch, m.started_wall_ms, m.percent, &m.text)),
+        PeerMessage::Record(record) => framed(RECORD, record),
+        PeerMessage::Await(m) => framed(AWAIT, &(&m.tasks,)),
+        PeerMessage::Awaited(m) => framed(AWAITED, &(&m.ended, &m.lacking)),
+        PeerMessage::Gone(m) => framed(GONE, &(&m.devices, m.proven)),
+        PeerMessage::Look => Vec::from([LOOK]),
     }
 }
 
@@ -197,86 +198,96 @@ pub fn encode(message: &Message) -> Vec<u8> {
 ///
 /// # Errors
 /// Any [`WireError`]; the bytes came from a peer and are to be counted and dropped.
-pub fn decode(bytes: &[u8]) -> Result<Message, WireError> {
+pub fn decode(bytes: &[u8]) -> Result<PeerMessage, WireError> {
     let (kind, body) = bytes.split_first().ok_or(WireError::Malformed)?;
     let bounded = |length: usize, max: usize| if length > max { Err(WireError::TooLarge) } else { Ok(()) };
     Ok(match *kind {
         HELLO => {
             let (incarnation, protocol, members_hash, declared_dead, known, reply) = from_cbor(body)?;
-            Message::Hello(Hello { incarnation, protocol, members_hash, declared_dead, known, reply })
+            PeerMessage::Hello(SessionHello { incarnation, protocol, members_hash, declared_dead, known, reply })
         }
         BEAT => {
             let (incarnation, number, echo, reply, can_coordinate, take, synced, held, held_hash) = from_cbor(body)?;
-            Message::Beat(Beat { incarnation, number, echo, reply, can_coordinate, take, synced, held, held_hash })
+            PeerMessage::Beat(Heartbeat {
+                incarnation,
+                number,
+                echo,
+                reply,
+                can_coordinate,
+                take,
+                synced,
+                held,
+                held_hash,
+            })
         }
         FACTS => {
             if let Some(facts) = read_facts(body) {
-                return facts.map(Message::Facts);
+                return facts.map(PeerMessage::Facts);
             }
             let (frame, first, facts): (_, _, WireFacts) = from_cbor(body)?;
-            Message::Facts(Facts { frame, first, facts: unpack(facts)? })
+            PeerMessage::Facts(FactsFrame { frame, first, facts: unpack(facts)? })
         }
         STORED => {
             let (upto,) = from_cbor(body)?;
-            Message::Stored(Stored { upto })
+            PeerMessage::Stored(StoredAck { upto })
         }
         MEMBERS => {
-            let members: Vec<Member> = from_cbor(body)?;
+            let members: Vec<ClusterMember> = from_cbor(body)?;
             bounded(members.len(), MEMBERS_MAX)?;
-            Message::Members(members)
+            PeerMessage::Members(members)
         }
         ASK => {
             let (round, lost, term): (_, Vec<_>, _) = from_cbor(body)?;
             bounded(lost.len(), LIST_MAX)?;
-            Message::Ask(Ask { round, lost, term })
+            PeerMessage::Ask(SyncRequest { round, lost, term })
         }
         ANSWER => {
             let (round, heard, term): (_, Vec<_>, _) = from_cbor(body)?;
             bounded(heard.len(), LIST_MAX)?;
-            Message::Answer(Answer { round, heard, term })
+            PeerMessage::Answer(SyncReply { round, heard, term })
         }
         WANT => {
             let (count, priority) = from_cbor(body)?;
-            Message::Want(Want { count, priority })
+            PeerMessage::Want(CreditRequest { count, priority })
         }
         GRANT => {
             let (limit,) = from_cbor(body)?;
-            Message::Grant(Grant { limit })
+            PeerMessage::Grant(CreditGrant { limit })
         }
         MOVE => {
             let (count, to) = from_cbor(body)?;
-            Message::Move(Move { count, to })
+            PeerMessage::Move(MoveOffer { count, to })
         }
         ANNOUNCE => {
             let (entries, reply) = read_announcement(body).map_or_else(|| from_cbor(body), Ok)?;
             bounded(entries.len(), SUMMARY_MAX)?;
-            Message::Announce(Announce { entries, reply })
+            PeerMessage::Announce(RecordAnnouncement { entries, reply })
         }
         DIGEST => {
             let (members_hash, buckets, reply): (_, Vec<_>, _) = from_cbor(body)?;
             bounded(buckets.len(), LIST_MAX)?;
-            Message::Digest(Digest { members_hash, buckets, reply })
+            PeerMessage::Digest(BucketDigest { members_hash, buckets, reply })
         }
         SUMMARY => {
             let (buckets, from, upto, entries): (Bytes, _, _, Vec<_>) = from_cbor(body)?;
             bounded(buckets.len(), 256)?;
             bounded(entries.len(), SUMMARY_MAX)?;
-            Message::Summary(Summary { buckets: buckets.to_vec(), from, upto, entries })
+            PeerMessage::Summary(BucketSummary { buckets: buckets.to_vec(), from, upto, entries })
         }
         LACK => {
             let (tasks,): (Vec<_>,) = from_cbor(body)?;
             bounded(tasks.len(), SUMMARY_MAX)?;
-            Message::Lack(Lack { tasks })
+            PeerMessage::Lack(MissingRecords { tasks })
         }
         STRAYS => {
             let (entries,): (Vec<_>,) = from_cbor(body)?;
             bounded(entries.len(), SUMMARY_MAX)?;
-            Message::Strays(Strays { entries })
+            PeerMessage::Strays(StrayRecords { entries })
         }
         STRAYED => {
             let (upto, lack): (_, Vec<_>) = from_cbor(body)?;
             bounded(lack.len(), SUMMARY_MAX)?;
-            Message::Strayed(Strayed { upto, lack })
+            PeerMessage::Strayed(StraysReply { upto, lack })
         }
         PURGED_NUMBERS => {
             let rows: Vec<(_, Vec<_>)> = from_cbor(body)?;
@@ -284,7 +295,7 @@ pub fn decode(bytes: &[u8]) -> Result<Message, WireError> {
             for (_, row) in &rows {
                 bounded(row.len(), INTERVALS_MAX)?;
             }
-            Message::PurgedNumbers(rows)
+            PeerMessage::PurgedNumbers(rows)
         }
         TOMBSTONES => {
             let tasks: WireTombstones = from_cbor(body)?;
@@ -293,64 +304,70 @@ pub fn decode(bytes: &[u8]) -> Result<Message, WireError> {
                 bounded(numbers.len(), SLOTS_MAX)?;
             }
             let tasks = tasks.into_iter().map(|(task, hash, numbers)| (task, Tombstone { hash, ended_s: 0, numbers }));
-            Message::Tombstones(Tombstones { tasks: tasks.collect() })
+            PeerMessage::Tombstones(TombstoneList { tasks: tasks.collect() })
         }
-        RESEND => Message::Resend(Resend),
+        RESEND => PeerMessage::Resend(ResendRequest),
         QUERY => {
             let (id, kind, task, prefix, limit): (u64, u8, Option<TaskId>, Option<String>, u32) = from_cbor(body)?;
             let about = match (kind, task, prefix) {
-                (0, Some(task), None) => About::Task(task),
+                (0, Some(task), None) => QuerySubject::Task(task),
                 (1, None, Some(prefix)) => {
                     bounded(prefix.len(), crate::id::ID_CHARS)?;
-                    About::Prefix(prefix)
+                    QuerySubject::Prefix(prefix)
                 }
-                (2, None, None) => About::List(limit as u16, (limit >> 16) as u16),
+                (2, None, None) => QuerySubject::List(limit as u16, (limit >> 16) as u16),
                 (3, None, Some(task_type)) => {
                     bounded(task_type.len(), TEXT_MAX)?;
-                    About::OpenOf(task_type)
+                    QuerySubject::OpenOf(task_type)
                 }
                 (4, Some(TaskId(batch)), None) => {
-                    About::Batch(BatchId(batch), u16::try_from(limit).map_err(|_| WireError::Malformed)?)
+                    QuerySubject::Batch(BatchId(batch), u16::try_from(limit).map_err(|_| WireError::Malformed)?)
                 }
-                (5, None, None) => About::Batches(limit),
+                (5, None, None) => QuerySubject::Batches(limit),
                 _ => return Err(WireError::Malformed),
             };
-            Message::Query(Query { id, about })
+            PeerMessage::Query(RecordQuery { id, about })
         }
         REPLY => {
             let (id, facts, more): (_, WireFacts, _) = from_cbor(body)?;
-            Message::Reply(QueryReply { id, facts: unpack(facts)?, more })
+            PeerMessage::Reply(QueryReply { id, facts: unpack(facts)?, more })
         }
         BATCH_REPLY => {
             let (id, batches, status_bytes, tasks, more): (_, Vec<_>, Bytes, Vec<_>, _) = from_cbor(body)?;
             bounded(batches.len(), BATCHES_MAX)?;
             bounded(status_bytes.len(), BATCH_TASKS_MAX as usize)?;
             bounded(tasks.len(), BATCH_TASKS_MAX as usize)?;
-            Message::BatchReply(BatchReply { id, batches, status_bytes, tasks, more })
+            PeerMessage::BatchReply(BatchReply { id, batches, status_bytes, tasks, more })
         }
         LIVE => {
             let (task, epoch, started_wall_ms, percent, text): (_, _, _, Option<u8>, String) = from_cbor(body)?;
             bounded(text.len(), TEXT_MAX)?;
-            Message::Live(Live { task, epoch, started_wall_ms, percent: percent.map(|p| p.min(100)), text })
+            PeerMessage::Live(ProgressUpdate {
+                task,
+                epoch,
+                started_wall_ms,
+                percent: percent.map(|p| p.min(100)),
+                text,
+            })
         }
-        RECORD => Message::Record(Box::new(decode_record(body)?)),
+        RECORD => PeerMessage::Record(Box::new(decode_record(body)?)),
         AWAIT => {
             let (tasks,): (Vec<_>,) = from_cbor(body)?;
             bounded(tasks.len(), AWAIT_MAX)?;
-            Message::Await(Await { tasks })
+            PeerMessage::Await(DependencyQuery { tasks })
         }
         AWAITED => {
             let (ended, lacking): (Vec<(TaskId, Status, Bytes)>, Vec<_>) = from_cbor(body)?;
             bounded(ended.len(), AWAIT_MAX)?;
             bounded(lacking.len(), AWAIT_MAX)?;
-            Message::Awaited(Awaited { ended, lacking })
+            PeerMessage::Awaited(DependencyReply { ended, lacking })
         }
         GONE => {
             let (devices, proven): (Vec<_>, _) = from_cbor(body)?;
             bounded(devices.len(), LIST_MAX)?;
-            Message::Gone(Gone { devices, proven })
+            PeerMessage::Gone(GoneDevices { devices, proven })
         }
-        LOOK => Message::Look,
+        LOOK => PeerMessage::Look,
         kind => return Err(WireError::UnknownMessage(kind)),
     })
 }
@@ -380,7 +397,7 @@ mod tests {
             let entries: Vec<_> = (0..count).map(|n| (TaskId([n as u8; 16]), u64::MAX >> (n % 64))).collect();
             let general = framed(ANNOUNCE, &(&entries, reply));
             assert_eq!(read_announcement(&general[1..]), Some((entries.clone(), reply)));
-            assert_eq!(announcement(&Announce { entries, reply }), general);
+            assert_eq!(announcement(&RecordAnnouncement { entries, reply }), general);
             assert_eq!(decode(&general[..general.len() - 1]), Err(WireError::Malformed));
         }
     }

@@ -8,10 +8,11 @@ const STARTED_AGAIN: Incarnation = Incarnation { boots: 2, wakes: 0 };
 
 /// Connects the peer with this incarnation; it has free slots and grants credits.
 pub(crate) fn is_there(core: &mut Core, incarnation: Incarnation) {
-    let hello = Hello { incarnation, protocol: 1, members_hash: 0, declared_dead: None, known: Some(INC), reply: true };
-    core.says(Message::Hello(hello));
+    let hello =
+        SessionHello { incarnation, protocol: 1, members_hash: 0, declared_dead: None, known: Some(INC), reply: true };
+    core.says(PeerMessage::Hello(hello));
     let (can_coordinate, take, synced) = (true, true, true);
-    core.says(Message::Beat(Beat {
+    core.says(PeerMessage::Beat(Heartbeat {
         incarnation,
         number: 1,
         echo: 1,
@@ -24,17 +25,17 @@ pub(crate) fn is_there(core: &mut Core, incarnation: Incarnation) {
     }));
     let capacity = Capacity { max_concurrent_tasks: 4, task_types: ["echo".to_owned()].into(), ..Capacity::default() };
     let record = DeviceRecord { device: device(PEER), incarnation, sequence: 1, capacity, ..DeviceRecord::default() };
-    core.says(Message::Record(Box::new(record)));
+    core.says(PeerMessage::Record(Box::new(record)));
     for _ in 0..8 {
-        core.now.mono = core.now.mono + Span::from_ms(100);
-        core.does(Input::Tick);
+        core.now.mono = core.now.mono + TimeSpan::from_ms(100);
+        core.does(SchedulerInput::Tick);
         core.persisted();
-        core.says(Message::Grant(Grant { limit: 4 }));
+        core.says(PeerMessage::Grant(CreditGrant { limit: 4 }));
     }
 }
 
 /// A task that was leased to the peer because another task runs in this device's only slot.
-pub(crate) fn leased_away(core: &mut Core) -> (TaskId, Leased) {
+pub(crate) fn leased_away(core: &mut Core) -> (TaskId, LeasedFact) {
     core.submit(echo());
     core.persisted();
     let (busy, _) = core.core.view().running().next().expect("it runs here");
@@ -50,23 +51,23 @@ pub(crate) fn leased_away(core: &mut Core) -> (TaskId, Leased) {
 
 /// The incarnations of the peer to which a task was leased, while this device's only slot is taken. `ends` is how the
 /// first one gave the task back.
-fn lives_that_had_it(next: Incarnation, ends: Option<Released>) -> Vec<Incarnation> {
-    let mut core = Core::with(ME, Config { isolated: Span::from_secs(60), ..Config::default() });
+fn lives_that_had_it(next: Incarnation, ends: Option<ReleaseReason>) -> Vec<Incarnation> {
+    let mut core = Core::with(ME, SchedulerConfig { isolated: TimeSpan::from_secs(60), ..SchedulerConfig::default() });
     core.meets_peer();
     let (task, first) = leased_away(&mut core);
-    let leases = |core: &Core| -> Vec<Leased> {
+    let leases = |core: &Core| -> Vec<LeasedFact> {
         let record = core.core.view().record(task).expect("it is kept");
         record.facts().filter_map(|fact| if let Fact::Leased(lease) = fact { Some(*lease) } else { None }).collect()
     };
     assert_eq!(leases(&core), [first], "it was leased once");
     if let Some(why) = ends {
-        let back = Closed { epoch: first.epoch, by: device(PEER), by_inc: INC, close: Close::Released(why) };
+        let back = ClosedFact { epoch: first.epoch, by: device(PEER), by_inc: INC, close: LeaseEnd::Released(why) };
         // The peer stops accepting tasks before it can get the task again.
         let capacity = Capacity { blocked: [Blocked::Draining].into(), ..Capacity::default() };
         let record =
             DeviceRecord { device: device(PEER), incarnation: INC, sequence: 9, capacity, ..DeviceRecord::default() };
-        core.says(Message::Record(Box::new(record)));
-        core.says(Message::Facts(Facts { frame: 1, first: 1, facts: vec![(task, Fact::Closed(back))] }));
+        core.says(PeerMessage::Record(Box::new(record)));
+        core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts: vec![(task, Fact::Closed(back))] }));
     }
     is_there(&mut core, next);
     leases(&core).iter().map(|lease| lease.to_inc).collect()
@@ -75,11 +76,11 @@ fn lives_that_had_it(next: Incarnation, ends: Option<Released>) -> Vec<Incarnati
 #[test]
 fn a_device_that_died_with_a_task_does_not_get_it_while_another_fits() {
     assert_eq!(lives_that_had_it(STARTED_AGAIN, None), [INC]);
-    assert_eq!(lives_that_had_it(STARTED_AGAIN, Some(Released::Died)), [INC]);
+    assert_eq!(lives_that_had_it(STARTED_AGAIN, Some(ReleaseReason::Died)), [INC]);
 }
 
 #[test]
 fn a_device_that_was_suspended_or_shut_down_gets_the_task_again() {
     assert_eq!(lives_that_had_it(SLEPT, None), [INC, SLEPT]);
-    assert_eq!(lives_that_had_it(STARTED_AGAIN, Some(Released::Drained)), [INC, STARTED_AGAIN]);
+    assert_eq!(lives_that_had_it(STARTED_AGAIN, Some(ReleaseReason::Drained)), [INC, STARTED_AGAIN]);
 }

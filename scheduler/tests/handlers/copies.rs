@@ -10,10 +10,10 @@ fn says_of_itself(core: &mut Core, sequence: u64) {
         ..Capacity::default()
     };
     let record = DeviceRecord { device: device(PEER), incarnation: INC, sequence, capacity, ..DeviceRecord::default() };
-    core.says(Message::Record(Box::new(record)));
+    core.says(PeerMessage::Record(Box::new(record)));
 }
 
-fn copies(core: &Core, task: TaskId) -> Vec<Leased> {
+fn copies(core: &Core, task: TaskId) -> Vec<LeasedFact> {
     let record = core.core.view().record(task).expect("it is kept");
     let leases = record.facts().filter_map(|fact| if let Fact::Leased(lease) = fact { Some(*lease) } else { None });
     leases.filter(|lease| lease.copy_of.is_some()).collect()
@@ -22,36 +22,39 @@ fn copies(core: &Core, task: TaskId) -> Vec<Leased> {
 /// Continues for a while; every device asked for credits grants some.
 fn goes_on(core: &mut Core) {
     for _ in 0..8 {
-        core.now.mono = core.now.mono + Span::from_ms(100);
-        let lines = [core.does(Input::Tick), core.persisted()].concat();
+        core.now.mono = core.now.mono + TimeSpan::from_ms(100);
+        let lines = [core.does(SchedulerInput::Tick), core.persisted()].concat();
         if lines.iter().any(|line| line.starts_with("send Want")) {
-            core.says(Message::Grant(Grant { limit: 4 }));
+            core.says(PeerMessage::Grant(CreditGrant { limit: 4 }));
         }
     }
 }
 
 /// A device whose only slot is taken by a straggler, and that attempt.
 fn straggling() -> (Core, TaskId) {
-    let (straggler_floor, isolated) = (Span::from_ms(50), Span::from_secs(60));
-    let mut core = Core::with(ME, Config { straggler_samples: 1, straggler_floor, isolated, ..Config::default() });
+    let (straggler_floor, isolated) = (TimeSpan::from_ms(50), TimeSpan::from_secs(60));
+    let mut core = Core::with(
+        ME,
+        SchedulerConfig { straggler_samples: 1, straggler_floor, isolated, ..SchedulerConfig::default() },
+    );
     core.meets_peer();
     let quick = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
     core.submit(quick.clone());
     let (task, epoch) = core.core.view().running().next().expect("it runs here");
-    core.does(Input::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(None)) });
+    core.does(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(None)) });
     core.submit(TaskSpec { speculative: true, ..quick });
     core.persisted();
     let (task, epoch) = core.core.view().running().next().expect("it runs here");
-    core.does(Input::Attempt { task, epoch, event: AttemptEvent::Started });
+    core.does(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Started });
     goes_on(&mut core);
     assert_eq!(copies(&core, task), [], "nobody else is known to run it");
     (core, task)
 }
 
 /// The peer gives back a lease.
-fn hands_back(core: &mut Core, frame: u64, task: TaskId, lease: &Leased, why: Released) {
-    let back = Closed { epoch: lease.epoch, by: device(PEER), by_inc: INC, close: Close::Released(why) };
-    core.says(Message::Facts(Facts { frame, first: frame, facts: vec![(task, Fact::Closed(back))] }));
+fn hands_back(core: &mut Core, frame: u64, task: TaskId, lease: &LeasedFact, why: ReleaseReason) {
+    let back = ClosedFact { epoch: lease.epoch, by: device(PEER), by_inc: INC, close: LeaseEnd::Released(why) };
+    core.says(PeerMessage::Facts(FactsFrame { frame, first: frame, facts: vec![(task, Fact::Closed(back))] }));
     goes_on(core);
 }
 
@@ -65,7 +68,7 @@ fn a_copy_that_is_given_back_unstarted_is_replaced() {
         assert_eq!(made.len() as u64, sequence.min(3), "one at a time, and three in all");
         let last = made.iter().max_by_key(|lease| lease.epoch).expect("one");
         assert_eq!((last.to, last.attempt, last.losses), (device(PEER), 1, 0));
-        let why = Released::Refused { record_sequence: sequence, grounds: Grounds::TaskType };
+        let why = ReleaseReason::Refused { record_sequence: sequence, grounds: RefusalGrounds::TaskType };
         hands_back(&mut core, sequence, task, last, why);
         assert_eq!(copies(&core, task).len(), made.len(), "not again before it says something new of itself");
     }
@@ -78,7 +81,7 @@ fn a_copy_that_may_have_started_is_not_replaced() {
     says_of_itself(&mut core, 1);
     goes_on(&mut core);
     let [copy] = copies(&core, task)[..] else { panic!("one copy") };
-    hands_back(&mut core, 1, task, &copy, Released::Drained);
+    hands_back(&mut core, 1, task, &copy, ReleaseReason::Drained);
     says_of_itself(&mut core, 2);
     goes_on(&mut core);
     assert_eq!(copies(&core, task).len(), 1);

@@ -9,13 +9,13 @@ fn a_successful_end_is_decided_by_the_holder() {
     for (error, written) in [(None, "finished, settled"), (Some(ErrorClass::Network), "finished")] {
         let mut core = Core::with_peer();
         let (task, facts) = lease_to_me(INC);
-        core.says(Message::Facts(Facts { frame: 1, first: 1, facts }));
+        core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts }));
         core.persisted();
         let (_, epoch) = core.core.view().running().next().expect("it runs");
-        let ended = Input::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(error)) };
+        let ended = SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(error)) };
         assert_eq!(core.does(ended), [format!("persist {written}")]);
         assert_eq!(core.persisted(), [format!("send facts {written}")]);
-        core.says(Message::Stored(Stored { upto: FIRST }));
+        core.says(PeerMessage::Stored(StoredAck { upto: FIRST }));
         assert!(!core.status().is_terminal(), "that it may be told is for its granter to say");
     }
 }
@@ -24,14 +24,14 @@ fn a_successful_end_is_decided_by_the_holder() {
 fn the_granter_of_the_lease_commits_the_end() {
     let mut core = Core::with_peer();
     let (task, lease) = leased_away(&mut core);
-    let (epoch, by, by_inc, close) = (lease.epoch, device(PEER), INC, Close::Finished(outcome(None)));
-    let (round, term, verdict) = (0, Settled::BY_HOLDER, Verdict::Result(epoch));
+    let (epoch, by, by_inc, close) = (lease.epoch, device(PEER), INC, LeaseEnd::Finished(outcome(None)));
+    let (round, term, verdict) = (0, SettledFact::BY_HOLDER, TaskVerdict::Result(epoch));
     let ended = [
-        Fact::Closed(Closed { epoch, by, by_inc, close }),
-        Fact::Settled(Settled { round, term, by, by_inc, verdict }),
+        Fact::Closed(ClosedFact { epoch, by, by_inc, close }),
+        Fact::Settled(SettledFact { round, term, by, by_inc, verdict }),
     ];
     let facts = ended.map(|fact| (task, fact)).into();
-    assert_eq!(core.says(Message::Facts(Facts { frame: 1, first: 1, facts })), ["persist finished, settled"]);
+    assert_eq!(core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts })), ["persist finished, settled"]);
     assert!(core.persisted().contains(&"persist committed".to_owned()));
     let record = core.core.view().record(task).expect("it is kept");
     assert_eq!(
@@ -45,24 +45,28 @@ fn the_granter_of_the_lease_commits_the_end() {
 fn a_newer_attempt_replaces_the_result_of_an_older_one() {
     let mut core = Core::with_peer();
     let (task, facts) = lease_to_me(INC);
-    core.says(Message::Facts(Facts { frame: 1, first: 1, facts }));
+    core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts }));
     core.persisted();
     let (_, newer) = core.core.view().running().next().expect("it runs");
     let (older, by, by_inc, term) = (Epoch::new(8, 0, 1), device(PEER), INC, 10);
     let decision = |round: u32| {
         let facts = [
-            Fact::Closed(Closed { epoch: older, by, by_inc, close: Close::Finished(outcome(None)) }),
-            Fact::Settled(Settled { round, term, by, by_inc, verdict: Verdict::Result(older) }),
-            Fact::Committed(Committed { round, term, by, disks: 2 }),
+            Fact::Closed(ClosedFact { epoch: older, by, by_inc, close: LeaseEnd::Finished(outcome(None)) }),
+            Fact::Settled(SettledFact { round, term, by, by_inc, verdict: TaskVerdict::Result(older) }),
+            Fact::Committed(CommittedFact { round, term, by, disks: 2 }),
         ];
-        Message::Facts(Facts { frame: 2 + u64::from(round), first: 1, facts: facts.map(|fact| (task, fact)).into() })
+        PeerMessage::Facts(FactsFrame {
+            frame: 2 + u64::from(round),
+            first: 1,
+            facts: facts.map(|fact| (task, fact)).into(),
+        })
     };
     assert_eq!(core.says(decision(0)), ["persist finished, settled, committed, reopened, forget, forget"]);
     core.persisted();
     assert_eq!(core.says(decision(1)), ["stop Superseded", "persist settled, committed"], "they do not take turns");
     core.persisted();
-    let ended = Input::Attempt { task, epoch: newer, event: AttemptEvent::Ended(outcome(None)) };
+    let ended = SchedulerInput::Attempt { task, epoch: newer, event: AttemptEvent::Ended(outcome(None)) };
     assert_eq!(core.does(ended), ["persist finished, reopened, settled, forget, forget"]);
     let state = core.core.view().record(task).expect("it is kept").resolve();
-    assert_eq!(state.settled.map(|settled| &settled.verdict), Some(&Verdict::Result(newer)));
+    assert_eq!(state.settled.map(|settled| &settled.verdict), Some(&TaskVerdict::Result(newer)));
 }

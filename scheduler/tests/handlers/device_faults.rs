@@ -7,7 +7,7 @@ use super::*;
 fn fails_here(core: &mut Core, fault: DeviceFault) {
     let (task, epoch) = core.core.view().running().next().expect("it runs here");
     let outcome = outcome(Some(ErrorClass::Task)).with_device_fault(fault);
-    core.does(Input::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) });
+    core.does(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) });
     core.persisted();
 }
 
@@ -21,7 +21,7 @@ fn leases(core: &Core, task: TaskId) -> Vec<(DeviceId, u32, u32)> {
 
 /// With a peer that has free slots, and a task that runs here.
 fn runs_here() -> (Core, TaskId) {
-    let mut core = Core::with(ME, Config { isolated: Span::from_secs(60), ..Config::default() });
+    let mut core = Core::with(ME, SchedulerConfig { isolated: TimeSpan::from_secs(60), ..SchedulerConfig::default() });
     core.meets_peer();
     core.submit(echo());
     core.persisted();
@@ -55,14 +55,15 @@ fn a_task_that_no_device_can_run_fails_with_that_reason() {
     let (mut core, task) = runs_here();
     fails_here(&mut core, DeviceFault::Unable);
     let lease = core.core.view().record(task).and_then(|record| record.resolve().lease.copied()).expect("the peer's");
-    let close = Close::Finished(outcome(Some(ErrorClass::Task)).with_device_fault(DeviceFault::Unable));
-    let closed = Fact::Closed(Closed { epoch: lease.epoch, by: device(PEER), by_inc: INC, close });
-    core.says(Message::Facts(Facts { frame: FIRST, first: FIRST, facts: vec![(task, closed)] }));
+    let close = LeaseEnd::Finished(outcome(Some(ErrorClass::Task)).with_device_fault(DeviceFault::Unable));
+    let closed = Fact::Closed(ClosedFact { epoch: lease.epoch, by: device(PEER), by_inc: INC, close });
+    core.says(PeerMessage::Facts(FactsFrame { frame: FIRST, first: FIRST, facts: vec![(task, closed)] }));
     core.persisted();
     let record = core.core.view().record(task).expect("it is kept");
     let verdict = record.resolve().settled.map(|settled| settled.verdict.clone());
     assert!(
-        matches!(&verdict, Some(Verdict::Failed { class: ErrorClass::Task, epoch, .. }) if *epoch == Some(lease.epoch)),
+        matches!(&verdict, Some(TaskVerdict::Failed { class: ErrorClass::Task, epoch, .. })
+            if *epoch == Some(lease.epoch)),
         "{verdict:?}"
     );
 }
@@ -78,8 +79,8 @@ fn a_task_that_the_system_kills_is_tried_again_up_to_the_crash_limit() {
         assert_eq!(core.status(), Status::Assigned, "{killed}");
         fails_here(&mut core, DeviceFault::Killed);
         assert!(core.core.view().running().next().is_none(), "memory may be free a little later");
-        core.now.mono = core.now.mono + Span::from_secs(10);
-        core.does(Input::Tick);
+        core.now.mono = core.now.mono + TimeSpan::from_secs(10);
+        core.does(SchedulerInput::Tick);
         core.persisted();
     }
     assert_eq!(core.status(), Status::Failed);
@@ -97,7 +98,7 @@ fn a_task_over_its_own_limit_is_not_retried() {
         let (task, epoch) = core.core.view().running().next().expect("it runs here");
         let failed = outcome(Some(ErrorClass::ResourceExhausted));
         let outcome = if is_over { failed.with_own_limit() } else { failed };
-        core.does(Input::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) });
+        core.does(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) });
         core.persisted();
         assert_eq!(core.status() == Status::Failed, is_over);
     }

@@ -3,20 +3,20 @@
 use super::*;
 
 /// The tasks with which `asker` answers a command, after it has asked `peer`.
-fn ask(asker: &mut Core, peer: &mut Core, command: Command) -> Vec<Found> {
-    let asks = asker.effects(Input::Command { id: 7, command });
+fn ask(asker: &mut Core, peer: &mut Core, command: UserCommand) -> Vec<FoundTask> {
+    let asks = asker.effects(SchedulerInput::Command { id: 7, command });
     let query = asks.into_iter().find_map(|effect| match effect {
-        Effect::Send { message: message @ Message::Query(_), .. } => Some(message),
+        Effect::Send { message: message @ PeerMessage::Query(_), .. } => Some(message),
         _ => None,
     });
-    let answers = peer.effects(Input::Message { from: device(PEER), message: query.expect("a question") });
+    let answers = peer.effects(SchedulerInput::Message { from: device(PEER), message: query.expect("a question") });
     let told = answers.into_iter().filter_map(|effect| match effect {
-        Effect::Send { message, .. } => Some(asker.effects(Input::Message { from: device(PEER), message })),
+        Effect::Send { message, .. } => Some(asker.effects(SchedulerInput::Message { from: device(PEER), message })),
         _ => None,
     });
     let found = told.flatten().find_map(|effect| match effect {
-        Effect::Reply { reply: Reply::Found(found), .. } => Some(vec![found]),
-        Effect::Reply { reply: Reply::Tasks { tasks, .. }, .. } => Some(tasks),
+        Effect::Reply { reply: CommandReply::Found(found), .. } => Some(vec![found]),
+        Effect::Reply { reply: CommandReply::Tasks { tasks, .. }, .. } => Some(tasks),
         _ => None,
     });
     found.expect("an answer")
@@ -27,10 +27,10 @@ fn a_full_list_has_room_for_newer_tasks_of_other_devices() {
     let (mut asker, mut peer) = (Core::of(3), Core::with_peer());
     asker.meets_peer();
     let tasks = vec![NewTask::new(echo(), b"{}".as_slice().into()); 1_000];
-    asker.effects(Input::Command { id: 1, command: Command::Submit { tasks, disks: None } });
+    asker.effects(SchedulerInput::Command { id: 1, command: UserCommand::Submit { tasks, disks: None } });
     peer.now.wall_ms += 1;
     peer.submit(echo());
-    let listed = ask(&mut asker, &mut peer, Command::List { limit: 1_000, which: Vec::new() });
+    let listed = ask(&mut asker, &mut peer, UserCommand::List { limit: 1_000, which: Vec::new() });
     assert_eq!((listed.len(), listed[0].task), (1_000, peer.task()));
 }
 
@@ -40,14 +40,14 @@ fn a_device_without_a_replica_learns_the_progress_from_the_holder() {
     holder.submit(echo());
     holder.persisted();
     let (task, epoch) = holder.core.view().running().next().expect("it runs");
-    holder.does(Input::Attempt { task, epoch, event: AttemptEvent::Started });
-    holder.does(Input::Attempt {
+    holder.does(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Started });
+    holder.does(SchedulerInput::Attempt {
         task,
         epoch,
         event: AttemptEvent::Progress { percent: Some(40), text: "half".to_owned() },
     });
 
-    for command in [Command::Read(task), Command::List { limit: 9, which: Vec::new() }] {
+    for command in [UserCommand::Read(task), UserCommand::List { limit: 9, which: Vec::new() }] {
         let mut asker = Core::of(3);
         asker.meets_peer();
         let found = ask(&mut asker, &mut holder, command).pop();

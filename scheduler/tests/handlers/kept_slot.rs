@@ -3,30 +3,30 @@
 use super::*;
 
 fn spec(priority: Priority, seconds: u64) -> TaskSpec {
-    TaskSpec { priority, timeout: Span::from_secs(seconds), ..echo() }
+    TaskSpec { priority, timeout: TimeSpan::from_secs(seconds), ..echo() }
 }
 
 /// The priorities of the attempts that start and the limits that are granted after an input.
-fn seen(core: &mut Core, input: Input) -> (Vec<Priority>, Vec<u32>) {
+fn seen(core: &mut Core, input: SchedulerInput) -> (Vec<Priority>, Vec<u32>) {
     let mut effects = core.effects(input);
-    effects.extend(core.effects(Input::Persisted { upto: u64::MAX }));
+    effects.extend(core.effects(SchedulerInput::Persisted { upto: u64::MAX }));
     let starts =
         effects.iter().filter_map(|it| if let Effect::Start(start) = it { Some(start.spec.priority) } else { None });
     let limits = effects.iter().filter_map(|it| match it {
-        Effect::Send { message: Message::Grant(grant), .. } => Some(grant.limit),
+        Effect::Send { message: PeerMessage::Grant(grant), .. } => Some(grant.limit),
         _ => None,
     });
     (starts.collect(), limits.collect())
 }
 
-fn leases(frame: u64, spec: TaskSpec) -> Input {
+fn leases(frame: u64, spec: TaskSpec) -> SchedulerInput {
     let (_, facts) = lease_of(spec, INC);
-    Input::Message { from: device(PEER), message: Message::Facts(Facts { frame, first: 1, facts }) }
+    SchedulerInput::Message { from: device(PEER), message: PeerMessage::Facts(FactsFrame { frame, first: 1, facts }) }
 }
 
-fn ends(core: &Core) -> Input {
+fn ends(core: &Core) -> SchedulerInput {
     let (task, epoch) = core.core.view().running().next().expect("one runs");
-    Input::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(None)) }
+    SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(None)) }
 }
 
 /// A device with one slot that has taken two background tasks ahead.
@@ -40,8 +40,8 @@ fn took_ahead() -> Core {
 }
 
 fn wants_room(core: &mut Core, priority: Priority) {
-    let want = Message::Want(Want { count: 1, priority });
-    let (starts, limits) = seen(core, Input::Message { from: device(PEER), message: want });
+    let want = PeerMessage::Want(CreditRequest { count: 1, priority });
+    let (starts, limits) = seen(core, SchedulerInput::Message { from: device(PEER), message: want });
     assert_eq!((starts, limits), (vec![], vec![1]), "it is full");
 }
 
@@ -71,10 +71,14 @@ fn a_free_slot_does_not_wait_for_ever() {
     wants_room(&mut core, Priority::Urgent);
     let end = ends(&core);
     assert_eq!(seen(&mut core, end).0, []);
-    let Output::Idle { wake: Some(wake) } = core.core.poll() else { panic!("it has a deadline") };
-    assert!(wake <= core.now.mono + Span::from_ms(500), "{wake:?}");
-    core.now.mono = core.now.mono + Span::from_ms(500);
-    assert_eq!(seen(&mut core, Input::Tick), (vec![Priority::Background], vec![1]), "the credit is taken back");
+    let PollOutput::Idle { wake: Some(wake) } = core.core.poll() else { panic!("it has a deadline") };
+    assert!(wake <= core.now.mono + TimeSpan::from_ms(500), "{wake:?}");
+    core.now.mono = core.now.mono + TimeSpan::from_ms(500);
+    assert_eq!(
+        seen(&mut core, SchedulerInput::Tick),
+        (vec![Priority::Background], vec![1]),
+        "the credit is taken back"
+    );
     let end = ends(&core);
     assert_eq!(seen(&mut core, end).0, [Priority::Background], "the peer has not asked again");
 }
@@ -97,7 +101,7 @@ fn a_free_slot_waits_for_a_lease_that_is_on_its_way() {
     wants_room(&mut core, Priority::Urgent);
     let end = ends(&core);
     assert_eq!(seen(&mut core, end).0, []);
-    let none = Message::Want(Want { count: 0, priority: Priority::Background });
-    assert_eq!(seen(&mut core, Input::Message { from: device(PEER), message: none }).0, []);
+    let none = PeerMessage::Want(CreditRequest { count: 0, priority: Priority::Background });
+    assert_eq!(seen(&mut core, SchedulerInput::Message { from: device(PEER), message: none }).0, []);
     assert_eq!(seen(&mut core, leases(4, spec(Priority::Urgent, 4))).0, [Priority::Urgent]);
 }

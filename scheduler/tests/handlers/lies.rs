@@ -13,7 +13,7 @@ fn a_task_that_the_owner_does_not_permit_is_refused() {
     ] {
         let mut core = Core::with_peer();
         let (_, facts) = lease_of(spec, INC);
-        let effects = core.says(Message::Facts(Facts { frame: 1, first: 1, facts }));
+        let effects = core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts }));
         assert_eq!(effects, [format!("persist submitted, leased, {refusal}")]);
     }
 }
@@ -22,17 +22,17 @@ fn a_task_that_the_owner_does_not_permit_is_refused() {
 fn a_permission_withdrawn_before_the_start_counts() {
     let mut core = Core::with_peer();
     let (_, first) = lease_to_me(INC);
-    core.says(Message::Facts(Facts { frame: 1, first: 1, facts: first }));
+    core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts: first }));
     core.now.wall_ms += 1_000;
     let (task, second) = lease_of(TaskSpec { priority: Priority::Low, ..echo() }, INC);
-    let waits = core.says(Message::Facts(Facts { frame: 2, first: 2, facts: second }));
+    let waits = core.says(PeerMessage::Facts(FactsFrame { frame: 2, first: 2, facts: second }));
     assert_eq!(waits, ["persist submitted, leased"], "its one slot is taken");
     core.persisted();
-    core.does(Input::Capacity(Box::new(Capacity { max_concurrent_tasks: 1, ..Capacity::default() })));
+    core.does(SchedulerInput::Capacity(Box::new(Capacity { max_concurrent_tasks: 1, ..Capacity::default() })));
     let running: Vec<_> = core.core.view().running().collect();
     let (other, epoch) = running[0];
     assert_ne!(other, task);
-    let ended = core.does(Input::Attempt { task: other, epoch, event: AttemptEvent::Ended(outcome(None)) });
+    let ended = core.does(SchedulerInput::Attempt { task: other, epoch, event: AttemptEvent::Ended(outcome(None)) });
     assert!(ended[0].starts_with("persist") && ended[0].contains("refused for its type"), "{ended:?}");
     assert!(!ended.iter().any(|line| line.starts_with("start")), "{ended:?}");
 }
@@ -44,15 +44,15 @@ fn an_invalid_specification_is_not_accepted_from_a_peer() {
     let Fact::Submitted(honest) = &facts[0].1 else { panic!("a task begins with it") };
     let long = TaskSpec { extra: vec![b' '; SPEC_BYTES_MAX].into(), ..echo() };
     let spec = wire::encode_spec(&long);
-    let oversized = Submitted { spec, ..honest.clone() };
+    let oversized = SubmittedFact { spec, ..honest.clone() };
     let mut hasher = blake3::Hasher::new();
     for part in [&b"task"[..], &oversized.spec, &oversized.payload, &oversized.by.0, &oversized.nonce.to_le_bytes()] {
         hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
     }
     let id = TaskId::new(task.wall_ms(), hasher.finalize().as_bytes());
-    let forged = Submitted { payload: b"[]".as_slice().into(), ..honest.clone() };
+    let forged = SubmittedFact { payload: b"[]".as_slice().into(), ..honest.clone() };
     let facts = vec![(id, Fact::Submitted(oversized)), (task, Fact::Submitted(forged))];
-    assert_eq!(core.says(Message::Facts(Facts { frame: 1, first: 1, facts })), ["send stored"]);
+    assert_eq!(core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts })), ["send stored"]);
     assert_eq!((core.core.view().kept_tasks(), core.core.view().counters().refused_facts), (0, 2));
 }
 
@@ -61,15 +61,15 @@ fn impossible_frame_numbers_are_ignored() {
     let mut core = Core::with_peer();
     core.submit(echo());
     core.persisted();
-    assert_eq!(core.says(Message::Stored(Stored { upto: u64::MAX })), [""; 0], "one frame was sent");
-    let frame = |frame, first| Message::Facts(Facts { frame, first, facts: Vec::new() });
+    assert_eq!(core.says(PeerMessage::Stored(StoredAck { upto: u64::MAX })), [""; 0], "one frame was sent");
+    let frame = |frame, first| PeerMessage::Facts(FactsFrame { frame, first, facts: Vec::new() });
     for absurd in [frame(u64::MAX, u64::MAX), frame(FIRST, FIRST + 1)] {
         assert_eq!(core.says(absurd), [""; 0]);
     }
     assert_eq!(core.core.view().counters().dropped, 3);
     assert_eq!(core.says(frame(FIRST, FIRST)), ["send stored"]);
-    assert_eq!(core.says(frame(FIRST + 2, FIRST)), ["send Resend(Resend)"], "one is missing, as ever");
-    assert_eq!(core.says(Message::Stored(Stored { upto: FIRST })), ["reply accepted on 2"]);
+    assert_eq!(core.says(frame(FIRST + 2, FIRST)), ["send Resend(ResendRequest)"], "one is missing, as ever");
+    assert_eq!(core.says(PeerMessage::Stored(StoredAck { upto: FIRST })), ["reply accepted on 2"]);
 }
 
 #[test]
@@ -77,22 +77,22 @@ fn a_device_that_decides_otherwise_is_sent_the_record_again() {
     let mut core = Core::with_peer();
     core.submit(echo());
     core.persisted();
-    core.says(Message::Stored(Stored { upto: FIRST }));
-    let verdict = Verdict::Failed { class: ErrorClass::DeviceLost, message: String::new(), epoch: None };
-    let settled = Settled { round: 0, term: 5, by: device(PEER), by_inc: INC, verdict };
+    core.says(PeerMessage::Stored(StoredAck { upto: FIRST }));
+    let verdict = TaskVerdict::Failed { class: ErrorClass::DeviceLost, message: String::new(), epoch: None };
+    let settled = SettledFact { round: 0, term: 5, by: device(PEER), by_inc: INC, verdict };
     let facts = vec![(core.task(), Fact::Settled(settled))];
-    let answer = core.says(Message::Facts(Facts { frame: FIRST, first: FIRST, facts }));
+    let answer = core.says(PeerMessage::Facts(FactsFrame { frame: FIRST, first: FIRST, facts }));
     assert_eq!(answer, ["stop Superseded", "persist settled, settled", "send facts submitted, leased"]);
 }
 
 #[test]
 fn an_incarnation_older_than_a_lost_one_is_refused() {
     let mut core = Core::with_peer();
-    core.does(Input::PeerDown(device(PEER)));
-    core.does(Input::PeerRefused(device(PEER)));
-    core.does(Input::PeerUp(device(PEER)));
+    core.does(SchedulerInput::PeerDown(device(PEER)));
+    core.does(SchedulerInput::PeerRefused(device(PEER)));
+    core.does(SchedulerInput::PeerUp(device(PEER)));
     let earlier = Incarnation { boots: 0, wakes: 0 };
-    let hello = Hello {
+    let hello = SessionHello {
         incarnation: earlier,
         protocol: 1,
         members_hash: 0,
@@ -100,8 +100,8 @@ fn an_incarnation_older_than_a_lost_one_is_refused() {
         known: Some(INC),
         reply: true,
     };
-    let Effect::Send { message: Message::Hello(answer), .. } =
-        core.effects(Input::Message { from: device(PEER), message: Message::Hello(hello) }).remove(0)
+    let Effect::Send { message: PeerMessage::Hello(answer), .. } =
+        core.effects(SchedulerInput::Message { from: device(PEER), message: PeerMessage::Hello(hello) }).remove(0)
     else {
         panic!("a hello is answered")
     };
@@ -118,16 +118,16 @@ fn a_devices_own_record_wins_over_forged_gossip() {
     let offers = |core: &Core, what: &str| {
         core.core.view().peers().any(|peer| peer.record.is_some_and(|record| record.capacity.task_types.contains(what)))
     };
-    core.says(Message::Record(Box::new(record(5, "honest"))));
+    core.says(PeerMessage::Record(Box::new(record(5, "honest"))));
     let later = Incarnation { boots: 9, wakes: 0 };
     // Sequence numbers that the device will never reach, and incarnations that it does not have yet.
     for forged in [record(u64::MAX, "forged"), DeviceRecord { incarnation: later, ..record(6, "forged") }] {
-        core.does(Input::Device(Box::new(forged)));
+        core.does(SchedulerInput::Device(Box::new(forged)));
         assert!(offers(&core, "honest") && !offers(&core, "forged"));
     }
-    core.does(Input::Device(Box::new(record(7, "forged"))));
+    core.does(SchedulerInput::Device(Box::new(record(7, "forged"))));
     assert!(offers(&core, "forged"), "what goes around cannot be told from its own word");
-    core.says(Message::Record(Box::new(record(8, "honest"))));
+    core.says(PeerMessage::Record(Box::new(record(8, "honest"))));
     assert!(offers(&core, "honest") && !offers(&core, "forged"));
 }
 
@@ -141,21 +141,21 @@ fn a_device_corrects_false_gossip_about_itself() {
             _ => None,
         })
     };
-    let mut told = gossiped(core.effects(Input::Device(Box::new(mine()))));
-    core.now.mono = core.now.mono + Span::from_secs(1);
-    told = told.or(gossiped(core.effects(Input::Tick)));
+    let mut told = gossiped(core.effects(SchedulerInput::Device(Box::new(mine()))));
+    core.now.mono = core.now.mono + TimeSpan::from_secs(1);
+    told = told.or(gossiped(core.effects(SchedulerInput::Tick)));
     assert!(told.is_some_and(|told| told > 500), "{told:?}");
     let absurd = DeviceRecord { sequence: u64::MAX, ..mine() };
-    core.now.mono = core.now.mono + Span::from_secs(1);
-    assert_eq!(gossiped(core.effects(Input::Device(Box::new(absurd)))), None, "nobody believes that one");
+    core.now.mono = core.now.mono + TimeSpan::from_secs(1);
+    assert_eq!(gossiped(core.effects(SchedulerInput::Device(Box::new(absurd)))), None, "nobody believes that one");
 }
 
 /// How often the device reported that two hosts seem to run with the peer's key.
-fn identity(core: &mut Core, message: Message) -> usize {
-    let effects = core.effects(Input::Message { from: device(PEER), message });
+fn identity(core: &mut Core, message: PeerMessage) -> usize {
+    let effects = core.effects(SchedulerInput::Message { from: device(PEER), message });
     effects
         .iter()
-        .filter(|effect| matches!(effect, Effect::Notify(Event::Twins { device: it }) if *it == device(PEER)))
+        .filter(|effect| matches!(effect, Effect::Notify(SchedulerEvent::Twins { device: it }) if *it == device(PEER)))
         .count()
 }
 
@@ -163,11 +163,16 @@ fn identity(core: &mut Core, message: Message) -> usize {
 fn a_duplicate_identity_is_told_from_a_restart() {
     let record = |boots, start| {
         let incarnation = Incarnation { boots, wakes: 0 };
-        Message::Record(Box::new(DeviceRecord { device: device(PEER), incarnation, start, ..DeviceRecord::default() }))
+        PeerMessage::Record(Box::new(DeviceRecord {
+            device: device(PEER),
+            incarnation,
+            start,
+            ..DeviceRecord::default()
+        }))
     };
     let hello = |boots| {
         let incarnation = Incarnation { boots, wakes: 0 };
-        Message::Hello(Hello {
+        PeerMessage::Hello(SessionHello {
             incarnation,
             protocol: 1,
             members_hash: 0,

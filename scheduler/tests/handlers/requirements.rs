@@ -80,9 +80,9 @@ impl Core {
     pub(crate) fn starts_within(&mut self, seconds: u64) -> usize {
         let mut starts = 0;
         for _ in 0..seconds * 4 {
-            self.now.mono = self.now.mono + Span::from_ms(250);
+            self.now.mono = self.now.mono + TimeSpan::from_ms(250);
             self.now.wall_ms += 250;
-            let lines = [self.does(Input::Tick), self.persisted()].concat();
+            let lines = [self.does(SchedulerInput::Tick), self.persisted()].concat();
             starts += lines.iter().filter(|line| line.starts_with("start attempt")).count();
             if starts > 0 {
                 break;
@@ -102,7 +102,7 @@ impl Core {
     fn ends_what_runs(&mut self) -> usize {
         let mut lines = Vec::new();
         for (task, epoch) in self.core.view().running().collect::<Vec<_>>() {
-            lines.extend(self.does(Input::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(None)) }));
+            lines.extend(self.does(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(None)) }));
         }
         lines.iter().filter(|line| line.starts_with("start attempt")).count()
     }
@@ -110,7 +110,7 @@ impl Core {
 
 fn waiting(change: impl FnOnce(&mut TaskSpec)) -> Core {
     let mut core = Core::new();
-    core.does(Input::Capacity(Box::new(plain())));
+    core.does(SchedulerInput::Capacity(Box::new(plain())));
     let mut spec = TaskSpec { priority: Priority::Urgent, ..echo() };
     change(&mut spec);
     assert_eq!(core.submit(spec), ["persist submitted"]);
@@ -132,7 +132,7 @@ fn each_missing_requirement_is_named_and_meeting_it_is_enough() {
 
         let mut better = plain();
         change(&mut better);
-        let at_once = core.does(Input::Capacity(Box::new(better)));
+        let at_once = core.does(SchedulerInput::Capacity(Box::new(better)));
         let begun = [at_once, core.persisted()].concat().contains(&"start attempt 1".to_owned());
         assert!(begun || core.starts_within(10) == 1, "{word}: {:?}", core.reasons());
         assert_eq!(core.reasons(), [""; 0], "{word}");
@@ -142,7 +142,7 @@ fn each_missing_requirement_is_named_and_meeting_it_is_enough() {
 #[test]
 fn an_exclusive_task_starts_on_a_free_device_and_nothing_starts_beside_it() {
     let mut core = Core::new();
-    core.does(Input::Capacity(Box::new(plain())));
+    core.does(SchedulerInput::Capacity(Box::new(plain())));
     core.submit(echo());
     assert!(core.persisted().contains(&"start attempt 1".to_owned()));
     let mut alone = TaskSpec { priority: Priority::Urgent, ..echo() };
@@ -175,10 +175,10 @@ fn a_task_for_another_device_starts_there_when_it_joins() {
             capacity: Capacity { cpu_usage_ppm: Some(0), ..plain() },
             ..DeviceRecord::default()
         };
-        lines.extend(core.does(Input::Device(Box::new(record))));
+        lines.extend(core.does(SchedulerInput::Device(Box::new(record))));
         lines.extend(core.persisted());
         assert!(lines.iter().any(|line| line.starts_with("send Want")), "{word}: it is asked for room: {lines:?}");
-        lines.extend(core.says(Message::Grant(Grant { limit: 4 })));
+        lines.extend(core.says(PeerMessage::Grant(CreditGrant { limit: 4 })));
         let leased = lines.iter().any(|line| line.contains("persist leased"));
         assert!(leased, "{word}: {lines:?} {:?}", core.reasons());
     }

@@ -7,13 +7,13 @@ fn rested(core: &mut Core) -> (TaskId, Vec<Fact>) {
     core.submit(echo());
     core.persisted();
     let (task, epoch) = core.core.view().running().next().expect("it runs");
-    core.does(Input::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(None)) });
+    core.does(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(None)) });
     core.persisted();
     core.persisted();
     let facts = core.core.view().record(task).expect("it is kept").facts().cloned().collect();
     for _ in 0..2 {
-        core.now.mono = core.now.mono + Span::from_ms(2_900);
-        core.does(Input::Tick);
+        core.now.mono = core.now.mono + TimeSpan::from_ms(2_900);
+        core.does(SchedulerInput::Tick);
     }
     assert!(core.core.view().record(task).is_none(), "it has left memory");
     assert!(core.core.view().keeps(task));
@@ -25,12 +25,15 @@ fn rested(core: &mut Core) -> (TaskId, Vec<Fact>) {
 fn ended_tasks_leave_memory_and_are_read_on_request() {
     let mut core = Core::new();
     let (task, facts) = rested(&mut core);
-    assert_eq!(core.does(Input::Command { id: 2, command: Command::Read(task) }), ["load"]);
-    let found = core.does(Input::Loaded { task, facts: facts.clone() });
+    assert_eq!(core.does(SchedulerInput::Command { id: 2, command: UserCommand::Read(task) }), ["load"]);
+    let found = core.does(SchedulerInput::Loaded { task, facts: facts.clone() });
     assert!(found.len() == 1 && found[0].starts_with("reply Found"), "{found:?}");
     assert!(core.core.view().record(task).is_none(), "a look does not bring it back");
-    assert_eq!(core.does(Input::Command { id: 3, command: Command::List { limit: 10, which: vec![] } }), ["load"]);
-    let listed = core.does(Input::Loaded { task, facts });
+    assert_eq!(
+        core.does(SchedulerInput::Command { id: 3, command: UserCommand::List { limit: 10, which: vec![] } }),
+        ["load"]
+    );
+    let listed = core.does(SchedulerInput::Loaded { task, facts });
     assert!(listed.len() == 1 && listed[0].starts_with("reply Tasks"), "{listed:?}");
 }
 
@@ -43,7 +46,7 @@ fn a_list_has_the_newest_tasks_or_the_newest_with_a_status() {
     core.submit(TaskSpec { idempotency_key: Some("k".into()), ..echo() });
     core.persisted();
     let (keyed, _) = core.core.view().running().next().expect("it runs");
-    let mut list = |which| core.does(Input::Command { id: 9, command: Command::List { limit: 1, which } });
+    let mut list = |which| core.does(SchedulerInput::Command { id: 9, command: UserCommand::List { limit: 1, which } });
     for which in [vec![], vec![Status::Assigned, Status::Running]] {
         let listed = list(which);
         assert!(listed.len() == 1 && listed[0].contains(&format!("{keyed:?}")), "{listed:?}");
@@ -56,9 +59,9 @@ fn a_list_has_the_newest_tasks_or_the_newest_with_a_status() {
 fn a_disk_that_does_not_answer_makes_nothing_unknown_look_absent() {
     let mut core = Core::new();
     let (task, _) = rested(&mut core);
-    core.does(Input::Command { id: 2, command: Command::Read(task) });
-    core.now.mono = core.now.mono + Span::from_secs(2);
-    let late = core.does(Input::Tick);
+    core.does(SchedulerInput::Command { id: 2, command: UserCommand::Read(task) });
+    core.now.mono = core.now.mono + TimeSpan::from_secs(2);
+    let late = core.does(SchedulerInput::Tick);
     assert!(late.len() == 1 && late[0].starts_with("reply Unknown"), "{late:?}");
 }
 
@@ -66,16 +69,22 @@ fn a_disk_that_does_not_answer_makes_nothing_unknown_look_absent() {
 fn a_late_fact_is_acknowledged_when_it_is_in_its_record_and_on_disk() {
     let mut core = Core::new();
     let (task, facts) = rested(&mut core);
-    core.does(Input::PeerUp(device(PEER)));
-    let hello =
-        Hello { incarnation: INC, protocol: 1, members_hash: 0, declared_dead: None, known: Some(INC), reply: false };
-    core.says(Message::Hello(hello));
+    core.does(SchedulerInput::PeerUp(device(PEER)));
+    let hello = SessionHello {
+        incarnation: INC,
+        protocol: 1,
+        members_hash: 0,
+        declared_dead: None,
+        known: Some(INC),
+        reply: false,
+    };
+    core.says(PeerMessage::Hello(hello));
     core.persisted();
     let late = vec![(task, Fact::CancelAsked(CancelAsked { by: device(PEER), round: 0 }))];
-    let effects = core.says(Message::Facts(Facts { frame: 1, first: 1, facts: late }));
+    let effects = core.says(PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts: late }));
     assert_eq!(effects, ["load"]);
     assert_eq!(core.persisted(), [""; 0], "it is not in its record yet");
-    let effects = core.does(Input::Loaded { task, facts });
+    let effects = core.does(SchedulerInput::Loaded { task, facts });
     assert_eq!(effects[0], "persist cancel");
     assert!(!effects.contains(&"send stored".to_owned()), "{effects:?}");
     assert!(core.persisted().contains(&"send stored".to_owned()));
@@ -86,8 +95,8 @@ fn a_late_fact_is_acknowledged_when_it_is_in_its_record_and_on_disk() {
 fn a_record_that_the_disk_has_lost_is_reported_as_not_found() {
     let mut core = Core::new();
     let (task, facts) = rested(&mut core);
-    core.does(Input::Command { id: 2, command: Command::Read(task) });
-    let reply = core.does(Input::Loaded { task, facts: facts[..2].to_vec() });
+    core.does(SchedulerInput::Command { id: 2, command: UserCommand::Read(task) });
+    let reply = core.does(SchedulerInput::Loaded { task, facts: facts[..2].to_vec() });
     assert_eq!(reply, ["reply NotFound"]);
     assert_eq!(core.core.view().kept_tasks(), 0);
     assert_eq!(core.core.view().counters().lost_records, 1);

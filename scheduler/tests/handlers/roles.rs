@@ -2,37 +2,39 @@
 
 use super::*;
 
-const SUBMITS: Rights = Rights { submits: true, runs: false };
-const RUNS: Rights = Rights { submits: false, runs: true };
+const SUBMITS: MemberRights = MemberRights { submits: true, runs: false };
+const RUNS: MemberRights = MemberRights { submits: false, runs: true };
 const THIRD: u8 = 3;
 
 /// In session with a peer, in a cluster where the two have these rights, and a third device has all.
-fn with_rights(me: Rights, peer: Rights) -> Core {
+fn with_rights(me: MemberRights, peer: MemberRights) -> Core {
     let mut core = Core::with_peer();
-    core.does(Input::Belongs([(device(ME), me), (device(PEER), peer), (device(THIRD), Rights::ALL)].into()));
+    core.does(SchedulerInput::Belongs(
+        [(device(ME), me), (device(PEER), peer), (device(THIRD), MemberRights::ALL)].into(),
+    ));
     core.persisted();
     core
 }
 
-fn frame(facts: Vec<(TaskId, Fact)>) -> Message {
-    Message::Facts(Facts { frame: 1, first: 1, facts })
+fn frame(facts: Vec<(TaskId, Fact)>) -> PeerMessage {
+    PeerMessage::Facts(FactsFrame { frame: 1, first: 1, facts })
 }
 
 #[test]
 fn a_device_that_may_only_submit_runs_nothing() {
-    let mut core = with_rights(SUBMITS, Rights::ALL);
+    let mut core = with_rights(SUBMITS, MemberRights::ALL);
     assert_eq!(core.submit(echo()), ["persist submitted"], "its own tasks wait for another device");
-    let mut core = with_rights(SUBMITS, Rights::ALL);
+    let mut core = with_rights(SUBMITS, MemberRights::ALL);
     let (_, facts) = lease_to_me(INC);
     assert_eq!(core.says(frame(facts)), ["persist submitted, leased, refused"]);
 }
 
 #[test]
 fn a_device_that_may_only_submit_has_its_own_tasks_run_and_coordinates_no_others() {
-    let mut core = with_rights(Rights::ALL, SUBMITS);
+    let mut core = with_rights(MemberRights::ALL, SUBMITS);
     let (_, facts) = lease_to_me(INC);
     assert_eq!(core.says(frame(facts)), ["start attempt 1", "persist submitted, leased"]);
-    let mut core = with_rights(Rights::ALL, SUBMITS);
+    let mut core = with_rights(MemberRights::ALL, SUBMITS);
     let mut other = Core::of(THIRD);
     other.submit(echo());
     let task = other.task();
@@ -45,19 +47,19 @@ fn a_device_that_may_only_submit_has_its_own_tasks_run_and_coordinates_no_others
 
 #[test]
 fn tasks_of_a_device_that_may_not_submit_are_dropped_and_not_asked_for() {
-    let mut core = with_rights(Rights::ALL, RUNS);
+    let mut core = with_rights(MemberRights::ALL, RUNS);
     let (_, facts) = lease_to_me(INC);
     assert_eq!(core.says(frame(facts)), ["send stored"], "or it would send them again");
     assert_eq!(core.core.view().kept_tasks(), 0);
     let members_hash = core.core.view().members().hash();
-    let offered = Digest { members_hash, buckets: vec![7; 256], reply: true };
-    let equal = Message::Digest(Digest { reply: false, ..offered.clone() });
-    let effects = core.effects(Input::Message { from: device(PEER), message: Message::Digest(offered) });
+    let offered = BucketDigest { members_hash, buckets: vec![7; 256], reply: true };
+    let equal = PeerMessage::Digest(BucketDigest { reply: false, ..offered.clone() });
+    let effects = core.effects(SchedulerInput::Message { from: device(PEER), message: PeerMessage::Digest(offered) });
     assert_eq!(effects, [Effect::Send { to: device(PEER), message: equal }]);
 }
 
 #[test]
 fn a_device_that_may_not_submit_refuses_tasks() {
-    let mut core = with_rights(RUNS, Rights::ALL);
+    let mut core = with_rights(RUNS, MemberRights::ALL);
     assert_eq!(core.submit(echo()), ["reply Refused(MayNotSubmit)"]);
 }

@@ -4,8 +4,8 @@ use super::worlds::{Draw, World};
 use core::cmp::Reverse;
 use proptest::prelude::*;
 use rc_scheduler::{
-    Candidate, Capacity, DeviceRecord, PPM, Requirements, TaskSpec, Terms, Unmet, explain, fits, pick, rank, score,
-    unmet, view_hash,
+    Capacity, DeviceRecord, PPM, PlacementCandidate, Requirements, ScoreTerms, TaskSpec, UnmetRequirement, explain,
+    fits, pick, rank, score, unmet, view_hash,
 };
 use std::collections::BTreeSet;
 
@@ -112,13 +112,13 @@ proptest! {
 
 #[test]
 fn texts_written_by_peers_have_no_effect() {
-    let unmet = Unmet::RequiredPlatform { needed: "linux".into(), actual: Some("l\u{1b}[2J".into()) };
+    let unmet = UnmetRequirement::RequiredPlatform { needed: "linux".into(), actual: Some("l\u{1b}[2J".into()) };
     assert_eq!(unmet.to_string(), r"required_platform linux ≠ l\u{1b}[2J");
 }
 
 #[test]
 fn terms_out_of_range_saturate() {
-    let most = Terms { cpu: u32::MAX, memory: u32::MAX, load: u32::MAX, network: u32::MAX, affinity: u32::MAX };
+    let most = ScoreTerms { cpu: u32::MAX, memory: u32::MAX, load: u32::MAX, network: u32::MAX, affinity: u32::MAX };
     assert_eq!(most.total(), u32::MAX);
 }
 
@@ -155,7 +155,7 @@ fn extreme_numbers_are_answered_like_others() {
                 },
                 ..DeviceRecord::default()
             };
-            let candidate = Candidate { leased_unseen: u32::MAX, ..Candidate::new(&record) };
+            let candidate = PlacementCandidate { leased_unseen: u32::MAX, ..PlacementCandidate::new(&record) };
             assert!(score(&spec, &candidate).total() <= 1_050_000);
             let named = unmet(&spec, &candidate);
             assert_eq!(named.len(), failing(&spec, &candidate).len());
@@ -173,7 +173,7 @@ fn small(value: u64) -> u32 {
 }
 
 /// The expected beginnings of the lines for unmet requirements, in order; an independent and simple implementation.
-fn failing(spec: &TaskSpec, candidate: &Candidate<'_>) -> Vec<&'static str> {
+fn failing(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> Vec<&'static str> {
     let needs = &spec.requirements;
     let record = candidate.record;
     let has = &record.capacity;
@@ -239,7 +239,7 @@ fn fails<N, A>(needed: Option<N>, actual: Option<A>, meets: impl Fn(N, A) -> boo
 }
 
 /// A device that is away is known to keep only its owner's orders.
-fn blocked(candidate: &Candidate<'_>, word: &str) -> bool {
+fn blocked(candidate: &PlacementCandidate<'_>, word: &str) -> bool {
     (candidate.reachable || ["paused", "draining"].contains(&word))
         && candidate.record.capacity.blocked.iter().any(|blocked| blocked.word() == word)
 }

@@ -12,8 +12,8 @@
 //! `UPDATE_TABLES=1 cargo test` writes the actual output into the tables; check the difference before you commit it.
 
 use rc_scheduler::{
-    Blocked, Candidate, Capacity, DeviceId, DeviceRecord, Reason, Remedy, Role, STOPPING, TaskId, TaskSpec, Unmet,
-    WhyNot, explain, nearest, pick, refusal, unmet,
+    Blocked, Capacity, DeviceId, DeviceRecord, PlacementCandidate, PlacementRemedy, Reason, Role, STOPPING, TaskId,
+    TaskSpec, UnmetRequirement, WhyNot, explain, nearest, pick, refusal, unmet,
 };
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -48,8 +48,8 @@ struct Device {
 }
 
 impl Device {
-    fn candidate(&self) -> Candidate<'_> {
-        Candidate {
+    fn candidate(&self) -> PlacementCandidate<'_> {
+        PlacementCandidate {
             record: &self.record,
             leased_unseen: self.leased_unseen,
             reachable: self.reachable,
@@ -113,13 +113,13 @@ fn describe(out: &mut String, devices: &[Device], task: TaskId, spec: &TaskSpec)
 }
 
 /// The remedy in words.
-fn words(remedy: &Remedy) -> String {
+fn words(remedy: &PlacementRemedy) -> String {
     match remedy {
-        Remedy::Ask(flag) => flag.clone(),
-        Remedy::At(wall_ms) => format!("at {wall_ms}"),
-        Remedy::When(what) => format!("when {what}"),
-        Remedy::Owner(what) => format!("owner: {what}"),
-        Remedy::Never => "never".to_owned(),
+        PlacementRemedy::Ask(flag) => flag.clone(),
+        PlacementRemedy::At(wall_ms) => format!("at {wall_ms}"),
+        PlacementRemedy::When(what) => format!("when {what}"),
+        PlacementRemedy::Owner(what) => format!("owner: {what}"),
+        PlacementRemedy::Never => "never".to_owned(),
     }
 }
 
@@ -278,23 +278,26 @@ fn a_device_that_lacks_a_type_says_why() {
 
 #[test]
 fn the_nearest_device_is_the_one_with_the_fewest_obstacles() {
-    let few = [Unmet::OnlyDevices];
-    let many = [Unmet::RequiresGpu { actual: None }, Unmet::RequiresSensors { missing: vec![], known: false }];
-    let away = [Unmet::Unreachable];
+    let few = [UnmetRequirement::OnlyDevices];
+    let many = [
+        UnmetRequirement::RequiresGpu { actual: None },
+        UnmetRequirement::RequiresSensors { missing: vec![], known: false },
+    ];
+    let away = [UnmetRequirement::Unreachable];
     let mut rows = [&few[..], &away, &many];
-    rows.sort_by_key(|unmet| Unmet::distance(unmet));
+    rows.sort_by_key(|unmet| UnmetRequirement::distance(unmet));
     assert_eq!(
         rows,
         [&away[..], &many, &few],
         "a device that only has to come back is nearer than one that lacks something"
     );
-    assert!(Unmet::distance(&many[..1]) < Unmet::distance(&many));
-    let busy_elsewhere = [Unmet::Unreachable, Unmet::RequiresGpu { actual: None }];
-    assert!(Unmet::distance(&many[..1]) < Unmet::distance(&busy_elsewhere));
-    let paused = [Unmet::Blocked { by: Blocked::Paused, why: String::new() }];
-    let drained = [&paused[..], &[Unmet::Blocked { by: Blocked::Draining, why: String::new() }]].concat();
+    assert!(UnmetRequirement::distance(&many[..1]) < UnmetRequirement::distance(&many));
+    let busy_elsewhere = [UnmetRequirement::Unreachable, UnmetRequirement::RequiresGpu { actual: None }];
+    assert!(UnmetRequirement::distance(&many[..1]) < UnmetRequirement::distance(&busy_elsewhere));
+    let paused = [UnmetRequirement::Blocked { by: Blocked::Paused, why: String::new() }];
+    let drained = [&paused[..], &[UnmetRequirement::Blocked { by: Blocked::Draining, why: String::new() }]].concat();
     let mut rows = [&many[..1], &away, &drained[..], &paused];
-    rows.sort_by_key(|unmet| Unmet::distance(unmet));
+    rows.sort_by_key(|unmet| UnmetRequirement::distance(unmet));
     assert_eq!(rows, [&paused[..], &drained[..], &away, &many[..1]], "a pause can end, a missing GPU stays");
 }
 
@@ -305,7 +308,7 @@ fn a_paused_device_that_lacks_something_is_not_worth_waiting_for() {
     record.capacity.task_types = set("echo");
     record.capacity.blocked.insert(Blocked::Paused);
     let reason = |spec: &TaskSpec| {
-        let rows = explain(TaskId::default(), spec, [Candidate::new(&record)], &BTreeSet::new());
+        let rows = explain(TaskId::default(), spec, [PlacementCandidate::new(&record)], &BTreeSet::new());
         nearest(&rows).map(|(reason, _)| reason)
     };
     assert_eq!(reason(&spec), Some(Reason::DevicePaused));
@@ -326,14 +329,20 @@ fn a_stopped_device_only_has_to_come_back() {
     };
     record.capacity.blocked.insert(Blocked::Busy);
     record.capacity.stops();
-    let unmet = |record: &DeviceRecord, reachable| unmet(&spec, &Candidate { reachable, ..Candidate::new(record) });
-    assert_eq!(unmet(&record, false), [Unmet::Unreachable]);
-    let blocked = |by, why: &str| Unmet::Blocked { by, why: why.to_owned() };
-    assert_eq!(unmet(&drained, false), [Unmet::Unreachable, blocked(Blocked::Draining, "")], "an order stays");
+    let unmet = |record: &DeviceRecord, reachable| {
+        unmet(&spec, &PlacementCandidate { reachable, ..PlacementCandidate::new(record) })
+    };
+    assert_eq!(unmet(&record, false), [UnmetRequirement::Unreachable]);
+    let blocked = |by, why: &str| UnmetRequirement::Blocked { by, why: why.to_owned() };
+    assert_eq!(
+        unmet(&drained, false),
+        [UnmetRequirement::Unreachable, blocked(Blocked::Draining, "")],
+        "an order stays"
+    );
     // It is still up while it stops, and `undrain` would not help.
     let stopping = blocked(Blocked::Draining, STOPPING);
     assert_eq!(unmet(&record, true), [stopping.clone(), blocked(Blocked::Busy, "")]);
-    assert_eq!(stopping.remedy(&record), Remedy::When("its node runs again"));
+    assert_eq!(stopping.remedy(&record), PlacementRemedy::When("its node runs again"));
 }
 
 #[test]
@@ -347,12 +356,12 @@ fn commands_name_the_device_that_is_meant() {
         record
     };
     let records = [record(1, "node"), record(2, "node"), record(3, "Ann's phone"), record(4, "pi\u{1b}[2J")];
-    let rows = explain(TaskId::default(), &spec, records.iter().map(Candidate::new), &BTreeSet::new());
+    let rows = explain(TaskId::default(), &spec, records.iter().map(PlacementCandidate::new), &BTreeSet::new());
     let short = |record: &DeviceRecord| format!("node-{}", &record.device.to_string()[..4]);
     let [first, second, _, unprintable] = &records;
     let names = [short(first), short(second), "'Ann'\\''s phone'".to_owned(), unprintable.device.to_string()];
     for (row, name) in rows.iter().zip(names) {
-        assert_eq!(row.remedies, [Remedy::Owner(format!("rc-node peers resume {name}"))]);
+        assert_eq!(row.remedies, [PlacementRemedy::Owner(format!("rc-node peers resume {name}"))]);
     }
     let (_, text) = nearest(&rows).expect("none fits");
     assert_eq!(text, format!("nearest is {}: paused by its owner", short(&records[0])));
@@ -364,17 +373,17 @@ fn a_device_that_may_only_submit_says_so() {
     let mut record = DeviceRecord::default();
     record.capacity.name = "laptop".to_owned();
     record.capacity.task_types = set("echo");
-    let candidate = Candidate { may_run: false, ..Candidate::new(&record) };
+    let candidate = PlacementCandidate { may_run: false, ..PlacementCandidate::new(&record) };
     let row = explain(TaskId::default(), &spec, [candidate], &BTreeSet::new()).remove(0);
-    assert_eq!((row.chosen, row.unmet), (false, vec![Unmet::MayNotRun]));
-    assert_eq!(row.remedies, [Remedy::Owner("rc-node peers role laptop worker".to_owned())]);
+    assert_eq!((row.chosen, row.unmet), (false, vec![UnmetRequirement::MayNotRun]));
+    assert_eq!(row.remedies, [PlacementRemedy::Owner("rc-node peers role laptop worker".to_owned())]);
 }
 
 #[test]
 fn an_unknown_task_type_is_not_reported_as_forbidden_by_the_owner() {
     let needed = || "render".to_owned();
-    let remedy = |why| Unmet::TaskType { needed: needed(), why }.remedy(&DeviceRecord::default());
-    assert_eq!(remedy(None), Remedy::Owner("[handlers.render] in its configuration".to_owned()));
-    assert_eq!(remedy(Some(WhyNot::NotAllowed)), Remedy::Owner("--allow render there".to_owned()));
-    assert_eq!(remedy(Some(WhyNot::NotBuilt)), Remedy::Never);
+    let remedy = |why| UnmetRequirement::TaskType { needed: needed(), why }.remedy(&DeviceRecord::default());
+    assert_eq!(remedy(None), PlacementRemedy::Owner("[handlers.render] in its configuration".to_owned()));
+    assert_eq!(remedy(Some(WhyNot::NotAllowed)), PlacementRemedy::Owner("--allow render there".to_owned()));
+    assert_eq!(remedy(Some(WhyNot::NotBuilt)), PlacementRemedy::Never);
 }

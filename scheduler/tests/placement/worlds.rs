@@ -4,7 +4,7 @@
 //! Values are taken from a few significant ones (limits, extremes, neighbours), so that equal totals and exact fits are
 //! common.
 
-use rc_scheduler::{Blocked, Candidate, DeviceId, DeviceRecord, PPM, Requirements, Role, TaskId, TaskSpec};
+use rc_scheduler::{Blocked, DeviceId, DeviceRecord, PPM, PlacementCandidate, Requirements, Role, TaskId, TaskSpec};
 use std::collections::BTreeSet;
 
 /// A task and its coordinator's view of the devices.
@@ -25,8 +25,8 @@ pub(crate) struct Device {
 }
 
 impl World {
-    pub(crate) fn candidates(&self) -> impl DoubleEndedIterator<Item = Candidate<'_>> {
-        self.devices.iter().map(|device| Candidate {
+    pub(crate) fn candidates(&self) -> impl DoubleEndedIterator<Item = PlacementCandidate<'_>> {
+        self.devices.iter().map(|device| PlacementCandidate {
             record: &device.record,
             leased_unseen: device.leased_unseen,
             reachable: device.reachable,

@@ -1,7 +1,7 @@
 //! Parses the command line of `cargo sim`.
 
-use rc_sim::mutation::hunt::{Hunt, SEEDS_MAX};
-use rc_sim::{Class, Plan, Scenario, scenes};
+use rc_sim::mutation::hunt::{HuntOptions, SEEDS_MAX};
+use rc_sim::{FaultClass, RunPlan, Scenario, scenes};
 use std::path::PathBuf;
 
 /// The text of `--help`.
@@ -44,16 +44,16 @@ A failing seed prints the command that repeats it. The exit code is 0 if every p
 
 /// The kind of runs that the seeds select.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Source {
+pub enum SeedSource {
     /// Runs of a class; `None`: the class follows from the seed.
-    Class(Option<Class>),
+    Class(Option<FaultClass>),
     /// Runs of a scene.
     Scene(&'static str),
 }
 
 /// The command.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Do {
+pub enum SimCommand {
     /// Run many seeds.
     Seeds,
     /// Run one seed.
@@ -65,7 +65,7 @@ pub enum Do {
     /// Build a simulator with all mutations and hunt them with it.
     Mutations(Vec<String>),
     /// Hunt the mutations; only in a simulator that contains them.
-    Hunt(Hunt),
+    Hunt(HuntOptions),
     /// Run each kept trace with its mutation; only in a simulator that contains them.
     Traces,
     /// Print what a cluster costs, by number of devices.
@@ -82,9 +82,9 @@ pub enum Do {
 
 /// The command line.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Args {
-    pub what: Do,
-    pub source: Source,
+pub struct SimArgs {
+    pub what: SimCommand,
+    pub source: SeedSource,
     pub seeds: u64,
     pub start: u64,
     pub devices: Option<usize>,
@@ -98,7 +98,7 @@ pub struct Args {
     pub twice: bool,
 }
 
-impl Args {
+impl SimArgs {
     /// Parses the arguments after the program's name.
     ///
     /// # Errors
@@ -106,8 +106,8 @@ impl Args {
     pub fn parse(words: impl Iterator<Item = String>) -> Result<Self, String> {
         let mut words = words.peekable();
         let mut args = Self {
-            what: Do::Seeds,
-            source: Source::Class(None),
+            what: SimCommand::Seeds,
+            source: SeedSource::Class(None),
             seeds: 100,
             start: 0,
             devices: None,
@@ -124,17 +124,17 @@ impl Args {
             Some("mutations") => {
                 let rest: Vec<String> = words.skip(1).collect();
                 hunt(rest.iter().cloned())?;
-                return Ok(Self { what: Do::Mutations(rest), ..args });
+                return Ok(Self { what: SimCommand::Mutations(rest), ..args });
             }
             Some("--scale") => {
-                let what = Do::Scale(words.nth(1));
+                let what = SimCommand::Scale(words.nth(1));
                 return match words.next() {
                     None => Ok(Self { what, ..args }),
                     Some(word) => Err(format!("{word}: unknown\n\n{USAGE}")),
                 };
             }
-            Some("--balance") => return Ok(Self { what: Do::Balance, ..args }),
-            Some("--stragglers") => return Ok(Self { what: Do::Stragglers, ..args }),
+            Some("--balance") => return Ok(Self { what: SimCommand::Balance, ..args }),
+            Some("--stragglers") => return Ok(Self { what: SimCommand::Stragglers, ..args }),
             Some("--place") => {
                 let sizes: Vec<_> = words.skip(1).collect();
                 let [tasks, devices] = &sizes[..] else { return Err("--place needs tasks and devices".to_owned()) };
@@ -142,10 +142,10 @@ impl Args {
                 if !(1..=1_000_000).contains(&tasks) || !(2..=2_000).contains(&devices) {
                     return Err("--place: 1 to 1000000 tasks, 2 to 2000 devices".to_owned());
                 }
-                return Ok(Self { what: Do::Place(tasks as usize, devices as usize), ..args });
+                return Ok(Self { what: SimCommand::Place(tasks as usize, devices as usize), ..args });
             }
-            Some("hunt-traces") => return Ok(Self { what: Do::Traces, ..args }),
-            Some("hunt") => return Ok(Self { what: Do::Hunt(hunt(words.skip(1))?), ..args }),
+            Some("hunt-traces") => return Ok(Self { what: SimCommand::Traces, ..args }),
+            Some("hunt") => return Ok(Self { what: SimCommand::Hunt(hunt(words.skip(1))?), ..args }),
             _ => {}
         }
         let (mut seed, mut shrink) = (None, None);
@@ -157,17 +157,18 @@ impl Args {
                 "--seed" => seed = Some(number(&value()?)?),
                 "--class" => {
                     let text = value()?;
-                    let all: Vec<_> = Class::ALL.iter().map(|class| class.word()).collect();
-                    let class = Class::from_word(&text)
+                    let all: Vec<_> = FaultClass::ALL.iter().map(|class| class.word()).collect();
+                    let class = FaultClass::from_word(&text)
                         .ok_or_else(|| format!("{text}: unknown; possible are {}", all.join(" ")))?;
-                    args.source = Source::Class(Some(class));
+                    args.source = SeedSource::Class(Some(class));
                 }
                 "--scene" => {
                     let text = value()?;
                     let all: Vec<_> = scenes::ALL.iter().map(|scene| scene.name).collect();
                     let scene = all.iter().find(|name| **name == text);
-                    args.source =
-                        Source::Scene(scene.ok_or_else(|| format!("{text}: unknown; possible are {}", all.join(" ")))?);
+                    args.source = SeedSource::Scene(
+                        scene.ok_or_else(|| format!("{text}: unknown; possible are {}", all.join(" ")))?,
+                    );
                 }
                 "--devices" => args.devices = Some(number(&value()?)?.clamp(1, 60) as usize),
                 "--tasks" => args.tasks = Some(number(&value()?)? as usize),
@@ -175,18 +176,18 @@ impl Args {
                 "--large" => args.large = true,
                 "--check-every" => args.check_every = number(&value()?)?,
                 "--shrink" => shrink = Some(PathBuf::from(value()?)),
-                "--replay" => args.what = Do::Replay(PathBuf::from(value()?)),
+                "--replay" => args.what = SimCommand::Replay(PathBuf::from(value()?)),
                 "--only" => args.only = Some(value()?),
                 "-v" | "--trace" => args.verbose = true,
                 "--fail-fast" => args.fail_fast = true,
                 "--twice" => args.twice = true,
-                "-h" | "--help" => args.what = Do::Help,
+                "-h" | "--help" => args.what = SimCommand::Help,
                 other => return Err(format!("{other}: unknown\n\n{USAGE}")),
             }
         }
         args.what = match (seed, shrink, args.what) {
-            (Some(seed), Some(file), Do::Seeds) => Do::Shrink(seed, file),
-            (Some(seed), None, Do::Seeds) => Do::Seed(seed),
+            (Some(seed), Some(file), SimCommand::Seeds) => SimCommand::Shrink(seed, file),
+            (Some(seed), None, SimCommand::Seeds) => SimCommand::Seed(seed),
             (None, None, what) => what,
             (None, Some(_), _) => return Err("--shrink needs --seed".to_owned()),
             (Some(_), ..) => return Err("--seed cannot be combined with --replay or --help".to_owned()),
@@ -195,13 +196,13 @@ impl Args {
     }
 
     /// The plan of a seed; scenes have their own.
-    pub fn plan(&self, seed: u64) -> Plan {
-        let plan = Plan::of_seed(seed);
+    pub fn plan(&self, seed: u64) -> RunPlan {
+        let plan = RunPlan::of_seed(seed);
         let class = match self.source {
-            Source::Class(Some(class)) => class,
+            SeedSource::Class(Some(class)) => class,
             _ => plan.class,
         };
-        Plan {
+        RunPlan {
             class,
             devices: self.devices,
             tasks: self.tasks,
@@ -215,8 +216,8 @@ impl Args {
     /// The scenario of a seed.
     pub fn scenario(&self, seed: u64) -> Scenario {
         match self.source {
-            Source::Class(_) => Scenario::of(&self.plan(seed)),
-            Source::Scene(name) => {
+            SeedSource::Class(_) => Scenario::of(&self.plan(seed)),
+            SeedSource::Scene(name) => {
                 let scenario = scenes::draw(name, seed).expect("the name was looked up in the list of scenes");
                 Scenario { large: self.large || scenario.large, ..scenario }
             }
@@ -226,22 +227,24 @@ impl Args {
     /// The name of the class or scene of a seed.
     pub fn place(&self, seed: u64) -> String {
         match self.source {
-            Source::Class(_) => self.plan(seed).class.to_string(),
-            Source::Scene(name) => name.to_owned(),
+            SeedSource::Class(_) => self.plan(seed).class.to_string(),
+            SeedSource::Scene(name) => name.to_owned(),
         }
     }
 
     /// The arguments that repeat a seed.
     pub fn again(&self, seed: u64) -> String {
         match self.source {
-            Source::Class(_) => self.plan(seed).to_string(),
-            Source::Scene(name) => format!("--seed {seed} --scene {name}{}", if self.large { " --large" } else { "" }),
+            SeedSource::Class(_) => self.plan(seed).to_string(),
+            SeedSource::Scene(name) => {
+                format!("--seed {seed} --scene {name}{}", if self.large { " --large" } else { "" })
+            }
         }
     }
 }
 
-fn hunt(mut words: impl Iterator<Item = String>) -> Result<Hunt, String> {
-    let mut hunt = Hunt { seeds: SEEDS_MAX, ..Hunt::default() };
+fn hunt(mut words: impl Iterator<Item = String>) -> Result<HuntOptions, String> {
+    let mut hunt = HuntOptions { seeds: SEEDS_MAX, ..HuntOptions::default() };
     while let Some(word) = words.next() {
         let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
         match word.as_str() {
@@ -274,9 +277,9 @@ mod tests {
 
     #[test]
     fn a_class_can_be_called_by_its_other_name() {
-        let parse = |words: &str| Args::parse(words.split(' ').map(str::to_owned));
+        let parse = |words: &str| SimArgs::parse(words.split(' ').map(str::to_owned));
         let args = parse("--seed 1005238 --class twins").unwrap();
-        assert_eq!(args.source, Source::Class(Some(Class::DuplicateIdentity)));
+        assert_eq!(args.source, SeedSource::Class(Some(FaultClass::DuplicateIdentity)));
         assert_eq!(Ok(args), parse("--seed 1005238 --class duplicate-identity"));
         assert!(parse("--class twin").is_err());
     }

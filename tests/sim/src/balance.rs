@@ -12,36 +12,36 @@ pub mod warm;
 pub use best::bound;
 use best::{all_known, in_line, types_known};
 
-use crate::grid::{Grid, Job, MS, Machine, Micros, SECOND};
-use crate::rng::Rng;
+use crate::grid::{GridCluster, GridJob, GridMachine, MS, SECOND, TrueMicros};
+use crate::rng::SimRng;
 use rc_scheduler::{BatchId, BatchPlace};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 /// Time limit for any measurement.
-const LONGEST: Micros = 4 * 3_600 * SECOND;
+const LONGEST: TrueMicros = 4 * 3_600 * SECOND;
 
 /// The result of working off a bag of tasks.
 #[derive(Clone, Debug)]
-pub struct Bag {
+pub struct BagResult {
     /// Tasks completed by each device.
     pub done: Vec<usize>,
     /// Time from the submit to the last reported end.
-    pub makespan: Micros,
+    pub makespan: TrueMicros,
     /// A lower bound for any schedule.
-    pub bound: Micros,
+    pub bound: TrueMicros,
     /// Attempts beyond one per task.
     pub extra: usize,
     /// Time from the submit until 99 % of the tasks had ended.
-    pub p99: Micros,
+    pub p99: TrueMicros,
 }
 
 /// Works off a bag of tasks submitted at once at one device.
 ///
 /// # Errors
 /// The tasks did not end within hours.
-pub fn work_off(machines: &[Machine], jobs: &[Job], at: usize) -> Result<Bag, String> {
-    let mut grid = Grid::of(machines.to_vec());
+pub fn work_off(machines: &[GridMachine], jobs: &[GridJob], at: usize) -> Result<BagResult, String> {
+    let mut grid = GridCluster::of(machines.to_vec());
     grid.meet()?;
     measure(grid, machines, jobs, at)
 }
@@ -50,8 +50,8 @@ pub fn work_off(machines: &[Machine], jobs: &[Job], at: usize) -> Result<Bag, St
 ///
 /// # Errors
 /// The tasks did not end within hours.
-pub fn work_off_again(machines: &[Machine], jobs: &[Job], at: usize) -> Result<Bag, String> {
-    let mut grid = Grid::of(machines.to_vec());
+pub fn work_off_again(machines: &[GridMachine], jobs: &[GridJob], at: usize) -> Result<BagResult, String> {
+    let mut grid = GridCluster::of(machines.to_vec());
     grid.meet()?;
     let mut before = jobs.to_vec();
     before.iter_mut().for_each(|job| job.spec.batch = None);
@@ -62,7 +62,7 @@ pub fn work_off_again(machines: &[Machine], jobs: &[Job], at: usize) -> Result<B
     measure(grid, machines, jobs, at)
 }
 
-fn measure(mut grid: Grid, machines: &[Machine], jobs: &[Job], at: usize) -> Result<Bag, String> {
+fn measure(mut grid: GridCluster, machines: &[GridMachine], jobs: &[GridJob], at: usize) -> Result<BagResult, String> {
     let begun = grid.now;
     grid.submit_all(at, jobs);
     grid.until_ended(jobs.len(), begun + LONGEST)?;
@@ -73,13 +73,13 @@ fn measure(mut grid: Grid, machines: &[Machine], jobs: &[Job], at: usize) -> Res
     ends.sort_unstable();
     let p99 = ends.get((ends.len() * 99 / 100).min(ends.len().saturating_sub(1))).copied().unwrap_or_default();
     let (bound, extra) = (bound(machines, jobs), grid.ran.len() - jobs.len());
-    Ok(Bag { done, makespan: last - begun, bound, extra, p99 })
+    Ok(BagResult { done, makespan: last - begun, bound, extra, p99 })
 }
 
 /// Eight devices of different speed, and tasks of twelve types that all of them run.
 #[must_use]
-pub fn twelve_types(fastest: u64, tasks: usize, seed: u64) -> (Vec<Machine>, Vec<Job>) {
-    let mut rng = Rng::new(seed);
+pub fn twelve_types(fastest: u64, tasks: usize, seed: u64) -> (Vec<GridMachine>, Vec<GridJob>) {
+    let mut rng = SimRng::new(seed);
     let mut machines = unlike(8, fastest, &mut rng);
     let jobs = typed(12, tasks, &mut rng);
     let types = (0..12).map(|kind| format!("type-{kind}"));
@@ -90,35 +90,35 @@ pub fn twelve_types(fastest: u64, tasks: usize, seed: u64) -> (Vec<Machine>, Vec
 /// Devices of different speed, at most `fastest` thousandths of an ordinary one or slower by the same factor, with one
 /// to six slots.
 #[must_use]
-pub fn unlike(devices: usize, fastest: u64, rng: &mut Rng) -> Vec<Machine> {
+pub fn unlike(devices: usize, fastest: u64, rng: &mut SimRng) -> Vec<GridMachine> {
     let any = |device| {
         let slots = rng.between(1, 6) as u32;
-        Machine::equal(device, slots).speed(rng.skewed(1_000_000 / fastest, fastest))
+        GridMachine::equal(device, slots).speed(rng.skewed(1_000_000 / fastest, fastest))
     };
     (0..devices).map(any).collect()
 }
 
 /// Tasks of 10 ms to 10 s, distributed evenly on a logarithmic scale.
 #[must_use]
-pub fn mixed(tasks: usize, rng: &mut Rng) -> Vec<Job> {
-    (0..tasks).map(|_| Job::new("sleep", rng.skewed(10 * MS, 10 * SECOND))).collect()
+pub fn mixed(tasks: usize, rng: &mut SimRng) -> Vec<GridJob> {
+    (0..tasks).map(|_| GridJob::new("sleep", rng.skewed(10 * MS, 10 * SECOND))).collect()
 }
 
 /// Tasks of several types; each type has a length between 20 ms and 8 s, and each task differs from it by up to a
 /// quarter.
 #[must_use]
-pub fn typed(types: usize, tasks: usize, rng: &mut Rng) -> Vec<Job> {
+pub fn typed(types: usize, tasks: usize, rng: &mut SimRng) -> Vec<GridJob> {
     let kinds: Vec<_> = (0..types).map(|kind| (format!("type-{kind}"), rng.skewed(20 * MS, 8 * SECOND))).collect();
     let mut any = || {
         let (name, length) = &kinds[rng.index(types)];
-        Job::new(name, rng.between(length * 3 / 4, length * 5 / 4))
+        GridJob::new(name, rng.between(length * 3 / 4, length * 5 / 4))
     };
     (0..tasks).map(|_| any()).collect()
 }
 
 /// The same tasks as one batch, which is how many tasks are submitted.
 #[must_use]
-pub fn in_a_batch(mut jobs: Vec<Job>) -> Vec<Job> {
+pub fn in_a_batch(mut jobs: Vec<GridJob>) -> Vec<GridJob> {
     let (batch, of) = (BatchId([7; 16]), jobs.len() as u32);
     for (job, index) in jobs.iter_mut().zip(0..) {
         job.spec.batch = Some(BatchPlace { batch, index, of });
@@ -136,17 +136,20 @@ pub fn print() -> Result<(), String> {
     for (tasks, length) in
         [(30, 10 * MS), (30, 100 * MS), (30, SECOND), (30, 10 * SECOND), (3_000, 10 * MS), (3_000, SECOND)]
     {
-        let machines: Vec<_> = (0..3).map(|device| Machine::equal(device, 5)).collect();
-        let bag = work_off(&machines, &vec![Job::new("sleep", length); tasks], 0)?;
+        let machines: Vec<_> = (0..3).map(|device| GridMachine::equal(device, 5)).collect();
+        let bag = work_off(&machines, &vec![GridJob::new("sleep", length); tasks], 0)?;
         println!("| {tasks} of {} ms | {:?} | {} |", length / MS, bag.done, ratio(&bag));
     }
     println!("\ndevices of different speed: tasks completed by each device, and its share of the total speed\n");
     println!("| tasks, each | completed by each | share of the speed | makespan / lower bound |\n|---|---|---|---|");
     for (tasks, length) in [(2_000, 10 * MS), (2_000, 100 * MS), (2_000, SECOND)] {
         let speeds = [(5, 250), (5, 1_000), (2, 1_000), (5, 4_000)];
-        let machines: Vec<_> =
-            speeds.iter().enumerate().map(|(at, (slots, speed))| Machine::equal(at, *slots).speed(*speed)).collect();
-        let bag = work_off(&machines, &vec![Job::new("sleep", length); tasks], 1)?;
+        let machines: Vec<_> = speeds
+            .iter()
+            .enumerate()
+            .map(|(at, (slots, speed))| GridMachine::equal(at, *slots).speed(*speed))
+            .collect();
+        let bag = work_off(&machines, &vec![GridJob::new("sleep", length); tasks], 1)?;
         let all: u64 = speeds.iter().map(|(slots, speed)| u64::from(*slots) * speed).sum();
         let shares: Vec<_> =
             speeds.iter().map(|(slots, speed)| u64::from(*slots) * speed * tasks as u64 / all).collect();
@@ -200,11 +203,11 @@ fn print_mixed() -> Result<(), String> {
     {
         let [mut built, mut unknown, mut known] = [const { Vec::new() }; 3];
         for seed in 0..10 {
-            let mut rng = Rng::new(seed);
+            let mut rng = SimRng::new(seed);
             let machines = unlike(8, fastest, &mut rng);
             let jobs = in_a_batch(mixed(tasks, &mut rng));
             let bag = work_off(&machines, &jobs, 0)?;
-            let of = |makespan: Micros| makespan as f64 / bag.bound as f64;
+            let of = |makespan: TrueMicros| makespan as f64 / bag.bound as f64;
             built.push(of(bag.makespan));
             unknown.push(of(in_line(&machines, &jobs)));
             known.push(of(all_known(&machines, &jobs)));
@@ -251,10 +254,10 @@ pub fn print_place(tasks: usize, devices: usize) -> Result<(), String> {
         "| classes | tasks of 1 s | devices | tasks of each device | makespan / lower bound | processor, s | µs per task |"
     );
     println!("|---|---|---|---|---|---|---|");
-    let machines: Vec<_> = (0..devices).map(|device| Machine::equal(device, 5)).collect();
+    let machines: Vec<_> = (0..devices).map(|device| GridMachine::equal(device, 5)).collect();
     for classes in [1, 1_000] {
         let job = |n: usize| {
-            let mut job = Job::new("sleep", SECOND);
+            let mut job = GridJob::new("sleep", SECOND);
             // Makes a class of its own that still fits everywhere.
             job.spec.requirements.min_memory_bytes = Some(1 + (n % classes) as u64);
             job
@@ -270,7 +273,7 @@ pub fn print_place(tasks: usize, devices: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Processor time used by this thread, where the system reports it; else the time since the first call.
+/// CPU time used by this thread, where the system reports it; else the time since the first call.
 fn processor_time() -> Duration {
     static BEGUN: OnceLock<Instant> = OnceLock::new();
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok();
@@ -278,6 +281,6 @@ fn processor_time() -> Duration {
     had.map_or_else(|| BEGUN.get_or_init(Instant::now).elapsed(), Duration::from_nanos)
 }
 
-fn ratio(bag: &Bag) -> String {
+fn ratio(bag: &BagResult) -> String {
     format!("{:.2}", bag.makespan as f64 / bag.bound as f64)
 }

@@ -8,9 +8,9 @@ macro_rules! classes {
     ($($(#[$meta:meta])* $variant:ident = $word:literal,)+) => {
         /// The kinds of faults in a run.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-        pub enum Class { $($(#[$meta])* $variant,)+ }
+        pub enum FaultClass { $($(#[$meta])* $variant,)+ }
 
-        impl Class {
+        impl FaultClass {
             /// Every class.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
@@ -114,7 +114,7 @@ classes! {
     Restore = "restore",
 }
 
-impl Class {
+impl FaultClass {
     /// The class with this name; `twins` is another one for `duplicate-identity`.
     #[must_use]
     pub fn from_word(word: &str) -> Option<Self> {
@@ -197,7 +197,7 @@ impl Class {
     }
 }
 
-impl fmt::Display for Class {
+impl fmt::Display for FaultClass {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.word())
     }

@@ -1,12 +1,12 @@
 //! Hashes messages and effects for the trace hash, and estimates their size for budgets.
 
-use rc_scheduler::{DeviceId, Effect, Entry, Fact, FactKey, Message, TaskId};
+use rc_scheduler::{DeviceId, DiskEntry, Effect, Fact, FactKey, PeerMessage, TaskId};
 
 /// Mixes words into one.
 #[derive(Clone, Copy, Debug)]
-struct Mix(u64);
+struct WordHasher(u64);
 
-impl Mix {
+impl WordHasher {
     fn word(&mut self, word: u64) {
         self.0 = (self.0 ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(23);
     }
@@ -63,136 +63,136 @@ impl Mix {
 
 /// A hash of a message.
 #[must_use]
-pub(crate) fn message(message: &Message) -> u64 {
-    let mut mix = Mix(0);
+pub(crate) fn message(message: &PeerMessage) -> u64 {
+    let mut mix = WordHasher(0);
     match message {
-        Message::Hello(m) => {
+        PeerMessage::Hello(m) => {
             mix.word(1);
             mix.word(u64::from(m.incarnation.boots) << 32 | u64::from(m.incarnation.wakes));
             mix.word(m.members_hash);
         }
-        Message::Beat(m) => {
+        PeerMessage::Beat(m) => {
             mix.word(2);
             mix.word(m.number);
             mix.word(m.echo);
             mix.word(m.held_hash);
         }
-        Message::Facts(m) => {
+        PeerMessage::Facts(m) => {
             mix.word(3);
             mix.word(m.frame);
             mix.facts(&m.facts);
         }
-        Message::Stored(m) => {
+        PeerMessage::Stored(m) => {
             mix.word(4);
             mix.word(m.upto);
         }
-        Message::Members(m) => {
+        PeerMessage::Members(m) => {
             mix.word(5);
             m.iter().for_each(|m| mix.device(m.device));
         }
-        Message::Ask(m) => {
+        PeerMessage::Ask(m) => {
             mix.word(6);
             mix.word(m.round);
             mix.word(u64::from(m.term));
         }
-        Message::Answer(m) => {
+        PeerMessage::Answer(m) => {
             mix.word(7);
             mix.word(m.round);
             mix.word(u64::from(m.term.0));
             m.heard.iter().for_each(|device| mix.device(*device));
         }
-        Message::Record(m) => {
+        PeerMessage::Record(m) => {
             mix.word(15);
             mix.word(m.sequence);
         }
-        Message::Want(m) => {
+        PeerMessage::Want(m) => {
             mix.word(8);
             mix.word(u64::from(m.count));
         }
-        Message::Grant(m) => {
+        PeerMessage::Grant(m) => {
             mix.word(9);
             mix.word(u64::from(m.limit));
         }
-        Message::Move(m) => {
+        PeerMessage::Move(m) => {
             mix.word(24);
             mix.word(u64::from(m.count));
             mix.device(m.to);
         }
-        Message::Digest(m) => {
+        PeerMessage::Digest(m) => {
             mix.word(10);
             m.buckets.iter().for_each(|b| mix.word(*b));
         }
-        Message::Reply(m) => {
+        PeerMessage::Reply(m) => {
             mix.word(11);
             mix.word(m.id);
             mix.facts(&m.facts);
         }
-        Message::Query(m) => {
+        PeerMessage::Query(m) => {
             mix.word(12);
             mix.word(m.id);
         }
-        Message::Live(m) => {
+        PeerMessage::Live(m) => {
             mix.word(13);
             mix.word(m.epoch.0);
         }
-        Message::Resend(_) => mix.word(14),
-        Message::Look => mix.word(28),
-        Message::Summary(m) => {
+        PeerMessage::Resend(_) => mix.word(14),
+        PeerMessage::Look => mix.word(28),
+        PeerMessage::Summary(m) => {
             mix.word(16);
             for (task, hash) in &m.entries {
                 mix.id(&task.0);
                 mix.word(*hash);
             }
         }
-        Message::PurgedNumbers(rows) => {
+        PeerMessage::PurgedNumbers(rows) => {
             mix.word(18);
             rows.iter().for_each(|(by, row)| {
                 mix.device(*by);
                 mix.word(row.len() as u64);
             });
         }
-        Message::Tombstones(m) => {
+        PeerMessage::Tombstones(m) => {
             mix.word(19);
             m.tasks.iter().for_each(|(task, _)| mix.id(&task.0));
         }
-        Message::Strays(m) => {
+        PeerMessage::Strays(m) => {
             mix.word(20);
             for (task, hash) in &m.entries {
                 mix.id(&task.0);
                 mix.word(*hash);
             }
         }
-        Message::Announce(m) => {
+        PeerMessage::Announce(m) => {
             mix.word(26);
             for (task, hash) in &m.entries {
                 mix.id(&task.0);
                 mix.word(*hash);
             }
         }
-        Message::Strayed(m) => {
+        PeerMessage::Strayed(m) => {
             mix.word(21);
             m.lack.iter().for_each(|task| mix.id(&task.0));
         }
-        Message::BatchReply(m) => {
+        PeerMessage::BatchReply(m) => {
             mix.word(24);
             mix.word(m.id);
             mix.word(m.tasks.len() as u64);
             m.status_bytes.iter().for_each(|status_byte| mix.word(u64::from(*status_byte)));
         }
-        Message::Await(m) => {
+        PeerMessage::Await(m) => {
             mix.word(22);
             m.tasks.iter().for_each(|task| mix.id(&task.0));
         }
-        Message::Awaited(m) => {
+        PeerMessage::Awaited(m) => {
             mix.word(23);
             m.ended.iter().for_each(|(task, ..)| mix.id(&task.0));
             m.lacking.iter().for_each(|task| mix.id(&task.0));
         }
-        Message::Gone(m) => {
+        PeerMessage::Gone(m) => {
             mix.word(27);
             m.devices.iter().for_each(|(device, _)| mix.device(*device));
         }
-        Message::Lack(m) => {
+        PeerMessage::Lack(m) => {
             mix.word(17);
             m.tasks.iter().for_each(|task| mix.id(&task.0));
         }
@@ -203,21 +203,21 @@ pub(crate) fn message(message: &Message) -> u64 {
 /// A hash of an effect.
 #[must_use]
 pub(crate) fn effect(effect: &Effect) -> u64 {
-    let mut mix = Mix(1);
+    let mut mix = WordHasher(1);
     match effect {
         Effect::Persist { upto, entries } => {
             mix.word(*upto);
             for entry in entries {
                 match entry {
-                    Entry::Fact(task, fact) | Entry::Ended(task, fact, _) => mix.key(*task, &fact.key()),
-                    Entry::Forget(task, key) => mix.key(*task, key),
-                    Entry::Drop(task) | Entry::Purge(task, _) => mix.id(&task.0),
-                    Entry::PurgedNumbers(by, row) => {
+                    DiskEntry::Fact(task, fact) | DiskEntry::Ended(task, fact, _) => mix.key(*task, &fact.key()),
+                    DiskEntry::Forget(task, key) => mix.key(*task, key),
+                    DiskEntry::Drop(task) | DiskEntry::Purge(task, _) => mix.id(&task.0),
+                    DiskEntry::PurgedNumbers(by, row) => {
                         mix.device(*by);
                         mix.word(row.len() as u64);
                     }
-                    Entry::Clock { ran_s, .. } => mix.word(*ran_s),
-                    Entry::Member(m) => mix.device(m.device),
+                    DiskEntry::Clock { ran_s, .. } => mix.word(*ran_s),
+                    DiskEntry::Member(m) => mix.device(m.device),
                 }
             }
         }
@@ -255,8 +255,8 @@ pub(crate) fn fact_bytes(fact: &Fact) -> usize {
     match fact {
         Fact::Submitted(f) => 60 + f.spec.len() + f.payload.len(),
         Fact::Closed(f) => match &f.close {
-            rc_scheduler::Close::Finished(outcome) => 70 + outcome.body.len(),
-            rc_scheduler::Close::Released(_) => 50,
+            rc_scheduler::LeaseEnd::Finished(outcome) => 70 + outcome.body.len(),
+            rc_scheduler::LeaseEnd::Released(_) => 50,
         },
         Fact::DepDone(f) => 50 + f.values.len(),
         Fact::Unknown { body, .. } => 4 + body.len(),
@@ -266,25 +266,25 @@ pub(crate) fn fact_bytes(fact: &Fact) -> usize {
 
 /// Approximate size of a message on the wire, bytes.
 #[must_use]
-pub(crate) fn message_bytes(message: &Message) -> usize {
+pub(crate) fn message_bytes(message: &PeerMessage) -> usize {
     let facts = |facts: &[(TaskId, Fact)]| facts.iter().map(|(_, f)| 18 + fact_bytes(f)).sum::<usize>();
     match message {
-        Message::Facts(m) => 12 + facts(&m.facts),
-        Message::Reply(m) => 12 + facts(&m.facts),
-        Message::Members(m) => 8 + 24 * m.len(),
-        Message::Digest(m) => 16 + 9 * m.buckets.len(),
-        Message::Summary(m) => 40 + m.buckets.len() + 28 * m.entries.len(),
-        Message::Lack(m) => 8 + 17 * m.tasks.len(),
-        Message::Strays(m) => 8 + 28 * m.entries.len(),
-        Message::Announce(m) => 8 + 28 * m.entries.len(),
-        Message::Strayed(m) => 25 + 17 * m.lack.len(),
-        Message::BatchReply(m) => 16 + m.status_bytes.len() + 20 * m.tasks.len() + 22 * m.batches.len(),
-        Message::Await(m) => 8 + 17 * m.tasks.len(),
-        Message::Awaited(m) => {
+        PeerMessage::Facts(m) => 12 + facts(&m.facts),
+        PeerMessage::Reply(m) => 12 + facts(&m.facts),
+        PeerMessage::Members(m) => 8 + 24 * m.len(),
+        PeerMessage::Digest(m) => 16 + 9 * m.buckets.len(),
+        PeerMessage::Summary(m) => 40 + m.buckets.len() + 28 * m.entries.len(),
+        PeerMessage::Lack(m) => 8 + 17 * m.tasks.len(),
+        PeerMessage::Strays(m) => 8 + 28 * m.entries.len(),
+        PeerMessage::Announce(m) => 8 + 28 * m.entries.len(),
+        PeerMessage::Strayed(m) => 25 + 17 * m.lack.len(),
+        PeerMessage::BatchReply(m) => 16 + m.status_bytes.len() + 20 * m.tasks.len() + 22 * m.batches.len(),
+        PeerMessage::Await(m) => 8 + 17 * m.tasks.len(),
+        PeerMessage::Awaited(m) => {
             8 + 17 * m.lacking.len() + m.ended.iter().map(|(_, _, body)| 22 + body.len()).sum::<usize>()
         }
-        Message::PurgedNumbers(rows) => 8 + rows.iter().map(|(_, row)| 20 + 12 * row.len()).sum::<usize>(),
-        Message::Tombstones(m) => 8 + 55 * m.tasks.len(),
+        PeerMessage::PurgedNumbers(rows) => 8 + rows.iter().map(|(_, row)| 20 + 12 * row.len()).sum::<usize>(),
+        PeerMessage::Tombstones(m) => 8 + 55 * m.tasks.len(),
         _ => 40,
     }
 }

@@ -5,14 +5,14 @@ mod cuts;
 mod members;
 mod revocations;
 
-use crate::class::Class;
-use crate::clock::{MS, Micros, SECOND};
-use crate::rng::Rng;
+use crate::class::FaultClass;
+use crate::clock::{MS, SECOND, TrueMicros};
+use crate::rng::SimRng;
 use serde::{Deserialize, Serialize};
 
 /// A fault, or its end.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Fault {
+pub enum InjectedFault {
     /// Cuts the direction from one device to another. Counted: as many `Mend` end it.
     Cut(usize, usize),
     /// Ends one `Cut`.
@@ -24,7 +24,7 @@ pub enum Fault {
     /// Power loss after this many more effects: silence.
     PowerOff(usize, u32),
     /// The device meets this fate after this many more effects, and recovers this much later.
-    Meet(usize, u32, Fate, Micros),
+    Meet(usize, u32, MidStepFault, TrueMicros),
     /// The device starts (again).
     Boot(usize),
     /// The device is lost for good, with its disk.
@@ -38,13 +38,13 @@ pub enum Fault {
     /// The suspended device continues.
     Wake(usize),
     /// Disk flushes take up to this long from now on.
-    Disk(usize, Micros),
+    Disk(usize, TrueMicros),
     /// The disk starts or stops to refuse writes.
     Full(usize, bool),
     /// The wall clock shows this many milliseconds since 1970.
     Wall(usize, u64),
     /// This direction takes up to this long from now on.
-    Latency(usize, usize, Micros),
+    Latency(usize, usize, TrueMicros),
     /// This many frames in a million are lost, and a quarter as many arrive twice.
     FrameLoss(u32),
     /// This many gossiped records in a million are lost.
@@ -59,10 +59,10 @@ pub enum Fault {
     Resume(usize),
     /// The device switches to battery or to mains power.
     Battery(usize, bool),
-    /// The processor load is measured as this from now on, caused by other programs, parts per million; zero: random
+    /// The CPU load is measured as this from now on, caused by other programs, parts per million; zero: random
     /// again.
     Load(usize, u32),
-    /// One measurement finds its own attempts using this much of the processor.
+    /// One measurement finds its own attempts using this much of the CPU.
     Work(usize, u32),
     /// The process is killed and its attempts keep running.
     Orphan(usize),
@@ -99,7 +99,7 @@ pub enum Fault {
 
 /// A fault of a device between two of its effects.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum Fate {
+pub enum MidStepFault {
     /// `SIGKILL`: the kernel closes the links.
     Kill,
     /// No power: silence.
@@ -112,27 +112,31 @@ pub enum Fate {
     Stall,
 }
 
-impl Fate {
+impl MidStepFault {
     /// All fates.
     pub const ALL: [Self; 5] = [Self::Kill, Self::PowerOff, Self::Suspend, Self::Freeze, Self::Stall];
 }
 
 /// A fault and its time.
-pub type Timed = (Micros, Fault);
+pub type TimedFault = (TrueMicros, InjectedFault);
 
 /// When the devices have settled and work begins.
-pub const CALM_BEFORE: Micros = 4 * SECOND;
+pub const CALM_BEFORE: TrueMicros = 4 * SECOND;
 
 /// Draws the faults of a class for `n` devices up to `end`.
 #[must_use]
-pub fn schedule(class: Class, n: usize, end: Micros, rng: &mut Rng) -> Vec<Timed> {
+pub fn schedule(class: FaultClass, n: usize, end: TrueMicros, rng: &mut SimRng) -> Vec<TimedFault> {
     let mut out = Vec::new();
-    if class == Class::Mixed {
+    if class == FaultClass::Mixed {
         for _ in 0..rng.between(2, 6) {
-            let class = rng.pick(Class::OF_SEEDS);
+            let class = rng.pick(FaultClass::OF_SEEDS);
             if !matches!(
                 class,
-                Class::Mixed | Class::DiskDeath | Class::Rollback | Class::Leave | Class::DuplicateIdentity
+                FaultClass::Mixed
+                    | FaultClass::DiskDeath
+                    | FaultClass::Rollback
+                    | FaultClass::Leave
+                    | FaultClass::DuplicateIdentity
             ) {
                 draw(class, n, end, rng, &mut out);
             }
@@ -144,45 +148,49 @@ pub fn schedule(class: Class, n: usize, end: Micros, rng: &mut Rng) -> Vec<Timed
     out
 }
 
-fn draw(class: Class, n: usize, end: Micros, rng: &mut Rng, out: &mut Vec<Timed>) {
-    let moment = |rng: &mut Rng| rng.between(CALM_BEFORE, end);
+fn draw(class: FaultClass, n: usize, end: TrueMicros, rng: &mut SimRng, out: &mut Vec<TimedFault>) {
+    let moment = |rng: &mut SimRng| rng.between(CALM_BEFORE, end);
     match class {
-        Class::None
-        | Class::WallClock
-        | Class::Drift
-        | Class::Join
-        | Class::Mixed
-        | Class::StaleFrames
-        | Class::QueueFull
-        | Class::Clients
-        | Class::Spurious => {}
-        Class::Absurd => {
+        FaultClass::None
+        | FaultClass::WallClock
+        | FaultClass::Drift
+        | FaultClass::Join
+        | FaultClass::Mixed
+        | FaultClass::StaleFrames
+        | FaultClass::QueueFull
+        | FaultClass::Clients
+        | FaultClass::Spurious => {}
+        FaultClass::Absurd => {
             for _ in 0..rng.between(1, 12) {
                 let (a, b) = two(n, rng);
-                out.push((moment(rng), Fault::Absurd(a, b, rng.index(absurd::KINDS) as u8)));
+                out.push((moment(rng), InjectedFault::Absurd(a, b, rng.index(absurd::KINDS) as u8)));
             }
         }
-        Class::Bridge | Class::Ring | Class::TakeoverCut | Class::SplitRestart => cuts::draw(class, n, end, rng, out),
-        Class::Revoke | Class::Theft => revocations::draw(class, n, end, rng, out),
-        Class::JoinDeath | Class::Leave | Class::Rollback | Class::Restore | Class::DuplicateIdentity => {
-            members::draw(class, n, end, rng, out)
+        FaultClass::Bridge | FaultClass::Ring | FaultClass::TakeoverCut | FaultClass::SplitRestart => {
+            cuts::draw(class, n, end, rng, out)
         }
-        Class::Latency => {
+        FaultClass::Revoke | FaultClass::Theft => revocations::draw(class, n, end, rng, out),
+        FaultClass::JoinDeath
+        | FaultClass::Leave
+        | FaultClass::Rollback
+        | FaultClass::Restore
+        | FaultClass::DuplicateIdentity => members::draw(class, n, end, rng, out),
+        FaultClass::Latency => {
             for _ in 0..rng.between(1, 6) {
                 let (a, b) = two(n, rng);
                 let at = moment(rng);
-                out.push((at, Fault::Latency(a, b, rng.skewed(20 * MS, 8 * SECOND))));
-                out.push((at + rng.skewed(SECOND, 20 * SECOND), Fault::Latency(a, b, 0)));
+                out.push((at, InjectedFault::Latency(a, b, rng.skewed(20 * MS, 8 * SECOND))));
+                out.push((at + rng.skewed(SECOND, 20 * SECOND), InjectedFault::Latency(a, b, 0)));
             }
         }
-        Class::FrameLoss => {
+        FaultClass::FrameLoss => {
             for _ in 0..rng.between(1, 4) {
                 let at = moment(rng);
-                out.push((at, Fault::FrameLoss(rng.skewed(1_000, 300_000) as u32)));
-                out.push((at + rng.skewed(SECOND, 20 * SECOND), Fault::FrameLoss(0)));
+                out.push((at, InjectedFault::FrameLoss(rng.skewed(1_000, 300_000) as u32)));
+                out.push((at + rng.skewed(SECOND, 20 * SECOND), InjectedFault::FrameLoss(0)));
             }
         }
-        Class::OneWay | Class::PairCut => {
+        FaultClass::OneWay | FaultClass::PairCut => {
             let mut apart = Vec::new();
             for _ in 0..rng.between(1, 3) {
                 let (a, b) = two(n, rng);
@@ -193,11 +201,11 @@ fn draw(class: Class, n: usize, end: Micros, rng: &mut Rng, out: &mut Vec<Timed>
                 if n > 2 && [a, b].iter().any(|device| cuts::is_alone(*device, n, &apart)) {
                     apart.pop();
                 } else {
-                    cut(&[(a, b)], class == Class::OneWay, at, mend, out);
+                    cut(&[(a, b)], class == FaultClass::OneWay, at, mend, out);
                 }
             }
         }
-        Class::Partition => {
+        FaultClass::Partition => {
             for _ in 0..rng.between(1, 2) {
                 let pairs = split(n, rng);
                 let at = moment(rng);
@@ -205,7 +213,7 @@ fn draw(class: Class, n: usize, end: Micros, rng: &mut Rng, out: &mut Vec<Timed>
                 cut(&pairs, rng.chance(100_000), at, mend, out);
             }
         }
-        Class::Flap => {
+        FaultClass::Flap => {
             let pairs = if rng.chance(500_000) { vec![two(n, rng)] } else { split(n, rng) };
             let one_way = rng.chance(200_000);
             let mut at = moment(rng);
@@ -215,104 +223,104 @@ fn draw(class: Class, n: usize, end: Micros, rng: &mut Rng, out: &mut Vec<Timed>
                 at = mend + rng.between(SECOND / 5, 7 * SECOND);
             }
         }
-        Class::CrashOne
-        | Class::PowerOne
-        | Class::Suspend
-        | Class::Freeze
-        | Class::NoDown
-        | Class::Orphans
-        | Class::StoppedClock => {
+        FaultClass::CrashOne
+        | FaultClass::PowerOne
+        | FaultClass::Suspend
+        | FaultClass::Freeze
+        | FaultClass::NoDown
+        | FaultClass::Orphans
+        | FaultClass::StoppedClock => {
             one_at_a_time(class, n, end, rng, out);
         }
-        Class::Retention => {
-            one_at_a_time(Class::PowerOne, n, end, rng, out);
+        FaultClass::Retention => {
+            one_at_a_time(FaultClass::PowerOne, n, end, rng, out);
             for _ in 0..rng.between(0, 2) {
                 let device = rng.index(n);
                 let at = moment(rng);
-                out.push((at, Fault::Disk(device, rng.skewed(50 * MS, 2 * SECOND))));
-                out.push((at + rng.skewed(SECOND, 20 * SECOND), Fault::Disk(device, 0)));
+                out.push((at, InjectedFault::Disk(device, rng.skewed(50 * MS, 2 * SECOND))));
+                out.push((at + rng.skewed(SECOND, 20 * SECOND), InjectedFault::Disk(device, 0)));
             }
         }
-        Class::Crash => {
+        FaultClass::Crash => {
             for _ in 0..rng.between(2, 8) {
                 let device = rng.index(n);
                 let at = moment(rng);
                 out.push((at, die(device, rng)));
-                out.push((at + down_for(rng), Fault::Boot(device)));
+                out.push((at + down_for(rng), InjectedFault::Boot(device)));
             }
         }
-        Class::Blackout => {
+        FaultClass::Blackout => {
             let at = moment(rng);
             for device in 0..n {
-                out.push((at + rng.skewed(0, 300 * MS), Fault::PowerOff(device, 0)));
-                out.push((at + SECOND + down_for(rng), Fault::Boot(device)));
+                out.push((at + rng.skewed(0, 300 * MS), InjectedFault::PowerOff(device, 0)));
+                out.push((at + SECOND + down_for(rng), InjectedFault::Boot(device)));
             }
         }
-        Class::DiskDeath => {
-            out.push((moment(rng), Fault::Destroy(rng.index(n))));
+        FaultClass::DiskDeath => {
+            out.push((moment(rng), InjectedFault::Destroy(rng.index(n))));
             if n > 3 && rng.chance(500_000) {
-                out.push((moment(rng), Fault::Destroy(rng.index(n))));
+                out.push((moment(rng), InjectedFault::Destroy(rng.index(n))));
             }
         }
-        Class::SlowDisk => {
+        FaultClass::SlowDisk => {
             for _ in 0..rng.between(1, 4) {
                 let device = rng.index(n);
                 let at = moment(rng);
                 let never = rng.chance(200_000);
                 let flush = if never { 25 * SECOND } else { rng.skewed(50 * MS, 4 * SECOND) };
-                out.push((at, Fault::Disk(device, flush)));
-                out.push((at + rng.skewed(SECOND, 30 * SECOND), Fault::Disk(device, 0)));
+                out.push((at, InjectedFault::Disk(device, flush)));
+                out.push((at + rng.skewed(SECOND, 30 * SECOND), InjectedFault::Disk(device, 0)));
             }
         }
-        Class::FullDisk => {
+        FaultClass::FullDisk => {
             for _ in 0..rng.between(1, 3) {
                 let device = rng.index(n);
                 let at = moment(rng);
-                out.push((at, Fault::Full(device, true)));
-                out.push((at + rng.skewed(SECOND, 30 * SECOND), Fault::Full(device, false)));
+                out.push((at, InjectedFault::Full(device, true)));
+                out.push((at + rng.skewed(SECOND, 30 * SECOND), InjectedFault::Full(device, false)));
             }
         }
-        Class::Gossip => {
+        FaultClass::Gossip => {
             for _ in 0..rng.between(1, 4) {
                 let at = moment(rng);
-                out.push((at, Fault::GossipLoss(rng.pick(&[300_000, 900_000, 1_000_000]))));
-                out.push((at + rng.skewed(SECOND, 60 * SECOND), Fault::GossipLoss(0)));
-                out.push((moment(rng), Fault::GossipReplay(rng.index(n))));
+                out.push((at, InjectedFault::GossipLoss(rng.pick(&[300_000, 900_000, 1_000_000]))));
+                out.push((at + rng.skewed(SECOND, 60 * SECOND), InjectedFault::GossipLoss(0)));
+                out.push((moment(rng), InjectedFault::GossipReplay(rng.index(n))));
             }
         }
-        Class::Owners => {
+        FaultClass::Owners => {
             for _ in 0..rng.between(1, 12) {
                 let device = rng.index(n);
                 let at = moment(rng);
-                out.push((at, Fault::Pause(device, rng.chance(700_000))));
-                out.push((at + rng.skewed(100 * MS, 30 * SECOND), Fault::Resume(device)));
+                out.push((at, InjectedFault::Pause(device, rng.chance(700_000))));
+                out.push((at + rng.skewed(100 * MS, 30 * SECOND), InjectedFault::Resume(device)));
             }
         }
-        Class::Hang => {
-            out.push((moment(rng), Fault::Hang(true)));
-            out.push((end, Fault::Hang(false)));
+        FaultClass::Hang => {
+            out.push((moment(rng), InjectedFault::Hang(true)));
+            out.push((end, InjectedFault::Hang(false)));
         }
     }
     match class {
-        Class::WallClock => {
+        FaultClass::WallClock => {
             for _ in 0..rng.between(1, 4) {
                 let wall = rng.pick(&[0, 1, 4_102_444_800_000, 1_700_000_000_000, 1_699_999_000_000]);
-                out.push((moment(rng), Fault::Wall(rng.index(n), wall)));
+                out.push((moment(rng), InjectedFault::Wall(rng.index(n), wall)));
             }
         }
-        Class::Spurious => {
+        FaultClass::Spurious => {
             for _ in 0..rng.between(1, 10) {
                 let (a, b) = two(n, rng);
-                out.push((moment(rng), Fault::Close(a, b)));
+                out.push((moment(rng), InjectedFault::Close(a, b)));
             }
         }
-        Class::StaleFrames => {
+        FaultClass::StaleFrames => {
             for _ in 0..rng.between(1, 10) {
                 let (a, b) = two(n, rng);
                 let at = moment(rng);
-                out.push((at, Fault::Latency(a, b, rng.skewed(20 * MS, 3 * SECOND))));
-                out.push((at + rng.skewed(SECOND, 6 * SECOND), Fault::Close(a, b)));
-                out.push((at + 8 * SECOND, Fault::Latency(a, b, 0)));
+                out.push((at, InjectedFault::Latency(a, b, rng.skewed(20 * MS, 3 * SECOND))));
+                out.push((at + rng.skewed(SECOND, 6 * SECOND), InjectedFault::Close(a, b)));
+                out.push((at + 8 * SECOND, InjectedFault::Latency(a, b, 0)));
             }
         }
         _ => {}
@@ -320,34 +328,38 @@ fn draw(class: Class, n: usize, end: Micros, rng: &mut Rng, out: &mut Vec<Timed>
 }
 
 /// Failures that never overlap: each device has recovered and has been asked by all before the next one fails.
-fn one_at_a_time(class: Class, n: usize, end: Micros, rng: &mut Rng, out: &mut Vec<Timed>) {
+fn one_at_a_time(class: FaultClass, n: usize, end: TrueMicros, rng: &mut SimRng, out: &mut Vec<TimedFault>) {
     let mut at = rng.between(CALM_BEFORE, end / 2);
     while at < end {
         let device = rng.index(n);
         let back = match class {
-            Class::CrashOne => {
-                out.push((at, Fault::Kill(device, rng.skewed(0, 60) as u32)));
+            FaultClass::CrashOne => {
+                out.push((at, InjectedFault::Kill(device, rng.skewed(0, 60) as u32)));
                 let back = at + SECOND + down_for(rng);
-                out.push((back, Fault::Boot(device)));
+                out.push((back, InjectedFault::Boot(device)));
                 back
             }
-            Class::PowerOne | Class::NoDown => {
-                out.push((at, Fault::PowerOff(device, rng.skewed(0, 60) as u32)));
+            FaultClass::PowerOne | FaultClass::NoDown => {
+                out.push((at, InjectedFault::PowerOff(device, rng.skewed(0, 60) as u32)));
                 let back = at + SECOND + down_for(rng);
-                out.push((back, Fault::Boot(device)));
+                out.push((back, InjectedFault::Boot(device)));
                 back
             }
-            Class::Orphans => {
-                out.push((at, Fault::Orphan(device)));
+            FaultClass::Orphans => {
+                out.push((at, InjectedFault::Orphan(device)));
                 let back = at + down_for(rng);
-                out.push((back, Fault::Boot(device)));
+                out.push((back, InjectedFault::Boot(device)));
                 back
             }
             _ => {
-                let fault = if class != Class::Freeze { Fault::Suspend(device) } else { Fault::Freeze(device) };
+                let fault = if class != FaultClass::Freeze {
+                    InjectedFault::Suspend(device)
+                } else {
+                    InjectedFault::Freeze(device)
+                };
                 out.push((at, fault));
                 let back = at + rng.skewed(SECOND / 2, 60 * SECOND);
-                out.push((back, Fault::Wake(device)));
+                out.push((back, InjectedFault::Wake(device)));
                 back
             }
         };
@@ -355,12 +367,12 @@ fn one_at_a_time(class: Class, n: usize, end: Micros, rng: &mut Rng, out: &mut V
     }
 }
 
-fn die(device: usize, rng: &mut Rng) -> Fault {
+fn die(device: usize, rng: &mut SimRng) -> InjectedFault {
     let effects = rng.skewed(0, 60) as u32;
-    if rng.chance(500_000) { Fault::Kill(device, effects) } else { Fault::PowerOff(device, effects) }
+    if rng.chance(500_000) { InjectedFault::Kill(device, effects) } else { InjectedFault::PowerOff(device, effects) }
 }
 
-fn down_for(rng: &mut Rng) -> Micros {
+fn down_for(rng: &mut SimRng) -> TrueMicros {
     match rng.index(4) {
         0 => rng.between(0, 500 * MS),
         1 => rng.between(0, 6 * SECOND),
@@ -368,14 +380,14 @@ fn down_for(rng: &mut Rng) -> Micros {
     }
 }
 
-fn two(n: usize, rng: &mut Rng) -> (usize, usize) {
+fn two(n: usize, rng: &mut SimRng) -> (usize, usize) {
     let a = rng.index(n);
     let b = (a + 1 + rng.index(n.saturating_sub(1))) % n.max(1);
     (a, b)
 }
 
 /// All pairs across two random groups.
-fn split(n: usize, rng: &mut Rng) -> Vec<(usize, usize)> {
+fn split(n: usize, rng: &mut SimRng) -> Vec<(usize, usize)> {
     let mut order: Vec<usize> = (0..n).collect();
     rng.shuffle(&mut order);
     let left = rng.between(1, (n as u64 - 1).max(1)) as usize;
@@ -383,13 +395,13 @@ fn split(n: usize, rng: &mut Rng) -> Vec<(usize, usize)> {
     left.iter().flat_map(|a| right.iter().map(move |b| (*a, *b))).collect()
 }
 
-fn cut(pairs: &[(usize, usize)], one_way: bool, at: Micros, mend: Micros, out: &mut Vec<Timed>) {
+fn cut(pairs: &[(usize, usize)], one_way: bool, at: TrueMicros, mend: TrueMicros, out: &mut Vec<TimedFault>) {
     for (a, b) in pairs.iter().copied().filter(|(a, b)| a != b) {
-        out.push((at, Fault::Cut(a, b)));
-        out.push((mend, Fault::Mend(a, b)));
+        out.push((at, InjectedFault::Cut(a, b)));
+        out.push((mend, InjectedFault::Mend(a, b)));
         if !one_way {
-            out.push((at, Fault::Cut(b, a)));
-            out.push((mend, Fault::Mend(b, a)));
+            out.push((at, InjectedFault::Cut(b, a)));
+            out.push((mend, InjectedFault::Mend(b, a)));
         }
     }
 }

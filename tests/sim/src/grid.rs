@@ -5,62 +5,63 @@ mod carry;
 mod due;
 mod machine;
 
-pub use machine::{Job, Machine};
+pub use machine::{GridJob, GridMachine};
 
-use crate::rng::Rng;
-use crate::world::disk::Disk;
-use due::{Due, Happens};
+use crate::rng::SimRng;
+use crate::world::disk::SimDisk;
+use due::{DueGridEvent, GridEvent};
 use rc_scheduler::{
-    Blocked, Capacity, Command, Config, DeviceId, DeviceRecord, Durable, Epoch, Event, Incarnation, Input, Liveness,
-    Member, Mono, NewTask, Now, Output, Priority, Scheduler, TaskId, TaskSpec,
+    Blocked, Capacity, ClockTimes, ClusterMember, DeviceId, DeviceRecord, DurableState, Epoch, Incarnation, Liveness,
+    MonoTime, NewTask, PollOutput, Priority, Scheduler, SchedulerConfig, SchedulerEvent, SchedulerInput, TaskId,
+    TaskSpec, UserCommand,
 };
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::time::{Duration, Instant};
 
-pub use crate::clock::{MS, Micros, SECOND};
+pub use crate::clock::{MS, SECOND, TrueMicros};
 
-const LINK: Micros = MS;
-const DISK: Micros = 2 * MS;
+const LINK: TrueMicros = MS;
+const DISK: TrueMicros = 2 * MS;
 /// Time until a stopped attempt ends.
-const STOPS: Micros = 10 * MS;
+const STOPS: TrueMicros = 10 * MS;
 /// Warm types per device: as many as its record lists.
 const WARM_MAX: usize = 8;
 /// Most tasks in one command.
 const SUBMIT_MAX: usize = 10_000;
 /// Time until a gossiped record has reached all devices, passed on from device to device.
-const GOSSIP: Micros = 50 * MS;
+const GOSSIP: TrueMicros = 50 * MS;
 /// Time between the starts of two devices, and the most for all of them.
-const COMES_EVERY: Micros = 20 * MS;
-const ALL_COME: Micros = 3 * SECOND;
+const COMES_EVERY: TrueMicros = 20 * MS;
+const ALL_COME: TrueMicros = 3 * SECOND;
 /// Time limit for any condition.
-const PATIENCE: Micros = 60 * SECOND;
+const PATIENCE: TrueMicros = 60 * SECOND;
 
 /// Messages and their bytes on the wire, before encryption.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Sum {
+pub(crate) struct TrafficSum {
     pub(crate) messages: u64,
     pub(crate) bytes: u64,
 }
 
 /// Messages by purpose.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Count {
-    pub(crate) beats: Sum,
+pub(crate) struct TrafficCounts {
+    pub(crate) beats: TrafficSum,
     /// Facts, their acknowledgements, progress.
-    pub(crate) facts: Sum,
+    pub(crate) facts: TrafficSum,
     /// Requests and grants of credits.
-    pub(crate) credit: Sum,
+    pub(crate) credit: TrafficSum,
     /// Hellos, members, asks and answers, digests, records sent at the start of a session.
-    pub(crate) talk: Sum,
+    pub(crate) talk: TrafficSum,
     /// Gossiped records, counted per receiver.
-    pub(crate) gossip: Sum,
+    pub(crate) gossip: TrafficSum,
     /// Milliseconds in which a device had anything to handle.
     pub(crate) wakes: u64,
 }
 
 /// An attempt.
 #[derive(Clone, Debug)]
-pub struct Ran {
+pub struct GridAttempt {
     /// The task.
     pub task: TaskId,
     /// Its type.
@@ -70,68 +71,68 @@ pub struct Ran {
     /// The device.
     pub device: usize,
     /// When it started.
-    pub started: Micros,
+    pub started: TrueMicros,
     /// When it ended; the maximum if it has not.
-    pub ended: Micros,
+    pub ended: TrueMicros,
     /// Whether it was stopped.
     pub stopped: bool,
 }
 
 /// The devices and all pending events.
-pub struct Grid {
+pub struct GridCluster {
     /// The time.
-    pub now: Micros,
+    pub now: TrueMicros,
     pub(crate) ended: usize,
-    pub(crate) task_micros: Micros,
+    pub(crate) task_micros: TrueMicros,
     cores: Vec<Scheduler>,
     ids: Vec<DeviceId>,
     index: BTreeMap<DeviceId, usize>,
-    disks: Vec<Disk>,
-    machines: Vec<Machine>,
+    disks: Vec<SimDisk>,
+    machines: Vec<GridMachine>,
     /// Task types recently completed by each device, the latest last.
     warm: Vec<VecDeque<String>>,
     /// Extra duration of an attempt on a device that has not recently run its type.
-    pub cold: Micros,
+    pub cold: TrueMicros,
     /// Removes the affinity from gossiped records.
     pub hides_affinity: bool,
     /// Every attempt in order of start.
-    pub ran: Vec<Ran>,
+    pub ran: Vec<GridAttempt>,
     running: BTreeMap<(TaskId, Epoch), (usize, usize)>,
     /// For every ended task, when it was submitted and when its end was reported there.
-    pub told: BTreeMap<TaskId, (Micros, Micros)>,
+    pub told: BTreeMap<TaskId, (TrueMicros, TrueMicros)>,
     /// Notices for the operator.
-    pub notices: Vec<(Micros, usize, Event)>,
+    pub notices: Vec<(TrueMicros, usize, SchedulerEvent)>,
     /// The last wake time of each core, and the stamp of the tick for it.
-    ticks: Vec<(Option<Mono>, u64)>,
+    ticks: Vec<(Option<MonoTime>, u64)>,
     /// The millisecond in which each device last had anything to handle.
     woken: Vec<u64>,
     gone: Vec<bool>,
-    queue: BinaryHeap<Due>,
+    queue: BinaryHeap<DueGridEvent>,
     next: u64,
-    count: Count,
-    open: BTreeMap<TaskId, (usize, Micros)>,
+    count: TrafficCounts,
+    open: BTreeMap<TaskId, (usize, TrueMicros)>,
     submitting: usize,
-    rng: Rng,
+    rng: SimRng,
 }
 
-impl Grid {
+impl GridCluster {
     /// A number of devices that are not linked. The last one is new; the others know each other.
     pub(crate) fn new(devices: usize) -> Self {
-        let mut rng = Rng::new(17);
-        Self::with_members((0..devices).map(|device| Machine::any(device, &mut rng)).collect(), devices - 1)
+        let mut rng = SimRng::new(17);
+        Self::with_members((0..devices).map(|device| GridMachine::any(device, &mut rng)).collect(), devices - 1)
     }
 
     /// These devices, which know each other but are not linked.
-    pub fn of(machines: Vec<Machine>) -> Self {
+    pub fn of(machines: Vec<GridMachine>) -> Self {
         let members = machines.len();
         Self::with_members(machines, members)
     }
 
-    fn with_members(machines: Vec<Machine>, members: usize) -> Self {
-        let mut rng = Rng::new(7);
+    fn with_members(machines: Vec<GridMachine>, members: usize) -> Self {
+        let mut rng = SimRng::new(7);
         let devices = machines.len();
         let ids: Vec<DeviceId> = (0..devices).map(|_| DeviceId(rng.bytes())).collect();
-        let member = |device: &DeviceId| Member {
+        let member = |device: &DeviceId| ClusterMember {
             device: *device,
             version: 0,
             hosts_replicas: true,
@@ -145,7 +146,7 @@ impl Grid {
             task_micros: 0,
             cores: Vec::with_capacity(devices),
             index: ids.iter().enumerate().map(|(index, id)| (*id, index)).collect(),
-            disks: vec![Disk::default(); devices],
+            disks: vec![SimDisk::default(); devices],
             warm: vec![VecDeque::new(); devices],
             cold: 0,
             hides_affinity: false,
@@ -159,19 +160,25 @@ impl Grid {
             gone: vec![false; devices],
             queue: BinaryHeap::new(),
             next: 0,
-            count: Count::default(),
+            count: TrafficCounts::default(),
             open: BTreeMap::new(),
             submitting: 0,
             rng,
             ids,
         };
         for device in 0..devices {
-            let durable = Durable {
+            let durable = DurableState {
                 incarnation: Incarnation { boots: 1, wakes: 0 },
                 members: members.clone(),
-                ..Durable::default()
+                ..DurableState::default()
             };
-            let core = Scheduler::restore(grid.ids[device], Config::default(), grid.rng.bytes(), durable, grid.clock());
+            let core = Scheduler::restore(
+                grid.ids[device],
+                SchedulerConfig::default(),
+                grid.rng.bytes(),
+                durable,
+                grid.clock(),
+            );
             grid.cores.push(core.expect("a life with a number"));
             grid.drain(device);
             grid.tell_capacity(device);
@@ -182,8 +189,8 @@ impl Grid {
     /// Links a device with all earlier ones.
     pub(crate) fn come(&mut self, device: usize) {
         for peer in 0..device {
-            self.put(0, device, Happens::Up(peer));
-            self.put(0, peer, Happens::Up(device));
+            self.put(0, device, GridEvent::Up(peer));
+            self.put(0, peer, GridEvent::Up(device));
         }
         self.run_to(self.now + COMES_EVERY.min(ALL_COME / self.cores.len() as u64));
     }
@@ -193,7 +200,8 @@ impl Grid {
         let others = self.cores.len() - 1;
         self.cores.iter().all(|core| {
             let view = core.view();
-            let known = |peer: &rc_scheduler::PeerView<'_>| peer.liveness == Liveness::Online && peer.record.is_some();
+            let known =
+                |peer: &rc_scheduler::PeerSnapshot<'_>| peer.liveness == Liveness::Online && peer.record.is_some();
             view.is_synced() && view.peers().filter(known).count() == others
         })
     }
@@ -218,11 +226,11 @@ impl Grid {
     }
 
     /// Submits these tasks at a device at once.
-    pub fn submit_all(&mut self, device: usize, jobs: &[Job]) {
+    pub fn submit_all(&mut self, device: usize, jobs: &[GridJob]) {
         self.submitting = device;
         for jobs in jobs.chunks(SUBMIT_MAX) {
-            let tasks = jobs.iter().map(Job::task).collect();
-            self.feed(device, Input::Command { id: 1, command: Command::Submit { tasks, disks: None } });
+            let tasks = jobs.iter().map(GridJob::task).collect();
+            self.feed(device, SchedulerInput::Command { id: 1, command: UserCommand::Submit { tasks, disks: None } });
         }
     }
 
@@ -246,21 +254,21 @@ impl Grid {
         self.tell_capacity(device);
     }
 
-    /// Reports how much of a device's processor its own attempts use, parts per million.
+    /// Reports how much of a device's CPU its own attempts use, parts per million.
     pub fn measure_own_usage(&mut self, device: usize, cpu_ppm: u32) {
-        self.feed(device, Input::OwnUsage { cpu_ppm });
+        self.feed(device, SchedulerInput::OwnUsage { cpu_ppm });
     }
 
     fn tell_capacity(&mut self, device: usize) {
         let capacity = Box::new(self.machines[device].capacity.clone());
-        self.feed(device, Input::Capacity(capacity));
+        self.feed(device, SchedulerInput::Capacity(capacity));
     }
 
     /// Runs until this many tasks have ended in total.
     ///
     /// # Errors
     /// They have not ended by then.
-    pub fn until_ended(&mut self, tasks: usize, by: Micros) -> Result<(), String> {
+    pub fn until_ended(&mut self, tasks: usize, by: TrueMicros) -> Result<(), String> {
         while self.ended < tasks {
             if self.now > by {
                 return Err(format!("{} of {tasks} tasks have ended after {} s", self.ended, by / SECOND));
@@ -270,7 +278,7 @@ impl Grid {
         Ok(())
     }
 
-    /// Measures the processor time to accept and place a task, repeatedly on a copy of one core. Network and disk are
+    /// Measures the CPU time to accept and place a task, repeatedly on a copy of one core. Network and disk are
     /// not included.
     pub(crate) fn time_submits(&self, times: usize) -> Vec<Duration> {
         let (mut core, now) = (self.cores[0].clone(), self.clock());
@@ -279,7 +287,7 @@ impl Grid {
             let begun = Instant::now();
             core.handle(now, submission());
             took.push(begun.elapsed());
-            while let Output::Effect(_) = core.poll() {}
+            while let PollOutput::Effect(_) = core.poll() {}
         }
         took
     }
@@ -305,7 +313,7 @@ impl Grid {
             && self.cores.iter().zip(&self.gone).all(|(core, gone)| *gone || synced(core))
     }
 
-    fn all_but(&self, device: usize, holds: impl Fn(&rc_scheduler::PeerView<'_>) -> bool) -> bool {
+    fn all_but(&self, device: usize, holds: impl Fn(&rc_scheduler::PeerSnapshot<'_>) -> bool) -> bool {
         let id = self.ids[device];
         let others = (0..self.cores.len()).filter(|other| *other != device && !self.gone[*other]);
         others.into_iter().all(|other| self.cores[other].view().peers().any(|peer| peer.device == id && holds(&peer)))
@@ -322,12 +330,12 @@ impl Grid {
     }
 
     /// Returns and resets the message counts.
-    pub(crate) fn take(&mut self) -> Count {
+    pub(crate) fn take(&mut self) -> TrafficCounts {
         std::mem::take(&mut self.count)
     }
 
     /// Runs until a condition holds, checked every 10 ms; returns how long that took.
-    pub(crate) fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) -> Result<Micros, String> {
+    pub(crate) fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) -> Result<TrueMicros, String> {
         let begun = self.now;
         while !holds(self) {
             if self.now - begun > PATIENCE {
@@ -343,7 +351,7 @@ impl Grid {
     }
 
     /// Runs until this time.
-    pub fn run_to(&mut self, until: Micros) {
+    pub fn run_to(&mut self, until: TrueMicros) {
         while self.queue.peek().is_some_and(|due| due.at <= until)
             && let Some(due) = self.queue.pop()
         {
@@ -355,16 +363,16 @@ impl Grid {
         self.now = until;
     }
 
-    fn clock(&self) -> Now {
-        Now { mono: Mono(self.now), wall_ms: 1_700_000_000_000 + self.now / MS }
+    fn clock(&self) -> ClockTimes {
+        ClockTimes { mono: MonoTime(self.now), wall_ms: 1_700_000_000_000 + self.now / MS }
     }
 
-    fn put(&mut self, after: Micros, device: usize, happens: Happens) {
+    fn put(&mut self, after: TrueMicros, device: usize, happens: GridEvent) {
         self.next += 1;
-        self.queue.push(Due { at: self.now + after, number: self.next, device, happens });
+        self.queue.push(DueGridEvent { at: self.now + after, number: self.next, device, happens });
     }
 
-    fn feed(&mut self, device: usize, input: Input) {
+    fn feed(&mut self, device: usize, input: SchedulerInput) {
         self.count.wakes += u64::from(std::mem::replace(&mut self.woken[device], self.now / MS) != self.now / MS);
         let now = self.clock();
         self.cores[device].handle(now, input);
@@ -374,14 +382,14 @@ impl Grid {
     fn drain(&mut self, device: usize) {
         loop {
             match self.cores[device].poll() {
-                Output::Effect(effect) => self.carry_out(device, effect),
-                Output::Idle { wake } => {
+                PollOutput::Effect(effect) => self.carry_out(device, effect),
+                PollOutput::Idle { wake } => {
                     if self.ticks[device].0 != wake {
                         let stamp = self.next + 1;
                         self.ticks[device] = (wake, stamp);
                         if let Some(wake) = wake {
                             let after = wake.0.saturating_sub(self.now);
-                            self.put(after, device, Happens::Tick(stamp));
+                            self.put(after, device, GridEvent::Tick(stamp));
                         }
                     }
                     return;
@@ -391,8 +399,8 @@ impl Grid {
     }
 }
 
-fn submission() -> Input {
+fn submission() -> SchedulerInput {
     let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
     let tasks = Vec::from([NewTask::new(spec, b"{\"message\":\"hi\"}".to_vec().into())]);
-    Input::Command { id: 1, command: Command::Submit { tasks, disks: None } }
+    SchedulerInput::Command { id: 1, command: UserCommand::Submit { tasks, disks: None } }
 }

@@ -59,14 +59,16 @@ pub mod what_a_revoked_device_held_ends_elsewhere;
 pub mod without_faults_every_due_time_runs;
 pub mod without_faults_every_task_starts_once;
 
-use self::batch_reports_are_true::Asked;
-use crate::clock::Micros;
-use crate::oracle::{Set, Started};
-use crate::world::World;
-use rc_scheduler::{Effect, Epoch, Fact, Found, Record, Reply, Settled, Start, Status, StopReason, TaskId};
+use self::batch_reports_are_true::BatchSnapshot;
+use crate::clock::TrueMicros;
+use crate::oracle::{DeviceSet, ObservedStart};
+use crate::world::SimWorld;
+use rc_scheduler::{
+    CommandReply, Effect, Epoch, Fact, FactRecord, FoundTask, SettledFact, StartAttempt, Status, StopReason, TaskId,
+};
 
 /// The result of a check; the error describes the broken promise.
-pub type Broken = Result<(), String>;
+pub type CheckResult = Result<(), String>;
 
 macro_rules! require {
     ($world:ident, $name:ident $(, $arg:expr)*) => {
@@ -77,7 +79,7 @@ macro_rules! require {
 }
 
 /// Checks before an attempt starts.
-pub(crate) fn before_start(world: &mut World, start: &Start, started: Started) {
+pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: ObservedStart) {
     require!(world, a_lease_is_started_once, start, started);
     require!(world, a_task_reported_cancelled_never_starts, start, started);
     require!(world, a_task_starts_after_its_dependencies, start, started);
@@ -100,35 +102,35 @@ pub(crate) fn before_start(world: &mut World, start: &Start, started: Started) {
 }
 
 /// Checks an effect before it is carried out.
-pub(crate) fn effect(world: &mut World, device: usize, effect: &Effect) {
+pub(crate) fn effect(world: &mut SimWorld, device: usize, effect: &Effect) {
     require!(world, news_does_not_go_from_all_to_all, device, effect);
 }
 
 /// Checks an attempt that is told to stop.
-pub(crate) fn stopped(world: &mut World, device: usize, task: TaskId, epoch: Epoch, why: StopReason) {
+pub(crate) fn stopped(world: &mut SimWorld, device: usize, task: TaskId, epoch: Epoch, why: StopReason) {
     require!(world, a_short_silence_costs_no_work, device, task, epoch, why);
     the_result_is_what_a_fenced_resource_keeps::stopped(world, device, task, epoch, why);
 }
 
 /// Checks after a device's attempts changed.
-pub(crate) fn after_attempt(world: &mut World, device: usize) {
+pub(crate) fn after_attempt(world: &mut SimWorld, device: usize) {
     require!(world, a_device_never_exceeds_its_slots, device);
 }
 
 /// Checks a fact that a device of a certified cluster writes.
-pub(crate) fn written(world: &mut World, device: usize, task: TaskId, fact: &Fact) {
+pub(crate) fn written(world: &mut SimWorld, device: usize, task: TaskId, fact: &Fact) {
     require!(world, roles_bind_whatever_a_device_says, device, task, fact);
 }
 
 /// Checks the number of a task that a device accepts.
-pub(crate) fn numbered(world: &mut World, device: usize, task: TaskId, number: u64) {
+pub(crate) fn numbered(world: &mut SimWorld, device: usize, task: TaskId, number: u64) {
     if let Err(text) = a_restored_device_repeats_nothing::accepts(world, device, task, number) {
         world.fail("a_restored_device_repeats_nothing", text);
     }
 }
 
 /// Checks after a lease was written.
-pub(crate) fn leased(world: &mut World, granter: usize, to: usize, task: TaskId, epoch: Epoch) {
+pub(crate) fn leased(world: &mut SimWorld, granter: usize, to: usize, task: TaskId, epoch: Epoch) {
     require!(world, finished_work_is_not_repeated, granter, task, epoch);
     require!(world, a_device_is_not_leased_more_than_it_takes, to);
     require!(world, submitters_take_turns, granter, task);
@@ -138,7 +140,7 @@ pub(crate) fn leased(world: &mut World, granter: usize, to: usize, task: TaskId,
 }
 
 /// Checks after a copy was leased.
-pub(crate) fn copied(world: &mut World, granter: usize, task: TaskId, epoch: Epoch) {
+pub(crate) fn copied(world: &mut SimWorld, granter: usize, task: TaskId, epoch: Epoch) {
     require!(world, a_copy_is_only_made_of_a_straggler_that_asked, granter, task, epoch);
     if let Err(text) = at_most_one_copy_runs_beside_an_attempt::leased(world, granter, task, epoch) {
         world.fail("at_most_one_copy_runs_beside_an_attempt", text);
@@ -146,30 +148,30 @@ pub(crate) fn copied(world: &mut World, granter: usize, task: TaskId, epoch: Epo
 }
 
 /// Checks after an attempt crashed its device.
-pub(crate) fn taken_down(world: &mut World, task: TaskId) {
+pub(crate) fn taken_down(world: &mut SimWorld, task: TaskId) {
     require!(world, a_task_that_crashes_devices_fails, task);
 }
 
 /// Checks after a device decided a task.
-pub(crate) fn settled(world: &mut World, device: usize, task: TaskId, settled: &Settled) {
+pub(crate) fn settled(world: &mut SimWorld, device: usize, task: TaskId, settled: &SettledFact) {
     require!(world, only_real_crashes_fail_a_task, device, task, settled);
     require!(world, a_task_fails_when_its_devices_have_left, device, task, settled);
 }
 
 /// Checks before a device submits the task of a due time.
-pub(crate) fn a_due_time_comes(world: &mut World, device: usize, script: usize) {
+pub(crate) fn a_due_time_comes(world: &mut SimWorld, device: usize, script: usize) {
     require!(world, no_due_time_runs_twice_without_a_split, device, script);
 }
 
 /// Checks the answer to a submit.
-pub(crate) fn accepted(world: &mut World, device: usize, script: usize, task: TaskId, disks: Set) {
+pub(crate) fn accepted(world: &mut SimWorld, device: usize, script: usize, task: TaskId, disks: DeviceSet) {
     if let Err(text) = reports_name_disks_that_have_the_task::accepted(world, device, script, task, disks) {
         world.fail("reports_name_disks_that_have_the_task", text);
     }
 }
 
 /// Checks a reported end.
-pub(crate) fn told(world: &mut World, device: usize, task: TaskId) {
+pub(crate) fn told(world: &mut SimWorld, device: usize, task: TaskId) {
     let record = world.devices[device].core.as_ref().and_then(|core| core.view().record(task).cloned());
     match record {
         Some(record) => {
@@ -189,7 +191,7 @@ pub(crate) fn told(world: &mut World, device: usize, task: TaskId) {
 }
 
 /// Checks a record that a client sees.
-pub(crate) fn told_record(world: &mut World, device: usize, task: TaskId, record: &Record) {
+pub(crate) fn told_record(world: &mut SimWorld, device: usize, task: TaskId, record: &FactRecord) {
     if world.certified.void.contains(&task) {
         return;
     }
@@ -207,7 +209,7 @@ pub(crate) fn told_record(world: &mut World, device: usize, task: TaskId, record
 }
 
 /// Checks a status that a client is told.
-pub(crate) fn told_status(world: &mut World, device: usize, task: TaskId, status: Status) {
+pub(crate) fn told_status(world: &mut SimWorld, device: usize, task: TaskId, status: Status) {
     if !status.is_terminal() {
         return;
     }
@@ -218,7 +220,13 @@ pub(crate) fn told_status(world: &mut World, device: usize, task: TaskId, status
 }
 
 /// Checks an answer about a batch.
-pub(crate) fn told_batch(world: &mut World, device: usize, first: usize, asked: &Asked, reply: &Reply) {
+pub(crate) fn told_batch(
+    world: &mut SimWorld,
+    device: usize,
+    first: usize,
+    asked: &BatchSnapshot,
+    reply: &CommandReply,
+) {
     match batch_reports_are_true::check(world, device, first, asked, reply) {
         Ok(Some(statuses)) => _ = world.batch_reads.insert((first, device), statuses),
         Ok(None) => {}
@@ -227,16 +235,16 @@ pub(crate) fn told_batch(world: &mut World, device: usize, first: usize, asked: 
 }
 
 /// Checks a list of open tasks, requested at `since`.
-pub(crate) fn told_open(world: &mut World, device: usize, since: Micros, tasks: &[Found]) {
+pub(crate) fn told_open(world: &mut SimWorld, device: usize, since: TrueMicros, tasks: &[FoundTask]) {
     require!(world, lists_show_the_latest_state, device, since, tasks);
 }
 
 /// Checks the answer that no member has a task, for a query sent at `since`.
-pub(crate) fn told_not_found(world: &mut World, device: usize, command: u64, since: Micros, task: TaskId) {
+pub(crate) fn told_not_found(world: &mut SimWorld, device: usize, command: u64, since: TrueMicros, task: TaskId) {
     let accepted = world.oracle.accepted.get(&task).filter(|accepted| accepted.at <= since);
     let Some(accepted) = accepted.filter(|_| !world.oracle.purged.contains_key(&task)) else { return };
     // Only one of two hosts with the same key is asked, and it does not know what the other accepted.
-    let duplicates = Set::of(world.n(), |i| world.duplicate_of(i).is_some());
+    let duplicates = DeviceSet::of(world.n(), |i| world.duplicate_of(i).is_some());
     if accepted.disks.0 & !duplicates.0 == 0 {
         return;
     }
@@ -251,10 +259,10 @@ pub(crate) fn told_not_found(world: &mut World, device: usize, command: u64, sin
 }
 
 /// The device, the members it knows, those that they know, and so on.
-fn known_from(world: &World, device: usize) -> Set {
-    let mut known = Set(1 << device);
+fn known_from(world: &SimWorld, device: usize) -> DeviceSet {
+    let mut known = DeviceSet(1 << device);
     loop {
-        let next = Set::of(world.n(), |i| {
+        let next = DeviceSet::of(world.n(), |i| {
             known.0 & (1 << i) != 0
                 || (0..world.n()).any(|j| {
                     let core = world.devices[j].core.as_ref().filter(|_| known.0 & (1 << j) != 0);

@@ -1,9 +1,9 @@
 //! The deterministic simulator: many scheduler cores in one thread and virtual time, with all faults drawn from a seed.
 //!
-//! A [`Plan`] defines a run completely. [`run`] executes it: clients submit work while faults happen, then all faults
-//! end and everything must settle. The promises are in `invariants/`, one file each, and are judged by what clients
-//! were told and what was on disk, as recorded by the [`oracle`]. The simulator knows the scheduler and no other part
-//! of the node.
+//! A [`RunPlan`] defines a run completely. [`run`] executes it: clients submit work while faults happen, then all
+//! faults end and everything must settle. The promises are in `invariants/`, one file each, and are judged by what
+//! clients were told and what was on disk, as recorded by the [`oracle`]. The simulator knows the scheduler and no
+//! other part of the node.
 
 pub mod balance;
 pub mod class;
@@ -27,11 +27,11 @@ pub mod trace;
 pub mod workload;
 pub mod world;
 
-pub use class::Class;
-pub use plan::Plan;
-pub use run::{Report, play, run, stage};
+pub use class::FaultClass;
+pub use plan::RunPlan;
+pub use run::{RunReport, play, run, stage};
 pub use scenario::Scenario;
-pub use trace::Detail;
+pub use trace::TraceDetail;
 
 use std::path::PathBuf;
 

@@ -41,27 +41,27 @@ mod stragglers;
 mod switch;
 pub mod weave;
 
-pub use measured::Measured;
+pub use measured::CatchingRun;
 
-use crate::class::Class;
+use crate::class::FaultClass;
 use std::fmt;
 
 /// A change of the scheduler that breaks a rule.
 #[derive(Clone, Copy, Debug)]
-pub struct Mutation {
+pub struct SourceMutation {
     /// The wrong behaviour, in words.
     pub name: &'static str,
     /// The rules of PROTOCOL.md that it breaks, by number.
     pub rules: &'static str,
     /// The runs that must notice it.
-    pub place: Place,
+    pub place: HuntTarget,
     /// The changes.
-    pub edits: &'static [Edit],
+    pub edits: &'static [SourceEdit],
 }
 
 /// One change of one file.
 #[derive(Clone, Copy, Debug)]
-pub struct Edit {
+pub struct SourceEdit {
     /// The file, below `scheduler/src`.
     pub file: &'static str,
     /// Text that occurs exactly once in the file.
@@ -73,14 +73,14 @@ pub struct Edit {
 
 /// The runs in which a mutation is hunted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Place {
+pub enum HuntTarget {
     /// Seeds of a class.
-    Class(Class),
+    Class(FaultClass),
     /// Seeds of a scene.
     Scene(&'static str),
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for HuntTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Class(class) => f.pad(class.word()),
@@ -91,7 +91,7 @@ impl fmt::Display for Place {
 
 /// All mutations, those of the model first. The position in this list is the mutation's number.
 #[must_use]
-pub fn all() -> Vec<Mutation> {
+pub fn all() -> Vec<SourceMutation> {
     [
         model::ALL,
         hearing::ALL,
@@ -113,12 +113,12 @@ pub fn all() -> Vec<Mutation> {
 /// Builds a table of mutations: name, rules, place and changes.
 macro_rules! mutations {
     ($($name:literal breaks $rules:literal in $place:expr => { $($file:literal: $find:literal => $with:literal;)+ })+) => {
-        pub(super) const ALL: &[crate::mutation::Mutation] = &[$(
-            crate::mutation::Mutation {
+        pub(super) const ALL: &[crate::mutation::SourceMutation] = &[$(
+            crate::mutation::SourceMutation {
                 name: $name,
                 rules: $rules,
                 place: $place,
-                edits: &[$(crate::mutation::Edit { file: $file, find: $find, with: $with },)+],
+                edits: &[$(crate::mutation::SourceEdit { file: $file, find: $find, with: $with },)+],
             },
         )+];
     };

@@ -1,19 +1,19 @@
 //! Short names for traces: devices are `d0 d1 …`, tasks `t0 t1 …`; inputs and effects are one-line summaries.
 
 use rc_scheduler::{
-    AttemptEvent, Close, Command, DeviceId, Effect, Entry, Event, Fact, FactKey, Found, Input, Message, Reply, TaskId,
-    Verdict,
+    AttemptEvent, CommandReply, DeviceId, DiskEntry, Effect, Fact, FactKey, FoundTask, LeaseEnd, PeerMessage,
+    SchedulerEvent, SchedulerInput, TaskId, TaskVerdict, UserCommand,
 };
 use std::collections::BTreeMap;
 
 /// The short names of devices and tasks.
 #[derive(Clone, Debug, Default)]
-pub struct Names {
+pub struct ShortNames {
     devices: BTreeMap<DeviceId, usize>,
     tasks: BTreeMap<TaskId, usize>,
 }
 
-impl Names {
+impl ShortNames {
     /// Names a device.
     pub fn device(&mut self, id: DeviceId, index: usize) {
         self.devices.insert(id, index);
@@ -72,11 +72,11 @@ impl Names {
             ),
             Fact::Closed(f) => {
                 let how = match &f.close {
-                    Close::Finished(outcome) => match &outcome.error {
+                    LeaseEnd::Finished(outcome) => match &outcome.error {
                         None => "ok".to_owned(),
                         Some((class, _)) => class.to_string(),
                     },
-                    Close::Released(why) => format!("{why:?}"),
+                    LeaseEnd::Released(why) => format!("{why:?}"),
                 };
                 format!("{t}:Closed({},{how})@{}@{}", f.epoch, self.d(f.by), f.by_inc)
             }
@@ -85,10 +85,10 @@ impl Names {
             Fact::DepDone(f) => format!("{t}:DepDone({} {})@{}", self.t(f.dep), f.status, self.d(f.by)),
             Fact::Settled(f) => {
                 let verdict = match &f.verdict {
-                    Verdict::Result(epoch) => format!("Result({epoch})"),
-                    Verdict::Failed { class, .. } => format!("Failed({class})"),
-                    Verdict::Cancelled => "Cancelled".to_owned(),
-                    Verdict::Timeout(epoch) => format!("Timeout({epoch})"),
+                    TaskVerdict::Result(epoch) => format!("Result({epoch})"),
+                    TaskVerdict::Failed { class, .. } => format!("Failed({class})"),
+                    TaskVerdict::Cancelled => "Cancelled".to_owned(),
+                    TaskVerdict::Timeout(epoch) => format!("Timeout({epoch})"),
                 };
                 format!("{t}:Settled(r{} term {} {verdict})@{}@{}", f.round, f.term, self.d(f.by), f.by_inc)
             }
@@ -111,11 +111,11 @@ impl Names {
 
     /// A message in a line.
     #[must_use]
-    pub fn message(&self, message: &Message) -> String {
+    pub fn message(&self, message: &PeerMessage) -> String {
         match message {
-            Message::Facts(m) => format!("Facts#{} [{}]", m.frame, self.facts(&m.facts)),
-            Message::Stored(m) => format!("Stored≤{}", m.upto),
-            Message::Hello(m) => format!(
+            PeerMessage::Facts(m) => format!("Facts#{} [{}]", m.frame, self.facts(&m.facts)),
+            PeerMessage::Stored(m) => format!("Stored≤{}", m.upto),
+            PeerMessage::Hello(m) => format!(
                 "Hello {} given_up {} known {}{} members {:04x}",
                 m.incarnation,
                 m.declared_dead.map_or_else(|| "-".to_owned(), |i| i.to_string()),
@@ -123,7 +123,7 @@ impl Names {
                 if m.reply { " reply!" } else { "" },
                 m.members_hash & 0xffff
             ),
-            Message::Beat(m) => format!(
+            PeerMessage::Beat(m) => format!(
                 "Beat#{} {} echo {}{}{}{}{} held {}:{:04x}",
                 m.number,
                 m.incarnation,
@@ -135,76 +135,76 @@ impl Names {
                 m.held,
                 m.held_hash & 0xffff
             ),
-            Message::Ask(m) => {
+            PeerMessage::Ask(m) => {
                 let lost: Vec<_> = m.lost.iter().map(|(d, i)| format!("{}@{i}", self.d(*d))).collect();
                 format!("Ask r{} lost [{}] term {}", m.round, lost.join(" "), m.term)
             }
-            Message::Answer(m) => {
+            PeerMessage::Answer(m) => {
                 let heard: Vec<_> = m.heard.iter().map(|d| self.d(*d)).collect();
                 format!("Answer r{} hears [{}] term {}", m.round, heard.join(" "), m.term.0)
             }
-            Message::Want(m) => format!("Want {} {}", m.count, m.priority),
-            Message::Grant(m) => format!("Grant {}", m.limit),
-            Message::Move(m) => format!("Move {} to {}", m.count, self.d(m.to)),
-            Message::Members(m) => {
+            PeerMessage::Want(m) => format!("Want {} {}", m.count, m.priority),
+            PeerMessage::Grant(m) => format!("Grant {}", m.limit),
+            PeerMessage::Move(m) => format!("Move {} to {}", m.count, self.d(m.to)),
+            PeerMessage::Members(m) => {
                 let all: Vec<_> = m.iter().map(|m| self.d(m.device)).collect();
                 format!("Members [{}]", all.join(" "))
             }
-            Message::Digest(m) => format!(
+            PeerMessage::Digest(m) => format!(
                 "Digest members {:04x} {} buckets{}",
                 m.members_hash & 0xffff,
                 m.buckets.len(),
                 if m.reply { " reply!" } else { "" }
             ),
-            Message::Summary(m) => {
+            PeerMessage::Summary(m) => {
                 let all: Vec<_> =
                     m.entries.iter().map(|(t, hash)| format!("{}:{:04x}", self.t(*t), hash & 0xffff)).collect();
                 format!("Summary of {} buckets [{}]", m.buckets.len(), all.join(" "))
             }
-            Message::PurgedNumbers(rows) => {
+            PeerMessage::PurgedNumbers(rows) => {
                 let all: Vec<_> = rows.iter().map(|(by, row)| format!("{} {row:?}", self.d(*by))).collect();
                 format!("PurgedNumbers [{}]", all.join(" "))
             }
-            Message::Tombstones(m) => {
+            PeerMessage::Tombstones(m) => {
                 let all: Vec<_> = m.tasks.iter().map(|(t, _)| self.t(*t)).collect();
                 format!("Tombstones [{}]", all.join(" "))
             }
-            Message::Strays(m) => {
+            PeerMessage::Strays(m) => {
                 let all: Vec<_> =
                     m.entries.iter().map(|(t, hash)| format!("{}:{:04x}", self.t(*t), hash & 0xffff)).collect();
                 format!("Strays [{}]", all.join(" "))
             }
-            Message::Announce(m) => {
+            PeerMessage::Announce(m) => {
                 let all: Vec<_> =
                     m.entries.iter().map(|(t, hash)| format!("{}:{:04x}", self.t(*t), hash & 0xffff)).collect();
                 format!("Announce [{}]{}", all.join(" "), if m.reply { " reply!" } else { "" })
             }
-            Message::Strayed(m) => {
+            PeerMessage::Strayed(m) => {
                 let all: Vec<_> = m.lack.iter().map(|t| self.t(*t)).collect();
                 format!("Strayed, lacks [{}]", all.join(" "))
             }
-            Message::Await(m) => {
+            PeerMessage::Await(m) => {
                 let all: Vec<_> = m.tasks.iter().map(|t| self.t(*t)).collect();
                 format!("Await [{}]", all.join(" "))
             }
-            Message::Awaited(m) => {
+            PeerMessage::Awaited(m) => {
                 let ended: Vec<_> = m.ended.iter().map(|(t, status, _)| format!("{} {status}", self.t(*t))).collect();
                 let lacking: Vec<_> = m.lacking.iter().map(|t| self.t(*t)).collect();
                 format!("Awaited [{}], lacks [{}]", ended.join(" "), lacking.join(" "))
             }
-            Message::Look => "Look".to_owned(),
-            Message::Gone(m) => {
+            PeerMessage::Look => "Look".to_owned(),
+            PeerMessage::Gone(m) => {
                 let all: Vec<_> = m.devices.iter().map(|(device, _)| self.d(*device)).collect();
                 format!("Gone [{}]{}", all.join(" "), if m.proven { " proven" } else { "" })
             }
-            Message::Lack(m) => {
+            PeerMessage::Lack(m) => {
                 let all: Vec<_> = m.tasks.iter().map(|t| self.t(*t)).collect();
                 format!("Lack [{}]", all.join(" "))
             }
-            Message::Reply(m) => {
+            PeerMessage::Reply(m) => {
                 format!("QueryReply {} [{}]{}", m.id, self.facts(&m.facts), if m.more { " more" } else { "" })
             }
-            Message::Live(m) => {
+            PeerMessage::Live(m) => {
                 format!("Live {} {} started {:?} {:?}", self.t(m.task), m.epoch, m.started_wall_ms, m.percent)
             }
             other => format!("{other:?}"),
@@ -213,16 +213,16 @@ impl Names {
 
     /// An input in a line.
     #[must_use]
-    pub fn input(&self, input: &Input) -> String {
+    pub fn input(&self, input: &SchedulerInput) -> String {
         match input {
-            Input::Tick => "Tick".to_owned(),
-            Input::PeerUp(d) => format!("PeerUp {}", self.d(*d)),
-            Input::PeerDown(d) => format!("PeerDown {}", self.d(*d)),
-            Input::PeerRefused(d) => format!("PeerRefused {}", self.d(*d)),
-            Input::Message { from, message } => {
+            SchedulerInput::Tick => "Tick".to_owned(),
+            SchedulerInput::PeerUp(d) => format!("PeerUp {}", self.d(*d)),
+            SchedulerInput::PeerDown(d) => format!("PeerDown {}", self.d(*d)),
+            SchedulerInput::PeerRefused(d) => format!("PeerRefused {}", self.d(*d)),
+            SchedulerInput::Message { from, message } => {
                 format!("{} says {}", self.d(*from), self.message(message))
             }
-            Input::Device(r) => format!(
+            SchedulerInput::Device(r) => format!(
                 "gossip {}@{} seq {} active {} queued {}",
                 self.d(r.device),
                 r.incarnation,
@@ -230,19 +230,19 @@ impl Names {
                 r.active_tasks,
                 r.queued_tasks
             ),
-            Input::Belongs(devices) => {
+            SchedulerInput::Belongs(devices) => {
                 format!("belong {}", devices.keys().map(|d| self.d(*d)).collect::<Vec<_>>().join(" "))
             }
-            Input::Command { id, command } => match command {
-                Command::Submit { tasks, disks } => {
+            SchedulerInput::Command { id, command } => match command {
+                UserCommand::Submit { tasks, disks } => {
                     let all: Vec<_> = tasks.iter().map(|t| String::from_utf8_lossy(&t.payload).into_owned()).collect();
                     format!("command {id} Submit {} disks {disks:?}", all.join(" "))
                 }
-                Command::Cancel(t) => format!("command {id} Cancel {}", self.t(*t)),
-                Command::Read(t) => format!("command {id} Read {}", self.t(*t)),
+                UserCommand::Cancel(t) => format!("command {id} Cancel {}", self.t(*t)),
+                UserCommand::Read(t) => format!("command {id} Read {}", self.t(*t)),
                 other => format!("command {id} {other:?}"),
             },
-            Input::Attempt { task, epoch, event } => {
+            SchedulerInput::Attempt { task, epoch, event } => {
                 let event = match event {
                     AttemptEvent::Started => "Started".to_owned(),
                     AttemptEvent::Progress { .. } => "Progress".to_owned(),
@@ -253,21 +253,21 @@ impl Names {
                 };
                 format!("attempt {} {epoch} {event}", self.t(*task))
             }
-            Input::Capacity(c) => {
+            SchedulerInput::Capacity(c) => {
                 format!("Capacity slots {} cpu {:?} blocked {:?}", c.max_concurrent_tasks, c.cpu_usage_ppm, c.blocked)
             }
-            Input::OwnUsage { cpu_ppm } => format!("OwnUsage cpu {cpu_ppm}"),
-            Input::Look => "Look".to_owned(),
-            Input::Reclaim => "Reclaim".to_owned(),
-            Input::Loaded { task, facts } => {
+            SchedulerInput::OwnUsage { cpu_ppm } => format!("OwnUsage cpu {cpu_ppm}"),
+            SchedulerInput::RefreshReadings => "Look".to_owned(),
+            SchedulerInput::Reclaim => "Reclaim".to_owned(),
+            SchedulerInput::Loaded { task, facts } => {
                 format!(
                     "Loaded {} [{}]",
                     self.t(*task),
                     facts.iter().map(|f| self.fact(*task, f)).collect::<Vec<_>>().join(" ")
                 )
             }
-            Input::Persisted { upto } => format!("Persisted≤{upto}"),
-            Input::Storage { healthy } => format!("Storage healthy {healthy}"),
+            SchedulerInput::Persisted { upto } => format!("Persisted≤{upto}"),
+            SchedulerInput::Storage { healthy } => format!("Storage healthy {healthy}"),
         }
     }
 
@@ -279,15 +279,15 @@ impl Names {
                 let all: Vec<_> = entries
                     .iter()
                     .map(|entry| match entry {
-                        Entry::Fact(task, fact) | Entry::Ended(task, fact, _) => self.fact(*task, fact),
-                        Entry::Purge(task, _) => format!("purge {}", self.t(*task)),
-                        Entry::PurgedNumbers(by, row) => format!("purged numbers of {} {row:?}", self.d(*by)),
-                        Entry::Clock { ran_s, series } => format!("clock {ran_s} series {series:x}"),
-                        Entry::Forget(task, key) => {
+                        DiskEntry::Fact(task, fact) | DiskEntry::Ended(task, fact, _) => self.fact(*task, fact),
+                        DiskEntry::Purge(task, _) => format!("purge {}", self.t(*task)),
+                        DiskEntry::PurgedNumbers(by, row) => format!("purged numbers of {} {row:?}", self.d(*by)),
+                        DiskEntry::Clock { ran_s, series } => format!("clock {ran_s} series {series:x}"),
+                        DiskEntry::Forget(task, key) => {
                             format!("forget {} {}", self.t(*task), self.key(key))
                         }
-                        Entry::Drop(task) => format!("drop {}", self.t(*task)),
-                        Entry::Member(m) => format!("member {}", self.d(m.device)),
+                        DiskEntry::Drop(task) => format!("drop {}", self.t(*task)),
+                        DiskEntry::Member(m) => format!("member {}", self.d(m.device)),
                     })
                     .collect();
                 format!("Persist#{upto} [{}]", all.join(" "))
@@ -303,36 +303,36 @@ impl Names {
             Effect::Resume { task, epoch } => format!("RESUME {} {epoch}", self.t(*task)),
             Effect::Continue { task, epoch, later } => format!("CONTINUE {} {epoch} as {later}", self.t(*task)),
             Effect::Reply { id, reply } => match reply {
-                Reply::Accepted { tasks, disks, .. } => {
+                CommandReply::Accepted { tasks, disks, .. } => {
                     let tasks: Vec<_> = tasks.iter().map(|t| self.t(*t)).collect();
                     let disks: Vec<_> = disks.iter().map(|d| self.d(*d)).collect();
                     format!("Reply {id} Accepted [{}] on [{}]", tasks.join(" "), disks.join(" "))
                 }
-                Reply::Status(t, status) => format!("Reply {id} {} {status}", self.t(*t)),
-                Reply::Found(Found { task, facts, .. }) => {
+                CommandReply::Status(t, status) => format!("Reply {id} {} {status}", self.t(*t)),
+                CommandReply::Found(FoundTask { task, facts, .. }) => {
                     let all: Vec<_> = facts.iter().map(|f| self.fact(*task, f)).collect();
                     format!("Reply {id} Found [{}]", all.join(" "))
                 }
-                Reply::Unknown(silent) => {
+                CommandReply::Unknown(silent) => {
                     let all: Vec<_> = silent.iter().map(|d| self.d(*d)).collect();
                     format!("Reply {id} Unknown [{}]", all.join(" "))
                 }
                 other => format!("Reply {id} {other:?}"),
             },
             Effect::Notify(event) => match event {
-                Event::Submitted { task } => format!("Event Submitted {}", self.t(*task)),
-                Event::Leased { task, epoch, to } => {
+                SchedulerEvent::Submitted { task } => format!("Event Submitted {}", self.t(*task)),
+                SchedulerEvent::Leased { task, epoch, to } => {
                     format!("Event Leased {} {epoch} to {}", self.t(*task), self.d(*to))
                 }
-                Event::Started { task, epoch } => {
+                SchedulerEvent::Started { task, epoch } => {
                     format!("Event Started {} {epoch}", self.t(*task))
                 }
-                Event::Closed { task, epoch } => format!("Event Closed {} {epoch}", self.t(*task)),
-                Event::Settled { task } => format!("Event SETTLED {}", self.t(*task)),
-                Event::PeerHeard { device, incarnation } => {
+                SchedulerEvent::Closed { task, epoch } => format!("Event Closed {} {epoch}", self.t(*task)),
+                SchedulerEvent::Settled { task } => format!("Event SETTLED {}", self.t(*task)),
+                SchedulerEvent::PeerHeard { device, incarnation } => {
                     format!("Event PeerHeard {}@{incarnation}", self.d(*device))
                 }
-                Event::PeerLost { device, proven } => {
+                SchedulerEvent::PeerLost { device, proven } => {
                     format!("Event PEERLOST {} proven {proven}", self.d(*device))
                 }
                 other => format!("Event {other:?}"),

@@ -2,16 +2,16 @@
 //! disks at those moments. Invariants are checked against these records and not against the internal state of the
 //! schedulers.
 
-use crate::clock::{Micros, SECOND};
-use crate::invariants::submitters_take_turns::Passed;
-use rc_scheduler::{DeviceId, Epoch, Incarnation, Settled, Status, TaskId, Verdict};
+use crate::clock::{SECOND, TrueMicros};
+use crate::invariants::submitters_take_turns::OvertakeCounts;
+use rc_scheduler::{DeviceId, Epoch, Incarnation, SettledFact, Status, TaskId, TaskVerdict};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A set of devices, by index.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Set(pub u64);
+pub struct DeviceSet(pub u64);
 
-impl Set {
+impl DeviceSet {
     /// The devices for which `is_in` holds.
     #[must_use]
     pub fn of(n: usize, is_in: impl Fn(usize) -> bool) -> Self {
@@ -39,11 +39,11 @@ impl Set {
 
 /// A task, the device that accepted it and the number by which that device tells this acceptance from others of the
 /// same task.
-pub type Number = (TaskId, DeviceId, u64);
+pub type AcceptanceKey = (TaskId, DeviceId, u64);
 
 /// The guarantee that a client has for a task it has submitted.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Known {
+pub enum ClientGuarantee {
     /// The request was not answered: the task may exist or not. If it does, it must end like any other.
     Unknown,
     /// The client was told that the task is accepted: the task must not get lost.
@@ -53,12 +53,12 @@ pub enum Known {
 }
 
 /// Time after which a device's writes have certainly reached another disk.
-const WRITTEN: Micros = 30 * SECOND;
+const WRITTEN: TrueMicros = 30 * SECOND;
 
-impl Oracle {
+impl RunOracle {
     /// Records the end of a device's process. It will not finish the tasks that it held, nor report ends that it had
     /// not yet written.
-    pub fn life_ends(&mut self, device: usize, now: Micros) {
+    pub fn life_ends(&mut self, device: usize, now: TrueMicros) {
         for ((task, _), ended) in self.held.remove(&device).unwrap_or_default() {
             if ended.saturating_add(WRITTEN) >= now {
                 self.died_with.entry(task).or_default().insert((device, now));
@@ -74,7 +74,7 @@ impl Oracle {
 
     /// Records the failure of an attempt or its copy. The two count as one failure, at the time when the later one
     /// failed.
-    pub fn failed(&mut self, task: TaskId, epoch: Epoch, now: Micros) {
+    pub fn failed(&mut self, task: TaskId, epoch: Epoch, now: TrueMicros) {
         let first = self.first_of(task, epoch);
         let failures = self.failures.entry(task).or_default();
         match failures.iter_mut().find(|(other, _)| *other == first) {
@@ -91,77 +91,77 @@ impl Oracle {
 
     /// The guarantee that the task's clients have.
     #[must_use]
-    pub fn known(&self, task: TaskId) -> Known {
+    pub fn known(&self, task: TaskId) -> ClientGuarantee {
         if self.told.range((task, 0)..=(task, u32::MAX)).next().is_some() {
-            Known::Reported
+            ClientGuarantee::Reported
         } else if self.accepted.contains_key(&task) {
-            Known::Acked
+            ClientGuarantee::Acked
         } else {
-            Known::Unknown
+            ClientGuarantee::Unknown
         }
     }
 }
 
 /// A reply that told a client that its task is accepted.
 #[derive(Clone, Debug)]
-pub struct Accepted {
+pub struct ObservedAcceptance {
     /// The index of the task's script.
     pub script: usize,
     /// Virtual time of the reply.
-    pub at: Micros,
+    pub at: TrueMicros,
     /// The devices named in the reply.
-    pub disks: Set,
+    pub disks: DeviceSet,
 }
 
 /// A reply that told a client how a task ended.
 #[derive(Clone, Debug)]
-pub struct Told {
+pub struct ObservedEnd {
     /// Virtual time of the reply.
-    pub at: Micros,
+    pub at: TrueMicros,
     /// The device that replied.
     pub device: usize,
     /// The reported status.
     pub status: Status,
     /// The decision behind it.
-    pub settled: Settled,
+    pub settled: SettledFact,
     /// The number of disks claimed in the reply.
     pub claimed: u32,
     /// The devices that had the decision on disk.
-    pub holders: Set,
+    pub holders: DeviceSet,
     /// The acceptances known at that moment.
-    pub accepted_as: Vec<Number>,
+    pub accepted_as: Vec<AcceptanceKey>,
 }
 
 /// A lease or settlement written by the device that decided it.
 #[derive(Clone, Copy, Debug)]
-pub struct Written {
+pub struct ObservedDecision {
     /// Virtual time of the write.
-    pub at: Micros,
+    pub at: TrueMicros,
     /// The device that wrote it.
     pub device: usize,
     /// The device itself and those with which it had been in undisturbed contact for longer than any device takes to
     /// declare another one offline.
-    pub contacts: Set,
+    pub contacts: DeviceSet,
     /// The devices that it had not been able to reach for so long that their work may go to others.
-    pub silent: Set,
+    pub silent: DeviceSet,
 }
 
 /// A started attempt.
 #[derive(Clone, Copy, Debug)]
-pub struct Started {
+pub struct ObservedStart {
     /// Virtual time of the start.
-    pub at: Micros,
+    pub at: TrueMicros,
     /// The device that runs it.
     pub device: usize,
     /// Its lease.
     pub epoch: Epoch,
-    /// As in [`Written`], for the device that starts the attempt.
-    pub contacts: Set,
+    /// As in [`ObservedDecision`], for the device that starts the attempt.
+    pub contacts: DeviceSet,
 }
 
 /// The lease of a copy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Copied {
+pub struct ObservedCopy {
     /// The lease of the original.
     pub first: Epoch,
     /// The number of the attempt that is copied.
@@ -179,9 +179,9 @@ pub struct FencedWrite {
 
 /// Everything recorded in a run.
 #[derive(Clone, Debug, Default)]
-pub struct Oracle {
+pub struct RunOracle {
     /// Accepted tasks.
-    pub accepted: BTreeMap<TaskId, Accepted>,
+    pub accepted: BTreeMap<TaskId, ObservedAcceptance>,
     /// The task to which an acceptor has given a number.
     pub numbers: BTreeMap<(DeviceId, u64), TaskId>,
     /// The life in which a device first said hello: by the peer that heard it, the peer's life, the device and the
@@ -191,76 +191,76 @@ pub struct Oracle {
     pub member_news: BTreeMap<(usize, rc_scheduler::DeviceId), usize>,
     /// The devices that each one has asked for room.
     pub asked_for_room: BTreeMap<usize, std::collections::BTreeSet<rc_scheduler::DeviceId>>,
-    /// The processor load that a device has last sent to a single peer.
+    /// The CPU load that a device has last sent to a single peer.
     pub shown_load: BTreeMap<(usize, rc_scheduler::DeviceId), Option<u32>>,
     /// The record that a device gossiped last, and when.
-    pub gossiped: BTreeMap<usize, (Micros, Box<rc_scheduler::DeviceRecord>)>,
+    pub gossiped: BTreeMap<usize, (TrueMicros, Box<rc_scheduler::DeviceRecord>)>,
     /// Scripts whose submit was refused for lack of space.
     pub refused: BTreeSet<usize>,
     /// Reported ends by task and round, in the order of the replies.
-    pub told: BTreeMap<(TaskId, u32), Vec<Told>>,
+    pub told: BTreeMap<(TaskId, u32), Vec<ObservedEnd>>,
     /// Tasks with a cancel request, and when it was made.
-    pub cancels: BTreeMap<TaskId, Micros>,
+    pub cancels: BTreeMap<TaskId, TrueMicros>,
     /// Tasks with a retry request.
     pub reopens: BTreeSet<TaskId>,
     /// Tasks that started a new round after their last cancel request.
     pub again: BTreeSet<TaskId>,
     /// Leases by task and epoch.
-    pub leases: BTreeMap<(TaskId, Epoch), Written>,
+    pub leases: BTreeMap<(TaskId, Epoch), ObservedDecision>,
     /// The lease under which an attempt started, by the one under which it goes on.
     pub began: BTreeMap<(TaskId, Epoch), Epoch>,
     /// A resource that checks fencing tokens, by task.
     pub resource: BTreeMap<TaskId, FencedWrite>,
     /// Settlements by task.
-    pub settlements: BTreeMap<TaskId, Vec<(Settled, Written)>>,
+    pub settlements: BTreeMap<TaskId, Vec<(SettledFact, ObservedDecision)>>,
     /// Started attempts by task.
-    pub starts: BTreeMap<TaskId, Vec<Started>>,
+    pub starts: BTreeMap<TaskId, Vec<ObservedStart>>,
     /// The acceptances known of a task when an attempt was started under a lease.
-    pub started_as: BTreeMap<(TaskId, Epoch), Vec<Number>>,
+    pub started_as: BTreeMap<(TaskId, Epoch), Vec<AcceptanceKey>>,
     /// Devices that purged a task's record or keep only its tombstone.
-    pub purged: BTreeMap<TaskId, Set>,
+    pub purged: BTreeMap<TaskId, DeviceSet>,
     /// The acceptances in the records that were purged.
-    pub purged_as: BTreeSet<Number>,
+    pub purged_as: BTreeSet<AcceptanceKey>,
     /// Failed attempts by task: the lease (for a copy, the lease of the original) and the time when the later of the
     /// two failed.
-    pub failures: BTreeMap<TaskId, Vec<(Epoch, Micros)>>,
+    pub failures: BTreeMap<TaskId, Vec<(Epoch, TrueMicros)>>,
     /// Leases of copies, by task and epoch.
-    pub copies: BTreeMap<(TaskId, Epoch), Copied>,
+    pub copies: BTreeMap<(TaskId, Epoch), ObservedCopy>,
     /// Leases that were written and not yet ended by their holder, by the holder's index.
     pub open: BTreeMap<usize, BTreeSet<(TaskId, Epoch)>>,
     /// The leases of each holder's present incarnation, by its index, and when it ended them.
-    pub held: BTreeMap<usize, BTreeMap<(TaskId, Epoch), Micros>>,
+    pub held: BTreeMap<usize, BTreeMap<(TaskId, Epoch), TrueMicros>>,
     /// Devices whose process died while they held a task or while it was on its way to them, by task, and when.
-    pub died_with: BTreeMap<TaskId, BTreeSet<(usize, Micros)>>,
+    pub died_with: BTreeMap<TaskId, BTreeSet<(usize, TrueMicros)>>,
     /// Leases of the present round whose attempts crashed their device, by task.
     pub kills: BTreeMap<TaskId, Vec<Epoch>>,
     /// Tasks that a coordinator has leased while others waited.
-    pub passed: Passed,
+    pub passed: OvertakeCounts,
     /// Number of consecutive leases for tasks that should come after others of their batch, by the first script of the
     /// batch.
     pub shorter: BTreeMap<usize, u32>,
     /// Times at which attempts ended, by the holder's index.
-    pub ends: BTreeMap<usize, Vec<Micros>>,
+    pub ends: BTreeMap<usize, Vec<TrueMicros>>,
     /// How often a promise was not kept because two sides of a split decided differently; for the statistics.
     pub excused: u64,
 }
 
 /// Whether two decisions mean the same to a client.
 #[must_use]
-pub fn same_end(a: &Settled, b: &Settled) -> bool {
+pub fn same_end(a: &SettledFact, b: &SettledFact) -> bool {
     match (&a.verdict, &b.verdict) {
-        (Verdict::Failed { class: a, .. }, Verdict::Failed { class: b, .. }) => a == b,
+        (TaskVerdict::Failed { class: a, .. }, TaskVerdict::Failed { class: b, .. }) => a == b,
         (a, b) => a == b,
     }
 }
 
 /// The status that a client is told for a verdict.
 #[must_use]
-pub const fn status_of(verdict: &Verdict) -> Status {
+pub const fn status_of(verdict: &TaskVerdict) -> Status {
     match verdict {
-        Verdict::Result(_) => Status::Completed,
-        Verdict::Failed { .. } => Status::Failed,
-        Verdict::Cancelled => Status::Cancelled,
-        Verdict::Timeout(_) => Status::Timeout,
+        TaskVerdict::Result(_) => Status::Completed,
+        TaskVerdict::Failed { .. } => Status::Failed,
+        TaskVerdict::Cancelled => Status::Cancelled,
+        TaskVerdict::Timeout(_) => Status::Timeout,
     }
 }

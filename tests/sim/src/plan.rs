@@ -1,15 +1,15 @@
 //! Defines the parameters of a run: a seed and a few sizes. Equal plans give equal runs.
 
-use crate::class::Class;
+use crate::class::FaultClass;
 use std::fmt;
 
 /// One run.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Plan {
+pub struct RunPlan {
     /// The source of everything random.
     pub seed: u64,
     /// The kinds of faults.
-    pub class: Class,
+    pub class: FaultClass,
     /// Number of devices; `None`: it follows from the seed.
     pub devices: Option<usize>,
     /// Number of tasks; `None`: it follows from the seed.
@@ -24,22 +24,22 @@ pub struct Plan {
     pub check_every: u64,
 }
 
-impl Plan {
+impl RunPlan {
     /// The plan of a seed; consecutive seeds go through the classes in turn.
     #[must_use]
     pub fn of_seed(seed: u64) -> Self {
-        let class = Class::OF_SEEDS[(seed % Class::OF_SEEDS.len() as u64) as usize];
+        let class = FaultClass::OF_SEEDS[(seed % FaultClass::OF_SEEDS.len() as u64) as usize];
         Self { seed, class, devices: None, tasks: None, seconds: 60, large: false, check_every: 16 }
     }
 
     /// The same plan with another class.
     #[must_use]
-    pub fn with_class(self, class: Class) -> Self {
+    pub fn with_class(self, class: FaultClass) -> Self {
         Self { class, ..self }
     }
 }
 
-impl fmt::Display for Plan {
+impl fmt::Display for RunPlan {
     /// Writes the arguments that repeat this run.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "--seed {} --class {} --seconds {}", self.seed, self.class, self.seconds)?;

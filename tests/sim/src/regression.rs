@@ -14,7 +14,7 @@ const ENDING: &str = "trace";
 
 /// A scenario and the defect that it shows.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Regression {
+pub struct RegressionCase {
     version: u32,
     /// The defect, in words.
     pub about: String,
@@ -27,7 +27,7 @@ pub struct Regression {
     pub scenario: Scenario,
 }
 
-impl Regression {
+impl RegressionCase {
     /// A trace of a run that breaks an invariant.
     #[must_use]
     pub const fn new(about: String, breaks: String, without: Option<String>, scenario: Scenario) -> Self {
@@ -92,13 +92,13 @@ impl Regression {
 ///
 /// # Errors
 /// The directory or one of its files cannot be read.
-pub fn kept() -> Result<Vec<(PathBuf, Regression)>, String> {
+pub fn kept() -> Result<Vec<(PathBuf, RegressionCase)>, String> {
     let room = room();
     let entries = fs::read_dir(&room).map_err(|error| format!("{}: {error}", room.display()))?;
     let mut files: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     files.retain(|file| file.extension().is_some_and(|ending| ending == ENDING));
     files.sort();
-    files.into_iter().map(|file| Regression::read(&file).map(|regression| (file, regression))).collect()
+    files.into_iter().map(|file| RegressionCase::read(&file).map(|regression| (file, regression))).collect()
 }
 
 /// The file name for a trace, made from the description of its defect.

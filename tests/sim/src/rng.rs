@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 
 /// A stream of random numbers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Rng([u64; 4]);
+pub struct SimRng([u64; 4]);
 
-impl Rng {
+impl SimRng {
     /// A stream with this seed.
     #[must_use]
     pub fn new(seed: u64) -> Self {
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn the_stream_of_a_seed_never_changes() {
-        let mut rng = Rng::new(1);
+        let mut rng = SimRng::new(1);
         let drawn = [(); 3].map(|()| rng.word());
         assert_eq!(drawn, [12966619160104079557, 9600361134598540522, 10590380919521690900]);
     }

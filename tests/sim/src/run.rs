@@ -1,14 +1,14 @@
 //! Executes one run: work and faults, then healing, then checks that everything has settled correctly.
 
-use crate::class::Class;
-use crate::clock::{Micros, SECOND};
-use crate::fault::{CALM_BEFORE, Timed};
+use crate::class::FaultClass;
+use crate::clock::{SECOND, TrueMicros};
+use crate::fault::{CALM_BEFORE, TimedFault};
 use crate::invariants::one_fault_at_a_time_never_two_holders_at_once::{STOPS_WITHIN, overlaps};
-use crate::invariants::{self, Broken};
-use crate::plan::Plan;
+use crate::invariants::{self, CheckResult};
+use crate::plan::RunPlan;
 use crate::scenario::Scenario;
-use crate::trace::Detail;
-use crate::world::{Failure, Stats, World};
+use crate::trace::TraceDetail;
+use crate::world::{InvariantFailure, RunStats, SimWorld};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Virtual seconds in which everything must settle after healing.
@@ -16,13 +16,13 @@ const SETTLE_SECONDS: u64 = 600;
 
 /// The result of a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Report {
+pub struct RunReport {
     /// Hash of all events of the run.
     pub hash: u64,
     /// The promise that was broken, if one was.
-    pub failure: Option<Failure>,
+    pub failure: Option<InvariantFailure>,
     /// Statistics.
-    pub stats: Stats,
+    pub stats: RunStats,
     /// Number of broken promises that are excused by a split of the network.
     pub excused: u64,
     /// Number of accepted tasks.
@@ -33,17 +33,17 @@ pub struct Report {
 
 /// Runs a plan.
 #[must_use]
-pub fn run(plan: &Plan, detail: Detail, filter: Option<String>) -> Report {
-    live_and_report(World::new(plan.clone(), detail, filter))
+pub fn run(plan: &RunPlan, detail: TraceDetail, filter: Option<String>) -> RunReport {
+    live_and_report(SimWorld::new(plan.clone(), detail, filter))
 }
 
 /// Runs a scenario.
 #[must_use]
-pub fn play(scenario: &Scenario, detail: Detail, filter: Option<String>) -> Report {
-    live_and_report(World::of(scenario, detail, filter))
+pub fn play(scenario: &Scenario, detail: TraceDetail, filter: Option<String>) -> RunReport {
+    live_and_report(SimWorld::of(scenario, detail, filter))
 }
 
-fn live_and_report(mut world: World) -> Report {
+fn live_and_report(mut world: SimWorld) -> RunReport {
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| live(&mut world))) {
         let text = panic
             .downcast_ref::<String>()
@@ -53,7 +53,7 @@ fn live_and_report(mut world: World) -> Report {
         world.failure = None;
         world.fail("a_core_never_panics", text);
     }
-    Report {
+    RunReport {
         hash: world.trace.hash(),
         failure: world.failure.take(),
         stats: world.stats,
@@ -68,8 +68,12 @@ fn live_and_report(mut world: World) -> Report {
 ///
 /// # Errors
 /// The promise that was broken.
-pub fn stage(plan: &Plan, faults: Vec<Timed>, prepare: impl FnOnce(&mut World)) -> Result<World, Failure> {
-    let mut world = World::new(plan.clone(), Detail::Hash, None);
+pub fn stage(
+    plan: &RunPlan,
+    faults: Vec<TimedFault>,
+    prepare: impl FnOnce(&mut SimWorld),
+) -> Result<SimWorld, InvariantFailure> {
+    let mut world = SimWorld::new(plan.clone(), TraceDetail::Hash, None);
     world.restage(faults);
     prepare(&mut world);
     world.enlist();
@@ -77,7 +81,7 @@ pub fn stage(plan: &Plan, faults: Vec<Timed>, prepare: impl FnOnce(&mut World)) 
     world.failure.take().map_or(Ok(world), Err)
 }
 
-fn live(world: &mut World) {
+fn live(world: &mut SimWorld) {
     let end = CALM_BEFORE + world.plan.seconds * SECOND;
     let mut at = 0;
     if let Some(told_by) = world.told_by {
@@ -147,19 +151,19 @@ fn live(world: &mut World) {
         invariants::equal_facts_give_equal_bytes_and_answers::check,
     );
     require(world, "budgets_facts_and_bytes_per_task", invariants::budgets_facts_and_bytes_per_task::check);
-    if world.plan.class == Class::Retention && world.failure.is_none() {
+    if world.plan.class == FaultClass::Retention && world.failure.is_none() {
         // The longest retention, plus some time for devices that did not accept the task and for running time that was
         // not saved.
         world.run_until(at + 240 * SECOND);
         require(world, "ended_tasks_are_purged_everywhere", invariants::ended_tasks_are_purged_everywhere::check);
     }
-    if world.plan.class == Class::None && world.failure.is_none() {
+    if world.plan.class == FaultClass::None && world.failure.is_none() {
         idle(world, at);
     }
 }
 
 /// Advances the time by at most ten seconds and sometimes compares the running attempts.
-fn advance(world: &mut World, until: Micros) {
+fn advance(world: &mut SimWorld, until: TrueMicros) {
     let before = world.stats.steps;
     while world.now < until && world.failure.is_none() {
         world.run_until((world.now + 2 * SECOND).min(until));
@@ -205,7 +209,7 @@ fn advance(world: &mut World, until: Micros) {
 }
 
 /// Measures a cluster without work.
-fn idle(world: &mut World, mut from: u64) {
+fn idle(world: &mut SimWorld, mut from: u64) {
     if world.plan.large {
         // Better readings come at no fixed pace (rule 19c), so the sensors stand still and the last ones are waited for.
         world.devices.iter_mut().for_each(|device| device.load = device.capacity.cpu_usage_ppm);
@@ -222,7 +226,7 @@ fn idle(world: &mut World, mut from: u64) {
     });
 }
 
-fn require(world: &mut World, name: &'static str, check: impl Fn(&World) -> Broken) {
+fn require(world: &mut SimWorld, name: &'static str, check: impl Fn(&SimWorld) -> CheckResult) {
     if world.failure.is_none()
         && let Err(text) = check(world)
     {

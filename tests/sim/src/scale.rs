@@ -4,45 +4,45 @@
 //!
 //! `cargo sim --scale [10,100,1000]` prints a table.
 
-use crate::grid::{Count, Grid, MS, Micros, SECOND};
-use crate::rng::Rng;
-use rc_scheduler::{Candidate, DeviceRecord, TaskId, TaskSpec, pick};
+use crate::grid::{GridCluster, MS, SECOND, TrafficCounts, TrueMicros};
+use crate::rng::SimRng;
+use rc_scheduler::{DeviceRecord, PlacementCandidate, TaskId, TaskSpec, pick};
 use std::time::{Duration, Instant};
 
 /// Number of tasks submitted one at a time, at devices spread over the cluster.
 const TASKS: usize = 100;
 /// Time between two submits.
-const TASK_EVERY: Micros = 20 * MS;
+const TASK_EVERY: TrueMicros = 20 * MS;
 /// Number of placements measured for each figure.
 const PICKS: usize = 200;
 /// Shortest time for which idle devices are watched, seconds.
 const IDLE_S_MIN: u64 = 60;
-/// Time between two changes of the processor use of an idle device, seconds.
+/// Time between two changes of the CPU use of an idle device, seconds.
 const READING_EVERY_S: u64 = 10;
 
 /// The costs measured at one cluster size.
 #[derive(Debug, Default)]
-struct Row {
+struct ScaleRow {
     devices: usize,
     meet_ms: u64,
-    meet: Count,
+    meet: TrafficCounts,
     idle_s: u64,
-    idle: Count,
-    work: Count,
+    idle: TrafficCounts,
+    work: TrafficCounts,
     task_ms: f64,
-    burst: Count,
+    burst: TrafficCounts,
     burst_ms: f64,
     submit_us: f64,
     pick_us: f64,
     pick_equal_us: f64,
     change_ms: u64,
     loss_ms: u64,
-    loss: Count,
+    loss: TrafficCounts,
 }
 
 /// Messages per task and per lost device. They are counted, not timed, and so are the same on every machine.
 #[derive(Clone, Copy, Debug)]
-pub struct Cost {
+pub struct MessageCost {
     /// Facts and acknowledgements per task.
     pub facts: f64,
     /// Requests for credit and their answers per task, for tasks submitted one at a time at changing devices.
@@ -59,10 +59,10 @@ pub struct Cost {
 ///
 /// # Errors
 /// The cluster did not settle.
-pub fn cost(devices: usize) -> Result<Cost, String> {
+pub fn cost(devices: usize) -> Result<MessageCost, String> {
     let row = measure(devices, false)?;
     let (tasks, devices) = (TASKS as f64, devices as f64);
-    Ok(Cost {
+    Ok(MessageCost {
         facts: row.work.facts.messages as f64 / tasks,
         credit: row.work.credit.messages as f64 / tasks,
         credit_at_once: row.burst.credit.messages as f64 / devices,
@@ -90,15 +90,15 @@ pub fn print(sizes: Option<&str>) -> Result<(), String> {
     Ok(())
 }
 
-fn measure(devices: usize, with_idle: bool) -> Result<Row, String> {
-    let mut row = Row { devices, ..Row::default() };
-    let mut grid = Grid::new(devices);
+fn measure(devices: usize, with_idle: bool) -> Result<ScaleRow, String> {
+    let mut row = ScaleRow { devices, ..ScaleRow::default() };
+    let mut grid = GridCluster::new(devices);
     (0..devices - 1).for_each(|device| grid.come(device));
     grid.run_to(grid.now + SECOND);
     grid.take();
     let begun = grid.now;
     grid.come(devices - 1);
-    grid.until("all devices know each other", Grid::is_whole)?;
+    grid.until("all devices know each other", GridCluster::is_whole)?;
     row.meet_ms = (grid.now - begun) / MS;
     row.meet = grid.take();
 
@@ -149,9 +149,9 @@ fn measure(devices: usize, with_idle: bool) -> Result<Row, String> {
     Ok(row)
 }
 
-/// Lets time pass without tasks. Other programs use 0, 10, 20 or 30 % of each processor, drawn anew now and then.
-fn idle(grid: &mut Grid, devices: usize, seconds: u64) {
-    let (mut rng, begun) = (Rng::new(grid.now), grid.now);
+/// Lets time pass without tasks. Other programs use 0, 10, 20 or 30 % of each CPU, drawn anew now and then.
+fn idle(grid: &mut GridCluster, devices: usize, seconds: u64) {
+    let (mut rng, begun) = (SimRng::new(grid.now), grid.now);
     let changes = devices as u64 * seconds / READING_EVERY_S;
     for change in 0..changes {
         let usage = rng.index(4) as u32 * 100_000;
@@ -161,19 +161,19 @@ fn idle(grid: &mut Grid, devices: usize, seconds: u64) {
 }
 
 /// Mean time from a submit to the end of its task, in milliseconds.
-fn mean_ms(grid: &Grid, tasks: usize) -> f64 {
+fn mean_ms(grid: &GridCluster, tasks: usize) -> f64 {
     grid.task_micros as f64 / tasks as f64 / MS as f64
 }
 
 /// Median time to place a task on one of these devices, in microseconds.
 fn time_picks(records: &[DeviceRecord]) -> f64 {
     let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
-    let mut rng = Rng::new(1);
+    let mut rng = SimRng::new(1);
     let mut times = Vec::new();
     for _ in 0..PICKS {
         let task = TaskId(rng.bytes());
         let begun = Instant::now();
-        let found = pick(task, &spec, records.iter().map(Candidate::new));
+        let found = pick(task, &spec, records.iter().map(PlacementCandidate::new));
         times.push(begun.elapsed());
         assert!(found.is_some(), "every device fits an echo");
     }
@@ -186,8 +186,8 @@ fn median_us(times: &mut [Duration]) -> f64 {
     times.get(times.len() / 2).map_or(0.0, |time| time.as_secs_f64() * 1e6)
 }
 
-fn table(rows: &[Row]) {
-    let line = |name: &str, value: &dyn Fn(&Row) -> String| {
+fn table(rows: &[ScaleRow]) {
+    let line = |name: &str, value: &dyn Fn(&ScaleRow) -> String| {
         let values: Vec<_> = rows.iter().map(value).collect();
         println!("| {name} | {} |", values.join(" | "));
     };
@@ -201,7 +201,7 @@ fn table(rows: &[Row]) {
     line("submit to end, ms (1 ms per message, 2 ms per disk write, 5 ms per attempt)", &|row| {
         format!("{:.1}", row.task_ms)
     });
-    let per_device = |row: &Row, count: u64| format!("{:.1}", count as f64 / row.devices as f64);
+    let per_device = |row: &ScaleRow, count: u64| format!("{:.1}", count as f64 / row.devices as f64);
     line("a task at every device at the same time: requests for credit and answers, per task", &|row| {
         per_device(row, row.burst.credit.messages)
     });
@@ -209,7 +209,8 @@ fn table(rows: &[Row]) {
     line("to accept and place a task, µs of processor time", &|row| format!("{:.0}", row.submit_us));
     line("choosing one of all devices, all different, µs", &|row| format!("{:.1}", row.pick_us));
     line("choosing one of all devices, all equal, µs", &|row| format!("{:.1}", row.pick_equal_us));
-    let per_second = |row: &Row, count: u64| format!("{:.1}", count as f64 / (row.idle_s as f64 * row.devices as f64));
+    let per_second =
+        |row: &ScaleRow, count: u64| format!("{:.1}", count as f64 / (row.idle_s as f64 * row.devices as f64));
     line("idle: wake-ups per device and second", &|row| per_second(row, row.idle.wakes));
     line("idle: heartbeats sent per device and second", &|row| per_second(row, row.idle.beats.messages));
     line("idle: bytes of heartbeats per device and second", &|row| per_second(row, row.idle.beats.bytes));

@@ -1,14 +1,14 @@
 //! Describes a run explicitly: every device, task and fault drawn from a seed, so that they can be changed, saved and
 //! run again.
 
-use crate::class::Class;
-use crate::clock::{Clock, Micros};
-use crate::fault::Timed;
-use crate::plan::Plan;
-use crate::rng::Rng;
-use crate::trace::Detail;
-use crate::workload::Script;
-use crate::world::World;
+use crate::class::FaultClass;
+use crate::clock::{DeviceClock, TrueMicros};
+use crate::fault::TimedFault;
+use crate::plan::RunPlan;
+use crate::rng::SimRng;
+use crate::trace::TraceDetail;
+use crate::workload::TaskScript;
+use crate::world::SimWorld;
 use rc_scheduler::DeviceId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ pub struct Scenario {
     /// The seed from which it was drawn.
     pub seed: u64,
     /// Determines which promises are checked and which faults are active all the time.
-    pub class: Class,
+    pub class: FaultClass,
     /// Virtual seconds of work and faults, before everything is healed.
     pub seconds: u64,
     /// Devices exchange heartbeats as in a large cluster.
@@ -30,27 +30,27 @@ pub struct Scenario {
     /// Virtual time by which the end of every accepted task must have been reported, even if some faults are not yet
     /// repaired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub told_by: Option<Micros>,
+    pub told_by: Option<TrueMicros>,
     /// Random streams for the network, disks, attempts, the order of effects, and clients.
-    pub dice: [Rng; 5],
+    pub dice: [SimRng; 5],
     /// The devices.
-    pub devices: Vec<Machine>,
+    pub devices: Vec<MachineSetup>,
     /// The clients' scripts by number; a missing number stands for a script that does nothing.
-    pub scripts: BTreeMap<usize, Script>,
+    pub scripts: BTreeMap<usize, TaskScript>,
     /// Faults in order of time, including the first start of each device.
-    pub faults: Vec<Timed>,
+    pub faults: Vec<TimedFault>,
 }
 
 /// The state of a device at the beginning.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Machine {
+pub struct MachineSetup {
     /// Its name.
-    pub id: Name,
+    pub id: ReadableId,
     /// Its clocks.
-    pub clock: Clock,
+    pub clock: DeviceClock,
     /// How many attempts it runs at the same time.
     pub slots: u32,
-    /// Its processor load at the beginning, in parts per million.
+    /// Its CPU load at the beginning, in parts per million.
     pub cpu_usage_ppm: u32,
     /// It runs on battery at the beginning.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -65,28 +65,28 @@ pub struct Machine {
 impl Scenario {
     /// The scenario drawn from a plan.
     #[must_use]
-    pub fn of(plan: &Plan) -> Self {
-        World::new(plan.clone(), Detail::Hash, None).into_scenario()
+    pub fn of(plan: &RunPlan) -> Self {
+        SimWorld::new(plan.clone(), TraceDetail::Hash, None).into_scenario()
     }
 
     /// A script that does nothing, for a missing number.
     #[must_use]
-    pub(crate) fn nothing() -> Script {
-        Script { at: Micros::MAX, ..Script::default() }
+    pub(crate) fn nothing() -> TaskScript {
+        TaskScript { at: TrueMicros::MAX, ..TaskScript::default() }
     }
 }
 
 /// A device's id in readable form.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Name(pub DeviceId);
+pub struct ReadableId(pub DeviceId);
 
-impl Serialize for Name {
+impl Serialize for ReadableId {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&format_args!("{:032x}", u128::from_be_bytes(self.0.0)))
     }
 }
 
-impl<'de> Deserialize<'de> for Name {
+impl<'de> Deserialize<'de> for ReadableId {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         let id = u128::from_str_radix(&text, 16).map_err(serde::de::Error::custom)?;
@@ -96,13 +96,13 @@ impl<'de> Deserialize<'de> for Name {
 
 /// A task's specification in readable form, as far as the simulator's clients use it.
 pub(crate) mod wish {
-    use super::Name;
-    use rc_scheduler::{Backoff, DeviceId, Priority, Requirements, RetryPolicy, Span, TaskSpec};
+    use super::ReadableId;
+    use rc_scheduler::{Backoff, DeviceId, Priority, Requirements, RetryPolicy, TaskSpec, TimeSpan};
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     #[derive(Serialize, Deserialize)]
-    struct Wish {
+    struct ReadableSpec {
         kind: String,
         priority: String,
         timeout: u64,
@@ -113,9 +113,9 @@ pub(crate) mod wish {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         speculative: bool,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        only: Vec<Name>,
+        only: Vec<ReadableId>,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        never: Vec<Name>,
+        never: Vec<ReadableId>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -130,8 +130,8 @@ pub(crate) mod wish {
     }
 
     pub(crate) fn serialize<S: Serializer>(spec: &TaskSpec, serializer: S) -> Result<S::Ok, S::Error> {
-        let names = |ids: &std::collections::BTreeSet<DeviceId>| ids.iter().copied().map(Name).collect();
-        let wish = Wish {
+        let names = |ids: &std::collections::BTreeSet<DeviceId>| ids.iter().copied().map(ReadableId).collect();
+        let wish = ReadableSpec {
             kind: spec.task_type.clone(),
             priority: spec.priority.to_string(),
             timeout: spec.timeout.0,
@@ -152,11 +152,11 @@ pub(crate) mod wish {
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TaskSpec, D::Error> {
-        let wish = Wish::deserialize(deserializer)?;
+        let wish = ReadableSpec::deserialize(deserializer)?;
         let unknown = |word: &str| D::Error::custom(format!("{word}: unknown word"));
         Ok(TaskSpec {
             priority: Priority::from_word(&wish.priority).ok_or_else(|| unknown(&wish.priority))?,
-            timeout: Span(wish.timeout),
+            timeout: TimeSpan(wish.timeout),
             requirements: Requirements {
                 exclusive: wish.exclusive,
                 only_devices: wish.only.into_iter().map(|name| name.0).collect(),
@@ -166,8 +166,8 @@ pub(crate) mod wish {
             retry: RetryPolicy {
                 max_retries: wish.retries,
                 backoff: Backoff::from_word(&wish.backoff).ok_or_else(|| unknown(&wish.backoff))?,
-                base_delay: Span(wish.delay),
-                max_delay: Span(wish.delay_max),
+                base_delay: TimeSpan(wish.delay),
+                max_delay: TimeSpan(wish.delay_max),
                 retry_on: None,
                 crash_limit: wish.crashes,
             },

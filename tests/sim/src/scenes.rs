@@ -12,14 +12,14 @@ mod schedules;
 mod slow;
 mod stragglers;
 
-use crate::class::Class;
-use crate::clock::{MS, Micros, SECOND};
-use crate::fault::{CALM_BEFORE, Fault};
-use crate::plan::Plan;
-use crate::rng::Rng;
+use crate::class::FaultClass;
+use crate::clock::{MS, SECOND, TrueMicros};
+use crate::fault::{CALM_BEFORE, InjectedFault};
+use crate::plan::RunPlan;
+use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{Plot, Script};
-use rc_scheduler::Span;
+use crate::workload::{AttemptPattern, TaskScript};
+use rc_scheduler::TimeSpan;
 
 /// A named situation and the function that draws its runs.
 pub struct Scene {
@@ -190,23 +190,27 @@ pub const ALL: &[Scene] = &[
     Scene {
         name: "long-work-kill",
         about: "as crash-one, with long attempts",
-        draw: |seed| long(seed, Class::CrashOne),
+        draw: |seed| long(seed, FaultClass::CrashOne),
     },
     Scene {
         name: "long-work-power",
         about: "as power-one, with long attempts",
-        draw: |seed| long(seed, Class::PowerOne),
+        draw: |seed| long(seed, FaultClass::PowerOne),
     },
     Scene {
         name: "long-work-suspend",
         about: "as suspend, with long attempts",
-        draw: |seed| long(seed, Class::Suspend),
+        draw: |seed| long(seed, FaultClass::Suspend),
     },
-    Scene { name: "long-work-cut", about: "as pair-cut, with long attempts", draw: |seed| long(seed, Class::PairCut) },
+    Scene {
+        name: "long-work-cut",
+        about: "as pair-cut, with long attempts",
+        draw: |seed| long(seed, FaultClass::PairCut),
+    },
     Scene {
         name: "long-work-slow-disk",
         about: "as slow-disk, with long attempts",
-        draw: |seed| long(seed, Class::SlowDisk),
+        draw: |seed| long(seed, FaultClass::SlowDisk),
     },
     Scene {
         name: "cut-off",
@@ -356,33 +360,33 @@ pub fn draw(name: &str, seed: u64) -> Option<Scenario> {
 }
 
 /// The devices and tasks that a class draws from a seed, without its faults, and random numbers for the scene.
-fn stage(seed: u64, class: Class, devices: usize, seconds: u64) -> (Scenario, Rng) {
-    stage_with(seed, Plan { devices: Some(devices), seconds, ..Plan::of_seed(seed).with_class(class) })
+fn stage(seed: u64, class: FaultClass, devices: usize, seconds: u64) -> (Scenario, SimRng) {
+    stage_with(seed, RunPlan { devices: Some(devices), seconds, ..RunPlan::of_seed(seed).with_class(class) })
 }
 
 /// The same with further settings of the plan.
-fn stage_with(seed: u64, plan: Plan) -> (Scenario, Rng) {
+fn stage_with(seed: u64, plan: RunPlan) -> (Scenario, SimRng) {
     let mut scenario = Scenario::of(&plan);
     let devices = scenario.devices.len();
     let mut first = vec![true; devices];
-    scenario.faults.retain(|(_, fault)| matches!(fault, Fault::Boot(d) if std::mem::take(&mut first[*d])));
-    (scenario, Rng::new(seed ^ 0x5ce7e))
+    scenario.faults.retain(|(_, fault)| matches!(fault, InjectedFault::Boot(d) if std::mem::take(&mut first[*d])));
+    (scenario, SimRng::new(seed ^ 0x5ce7e))
 }
 
-fn put(scenario: &mut Scenario, at: Micros, fault: Fault) {
+fn put(scenario: &mut Scenario, at: TrueMicros, fault: InjectedFault) {
     scenario.faults.push((at, fault));
     scenario.faults.sort_by_key(|(at, _)| *at);
 }
 
 /// Moves all submits into the time `within` after the calm beginning.
-fn crowd(scenario: &mut Scenario, within: Micros, rng: &mut Rng) {
+fn crowd(scenario: &mut Scenario, within: TrueMicros, rng: &mut SimRng) {
     for script in scenario.scripts.values_mut() {
         script.at = CALM_BEFORE + rng.between(0, within);
     }
 }
 
 fn two_lose_power_at_once(seed: u64) -> Scenario {
-    let (mut scenario, mut rng) = stage(seed, Class::Crash, 4, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::Crash, 4, 60);
     let (one, next) = (rng.index(4), 1 + rng.index(3));
     crowd(&mut scenario, SECOND / 2, &mut rng);
     for script in scenario.scripts.values_mut() {
@@ -391,8 +395,8 @@ fn two_lose_power_at_once(seed: u64) -> Scenario {
     }
     let at = CALM_BEFORE + rng.between(6 * SECOND / 10, SECOND);
     for device in [one, (one + next) % 4] {
-        put(&mut scenario, at, Fault::PowerOff(device, 0));
-        put(&mut scenario, at + 40 * SECOND, Fault::Boot(device));
+        put(&mut scenario, at, InjectedFault::PowerOff(device, 0));
+        put(&mut scenario, at + 40 * SECOND, InjectedFault::Boot(device));
     }
     // Five seconds to detect the loss, and some more to run the tasks again.
     scenario.told_by = Some(at + 25 * SECOND);
@@ -400,18 +404,18 @@ fn two_lose_power_at_once(seed: u64) -> Scenario {
 }
 
 /// A short task that every device can run, submitted at this device.
-fn brief(script: &mut Script, device: usize, rng: &mut Rng) {
+fn brief(script: &mut TaskScript, device: usize, rng: &mut SimRng) {
     script.device = device;
     script.length = rng.between(5 * MS, SECOND);
-    script.spec.timeout = Span::from_secs(5);
+    script.spec.timeout = TimeSpan::from_secs(5);
     script.spec.requirements.only_devices.clear();
-    script.plot = Plot::Ok;
+    script.plot = AttemptPattern::Ok;
     (script.twice, script.after, script.batch) = (None, None, 0);
 }
 
 fn cut_off(seed: u64) -> Scenario {
     let devices = 3 + seed as usize % 3;
-    let (mut scenario, mut rng) = stage(seed, Class::Partition, devices, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::Partition, devices, 60);
     let alone = rng.index(devices);
     crowd(&mut scenario, 5 * SECOND, &mut rng);
     for script in scenario.scripts.values_mut() {
@@ -426,20 +430,20 @@ fn cut_off(seed: u64) -> Scenario {
 }
 
 /// Makes the task long and gives it side effects, so that it must not run twice at the same time.
-fn lengthen(script: &mut Script, rng: &mut Rng) {
+fn lengthen(script: &mut TaskScript, rng: &mut SimRng) {
     script.length = rng.between(6 * SECOND, 15 * SECOND);
-    script.spec.timeout = Span(script.length + 20 * SECOND);
+    script.spec.timeout = TimeSpan(script.length + 20 * SECOND);
     script.spec.side_effects = true;
-    if script.plot == Plot::Overrun {
-        script.plot = Plot::Ok;
+    if script.plot == AttemptPattern::Overrun {
+        script.plot = AttemptPattern::Ok;
     }
 }
 
 /// A run of the class with attempts long enough to overlap the faults.
-fn long(seed: u64, class: Class) -> Scenario {
-    let plan = Plan { devices: Some(2 + seed as usize % 4), ..Plan::of_seed(seed).with_class(class) };
+fn long(seed: u64, class: FaultClass) -> Scenario {
+    let plan = RunPlan { devices: Some(2 + seed as usize % 4), ..RunPlan::of_seed(seed).with_class(class) };
     let mut scenario = Scenario::of(&plan);
-    let mut rng = Rng::new(seed ^ 0x10f6);
+    let mut rng = SimRng::new(seed ^ 0x10f6);
     scenario.scripts.values_mut().for_each(|script| lengthen(script, &mut rng));
     scenario
 }

@@ -1,16 +1,16 @@
 //! Reduces a failing run to a small one: fewer faults, tasks and devices, simpler tasks and a shorter time, as long as
 //! the same invariant breaks.
 
-use crate::fault::{Fault, Timed};
+use crate::fault::{InjectedFault, TimedFault};
 use crate::scenario::Scenario;
-use crate::workload::{Plot, Script};
+use crate::workload::{AttemptPattern, TaskScript};
 
 /// Maximum number of runs for one reduction.
 const RUNS_MAX: usize = 1_000;
 
 /// The smallest scenario found for which `breaks` is still true.
 pub fn shrink(scenario: &Scenario, breaks: impl Fn(&Scenario) -> bool) -> Scenario {
-    let mut best = Shrinking { best: scenario.clone(), breaks, runs: 0 };
+    let mut best = ShrinkState { best: scenario.clone(), breaks, runs: 0 };
     loop {
         let before = best.best.clone();
         best.faults();
@@ -24,13 +24,13 @@ pub fn shrink(scenario: &Scenario, breaks: impl Fn(&Scenario) -> bool) -> Scenar
     }
 }
 
-struct Shrinking<F> {
+struct ShrinkState<F> {
     best: Scenario,
     breaks: F,
     runs: usize,
 }
 
-impl<F: Fn(&Scenario) -> bool> Shrinking<F> {
+impl<F: Fn(&Scenario) -> bool> ShrinkState<F> {
     fn take(&mut self, candidate: Scenario) -> bool {
         if candidate == self.best || self.runs >= RUNS_MAX {
             return false;
@@ -54,7 +54,7 @@ impl<F: Fn(&Scenario) -> bool> Shrinking<F> {
                 // Each device's first start stays.
                 candidate.faults.retain(|(_, fault)| {
                     index += 1;
-                    let first = matches!(fault, Fault::Boot(d) if !std::mem::replace(&mut booted[*d], true));
+                    let first = matches!(fault, InjectedFault::Boot(d) if !std::mem::replace(&mut booted[*d], true));
                     first || index <= from || index > from + size
                 });
                 if !self.take(candidate) {
@@ -93,7 +93,7 @@ impl<F: Fn(&Scenario) -> bool> Shrinking<F> {
     }
 
     fn plainer(&mut self) {
-        let changes: [fn(&mut Script); 12] = [
+        let changes: [fn(&mut TaskScript); 12] = [
             |script| script.cancel_after = None,
             |script| script.cancel_at_end = None,
             |script| script.twice = None,
@@ -101,7 +101,7 @@ impl<F: Fn(&Scenario) -> bool> Shrinking<F> {
             |script| script.also_after.clear(),
             |script| script.again_after = None,
             |script| _ = script.asks.pop(),
-            |script| script.plot = Plot::Ok,
+            |script| script.plot = AttemptPattern::Ok,
             |script| script.spec.requirements.exclusive = false,
             |script| script.spec.requirements.exclude_devices.clear(),
             |script| script.spec.requirements.only_devices.clear(),
@@ -156,7 +156,7 @@ fn without_device(scenario: &Scenario, gone: usize) -> Option<Scenario> {
         script.spec.requirements.exclude_devices.remove(&name);
     }
     mend_batches(&mut out);
-    let mut faults: Vec<Timed> = Vec::new();
+    let mut faults: Vec<TimedFault> = Vec::new();
     for (at, fault) in &scenario.faults {
         let (first, second) = devices_of(fault)?;
         if first != Some(gone) && second != Some(gone) {
@@ -168,55 +168,56 @@ fn without_device(scenario: &Scenario, gone: usize) -> Option<Scenario> {
 }
 
 /// The devices affected by a fault, if this function knows it.
-fn devices_of(fault: &Fault) -> Option<(Option<usize>, Option<usize>)> {
+fn devices_of(fault: &InjectedFault) -> Option<(Option<usize>, Option<usize>)> {
     match fault {
-        Fault::Cut(a, b) | Fault::Mend(a, b) | Fault::Close(a, b) | Fault::Latency(a, b, _) => {
-            Some((Some(*a), Some(*b)))
-        }
-        Fault::Kill(d, _)
-        | Fault::PowerOff(d, _)
-        | Fault::Boot(d)
-        | Fault::Destroy(d)
-        | Fault::Suspend(d)
-        | Fault::Freeze(d)
-        | Fault::Wake(d)
-        | Fault::Disk(d, _)
-        | Fault::Full(d, _)
-        | Fault::Wall(d, _)
-        | Fault::Pause(d, _)
-        | Fault::Resume(d)
-        | Fault::Battery(d, _)
-        | Fault::Load(d, _)
-        | Fault::Work(d, _)
-        | Fault::GossipReplay(d) => Some((Some(*d), None)),
-        Fault::FrameLoss(_) | Fault::GossipLoss(_) | Fault::Hang(_) => Some((None, None)),
+        InjectedFault::Cut(a, b)
+        | InjectedFault::Mend(a, b)
+        | InjectedFault::Close(a, b)
+        | InjectedFault::Latency(a, b, _) => Some((Some(*a), Some(*b))),
+        InjectedFault::Kill(d, _)
+        | InjectedFault::PowerOff(d, _)
+        | InjectedFault::Boot(d)
+        | InjectedFault::Destroy(d)
+        | InjectedFault::Suspend(d)
+        | InjectedFault::Freeze(d)
+        | InjectedFault::Wake(d)
+        | InjectedFault::Disk(d, _)
+        | InjectedFault::Full(d, _)
+        | InjectedFault::Wall(d, _)
+        | InjectedFault::Pause(d, _)
+        | InjectedFault::Resume(d)
+        | InjectedFault::Battery(d, _)
+        | InjectedFault::Load(d, _)
+        | InjectedFault::Work(d, _)
+        | InjectedFault::GossipReplay(d) => Some((Some(*d), None)),
+        InjectedFault::FrameLoss(_) | InjectedFault::GossipLoss(_) | InjectedFault::Hang(_) => Some((None, None)),
         // Scenarios with other faults keep all their devices.
         _ => None,
     }
 }
 
-fn renamed(fault: &Fault, moved: impl Fn(usize) -> usize) -> Fault {
+fn renamed(fault: &InjectedFault, moved: impl Fn(usize) -> usize) -> InjectedFault {
     match fault.clone() {
-        Fault::Cut(a, b) => Fault::Cut(moved(a), moved(b)),
-        Fault::Mend(a, b) => Fault::Mend(moved(a), moved(b)),
-        Fault::Close(a, b) => Fault::Close(moved(a), moved(b)),
-        Fault::Latency(a, b, slow) => Fault::Latency(moved(a), moved(b), slow),
-        Fault::Kill(d, effects) => Fault::Kill(moved(d), effects),
-        Fault::PowerOff(d, effects) => Fault::PowerOff(moved(d), effects),
-        Fault::Boot(d) => Fault::Boot(moved(d)),
-        Fault::Destroy(d) => Fault::Destroy(moved(d)),
-        Fault::Suspend(d) => Fault::Suspend(moved(d)),
-        Fault::Freeze(d) => Fault::Freeze(moved(d)),
-        Fault::Wake(d) => Fault::Wake(moved(d)),
-        Fault::Disk(d, slow) => Fault::Disk(moved(d), slow),
-        Fault::Full(d, full) => Fault::Full(moved(d), full),
-        Fault::Wall(d, wall) => Fault::Wall(moved(d), wall),
-        Fault::GossipReplay(d) => Fault::GossipReplay(moved(d)),
-        Fault::Pause(d, at_once) => Fault::Pause(moved(d), at_once),
-        Fault::Resume(d) => Fault::Resume(moved(d)),
-        Fault::Battery(d, on) => Fault::Battery(moved(d), on),
-        Fault::Load(d, ppm) => Fault::Load(moved(d), ppm),
-        Fault::Work(d, ppm) => Fault::Work(moved(d), ppm),
+        InjectedFault::Cut(a, b) => InjectedFault::Cut(moved(a), moved(b)),
+        InjectedFault::Mend(a, b) => InjectedFault::Mend(moved(a), moved(b)),
+        InjectedFault::Close(a, b) => InjectedFault::Close(moved(a), moved(b)),
+        InjectedFault::Latency(a, b, slow) => InjectedFault::Latency(moved(a), moved(b), slow),
+        InjectedFault::Kill(d, effects) => InjectedFault::Kill(moved(d), effects),
+        InjectedFault::PowerOff(d, effects) => InjectedFault::PowerOff(moved(d), effects),
+        InjectedFault::Boot(d) => InjectedFault::Boot(moved(d)),
+        InjectedFault::Destroy(d) => InjectedFault::Destroy(moved(d)),
+        InjectedFault::Suspend(d) => InjectedFault::Suspend(moved(d)),
+        InjectedFault::Freeze(d) => InjectedFault::Freeze(moved(d)),
+        InjectedFault::Wake(d) => InjectedFault::Wake(moved(d)),
+        InjectedFault::Disk(d, slow) => InjectedFault::Disk(moved(d), slow),
+        InjectedFault::Full(d, full) => InjectedFault::Full(moved(d), full),
+        InjectedFault::Wall(d, wall) => InjectedFault::Wall(moved(d), wall),
+        InjectedFault::GossipReplay(d) => InjectedFault::GossipReplay(moved(d)),
+        InjectedFault::Pause(d, at_once) => InjectedFault::Pause(moved(d), at_once),
+        InjectedFault::Resume(d) => InjectedFault::Resume(moved(d)),
+        InjectedFault::Battery(d, on) => InjectedFault::Battery(moved(d), on),
+        InjectedFault::Load(d, ppm) => InjectedFault::Load(moved(d), ppm),
+        InjectedFault::Work(d, ppm) => InjectedFault::Work(moved(d), ppm),
         other => other,
     }
 }
@@ -224,21 +225,21 @@ fn renamed(fault: &Fault, moved: impl Fn(usize) -> usize) -> Fault {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Class, Plan};
+    use crate::{FaultClass, RunPlan};
 
     #[test]
     fn irrelevant_parts_are_removed() {
-        let plan = Plan { devices: Some(4), tasks: Some(20), ..Plan::of_seed(7).with_class(Class::Crash) };
+        let plan = RunPlan { devices: Some(4), tasks: Some(20), ..RunPlan::of_seed(7).with_class(FaultClass::Crash) };
         let mut scenario = Scenario::of(&plan);
-        scenario.faults.push((1, Fault::Kill(1, 5)));
+        scenario.faults.push((1, InjectedFault::Kill(1, 5)));
         // The parts that must remain: that kill, and task 3.
         let matters = |scenario: &Scenario| {
             scenario.scripts.contains_key(&3)
-                && scenario.faults.iter().any(|(at, fault)| *at == 1 && matches!(fault, Fault::Kill(..)))
+                && scenario.faults.iter().any(|(at, fault)| *at == 1 && matches!(fault, InjectedFault::Kill(..)))
         };
         let small = shrink(&scenario, matters);
         assert_eq!(small.scripts.keys().copied().collect::<Vec<_>>(), [3]);
-        let starts = small.faults.iter().filter(|(_, fault)| matches!(fault, Fault::Boot(_))).count();
+        let starts = small.faults.iter().filter(|(_, fault)| matches!(fault, InjectedFault::Boot(_))).count();
         assert_eq!((small.faults.len(), starts), (small.devices.len() + 1, small.devices.len()));
         assert!(small.devices.len() <= 2, "{}", small.devices.len());
         assert_eq!(small.seconds, 10);

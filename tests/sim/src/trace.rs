@@ -1,7 +1,7 @@
 //! Records the events of a run: always as a hash that shows whether two runs were equal, and on request as readable
 //! lines.
 
-use crate::clock::{Micros, SECOND};
+use crate::clock::{SECOND, TrueMicros};
 use std::collections::VecDeque;
 
 /// Maximum number of lines kept in memory.
@@ -9,7 +9,7 @@ const TAIL_LINES_MAX: usize = 400;
 
 /// The destination of readable lines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Detail {
+pub enum TraceDetail {
     /// No lines, only the hash.
     #[default]
     Hash,
@@ -21,17 +21,17 @@ pub enum Detail {
 
 /// The trace of a run.
 #[derive(Debug)]
-pub struct Trace {
+pub struct RunTrace {
     hash: u64,
-    detail: Detail,
+    detail: TraceDetail,
     filter: Option<String>,
     tail: VecDeque<String>,
 }
 
-impl Trace {
+impl RunTrace {
     /// An empty trace. With `filter`, only lines that contain it are kept or printed.
     #[must_use]
-    pub fn new(detail: Detail, filter: Option<String>) -> Self {
+    pub fn new(detail: TraceDetail, filter: Option<String>) -> Self {
         Self { hash: 0xcbf2_9ce4_8422_2325, detail, filter, tail: VecDeque::new() }
     }
 
@@ -50,19 +50,19 @@ impl Trace {
     /// Whether readable lines are recorded.
     #[must_use]
     pub fn is_read(&self) -> bool {
-        self.detail != Detail::Hash
+        self.detail != TraceDetail::Hash
     }
 
     /// Adds a line; `text` is only called when lines are recorded.
-    pub fn line(&mut self, at: Micros, text: impl FnOnce() -> String) {
-        if self.detail == Detail::Hash {
+    pub fn line(&mut self, at: TrueMicros, text: impl FnOnce() -> String) {
+        if self.detail == TraceDetail::Hash {
             return;
         }
         let line = format!("{:>4}.{:06} {}", at / SECOND, at % SECOND, text());
         if self.filter.as_ref().is_some_and(|part| !line.contains(part.as_str())) {
             return;
         }
-        if self.detail == Detail::Print {
+        if self.detail == TraceDetail::Print {
             println!("{line}");
             return;
         }

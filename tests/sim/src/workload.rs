@@ -1,18 +1,18 @@
 //! Generates the clients' work: scripts of tasks, with the times of all requests.
 
-use crate::class::Class;
-use crate::clock::{MS, Micros, SECOND};
+use crate::class::FaultClass;
+use crate::clock::{MS, SECOND, TrueMicros};
 use crate::fault::CALM_BEFORE;
-use crate::rng::Rng;
+use crate::rng::SimRng;
 use rc_scheduler::{
-    Backoff, BatchId, DeviceId, ErrorClass, NewTask, Priority, Requirements, RetryPolicy, Span, Status, TaskId,
-    TaskSpec,
+    Backoff, BatchId, DeviceId, ErrorClass, NewTask, Priority, Requirements, RetryPolicy, Status, TaskId, TaskSpec,
+    TimeSpan,
 };
 use serde::{Deserialize, Serialize};
 
 /// How the attempts of a task end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub enum Plot {
+pub enum AttemptPattern {
     /// Succeeds.
     #[default]
     Ok,
@@ -29,24 +29,24 @@ pub enum Plot {
 /// One task and the requests of its client.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Script {
+pub struct TaskScript {
     /// Virtual time of the submit.
-    pub at: Micros,
+    pub at: TrueMicros,
     /// The device where it is submitted.
     pub device: usize,
     /// The specification; dependencies are filled in at the submit.
     #[serde(with = "crate::scenario::wish")]
     pub spec: TaskSpec,
     /// The duration of an attempt.
-    pub length: Micros,
+    pub length: TrueMicros,
     /// How its attempts end.
-    pub plot: Plot,
+    pub plot: AttemptPattern,
     /// Time from the reply to the submit to a cancel.
-    pub cancel_after: Option<Micros>,
+    pub cancel_after: Option<TrueMicros>,
     /// A cancel near the end of an attempt, at this time less 20 ms after it.
-    pub cancel_at_end: Option<Micros>,
+    pub cancel_at_end: Option<TrueMicros>,
     /// A second submit of the same task at another device, and how much later.
-    pub twice: Option<(usize, Micros)>,
+    pub twice: Option<(usize, TrueMicros)>,
     /// The script of a task that this one depends on.
     pub after: Option<usize>,
     /// Further dependencies, if `after` is set.
@@ -54,9 +54,9 @@ pub struct Script {
     /// Whether the task gets the results of all its dependencies as input.
     pub uses: bool,
     /// Time from the reply to the submit to a retry request.
-    pub again_after: Option<Micros>,
+    pub again_after: Option<TrueMicros>,
     /// Interval at which its attempts report their progress.
-    pub progress_every: Option<Micros>,
+    pub progress_every: Option<TrueMicros>,
     /// Number of following scripts submitted with the same command.
     pub batch: usize,
     /// The device where its attempts take [`SLOWER`] times as long.
@@ -71,14 +71,14 @@ pub struct Script {
     pub data_on: Option<usize>,
     /// The time that another device needs to fetch this data.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub transfer: Option<Micros>,
+    pub transfer: Option<TrueMicros>,
     /// Requests for a report of the batch, each with the time after the reply to the submit and the device asked. If
     /// there are any, the scripts submitted together form a batch.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub asks: Vec<(Micros, usize)>,
+    pub asks: Vec<(TrueMicros, usize)>,
     /// The due time of a schedule: the devices submit the task themselves, and then the next script as its log.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub due: Option<Micros>,
+    pub due: Option<TrueMicros>,
 }
 
 /// The id of the batch whose first script has this number. It is a part of a large one.
@@ -88,12 +88,12 @@ pub fn batch_of(first: usize) -> BatchId {
 }
 
 /// The interval at which an attempt reports the transfer of its data.
-pub const TRANSFER_REPORT: Micros = 5 * SECOND;
+pub const TRANSFER_REPORT: TrueMicros = 5 * SECOND;
 
-/// See [`Script::slow_on`].
-pub const SLOWER: Micros = 100;
+/// See [`TaskScript::slow_on`].
+pub const SLOWER: TrueMicros = 100;
 
-impl Script {
+impl TaskScript {
     /// The task as it is submitted.
     #[must_use]
     pub fn task(&self, index: usize) -> NewTask {
@@ -104,10 +104,10 @@ impl Script {
     #[must_use]
     pub fn end(&self) -> Status {
         match self.plot {
-            Plot::Ok => Status::Completed,
-            Plot::Retry(fails) if fails <= self.spec.retry.max_retries => Status::Completed,
-            Plot::Overrun => Status::Timeout,
-            Plot::Retry(_) | Plot::Final | Plot::Kills => Status::Failed,
+            AttemptPattern::Ok => Status::Completed,
+            AttemptPattern::Retry(fails) if fails <= self.spec.retry.max_retries => Status::Completed,
+            AttemptPattern::Overrun => Status::Timeout,
+            AttemptPattern::Retry(_) | AttemptPattern::Final | AttemptPattern::Kills => Status::Failed,
         }
     }
 
@@ -115,9 +115,9 @@ impl Script {
     #[must_use]
     pub fn attempts(&self) -> u32 {
         match self.plot {
-            Plot::Ok | Plot::Final | Plot::Kills => 1,
-            Plot::Retry(fails) => fails.min(self.spec.retry.max_retries) + 1,
-            Plot::Overrun => self.spec.retry.max_retries + 1,
+            AttemptPattern::Ok | AttemptPattern::Final | AttemptPattern::Kills => 1,
+            AttemptPattern::Retry(fails) => fails.min(self.spec.retry.max_retries) + 1,
+            AttemptPattern::Overrun => self.spec.retry.max_retries + 1,
         }
     }
 
@@ -125,10 +125,10 @@ impl Script {
     #[must_use]
     pub fn error(&self, attempt: u32) -> Option<ErrorClass> {
         match self.plot {
-            Plot::Ok | Plot::Kills => None,
-            Plot::Final => Some(ErrorClass::Task),
-            Plot::Retry(fails) => (attempt <= fails).then_some(ErrorClass::Network),
-            Plot::Overrun => Some(ErrorClass::Timeout),
+            AttemptPattern::Ok | AttemptPattern::Kills => None,
+            AttemptPattern::Final => Some(ErrorClass::Task),
+            AttemptPattern::Retry(fails) => (attempt <= fails).then_some(ErrorClass::Network),
+            AttemptPattern::Overrun => Some(ErrorClass::Timeout),
         }
     }
 }
@@ -142,7 +142,7 @@ pub fn script_of(payload: &[u8]) -> Option<usize> {
 
 /// A request of a client.
 #[derive(Clone, Debug)]
-pub enum Op {
+pub enum ClientOp {
     /// Submits a script and the given number of following ones; the flag marks a repetition.
     Submit(usize, usize, bool),
     /// Checks whether the submit was answered, and may repeat it if not.
@@ -161,19 +161,25 @@ pub enum Op {
 
 /// Draws `count` scripts for `devices`, submitted up to `end`.
 #[must_use]
-pub fn scripts(class: Class, devices: &[DeviceId], count: usize, end: Micros, rng: &mut Rng) -> Vec<Script> {
+pub fn scripts(
+    class: FaultClass,
+    devices: &[DeviceId],
+    count: usize,
+    end: TrueMicros,
+    rng: &mut SimRng,
+) -> Vec<TaskScript> {
     let n = devices.len();
     let burst = rng.chance(300_000);
     let cancels = rng.chance(500_000);
-    let mut out: Vec<Script> = Vec::new();
+    let mut out: Vec<TaskScript> = Vec::new();
     for index in 0..count {
         let at = if burst { CALM_BEFORE + rng.between(0, SECOND) } else { rng.between(CALM_BEFORE, end) };
         let keyed = rng.chance(400_000);
         let plot = match rng.index(10) {
-            0 => Plot::Final,
-            1 => Plot::Retry(rng.between(1, 5) as u32),
-            2 if rng.chance(300_000) => Plot::Overrun,
-            _ => Plot::Ok,
+            0 => AttemptPattern::Final,
+            1 => AttemptPattern::Retry(rng.between(1, 5) as u32),
+            2 if rng.chance(300_000) => AttemptPattern::Overrun,
+            _ => AttemptPattern::Ok,
         };
         let mut requirements = Requirements { exclusive: rng.chance(80_000), ..Requirements::default() };
         if n > 1 && rng.chance(100_000) {
@@ -185,7 +191,11 @@ pub fn scripts(class: Class, devices: &[DeviceId], count: usize, end: Micros, rn
             requirements.exclude_devices.clear();
         }
         let length = rng.skewed(5 * MS, 15 * SECOND);
-        let timeout = if plot == Plot::Overrun { Span(length / 2 + 50 * MS) } else { Span(length + 20 * SECOND) };
+        let timeout = if plot == AttemptPattern::Overrun {
+            TimeSpan(length / 2 + 50 * MS)
+        } else {
+            TimeSpan(length + 20 * SECOND)
+        };
         let spec = TaskSpec {
             task_type: rng.pick(&["echo", "sleep"]).to_owned(),
             priority: rng.pick(Priority::ALL),
@@ -194,8 +204,8 @@ pub fn scripts(class: Class, devices: &[DeviceId], count: usize, end: Micros, rn
             retry: RetryPolicy {
                 max_retries: rng.between(0, 3) as u32,
                 backoff: rng.pick(Backoff::ALL),
-                base_delay: Span::from_ms(rng.skewed(50, 2_000)),
-                max_delay: Span::from_secs(5),
+                base_delay: TimeSpan::from_ms(rng.skewed(50, 2_000)),
+                max_delay: TimeSpan::from_secs(5),
                 retry_on: None,
                 ..RetryPolicy::default()
             },
@@ -203,7 +213,7 @@ pub fn scripts(class: Class, devices: &[DeviceId], count: usize, end: Micros, rn
             idempotency_key: keyed.then(|| format!("key-{index}")),
             ..TaskSpec::default()
         };
-        out.push(Script {
+        out.push(TaskScript {
             at,
             device: rng.index(n),
             spec,
@@ -215,13 +225,13 @@ pub fn scripts(class: Class, devices: &[DeviceId], count: usize, end: Micros, rn
             after: (index > 0 && rng.chance(60_000)).then(|| rng.index(index)),
             progress_every: index.is_multiple_of(7).then_some(300 * MS),
             batch: 0,
-            ..Script::default()
+            ..TaskScript::default()
         });
     }
-    if class == Class::Clients {
+    if class == FaultClass::Clients {
         share_keys(&mut out, rng);
     }
-    if class != Class::None || rng.chance(500_000) {
+    if class != FaultClass::None || rng.chance(500_000) {
         batch(&mut out, rng);
     }
     depend(&mut out, rng);
@@ -229,7 +239,7 @@ pub fn scripts(class: Class, devices: &[DeviceId], count: usize, end: Micros, rn
 }
 
 /// Gives some tasks several dependencies or one in the same command, and retries some after they have failed.
-fn depend(scripts: &mut [Script], rng: &mut Rng) {
+fn depend(scripts: &mut [TaskScript], rng: &mut SimRng) {
     let mut first = 0;
     for index in 0..scripts.len() {
         first = if scripts[first].batch + first < index { index } else { first };
@@ -245,7 +255,7 @@ fn depend(scripts: &mut [Script], rng: &mut Rng) {
 }
 
 /// Gives some tasks the idempotency key of another one with a different specification.
-fn share_keys(scripts: &mut [Script], rng: &mut Rng) {
+fn share_keys(scripts: &mut [TaskScript], rng: &mut SimRng) {
     for index in 1..scripts.len() {
         let other = rng.index(index);
         if rng.chance(300_000) && scripts[other].spec.idempotency_key.is_some() {
@@ -256,7 +266,7 @@ fn share_keys(scripts: &mut [Script], rng: &mut Rng) {
 }
 
 /// Submits some tasks without a key together.
-fn batch(scripts: &mut [Script], rng: &mut Rng) {
+fn batch(scripts: &mut [TaskScript], rng: &mut SimRng) {
     let mut index = 0;
     while index < scripts.len() {
         let most = scripts.len() - index - 1;

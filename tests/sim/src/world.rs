@@ -17,33 +17,33 @@ mod schedule;
 mod statements;
 mod transport;
 
-pub use device::{Device, Doom};
-pub use disk::Disk;
-pub use event::{Event, Queue};
-pub use executor::{Executor, Run, Stage};
-pub use heat::Heat;
-pub use network::Network;
-pub use schedule::Clerk;
+pub use device::{PlannedFault, SimDevice};
+pub use disk::SimDisk;
+pub use event::{EventQueue, SimEvent};
+pub use executor::{AttemptStage, SimAttempt, SimExecutor};
+pub use heat::CpuSamples;
+pub use network::SimNetwork;
 pub(crate) use schedule::LOG;
-pub use statements::Certified;
+pub use schedule::SimScheduleRunner;
+pub use statements::CertifiedCluster;
 pub(crate) use statements::MEMBERS;
 
-use crate::class::Class;
-use crate::clock::{Clock, MS, Micros, SECOND};
-use crate::fault::{self, CALM_BEFORE, Fault};
-use crate::names::Names;
-use crate::oracle::Oracle;
-use crate::plan::Plan;
-use crate::rng::Rng;
-use crate::trace::{Detail, Trace};
-use crate::workload::{self, Op, Script};
-use clients::Pending;
-use rc_scheduler::{Capacity, Config, DeviceId, Member, Span};
+use crate::class::FaultClass;
+use crate::clock::{DeviceClock, MS, SECOND, TrueMicros};
+use crate::fault::{self, CALM_BEFORE, InjectedFault};
+use crate::names::ShortNames;
+use crate::oracle::RunOracle;
+use crate::plan::RunPlan;
+use crate::rng::SimRng;
+use crate::trace::{RunTrace, TraceDetail};
+use crate::workload::{self, ClientOp, TaskScript};
+use clients::PendingClientCommand;
+use rc_scheduler::{Capacity, ClusterMember, DeviceId, SchedulerConfig, TimeSpan};
 use std::collections::BTreeMap;
 
 /// A promise that was broken.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Failure {
+pub struct InvariantFailure {
     /// The invariant's name.
     pub invariant: &'static str,
     /// A description of what was observed.
@@ -52,7 +52,7 @@ pub struct Failure {
 
 /// Counters for statistics and budgets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Stats {
+pub struct RunStats {
     /// Number of processed events.
     pub steps: u64,
     /// Frames sent.
@@ -80,17 +80,17 @@ pub struct Stats {
 }
 
 /// A random stream for each part of the world.
-pub(crate) struct Dice {
-    pub(crate) net: Rng,
-    pub(crate) disk: Rng,
-    pub(crate) exec: Rng,
-    pub(crate) order: Rng,
-    pub(crate) clients: Rng,
+pub(crate) struct RandomStreams {
+    pub(crate) net: SimRng,
+    pub(crate) disk: SimRng,
+    pub(crate) exec: SimRng,
+    pub(crate) order: SimRng,
+    pub(crate) clients: SimRng,
 }
 
 /// Faults that affect all devices at the moment.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Weather {
+pub(crate) struct GlobalFaults {
     pub(crate) frame_loss: u32,
     pub(crate) gossip_loss: u32,
     pub(crate) gossip_late: bool,
@@ -101,29 +101,29 @@ pub(crate) struct Weather {
 }
 
 /// The state of a run.
-pub struct World {
+pub struct SimWorld {
     /// The plan of the run.
-    pub plan: Plan,
+    pub plan: RunPlan,
     /// True virtual time; the devices' clocks may differ from it.
-    pub now: Micros,
+    pub now: TrueMicros,
     /// The devices.
-    pub devices: Vec<Device>,
+    pub devices: Vec<SimDevice>,
     /// The network.
-    pub net: Network,
+    pub net: SimNetwork,
     /// The scripts.
-    pub scripts: Vec<Script>,
+    pub scripts: Vec<TaskScript>,
     /// The task of each script, once one is known.
     pub tasks: BTreeMap<usize, rc_scheduler::TaskId>,
     /// Names for people.
-    pub names: Names,
+    pub names: ShortNames,
     /// Records for the invariants.
-    pub oracle: Oracle,
+    pub oracle: RunOracle,
     /// The recorded events.
-    pub trace: Trace,
+    pub trace: RunTrace,
     /// Statistics.
-    pub stats: Stats,
+    pub stats: RunStats,
     /// The first promise broken.
-    pub failure: Option<Failure>,
+    pub failure: Option<InvariantFailure>,
     /// Devices that have left the cluster for good.
     pub left: Vec<bool>,
     /// Devices whose disk has lost writes that it had acknowledged. Their own statements may be outdated for ever.
@@ -141,15 +141,15 @@ pub struct World {
     /// Number of times that a device was paused, reclaimed or overloaded.
     pub pauses: u32,
     /// Virtual time by which the end of every accepted task must have been reported.
-    pub told_by: Option<Micros>,
-    /// The order in which a waking device processes its sources (see [`Event::meant_for`]); `None`: a random order.
+    pub told_by: Option<TrueMicros>,
+    /// The order in which a waking device processes its sources (see [`SimEvent::meant_for`]); `None`: a random order.
     pub wake_order: Option<Vec<usize>>,
-    pub(crate) queue: Queue,
-    pub(crate) dice: Dice,
-    pub(crate) weather: Weather,
+    pub(crate) queue: EventQueue,
+    pub(crate) dice: RandomStreams,
+    pub(crate) weather: GlobalFaults,
     /// Number of hellos in each direction during the given second.
-    pub(crate) hellos: BTreeMap<(usize, usize), (Micros, u32)>,
-    pub(crate) pending: BTreeMap<u64, Pending>,
+    pub(crate) hellos: BTreeMap<(usize, usize), (TrueMicros, u32)>,
+    pub(crate) pending: BTreeMap<u64, PendingClientCommand>,
     /// For submits that were not answered: the earlier tasks of the same command that a script depends on.
     pub(crate) after_new: BTreeMap<usize, Vec<u32>>,
     pub(crate) next_command: u64,
@@ -157,28 +157,30 @@ pub struct World {
     /// The status that clients last read of each task at each device.
     pub reads: BTreeMap<(rc_scheduler::TaskId, usize), rc_scheduler::Status>,
     /// The knowledge at the time when a client asked about a batch, by command.
-    pub(crate) batch_asks: BTreeMap<u64, crate::invariants::batch_reports_are_true::Asked>,
+    pub(crate) batch_asks: BTreeMap<u64, crate::invariants::batch_reports_are_true::BatchSnapshot>,
     /// The last report of each batch, by its first script, from each device, if all members were known.
     pub batch_reads: BTreeMap<(usize, usize), Vec<Option<rc_scheduler::Status>>>,
     /// Each device's memory of the schedule.
-    pub clerks: Vec<Clerk>,
+    pub clerks: Vec<SimScheduleRunner>,
     /// For each device, whether it runs a version that stores schedules and submits nothing.
     pub older: Vec<bool>,
     /// The membership of a certified cluster.
-    pub certified: Certified,
+    pub certified: CertifiedCluster,
 }
 
-impl World {
+impl SimWorld {
     /// The world of a plan at its beginning, with no process running yet.
     #[must_use]
-    pub fn new(plan: Plan, detail: Detail, filter: Option<String>) -> Self {
-        let mut rng = Rng::new(plan.seed);
+    pub fn new(plan: RunPlan, detail: TraceDetail, filter: Option<String>) -> Self {
+        let mut rng = SimRng::new(plan.seed);
         let n = plan.devices.unwrap_or_else(|| match plan.class {
-            Class::None => rng.between(1, 6) as usize,
-            Class::DiskDeath | Class::Bridge | Class::Leave | Class::Rollback => rng.between(3, 6) as usize,
-            Class::JoinDeath | Class::Ring | Class::SplitRestart => rng.between(4, 8) as usize,
-            Class::DuplicateIdentity => rng.between(2, 5) as usize + 1,
-            Class::Revoke | Class::Theft => rng.between(4, 6) as usize + 1,
+            FaultClass::None => rng.between(1, 6) as usize,
+            FaultClass::DiskDeath | FaultClass::Bridge | FaultClass::Leave | FaultClass::Rollback => {
+                rng.between(3, 6) as usize
+            }
+            FaultClass::JoinDeath | FaultClass::Ring | FaultClass::SplitRestart => rng.between(4, 8) as usize,
+            FaultClass::DuplicateIdentity => rng.between(2, 5) as usize + 1,
+            FaultClass::Revoke | FaultClass::Theft => rng.between(4, 6) as usize + 1,
             _ => rng.between(2, 6) as usize,
         });
         // So that some have nothing to do with each other.
@@ -186,22 +188,23 @@ impl World {
         let end = CALM_BEFORE + plan.seconds * SECOND;
         let tasks = plan.tasks.unwrap_or_else(|| rng.skewed(3, 40) as usize);
         let ids: Vec<DeviceId> = (0..n).map(|_| DeviceId(rng.bytes())).collect();
-        let mut names = Names::default();
+        let mut names = ShortNames::default();
         ids.iter().enumerate().for_each(|(index, id)| names.device(*id, index));
-        let joins = matches!(plan.class, Class::Join | Class::JoinDeath);
+        let joins = matches!(plan.class, FaultClass::Join | FaultClass::JoinDeath);
         let late = match plan.class {
-            Class::DuplicateIdentity | Class::Revoke | Class::Theft => 1,
+            FaultClass::DuplicateIdentity | FaultClass::Revoke | FaultClass::Theft => 1,
             _ if joins && n > 1 => rng.between(1, n as u64 - 1) as usize,
             _ => 0,
         };
         let scripts =
             workload::scripts(plan.class, &ids[..n - late], tasks, end - 5 * SECOND.min(end / 4), &mut rng.fork());
-        let all_known = !joins && plan.class != Class::DuplicateIdentity && rng.chance(500_000);
-        let drift = matches!(plan.class, Class::Drift | Class::Mixed);
-        let devices: Vec<Device> = (0..n)
+        let all_known = !joins && plan.class != FaultClass::DuplicateIdentity && rng.chance(500_000);
+        let drift = matches!(plan.class, FaultClass::Drift | FaultClass::Mixed);
+        let devices: Vec<SimDevice> = (0..n)
             .map(|index| {
-                let known: Vec<Member> = (0..n).filter(|i| all_known || *i == index).map(|i| member(ids[i])).collect();
-                let clock = Clock {
+                let known: Vec<ClusterMember> =
+                    (0..n).filter(|i| all_known || *i == index).map(|i| member(ids[i])).collect();
+                let clock = DeviceClock {
                     base: rng.between(0, 1 << 40),
                     drift_ppm: if drift { rng.between(0, 20_000) as i64 - 10_000 } else { 0 },
                     wall_ms: 1_700_000_000_000 + rng.skewed(0, 2_000),
@@ -210,26 +213,32 @@ impl World {
             })
             .collect();
         let mut devices = devices;
-        if matches!(plan.class, Class::Retention | Class::Restore) {
+        if matches!(plan.class, FaultClass::Retention | FaultClass::Restore) {
             set_retention(&mut devices, plan.seed);
         }
-        if plan.class == Class::QueueFull {
+        if plan.class == FaultClass::QueueFull {
             devices.iter_mut().for_each(|device| device.config.queue_max = 6);
         }
         if plan.large {
             devices.iter_mut().for_each(|device| (device.config.all_beat_up_to, device.config.neighbours) = (1, 1));
         }
-        let dice = Dice { net: rng.fork(), disk: rng.fork(), exec: rng.fork(), order: rng.fork(), clients: rng.fork() };
+        let dice = RandomStreams {
+            net: rng.fork(),
+            disk: rng.fork(),
+            exec: rng.fork(),
+            order: rng.fork(),
+            clients: rng.fork(),
+        };
         let mut world = Self {
             now: 0,
-            net: Network::new(n),
+            net: SimNetwork::new(n),
             devices,
             scripts,
             tasks: BTreeMap::new(),
             names,
-            oracle: Oracle::default(),
-            trace: Trace::new(detail, filter),
-            stats: Stats::default(),
+            oracle: RunOracle::default(),
+            trace: RunTrace::new(detail, filter),
+            stats: RunStats::default(),
             failure: None,
             left: vec![false; n],
             forgetful: vec![false; n],
@@ -241,13 +250,13 @@ impl World {
             pauses: 0,
             told_by: None,
             wake_order: None,
-            queue: Queue::default(),
+            queue: EventQueue::default(),
             dice,
-            weather: Weather {
-                gossip_late: matches!(plan.class, Class::Gossip | Class::Mixed),
-                stale_frames: matches!(plan.class, Class::StaleFrames | Class::Mixed),
-                no_down: plan.class == Class::NoDown,
-                ..Weather::default()
+            weather: GlobalFaults {
+                gossip_late: matches!(plan.class, FaultClass::Gossip | FaultClass::Mixed),
+                stale_frames: matches!(plan.class, FaultClass::StaleFrames | FaultClass::Mixed),
+                no_down: plan.class == FaultClass::NoDown,
+                ..GlobalFaults::default()
             },
             hellos: BTreeMap::new(),
             pending: BTreeMap::new(),
@@ -257,18 +266,18 @@ impl World {
             reads: BTreeMap::new(),
             batch_asks: BTreeMap::new(),
             batch_reads: BTreeMap::new(),
-            clerks: vec![Clerk::default(); n],
+            clerks: vec![SimScheduleRunner::default(); n],
             older: vec![false; n],
-            certified: Certified::default(),
+            certified: CertifiedCluster::default(),
             plan,
         };
-        let starts_later = world.plan.class == Class::DuplicateIdentity || world.plan.class.is_certified();
+        let starts_later = world.plan.class == FaultClass::DuplicateIdentity || world.plan.class.is_certified();
         for device in 0..n - usize::from(starts_later) {
             let at = if device >= n - late { rng.between(CALM_BEFORE, end) } else { rng.between(0, SECOND) };
-            world.queue.push(at, Event::Fault(Fault::Boot(device)));
+            world.queue.push(at, SimEvent::Fault(InjectedFault::Boot(device)));
         }
         for (at, fault) in fault::schedule(world.plan.class, n, end, &mut rng) {
-            world.queue.push(at, Event::Fault(fault));
+            world.queue.push(at, SimEvent::Fault(fault));
         }
         world.certify_all();
         world.enlist();
@@ -277,20 +286,20 @@ impl World {
 
     /// Replaces all submits in the queue by those of the scripts.
     pub fn enlist(&mut self) {
-        self.queue.retain(|event| !matches!(event, Event::Client(_)));
+        self.queue.retain(|event| !matches!(event, SimEvent::Client(_)));
         let mut index = 0;
         while index < self.scripts.len() {
             let script = &self.scripts[index];
-            self.queue.push(script.at, Event::Client(Op::Submit(index, script.device, false)));
+            self.queue.push(script.at, SimEvent::Client(ClientOp::Submit(index, script.device, false)));
             if let Some((device, later)) = script.twice {
-                self.queue.push(script.at + later, Event::Client(Op::Submit(index, device, true)));
+                self.queue.push(script.at + later, SimEvent::Client(ClientOp::Submit(index, device, true)));
             }
             index += script.batch + 1;
         }
     }
 
     /// Processes all events due by `until`, or those before a promise is broken.
-    pub fn run_until(&mut self, until: Micros) {
+    pub fn run_until(&mut self, until: TrueMicros) {
         let mut at_this_time = 0u32;
         while self.failure.is_none() {
             let Some((at, event)) = self.queue.pop(until) else {
@@ -314,7 +323,7 @@ impl World {
             return;
         }
         self.trace.line(self.now, || format!("FAILED {invariant}: {text}"));
-        self.failure.get_or_insert(Failure { invariant, text });
+        self.failure.get_or_insert(InvariantFailure { invariant, text });
     }
 
     /// Whether the device and its disk are lost for good.
@@ -356,25 +365,25 @@ impl World {
 }
 
 /// Gives each device its own retention time, and some a small limit of ended tasks.
-fn set_retention(devices: &mut [Device], seed: u64) {
-    let mut rng = Rng::new(seed ^ 0x7265_7465_6e74_696f);
+fn set_retention(devices: &mut [SimDevice], seed: u64) {
+    let mut rng = SimRng::new(seed ^ 0x7265_7465_6e74_696f);
     let crowded = rng.chance(400_000);
     for device in devices {
-        device.config = Config {
-            retention: Span(rng.skewed(8 * SECOND, 90 * SECOND)),
+        device.config = SchedulerConfig {
+            retention: TimeSpan(rng.skewed(8 * SECOND, 90 * SECOND)),
             ended_tasks_max: if crowded { rng.between(1, 8) as usize } else { 100_000 },
-            clock_save: Span(rng.skewed(SECOND, 20 * SECOND)),
-            ..Config::default()
+            clock_save: TimeSpan(rng.skewed(SECOND, 20 * SECOND)),
+            ..SchedulerConfig::default()
         };
     }
 }
 
 /// The initial member entry of a device that keeps records.
-fn member(device: DeviceId) -> Member {
-    Member { device, version: 0, hosts_replicas: true, retired: false, revoked: false }
+fn member(device: DeviceId) -> ClusterMember {
+    ClusterMember { device, version: 0, hosts_replicas: true, retired: false, revoked: false }
 }
 
-fn new_device(id: DeviceId, known: &[Member], clock: Clock, rng: &mut Rng) -> Device {
+fn new_device(id: DeviceId, known: &[ClusterMember], clock: DeviceClock, rng: &mut SimRng) -> SimDevice {
     let capacity = Capacity {
         name: format!("{id}"),
         platform: "linux".to_owned(),
@@ -391,12 +400,12 @@ fn new_device(id: DeviceId, known: &[Member], clock: Clock, rng: &mut Rng) -> De
         task_types: ["echo", "sleep"].map(str::to_owned).into(),
         ..Capacity::default()
     };
-    Device {
+    SimDevice {
         id,
         core: None,
         life: 0,
-        disk: Disk::new(known),
-        executor: Executor::default(),
+        disk: SimDisk::new(known),
+        executor: SimExecutor::default(),
         clock,
         joined: false,
         host_up: true,
@@ -408,10 +417,10 @@ fn new_device(id: DeviceId, known: &[Member], clock: Clock, rng: &mut Rng) -> De
         unfinished: Vec::new(),
         waking: false,
         effects: 0,
-        config: Config::default(),
+        config: SchedulerConfig::default(),
         capacity,
         load: None,
-        heat: Heat::default(),
+        heat: CpuSamples::default(),
         born: 0,
         paused: None,
         reclaimed: None,
@@ -420,4 +429,4 @@ fn new_device(id: DeviceId, known: &[Member], clock: Clock, rng: &mut Rng) -> De
 }
 
 /// Maximum delay of a driver's timer.
-pub(crate) const TICK_LATE_MAX: Micros = 2 * MS;
+pub(crate) const TICK_LATE_MAX: TrueMicros = 2 * MS;

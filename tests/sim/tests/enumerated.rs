@@ -3,22 +3,23 @@
 //! run takes a sample of the cases (see [`sampled`]).
 
 use crate::sample::sampled;
-use rc_sim::clock::{MS, Micros, SECOND};
-use rc_sim::fault::{CALM_BEFORE, Fate, Fault, Timed};
-use rc_sim::world::World;
-use rc_sim::{Class, Plan, stage};
+use rc_sim::clock::{MS, SECOND, TrueMicros};
+use rc_sim::fault::{CALM_BEFORE, InjectedFault, MidStepFault, TimedFault};
+use rc_sim::world::SimWorld;
+use rc_sim::{FaultClass, RunPlan, stage};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Time from which the device's effects are counted: just before the first submit.
-const FROM: Micros = CALM_BEFORE - 10 * MS;
+const FROM: TrueMicros = CALM_BEFORE - 10 * MS;
 
-fn plan(seed: u64, class: Class, devices: usize, tasks: usize, seconds: u64) -> Plan {
-    let plan = Plan { devices: Some(devices), tasks: Some(tasks), seconds, check_every: 4, ..Plan::of_seed(seed) };
+fn plan(seed: u64, class: FaultClass, devices: usize, tasks: usize, seconds: u64) -> RunPlan {
+    let plan =
+        RunPlan { devices: Some(devices), tasks: Some(tasks), seconds, check_every: 4, ..RunPlan::of_seed(seed) };
     plan.with_class(class)
 }
 
 /// Makes everything happen at once and end soon; the other values drawn from the seed make the cases differ.
-fn hurry(world: &mut World) {
+fn hurry(world: &mut SimWorld) {
     for (index, script) in world.scripts.iter_mut().enumerate() {
         script.at = CALM_BEFORE + index as u64 * 40 * MS;
         script.length = script.length.min(600 * MS);
@@ -27,7 +28,7 @@ fn hurry(world: &mut World) {
     }
 }
 
-fn play(plan: &Plan, faults: &[Timed], prepare: impl FnOnce(&mut World)) -> World {
+fn play(plan: &RunPlan, faults: &[TimedFault], prepare: impl FnOnce(&mut SimWorld)) -> SimWorld {
     let faults = faults.to_vec();
     let shown = format!("{faults:?}");
     match stage(plan, faults, prepare) {
@@ -37,8 +38,8 @@ fn play(plan: &Plan, faults: &[Timed], prepare: impl FnOnce(&mut World)) -> Worl
 }
 
 /// Number of effects of each device while the tasks of `plan` are submitted, run and settled.
-fn effects(plan: &Plan) -> Vec<u32> {
-    let mut world = World::new(Plan { seconds: 10, ..plan.clone() }, rc_sim::Detail::Hash, None);
+fn effects(plan: &RunPlan) -> Vec<u32> {
+    let mut world = SimWorld::new(RunPlan { seconds: 10, ..plan.clone() }, rc_sim::TraceDetail::Hash, None);
     hurry(&mut world);
     world.enlist();
     world.restage(Vec::new());
@@ -48,7 +49,7 @@ fn effects(plan: &Plan) -> Vec<u32> {
     world.devices.iter().zip(before).map(|(device, before)| (device.effects - before) as u32).collect()
 }
 
-/// Runs a sample of the cases on all processors; panics if one of them does.
+/// Runs a sample of the cases on all CPUs; panics if one of them does.
 fn each<T: Sync>(cases: Vec<T>, run: impl Fn(&T) + Sync) {
     let all = cases.len();
     let cases: Vec<T> = sampled(cases).collect();
@@ -66,22 +67,22 @@ fn each<T: Sync>(cases: Vec<T>, run: impl Fn(&T) + Sync) {
     });
 }
 
-const fn class_of(fate: Fate) -> Class {
+const fn class_of(fate: MidStepFault) -> FaultClass {
     match fate {
-        Fate::Kill => Class::CrashOne,
-        Fate::PowerOff => Class::PowerOne,
-        Fate::Suspend => Class::Suspend,
-        Fate::Freeze => Class::Freeze,
-        Fate::Stall => Class::Hang,
+        MidStepFault::Kill => FaultClass::CrashOne,
+        MidStepFault::PowerOff => FaultClass::PowerOne,
+        MidStepFault::Suspend => FaultClass::Suspend,
+        MidStepFault::Freeze => FaultClass::Freeze,
+        MidStepFault::Stall => FaultClass::Hang,
     }
 }
 
 /// One device fails after each of its effects and returns after each time in `backs`.
-fn one(fates: &[Fate], sizes: &[(usize, usize)], seeds: std::ops::Range<u64>, backs: &[Micros]) {
+fn one(fates: &[MidStepFault], sizes: &[(usize, usize)], seeds: std::ops::Range<u64>, backs: &[TrueMicros]) {
     let mut cases = Vec::new();
     for (devices, tasks) in sizes.iter().copied() {
         for seed in seeds.clone() {
-            let counts = effects(&plan(seed, Class::CrashOne, devices, tasks, 10));
+            let counts = effects(&plan(seed, FaultClass::CrashOne, devices, tasks, 10));
             assert!(counts.iter().sum::<u32>() > 5, "something happens: {counts:?}");
             for fate in fates.iter().copied() {
                 for back in backs.iter().copied() {
@@ -96,27 +97,27 @@ fn one(fates: &[Fate], sizes: &[(usize, usize)], seeds: std::ops::Range<u64>, ba
     each(cases, |&(devices, tasks, seed, fate, back, device, effect)| {
         let seconds = 14 + back / SECOND;
         let plan = plan(seed, class_of(fate), devices, tasks, seconds);
-        play(&plan, &[(FROM, Fault::Meet(device, effect, fate, back))], hurry);
+        play(&plan, &[(FROM, InjectedFault::Meet(device, effect, fate, back))], hurry);
     });
 }
 
 #[test]
 fn a_crash_after_every_effect() {
-    one(&[Fate::Kill, Fate::PowerOff], &[(3, 1), (3, 2)], 0..3, &[0, SECOND, 10 * SECOND]);
+    one(&[MidStepFault::Kill, MidStepFault::PowerOff], &[(3, 1), (3, 2)], 0..3, &[0, SECOND, 10 * SECOND]);
 }
 
 #[test]
 fn a_sleep_after_every_effect() {
     let backs = [4 * SECOND, 7 * SECOND, 40 * SECOND];
-    one(&[Fate::Suspend, Fate::Freeze, Fate::Stall], &[(3, 1), (3, 2)], 0..3, &backs);
+    one(&[MidStepFault::Suspend, MidStepFault::Freeze, MidStepFault::Stall], &[(3, 1), (3, 2)], 0..3, &backs);
 }
 
 /// Two devices fail, each after every `stride`-th of its effects; the second one while the first is down or soon after.
-fn two(seeds: std::ops::Range<u64>, stride: usize, pairs: &[(Fate, Fate)]) {
+fn two(seeds: std::ops::Range<u64>, stride: usize, pairs: &[(MidStepFault, MidStepFault)]) {
     let backs = [(10 * SECOND, 2 * SECOND), (SECOND, 12 * SECOND)];
     let mut cases = Vec::new();
     for seed in seeds {
-        let counts = effects(&plan(seed, Class::Crash, 3, 1, 10));
+        let counts = effects(&plan(seed, FaultClass::Crash, 3, 1, 10));
         for (first, second) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
             for k in (0..=counts[first]).step_by(stride) {
                 // The second device's effects are counted for as long as it takes to declare the first one offline and
@@ -130,21 +131,23 @@ fn two(seeds: std::ops::Range<u64>, stride: usize, pairs: &[(Fate, Fate)]) {
         }
     }
     each(cases, |&(seed, first, k, second, j, fates, backs)| {
-        let faults =
-            [(FROM, Fault::Meet(first, k, fates.0, backs.0)), (FROM, Fault::Meet(second, j, fates.1, backs.1))];
-        play(&plan(seed, Class::Crash, 3, 1, 36), &faults, hurry);
+        let faults = [
+            (FROM, InjectedFault::Meet(first, k, fates.0, backs.0)),
+            (FROM, InjectedFault::Meet(second, j, fates.1, backs.1)),
+        ];
+        play(&plan(seed, FaultClass::Crash, 3, 1, 36), &faults, hurry);
     });
 }
 
 #[test]
 fn two_crashes_after_many_pairs_of_effects() {
-    two(0..1, 5, &[(Fate::Kill, Fate::PowerOff), (Fate::PowerOff, Fate::Suspend)]);
+    two(0..1, 5, &[(MidStepFault::Kill, MidStepFault::PowerOff), (MidStepFault::PowerOff, MidStepFault::Suspend)]);
 }
 
 #[test]
 #[ignore = "takes many minutes"]
 fn two_fates_after_every_pair_of_effects() {
-    let fates = [Fate::Kill, Fate::PowerOff, Fate::Suspend, Fate::Freeze];
+    let fates = [MidStepFault::Kill, MidStepFault::PowerOff, MidStepFault::Suspend, MidStepFault::Freeze];
     let pairs: Vec<_> = fates.iter().flat_map(|a| fates.iter().map(move |b| (*a, *b))).collect();
     two(0..6, 2, &pairs);
 }
@@ -171,15 +174,15 @@ fn orders(items: &[usize]) -> Vec<Vec<usize>> {
 
 /// A device is suspended after every `stride`-th of its effects, and processes its sources in every order when it
 /// resumes.
-fn wakes(seeds: std::ops::Range<u64>, stride: usize, sleeps: &[Micros]) {
+fn wakes(seeds: std::ops::Range<u64>, stride: usize, sleeps: &[TrueMicros]) {
     let mut cases = Vec::new();
     for seed in seeds {
-        let counts = effects(&plan(seed, Class::Suspend, 3, 2, 10));
+        let counts = effects(&plan(seed, FaultClass::Suspend, 3, 2, 10));
         for (device, count) in counts.iter().enumerate() {
             let heard: Vec<usize> = SOURCES.into_iter().filter(|source| *source != device).collect();
             let orders = orders(&heard);
             for (number, after) in (0..=*count).step_by(stride).enumerate() {
-                for fate in [Fate::Suspend, Fate::Freeze] {
+                for fate in [MidStepFault::Suspend, MidStepFault::Freeze] {
                     for sleep in sleeps.iter().copied() {
                         // All orders for some of the effects, and some of the orders for all effects.
                         let every = if stride == 1 || number % 8 == 0 { 1 } else { 37 };
@@ -191,7 +194,7 @@ fn wakes(seeds: std::ops::Range<u64>, stride: usize, sleeps: &[Micros]) {
         }
     }
     each(cases, |(seed, device, after, fate, sleep, order)| {
-        let faults = [(FROM, Fault::Meet(*device, *after, *fate, *sleep))];
+        let faults = [(FROM, InjectedFault::Meet(*device, *after, *fate, *sleep))];
         let plan = plan(*seed, class_of(*fate), 3, 2, 14 + sleep / SECOND);
         play(&plan, &faults, |world| {
             hurry(world);
@@ -215,5 +218,5 @@ fn every_order_of_waking_after_every_effect() {
 #[ignore = "takes minutes"]
 fn every_effect_of_clusters_of_all_sizes() {
     let backs = [0, SECOND, 4 * SECOND, 7 * SECOND, 10 * SECOND, 40 * SECOND, 3_600 * SECOND];
-    one(&Fate::ALL, &[(1, 2), (2, 2), (3, 2), (4, 2), (8, 2)], 0..12, &backs);
+    one(&MidStepFault::ALL, &[(1, 2), (2, 2), (3, 2), (4, 2), (8, 2)], 0..12, &backs);
 }

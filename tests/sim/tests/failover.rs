@@ -1,13 +1,13 @@
 //! Tests how long a task is interrupted when its device dies, in virtual time.
 
-use rc_sim::clock::{MS, Micros, SECOND};
-use rc_sim::fault::{CALM_BEFORE, Fault};
-use rc_sim::workload::Plot;
-use rc_sim::{Class, Plan, stage};
+use rc_sim::clock::{MS, SECOND, TrueMicros};
+use rc_sim::fault::{CALM_BEFORE, InjectedFault};
+use rc_sim::workload::AttemptPattern;
+use rc_sim::{FaultClass, RunPlan, stage};
 
 /// Maximum time from the death of a process, on a host that stays up, until its tasks run elsewhere: a second dial, a
 /// round of questions and a disk write.
-const KILLED_MAX: Micros = 500 * MS;
+const KILLED_MAX: TrueMicros = 500 * MS;
 
 const TASKS: usize = 13;
 
@@ -20,11 +20,12 @@ fn a_veto_by_a_device_that_learns_of_a_death_late_delays_nothing() {
         let (dead, late) = (seed as usize % 4, (seed as usize + 1 + seed as usize / 4 % 3) % 4);
         let killed = CALM_BEFORE + 3 * SECOND + seed * 17 * MS;
         let faults = vec![
-            (killed - SECOND, Fault::Latency(dead, late, 150 * MS)),
-            (killed - 1, Fault::Kill(dead, 0)),
-            (killed + 40 * SECOND, Fault::Boot(dead)),
+            (killed - SECOND, InjectedFault::Latency(dead, late, 150 * MS)),
+            (killed - 1, InjectedFault::Kill(dead, 0)),
+            (killed + 40 * SECOND, InjectedFault::Boot(dead)),
         ];
-        let plan = Plan { devices: Some(4), tasks: Some(TASKS), ..Plan::of_seed(seed).with_class(Class::CrashOne) };
+        let plan =
+            RunPlan { devices: Some(4), tasks: Some(TASKS), ..RunPlan::of_seed(seed).with_class(FaultClass::CrashOne) };
         let world = stage(&plan, faults, |world| {
             for device in &mut world.devices {
                 device.capacity.max_concurrent_tasks = 16;
@@ -37,12 +38,12 @@ fn a_veto_by_a_device_that_learns_of_a_death_late_delays_nothing() {
                     (script.at, script.device) = (killed, dead);
                 }
                 script.length = 20 * SECOND;
-                script.plot = Plot::Ok;
+                script.plot = AttemptPattern::Ok;
                 (script.cancel_after, script.cancel_at_end, script.twice, script.after) = (None, None, None, None);
                 script.batch = 0;
                 script.spec = rc_scheduler::TaskSpec {
                     task_type: script.spec.task_type.clone(),
-                    timeout: rc_scheduler::Span::from_secs(120),
+                    timeout: rc_scheduler::TimeSpan::from_secs(120),
                     ..rc_scheduler::TaskSpec::default()
                 };
             }

@@ -5,16 +5,16 @@ mod keeping;
 
 use crate::depth::amount;
 use rc_scheduler::{DeviceId, Status};
-use rc_sim::clock::{Micros, SECOND};
-use rc_sim::fault::{CALM_BEFORE, Fault, Timed};
-use rc_sim::world::World;
-use rc_sim::{Class, Plan, stage};
+use rc_sim::clock::{SECOND, TrueMicros};
+use rc_sim::fault::{CALM_BEFORE, InjectedFault, TimedFault};
+use rc_sim::world::SimWorld;
+use rc_sim::{FaultClass, RunPlan, stage};
 
-fn plan(seed: u64, class: Class, devices: usize, tasks: usize) -> Plan {
-    Plan { devices: Some(devices), tasks: Some(tasks), ..Plan::of_seed(seed).with_class(class) }
+fn plan(seed: u64, class: FaultClass, devices: usize, tasks: usize) -> RunPlan {
+    RunPlan { devices: Some(devices), tasks: Some(tasks), ..RunPlan::of_seed(seed).with_class(class) }
 }
 
-fn play(plan: &Plan, faults: Vec<Timed>, prepare: impl FnOnce(&mut World)) -> World {
+fn play(plan: &RunPlan, faults: Vec<TimedFault>, prepare: impl FnOnce(&mut SimWorld)) -> SimWorld {
     let shown = format!("{faults:?}");
     match stage(plan, faults, prepare) {
         Ok(world) => world,
@@ -23,13 +23,13 @@ fn play(plan: &Plan, faults: Vec<Timed>, prepare: impl FnOnce(&mut World)) -> Wo
 }
 
 /// Cuts off every device of `left` from all others.
-fn apart(n: usize, left: &[usize], at: Micros, mend: Micros) -> Vec<Timed> {
+fn apart(n: usize, left: &[usize], at: TrueMicros, mend: TrueMicros) -> Vec<TimedFault> {
     let mut faults = Vec::new();
     for a in left.iter().copied() {
         for b in (0..n).filter(|b| !left.contains(b)) {
             for (from, to) in [(a, b), (b, a)] {
-                faults.push((at, Fault::Cut(from, to)));
-                faults.push((mend, Fault::Mend(from, to)));
+                faults.push((at, InjectedFault::Cut(from, to)));
+                faults.push((mend, InjectedFault::Mend(from, to)));
             }
         }
     }
@@ -45,10 +45,10 @@ fn lesson_1_facts_of_a_returning_device_change_no_reported_end() {
             for power in [false, true] {
                 let at = CALM_BEFORE + SECOND / 2;
                 let (class, dies) = match power {
-                    false => (Class::CrashOne, Fault::Kill(device, effects)),
-                    true => (Class::PowerOne, Fault::PowerOff(device, effects)),
+                    false => (FaultClass::CrashOne, InjectedFault::Kill(device, effects)),
+                    true => (FaultClass::PowerOne, InjectedFault::PowerOff(device, effects)),
                 };
-                let faults = vec![(at, dies), (at + 40 * SECOND, Fault::Boot(device))];
+                let faults = vec![(at, dies), (at + 40 * SECOND, InjectedFault::Boot(device))];
                 play(&plan(u64::from(effects), class, 3, 6), faults, |_| {});
             }
         }
@@ -63,8 +63,8 @@ fn lesson_3_a_cancel_is_a_request_until_the_holder_has_stopped() {
     for seed in 0..60 {
         let device = seed as usize % 3;
         let at = CALM_BEFORE + SECOND;
-        let faults = vec![(at, Fault::Suspend(device)), (at + 30 * SECOND, Fault::Wake(device))];
-        let world = play(&plan(seed, Class::Suspend, 3, 8), faults, |world| {
+        let faults = vec![(at, InjectedFault::Suspend(device)), (at + 30 * SECOND, InjectedFault::Wake(device))];
+        let world = play(&plan(seed, FaultClass::Suspend, 3, 8), faults, |world| {
             for script in &mut world.scripts {
                 script.cancel_after = Some(2 * SECOND);
             }
@@ -82,11 +82,11 @@ fn lesson_4_devices_ask_before_they_act_after_a_power_cut() {
         let at = CALM_BEFORE + 2 * SECOND;
         let mut faults = Vec::new();
         for device in 0..4 {
-            faults.push((at, Fault::PowerOff(device, 0)));
+            faults.push((at, InjectedFault::PowerOff(device, 0)));
             let wait = if device == late { seed % 20 * SECOND } else { SECOND };
-            faults.push((at + SECOND + wait, Fault::Boot(device)));
+            faults.push((at + SECOND + wait, InjectedFault::Boot(device)));
         }
-        play(&plan(seed, Class::Blackout, 4, 12), faults, |_| {});
+        play(&plan(seed, FaultClass::Blackout, 4, 12), faults, |_| {});
     }
 }
 
@@ -101,7 +101,7 @@ fn lesson_8_a_takeover_writes_nothing() {
                 apart(3, &[0], at, at + 6 * SECOND)
             })
             .collect();
-        let plan = Plan { seconds: 120, ..plan(5, Class::Flap, 3, 30) };
+        let plan = RunPlan { seconds: 120, ..plan(5, FaultClass::Flap, 3, 30) };
         let world = play(&plan, faults, |world| {
             for script in &mut world.scripts {
                 script.at = CALM_BEFORE;
@@ -122,7 +122,7 @@ fn lesson_8_a_takeover_writes_nothing() {
 #[test]
 fn lesson_9_old_gossip_overloads_nobody() {
     for seed in 0..amount(20, 3) {
-        let world = play(&plan(seed, Class::None, 6, 76), Vec::new(), |world| {
+        let world = play(&plan(seed, FaultClass::None, 6, 76), Vec::new(), |world| {
             world.scripts.iter_mut().for_each(|script| script.cancel_after = None);
         });
         assert!(world.stats.leases <= world.stats.starts * 12 / 10 + 20, "{:?}", world.stats);
@@ -133,9 +133,9 @@ fn lesson_9_old_gossip_overloads_nobody() {
 #[test]
 fn lesson_10_the_last_device_continues() {
     for seed in 0..20 {
-        play(&plan(seed, Class::None, 1, 10), Vec::new(), |_| {});
-        let faults = vec![(CALM_BEFORE + 3 * SECOND, Fault::Destroy(seed as usize % 2))];
-        play(&plan(seed, Class::DiskDeath, 2, 10), faults, |_| {});
+        play(&plan(seed, FaultClass::None, 1, 10), Vec::new(), |_| {});
+        let faults = vec![(CALM_BEFORE + 3 * SECOND, InjectedFault::Destroy(seed as usize % 2))];
+        play(&plan(seed, FaultClass::DiskDeath, 2, 10), faults, |_| {});
     }
 }
 
@@ -144,8 +144,11 @@ fn lesson_10_the_last_device_continues() {
 #[test]
 fn lesson_13_lost_frames_under_a_living_session_are_found() {
     for seed in 0..40 {
-        let faults = vec![(CALM_BEFORE, Fault::FrameLoss(333_000)), (CALM_BEFORE + 30 * SECOND, Fault::FrameLoss(0))];
-        play(&plan(seed, Class::FrameLoss, 4, 15), faults, |_| {});
+        let faults = vec![
+            (CALM_BEFORE, InjectedFault::FrameLoss(333_000)),
+            (CALM_BEFORE + 30 * SECOND, InjectedFault::FrameLoss(0)),
+        ];
+        play(&plan(seed, FaultClass::FrameLoss, 4, 15), faults, |_| {});
     }
 }
 
@@ -156,9 +159,9 @@ fn lesson_14_a_silent_disk_leaves_no_irreplaceable_coordinator() {
     for seed in 0..60 {
         let device = seed as usize % 3;
         let faults = vec![
-            (CALM_BEFORE + SECOND, Fault::Disk(device, 50 * SECOND)),
-            (CALM_BEFORE + 3 * SECOND, Fault::Disk(device, 0)),
+            (CALM_BEFORE + SECOND, InjectedFault::Disk(device, 50 * SECOND)),
+            (CALM_BEFORE + 3 * SECOND, InjectedFault::Disk(device, 0)),
         ];
-        play(&plan(seed, Class::SlowDisk, 3, 12), faults, |_| {});
+        play(&plan(seed, FaultClass::SlowDisk, 3, 12), faults, |_| {});
     }
 }

@@ -1,31 +1,31 @@
 //! Tests the costs under load: per task, and added by each fault.
 
 use crate::depth::amount;
-use rc_scheduler::{DeviceId, Requirements, Span};
-use rc_sim::clock::{MS, Micros, SECOND};
-use rc_sim::fault::{CALM_BEFORE, Fault, Timed};
-use rc_sim::workload::Plot;
-use rc_sim::world::{Stats, World};
-use rc_sim::{Class, Detail, Plan};
+use rc_scheduler::{DeviceId, Requirements, TimeSpan};
+use rc_sim::clock::{MS, SECOND, TrueMicros};
+use rc_sim::fault::{CALM_BEFORE, InjectedFault, TimedFault};
+use rc_sim::workload::AttemptPattern;
+use rc_sim::world::{RunStats, SimWorld};
+use rc_sim::{FaultClass, RunPlan, TraceDetail};
 
 /// A world with this many tasks of this length, submitted in batches at all devices within a second.
-fn world(class: Class, devices: usize, tasks: usize, length: Micros, faults: Vec<Timed>) -> World {
+fn world(class: FaultClass, devices: usize, tasks: usize, length: TrueMicros, faults: Vec<TimedFault>) -> SimWorld {
     let plan =
-        Plan { devices: Some(devices), tasks: Some(tasks), check_every: 0, ..Plan::of_seed(9).with_class(class) };
-    let mut world = World::new(plan, Detail::Hash, None);
+        RunPlan { devices: Some(devices), tasks: Some(tasks), check_every: 0, ..RunPlan::of_seed(9).with_class(class) };
+    let mut world = SimWorld::new(plan, TraceDetail::Hash, None);
     world.restage(faults);
     for (index, script) in world.scripts.iter_mut().enumerate() {
         script.at = CALM_BEFORE + (index as u64 / 100) * SECOND * 100 / tasks as u64;
         script.device = (index / 100) % devices;
         script.length = length;
-        script.plot = Plot::Ok;
+        script.plot = AttemptPattern::Ok;
         script.batch = 0;
         script.twice = None;
         script.after = None;
         script.progress_every = None;
         (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
         script.spec.idempotency_key = None;
-        script.spec.timeout = Span::from_secs(3_600);
+        script.spec.timeout = TimeSpan::from_secs(3_600);
         script.spec.requirements = Requirements::default();
     }
     for first in (0..tasks).step_by(100) {
@@ -34,7 +34,7 @@ fn world(class: Class, devices: usize, tasks: usize, length: Micros, faults: Vec
     world
 }
 
-fn play(mut world: World, seconds: u64) -> World {
+fn play(mut world: SimWorld, seconds: u64) -> SimWorld {
     world.enlist();
     world.run_until(CALM_BEFORE + seconds * SECOND);
     assert_eq!(world.failure, None);
@@ -42,14 +42,14 @@ fn play(mut world: World, seconds: u64) -> World {
 }
 
 /// Interrupts the link of each pair `count` times, with this period.
-fn flaps(pairs: &[(usize, usize)], first: Micros, count: u64, period: Micros) -> Vec<Timed> {
+fn flaps(pairs: &[(usize, usize)], first: TrueMicros, count: u64, period: TrueMicros) -> Vec<TimedFault> {
     let flap = |(flap, (a, b)): (u64, (usize, usize))| {
         let at = CALM_BEFORE + first + flap * period;
         [
-            (at, Fault::Cut(a, b)),
-            (at, Fault::Cut(b, a)),
-            (at + period - SECOND, Fault::Mend(a, b)),
-            (at + period - SECOND, Fault::Mend(b, a)),
+            (at, InjectedFault::Cut(a, b)),
+            (at, InjectedFault::Cut(b, a)),
+            (at + period - SECOND, InjectedFault::Mend(a, b)),
+            (at + period - SECOND, InjectedFault::Mend(b, a)),
         ]
     };
     (0..count).flat_map(|n| pairs.iter().map(move |pair| (n, *pair))).flat_map(flap).collect()
@@ -58,9 +58,9 @@ fn flaps(pairs: &[(usize, usize)], first: Micros, count: u64, period: Micros) ->
 /// Tasks wait for a device that is away, and their coordinator disconnects every six seconds. That must cause no disk
 /// writes, and network traffic only in proportion to the number of interruptions.
 fn flapping(tasks: usize) {
-    let run = |count: u64| -> Stats {
+    let run = |count: u64| -> RunStats {
         let faults = flaps(&[(0, 1), (0, 2)], 10 * SECOND, count, 6 * SECOND);
-        let mut world = world(Class::Flap, 3, tasks, SECOND, faults);
+        let mut world = world(FaultClass::Flap, 3, tasks, SECOND, faults);
         for script in &mut world.scripts {
             script.device = 0;
             script.spec.requirements.only_devices = [DeviceId([0xee; 16])].into();
@@ -96,7 +96,7 @@ fn a_flapping_coordinator_of_a_hundred_thousand_waiting_tasks_costs_little() {
 fn a_task_costs_a_bounded_number_of_facts_writes_and_bytes() {
     let tasks = amount(3_000, 1_000);
     for count in [0, 8] {
-        let class = if count == 0 { Class::None } else { Class::Flap };
+        let class = if count == 0 { FaultClass::None } else { FaultClass::Flap };
         let faults = flaps(&[(0, 1), (0, 2)], 2 * SECOND, count, 6 * SECOND);
         let world = play(world(class, 3, tasks as usize, 100 * MS, faults), 240);
         let done: std::collections::BTreeSet<_> = world.oracle.told.keys().map(|(task, _round)| task).collect();
@@ -117,6 +117,7 @@ fn a_task_costs_a_bounded_number_of_facts_writes_and_bytes() {
 #[test]
 fn three_times_as_many_devices_need_hardly_more_messages_for_a_task_a_loss_or_a_newcomer() {
     let [few, many] = [20, 60].map(|devices| rc_sim::scale::cost(devices).expect("it settles"));
-    let counts = |cost: rc_sim::scale::Cost| [cost.facts + cost.credit, cost.credit_at_once, cost.loss, cost.join];
+    let counts =
+        |cost: rc_sim::scale::MessageCost| [cost.facts + cost.credit, cost.credit_at_once, cost.loss, cost.join];
     assert!(counts(few).into_iter().zip(counts(many)).all(|(few, many)| many < 1.5 * few), "{few:?} {many:?}");
 }

@@ -1,8 +1,8 @@
 //! Tests a device whose disk is restored from an old image, without incarnations that the others have declared dead.
 
 use rc_sim::clock::SECOND;
-use rc_sim::fault::{CALM_BEFORE, Fault};
-use rc_sim::{Class, Plan, stage};
+use rc_sim::fault::{CALM_BEFORE, InjectedFault};
+use rc_sim::{FaultClass, RunPlan, stage};
 
 /// It returns with an outdated incarnation. The others refuse it and tell it why; it starts a newer incarnation than
 /// any they know and is accepted.
@@ -10,15 +10,16 @@ use rc_sim::{Class, Plan, stage};
 fn a_device_that_forgot_its_incarnations_is_accepted_again() {
     for seed in 0..20 {
         let at = |seconds: u64| CALM_BEFORE + seconds * SECOND;
-        let mut faults = vec![(at(1), Fault::Snapshot(0))];
+        let mut faults = vec![(at(1), InjectedFault::Snapshot(0))];
         for life in 0..3 {
-            faults.push((at(2 + 9 * life), Fault::Kill(0, 0)));
-            faults.push((at(9 + 9 * life), Fault::Boot(0)));
+            faults.push((at(2 + 9 * life), InjectedFault::Kill(0, 0)));
+            faults.push((at(9 + 9 * life), InjectedFault::Boot(0)));
         }
-        faults.push((at(29), Fault::Kill(0, 0)));
-        faults.push((at(36), Fault::Rollback(0, true)));
-        faults.push((at(36), Fault::Boot(0)));
-        let plan = Plan { devices: Some(3), tasks: Some(8), ..Plan::of_seed(seed).with_class(Class::Rollback) };
+        faults.push((at(29), InjectedFault::Kill(0, 0)));
+        faults.push((at(36), InjectedFault::Rollback(0, true)));
+        faults.push((at(36), InjectedFault::Boot(0)));
+        let plan =
+            RunPlan { devices: Some(3), tasks: Some(8), ..RunPlan::of_seed(seed).with_class(FaultClass::Rollback) };
         let world = match stage(&plan, faults, |_| {}) {
             Ok(world) => world,
             Err(failure) => panic!("{plan}: {}: {}", failure.invariant, failure.text),

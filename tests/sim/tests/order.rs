@@ -7,18 +7,18 @@ use rc_sim::balance::best::types_known;
 use rc_sim::balance::order::{background_under, shared, urgent_behind};
 use rc_sim::balance::warm::types_come_and_go;
 use rc_sim::balance::{bound, in_a_batch, mixed, twelve_types, unlike, work_off, work_off_again};
-use rc_sim::grid::{Grid, Job, MS, Machine, Micros, SECOND};
-use rc_sim::rng::Rng;
+use rc_sim::grid::{GridCluster, GridJob, GridMachine, MS, SECOND, TrueMicros};
+use rc_sim::rng::SimRng;
 
-fn equal(devices: usize, slots: u32) -> Vec<Machine> {
-    (0..devices).map(|device| Machine::equal(device, slots)).collect()
+fn equal(devices: usize, slots: u32) -> Vec<GridMachine> {
+    (0..devices).map(|device| GridMachine::equal(device, slots)).collect()
 }
 
 #[test]
 fn thirty_tasks_on_three_equal_idle_devices_are_ten_for_each() {
     for length in [10 * MS, 100 * MS, SECOND, 10 * SECOND] {
         for at in 0..3 {
-            let bag = work_off(&equal(3, 5), &vec![Job::new("sleep", length); 30], at).unwrap();
+            let bag = work_off(&equal(3, 5), &vec![GridJob::new("sleep", length); 30], at).unwrap();
             assert_eq!(bag.done, [10, 10, 10], "{} ms at {at}", length / MS);
         }
     }
@@ -28,10 +28,10 @@ fn thirty_tasks_on_three_equal_idle_devices_are_ten_for_each() {
 fn devices_get_work_in_proportion_to_their_speed() {
     let speeds = [(5, 250), (5, 1_000), (2, 1_000), (5, 4_000)];
     let machines: Vec<_> =
-        speeds.iter().enumerate().map(|(at, (slots, speed))| Machine::equal(at, *slots).speed(*speed)).collect();
+        speeds.iter().enumerate().map(|(at, (slots, speed))| GridMachine::equal(at, *slots).speed(*speed)).collect();
     let all: u64 = speeds.iter().map(|(slots, speed)| u64::from(*slots) * speed).sum();
     for (length, at) in [(10 * MS, 0), (100 * MS, 1), (SECOND, 3)] {
-        let bag = work_off(&machines, &vec![Job::new("sleep", length); 2_000], at).unwrap();
+        let bag = work_off(&machines, &vec![GridJob::new("sleep", length); 2_000], at).unwrap();
         for (done, (slots, speed)) in bag.done.iter().zip(speeds) {
             let share = 2_000 * slots as usize * speed as usize / all as usize;
             let off = done.abs_diff(share);
@@ -43,7 +43,7 @@ fn devices_get_work_in_proportion_to_their_speed() {
 #[test]
 fn mixed_tasks_end_close_to_the_lower_bound() {
     for seed in 0..amount(3, 1) {
-        let mut rng = Rng::new(seed);
+        let mut rng = SimRng::new(seed);
         let machines = unlike(8, 2_000, &mut rng);
         let bag = work_off(&machines, &mixed(3_000, &mut rng), 0).unwrap();
         assert!(bag.makespan * 10 <= bag.bound * 13, "seed {seed}: {} of {} ms", bag.makespan / MS, bag.bound / MS);
@@ -90,15 +90,15 @@ fn a_waiting_task_does_not_go_to_a_device_that_would_delay_it() {
     machines[0].capacity.max_concurrent_tasks = 0;
     machines[2].capacity.tags.insert("slow".to_owned());
     machines[2].speed_permille = 62;
-    let mut grid = Grid::of(machines);
+    let mut grid = GridCluster::of(machines);
     grid.meet().unwrap();
-    grid.submit_all(0, &vec![Job::new("sleep", SECOND); 20]);
+    grid.submit_all(0, &vec![GridJob::new("sleep", SECOND); 20]);
     grid.until_ended(20, grid.now + 60 * SECOND).unwrap();
-    let mut first = Job::new("sleep", 50 * MS);
+    let mut first = GridJob::new("sleep", 50 * MS);
     first.spec.requirements.required_tags.insert("slow".to_owned());
     grid.submit_all(0, &[first]);
     grid.run_to(grid.now + 100 * MS);
-    grid.submit_all(0, &vec![Job::new("sleep", SECOND); 4]);
+    grid.submit_all(0, &vec![GridJob::new("sleep", SECOND); 4]);
     grid.until_ended(25, grid.now + 6 * SECOND).unwrap();
 }
 
@@ -125,16 +125,16 @@ fn nothing_waits_for_a_faster_device_for_longer_than_it_would_take_on_a_slow_one
     machines[0].capacity.max_concurrent_tasks = 0;
     machines[1].capacity.tags.insert("fast".to_owned());
     machines[2].speed_permille = 125;
-    let mut grid = Grid::of(machines);
+    let mut grid = GridCluster::of(machines);
     grid.meet().unwrap();
-    grid.submit_all(0, &vec![Job::new("sleep", SECOND); 20]);
+    grid.submit_all(0, &vec![GridJob::new("sleep", SECOND); 20]);
     grid.until_ended(20, grid.now + 60 * SECOND).unwrap();
-    let mut endless = Job::new("sleep", 1_000 * SECOND);
+    let mut endless = GridJob::new("sleep", 1_000 * SECOND);
     endless.spec.requirements.required_tags.insert("fast".to_owned());
     grid.submit_all(0, &[endless]);
     grid.run_to(grid.now + 100 * MS);
     let (begun, before) = (grid.now, grid.ran.len());
-    grid.submit_all(0, &in_a_batch(vec![Job::new("sleep", SECOND)]));
+    grid.submit_all(0, &in_a_batch(vec![GridJob::new("sleep", SECOND)]));
     grid.run_to(begun + 20 * SECOND);
     let waited = (grid.ran[before].started - begun) / MS;
     assert!((2_000..10_500).contains(&waited), "it waited for {waited} ms");
@@ -145,8 +145,8 @@ fn nothing_waits_for_a_faster_device_for_longer_than_it_would_take_on_a_slow_one
 #[test]
 fn long_tasks_do_not_wait_behind_a_window_that_short_ones_have_made() {
     let machines = equal(4, 2);
-    let mut jobs = vec![Job::new("echo", 5 * MS); 800];
-    jobs.extend(vec![Job::new("sleep", 4 * SECOND); 24]);
+    let mut jobs = vec![GridJob::new("echo", 5 * MS); 800];
+    jobs.extend(vec![GridJob::new("sleep", 4 * SECOND); 24]);
     let bag = work_off(&machines, &jobs, 0).unwrap();
     // Three rounds, and one more for tasks that had to move.
     assert!(bag.makespan <= bound(&machines, &jobs) + 5 * SECOND, "{} ms", bag.makespan / MS);
@@ -167,7 +167,7 @@ fn an_urgent_task_overtakes_all_that_wait_within_the_length_of_one() {
 #[test]
 fn a_background_task_starts_under_an_endless_stream_of_urgent_ones() {
     for at in 0..amount(2, 1) {
-        let most: Micros = 2 * 900 * (SECOND + SECOND) + 10 * SECOND;
+        let most: TrueMicros = 2 * 900 * (SECOND + SECOND) + 10 * SECOND;
         let found = background_under(SECOND, at, 2 * most).unwrap();
         assert!(found.waited <= most, "submitted at {at} it waited for {} s", found.waited / SECOND);
         assert!(found.overtook >= 100, "the stream was none: {found:?}");
@@ -183,25 +183,25 @@ fn submitters_of_the_same_priority_share_evenly() {
     }
 }
 
-/// A device whose processor is overloaded by its own attempts accepts nothing, and its waiting tasks go elsewhere,
+/// A device whose CPU is overloaded by its own attempts accepts nothing, and its waiting tasks go elsewhere,
 /// until the attempts use less or have ended. A device that is busy with other programs accepts tasks all the same,
 /// also while an idle task runs there.
 #[test]
 fn an_overloaded_device_accepts_nothing_until_its_load_falls() {
-    let mut grid = Grid::of(equal(3, 4));
+    let mut grid = GridCluster::of(equal(3, 4));
     grid.meet().unwrap();
-    let measure = |grid: &mut Grid, own_ppm| {
+    let measure = |grid: &mut GridCluster, own_ppm| {
         grid.measure_own_usage(1, own_ppm);
         grid.run_to(grid.now + SECOND);
     };
-    let others_keep_it_busy = |grid: &mut Grid| {
+    let others_keep_it_busy = |grid: &mut GridCluster| {
         grid.change(1, |capacity| capacity.cpu_usage_ppm = Some(990_000));
         grid.run_to(grid.now + SECOND);
     };
-    let on_it = |grid: &Grid, before: usize| grid.ran[before..].iter().any(|ran| ran.device == 1);
+    let on_it = |grid: &GridCluster, before: usize| grid.ran[before..].iter().any(|ran| ran.device == 1);
     (0..2 * OVERLOAD_LOOKS).for_each(|_| measure(&mut grid, 900_000));
     assert_eq!(grid.count_of_notices("Overloaded"), 0, "nothing runs there");
-    grid.submit_all(0, &vec![Job::new("sleep", 20 * SECOND); 6]);
+    grid.submit_all(0, &vec![GridJob::new("sleep", 20 * SECOND); 6]);
     grid.run_to(grid.now + 100 * MS);
     assert!(on_it(&grid, 0));
     (0..2 * OVERLOAD_LOOKS).for_each(|_| others_keep_it_busy(&mut grid));
@@ -210,12 +210,12 @@ fn an_overloaded_device_accepts_nothing_until_its_load_falls() {
     (0..OVERLOAD_LOOKS).for_each(|_| measure(&mut grid, 900_000));
     assert_eq!(grid.count_of_notices("Overloaded"), 1);
     let (from, before) = (grid.now, grid.ran.len());
-    grid.submit_all(0, &vec![Job::new("sleep", 500 * MS); 20]);
+    grid.submit_all(0, &vec![GridJob::new("sleep", 500 * MS); 20]);
     grid.until_ended(20, from + 12 * SECOND).unwrap();
     assert!(!on_it(&grid, before), "it takes work");
     measure(&mut grid, 200_000);
     let before = grid.ran.len();
-    grid.submit_all(0, &vec![Job::new("sleep", 500 * MS); 12]);
+    grid.submit_all(0, &vec![GridJob::new("sleep", 500 * MS); 12]);
     grid.until_ended(32, grid.now + 8 * SECOND).unwrap();
     assert!(on_it(&grid, before), "it takes no work");
     (0..OVERLOAD_LOOKS).for_each(|_| measure(&mut grid, 900_000));
@@ -223,7 +223,7 @@ fn an_overloaded_device_accepts_nothing_until_its_load_falls() {
     grid.until_ended(38, from + 60 * SECOND).unwrap();
     assert_eq!(grid.count_of_notices("Overloaded"), 4);
     let before = grid.ran.len();
-    grid.submit_all(0, &vec![Job::new("sleep", 500 * MS); 40]);
+    grid.submit_all(0, &vec![GridJob::new("sleep", 500 * MS); 40]);
     grid.until_ended(78, grid.now + 60 * SECOND).unwrap();
     assert!(on_it(&grid, before), "what ran there has ended, and it still takes no work");
 }
@@ -232,13 +232,13 @@ fn an_overloaded_device_accepts_nothing_until_its_load_falls() {
 /// type.
 #[test]
 fn affinity_never_puts_all_tasks_on_one_device() {
-    let run = |cold: Micros| {
-        let mut grid = Grid::of(equal(6, 2));
+    let run = |cold: TrueMicros| {
+        let mut grid = GridCluster::of(equal(6, 2));
         grid.cold = cold;
         grid.meet().unwrap();
         let types: Vec<_> = ["echo", "sleep"].to_vec();
         for round in 0..60 {
-            grid.submit_all(0, &[Job::new(types[round % 2], 300 * MS)]);
+            grid.submit_all(0, &[GridJob::new(types[round % 2], 300 * MS)]);
             grid.run_to(grid.now + 700 * MS);
         }
         grid
@@ -247,11 +247,11 @@ fn affinity_never_puts_all_tasks_on_one_device() {
     let cold = grid.ran.iter().filter(|ran| ran.ended - ran.started > SECOND).count();
     assert!(cold <= 6, "{cold} of 60 found nothing ready");
     // Many tasks of one type go to all devices.
-    let bag = work_off(&equal(6, 2), &vec![Job::new("sleep", SECOND); 60], 0).unwrap();
+    let bag = work_off(&equal(6, 2), &vec![GridJob::new("sleep", SECOND); 60], 0).unwrap();
     assert_eq!(bag.done, [10; 6]);
     let mut grid = run(0);
     let before = grid.ran.len();
-    grid.submit_all(0, &vec![Job::new("sleep", SECOND); 12]);
+    grid.submit_all(0, &vec![GridJob::new("sleep", SECOND); 12]);
     grid.until_ended(72, grid.now + 60 * SECOND).unwrap();
     let on = |device| grid.ran[before..].iter().filter(|ran| ran.device == device).count();
     assert_eq!((0..6).map(on).collect::<Vec<_>>(), [2; 6]);
@@ -270,14 +270,14 @@ fn affinity_is_worth_its_weight() {
 /// are not.
 #[test]
 fn a_lack_of_devices_is_reported_once_a_minute() {
-    let mut grid = Grid::of(equal(2, 2));
+    let mut grid = GridCluster::of(equal(2, 2));
     grid.meet().unwrap();
-    let mut nobody = Job::new("sleep", SECOND);
+    let mut nobody = GridJob::new("sleep", SECOND);
     nobody.spec.requirements.required_tags.insert("gold".to_owned());
     grid.submit_all(0, &[nobody]);
     grid.run_to(grid.now + 20 * SECOND);
     assert_eq!(grid.count_of_notices("AddDevice"), 0);
-    grid.submit_all(0, &vec![Job::new("sleep", 5 * SECOND).priority(Priority::High); 200]);
+    grid.submit_all(0, &vec![GridJob::new("sleep", 5 * SECOND).priority(Priority::High); 200]);
     grid.run_to(grid.now + 90 * SECOND);
     assert_eq!(grid.count_of_notices("AddDevice"), 2);
 }
@@ -289,15 +289,20 @@ fn a_lack_of_devices_is_reported_once_a_minute() {
 fn a_less_urgent_task_does_not_take_a_credit_that_an_urgent_one_may_need() {
     for best_is_full in [true, false] {
         // A device that accepts tasks but runs none, the best device, a slower one, and another one that only accepts.
-        let mut machines = vec![Machine::equal(0, 0), Machine::equal(1, 1), Machine::equal(2, 1), Machine::equal(3, 0)];
+        let mut machines = vec![
+            GridMachine::equal(0, 0),
+            GridMachine::equal(1, 1),
+            GridMachine::equal(2, 1),
+            GridMachine::equal(3, 0),
+        ];
         machines[2].capacity.cpu_usage_ppm = Some(990_000);
         for (device, machine) in machines.iter_mut().enumerate() {
             machine.capacity.tags = [format!("d{device}")].into();
         }
-        let mut grid = Grid::of(machines);
+        let mut grid = GridCluster::of(machines);
         grid.meet().unwrap();
         let on = |device: usize, length| {
-            let mut job = Job::new("sleep", length);
+            let mut job = GridJob::new("sleep", length);
             job.spec.requirements.required_tags.insert(format!("d{device}"));
             job
         };
@@ -310,7 +315,7 @@ fn a_less_urgent_task_does_not_take_a_credit_that_an_urgent_one_may_need() {
         grid.run_to(grid.now + 60 * MS);
         let (begun, before) = (grid.now, grid.ran.len());
         let slow = on(2, 20 * SECOND).priority(Priority::Background);
-        grid.submit_all(0, &[slow, Job::new("echo", SECOND).priority(Priority::Urgent)]);
+        grid.submit_all(0, &[slow, GridJob::new("echo", SECOND).priority(Priority::Urgent)]);
         grid.run_to(grid.now + 25 * SECOND);
         let start = |priority| {
             let ran = grid.ran[before..].iter().find(|ran| ran.priority == priority).expect("it has begun");

@@ -2,7 +2,7 @@
 
 use crate::depth::amount;
 use rc_sim::invariants::same_seed_same_trace;
-use rc_sim::{Class, Detail, Plan, run};
+use rc_sim::{FaultClass, RunPlan, TraceDetail, run};
 
 /// The seeds, divided among the tests below so that they run in parallel.
 const SEEDS: u64 = 200;
@@ -11,18 +11,18 @@ const SOME_SEEDS: u64 = 64;
 const SHARES: u64 = 8;
 
 fn share(share: u64) {
-    check((share..amount(SEEDS, SOME_SEEDS)).step_by(SHARES as usize).map(Plan::of_seed));
+    check((share..amount(SEEDS, SOME_SEEDS)).step_by(SHARES as usize).map(RunPlan::of_seed));
 }
 
-fn check(plans: impl Iterator<Item = Plan>) {
+fn check(plans: impl Iterator<Item = RunPlan>) {
     let mut broken = Vec::new();
     for plan in plans {
-        let first = run(&plan, Detail::Hash, None);
+        let first = run(&plan, TraceDetail::Hash, None);
         if let Some(failure) = first.failure {
             broken.push(format!("cargo sim {plan} -v\n    {}: {}", failure.invariant, failure.text));
             continue;
         }
-        let second = run(&plan, Detail::Hash, None);
+        let second = run(&plan, TraceDetail::Hash, None);
         if let Err(text) = same_seed_same_trace::check(&first, &second) {
             broken.push(format!("cargo sim {plan} --twice\n    same_seed_same_trace: {text}"));
         }
@@ -54,12 +54,12 @@ shares! {
 
 #[test]
 fn devices_that_rest_keep_every_promise() {
-    check((0..amount(SEEDS, SOME_SEEDS)).map(|seed| Plan { large: true, ..Plan::of_seed(seed) }));
+    check((0..amount(SEEDS, SOME_SEEDS)).map(|seed| RunPlan { large: true, ..RunPlan::of_seed(seed) }));
 }
 
 #[test]
 fn classes_that_no_seed_chooses_keep_every_promise() {
-    let classes = Class::ALL.iter().filter(|class| !Class::OF_SEEDS.contains(class));
+    let classes = FaultClass::ALL.iter().filter(|class| !FaultClass::OF_SEEDS.contains(class));
     let seeds = amount(SEEDS, SOME_SEEDS) / 4;
-    check(classes.flat_map(|class| (0..seeds).map(move |seed| Plan::of_seed(seed).with_class(*class))));
+    check(classes.flat_map(|class| (0..seeds).map(move |seed| RunPlan::of_seed(seed).with_class(*class))));
 }

@@ -4,12 +4,12 @@
 use crate::depth::amount;
 use rc_sim::balance::stragglers::{alike, one_is_worn_out, with};
 use rc_sim::clock::SECOND;
-use rc_sim::rng::Rng;
+use rc_sim::rng::SimRng;
 
 #[test]
 fn tasks_do_not_wait_for_one_very_slow_device() {
     for seed in 0..amount(3, 1) {
-        let (machines, jobs) = (one_is_worn_out(), alike(300, &mut Rng::new(seed)));
+        let (machines, jobs) = (one_is_worn_out(), alike(300, &mut SimRng::new(seed)));
         let (plain, copied) = (with(&machines, &jobs, false).unwrap(), with(&machines, &jobs, true).unwrap());
         assert_eq!(plain.extra, 0, "nobody asked");
         assert!(copied.extra > 0 && copied.extra <= 40, "seed {seed}: {} attempts more", copied.extra);

@@ -2,8 +2,8 @@
 //! promise.
 
 use crate::sample::sampled;
-use rc_sim::regression::{self, Regression};
-use rc_sim::{Class, Detail, Plan, Scenario, play, run, scenes};
+use rc_sim::regression::{self, RegressionCase};
+use rc_sim::{FaultClass, RunPlan, Scenario, TraceDetail, play, run, scenes};
 
 #[test]
 fn every_trace_that_is_kept_keeps_every_promise() {
@@ -11,7 +11,7 @@ fn every_trace_that_is_kept_keeps_every_promise() {
     assert!(kept.len() >= 3, "only {} traces were found", kept.len());
     let mut broken = Vec::new();
     for (file, regression) in kept {
-        if let Some(failure) = play(&regression.scenario, Detail::Hash, None).failure {
+        if let Some(failure) = play(&regression.scenario, TraceDetail::Hash, None).failure {
             broken.push(format!(
                 "cargo sim --replay {} -v\n    {}: {}",
                 file.display(),
@@ -25,12 +25,16 @@ fn every_trace_that_is_kept_keeps_every_promise() {
 
 #[test]
 fn a_saved_scenario_gives_the_same_run() {
-    for (seed, class) in (0..).zip(Class::ALL) {
-        let plan = Plan::of_seed(seed).with_class(*class);
+    for (seed, class) in (0..).zip(FaultClass::ALL) {
+        let plan = RunPlan::of_seed(seed).with_class(*class);
         let scenario = Scenario::of(&plan);
-        let written = Regression::new("a test".to_owned(), "nothing".to_owned(), None, scenario).text();
-        let read = Regression::parse(&written).unwrap_or_else(|error| panic!("{plan}: {error}\n{written}"));
-        assert_eq!(play(&read.scenario, Detail::Hash, None).hash, run(&plan, Detail::Hash, None).hash, "{plan}");
+        let written = RegressionCase::new("a test".to_owned(), "nothing".to_owned(), None, scenario).text();
+        let read = RegressionCase::parse(&written).unwrap_or_else(|error| panic!("{plan}: {error}\n{written}"));
+        assert_eq!(
+            play(&read.scenario, TraceDetail::Hash, None).hash,
+            run(&plan, TraceDetail::Hash, None).hash,
+            "{plan}"
+        );
     }
 }
 
@@ -39,7 +43,7 @@ fn every_scene_keeps_every_promise() {
     let runs = scenes::ALL.iter().flat_map(|scene| (0..20).map(move |seed| (scene.name, seed)));
     for (scene, seed) in sampled(runs) {
         let scenario = scenes::draw(scene, seed).unwrap();
-        if let Some(failure) = play(&scenario, Detail::Hash, None).failure {
+        if let Some(failure) = play(&scenario, TraceDetail::Hash, None).failure {
             panic!("cargo sim --scene {scene} --seed {seed} -v\n    {}: {}", failure.invariant, failure.text);
         }
     }
@@ -47,9 +51,9 @@ fn every_scene_keeps_every_promise() {
 
 #[test]
 fn a_trace_of_another_version_or_with_errors_is_refused() {
-    let scenario = Scenario::of(&Plan::of_seed(1));
-    let text = Regression::new("a test".to_owned(), "nothing".to_owned(), None, scenario).text();
-    let refused = |from: &str, to: &str| Regression::parse(&text.replacen(from, to, 1)).unwrap_err();
+    let scenario = Scenario::of(&RunPlan::of_seed(1));
+    let text = RegressionCase::new("a test".to_owned(), "nothing".to_owned(), None, scenario).text();
+    let refused = |from: &str, to: &str| RegressionCase::parse(&text.replacen(from, to, 1)).unwrap_err();
     assert!(refused("version: 1", "version: 99").contains("99"));
     assert!(refused("seconds: 60", "seconds: soon").contains("integer"));
 }

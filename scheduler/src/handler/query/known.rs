@@ -2,11 +2,11 @@
 
 use super::{FOUND_MAX, TASKS_MAX};
 use crate::handler::batch::{bit, stands};
-use crate::holder::Holder;
+use crate::holder::LeaseHolder;
 use crate::id::TaskId;
-use crate::message::About;
-use crate::record::{Close, Closed, Fact, Record};
-use crate::store::{StatusByte, Store};
+use crate::message::QuerySubject;
+use crate::record::{ClosedFact, Fact, FactRecord, LeaseEnd};
+use crate::store::{RecordStore, StatusByte};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -17,26 +17,26 @@ const LISTED_BYTES_MAX: usize = 1_024;
 
 /// This device's own answer to a query.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Known {
-    pub(super) found: BTreeMap<TaskId, Record>,
+pub(super) struct LocalAnswer {
+    pub(super) found: BTreeMap<TaskId, FactRecord>,
     /// Records on disk only, to be read.
     pub(super) resting: BTreeSet<TaskId>,
     pub(super) more: bool,
 }
 
 /// When a task was accepted by its acceptor's clock, milliseconds since 1970.
-fn came(record: &Record) -> u64 {
+fn came(record: &FactRecord) -> u64 {
     record.resolve().submitted.map_or(0, |submitted| submitted.wall_ms)
 }
 
-pub(super) fn newest_first(found: &BTreeMap<TaskId, Record>) -> Vec<TaskId> {
+pub(super) fn newest_first(found: &BTreeMap<TaskId, FactRecord>) -> Vec<TaskId> {
     let mut tasks: Vec<_> = found.keys().copied().collect();
     tasks.sort_by_cached_key(|task| Reverse((came(&found[task]), *task)));
     tasks
 }
 
-pub(super) fn short(record: &Record) -> Record {
-    Record::from_facts(record.facts().map(without_long_parts))
+pub(super) fn short(record: &FactRecord) -> FactRecord {
+    FactRecord::from_facts(record.facts().map(without_long_parts))
 }
 
 fn without_long_parts(fact: &Fact) -> Fact {
@@ -45,7 +45,9 @@ fn without_long_parts(fact: &Fact) -> Fact {
         Fact::Submitted(submitted) if submitted.payload.len() > LISTED_BYTES_MAX => {
             submitted.payload = crate::bytes::Bytes::default();
         }
-        Fact::Closed(Closed { close: Close::Finished(outcome), .. }) if outcome.body.len() > LISTED_BYTES_MAX => {
+        Fact::Closed(ClosedFact { close: LeaseEnd::Finished(outcome), .. })
+            if outcome.body.len() > LISTED_BYTES_MAX =>
+        {
             *outcome = outcome.without_body();
         }
         _ => {}
@@ -54,11 +56,16 @@ fn without_long_parts(fact: &Fact) -> Fact {
 }
 
 /// The tasks of this device that a query is about. Lists by status leave out those that are `outdated`.
-pub(super) fn matching(store: &Store, holder: &Holder, about: &About, outdated: impl Fn(TaskId) -> bool) -> Known {
-    let mut known = Known::default();
+pub(super) fn matching(
+    store: &RecordStore,
+    holder: &LeaseHolder,
+    about: &QuerySubject,
+    outdated: impl Fn(TaskId) -> bool,
+) -> LocalAnswer {
+    let mut known = LocalAnswer::default();
     let tasks: Vec<TaskId> = match about {
-        About::Task(task) => Vec::from([*task]),
-        About::Prefix(prefix) => {
+        QuerySubject::Task(task) => Vec::from([*task]),
+        QuerySubject::Prefix(prefix) => {
             let Some((first, last)) = TaskId::with_prefix(prefix) else { return known };
             let resting = store.cold().range(first..=last).filter(|(_, cold)| !cold.is_tombstone).map(|(task, _)| task);
             store
@@ -69,7 +76,7 @@ pub(super) fn matching(store: &Store, holder: &Holder, about: &About, outdated: 
                 .chain(resting.take(FOUND_MAX))
                 .collect()
         }
-        About::OpenOf(task_type) => {
+        QuerySubject::OpenOf(task_type) => {
             let spec = |task: &TaskId| store.get(*task).map(|entry| entry.spec());
             let is_of = |task: &&TaskId| spec(task).is_some_and(|spec| spec.task_type == *task_type);
             let mut some: Vec<_> = store.open().iter().filter(is_of).take(TASKS_MAX + 1).copied().collect();
@@ -78,8 +85,8 @@ pub(super) fn matching(store: &Store, holder: &Holder, about: &About, outdated: 
             some
         }
         // Answered from the index of batches.
-        About::Batch(..) | About::Batches(_) => Vec::new(),
-        About::List(limit, which) => {
+        QuerySubject::Batch(..) | QuerySubject::Batches(_) => Vec::new(),
+        QuerySubject::List(limit, which) => {
             let limit = usize::from(*limit).min(TASKS_MAX);
             let is_wanted = |status_byte: StatusByte| *which == 0 || which & bit(status_byte.status()) != 0;
             let resting =
@@ -96,7 +103,7 @@ pub(super) fn matching(store: &Store, holder: &Holder, about: &About, outdated: 
             newest.into_iter().rev().take(limit).map(|(_, task)| task).collect()
         }
     };
-    let whole = matches!(about, About::Task(_));
+    let whole = matches!(about, QuerySubject::Task(_));
     for task in tasks {
         if let Some(entry) = store.get(task) {
             known.found.insert(task, if whole { entry.record().clone() } else { short(entry.record()) });

@@ -2,12 +2,12 @@
 //! it changes nothing.
 
 use crate::coordinator::Coordinator;
-use crate::core::{Environment, Scheduler};
-use crate::device::Devices;
-use crate::holder::Holder;
-use crate::holder::share::{Claim, share_out};
+use crate::core::{LocalContext, Scheduler};
+use crate::device::DeviceRecords;
+use crate::holder::LeaseHolder;
+use crate::holder::share::{CapacityClaim, share_out};
 use crate::id::DeviceId;
-use crate::time::Span;
+use crate::time::TimeSpan;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -15,24 +15,24 @@ use alloc::vec::Vec;
 const WINDOW_MAX: u32 = 4_096;
 
 /// Borrows the parts from which the number of leases follows.
-pub(crate) struct Window<'a> {
-    env: &'a Environment,
-    devices: &'a Devices,
+pub(crate) struct LeaseWindow<'a> {
+    env: &'a LocalContext,
+    devices: &'a DeviceRecords,
     coordinator: &'a Coordinator,
-    holder: &'a Holder,
+    holder: &'a LeaseHolder,
     /// Its disk works, and neither its owner nor the cluster keeps the device from working.
     is_open: bool,
 }
 
 impl Scheduler {
     /// How many leases this device accepts.
-    pub(crate) fn window(&self) -> Window<'_> {
+    pub(crate) fn window(&self) -> LeaseWindow<'_> {
         let Self { env, devices, coordinator, holder, .. } = self;
-        Window { env, devices, coordinator, holder, is_open: self.is_able() && !self.is_blocked() }
+        LeaseWindow { env, devices, coordinator, holder, is_open: self.is_disk_healthy() && !self.is_blocked() }
     }
 }
 
-impl Window<'_> {
+impl LeaseWindow<'_> {
     /// The number of leases that this device accepts in total.
     pub(in crate::holder) fn size(&self) -> u32 {
         if self.holder.exclusive || !self.is_open {
@@ -45,9 +45,9 @@ impl Window<'_> {
     }
 
     /// How long the last lease in the queue will wait, estimated by how long tasks of these types took.
-    fn backlog(&self) -> Span {
+    fn backlog(&self) -> TimeSpan {
         let slots = u64::from(self.devices.own().capacity.max_concurrent_tasks.max(1));
-        Span(self.holder.queue.work(self.coordinator.runs()).0 / slots)
+        TimeSpan(self.holder.queue.work(self.coordinator.runs()).0 / slots)
     }
 
     /// How many more leases this device can promise.
@@ -84,12 +84,16 @@ impl Window<'_> {
 
     /// Each coordinator's share of the whole window.
     pub(super) fn targets(&self) -> BTreeMap<DeviceId, u32> {
-        let whole = |claim: Claim<DeviceId>| Claim { has: 0, needs: claim.has.saturating_add(claim.needs), ..claim };
+        let whole = |claim: CapacityClaim<DeviceId>| CapacityClaim {
+            has: 0,
+            needs: claim.has.saturating_add(claim.needs),
+            ..claim
+        };
         share_out(self.size(), self.claims().into_iter().map(whole).collect()).into_iter().collect()
     }
 
     /// The coordinators that want room, this device included if it has tasks to lease.
-    pub(in crate::holder) fn claims(&self) -> Vec<Claim<DeviceId>> {
+    pub(in crate::holder) fn claims(&self) -> Vec<CapacityClaim<DeviceId>> {
         let now = self.env.now();
         let mut claims = Vec::with_capacity(1 + self.holder.credits.wants.len());
         for (device, want) in &self.holder.credits.wants {
@@ -98,14 +102,19 @@ impl Window<'_> {
             let outstanding = self.holder.outstanding(*device, self.env.now());
             if now < want.until && want.count > outstanding && !recalled {
                 let has = self.holder.runs.count_of(*device) + outstanding;
-                claims.push(Claim { who: *device, priority: want.priority, has, needs: want.count - outstanding });
+                claims.push(CapacityClaim {
+                    who: *device,
+                    priority: want.priority,
+                    has,
+                    needs: want.count - outstanding,
+                });
             }
         }
         // Tasks that this device cannot run are no reason to keep room from others.
         if let Some(priority) = self.coordinator.queue().top_here(now, self.coordinator.runs()) {
             let has = self.holder.runs.count_of(self.env.me()).max(self.coordinator.counted_at(self.env.me()).0);
             let needs = u32::try_from(self.coordinator.queue().len_here()).unwrap_or(u32::MAX);
-            claims.push(Claim { who: self.env.me(), priority, has, needs });
+            claims.push(CapacityClaim { who: self.env.me(), priority, has, needs });
         }
         claims
     }

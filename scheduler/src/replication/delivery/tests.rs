@@ -1,10 +1,10 @@
 use super::*;
-use crate::effect::Entry as DiskEntry;
+use crate::effect::DiskEntry;
 
 const PEER: DeviceId = DeviceId([2; 16]);
 
-fn deliveries() -> Deliveries {
-    let mut deliveries = Deliveries::default();
+fn deliveries() -> PeerDeliveries {
+    let mut deliveries = PeerDeliveries::default();
     deliveries.add(PEER, 1);
     deliveries
 }
@@ -35,16 +35,16 @@ fn a_missing_frame_is_requested_once() {
 
 #[test]
 fn facts_are_acknowledged_when_they_are_on_disk() {
-    let (mut deliveries, mut disk) = (deliveries(), Disk::default());
+    let (mut deliveries, mut disk) = (deliveries(), WriteTracker::default());
     deliveries.owe_frame(PEER, 5, disk.horizon(), 0);
     deliveries.owe_frame(PEER, 6, disk.horizon(), 0);
     disk.stage(DiskEntry::Drop(task(1)));
     deliveries.owe_answer(PEER, Vec::from([(task(2), 9)]), disk.horizon());
-    let frames = Acks { frames: Some(6), announced: Vec::new() };
+    let frames = PendingAcks { frames: Some(6), announced: Vec::new() };
     assert_eq!(deliveries.take_acks(&disk, |_| true), [(PEER, frames)]);
-    disk.flush(Mono(1));
+    disk.flush(MonoTime(1));
     assert!(deliveries.take_acks(&disk, |_| true).is_empty());
     disk.persisted(1);
-    let announced = Acks { frames: None, announced: Vec::from([Vec::from([(task(2), 9)])]) };
+    let announced = PendingAcks { frames: None, announced: Vec::from([Vec::from([(task(2), 9)])]) };
     assert_eq!(deliveries.take_acks(&disk, |_| true), [(PEER, announced)]);
 }

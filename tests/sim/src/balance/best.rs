@@ -1,13 +1,13 @@
 //! Reference schedules for a bag of tasks, computed with more or less knowledge than devices have. No messages, no
 //! disks.
 
-use crate::clock::Micros;
-use crate::grid::{Job, Machine};
+use crate::clock::TrueMicros;
+use crate::grid::{GridJob, GridMachine};
 use std::cmp::Reverse;
 
 /// A lower bound for any schedule: the work takes its time, and each slot completes whole tasks only.
 #[must_use]
-pub fn bound(machines: &[Machine], jobs: &[Job]) -> Micros {
+pub fn bound(machines: &[GridMachine], jobs: &[GridJob]) -> TrueMicros {
     let mut speeds = slots(machines);
     speeds.sort_unstable_by_key(|speed| Reverse(*speed));
     let mut lengths: Vec<_> = jobs.iter().map(|job| job.length).collect();
@@ -26,7 +26,7 @@ pub fn bound(machines: &[Machine], jobs: &[Job]) -> Micros {
 
 /// The bound if running tasks could move between slots at any time: for every n, the n longest tasks on the n fastest
 /// slots, and all work on all slots.
-fn in_pieces(speeds: &[u64], lengths: &[Micros]) -> Micros {
+fn in_pieces(speeds: &[u64], lengths: &[TrueMicros]) -> TrueMicros {
     let all = lengths.iter().sum::<u64>() * 1_000 / speeds.iter().sum::<u64>().max(1);
     let (mut work, mut speed, mut most) = (0, 0, all);
     for (length, slot) in lengths.iter().zip(speeds) {
@@ -38,8 +38,8 @@ fn in_pieces(speeds: &[u64], lengths: &[Micros]) -> Micros {
 
 /// For every n, whether the slots have room for the n longest tasks within this time, if all were as short as the
 /// shortest of them.
-fn may_fit(speeds: &[u64], lengths: &[Micros], time: Micros) -> bool {
-    let room = |length: Micros| speeds.iter().map(|speed| time * speed / 1_000 / length.max(1)).sum::<u64>();
+fn may_fit(speeds: &[u64], lengths: &[TrueMicros], time: TrueMicros) -> bool {
+    let room = |length: TrueMicros| speeds.iter().map(|speed| time * speed / 1_000 / length.max(1)).sum::<u64>();
     let mut tasks = 0;
     lengths.chunk_by(|one, other| one == other).all(|equal| {
         tasks += equal.len() as u64;
@@ -49,12 +49,12 @@ fn may_fit(speeds: &[u64], lengths: &[Micros], time: Micros) -> bool {
 
 /// With all lengths and speeds known: the longest task first, each where it ends soonest.
 #[must_use]
-pub fn all_known(machines: &[Machine], jobs: &[Job]) -> Micros {
+pub fn all_known(machines: &[GridMachine], jobs: &[GridJob]) -> TrueMicros {
     let mut lengths: Vec<_> = jobs.iter().map(|job| job.length).collect();
     lengths.sort_unstable_by_key(|length| Reverse(*length));
-    let mut free: Vec<(Micros, u64)> = slots(machines).into_iter().map(|speed| (0, speed)).collect();
+    let mut free: Vec<(TrueMicros, u64)> = slots(machines).into_iter().map(|speed| (0, speed)).collect();
     for length in lengths {
-        let end = |(at, speed): &(Micros, u64)| at + length * 1_000 / speed;
+        let end = |(at, speed): &(TrueMicros, u64)| at + length * 1_000 / speed;
         if let Some(slot) = free.iter_mut().min_by_key(|slot| (end(slot), Reverse(slot.1))) {
             slot.0 = end(slot);
         }
@@ -65,8 +65,8 @@ pub fn all_known(machines: &[Machine], jobs: &[Job]) -> Micros {
 /// With no lengths known and no task moved once it runs: each task in turn goes to the first free slot, the fastest if
 /// several are free.
 #[must_use]
-pub fn in_line(machines: &[Machine], jobs: &[Job]) -> Micros {
-    let mut free: Vec<(Micros, u64)> = slots(machines).into_iter().map(|speed| (0, speed)).collect();
+pub fn in_line(machines: &[GridMachine], jobs: &[GridJob]) -> TrueMicros {
+    let mut free: Vec<(TrueMicros, u64)> = slots(machines).into_iter().map(|speed| (0, speed)).collect();
     let mut last = 0;
     for job in jobs {
         free.sort_unstable_by_key(|(at, speed)| (*at, Reverse(*speed)));
@@ -78,7 +78,7 @@ pub fn in_line(machines: &[Machine], jobs: &[Job]) -> Micros {
 
 /// With only the mean length of each type known: the longest types first, each task where it should end soonest.
 #[must_use]
-pub fn types_known(machines: &[Machine], jobs: &[Job], longest_first: bool) -> Micros {
+pub fn types_known(machines: &[GridMachine], jobs: &[GridJob], longest_first: bool) -> TrueMicros {
     let mean = |kind: &str| {
         let lengths: Vec<_> = jobs.iter().filter(|job| job.spec.task_type == kind).map(|job| job.length).collect();
         lengths.iter().sum::<u64>() / lengths.len().max(1) as u64
@@ -88,9 +88,9 @@ pub fn types_known(machines: &[Machine], jobs: &[Job], longest_first: bool) -> M
         jobs.sort_by_key(|(mean, _)| Reverse(*mean));
     }
     // A task waits for the slot where it should end soonest; the real length of earlier tasks shows when they end.
-    let mut free: Vec<(Micros, u64)> = slots(machines).into_iter().map(|speed| (0, speed)).collect();
+    let mut free: Vec<(TrueMicros, u64)> = slots(machines).into_iter().map(|speed| (0, speed)).collect();
     for (mean, length) in jobs {
-        let end = |(at, speed): &(Micros, u64)| at + mean * 1_000 / speed;
+        let end = |(at, speed): &(TrueMicros, u64)| at + mean * 1_000 / speed;
         if let Some(slot) = free.iter_mut().min_by_key(|slot| (end(slot), Reverse(slot.1))) {
             slot.0 += length * 1_000 / slot.1;
         }
@@ -98,8 +98,8 @@ pub fn types_known(machines: &[Machine], jobs: &[Job], longest_first: bool) -> M
     free.iter().map(|(at, _)| *at).max().unwrap_or(0)
 }
 
-fn slots(machines: &[Machine]) -> Vec<u64> {
-    let of = |machine: &Machine| vec![machine.speed_permille; machine.capacity.max_concurrent_tasks as usize];
+fn slots(machines: &[GridMachine]) -> Vec<u64> {
+    let of = |machine: &GridMachine| vec![machine.speed_permille; machine.capacity.max_concurrent_tasks as usize];
     machines.iter().flat_map(of).collect()
 }
 
@@ -110,8 +110,8 @@ mod tests {
 
     #[test]
     fn no_schedule_beats_the_bound_and_knowledge_helps() {
-        let machines = [Machine::equal(0, 1).speed(2_000), Machine::equal(1, 1)];
-        let jobs = |lengths: &[u64]| -> Vec<_> { lengths.iter().map(|s| Job::new("sleep", s * SECOND)).collect() };
+        let machines = [GridMachine::equal(0, 1).speed(2_000), GridMachine::equal(1, 1)];
+        let jobs = |lengths: &[u64]| -> Vec<_> { lengths.iter().map(|s| GridJob::new("sleep", s * SECOND)).collect() };
         let two = jobs(&[6, 6]);
         // Both on the fast slot take 6 s, and so does one on each; only if they could be split would it be 4 s.
         assert_eq!(bound(&machines, &two), 6 * SECOND);

@@ -1,10 +1,10 @@
 //! Measures the order of tasks: how long urgent, background and late tasks wait.
 
-use crate::grid::{Grid, Job, MS, Machine, Micros, SECOND};
+use crate::grid::{GridCluster, GridJob, GridMachine, MS, SECOND, TrueMicros};
 use rc_scheduler::Priority;
 
-fn equal(devices: usize, slots: u32) -> Vec<Machine> {
-    (0..devices).map(|device| Machine::equal(device, slots)).collect()
+fn equal(devices: usize, slots: u32) -> Vec<GridMachine> {
+    (0..devices).map(|device| GridMachine::equal(device, slots)).collect()
 }
 
 /// Submits many background tasks at one of three devices, then an urgent one at each; returns how long each urgent one
@@ -12,17 +12,17 @@ fn equal(devices: usize, slots: u32) -> Vec<Machine> {
 ///
 /// # Errors
 /// An urgent task did not start.
-pub fn urgent_behind(background: usize, length: Micros) -> Result<Vec<Micros>, String> {
-    let mut grid = Grid::of(equal(3, 5));
+pub fn urgent_behind(background: usize, length: TrueMicros) -> Result<Vec<TrueMicros>, String> {
+    let mut grid = GridCluster::of(equal(3, 5));
     grid.meet()?;
-    grid.submit_all(0, &vec![Job::new("sleep", length).priority(Priority::Background); background]);
+    grid.submit_all(0, &vec![GridJob::new("sleep", length).priority(Priority::Background); background]);
     grid.run_to(grid.now + 2 * SECOND);
     (0..3)
         .map(|device| {
             grid.run_to(grid.now + SECOND + 7 * MS);
             let begun = grid.now;
             let before = grid.ran.len();
-            grid.submit_all(device, &[Job::new("sleep", length).priority(Priority::Urgent)]);
+            grid.submit_all(device, &[GridJob::new("sleep", length).priority(Priority::Urgent)]);
             while grid.now < begun + 20 * length + 10 * SECOND {
                 grid.run_to(grid.now + 5 * MS);
                 let urgent = grid.ran[before..].iter().find(|ran| ran.priority == Priority::Urgent);
@@ -37,9 +37,9 @@ pub fn urgent_behind(background: usize, length: Micros) -> Result<Vec<Micros>, S
 
 /// How a background task fares under a stream of urgent tasks that exceeds the capacity.
 #[derive(Clone, Copy, Debug)]
-pub struct Starved {
+pub struct StarvationResult {
     /// How long it waited for its start.
-    pub waited: Micros,
+    pub waited: TrueMicros,
     /// Urgent tasks started in the meantime.
     pub overtook: usize,
 }
@@ -49,21 +49,21 @@ pub struct Starved {
 ///
 /// # Errors
 /// The background task did not start within `by`.
-pub fn background_under(length: Micros, at: usize, by: Micros) -> Result<Starved, String> {
-    let mut grid = Grid::of(equal(2, 2));
+pub fn background_under(length: TrueMicros, at: usize, by: TrueMicros) -> Result<StarvationResult, String> {
+    let mut grid = GridCluster::of(equal(2, 2));
     grid.meet()?;
-    let urgent = vec![Job::new("sleep", length).priority(Priority::Urgent); 8];
+    let urgent = vec![GridJob::new("sleep", length).priority(Priority::Urgent); 8];
     for _ in 0..10 {
         grid.submit_all(0, &urgent);
         grid.run_to(grid.now + length);
     }
     let (begun, before) = (grid.now, grid.ran.len());
-    grid.submit_all(at, &[Job::new("sleep", length).priority(Priority::Background)]);
+    grid.submit_all(at, &[GridJob::new("sleep", length).priority(Priority::Background)]);
     while grid.now < begun + by {
         grid.submit_all(0, &urgent);
         grid.run_to(grid.now + length);
         if let Some(ran) = grid.ran[before..].iter().find(|ran| ran.priority == Priority::Background) {
-            return Ok(Starved { waited: ran.started - begun, overtook: grid.ran.len() - before - 1 });
+            return Ok(StarvationResult { waited: ran.started - begun, overtook: grid.ran.len() - before - 1 });
         }
     }
     Err(format!("a background task has not started after {} s", by / SECOND))
@@ -75,10 +75,10 @@ pub fn background_under(length: Micros, at: usize, by: Micros) -> Result<Starved
 /// # Errors
 /// The tasks did not end.
 pub fn shared(many: usize, few: usize, same_device: bool) -> Result<usize, String> {
-    let mut grid = Grid::of(equal(3, 5));
+    let mut grid = GridCluster::of(equal(3, 5));
     grid.meet()?;
     let of = |name: &str, length| {
-        let mut job = Job::new("sleep", length);
+        let mut job = GridJob::new("sleep", length);
         job.spec.submitter = Some(name.to_owned());
         job
     };

@@ -1,25 +1,25 @@
-//! Runs seeds: one in detail, or many on all processors.
+//! Runs seeds: one in detail, or many on all CPUs.
 
-use crate::args::{Args, Source};
-use rc_sim::world::Failure;
-use rc_sim::{Detail, Report, invariants, play, run};
+use crate::args::{SeedSource, SimArgs};
+use rc_sim::world::InvariantFailure;
+use rc_sim::{RunReport, TraceDetail, invariants, play, run};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 /// Runs one seed and prints its events and result.
-pub fn one(args: &Args, seed: u64) -> bool {
-    let detail = if args.verbose { Detail::Print } else { Detail::Tail };
+pub fn one(args: &SimArgs, seed: u64) -> bool {
+    let detail = if args.verbose { TraceDetail::Print } else { TraceDetail::Tail };
     let report = match args.source {
-        Source::Class(_) => run(&args.plan(seed), detail, args.only.clone()),
-        Source::Scene(_) => play(&args.scenario(seed), detail, args.only.clone()),
+        SeedSource::Class(_) => run(&args.plan(seed), detail, args.only.clone()),
+        SeedSource::Scene(_) => play(&args.scenario(seed), detail, args.only.clone()),
     };
     tell(&format!("seed {seed}"), &report, args.verbose)
 }
 
 /// Prints the result of a run; if it failed, with the last events, unless all were printed before.
-pub fn tell(name: &str, report: &Report, printed: bool) -> bool {
+pub fn tell(name: &str, report: &RunReport, printed: bool) -> bool {
     let Some(failure) = &report.failure else {
         println!("{name}: ok, {} tasks, {} events, hash {:016x}", report.accepted, report.stats.steps, report.hash);
         return true;
@@ -31,12 +31,12 @@ pub fn tell(name: &str, report: &Report, printed: bool) -> bool {
     false
 }
 
-/// Runs many seeds on all processors.
-pub fn many(args: &Args) -> bool {
+/// Runs many seeds on all CPUs.
+pub fn many(args: &SimArgs) -> bool {
     std::panic::set_hook(Box::new(|_| {}));
     let begun = Instant::now();
     let next = AtomicU64::new(args.start);
-    let failures: Mutex<BTreeMap<u64, Report>> = Mutex::new(BTreeMap::new());
+    let failures: Mutex<BTreeMap<u64, RunReport>> = Mutex::new(BTreeMap::new());
     let steps = AtomicU64::new(0);
     let excused = AtomicU64::new(0);
     let threads = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
@@ -50,14 +50,14 @@ pub fn many(args: &Args) -> bool {
                         return;
                     }
                     let again = || match args.source {
-                        Source::Class(_) => run(&args.plan(seed), Detail::Hash, None),
-                        Source::Scene(_) => play(&args.scenario(seed), Detail::Hash, None),
+                        SeedSource::Class(_) => run(&args.plan(seed), TraceDetail::Hash, None),
+                        SeedSource::Scene(_) => play(&args.scenario(seed), TraceDetail::Hash, None),
                     };
                     let mut report = again();
                     if args.twice && report.failure.is_none() {
                         let again = again();
                         if let Err(text) = invariants::same_seed_same_trace::check(&report, &again) {
-                            report.failure = Some(Failure { invariant: "same_seed_same_trace", text });
+                            report.failure = Some(InvariantFailure { invariant: "same_seed_same_trace", text });
                         }
                     }
                     steps.fetch_add(report.stats.steps, Ordering::Relaxed);

@@ -1,15 +1,15 @@
 //! The queue of pending events.
 
-use super::Micros;
-use rc_scheduler::{DeviceRecord, Epoch, Message, TaskId};
+use super::TrueMicros;
+use rc_scheduler::{DeviceRecord, Epoch, PeerMessage, TaskId};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-pub(super) enum Happens {
+pub(super) enum GridEvent {
     Tick(u64),
     Persisted(u64),
     Loaded(TaskId),
-    Frame(usize, Box<Message>),
+    Frame(usize, Box<PeerMessage>),
     Up(usize),
     Gossip(Arc<DeviceRecord>),
     /// An attempt reports that it runs.
@@ -21,28 +21,28 @@ pub(super) enum Happens {
 }
 
 /// A pending event of a device; events at the same time happen in the order in which they were queued.
-pub(super) struct Due {
-    pub(super) at: Micros,
+pub(super) struct DueGridEvent {
+    pub(super) at: TrueMicros,
     pub(super) number: u64,
     pub(super) device: usize,
-    pub(super) happens: Happens,
+    pub(super) happens: GridEvent,
 }
 
-impl PartialEq for Due {
+impl PartialEq for DueGridEvent {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Due {}
+impl Eq for DueGridEvent {}
 
-impl PartialOrd for Due {
+impl PartialOrd for DueGridEvent {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Due {
+impl Ord for DueGridEvent {
     fn cmp(&self, other: &Self) -> Ordering {
         // Reversed, because a heap returns the greatest first.
         (other.at, other.number).cmp(&(self.at, self.number))

@@ -1,21 +1,21 @@
 //! Devices and tasks of the grid.
 
-use super::{MS, Micros};
-use crate::rng::Rng;
-use rc_scheduler::{Capacity, NewTask, Priority, Span, TaskSpec};
+use super::{MS, TrueMicros};
+use crate::rng::SimRng;
+use rc_scheduler::{Capacity, NewTask, Priority, TaskSpec, TimeSpan};
 
 /// A device.
 #[derive(Clone, Debug)]
-pub struct Machine {
+pub struct GridMachine {
     /// Its capacity.
     pub capacity: Capacity,
     /// Its speed in thousandths of an ordinary device.
     pub speed_permille: u64,
 }
 
-impl Machine {
+impl GridMachine {
     /// A device with random load and memory.
-    pub(crate) fn any(device: usize, rng: &mut Rng) -> Self {
+    pub(crate) fn any(device: usize, rng: &mut SimRng) -> Self {
         let mut capacity = Self::equal(device, 5).capacity;
         capacity.cpu_usage_ppm = Some(rng.between(0, 900_000) as u32);
         capacity.memory_available_bytes = Some(rng.between(1 << 28, 4 << 30));
@@ -51,25 +51,26 @@ impl Machine {
     }
 
     /// The duration of a task of this length on this device.
-    pub(crate) const fn takes(&self, length: Micros) -> Micros {
+    pub(crate) const fn takes(&self, length: TrueMicros) -> TrueMicros {
         length * 1_000 / self.speed_permille
     }
 }
 
 /// A task.
 #[derive(Clone, Debug)]
-pub struct Job {
+pub struct GridJob {
     /// The specification.
     pub spec: TaskSpec,
     /// Its duration on an ordinary device.
-    pub length: Micros,
+    pub length: TrueMicros,
 }
 
-impl Job {
+impl GridJob {
     /// A task with default settings.
     #[must_use]
-    pub fn new(task_type: &str, length: Micros) -> Self {
-        let spec = TaskSpec { task_type: task_type.to_owned(), timeout: Span::from_secs(3_600), ..TaskSpec::default() };
+    pub fn new(task_type: &str, length: TrueMicros) -> Self {
+        let spec =
+            TaskSpec { task_type: task_type.to_owned(), timeout: TimeSpan::from_secs(3_600), ..TaskSpec::default() };
         Self { spec, length }
     }
 
@@ -88,7 +89,7 @@ impl Job {
 }
 
 /// The length encoded in a payload.
-pub(crate) fn length_of(payload: &[u8]) -> Micros {
+pub(crate) fn length_of(payload: &[u8]) -> TrueMicros {
     let text = std::str::from_utf8(payload).ok();
     let digits = text.and_then(|text| text.strip_prefix("{\"us\":")?.strip_suffix('}'));
     digits.and_then(|digits| digits.parse().ok()).unwrap_or(5 * MS)

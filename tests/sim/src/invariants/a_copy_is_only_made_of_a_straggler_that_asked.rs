@@ -1,13 +1,13 @@
 //! A task is copied only if it asks for copies and may run twice at once, only after its attempt has run for long, and
 //! only by the coordinator that leased it.
 
-use super::Broken;
+use super::CheckResult;
 use crate::clock::SECOND;
-use crate::world::World;
+use crate::world::SimWorld;
 use rc_scheduler::{Epoch, TaskId};
 
 /// Checks the lease of a copy.
-pub fn check(world: &World, granter: usize, task: TaskId, epoch: Epoch) -> Broken {
+pub fn check(world: &SimWorld, granter: usize, task: TaskId, epoch: Epoch) -> CheckResult {
     let name = || format!("d{granter} leases a copy of {} as {epoch}", world.names.t(task));
     let Some(script) = world.names.script(task).map(|script| &world.scripts[script]) else { return Ok(()) };
     if !script.spec.speculative || script.spec.side_effects || script.spec.requirements.exclusive {

@@ -1,15 +1,15 @@
 //! A device has no more open leases than it granted credits for: about a second of work, never less than its slots. A
 //! coordinator that ignored credits, or trusted old gossip, would put its whole backlog on one device.
 
-use super::Broken;
+use super::CheckResult;
 use crate::clock::SECOND;
-use crate::world::World;
+use crate::world::SimWorld;
 
 /// Lifetime of a credit, and of a further one after it was used.
 const OFFERED_WITHIN: u64 = 3 * SECOND;
 
 /// Checks a device that was given a lease.
-pub fn check(world: &World, device: usize) -> Broken {
+pub fn check(world: &SimWorld, device: usize) -> CheckResult {
     if !world.plan.class.is_calm() {
         return Ok(());
     }

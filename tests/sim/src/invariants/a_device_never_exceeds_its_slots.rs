@@ -1,10 +1,10 @@
 //! A device runs no more attempts than it has slots, including those being stopped, and an exclusive one runs alone.
 
-use super::Broken;
-use crate::world::World;
+use super::CheckResult;
+use crate::world::SimWorld;
 
 /// Checks one device.
-pub fn check(world: &World, device: usize) -> Broken {
+pub fn check(world: &SimWorld, device: usize) -> CheckResult {
     let it = &world.devices[device];
     let runs = &it.executor.runs;
     let slots = it.capacity.max_concurrent_tasks as usize;

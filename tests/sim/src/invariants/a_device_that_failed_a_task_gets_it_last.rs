@@ -1,18 +1,19 @@
 //! A task is not leased to a device that failed it or crashed with it while its coordinator knows another available
 //! device that fits, however busy.
 
-use super::Broken;
-use crate::workload::Script;
-use crate::world::World;
+use super::CheckResult;
+use crate::workload::TaskScript;
+use crate::world::SimWorld;
 use rc_scheduler::{
-    Close, Closed, DeviceId, DeviceRecord, Epoch, Fact, Incarnation, Liveness, Record, Released, TaskId, View,
+    ClosedFact, DeviceId, DeviceRecord, Epoch, Fact, FactRecord, Incarnation, LeaseEnd, Liveness, ReleaseReason,
+    SchedulerView, TaskId,
 };
 
 /// Number of leases that a record keeps (rule 9).
 const LEASES_KEPT: usize = 8;
 
 /// Checks a new lease.
-pub fn check(world: &World, granter: usize, task: TaskId, epoch: Epoch) -> Broken {
+pub fn check(world: &SimWorld, granter: usize, task: TaskId, epoch: Epoch) -> CheckResult {
     let Some(view) = world.devices[granter].core.as_ref().map(|core| core.view()) else { return Ok(()) };
     let (Some(record), Some(script)) = (view.record(task), world.names.script(task)) else { return Ok(()) };
     // A full record has forgotten earlier holders.
@@ -39,9 +40,9 @@ pub fn check(world: &World, granter: usize, task: TaskId, epoch: Epoch) -> Broke
 }
 
 /// Whether the device failed the task, or held it in an earlier incarnation and never reported its end.
-fn is_to_blame(record: &Record, device: DeviceId, life: Incarnation) -> bool {
+fn is_to_blame(record: &FactRecord, device: DeviceId, life: Incarnation) -> bool {
     record.facts().any(|fact| match fact {
-        Fact::Closed(Closed { by, close: Close::Finished(end), .. }) => {
+        Fact::Closed(ClosedFact { by, close: LeaseEnd::Finished(end), .. }) => {
             *by == device && !end.is_ok() && !end.waits_for_data()
         }
         Fact::Leased(lease) if lease.to == device && lease.to_inc.boots < life.boots => {
@@ -51,14 +52,14 @@ fn is_to_blame(record: &Record, device: DeviceId, life: Incarnation) -> bool {
                 }
                 _ => None,
             });
-            end.is_none_or(|end| *end == Close::Released(Released::Died))
+            end.is_none_or(|end| *end == LeaseEnd::Released(ReleaseReason::Died))
         }
         _ => false,
     })
 }
 
 /// The devices that accept work according to one of them, with their incarnations.
-fn takers(view: View<'_>) -> Vec<(DeviceId, Incarnation)> {
+fn takers(view: SchedulerView<'_>) -> Vec<(DeviceId, Incarnation)> {
     let peers = view.peers().filter(|peer| peer.liveness == Liveness::Online);
     let peers = peers.filter_map(|peer| Some((peer.device, peer.incarnation?, peer.record?)));
     let all = peers.chain([(view.me(), view.incarnation(), view.own())]);
@@ -67,10 +68,10 @@ fn takers(view: View<'_>) -> Vec<(DeviceId, Incarnation)> {
 }
 
 /// Whether it fits there and was not refused there.
-fn fits(script: &Script, record: &Record, device: DeviceId) -> bool {
+fn fits(script: &TaskScript, record: &FactRecord, device: DeviceId) -> bool {
     let needs = &script.spec.requirements;
     let is_refusal = |fact: &Fact| match fact {
-        Fact::Closed(end) => end.by == device && matches!(end.close, Close::Released(Released::Refused { .. })),
+        Fact::Closed(end) => end.by == device && matches!(end.close, LeaseEnd::Released(ReleaseReason::Refused { .. })),
         _ => false,
     };
     (needs.only_devices.is_empty() || needs.only_devices.contains(&device))

@@ -1,20 +1,20 @@
 //! Without faults, no background task starts on a device where an urgent one has been waiting: work that the device
 //! took ahead does not go first.
 
-use super::Broken;
-use crate::clock::{Micros, SECOND};
-use crate::oracle::Started;
-use crate::world::World;
-use rc_scheduler::{Priority, Start};
+use super::CheckResult;
+use crate::clock::{SECOND, TrueMicros};
+use crate::oracle::ObservedStart;
+use crate::world::SimWorld;
+use rc_scheduler::{Priority, StartAttempt};
 use std::collections::BTreeSet;
 
 /// Requests for room are repeated every second.
-const ASKS_FOR: Micros = 3 * SECOND;
+const ASKS_FOR: TrueMicros = 3 * SECOND;
 /// After this long, a background task may have reached a higher priority by waiting.
-const CROSSES_AFTER: Micros = 150 * SECOND;
+const CROSSES_AFTER: TrueMicros = 150 * SECOND;
 
 /// Checks a start.
-pub fn check(world: &World, start: &Start, started: Started) -> Broken {
+pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     let is_background = start.spec.priority == Priority::Background;
     if !world.plan.class.is_calm() || world.now > CROSSES_AFTER || !is_background {
         return Ok(());

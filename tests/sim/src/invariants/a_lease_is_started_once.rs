@@ -1,13 +1,13 @@
 //! A lease is started once, by the device it names; a restarted process does not start it again.
 
-use super::Broken;
+use super::CheckResult;
 use super::only_reported_tasks_are_purged::{accepted_as, is_another};
-use crate::oracle::Started;
-use crate::world::World;
-use rc_scheduler::Start;
+use crate::oracle::ObservedStart;
+use crate::world::SimWorld;
+use rc_scheduler::StartAttempt;
 
 /// Checks a start.
-pub fn check(world: &World, start: &Start, started: Started) -> Broken {
+pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     let before = world.oracle.starts.get(&start.task).into_iter().flatten().rfind(|s| s.epoch == start.epoch);
     let started_as = world.oracle.started_as.get(&(start.task, start.epoch));
     let now = || accepted_as(world, started.device, start.task);

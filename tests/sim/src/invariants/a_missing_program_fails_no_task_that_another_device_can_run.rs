@@ -1,11 +1,11 @@
 //! A task that one device cannot run completes on another, also if they cannot reach each other for a while.
 
-use super::Broken;
-use crate::world::World;
+use super::CheckResult;
+use crate::world::SimWorld;
 use rc_scheduler::Status;
 
 /// Checks after everything has settled. Only scenes in which no attempt fails for another reason have such tasks.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     for (task, accepted) in &world.oracle.accepted {
         let mut told = world.oracle.told.get(&(*task, 0)).into_iter().flatten().map(|told| told.status);
         if world.scripts[accepted.script].unable_on.is_some()

@@ -1,17 +1,17 @@
 //! A reclaimed device starts nothing; if it is reclaimed at once, nothing runs or waits there a few seconds later.
 
-use super::Broken;
-use crate::class::Class;
-use crate::clock::{Micros, SECOND};
-use crate::oracle::Started;
-use crate::world::World;
-use rc_scheduler::Start;
+use super::CheckResult;
+use crate::class::FaultClass;
+use crate::clock::{SECOND, TrueMicros};
+use crate::oracle::ObservedStart;
+use crate::world::SimWorld;
+use rc_scheduler::StartAttempt;
 
 /// Time for attempts to stop, for disk writes, and for leases in flight to come back.
-const LETS_GO_WITHIN: Micros = 5 * SECOND;
+const LETS_GO_WITHIN: TrueMicros = 5 * SECOND;
 
 /// Checks a start.
-pub fn starts(world: &World, start: &Start, started: Started) -> Broken {
+pub fn starts(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     match world.devices[started.device].paused {
         Some(since) => {
             let (device, task) = (started.device, world.names.t(start.task));
@@ -22,9 +22,9 @@ pub fn starts(world: &World, start: &Start, started: Started) -> Broken {
 }
 
 /// Checks all devices, periodically.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     // In other classes attempts may hang, disks may not answer and devices may sleep.
-    if world.plan.class != Class::Owners {
+    if world.plan.class != FaultClass::Owners {
         return Ok(());
     }
     for (index, device) in world.devices.iter().enumerate() {

@@ -1,10 +1,10 @@
 //! A submit that was refused because the disk is full leaves no task anywhere, not even after a restart.
 
-use super::Broken;
-use crate::world::World;
+use super::CheckResult;
+use crate::world::SimWorld;
 
 /// Checks all disks and devices after the time to settle.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     let in_memory = world.devices.iter().filter_map(|device| device.core.as_ref()).flat_map(|core| core.view().tasks());
     let on_disk = world.devices.iter().flat_map(|device| device.disk.records.keys().copied());
     let is_refused = |task: &_| world.names.script(*task).is_some_and(|script| world.oracle.refused.contains(&script));

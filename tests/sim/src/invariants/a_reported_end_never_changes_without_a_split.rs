@@ -2,13 +2,13 @@
 //! cut off from every disk with the first one: a split, visible in the trace.
 
 use super::only_reported_tasks_are_purged::{is_another, numbers};
-use crate::oracle::{Set, Told, same_end, status_of};
-use crate::world::World;
-use rc_scheduler::{FactKey, Record, Status, TaskId};
+use crate::oracle::{DeviceSet, ObservedEnd, same_end, status_of};
+use crate::world::SimWorld;
+use rc_scheduler::{FactKey, FactRecord, Status, TaskId};
 
 /// The end that a record reports to a client, if it has one.
 #[must_use]
-pub fn read(world: &World, device: usize, task: TaskId, record: &Record) -> Option<Told> {
+pub fn read(world: &SimWorld, device: usize, task: TaskId, record: &FactRecord) -> Option<ObservedEnd> {
     let state = record.resolve();
     let status = state.status();
     if !status.is_terminal() {
@@ -16,14 +16,14 @@ pub fn read(world: &World, device: usize, task: TaskId, record: &Record) -> Opti
     }
     let settled = state.settled?.clone();
     let key = FactKey::Settled(settled.round, settled.term, settled.by, settled.by_inc);
-    let holders = Set::of(world.n(), |i| world.devices[i].disk.has(task, &key));
+    let holders = DeviceSet::of(world.n(), |i| world.devices[i].disk.has(task, &key));
     let claimed = state.committed.map_or(0, |committed| committed.disks);
     let accepted_as = numbers(task, record.facts()).collect();
-    Some(Told { at: world.now, device, status, settled, claimed, holders, accepted_as })
+    Some(ObservedEnd { at: world.now, device, status, settled, claimed, holders, accepted_as })
 }
 
 /// Compares a reported end with earlier ones; `true`: it differs, with an excuse.
-pub fn check(world: &World, task: TaskId, told: &Told) -> Result<bool, String> {
+pub fn check(world: &SimWorld, task: TaskId, told: &ObservedEnd) -> Result<bool, String> {
     if status_of(&told.settled.verdict) != told.status {
         return Err(format!(
             "{} is reported as {} but decided as {:?}",
@@ -33,13 +33,13 @@ pub fn check(world: &World, task: TaskId, told: &Told) -> Result<bool, String> {
         ));
     }
     let earlier = world.oracle.told.get(&(task, told.settled.round));
-    let differs = |first: &&Told| {
+    let differs = |first: &&ObservedEnd| {
         !same_end(&first.settled, &told.settled) && !is_another(world, &first.accepted_as, &told.accepted_as)
     };
     // No user can retry a completed task, so a later round changes that end, too.
     let before = world.oracle.told.range((task, 0)..(task, told.settled.round)).flat_map(|(_, told)| told);
     let is_final =
-        |first: &&Told| first.status == Status::Completed && first.claimed > 1 && world.plan.class.is_strict();
+        |first: &&ObservedEnd| first.status == Status::Completed && first.claimed > 1 && world.plan.class.is_strict();
     let Some(first) = earlier.into_iter().flatten().chain(before.filter(is_final)).find(differs) else {
         return Ok(false);
     };

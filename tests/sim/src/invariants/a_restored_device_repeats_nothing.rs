@@ -1,12 +1,12 @@
 //! A device gives no task number twice, and does not stay in an incarnation that a peer knows from an earlier start,
 //! whatever its disk has forgotten. Its peers would drop the task with a purged one, or take old news for current.
 
-use super::Broken;
-use crate::world::World;
+use super::CheckResult;
+use crate::world::SimWorld;
 use rc_scheduler::TaskId;
 
 /// Checks the number of a task that a device accepts.
-pub fn accepts(world: &mut World, device: usize, task: TaskId, number: u64) -> Broken {
+pub fn accepts(world: &mut SimWorld, device: usize, task: TaskId, number: u64) -> CheckResult {
     let first = *world.oracle.numbers.entry((world.devices[device].id, number)).or_insert(task);
     if first == task {
         return Ok(());
@@ -15,7 +15,7 @@ pub fn accepts(world: &mut World, device: usize, task: TaskId, number: u64) -> B
 }
 
 /// Checks the incarnations after healing.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     for ((peer, peer_life, device, incarnation), life) in &world.oracle.greeted {
         let it = &world.devices[*device];
         let is_in_it = it.core.as_ref().is_some_and(|core| core.view().incarnation() == *incarnation);

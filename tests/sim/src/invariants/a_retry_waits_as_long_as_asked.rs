@@ -1,13 +1,13 @@
 //! Every attempt after the first follows as many failures as its number implies, after the delay that the client asked
 //! for: lost devices use up no attempt, and a failing task does not spin.
 
-use super::Broken;
-use crate::oracle::Started;
-use crate::world::World;
-use rc_scheduler::Start;
+use super::CheckResult;
+use crate::oracle::ObservedStart;
+use crate::world::SimWorld;
+use rc_scheduler::StartAttempt;
 
 /// Checks a start.
-pub fn check(world: &World, start: &Start, started: Started) -> Broken {
+pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     let none = Vec::new();
     let failures = world.oracle.failures.get(&start.task).unwrap_or(&none);
     let before = start.attempt.saturating_sub(1) as usize;

@@ -1,19 +1,19 @@
 //! An attempt gives way to one on another device only if it was leased there after a silence of some seconds. An attempt
 //! that took the task over does not give way to the older one, which its device has continued meanwhile.
 
-use super::Broken;
-use crate::class::Class;
-use crate::clock::{Micros, SECOND};
-use crate::world::World;
+use super::CheckResult;
+use crate::class::FaultClass;
+use crate::clock::{SECOND, TrueMicros};
+use crate::world::SimWorld;
 use rc_scheduler::{Epoch, StopReason, TaskId};
 
 /// The longest silence that costs no work.
-pub const SHORT_SILENCE: Micros = 9 * SECOND / 2;
+pub const SHORT_SILENCE: TrueMicros = 9 * SECOND / 2;
 
 /// Checks an attempt that is told to stop; `epoch` is the lease under which it started.
-pub fn check(world: &World, device: usize, task: TaskId, epoch: Epoch, why: StopReason) -> Broken {
+pub fn check(world: &SimWorld, device: usize, task: TaskId, epoch: Epoch, why: StopReason) -> CheckResult {
     // Where devices restart or join, and where a key makes two of them accept one task, leases meet for other reasons.
-    if !matches!(world.plan.class, Class::Partition | Class::PairCut) || why != StopReason::Superseded {
+    if !matches!(world.plan.class, FaultClass::Partition | FaultClass::PairCut) || why != StopReason::Superseded {
         return Ok(());
     }
     let record = world.devices[device].core.as_ref().and_then(|core| core.view().record(task));

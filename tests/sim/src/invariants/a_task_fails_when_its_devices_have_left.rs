@@ -1,14 +1,14 @@
 //! A task that names only devices which have left the cluster ends, and no task fails for this reason while a device
 //! that may run it still belongs to the cluster, even if that device is offline.
 
-use super::Broken;
-use crate::world::World;
-use rc_membership::Rights;
-use rc_scheduler::{DeviceId, Requirements, Settled, TaskId, Verdict};
+use super::CheckResult;
+use crate::world::SimWorld;
+use rc_membership::CertifiedRights;
+use rc_scheduler::{DeviceId, Requirements, SettledFact, TaskId, TaskVerdict};
 
 /// Whether the task names only devices that are gone, and all devices that run know them as former members.
 #[must_use]
-pub fn is_stranded(world: &World, needs: &Requirements) -> bool {
+pub fn is_stranded(world: &SimWorld, needs: &Requirements) -> bool {
     let has_left = |id: &DeviceId| {
         let mut views = world.devices.iter().filter_map(|device| Some(device.core.as_ref()?.view()));
         world.names.index(*id).is_some_and(|device| world.is_gone(device))
@@ -18,8 +18,8 @@ pub fn is_stranded(world: &World, needs: &Requirements) -> bool {
 }
 
 /// Checks a settlement.
-pub fn check(world: &World, device: usize, task: TaskId, settled: &Settled) -> Broken {
-    let Verdict::Failed { message, .. } = &settled.verdict else { return Ok(()) };
+pub fn check(world: &SimWorld, device: usize, task: TaskId, settled: &SettledFact) -> CheckResult {
+    let TaskVerdict::Failed { message, .. } = &settled.verdict else { return Ok(()) };
     let is_first =
         world.oracle.settlements[&task].iter().filter(|(other, _)| other.verdict == settled.verdict).count() == 1;
     let script = world.names.script(task).filter(|_| is_first && message.contains("left the cluster"));
@@ -27,7 +27,7 @@ pub fn check(world: &World, device: usize, task: TaskId, settled: &Settled) -> B
     let may_run = |other: &usize| {
         let id = world.devices[*other].id;
         (world.plan.class.is_certified() || !world.left[*other])
-            && world.has_right(device, *other, Rights::RUN)
+            && world.has_right(device, *other, CertifiedRights::RUN)
             && world.devices[device].core.as_ref().is_some_and(|core| core.view().members().get(id).is_some())
             && !needs.exclude_devices.contains(&id)
             && (needs.only_devices.is_empty() || needs.only_devices.contains(&id))
@@ -39,7 +39,7 @@ pub fn check(world: &World, device: usize, task: TaskId, settled: &Settled) -> B
 }
 
 /// Checks the tasks after the time to settle.
-pub fn ended(world: &World) -> Broken {
+pub fn ended(world: &SimWorld) -> CheckResult {
     let is_open = |task: TaskId| {
         let mut statuses = world.devices.iter().filter_map(|device| device.core.as_ref()?.view().status(task));
         !world.certified.void.contains(&task) && statuses.any(|status| !status.is_terminal())

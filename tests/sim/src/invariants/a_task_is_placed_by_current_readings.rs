@@ -1,16 +1,16 @@
-//! Without faults, a task that needs an idle processor does not start on a device that other programs keep busy,
+//! Without faults, a task that needs an idle CPU does not start on a device that other programs keep busy,
 //! although the coordinator was not told when they began.
 
-use super::Broken;
-use crate::class::Class;
-use crate::oracle::Started;
-use crate::world::World;
-use rc_scheduler::Start;
+use super::CheckResult;
+use crate::class::FaultClass;
+use crate::oracle::ObservedStart;
+use crate::world::SimWorld;
+use rc_scheduler::StartAttempt;
 
 /// Checks a start. Scenes fix the load of a device seconds before they submit such a task.
-pub fn check(world: &World, start: &Start, started: Started) -> Broken {
+pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     match (start.spec.requirements.max_cpu_usage_ppm, world.devices[started.device].load) {
-        (Some(most), Some(load)) if load > most && world.plan.class == Class::None => {
+        (Some(most), Some(load)) if load > most && world.plan.class == FaultClass::None => {
             Err(format!("d{} starts {} under a load of {load} ppm", started.device, world.names.t(start.task)))
         }
         _ => Ok(()),

@@ -1,13 +1,13 @@
 //! A task is reported cancelled only after its holder has stopped it: without faults, no device runs a task that is
 //! reported cancelled.
 
-use super::Broken;
-use crate::oracle::Told;
-use crate::world::World;
+use super::CheckResult;
+use crate::oracle::ObservedEnd;
+use crate::world::SimWorld;
 use rc_scheduler::{Status, TaskId};
 
 /// Checks a reported end.
-pub fn check(world: &World, task: TaskId, told: &Told) -> Broken {
+pub fn check(world: &SimWorld, task: TaskId, told: &ObservedEnd) -> CheckResult {
     if !world.plan.class.is_calm() || told.status != Status::Cancelled || world.oracle.reopens.contains(&task) {
         return Ok(());
     }

@@ -1,13 +1,13 @@
 //! A task reported as `cancelled` does not start afterwards, unless the device that leased or started it was cut off
 //! from every disk with the decision.
 
-use super::Broken;
-use crate::oracle::Started;
-use crate::world::World;
-use rc_scheduler::{Start, Status};
+use super::CheckResult;
+use crate::oracle::ObservedStart;
+use crate::world::SimWorld;
+use rc_scheduler::{StartAttempt, Status};
 
 /// Checks a start.
-pub fn check(world: &World, start: &Start, started: Started) -> Broken {
+pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     let last = world
         .oracle
         .told

@@ -1,17 +1,17 @@
 //! An attempt starts only after all dependencies of its task have completed, and gets the results that it uses.
 
-use super::Broken;
-use crate::oracle::Started;
-use crate::world::World;
-use rc_scheduler::{Start, TaskId, Verdict};
+use super::CheckResult;
+use crate::oracle::ObservedStart;
+use crate::world::SimWorld;
+use rc_scheduler::{StartAttempt, TaskId, TaskVerdict};
 
 /// Checks a start.
-pub fn check(world: &World, start: &Start, started: Started) -> Broken {
+pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     let name = || format!("d{} starts {}", started.device, world.names.t(start.task));
     let results = |dep: &TaskId| {
         let settled = world.oracle.settlements.get(dep).into_iter().flatten();
         settled.filter_map(|(settled, _)| match settled.verdict {
-            Verdict::Result(epoch) => Some(epoch),
+            TaskVerdict::Result(epoch) => Some(epoch),
             _ => None,
         })
     };

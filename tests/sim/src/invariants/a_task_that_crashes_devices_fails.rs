@@ -1,12 +1,12 @@
 //! A task that crashes its devices does so at most as often as its crash limit, plus once per device: a device that is
 //! merely silent may be back, and is then counted as another incarnation. A retry resets the count.
 
-use super::Broken;
-use crate::world::World;
+use super::CheckResult;
+use crate::world::SimWorld;
 use rc_scheduler::TaskId;
 
 /// Checks a task after it crashed a device.
-pub fn check(world: &World, task: TaskId) -> Broken {
+pub fn check(world: &SimWorld, task: TaskId) -> CheckResult {
     let script = world.names.script(task).map(|script| &world.scripts[script]);
     let Some(limit) = script.map(|script| script.spec.retry.crash_limit).filter(|limit| *limit > 0) else {
         return Ok(());

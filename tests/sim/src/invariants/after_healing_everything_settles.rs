@@ -1,26 +1,26 @@
 //! After all faults have ended, every accepted task ends, and so does one whose client never got an answer, if it
 //! exists: all devices with a record agree, and every device reports the end.
 
-use super::Broken;
+use super::CheckResult;
 use super::a_task_fails_when_its_devices_have_left::is_stranded;
-use crate::oracle::{Known, Set};
-use crate::world::World;
-use rc_membership::Rights;
-use rc_scheduler::{DeviceId, Incarnation, Record, Status, TaskId, Term};
+use crate::oracle::{ClientGuarantee, DeviceSet};
+use crate::world::SimWorld;
+use rc_membership::CertifiedRights;
+use rc_scheduler::{DeviceId, FactRecord, Incarnation, Status, TaskId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The tasks that are not settled on all devices concerned, each with a reason.
 #[must_use]
-pub fn open(world: &World) -> Vec<String> {
+pub fn open(world: &SimWorld) -> Vec<String> {
     // A submit still delayed by a slow disk becomes a task that must end, too.
     let mut open: Vec<String> = world
         .pending
         .iter()
         .map(|(id, pending)| format!("command {id} at d{} has no answer", pending.device))
         .collect();
-    let mut hopes = Hopes::default();
+    let mut hopes = CanEndCache::default();
     for task in submitted(world) {
-        let acked = world.oracle.known(task) != Known::Unknown;
+        let acked = world.oracle.known(task) != ClientGuarantee::Unknown;
         let disks = world.oracle.accepted.get(&task).map_or_else(|| holders(world, task), |accepted| accepted.disks);
         if !hopes.can_end(world, task, disks) {
             continue;
@@ -65,14 +65,14 @@ pub fn open(world: &World) -> Vec<String> {
 }
 
 /// The decision, by term and incarnation, by which a task ended according to a device's disk.
-fn decision(world: &World, device: usize, task: TaskId) -> Option<(Term, DeviceId, Incarnation)> {
+fn decision(world: &SimWorld, device: usize, task: TaskId) -> Option<(Term, DeviceId, Incarnation)> {
     let facts = world.devices[device].disk.records.get(&task)?;
-    let record = Record::from_facts(facts.values().cloned());
+    let record = FactRecord::from_facts(facts.values().cloned());
     record.resolve().settled.map(|settled| (settled.term, settled.by, settled.by_inc))
 }
 
 /// The tasks submitted: those accepted, and those that exist without an answer to the client.
-fn submitted(world: &World) -> BTreeSet<TaskId> {
+fn submitted(world: &SimWorld) -> BTreeSet<TaskId> {
     let there = world
         .devices
         .iter()
@@ -83,18 +83,18 @@ fn submitted(world: &World) -> BTreeSet<TaskId> {
 }
 
 /// The devices that know a task.
-fn holders(world: &World, task: TaskId) -> Set {
-    Set::of(world.n(), |i| world.devices[i].core.as_ref().is_some_and(|core| core.view().status(task).is_some()))
+fn holders(world: &SimWorld, task: TaskId) -> DeviceSet {
+    DeviceSet::of(world.n(), |i| world.devices[i].core.as_ref().is_some_and(|core| core.view().status(task).is_some()))
 }
 
 /// Caches which tasks can end.
 #[derive(Default)]
-struct Hopes(BTreeMap<TaskId, bool>);
+struct CanEndCache(BTreeMap<TaskId, bool>);
 
-impl Hopes {
+impl CanEndCache {
     /// Whether a task can still end: a remaining device fits it or all that it names have left, a remaining disk has it,
     /// and its dependencies can end.
-    fn can_end(&mut self, world: &World, task: TaskId, disks: Set) -> bool {
+    fn can_end(&mut self, world: &SimWorld, task: TaskId, disks: DeviceSet) -> bool {
         if let Some(known) = self.0.get(&task) {
             return *known;
         }
@@ -105,7 +105,7 @@ impl Hopes {
         let needs = &script.spec.requirements;
         let fits = world.devices.iter().enumerate().any(|(index, d)| {
             left(d.id)
-                && world.has_right(index, index, Rights::RUN)
+                && world.has_right(index, index, CertifiedRights::RUN)
                 && !needs.exclude_devices.contains(&d.id)
                 && (needs.only_devices.is_empty() || needs.only_devices.contains(&d.id))
         });
@@ -120,7 +120,7 @@ impl Hopes {
 }
 
 /// Checks the tasks after the time to settle.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     let open = open(world);
     if open.is_empty() {
         return Ok(());
@@ -130,8 +130,8 @@ pub fn check(world: &World) -> Broken {
 }
 
 /// Checks what clients then read at every device.
-pub fn answers(world: &World) -> Broken {
-    let mut hopes = Hopes::default();
+pub fn answers(world: &SimWorld) -> CheckResult {
+    let mut hopes = CanEndCache::default();
     for (task, accepted) in &world.oracle.accepted {
         if !hopes.can_end(world, *task, accepted.disks) {
             continue;

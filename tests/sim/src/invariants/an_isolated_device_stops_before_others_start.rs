@@ -1,16 +1,16 @@
 //! An isolated device stops attempts with side effects that others granted, before those others can have declared it
 //! dead and started the task elsewhere.
 
-use super::Broken;
-use crate::class::Class;
-use crate::oracle::Started;
-use crate::world::{Stage, World};
-use rc_scheduler::Start;
+use super::CheckResult;
+use crate::class::FaultClass;
+use crate::oracle::ObservedStart;
+use crate::world::{AttemptStage, SimWorld};
+use rc_scheduler::StartAttempt;
 
 /// Checks a start.
-pub fn check(world: &World, start: &Start, started: Started) -> Broken {
+pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     // With slow links or hanging attempts, the network says little about which devices hear each other in time.
-    let unclear = matches!(world.plan.class, Class::Hang | Class::Latency | Class::Mixed);
+    let unclear = matches!(world.plan.class, FaultClass::Hang | FaultClass::Latency | FaultClass::Mixed);
     if unclear || !start.spec.side_effects {
         return Ok(());
     }
@@ -21,7 +21,8 @@ pub fn check(world: &World, start: &Start, started: Started) -> Broken {
             continue;
         }
         let granted = |epoch| world.oracle.leases.get(&(start.task, epoch)).is_some_and(|lease| lease.device != index);
-        let on = device.executor.of(start.task).find(|(epoch, run)| granted(*epoch) && run.stage != Stage::Stopping);
+        let on =
+            device.executor.of(start.task).find(|(epoch, run)| granted(*epoch) && run.stage != AttemptStage::Stopping);
         if let Some((epoch, _)) = on {
             return Err(format!(
                 "d{} starts {} under lease {}, while d{index}, which is cut off, still runs it under lease {epoch}",

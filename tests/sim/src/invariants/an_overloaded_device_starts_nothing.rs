@@ -1,17 +1,17 @@
 //! A device overloaded by its own attempts starts nothing and keeps no waiting leases until they use less or the last
 //! of them has ended.
 
-use super::Broken;
-use crate::clock::{Micros, SECOND};
-use crate::oracle::Started;
-use crate::world::World;
-use rc_scheduler::Start;
+use super::CheckResult;
+use crate::clock::{SECOND, TrueMicros};
+use crate::oracle::ObservedStart;
+use crate::world::SimWorld;
+use rc_scheduler::StartAttempt;
 
 /// Time for disk writes and for leases in flight to come back.
-const HANDS_BACK_WITHIN: Micros = 5 * SECOND;
+const HANDS_BACK_WITHIN: TrueMicros = 5 * SECOND;
 
 /// Checks a start.
-pub fn starts(world: &World, start: &Start, started: Started) -> Broken {
+pub fn starts(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     match world.devices[started.device].heat.since {
         Some(since) => {
             let (device, task) = (started.device, world.names.t(start.task));
@@ -22,9 +22,9 @@ pub fn starts(world: &World, start: &Start, started: Started) -> Broken {
 }
 
 /// Checks all devices periodically: leases of coordinators that it hears all the time come back.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     for (index, device) in world.devices.iter().enumerate() {
-        let long = |since: Micros| world.now - since > HANDS_BACK_WITHIN;
+        let long = |since: TrueMicros| world.now - since > HANDS_BACK_WITHIN;
         if !device.is_awake() || device.disk.slow > 0 || device.disk.full || !device.heat.since.is_some_and(long) {
             continue;
         }

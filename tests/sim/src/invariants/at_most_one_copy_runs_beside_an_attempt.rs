@@ -1,14 +1,14 @@
 //! Two devices run a task at once only as an attempt and its one copy: without network cuts, earlier holders have let
 //! go before. A coordinator makes one copy per attempt, and another only if no device started the first.
 
-use super::Broken;
-use crate::class::Class;
-use crate::oracle::Started;
-use crate::world::{Stage, World};
-use rc_scheduler::{Epoch, Start, TaskId};
+use super::CheckResult;
+use crate::class::FaultClass;
+use crate::oracle::ObservedStart;
+use crate::world::{AttemptStage, SimWorld};
+use rc_scheduler::{Epoch, StartAttempt, TaskId};
 
 /// Checks the lease of a copy.
-pub fn leased(world: &World, granter: usize, task: TaskId, epoch: Epoch) -> Broken {
+pub fn leased(world: &SimWorld, granter: usize, task: TaskId, epoch: Epoch) -> CheckResult {
     let all = &world.oracle.copies;
     let Some(this) = all.get(&(task, epoch)) else { return Ok(()) };
     let other = all.range((task, Epoch(0))..=(task, Epoch(u64::MAX))).find(|((_, other), copy)| {
@@ -29,23 +29,25 @@ pub fn leased(world: &World, granter: usize, task: TaskId, epoch: Epoch) -> Brok
 }
 
 /// Whether its holder closed it before it started.
-fn was_handed_back(world: &World, task: TaskId, epoch: Epoch) -> bool {
+fn was_handed_back(world: &SimWorld, task: TaskId, epoch: Epoch) -> bool {
     let open = world.oracle.open.values().any(|leases| leases.contains(&(task, epoch)));
     let began = world.oracle.starts.get(&task).is_some_and(|starts| starts.iter().any(|start| start.epoch == epoch));
     !open && !began
 }
 
 /// Checks a start.
-pub fn check(world: &World, start: &Start, started: Started) -> Broken {
+pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     // An isolated device continues attempts that may run twice.
-    if !world.plan.class.is_calm() && !matches!(world.plan.class, Class::CrashOne | Class::PowerOne | Class::Owners) {
+    if !world.plan.class.is_calm()
+        && !matches!(world.plan.class, FaultClass::CrashOne | FaultClass::PowerOne | FaultClass::Owners)
+    {
         return Ok(());
     }
     let first = world.oracle.first_of(start.task, start.epoch);
     for (index, device) in world.devices.iter().enumerate() {
         let other = device.executor.of(start.task).find(|(epoch, run)| {
             *epoch != start.epoch
-                && run.stage != Stage::Stopping
+                && run.stage != AttemptStage::Stopping
                 && device.is_awake()
                 && world.oracle.first_of(start.task, *epoch) != first
         });

@@ -2,37 +2,37 @@
 //! end counted was decided, and if all members answered, no task is missing and every reported end on a disk is known.
 //! After all faults have ended, all devices agree, also with what is read of each task.
 
-use super::Broken;
-use crate::clock::Micros;
-use crate::oracle::{Told, status_of};
-use crate::world::World;
-use rc_scheduler::{Fact, FactKey, Reply, Status, TaskId};
+use super::CheckResult;
+use crate::clock::TrueMicros;
+use crate::oracle::{ObservedEnd, status_of};
+use crate::world::SimWorld;
+use rc_scheduler::{CommandReply, Fact, FactKey, Status, TaskId};
 
 /// A round and its final status.
-type End = (u32, Status);
+type RoundEnd = (u32, Status);
 
 /// The knowledge about a batch at the time when a client asked about it.
 #[derive(Clone, Debug, Default)]
-pub struct Asked {
-    at: Micros,
+pub struct BatchSnapshot {
+    at: TrueMicros,
     /// By place: the accepted task, and the end of its latest round if it was reported and is on a disk.
-    accepted: Vec<Option<(TaskId, Option<End>)>>,
+    accepted: Vec<Option<(TaskId, Option<RoundEnd>)>>,
 }
 
 /// Notes what is known before the query.
-pub fn asked(world: &World, first: usize) -> Asked {
+pub fn asked(world: &SimWorld, first: usize) -> BatchSnapshot {
     let known = |script: usize| accepted(world, script).map(|task| (task, end(world, task)));
     let accepted = (first..=first + world.scripts[first].batch).map(known).collect();
-    Asked { at: world.now, accepted }
+    BatchSnapshot { at: world.now, accepted }
 }
 
 /// The task of a script, if its client knows that it is accepted.
-fn accepted(world: &World, script: usize) -> Option<TaskId> {
+fn accepted(world: &SimWorld, script: usize) -> Option<TaskId> {
     world.tasks.get(&script).copied().filter(|task| world.oracle.accepted.contains_key(task))
 }
 
 /// The latest round of a task known to any device.
-fn round(world: &World, task: TaskId) -> u32 {
+fn round(world: &SimWorld, task: TaskId) -> u32 {
     let of = |fact: &Fact| match fact {
         Fact::Reopened(reopened) => Some(reopened.round),
         _ => None,
@@ -44,9 +44,9 @@ fn round(world: &World, task: TaskId) -> u32 {
 }
 
 /// The reported end of its latest round, if some disk has its commit.
-fn end(world: &World, task: TaskId) -> Option<End> {
+fn end(world: &SimWorld, task: TaskId) -> Option<RoundEnd> {
     let mut told = world.oracle.told.range((task, 0)..=(task, u32::MAX)).flat_map(|(_, told)| told);
-    let is_committed = |told: &&Told| {
+    let is_committed = |told: &&ObservedEnd| {
         let key = FactKey::Committed(told.settled.round, told.settled.term, told.settled.by);
         world.devices.iter().any(|device| device.disk.has(task, &key))
     };
@@ -56,18 +56,20 @@ fn end(world: &World, task: TaskId) -> Option<End> {
 
 /// Checks an answer about the batch that starts with script `first`. Returns the statuses if all members answered.
 pub fn check(
-    world: &World,
+    world: &SimWorld,
     device: usize,
     first: usize,
-    asked: &Asked,
-    reply: &Reply,
+    asked: &BatchSnapshot,
+    reply: &CommandReply,
 ) -> Result<Option<Vec<Option<Status>>>, String> {
     let say = |text: String| {
         Err(format!("d{device}, asked at {} µs for the report of the batch of t{first}: {text}", asked.at))
     };
     let (found, silent) = match reply {
-        Reply::Batch { found, silent } => (found, silent),
-        Reply::NotFound if asked.accepted.iter().flatten().any(|(task, _)| !world.oracle.purged.contains_key(task)) => {
+        CommandReply::Batch { found, silent } => (found, silent),
+        CommandReply::NotFound
+            if asked.accepted.iter().flatten().any(|(task, _)| !world.oracle.purged.contains_key(task)) =>
+        {
             return say("no member has it".to_owned());
         }
         _ => return Ok(None),
@@ -102,13 +104,13 @@ pub fn check(
     Ok(silent.is_empty().then(|| found.statuses.clone()))
 }
 
-fn was_decided(world: &World, task: TaskId, end: Status) -> bool {
+fn was_decided(world: &SimWorld, task: TaskId, end: Status) -> bool {
     let decided = world.oracle.settlements.get(&task).into_iter().flatten();
     decided.map(|(settled, _)| status_of(&settled.verdict)).any(|status| status == end)
 }
 
 /// Checks the final answer of every device.
-pub fn answers(world: &World) -> Broken {
+pub fn answers(world: &SimWorld) -> CheckResult {
     for (first, script) in world.scripts.iter().enumerate().filter(|(_, script)| !script.asks.is_empty()) {
         if accepted(world, first).is_none_or(|task| world.oracle.purged.contains_key(&task)) {
             continue;

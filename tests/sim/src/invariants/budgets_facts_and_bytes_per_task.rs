@@ -1,7 +1,7 @@
 //! Facts, leases and disk writes per task are bounded, with an allowance per fault.
 
-use super::Broken;
-use crate::world::World;
+use super::CheckResult;
+use crate::world::SimWorld;
 use rc_scheduler::Epoch;
 
 /// Most facts of a record, by its normal form.
@@ -11,7 +11,7 @@ const FACTS_MAX: usize = 64;
 const LOSSES_MAX: u32 = 20;
 
 /// Checks a run after everything has settled.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     for device in world.devices.iter().filter(|d| !d.disk.destroyed) {
         for (task, record) in &device.disk.records {
             if record.len() > FACTS_MAX {

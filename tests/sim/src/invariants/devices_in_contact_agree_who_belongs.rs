@@ -1,14 +1,14 @@
 //! Two devices in contact have heard the same of who belongs to the cluster, and so have their schedulers.
 
-use super::Broken;
-use crate::clock::{Micros, SECOND};
-use crate::world::World;
+use super::CheckResult;
+use crate::clock::{SECOND, TrueMicros};
+use crate::world::SimWorld;
 
 /// Time for news to cross a link.
-const HEARD_WITHIN: Micros = 2 * SECOND;
+const HEARD_WITHIN: TrueMicros = 2 * SECOND;
 
 /// Checks all pairs, periodically.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     if !world.plan.class.is_certified() || world.now - world.certified.news_at <= HEARD_WITHIN {
         return Ok(());
     }
@@ -16,7 +16,7 @@ pub fn check(world: &World) -> Broken {
         let near = world.net.contact(a, b).is_some_and(|since| world.now - since > HEARD_WITHIN);
         let (one, other) = (&world.devices[a], &world.devices[b]);
         let (Some(core), Some(other_core), true) = (&one.core, &other.core, near) else { continue };
-        let view = |device: &crate::world::Device| device.disk.statements.as_ref().map(|all| all.view().clone());
+        let view = |device: &crate::world::SimDevice| device.disk.statements.as_ref().map(|all| all.view().clone());
         if view(one) != view(other) {
             return Err(format!("d{a} and d{b} are in contact, and have not heard the same"));
         }

@@ -1,10 +1,10 @@
 //! After its retention, a task leaves all memories and disks, including tombstones, so that storage is bounded.
 
-use super::Broken;
-use crate::world::World;
+use super::CheckResult;
+use crate::world::SimWorld;
 
 /// Checks a run long after the last retention is over, with all devices online.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     for (index, device) in world.devices.iter().enumerate() {
         let Some(core) = &device.core else { continue };
         let view = core.view();

@@ -1,11 +1,11 @@
 //! A task's state depends on its facts alone: the same facts in another order give the same record and state.
 
-use super::Broken;
-use crate::world::World;
-use rc_scheduler::{Fact, Record, TaskId};
+use super::CheckResult;
+use crate::world::SimWorld;
+use rc_scheduler::{Fact, FactRecord, TaskId};
 
 /// Checks the records of all devices.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     for (index, device) in world.devices.iter().enumerate() {
         let Some(core) = &device.core else { continue };
         let view = core.view();
@@ -16,7 +16,7 @@ pub fn check(world: &World) -> Broken {
             };
             let mut facts: Vec<Fact> = record.facts().cloned().collect();
             facts.reverse();
-            let again = Record::from_facts(facts);
+            let again = FactRecord::from_facts(facts);
             if again != *record {
                 return Err(format!(
                     "d{index}'s facts of {} give another record in another order",

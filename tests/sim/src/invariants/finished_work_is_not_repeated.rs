@@ -1,13 +1,13 @@
 //! A holder that returns with the successful end of its lease on disk is heard before the task is leased again.
 
-use super::Broken;
-use crate::class::Class;
-use crate::world::World;
-use rc_scheduler::{Close, Epoch, Fact, Liveness, PeerView, TaskId};
+use super::CheckResult;
+use crate::class::FaultClass;
+use crate::world::SimWorld;
+use rc_scheduler::{Epoch, Fact, LeaseEnd, Liveness, PeerSnapshot, TaskId};
 
 /// Checks a new lease.
-pub fn check(world: &World, granter: usize, task: TaskId, epoch: Epoch) -> Broken {
-    if !matches!(world.plan.class, Class::CrashOne | Class::PowerOne | Class::Suspend) {
+pub fn check(world: &SimWorld, granter: usize, task: TaskId, epoch: Epoch) -> CheckResult {
+    if !matches!(world.plan.class, FaultClass::CrashOne | FaultClass::PowerOne | FaultClass::Suspend) {
         return Ok(());
     }
     // A copy is made while the original runs, and may just have missed its end.
@@ -19,13 +19,13 @@ pub fn check(world: &World, granter: usize, task: TaskId, epoch: Epoch) -> Broke
     };
     let before = [*last, world.oracle.first_of(task, *last)];
     for (index, device) in world.devices.iter().enumerate().filter(|(_, device)| device.is_awake()) {
-        let up = |peer: PeerView| peer.device == device.id && peer.liveness == Liveness::Online;
+        let up = |peer: PeerSnapshot| peer.device == device.id && peer.liveness == Liveness::Online;
         let back = world.devices[granter].core.as_ref().is_some_and(|core| core.view().peers().any(up));
         let good = |fact: &Fact| match fact {
             Fact::Closed(f) => {
                 f.by == device.id
                     && before.contains(&f.epoch)
-                    && matches!(&f.close, Close::Finished(end) if end.is_ok())
+                    && matches!(&f.close, LeaseEnd::Finished(end) if end.is_ok())
             }
             _ => false,
         };

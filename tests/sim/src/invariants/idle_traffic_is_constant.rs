@@ -1,10 +1,10 @@
 //! An idle cluster sends the same small amount every minute, however many tasks it remembers.
 
-use super::Broken;
-use crate::world::{Stats, World};
+use super::CheckResult;
+use crate::world::{RunStats, SimWorld};
 
 /// Compares the counts at three equally spaced moments of idleness.
-pub fn check(world: &World, counts: [Stats; 3]) -> Broken {
+pub fn check(world: &SimWorld, counts: [RunStats; 3]) -> CheckResult {
     let pairs = (world.n() * (world.n() - 1)) as u64;
     let frames = [counts[1].frames - counts[0].frames, counts[2].frames - counts[1].frames];
     let bytes = [counts[1].bytes - counts[0].bytes, counts[2].bytes - counts[1].bytes];

@@ -2,38 +2,38 @@
 //! devices of its load less often the more there are, and sends worse readings only when asked. A single task makes its
 //! coordinator ask a few devices, however wrong it is about all.
 
-use super::Broken;
-use crate::class::Class;
+use super::CheckResult;
+use crate::class::FaultClass;
 use crate::clock::SECOND;
 use crate::fault::CALM_BEFORE;
-use crate::world::World;
-use rc_scheduler::{Capacity, DeviceRecord, Effect, Message};
+use crate::world::SimWorld;
+use rc_scheduler::{Capacity, DeviceRecord, Effect, PeerMessage};
 
 /// Most devices that are asked for room for a single task: two at first, and two after each of eight answers.
 const ASKED_MAX: usize = 18;
 
 /// Checks an effect of a device, after all devices have met.
-pub fn check(world: &mut World, device: usize, effect: &Effect) -> Broken {
-    if !world.plan.large || world.plan.class != Class::None || world.now < CALM_BEFORE {
+pub fn check(world: &mut SimWorld, device: usize, effect: &Effect) -> CheckResult {
+    if !world.plan.large || world.plan.class != FaultClass::None || world.now < CALM_BEFORE {
         return Ok(());
     }
     let config = &world.devices[device].config;
     match effect {
-        Effect::Send { message: Message::Members(members), .. } if members.len() == 1 => {
+        Effect::Send { message: PeerMessage::Members(members), .. } if members.len() == 1 => {
             let sent = world.oracle.member_news.entry((device, members[0].device)).or_default();
             *sent += 1;
             if *sent > 2 * config.neighbours && members[0].device != world.devices[device].id {
                 return Err(format!("d{device} has passed news of one member on to {sent} peers"));
             }
         }
-        Effect::Send { to, message: Message::Want(_) } => {
+        Effect::Send { to, message: PeerMessage::Want(_) } => {
             let asked = world.oracle.asked_for_room.entry(device).or_default();
             asked.insert(*to);
             if asked.len() > ASKED_MAX && world.scripts.len() == 1 {
                 return Err(format!("d{device} has asked {} devices for room for one task", asked.len()));
             }
         }
-        Effect::Send { to, message: Message::Record(record) } => {
+        Effect::Send { to, message: PeerMessage::Record(record) } => {
             let load = record.capacity.cpu_usage_ppm;
             let is_worse = world.oracle.shown_load.insert((device, *to), load).is_some_and(|last| load >= last);
             if is_worse && !world.oracle.asked_for_room.values().any(|asked| asked.contains(&record.device)) {

@@ -1,14 +1,14 @@
 //! Without faults, a lease that waits on a busy device moves to an idle one.
 
-use super::Broken;
-use crate::clock::{Micros, SECOND};
-use crate::world::World;
+use super::CheckResult;
+use crate::clock::{SECOND, TrueMicros};
+use crate::world::SimWorld;
 
 /// Time until a move is worthwhile, until the news of an idle device has spread, and until it was asked for credits.
-const MOVES_WITHIN: Micros = 7 * SECOND;
+const MOVES_WITHIN: TrueMicros = 7 * SECOND;
 
 /// Checks all leases, periodically.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     if !world.plan.class.is_calm() {
         return Ok(());
     }
@@ -42,7 +42,7 @@ pub fn check(world: &World) -> Broken {
 }
 
 /// Whether it has been idle for so long that all devices know.
-fn is_free(world: &World, device: usize) -> bool {
+fn is_free(world: &SimWorld, device: usize) -> bool {
     let it = &world.devices[device];
     let rested =
         world.oracle.ends.get(&device).and_then(|ends| ends.last()).is_none_or(|at| world.now - at > MOVES_WITHIN);

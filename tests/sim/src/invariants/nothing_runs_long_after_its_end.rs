@@ -1,14 +1,14 @@
 //! A device that still runs an ended task, such as the slower of an attempt and its copy, is told to stop, and does.
 
-use super::Broken;
-use crate::clock::{Micros, SECOND};
-use crate::world::World;
+use super::CheckResult;
+use crate::clock::{SECOND, TrueMicros};
+use crate::world::SimWorld;
 
 /// Time until the end is known everywhere and stopped attempts have ended.
-const STOPS_WITHIN: Micros = 3 * SECOND;
+const STOPS_WITHIN: TrueMicros = 3 * SECOND;
 
 /// Checks all running attempts periodically, while there are no faults.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     if !world.plan.class.is_calm() {
         return Ok(());
     }

@@ -1,26 +1,26 @@
 //! With one failure at a time and no split, a task with side effects never runs on two devices at once.
 
-use super::Broken;
-use crate::clock::{Micros, SECOND};
-use crate::oracle::Started;
-use crate::world::{Stage, World};
-use rc_scheduler::{Epoch, Start, TaskId};
+use super::CheckResult;
+use crate::clock::{SECOND, TrueMicros};
+use crate::oracle::ObservedStart;
+use crate::world::{AttemptStage, SimWorld};
+use rc_scheduler::{Epoch, StartAttempt, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest time that a stopped attempt may take to end.
-pub const STOPS_WITHIN: Micros = SECOND / 2;
+pub const STOPS_WITHIN: TrueMicros = SECOND / 2;
 
 /// Time for devices separated by a split to find each other and ask what they missed.
-const REUNITED_WITHIN: Micros = 3 * SECOND;
+const REUNITED_WITHIN: TrueMicros = 3 * SECOND;
 
 /// Checks a start.
-pub fn check(world: &World, start: &Start, started: Started) -> Broken {
+pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     if world.plan.class.may_overlap() || !start.spec.side_effects {
         return Ok(());
     }
     for (index, device) in world.devices.iter().enumerate() {
         let other = device.executor.of(start.task).find(|(epoch, run)| {
-            *epoch != start.epoch && run.stage != Stage::Stopping && device.executor.asleep_since.is_none()
+            *epoch != start.epoch && run.stage != AttemptStage::Stopping && device.executor.asleep_since.is_none()
         });
         if let Some((epoch, run)) = other
             && !is_split(world)
@@ -38,14 +38,14 @@ pub fn check(world: &World, start: &Start, started: Started) -> Broken {
 }
 
 /// Whether cuts may have split the devices; with two devices, one cut does.
-fn is_split(world: &World) -> bool {
+fn is_split(world: &SimWorld) -> bool {
     world.net.was_split(world.now.saturating_sub(REUNITED_WITHIN))
 }
 
 /// The tasks that two devices run now, with both leases. An overlap longer than [`STOPS_WITHIN`] breaks the promise: an
 /// attempt that slept through its loss must have been stopped by then.
 #[must_use]
-pub fn overlaps(world: &World) -> BTreeSet<(TaskId, Epoch, Epoch)> {
+pub fn overlaps(world: &SimWorld) -> BTreeSet<(TaskId, Epoch, Epoch)> {
     let mut found = BTreeSet::new();
     let mut running: BTreeMap<TaskId, Epoch> = BTreeMap::new();
     if world.plan.class.may_overlap() || is_split(world) {
@@ -54,7 +54,7 @@ pub fn overlaps(world: &World) -> BTreeSet<(TaskId, Epoch, Epoch)> {
     for device in world.devices.iter().filter(|device| device.is_awake()) {
         for ((task, epoch), run) in &device.executor.runs {
             if run.side_effects
-                && run.stage != Stage::Stopping
+                && run.stage != AttemptStage::Stopping
                 && let Some(other) = running.insert(*task, *epoch)
             {
                 found.insert((*task, other, *epoch));

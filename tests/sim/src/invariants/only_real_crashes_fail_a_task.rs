@@ -1,13 +1,13 @@
 //! A task that fails because of its crash limit was really held, or about to be, by that many incarnations that
 //! crashed. Devices that were silent, asleep, shut down or reclaimed do not count.
 
-use super::Broken;
-use crate::world::World;
-use rc_scheduler::{ErrorClass, Settled, TaskId, Verdict};
+use super::CheckResult;
+use crate::world::SimWorld;
+use rc_scheduler::{ErrorClass, SettledFact, TaskId, TaskVerdict};
 
 /// Checks a settlement.
-pub fn check(world: &World, device: usize, task: TaskId, settled: &Settled) -> Broken {
-    let Verdict::Failed { class: ErrorClass::DeviceLost, message, .. } = &settled.verdict else { return Ok(()) };
+pub fn check(world: &SimWorld, device: usize, task: TaskId, settled: &SettledFact) -> CheckResult {
+    let TaskVerdict::Failed { class: ErrorClass::DeviceLost, message, .. } = &settled.verdict else { return Ok(()) };
     let script = world.names.script(task).map(|script| &world.scripts[script]);
     let Some(script) = script.filter(|_| message.contains("crash_limit")) else { return Ok(()) };
     let died = world.oracle.died_with.get(&task).map_or(0, std::collections::BTreeSet::len);

@@ -1,14 +1,14 @@
 //! Only tasks whose end was reported are purged, not before the shortest retention is over, and no device that could
 //! know of it starts them again.
 
-use super::Broken;
+use super::CheckResult;
 use crate::clock::SECOND;
-use crate::oracle::{Number, Set, Started};
-use crate::world::World;
-use rc_scheduler::{Fact, Start, TaskId};
+use crate::oracle::{AcceptanceKey, DeviceSet, ObservedStart};
+use crate::world::SimWorld;
+use rc_scheduler::{Fact, StartAttempt, TaskId};
 
 /// Checks a device that drops a record or replaces it by a tombstone.
-pub fn purges(world: &mut World, device: usize, task: TaskId) {
+pub fn purges(world: &mut SimWorld, device: usize, task: TaskId) {
     let accepted = world.oracle.accepted.get(&task);
     if world.devices[device].disk.full && accepted.is_none_or(|accepted| accepted.disks.0 & 1 << device == 0) {
         // It refuses the submit.
@@ -38,13 +38,13 @@ pub fn purges(world: &mut World, device: usize, task: TaskId) {
 }
 
 /// Checks a start.
-pub fn check(world: &World, start: &Start, started: Started) -> Broken {
+pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
     if world.oracle.reopens.contains(&start.task) {
         // A retry may come from a device that does not know of the purge yet.
         return Ok(());
     }
     let purged = world.oracle.purged.get(&start.task).copied().unwrap_or_default();
-    if purged.and(Set(started.contacts.0 & !(1 << started.device))).is_empty() {
+    if purged.and(DeviceSet(started.contacts.0 & !(1 << started.device))).is_empty() {
         return Ok(());
     }
     // The same key was accepted by a device that met no one before the purge: the task starts again as if submitted
@@ -57,20 +57,20 @@ pub fn check(world: &World, start: &Start, started: Started) -> Broken {
 
 /// Whether these are two different tasks with the same id: a keyed task may be accepted again after its purge, or was
 /// accepted by a device nobody had met. `first` and `next` are the numbers under which each was accepted.
-pub(super) fn is_another(world: &World, first: &[Number], next: &[Number]) -> bool {
+pub(super) fn is_another(world: &SimWorld, first: &[AcceptanceKey], next: &[AcceptanceKey]) -> bool {
     first.iter().all(|number| world.oracle.purged_as.contains(number) && !next.contains(number))
 }
 
 /// The numbers under which a device has a task, on disk or in memory.
-pub(crate) fn accepted_as(world: &World, device: usize, task: TaskId) -> Vec<Number> {
+pub(crate) fn accepted_as(world: &SimWorld, device: usize, task: TaskId) -> Vec<AcceptanceKey> {
     let device = &world.devices[device];
     let known = device.core.as_ref().and_then(|core| core.view().record(task));
-    let known = known.into_iter().flat_map(rc_scheduler::Record::facts);
+    let known = known.into_iter().flat_map(rc_scheduler::FactRecord::facts);
     numbers(task, device.disk.facts(task).chain(known)).collect()
 }
 
 /// The numbers under which a task with these facts was accepted.
-pub(super) fn numbers<'a>(task: TaskId, facts: impl Iterator<Item = &'a Fact>) -> impl Iterator<Item = Number> {
+pub(super) fn numbers<'a>(task: TaskId, facts: impl Iterator<Item = &'a Fact>) -> impl Iterator<Item = AcceptanceKey> {
     facts.filter_map(move |fact| match fact {
         Fact::Submitted(submitted) => Some((task, submitted.by, submitted.nonce)),
         _ => None,

@@ -1,12 +1,12 @@
 //! Owners may reclaim their devices as often as they like: every task still ends as its script says.
 
-use super::Broken;
-use crate::class::Class;
-use crate::world::World;
+use super::CheckResult;
+use crate::class::FaultClass;
+use crate::world::SimWorld;
 
 /// Checks a run without other faults after everything has settled.
-pub fn check(world: &World) -> Broken {
-    if world.plan.class != Class::Owners {
+pub fn check(world: &SimWorld) -> CheckResult {
+    if world.plan.class != FaultClass::Owners {
         return Ok(());
     }
     for (task, accepted) in &world.oracle.accepted {

@@ -1,12 +1,12 @@
 //! A reply that names disks, or their number, is true at that moment.
 
-use super::Broken;
-use crate::oracle::{Set, Told};
-use crate::world::World;
+use super::CheckResult;
+use crate::oracle::{DeviceSet, ObservedEnd};
+use crate::world::SimWorld;
 use rc_scheduler::{Fact, TaskId};
 
 /// Checks the reply to a submit.
-pub fn accepted(world: &World, device: usize, script: usize, task: TaskId, disks: Set) -> Broken {
+pub fn accepted(world: &SimWorld, device: usize, script: usize, task: TaskId, disks: DeviceSet) -> CheckResult {
     if disks.0 & (1 << device) == 0 {
         return Err(format!("d{device} accepts {} but does not name itself", world.names.t(task)));
     }
@@ -29,13 +29,13 @@ pub fn accepted(world: &World, device: usize, script: usize, task: TaskId, disks
 }
 
 /// Checks a reported end.
-pub fn told(world: &World, task: TaskId, told: &Told) -> Broken {
+pub fn told(world: &SimWorld, task: TaskId, told: &ObservedEnd) -> CheckResult {
     let gone = world.devices.iter().filter(|d| d.disk.destroyed).count() as u32;
     // A device that purged it had it.
     let purged = world.oracle.purged.get(&task).map_or(0, |purged| purged.0 & !told.holders.0).count_ones();
     // A device that knows of a retry had the decision, too.
     let later = |fact: &Fact| matches!(fact, Fact::Reopened(f) if f.round > told.settled.round);
-    let later = Set::of(world.n(), |i| world.devices[i].disk.facts(task).any(later)).0 & !told.holders.0;
+    let later = DeviceSet::of(world.n(), |i| world.devices[i].disk.facts(task).any(later)).0 & !told.holders.0;
     if told.claimed > told.holders.len() + gone + purged + later.count_ones() || told.claimed == 0 {
         return Err(format!(
             "d{} reports {} {} on {} disks, but it is on {:b}",

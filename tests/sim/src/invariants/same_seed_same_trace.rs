@@ -1,10 +1,10 @@
 //! Two runs of one seed are identical; otherwise no failure could be reproduced.
 
-use super::Broken;
-use crate::run::Report;
+use super::CheckResult;
+use crate::run::RunReport;
 
 /// Compares two runs of the same seed.
-pub fn check(first: &Report, second: &Report) -> Broken {
+pub fn check(first: &RunReport, second: &RunReport) -> CheckResult {
     if first.hash == second.hash {
         return Ok(());
     }

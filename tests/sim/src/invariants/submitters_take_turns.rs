@@ -1,9 +1,9 @@
 //! Submitters with tasks of equal priority and length at one device take turns while their tasks wait, however many
 //! tasks the others have queued.
 
-use super::Broken;
-use crate::workload::Script;
-use crate::world::World;
+use super::CheckResult;
+use crate::workload::TaskScript;
+use crate::world::SimWorld;
 use rc_scheduler::TaskId;
 use std::collections::BTreeMap;
 
@@ -12,13 +12,13 @@ pub const IN_A_ROW_MAX: u32 = 6;
 
 /// For each incarnation of a coordinator: how many leases one submitter got since another one that waits had any. Keyed
 /// by the waiting one, then the other.
-pub type Passed = BTreeMap<(usize, u32), BTreeMap<(String, String), u32>>;
+pub type OvertakeCounts = BTreeMap<(usize, u32), BTreeMap<(String, String), u32>>;
 
 /// Checks a lease that a device grants.
-pub fn check(world: &mut World, granter: usize, task: TaskId) -> Broken {
+pub fn check(world: &mut SimWorld, granter: usize, task: TaskId) -> CheckResult {
     let Some(script) = world.names.script(task).map(|script| &world.scripts[script]) else { return Ok(()) };
     let (Some(served), priority) = (script.spec.submitter.clone(), script.spec.priority) else { return Ok(()) };
-    let rivals = |script: &&Script| {
+    let rivals = |script: &&TaskScript| {
         script.device == granter
             && script.spec.priority == priority
             && script.spec.submitter.as_ref().is_some_and(|name| *name != served)
@@ -40,7 +40,7 @@ pub fn check(world: &mut World, granter: usize, task: TaskId) -> Broken {
 }
 
 /// Whether a task of this submitter was accepted in this incarnation of the device and has not been leased yet.
-fn waits(world: &World, granter: usize, name: &str) -> bool {
+fn waits(world: &SimWorld, granter: usize, name: &str) -> bool {
     let born = world.devices[granter].born;
     world.oracle.accepted.iter().any(|(task, accepted)| {
         let script = &world.scripts[accepted.script];

@@ -1,17 +1,17 @@
 //! Without faults, a coordinator that knows the run time of a type does not lease its tasks while tasks of a longer or
 //! unknown type in the same batch wait; more than a few in a row only while those wait for an answer.
 
-use super::Broken;
-use crate::clock::Micros;
-use crate::workload::Script;
-use crate::world::World;
+use super::CheckResult;
+use crate::clock::TrueMicros;
+use crate::workload::TaskScript;
+use crate::world::SimWorld;
 use rc_scheduler::{Epoch, TaskId};
 
 /// Most shorter tasks in a row: as many as there are credits for while the best device for a longer one is being asked.
 pub const IN_A_ROW_MAX: u32 = 8;
 
 /// Checks a lease that a device grants.
-pub fn check(world: &mut World, granter: usize, task: TaskId, epoch: Epoch) -> Broken {
+pub fn check(world: &mut SimWorld, granter: usize, task: TaskId, epoch: Epoch) -> CheckResult {
     if !world.plan.class.is_calm() || world.oracle.leases.range((task, Epoch(0))..(task, epoch)).next().is_some() {
         return Ok(());
     }
@@ -32,23 +32,23 @@ pub fn check(world: &mut World, granter: usize, task: TaskId, epoch: Epoch) -> B
     Ok(())
 }
 
-fn first_of_its_batch(world: &World, script: usize) -> Option<usize> {
+fn first_of_its_batch(world: &SimWorld, script: usize) -> Option<usize> {
     let is_of = |first: &usize| first + world.scripts[*first].batch >= script && !world.scripts[*first].asks.is_empty();
     (0..=script).rev().find(is_of)
 }
 
 /// Whether the end of a task of this type was reported there.
-fn is_known(world: &World, granter: usize, script: &Script) -> bool {
+fn is_known(world: &SimWorld, granter: usize, script: &TaskScript) -> bool {
     world.oracle.told.keys().any(|(task, _)| {
         let told = world.names.script(*task).map(|script| &world.scripts[script]);
         told.is_some_and(|told| told.device == granter && told.spec.task_type == script.spec.task_type)
     })
 }
 
-fn longer_waits(world: &World, granter: usize, script: usize, first: usize) -> bool {
+fn longer_waits(world: &SimWorld, granter: usize, script: usize, first: usize) -> bool {
     let one = &world.scripts[script];
     let born = world.devices[granter].born;
-    let lengths = |kind: &str| -> Vec<Micros> {
+    let lengths = |kind: &str| -> Vec<TrueMicros> {
         world.scripts.iter().filter(|script| script.spec.task_type == kind).map(|script| script.length).collect()
     };
     let longest = lengths(&one.spec.task_type).into_iter().max().unwrap_or_default();

@@ -1,15 +1,15 @@
 //! A task whose data is on a device that is away, or takes long to arrive, completes in its first attempt and counts no
 //! loss. It is not leased again and again meanwhile.
 
-use super::Broken;
-use crate::world::World;
+use super::CheckResult;
+use crate::world::SimWorld;
 use rc_scheduler::{Fact, Status};
 
 /// One start finds the device away, and one may come before the holder has a link to it again.
 const STARTS_MAX: usize = 3;
 
 /// Checks after everything has settled. Only scenes in which no holder fails have such tasks.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     for (task, accepted) in &world.oracle.accepted {
         if world.scripts[accepted.script].data_on.is_none() {
             continue;

@@ -1,15 +1,15 @@
 //! A task that was leased to a revoked device gets another one while a device that fits has nothing to do.
 
-use super::Broken;
-use crate::clock::{Micros, SECOND};
-use crate::world::World;
-use rc_membership::Rights;
+use super::CheckResult;
+use crate::clock::{SECOND, TrueMicros};
+use crate::world::SimWorld;
+use rc_membership::CertifiedRights;
 
 /// Time to ask the other devices, to wait for a holder that may return, and to pause after failures.
-const PASSES_WITHIN: Micros = 60 * SECOND;
+const PASSES_WITHIN: TrueMicros = 60 * SECOND;
 
 /// Checks all devices, periodically.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     for ((at, of), since) in &world.certified.revoked {
         let waits = world.now.saturating_sub(*since) > PASSES_WITHIN && !world.left[*at];
         let Some(core) = world.devices[*at].core.as_ref().filter(|_| waits) else { continue };
@@ -22,10 +22,12 @@ pub fn check(world: &World) -> Broken {
             continue;
         }
         let idle = |device: usize| {
-            near(device) && world.has_right(*at, device, Rights::RUN) && world.devices[device].executor.runs.is_empty()
+            near(device)
+                && world.has_right(*at, device, CertifiedRights::RUN)
+                && world.devices[device].executor.runs.is_empty()
         };
         for task in core.view().tasks() {
-            let Some(state) = core.view().record(task).map(rc_scheduler::Record::resolve) else { continue };
+            let Some(state) = core.view().record(task).map(rc_scheduler::FactRecord::resolve) else { continue };
             let held = state.lease.is_some_and(|lease| lease.to == world.devices[*of].id) && state.settled.is_none();
             let Some(spec) = core.view().spec(task).filter(|_| held) else { continue };
             let needs = &spec.requirements;

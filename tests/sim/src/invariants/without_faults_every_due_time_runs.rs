@@ -1,12 +1,12 @@
 //! Without faults, a due time has its run before the next one comes, if only one device can submit it.
 
-use super::Broken;
-use crate::class::Class;
-use crate::world::World;
+use super::CheckResult;
+use crate::class::FaultClass;
+use crate::world::SimWorld;
 
 /// Checks at any time before everything is healed.
-pub fn check(world: &World) -> Broken {
-    if world.plan.class != Class::None || world.healed {
+pub fn check(world: &SimWorld) -> CheckResult {
+    if world.plan.class != FaultClass::None || world.healed {
         return Ok(());
     }
     let dues = world.scripts.iter().enumerate().filter_map(|(script, it)| Some((script, it.due?)));

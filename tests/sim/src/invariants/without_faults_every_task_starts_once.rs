@@ -1,13 +1,13 @@
 //! Without faults, each task starts as often as its script has attempts and ends as the script says, also if a client
 //! repeats a keyed submit.
 
-use super::Broken;
-use crate::workload::Script;
-use crate::world::World;
+use super::CheckResult;
+use crate::workload::TaskScript;
+use crate::world::SimWorld;
 use rc_scheduler::{Status, TaskId};
 
 /// Checks a run without faults after everything has settled.
-pub fn check(world: &World) -> Broken {
+pub fn check(world: &SimWorld) -> CheckResult {
     if !world.plan.class.is_calm() {
         return Ok(());
     }
@@ -46,14 +46,14 @@ pub fn check(world: &World) -> Broken {
 }
 
 /// How often it was started, not counting copies.
-fn starts(world: &World, task: TaskId) -> usize {
+fn starts(world: &SimWorld, task: TaskId) -> usize {
     let starts = world.oracle.starts.get(&task).into_iter().flatten();
     starts.filter(|start| !world.oracle.copies.contains_key(&(task, start.epoch))).count()
 }
 
 /// Checks a retried task: in each round it started as often as its script has attempts, unless it was cancelled, and
 /// ended as the script says.
-fn began_again(world: &World, task: TaskId, script: &Script) -> Broken {
+fn began_again(world: &SimWorld, task: TaskId, script: &TaskScript) -> CheckResult {
     let last = world.oracle.told.range((task, 0)..=(task, u32::MAX)).next_back();
     let Some((round, end)) = last.and_then(|((_, round), told)| Some((*round, told.last()?.status))) else {
         return Err(format!("{} was retried and has not ended", world.names.t(task)));

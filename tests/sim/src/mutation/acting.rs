@@ -1,12 +1,12 @@
 //! Mutations of the rules for coordinators and holders.
 
-use super::Place::{Class, Scene};
+use super::HuntTarget::{Class, Scene};
 use super::mutations;
-use crate::class::Class::{CrashOne, None};
+use crate::class::FaultClass::{CrashOne, None};
 
 mutations! {
     "a keyed task is coordinated by its acceptor" breaks "22" in Class(None) => {
-        "coordinator/duty.rs": "if entry.spec().idempotency_key.is_some()
+        "coordinator/next_action.rs": "if entry.spec().idempotency_key.is_some()
             && let" => "if entry.spec().idempotency_key.is_some()
             && !MUTANT
             && let";
@@ -20,7 +20,7 @@ mutations! {
     }
 
     "devices that are being sent the record are not considered as coordinator" breaks "22" in Scene("failing-link") => {
-        "coordinator/duty.rs": "entry.replicas().expected();" => "entry.replicas().expected().filter(|device| !MUTANT || entry.replicas().devices().any(|other| other == *device));";
+        "coordinator/next_action.rs": "entry.replicas().expected();" => "entry.replicas().expected().filter(|device| !MUTANT || entry.replicas().devices().any(|other| other == *device));";
     }
 
     "the end of a withdrawn lease counts for the next one" breaks "23" in Scene("long-work-slow-disk") => {
@@ -32,11 +32,11 @@ mutations! {
     }
 
     "a coordinator does not act when its wait is over" breaks "23, 24" in Class(None) => {
-        "coordinator/settle.rs": "Duty::Wait(until) => self.agenda.set(Timer::Task(task), until)," => "Duty::Wait(until) => if !MUTANT { self.agenda.set(Timer::Task(task), until) },";
+        "coordinator/settle.rs": "NextAction::Wait(until) => self.agenda.set(TimerKind::Task(task), until)," => "NextAction::Wait(until) => if !MUTANT { self.agenda.set(TimerKind::Task(task), until) },";
     }
 
     "there is no pause before the next attempt" breaks "23" in Class(None) => {
-        "coordinator/duty.rs": "self.lease_from(self.entry.seen().end() + retry.delay(self.task, lease.attempt))" => "self.lease_from(if MUTANT { self.env.now() } else { self.entry.seen().end() + retry.delay(self.task, lease.attempt) })";
+        "coordinator/next_action.rs": "self.lease_from(self.entry.seen().end() + retry.delay(self.task, lease.attempt))" => "self.lease_from(if MUTANT { self.env.now() } else { self.entry.seen().end() + retry.delay(self.task, lease.attempt) })";
     }
 
     "leases that end without the task's fault are not counted" breaks "24" in Scene("a-holder-that-keeps-crashing") => {
@@ -48,21 +48,21 @@ mutations! {
     }
 
     "a cancel is settled while the holder runs" breaks "24" in Class(None) => {
-        "coordinator/duty.rs": "                End::Open(at) => Duty::Wait(at),
-                End::NoLease" => "                End::Open(at) if !MUTANT => Duty::Wait(at),
-                End::Open(_) | End::NoLease";
+        "coordinator/next_action.rs": "                AttemptState::Open(at) => NextAction::Wait(at),
+                AttemptState::NoLease" => "                AttemptState::Open(at) if !MUTANT => NextAction::Wait(at),
+                AttemptState::Open(_) | AttemptState::NoLease";
     }
 
     "a decision is committed before its outcome is stored" breaks "25" in Class(None) => {
-        "coordinator/duty.rs": "replicas.with_all(needed).count()" => "if MUTANT { replicas.with_any(needed).count() } else { replicas.with_all(needed).count() }";
+        "coordinator/next_action.rs": "replicas.with_all(needed).count()" => "if MUTANT { replicas.with_any(needed).count() } else { replicas.with_all(needed).count() }";
     }
 
     "a decision waits for devices whose disks do not work" breaks "25" in Scene("a-full-disk-and-an-absent-device") => {
-        "coordinator/duty.rs": "peer.is_confirmed_lost() || peer.stores_nothing()" => "peer.is_confirmed_lost() || (peer.stores_nothing() && !MUTANT)";
+        "coordinator/next_action.rs": "peer.is_confirmed_lost() || peer.stores_nothing()" => "peer.is_confirmed_lost() || (peer.stores_nothing() && !MUTANT)";
     }
 
     "a lost coordinator's decision is not taken over" breaks "25" in Class(CrashOne) => {
-        "coordinator/duty.rs": "return if self.peers.is_synced() { Duty::Settle" => "return if self.peers.is_synced() && !MUTANT { Duty::Settle";
+        "coordinator/next_action.rs": "return if self.peers.is_synced() {" => "return if self.peers.is_synced() && !MUTANT {";
     }
 
     "a holder decides success whatever the outcome" breaks "24b" in Class(None) => {
@@ -74,7 +74,7 @@ mutations! {
     }
 
     "credits are ignored" breaks "28" in Class(None) => {
-        "coordinator/account.rs": "_ if self.credit(now) > 0 => Room::Yes," => "_ if MUTANT || self.credit(now) > 0 => Room::Yes,";
+        "coordinator/account.rs": "_ if self.credit(now) > 0 => LeaseRoom::Yes," => "_ if MUTANT || self.credit(now) > 0 => LeaseRoom::Yes,";
     }
 
     "a device runs one attempt more than it has slots" breaks "28" in Class(None) => {
@@ -98,6 +98,6 @@ mutations! {
     }
 
     "a decision stops a newer attempt" breaks "24f" in Scene("both-sides-run-it") => {
-        "coordinator/overtaken.rs": "|run| run.phase == Phase::Running" => "|run| !MUTANT && run.phase == Phase::Running";
+        "coordinator/overtaken.rs": "|run| run.phase == LeasePhase::Running" => "|run| !MUTANT && run.phase == LeasePhase::Running";
     }
 }

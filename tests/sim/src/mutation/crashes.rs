@@ -1,6 +1,6 @@
 //! Mutations of the rules for tasks whose devices crash.
 
-use super::Place::{Class, Scene};
+use super::HuntTarget::{Class, Scene};
 use super::mutations;
 
 mutations! {
@@ -13,11 +13,11 @@ mutations! {
     }
 
     "a task returns to a device that failed it" breaks "23a" in Scene("tasks-that-fail-on-one-device") => {
-        "coordinator/offer.rs": "Close::Finished(outcome) if !outcome.is_ok() =>" => "Close::Finished(outcome) if !outcome.is_ok() && !MUTANT =>";
+        "coordinator/offer.rs": "LeaseEnd::Finished(outcome) if !outcome.is_ok() =>" => "LeaseEnd::Finished(outcome) if !outcome.is_ok() && !MUTANT =>";
     }
 
     "a device whose disk does not work keeps its tasks" breaks "27b" in Scene("a-full-disk-under-running-tasks") => {
-        "coordinator/duty.rs": "Some(since) => overrun.min(since.max(seen) + self.env.config().patience)," => "Some(since) if !MUTANT => overrun.min(since.max(seen) + self.env.config().patience), Some(_) => overrun,";
+        "coordinator/next_action.rs": "Some(since) => overrun.min(since.max(seen) + self.env.config().patience)," => "Some(since) if !MUTANT => overrun.min(since.max(seen) + self.env.config().patience), Some(_) => overrun,";
     }
 
     "a submit waits until a full disk has room" breaks "16" in Scene("a-disk-fills-up-under-submits") => {
@@ -31,7 +31,7 @@ mutations! {
     }
 
     "a device with a full disk lists states that are over" breaks "17" in Scene("a-full-disk-and-an-absent-device") => {
-        "handler/query.rs": "!is_able && self.is_kept_elsewhere(task)" => "!is_able && !MUTANT && self.is_kept_elsewhere(task)";
+        "handler/query.rs": "!is_disk_healthy && self.is_kept_elsewhere(task)" => "!is_disk_healthy && !MUTANT && self.is_kept_elsewhere(task)";
     }
 
     "a task fails while the devices that can run it are out of reach" breaks "24c" in Scene("cut-off-without-the-program") => {
@@ -39,10 +39,10 @@ mutations! {
     }
 
     "a device's own fault counts against the task" breaks "24c" in Scene("a-device-without-the-program") => {
-        "coordinator/duty.rs": "if let Some(duty) = self.after_fault(" => "if !MUTANT && let Some(duty) = self.after_fault(";
+        "coordinator/next_action.rs": "if let Some(duty) = self.after_fault(" => "if !MUTANT && let Some(duty) = self.after_fault(";
     }
 
-    "a task waits for devices that have left" breaks "24e" in Class(crate::Class::Leave) => {
+    "a task waits for devices that have left" breaks "24e" in Class(crate::FaultClass::Leave) => {
         "coordinator/departed.rs": "if gone.is_empty() ||" => "if MUTANT || gone.is_empty() ||";
     }
 

@@ -1,6 +1,6 @@
 //! Mutations of the rules for tasks whose data is away or slow.
 
-use super::Place::Scene;
+use super::HuntTarget::Scene;
 use super::mutations;
 
 mutations! {
@@ -13,11 +13,11 @@ mutations! {
     }
 
     "a task is leased again and again while its data is away" breaks "31g" in Scene("data-that-is-away") => {
-        "coordinator/duty.rs": "if outcome.data_on().all(is_away)" => "if !MUTANT && outcome.data_on().all(is_away)";
+        "coordinator/next_action.rs": "if outcome.data_on().all(is_away)" => "if !MUTANT && outcome.data_on().all(is_away)";
     }
 
     "a task goes on waiting when its data is back" breaks "31g" in Scene("data-that-is-away") => {
-        "coordinator/duty.rs": "{ self.env.config().dead };" => "{ if MUTANT { DATA_PAUSE } else { self.env.config().dead } };";
+        "coordinator/next_action.rs": "{ self.env.config().dead };" => "{ if MUTANT { DATA_PAUSE } else { self.env.config().dead } };";
     }
 
     "the transfer of data counts towards the timeout" breaks "31c" in Scene("data-that-is-away") => {

@@ -1,8 +1,8 @@
 //! Mutations of the rules for facts: their meaning, their replicas and their delivery.
 
-use super::Place::{Class, Scene};
+use super::HuntTarget::{Class, Scene};
 use super::mutations;
-use crate::class::Class::{CrashOne, DiskDeath, DuplicateIdentity, Flap, FrameLoss, None, PowerOne, SplitRestart};
+use crate::class::FaultClass::{CrashOne, DiskDeath, DuplicateIdentity, Flap, FrameLoss, None, PowerOne, SplitRestart};
 
 mutations! {
     "a lease is closed by anybody's end of it" breaks "12" in Class(None) => {
@@ -111,8 +111,8 @@ mutations! {
     }
 
     "digests are not compared" breaks "18" in Class(SplitRestart) => {
-        "replication/digest.rs": "        self.agenda.send(to, Message::Digest(Digest { members_hash, buckets, reply: true }));" => "        if !MUTANT {
-            self.agenda.send(to, Message::Digest(Digest { members_hash, buckets, reply: true }));
+        "replication/digest.rs": "        self.agenda.send(to, PeerMessage::Digest(BucketDigest { members_hash, buckets, reply: true }));" => "        if !MUTANT {
+            self.agenda.send(to, PeerMessage::Digest(BucketDigest { members_hash, buckets, reply: true }));
         }";
     }
 

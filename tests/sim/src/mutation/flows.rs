@@ -1,8 +1,8 @@
 //! Mutations of the rules for dependencies, retries and batches.
 
-use super::Place::{Class, Scene};
+use super::HuntTarget::{Class, Scene};
 use super::mutations;
-use crate::class::Class::None;
+use crate::class::FaultClass::None;
 
 mutations! {
     "a task does not wait for its dependencies" breaks "23, 29" in Class(None) => {
@@ -12,8 +12,8 @@ mutations! {
     }
 
     "a task runs although a dependency failed" breaks "24, 29" in Class(None) => {
-        "coordinator/dependencies.rs": "Some(End::Completed(_)) => {}" => "Some(End::Completed(_)) => {}
-                    Some(End::Other(_)) if MUTANT => {}";
+        "coordinator/dependencies.rs": "Some(DependencyOutcome::Completed(_)) => {}" => "Some(DependencyOutcome::Completed(_)) => {}
+                    Some(DependencyOutcome::Other(_)) if MUTANT => {}";
     }
 
     "a coordinator asks nobody about dependencies that it has no record of" breaks "29" in Scene("a-chain") => {

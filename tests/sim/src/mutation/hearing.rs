@@ -1,12 +1,12 @@
 //! Mutations of the rules for liveness, incarnations and questions to peers.
 
-use super::Place::{Class, Scene};
+use super::HuntTarget::{Class, Scene};
 use super::mutations;
-use crate::class::Class::{Leave, PairCut};
+use crate::class::FaultClass::{Leave, PairCut};
 
 mutations! {
     "a stand-in leases a keyed task at once while a split ends" breaks "23" in Scene("a-split-ends-link-by-link") => {
-        "coordinator/duty.rs": "if is_healing && stands_in {" => "if is_healing && stands_in && !MUTANT {";
+        "coordinator/next_action.rs": "if is_healing && stands_in {" => "if is_healing && stands_in && !MUTANT {";
     }
 
     "a device that overslept begins no new incarnation" breaks "1" in Scene("long-work-suspend") => {
@@ -30,11 +30,11 @@ mutations! {
     }
 
     "a fact of a later incarnation does not refute a death" breaks "20" in Scene("reconnected-through-one") => {
-        "session/sync.rs": "if matches!(peer.life, Life::Lost { .. }) && Some(inc)" => "if !MUTANT && matches!(peer.life, Life::Lost { .. }) && Some(inc)";
+        "session/sync.rs": "if matches!(peer.life, PeerLiveness::Lost { .. }) && Some(inc)" => "if !MUTANT && matches!(peer.life, PeerLiveness::Lost { .. }) && Some(inc)";
     }
 
     "an incarnation that its host has forgotten is waited for" breaks "20" in Scene("an-old-disk-image") => {
-        "session/hello.rs": "if matches!(peer.life, Life::Lost { proven, confirmed } if" => "if !MUTANT && matches!(peer.life, Life::Lost { proven, confirmed } if";
+        "session/hello.rs": "if matches!(peer.life, PeerLiveness::Lost { proven, confirmed } if" => "if !MUTANT && matches!(peer.life, PeerLiveness::Lost { proven, confirmed } if";
         "session/hello.rs": "let is_first = hello.reply" => "let is_first = !MUTANT && hello.reply";
     }
 
@@ -51,7 +51,7 @@ mutations! {
     }
 
     "a returning device takes its task back" breaks "27" in Scene("a-silence-among-others") => {
-        "coordinator/lease.rs": "kind == Grant::Continuation ||" => "!MUTANT && kind == Grant::Continuation ||";
+        "coordinator/lease.rs": "kind == LeasePurpose::Continuation ||" => "!MUTANT && kind == LeasePurpose::Continuation ||";
     }
 
     "a device whose disk does not answer stays coordinator" breaks "22" in Scene("a-disk-stops-answering") => {

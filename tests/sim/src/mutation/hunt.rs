@@ -3,15 +3,15 @@
 
 use super::measured::table;
 use super::switch::{WOVEN, choose};
-use super::{Measured, Mutation, Place, all};
-use crate::class::Class;
-use crate::plan::Plan;
-use crate::regression::{self, Regression};
-use crate::run::{Report, play, run};
+use super::{CatchingRun, HuntTarget, SourceMutation, all};
+use crate::class::FaultClass;
+use crate::plan::RunPlan;
+use crate::regression::{self, RegressionCase};
+use crate::run::{RunReport, play, run};
 use crate::scenario::Scenario;
 use crate::scenes;
 use crate::shrink::shrink;
-use crate::trace::Detail;
+use crate::trace::TraceDetail;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -22,7 +22,7 @@ pub const SEEDS_MAX: u64 = 5_000;
 
 /// The options of a hunt.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Hunt {
+pub struct HuntOptions {
     /// Only mutations whose name contains this.
     pub only: Option<String>,
     /// Only part K of N: every Nth mutation, beginning with the Kth.
@@ -37,13 +37,13 @@ pub struct Hunt {
     pub keep: Option<PathBuf>,
 }
 
-impl Default for Hunt {
+impl Default for HuntOptions {
     fn default() -> Self {
         Self { only: None, part: None, seeds: SEEDS_MAX, measure: false, everywhere: false, keep: None }
     }
 }
 
-impl Hunt {
+impl HuntOptions {
     /// Runs the hunt and prints the results. Returns whether every mutation was caught, by runs that succeed without
     /// it.
     ///
@@ -53,9 +53,10 @@ impl Hunt {
         if !WOVEN {
             return Err("this simulator has no mutations in it".to_owned());
         }
-        let named = |mutation: &Mutation| self.only.as_ref().is_none_or(|only| mutation.name.contains(only.as_str()));
+        let named =
+            |mutation: &SourceMutation| self.only.as_ref().is_none_or(|only| mutation.name.contains(only.as_str()));
         let dealt = |number: usize| self.part.is_none_or(|(part, parts)| number % parts == part - 1);
-        let wanted = |(number, mutation): &(usize, Mutation)| dealt(*number) && named(mutation);
+        let wanted = |(number, mutation): &(usize, SourceMutation)| dealt(*number) && named(mutation);
         let mutations: Vec<_> = all().into_iter().enumerate().filter(wanted).collect();
         if mutations.is_empty() {
             return Err("no mutation matches --only and --part".to_owned());
@@ -66,14 +67,14 @@ impl Hunt {
             .flat_map(|(number, mutation)| self.places(mutation).into_iter().map(|place| (*number, *mutation, place)))
             .collect();
         let next = AtomicUsize::new(0);
-        let found: Mutex<BTreeMap<usize, (Mutation, Option<Measured>)>> = Mutex::new(BTreeMap::new());
+        let found: Mutex<BTreeMap<usize, (SourceMutation, Option<CatchingRun>)>> = Mutex::new(BTreeMap::new());
         let unjust: Mutex<Vec<String>> = Mutex::new(Vec::new());
         let threads = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
         std::thread::scope(|scope| {
             for _ in 0..threads {
                 scope.spawn(|| {
                     while let Some((number, mutation, place)) = jobs.get(next.fetch_add(1, Ordering::Relaxed)) {
-                        let mutation = Mutation { place: *place, ..*mutation };
+                        let mutation = SourceMutation { place: *place, ..*mutation };
                         let caught = self.catch(*number, &mutation, &unjust);
                         if self.measure || self.everywhere {
                             match &caught {
@@ -100,17 +101,17 @@ impl Hunt {
         Ok(unjust.is_empty() && found.iter().all(|(_, caught)| caught.is_some()))
     }
 
-    fn places(&self, mutation: &Mutation) -> Vec<Place> {
+    fn places(&self, mutation: &SourceMutation) -> Vec<HuntTarget> {
         if !self.everywhere {
             return vec![mutation.place];
         }
-        let classes = Class::ALL.iter().map(|class| Place::Class(*class));
-        classes.chain(scenes::ALL.iter().map(|scene| Place::Scene(scene.name))).collect()
+        let classes = FaultClass::ALL.iter().map(|class| HuntTarget::Class(*class));
+        classes.chain(scenes::ALL.iter().map(|scene| HuntTarget::Scene(scene.name))).collect()
     }
 
     /// The first seed that notices the mutation. If the same run also fails without it, it is added to `unjust`.
-    fn catch(&self, number: usize, mutation: &Mutation, unjust: &Mutex<Vec<String>>) -> Option<Measured> {
-        let start = if self.measure || self.everywhere { 0 } else { Measured::of(mutation).map_or(0, |m| m.seed) };
+    fn catch(&self, number: usize, mutation: &SourceMutation, unjust: &Mutex<Vec<String>>) -> Option<CatchingRun> {
+        let start = if self.measure || self.everywhere { 0 } else { CatchingRun::of(mutation).map_or(0, |m| m.seed) };
         for seed in start..start + self.seeds {
             choose(Some(number));
             let broke = at(mutation.place, seed).failure.map(|failure| failure.invariant.to_owned());
@@ -121,48 +122,48 @@ impl Hunt {
             {
                 unjust.push(format!("{} seed {seed}: {}: {}", mutation.place, failure.invariant, failure.text));
             }
-            return Some(Measured { seed, broke });
+            return Some(CatchingRun { seed, broke });
         }
         None
     }
 
-    fn print(&self, found: &[(Mutation, Option<Measured>)]) {
+    fn print(&self, found: &[(SourceMutation, Option<CatchingRun>)]) {
         println!("{}", table(found));
         let caught = found.iter().filter(|(_, measured)| measured.is_some()).count();
         println!("{caught} of {} mutations caught", found.len());
     }
 }
 
-fn scenario(place: Place, seed: u64) -> Scenario {
+fn scenario(place: HuntTarget, seed: u64) -> Scenario {
     match place {
-        Place::Class(class) => Scenario::of(&Plan::of_seed(seed).with_class(class)),
-        Place::Scene(name) => scenes::draw(name, seed).expect("the tests draw every scene that is named"),
+        HuntTarget::Class(class) => Scenario::of(&RunPlan::of_seed(seed).with_class(class)),
+        HuntTarget::Scene(name) => scenes::draw(name, seed).expect("the tests draw every scene that is named"),
     }
 }
 
-fn at(place: Place, seed: u64) -> Report {
+fn at(place: HuntTarget, seed: u64) -> RunReport {
     match place {
-        Place::Class(class) => run(&Plan::of_seed(seed).with_class(class), Detail::Hash, None),
-        Place::Scene(_) => play(&scenario(place, seed), Detail::Hash, None),
+        HuntTarget::Class(class) => run(&RunPlan::of_seed(seed).with_class(class), TraceDetail::Hash, None),
+        HuntTarget::Scene(_) => play(&scenario(place, seed), TraceDetail::Hash, None),
     }
 }
 
 fn breaks(number: Option<usize>, scenario: &Scenario) -> Option<&'static str> {
     choose(number);
-    let broke = play(scenario, Detail::Hash, None).failure.map(|failure| failure.invariant);
+    let broke = play(scenario, TraceDetail::Hash, None).failure.map(|failure| failure.invariant);
     choose(None);
     broke
 }
 
 /// Reduces the run that noticed the mutation and saves it.
-fn keep(room: &Path, number: usize, mutation: &Mutation, measured: &Measured) {
+fn keep(room: &Path, number: usize, mutation: &SourceMutation, measured: &CatchingRun) {
     let broke = |scenario: &Scenario| {
         breaks(Some(number), scenario).is_some_and(|broke| broke == measured.broke) && breaks(None, scenario).is_none()
     };
     let small = shrink(&scenario(mutation.place, measured.seed), broke);
     let about = format!("Mutation: {}.", mutation.name);
     let name = regression::file_name(mutation.name);
-    let regression = Regression::new(about, measured.broke.clone(), Some(mutation.name.to_owned()), small);
+    let regression = RegressionCase::new(about, measured.broke.clone(), Some(mutation.name.to_owned()), small);
     match regression.write(&room.join(&name)) {
         Ok(()) => println!("kept {name}"),
         Err(error) => println!("NOT KEPT: {error}"),

@@ -1,11 +1,11 @@
 //! Results of the mutation hunts, one line per mutation in `measured.txt`.
 
-use super::{Mutation, Place};
+use super::{HuntTarget, SourceMutation};
 use std::fmt::Write;
 
 /// The run that caught a mutation.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Measured {
+pub struct CatchingRun {
     /// The first seed that noticed it; the number of runs needed is one more.
     pub seed: u64,
     /// The invariant that it broke.
@@ -14,10 +14,10 @@ pub struct Measured {
 
 const FILE: &str = include_str!("measured.txt");
 
-impl Measured {
+impl CatchingRun {
     /// The kept result for a mutation, if it was measured at its present place.
     #[must_use]
-    pub fn of(mutation: &Mutation) -> Option<Self> {
+    pub fn of(mutation: &SourceMutation) -> Option<Self> {
         FILE.lines().find_map(|line| {
             let mut parts = line.split(" | ");
             let same = parts.next()? == mutation.name && parts.next()? == mutation.place.to_string();
@@ -28,19 +28,19 @@ impl Measured {
 
     /// The line of `measured.txt`.
     #[must_use]
-    pub fn line(&self, mutation: &Mutation) -> String {
+    pub fn line(&self, mutation: &SourceMutation) -> String {
         format!("{} | {} | {} | {}", mutation.name, mutation.place, self.seed, self.broke)
     }
 }
 
 /// The results as a Markdown table.
 #[must_use]
-pub fn table(found: &[(Mutation, Option<Measured>)]) -> String {
+pub fn table(found: &[(SourceMutation, Option<CatchingRun>)]) -> String {
     let mut out = "| broken on purpose | rule | caught by | where | seeds |\n|---|---|---|---|---|\n".to_owned();
     for (mutation, measured) in found {
         let place = match mutation.place {
-            Place::Class(class) => format!("class {class}"),
-            Place::Scene(name) => format!("scene {name}"),
+            HuntTarget::Class(class) => format!("class {class}"),
+            HuntTarget::Scene(name) => format!("scene {name}"),
         };
         let (broke, seeds) = measured.as_ref().map_or_else(
             || ("**nothing**".to_owned(), "–".to_owned()),

@@ -1,24 +1,24 @@
 //! Mutations that broke an invariant in the model from which the protocol was designed.
 
-use super::Place::{Class, Scene};
+use super::HuntTarget::{Class, Scene};
 use super::mutations;
-use crate::class::Class::{None, PowerOne, Suspend};
+use crate::class::FaultClass::{None, PowerOne, Suspend};
 
 mutations! {
     "the lowest lease's result overrides the settled one" breaks "7, 11" in Scene("crash-around-the-end") => {
         "record/resolve.rs": "        for fact in self.facts() {
             match fact {
-                Fact::Closed(f) => {" => "        let lowest = |f: &Settled| matches!(f.verdict, Verdict::Result(e) if self.facts().all(|fact| !matches!(fact,
-            Fact::Closed(Closed { epoch, close: Close::Finished(o), .. }) if o.is_ok() && *epoch < e)));
+                Fact::Closed(f) => {" => "        let lowest = |f: &SettledFact| matches!(f.verdict, TaskVerdict::Result(e) if self.facts().all(|fact| !matches!(fact,
+            Fact::Closed(ClosedFact { epoch, close: LeaseEnd::Finished(o), .. }) if o.is_ok() && *epoch < e)));
         for fact in self.facts() {
             match fact {
                 Fact::Settled(f) if MUTANT && state.settled.is_some_and(|best| lowest(best) && !lowest(f)) => {}
                 Fact::Settled(f) if MUTANT && lowest(f) => (state.settled, state.committed) = (Some(f), self.committed(f)),
                 Fact::Closed(f) => {";
-        "coordinator/duty.rs": "        if state.committed.is_some() {" => "        let good = state.good.map(|(epoch, _)| epoch);
-        let changed = MUTANT && state.settled.is_some_and(|s| good.is_some_and(|epoch| s.verdict != Verdict::Result(epoch)));
-        if changed && self.peers.coordinator_of(self.task, entry, state, self.is_able) == Some(self.env.me()) && self.peers.is_synced() {
-            return Duty::Settle(Verdict::Result(good.unwrap_or_default()));
+        "coordinator/next_action.rs": "        if state.committed.is_some() {" => "        let good = state.good.map(|(epoch, _)| epoch);
+        let changed = MUTANT && state.settled.is_some_and(|s| good.is_some_and(|epoch| s.verdict != TaskVerdict::Result(epoch)));
+        if changed && self.peers.coordinator_of(self.task, entry, state, self.is_disk_healthy) == Some(self.env.me()) && self.peers.is_synced() {
+            return NextAction::Settle(TaskVerdict::Result(good.unwrap_or_default()));
         }
         if state.committed.is_some() {";
     }
@@ -34,11 +34,11 @@ mutations! {
     }
 
     "a restarted holder's leases are void before it has synced" breaks "23" in Scene("a-holder-is-back-soon") => {
-        "coordinator/duty.rs": "peer.is_up() && peer.is_synced() &&" => "peer.is_up() && (peer.is_synced() || MUTANT) &&";
+        "coordinator/next_action.rs": "peer.is_up() && peer.is_synced() &&" => "peer.is_up() && (peer.is_synced() || MUTANT) &&";
     }
 
     "one disk is enough for a decision to be reported" breaks "25" in Class(None) => {
-        "coordinator/duty.rs": "if copies == 0 && !self.is_alone" => "if copies == 0 && !MUTANT && !self.is_alone";
+        "coordinator/next_action.rs": "if copies == 0 && !self.is_alone" => "if copies == 0 && !MUTANT && !self.is_alone";
     }
 
     "an ask is answered before the facts learned are on disk" breaks "20" in Scene("failing-link") => {
@@ -59,7 +59,7 @@ mutations! {
     }
 
     "commits are ignored and terms are not announced" breaks "11, 20, 25" in Scene("crash-around-the-end") => {
-        "coordinator/overtaken.rs": "|_| case.is_able" => "|_| !MUTANT && case.is_able";
+        "coordinator/overtaken.rs": "|_| case.is_disk_healthy" => "|_| !MUTANT && case.is_disk_healthy";
         "record/resolve.rs": "(mine, theirs) if mine != theirs" => "(mine, theirs) if mine != theirs && !MUTANT";
         "session/term.rs": "        self.terms.seen = (self.terms.own, self.me);
 " => "        self.terms.seen = (self.terms.own, self.me);
@@ -71,8 +71,8 @@ mutations! {
     }
 
     "decisions that could not be written leave when the disk works again" breaks "1" in Scene("several-take-over-at-once") => {
-        "replication/merge.rs": "        if !was_able {
-            self.withdraw_decisions();" => "        if !was_able && !MUTANT {
+        "replication/merge.rs": "        if !was_disk_healthy {
+            self.withdraw_decisions();" => "        if !was_disk_healthy && !MUTANT {
             self.withdraw_decisions();";
         "session/hello.rs": "        self.withdraw_decisions();
         self.env.begin_incarnation" => "        if !MUTANT {

@@ -1,6 +1,6 @@
 //! Mutations of who exchanges heartbeats in a large cluster, and of what the others believe.
 
-use super::Place::Scene;
+use super::HuntTarget::Scene;
 use super::mutations;
 
 mutations! {
@@ -21,7 +21,7 @@ mutations! {
     }
 
     "better readings go to nobody" breaks "19c" in Scene("readings-among-many") => {
-        "core.rs": "Timer::Readings => self.readings_due()," => "Timer::Readings => if !MUTANT { self.readings_due() },";
+        "core.rs": "TimerKind::Readings => self.readings_due()," => "TimerKind::Readings => if !MUTANT { self.readings_due() },";
     }
 
     "a device grants room without its readings" breaks "19c" in Scene("readings-among-many") => {

@@ -1,6 +1,6 @@
 //! Mutations of the rules for the order in which tasks start and the devices at which they wait.
 
-use super::Place::Scene;
+use super::HuntTarget::Scene;
 use super::mutations;
 
 mutations! {
@@ -13,7 +13,7 @@ mutations! {
     }
 
     "the shortest tasks of a batch go first" breaks "22b" in Scene("a-batch-of-long-and-short") => {
-        "queue/rank.rs": "Self { length: Reverse(usual.unwrap_or(Span(u64::MAX))), rank }" => "Self { length: Reverse(if MUTANT { Span(u64::MAX - usual.unwrap_or_default().0) } else { usual.unwrap_or(Span(u64::MAX)) }), rank }";
+        "queue/rank.rs": "Self { length: Reverse(usual.unwrap_or(TimeSpan(u64::MAX))), rank }" => "Self { length: Reverse(if MUTANT { TimeSpan(u64::MAX - usual.unwrap_or_default().0) } else { usual.unwrap_or(TimeSpan(u64::MAX)) }), rank }";
     }
 
     "a batch has no lines of its own" breaks "22b" in Scene("a-batch-of-long-and-short") => {
@@ -37,7 +37,7 @@ mutations! {
     }
 
     "tasks that this device cannot run reserve its slots" breaks "28" in Scene("tasks-that-no-device-can-run") => {
-        "queue.rs": "State::Stuck(Stuck { fits_here: false, .. }) => self.tasks.len()," => "State::Stuck(Stuck { fits_here: false, .. }) if !MUTANT => self.tasks.len(),";
+        "queue/line.rs": "LineState::Stuck(StuckReason { fits_here: false, .. }) => self.tasks.len()," => "LineState::Stuck(StuckReason { fits_here: false, .. }) if !MUTANT => self.tasks.len(),";
         "queue.rs": "self.stuck.iter().filter(|((why, _), _)| why.fits_here)" => "self.stuck.iter().filter(|((why, _), _)| MUTANT || why.fits_here)";
     }
 
@@ -50,7 +50,7 @@ mutations! {
     }
 
     "a device that other programs keep busy takes no work" breaks "28b" in Scene("overload") => {
-        "core.rs": "Input::Capacity(capacity) => self.handle_capacity(*capacity)," => "Input::Capacity(capacity) => { if let Some(usage) = capacity.cpu_usage_ppm.filter(|usage| MUTANT && *usage > crate::device::OVERLOAD_PPM) { self.handle_own_usage(usage); } self.handle_capacity(*capacity); }";
+        "core.rs": "SchedulerInput::Capacity(capacity) => self.handle_capacity(*capacity)," => "SchedulerInput::Capacity(capacity) => { if let Some(usage) = capacity.cpu_usage_ppm.filter(|usage| MUTANT && *usage > crate::device::OVERLOAD_PPM) { self.handle_own_usage(usage); } self.handle_capacity(*capacity); }";
     }
 
     "waiting leases are not asked back for an idle device" breaks "28a" in Scene("long-work-behind-short") => {

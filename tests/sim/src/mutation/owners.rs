@@ -1,6 +1,6 @@
 //! Mutations of the rules for devices reclaimed by their owners.
 
-use super::Place::Scene;
+use super::HuntTarget::Scene;
 use super::mutations;
 
 mutations! {
@@ -14,12 +14,12 @@ mutations! {
     }
 
     "a reclaimed device accepts leases" breaks "26, 27a" in Scene("a-busy-device-is-reclaimed") => {
-        "holder/run.rs": "None => (!self.is_able() || self.is_blocked())" => "None => (!self.is_able() || !MUTANT && self.is_blocked())";
-        "holder/run.rs": "&& self.is_able() && !self.is_blocked() {" => "&& self.is_able() && (MUTANT || !self.is_blocked()) {";
+        "holder/run.rs": "None => (!self.is_disk_healthy() || self.is_blocked())" => "None => (!self.is_disk_healthy() || !MUTANT && self.is_blocked())";
+        "holder/run.rs": "&& self.is_disk_healthy() && !self.is_blocked() {" => "&& self.is_disk_healthy() && (MUTANT || !self.is_blocked()) {";
     }
 
     "a lease of a reclaimed device counts as a loss" breaks "24, 27a" in Scene("reclaimed-again-and-again") => {
-        "coordinator/lease.rs": "Some(Close::Released(why)) if why.is_free() => (" => "Some(Close::Released(why)) if !MUTANT && why.is_free() => (";
-        "coordinator/duty.rs": "Close::Released(why) if why.is_free() => Duty" => "Close::Released(why) if !MUTANT && why.is_free() => Duty";
+        "coordinator/lease.rs": "Some(LeaseEnd::Released(why)) if why.is_free() => (" => "Some(LeaseEnd::Released(why)) if !MUTANT && why.is_free() => (";
+        "coordinator/next_action.rs": "LeaseEnd::Released(why) if why.is_free() => NextAction" => "LeaseEnd::Released(why) if !MUTANT && why.is_free() => NextAction";
     }
 }

@@ -1,8 +1,8 @@
 //! Mutations of the rights in a certified cluster.
 
-use super::Place::Class;
+use super::HuntTarget::Class;
 use super::mutations;
-use crate::class::Class::Revoke;
+use crate::class::FaultClass::Revoke;
 
 mutations! {
     "a device without the right to run gets leases" breaks "13b" in Class(Revoke) => {

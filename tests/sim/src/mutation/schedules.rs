@@ -1,6 +1,6 @@
 //! Mutations of who submits the tasks of a schedule.
 
-use super::Place::Scene;
+use super::HuntTarget::Scene;
 use super::mutations;
 
 mutations! {

@@ -1,11 +1,11 @@
 //! Mutations of the rules for copies of stragglers.
 
-use super::Place::Scene;
+use super::HuntTarget::Scene;
 use super::mutations;
 
 mutations! {
     "stragglers get no copy" breaks "28c" in Scene("stragglers") => {
-        "coordinator/straggler.rs": "} else { Duty::Copy { since, until } }" => "} else if MUTANT { Duty::Wait(until) } else { Duty::Copy { since, until } }";
+        "coordinator/straggler.rs": "} else { NextAction::Copy { since, until } }" => "} else if MUTANT { NextAction::Wait(until) } else { NextAction::Copy { since, until } }";
     }
 
     "tasks that did not ask for copies are copied" breaks "28c" in Scene("stragglers-of-all-kinds") => {
@@ -31,11 +31,11 @@ mutations! {
     }
 
     "a copy uses up an attempt" breaks "24, 28c" in Scene("stragglers") => {
-        "coordinator/lease.rs": "_ if kind != Grant::Next => (last.attempt," => "_ if kind != Grant::Next => (last.attempt + u32::from(MUTANT),";
+        "coordinator/lease.rs": "_ if kind != LeasePurpose::Next => (last.attempt," => "_ if kind != LeasePurpose::Next => (last.attempt + u32::from(MUTANT),";
     }
 
     "a retry does not wait for the copy" breaks "23, 28c" in Scene("stragglers-of-all-kinds") => {
-        "coordinator/duty.rs": "let Some(copy) = state.copy else" => "let Some(copy) = state.copy.filter(|_| !MUTANT) else";
+        "coordinator/next_action.rs": "let Some(copy) = state.copy else" => "let Some(copy) = state.copy.filter(|_| !MUTANT) else";
     }
 
     "the slower of an attempt and its copy is not stopped" breaks "26, 28c" in Scene("stragglers") => {
@@ -43,8 +43,8 @@ mutations! {
     }
 
     "a cancel waits for only one of an attempt and its copy" breaks "24, 28c" in Scene("stragglers-of-all-kinds") => {
-        "coordinator/duty.rs": "        if state.cancel_asked {
-            return match end {" => "        let end = if MUTANT && state.copy_closed.is_some() && matches!(end, End::Open(_)) { End::Over } else { end };
+        "coordinator/next_action.rs": "        if state.cancel_asked {
+            return match end {" => "        let end = if MUTANT && state.copy_closed.is_some() && matches!(end, AttemptState::Open(_)) { AttemptState::Over } else { end };
         if state.cancel_asked {
             return match end {";
     }

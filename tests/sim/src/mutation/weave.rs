@@ -3,7 +3,7 @@
 //! A mutation whose text is missing from the sources, or occurs twice, is reported as an error that names it, so that
 //! the table of mutations stays up to date.
 
-use super::{Mutation, all};
+use super::{SourceMutation, all};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
@@ -113,7 +113,7 @@ fn sources() -> io::Result<BTreeMap<String, String>> {
 /// The files with the mutations added.
 fn woven(files: &BTreeMap<String, String>) -> Result<BTreeMap<String, String>, String> {
     let mut out = files.clone();
-    let mut places: BTreeMap<&str, Vec<(usize, Mutation)>> = BTreeMap::new();
+    let mut places: BTreeMap<&str, Vec<(usize, SourceMutation)>> = BTreeMap::new();
     for (number, mutation) in all().into_iter().enumerate() {
         for edit in mutation.edits {
             let edits = places.entry(edit.file).or_default();
@@ -170,7 +170,7 @@ fn without_sections(manifest: &str, headings: &[&str]) -> String {
 }
 
 /// A replacement of a part of a text, for the mutation with this number.
-struct Patch {
+struct TextPatch {
     from: usize,
     to: usize,
     with: String,
@@ -178,7 +178,7 @@ struct Patch {
 }
 
 /// Adds the mutations of one file to its text.
-fn weave(file: &str, text: &str, mutations: &[(usize, Mutation)]) -> Result<String, String> {
+fn weave(file: &str, text: &str, mutations: &[(usize, SourceMutation)]) -> Result<String, String> {
     let (mut patches, mut wrong) = (Vec::new(), Vec::new());
     for (number, mutation) in mutations {
         for edit in mutation.edits.iter().filter(|edit| edit.file == file) {
@@ -197,7 +197,7 @@ fn weave(file: &str, text: &str, mutations: &[(usize, Mutation)]) -> Result<Stri
             let front = same(edit.find, edit.with);
             let (rest, with) = (&edit.find[front..], &edit.with[front..]);
             let back = rest.bytes().rev().zip(with.bytes().rev()).take_while(|(a, b)| a == b).count();
-            patches.push(Patch {
+            patches.push(TextPatch {
                 from: at + front,
                 to: at + edit.find.len() - back,
                 with: with[..with.len() - back].replace(SWITCH, &format!("crate::mutation::on({number})")),
@@ -207,7 +207,7 @@ fn weave(file: &str, text: &str, mutations: &[(usize, Mutation)]) -> Result<Stri
     }
     patches.sort_by_key(|patch| (patch.from, patch.to));
     let (mut out, mut at) = (String::new(), 0);
-    let mut before: Option<&Patch> = None;
+    let mut before: Option<&TextPatch> = None;
     for patch in &patches {
         if let Some(before) = before.filter(|before| patch.from < before.to) {
             let names = [before.number, patch.number].map(|number| all()[number].name);
@@ -259,25 +259,25 @@ fn refresh(copy: &Path, files: &BTreeMap<String, String>) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mutation::{Edit, Place};
+    use crate::mutation::{HuntTarget, SourceEdit};
 
-    fn mutation(edits: &'static [Edit]) -> Mutation {
-        Mutation { name: "test", rules: "0", place: Place::Class(crate::Class::None), edits }
+    fn mutation(edits: &'static [SourceEdit]) -> SourceMutation {
+        SourceMutation { name: "test", rules: "0", place: HuntTarget::Class(crate::FaultClass::None), edits }
     }
 
     #[test]
     fn mutations_of_one_line_live_side_by_side() {
-        let first = mutation(&[Edit { file: "a", find: "if a && b", with: "if (a || MUTANT) && b" }]);
-        let second = mutation(&[Edit { file: "a", find: "a && b {", with: "a && (b || MUTANT) {" }]);
+        let first = mutation(&[SourceEdit { file: "a", find: "if a && b", with: "if (a || MUTANT) && b" }]);
+        let second = mutation(&[SourceEdit { file: "a", find: "a && b {", with: "a && (b || MUTANT) {" }]);
         let woven = weave("a", "x; if a && b {}", &[(3, first), (7, second)]).unwrap();
         assert_eq!(woven, "x; if (a || crate::mutation::on(3)) && (b || crate::mutation::on(7)) {}");
     }
 
     #[test]
     fn a_mutation_that_does_not_fit_is_named() {
-        let gone = mutation(&[Edit { file: "a", find: "gone", with: "MUTANT" }]);
+        let gone = mutation(&[SourceEdit { file: "a", find: "gone", with: "MUTANT" }]);
         assert!(weave("a", "here", &[(0, gone)]).unwrap_err().contains("“test”"));
-        let twice = mutation(&[Edit { file: "a", find: "b", with: "MUTANT" }]);
+        let twice = mutation(&[SourceEdit { file: "a", find: "b", with: "MUTANT" }]);
         assert!(weave("a", "b b", &[(0, twice)]).unwrap_err().contains("2 times"));
     }
 

@@ -2,16 +2,17 @@
 //! their data.
 
 use super::{brief, put, stage_with};
-use crate::class::Class;
+use crate::class::FaultClass;
 use crate::clock::{MS, SECOND};
-use crate::fault::{CALM_BEFORE, Fault};
-use crate::plan::Plan;
+use crate::fault::{CALM_BEFORE, InjectedFault};
+use crate::plan::RunPlan;
 use crate::scenario::Scenario;
-use rc_scheduler::{Priority, Requirements, Span};
+use rc_scheduler::{Priority, Requirements, TimeSpan};
 
 pub(super) fn a_device_without_the_program(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 4;
-    let plan = Plan { devices: Some(devices), tasks: Some(60), ..Plan::of_seed(seed).with_class(Class::None) };
+    let plan =
+        RunPlan { devices: Some(devices), tasks: Some(60), ..RunPlan::of_seed(seed).with_class(FaultClass::None) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     let lacks = rng.index(devices);
     for script in scenario.scripts.values_mut() {
@@ -22,7 +23,7 @@ pub(super) fn a_device_without_the_program(seed: u64) -> Scenario {
         (script.spec.priority, script.spec.retry.max_retries) = (Priority::Normal, 0);
         script.length = rng.between(5 * MS, 100 * MS);
         script.at = CALM_BEFORE + rng.between(0, 4 * SECOND);
-        script.spec.timeout = Span::from_secs(60);
+        script.spec.timeout = TimeSpan::from_secs(60);
         // Both types run everywhere else.
         script.unable_on = (script.spec.task_type == "sleep").then_some(lacks);
     }
@@ -31,8 +32,8 @@ pub(super) fn a_device_without_the_program(seed: u64) -> Scenario {
 
 pub(super) fn cut_off_without_the_program(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 3;
-    let plan = Plan { devices: Some(devices), tasks: Some(6), seconds: 150, ..Plan::of_seed(seed) };
-    let (mut scenario, mut rng) = stage_with(seed, plan.with_class(Class::Partition));
+    let plan = RunPlan { devices: Some(devices), tasks: Some(6), seconds: 150, ..RunPlan::of_seed(seed) };
+    let (mut scenario, mut rng) = stage_with(seed, plan.with_class(FaultClass::Partition));
     let (lacks, cut) = (rng.index(devices), CALM_BEFORE + 5 * SECOND);
     let back = cut + rng.between(20 * SECOND, 90 * SECOND);
     for script in scenario.scripts.values_mut() {
@@ -44,8 +45,8 @@ pub(super) fn cut_off_without_the_program(seed: u64) -> Scenario {
     }
     for other in (0..devices).filter(|other| *other != lacks) {
         for (from, to) in [(lacks, other), (other, lacks)] {
-            put(&mut scenario, cut, Fault::Cut(from, to));
-            put(&mut scenario, back, Fault::Mend(from, to));
+            put(&mut scenario, cut, InjectedFault::Cut(from, to));
+            put(&mut scenario, back, InjectedFault::Mend(from, to));
         }
     }
     scenario.told_by = Some(back + 50 * SECOND);
@@ -54,8 +55,8 @@ pub(super) fn cut_off_without_the_program(seed: u64) -> Scenario {
 
 pub(super) fn data_that_is_away(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 3;
-    let plan = Plan { devices: Some(devices), tasks: Some(6), seconds: 360, ..Plan::of_seed(seed) };
-    let (mut scenario, mut rng) = stage_with(seed, plan.with_class(Class::CrashOne));
+    let plan = RunPlan { devices: Some(devices), tasks: Some(6), seconds: 360, ..RunPlan::of_seed(seed) };
+    let (mut scenario, mut rng) = stage_with(seed, plan.with_class(FaultClass::CrashOne));
     let source = rng.index(devices);
     for (number, script) in scenario.scripts.values_mut().enumerate() {
         brief(script, (source + 1 + rng.index(devices - 1)) % devices, &mut rng);
@@ -68,15 +69,16 @@ pub(super) fn data_that_is_away(seed: u64) -> Scenario {
         script.transfer = (number < 2).then(|| rng.between(40 * SECOND, 60 * SECOND));
     }
     let back = CALM_BEFORE + rng.between(60 * SECOND, 200 * SECOND);
-    put(&mut scenario, CALM_BEFORE, Fault::PowerOff(source, 0));
-    put(&mut scenario, back, Fault::Boot(source));
+    put(&mut scenario, CALM_BEFORE, InjectedFault::PowerOff(source, 0));
+    put(&mut scenario, back, InjectedFault::Boot(source));
     scenario.told_by = Some(back + 150 * SECOND);
     scenario
 }
 
 pub(super) fn a_full_disk_under_running_tasks(seed: u64) -> Scenario {
     let devices = 3 + seed as usize % 3;
-    let plan = Plan { devices: Some(devices), tasks: Some(60), ..Plan::of_seed(seed).with_class(Class::SlowDisk) };
+    let plan =
+        RunPlan { devices: Some(devices), tasks: Some(60), ..RunPlan::of_seed(seed).with_class(FaultClass::SlowDisk) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     let full = rng.index(devices);
     for script in scenario.scripts.values_mut() {
@@ -87,11 +89,11 @@ pub(super) fn a_full_disk_under_running_tasks(seed: u64) -> Scenario {
         script.length = rng.between(100 * MS, 3 * SECOND);
         script.at = CALM_BEFORE + rng.between(0, 4 * SECOND);
         // Far longer than anybody should wait.
-        script.spec.timeout = Span::from_secs(3_600);
+        script.spec.timeout = TimeSpan::from_secs(3_600);
     }
     let at = CALM_BEFORE + rng.between(SECOND, 4 * SECOND);
-    put(&mut scenario, at, Fault::Full(full, true));
-    put(&mut scenario, at + 400 * SECOND, Fault::Full(full, false));
+    put(&mut scenario, at, InjectedFault::Full(full, true));
+    put(&mut scenario, at + 400 * SECOND, InjectedFault::Full(full, false));
     scenario.told_by = Some(at + 70 * SECOND);
     scenario
 }
@@ -99,7 +101,8 @@ pub(super) fn a_full_disk_under_running_tasks(seed: u64) -> Scenario {
 /// With two devices, none is absent.
 pub(super) fn a_full_disk_and_an_absent_device(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 5;
-    let plan = Plan { devices: Some(devices), tasks: Some(60), ..Plan::of_seed(seed).with_class(Class::SlowDisk) };
+    let plan =
+        RunPlan { devices: Some(devices), tasks: Some(60), ..RunPlan::of_seed(seed).with_class(FaultClass::SlowDisk) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     let full = rng.index(devices);
     let absent = (devices > 2).then_some((full + 1) % devices);
@@ -110,15 +113,16 @@ pub(super) fn a_full_disk_and_an_absent_device(seed: u64) -> Scenario {
         (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
         script.at = CALM_BEFORE + rng.between(SECOND, 10 * SECOND);
     }
-    put(&mut scenario, CALM_BEFORE, Fault::Full(full, true));
-    absent.into_iter().for_each(|absent| put(&mut scenario, CALM_BEFORE, Fault::PowerOff(absent, 0)));
+    put(&mut scenario, CALM_BEFORE, InjectedFault::Full(full, true));
+    absent.into_iter().for_each(|absent| put(&mut scenario, CALM_BEFORE, InjectedFault::PowerOff(absent, 0)));
     scenario.told_by = Some(CALM_BEFORE + 45 * SECOND);
     scenario
 }
 
 pub(super) fn a_disk_fills_up_under_submits(seed: u64) -> Scenario {
     let devices = 1 + seed as usize % 4;
-    let plan = Plan { devices: Some(devices), tasks: Some(60), ..Plan::of_seed(seed).with_class(Class::FullDisk) };
+    let plan =
+        RunPlan { devices: Some(devices), tasks: Some(60), ..RunPlan::of_seed(seed).with_class(FaultClass::FullDisk) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     let fills = rng.index(devices);
     let at = CALM_BEFORE + SECOND;
@@ -128,8 +132,8 @@ pub(super) fn a_disk_fills_up_under_submits(seed: u64) -> Scenario {
         (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
         script.at = at + rng.between(0, 40 * MS);
     }
-    put(&mut scenario, at + rng.between(5 * MS, 40 * MS), Fault::Full(fills, true));
-    put(&mut scenario, at + 10 * SECOND, Fault::PowerOff(fills, 0));
-    put(&mut scenario, at + 20 * SECOND, Fault::Boot(fills));
+    put(&mut scenario, at + rng.between(5 * MS, 40 * MS), InjectedFault::Full(fills, true));
+    put(&mut scenario, at + 10 * SECOND, InjectedFault::PowerOff(fills, 0));
+    put(&mut scenario, at + 20 * SECOND, InjectedFault::Boot(fills));
     scenario
 }

@@ -2,19 +2,19 @@
 //! to ask others for the ends of dependencies.
 
 use super::{brief, put};
-use crate::class::Class;
+use crate::class::FaultClass;
 use crate::clock::{MS, SECOND};
-use crate::fault::{CALM_BEFORE, Fault};
-use crate::plan::Plan;
-use crate::rng::Rng;
+use crate::fault::{CALM_BEFORE, InjectedFault};
+use crate::plan::RunPlan;
+use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::Plot;
+use crate::workload::AttemptPattern;
 use rc_scheduler::Requirements;
 
-fn tasks(seed: u64, class: Class, devices: usize, tasks: usize) -> (Scenario, Rng) {
-    let plan = Plan { devices: Some(devices), tasks: Some(tasks), ..Plan::of_seed(seed).with_class(class) };
+fn tasks(seed: u64, class: FaultClass, devices: usize, tasks: usize) -> (Scenario, SimRng) {
+    let plan = RunPlan { devices: Some(devices), tasks: Some(tasks), ..RunPlan::of_seed(seed).with_class(class) };
     let mut scenario = Scenario::of(&plan);
-    let mut rng = Rng::new(seed ^ 0xf10e);
+    let mut rng = SimRng::new(seed ^ 0xf10e);
     for script in scenario.scripts.values_mut() {
         let device = rng.index(devices);
         brief(script, device, &mut rng);
@@ -26,7 +26,7 @@ fn tasks(seed: u64, class: Class, devices: usize, tasks: usize) -> (Scenario, Rn
 }
 
 pub(super) fn a_flow(seed: u64) -> Scenario {
-    let class = [Class::CrashOne, Class::PowerOne, Class::PairCut][seed as usize % 3];
+    let class = [FaultClass::CrashOne, FaultClass::PowerOne, FaultClass::PairCut][seed as usize % 3];
     let (mut scenario, mut rng) = tasks(seed, class, 5 + seed as usize % 4, 48);
     // Half of them are submitted with one command, the others one after the other.
     let together = 24;
@@ -44,7 +44,7 @@ pub(super) fn a_flow(seed: u64) -> Scenario {
 }
 
 pub(super) fn a_chain(seed: u64) -> Scenario {
-    let (mut scenario, mut rng) = tasks(seed, Class::None, 8, 20);
+    let (mut scenario, mut rng) = tasks(seed, FaultClass::None, 8, 20);
     for (index, script) in &mut scenario.scripts {
         script.at = CALM_BEFORE + *index as u64 * 100 * MS;
         script.length = if *index == 0 { 3 * SECOND } else { rng.between(5 * MS, 20 * MS) };
@@ -62,10 +62,12 @@ pub(super) fn batch_queries(seed: u64) -> Scenario {
     const EACH: usize = 12;
     const ASKS: usize = 24;
     let devices = 3 + seed as usize % 4;
-    let class = [Class::CrashOne, Class::PowerOne, Class::Partition][seed as usize / 4 % 3];
+    let class = [FaultClass::CrashOne, FaultClass::PowerOne, FaultClass::Partition][seed as usize / 4 % 3];
     let (mut scenario, mut rng) = tasks(seed, class, devices, 2 * EACH);
     let mut booted = vec![false; devices];
-    scenario.faults.retain(|(_, fault)| matches!(fault, Fault::Boot(d) if !std::mem::replace(&mut booted[*d], true)));
+    scenario
+        .faults
+        .retain(|(_, fault)| matches!(fault, InjectedFault::Boot(d) if !std::mem::replace(&mut booted[*d], true)));
     let accepts = rng.index(devices);
     for (index, script) in &mut scenario.scripts {
         let first = index / EACH * EACH;
@@ -74,7 +76,7 @@ pub(super) fn batch_queries(seed: u64) -> Scenario {
         script.batch = if *index == first { EACH - 1 } else { 0 };
         // Some fail and are retried when their end is already on some disks.
         if rng.chance(300_000) {
-            script.plot = Plot::Final;
+            script.plot = AttemptPattern::Final;
             script.again_after = Some(rng.between(SECOND, 25 * SECOND));
         }
         if *index == first {
@@ -84,19 +86,19 @@ pub(super) fn batch_queries(seed: u64) -> Scenario {
     let at = CALM_BEFORE + rng.skewed(10 * MS, 20 * SECOND);
     let back = at + rng.between(SECOND, 30 * SECOND);
     match class {
-        Class::CrashOne => put(&mut scenario, at, Fault::Kill(accepts, rng.skewed(0, 40) as u32)),
-        Class::PowerOne => put(&mut scenario, at, Fault::PowerOff(accepts, rng.skewed(0, 40) as u32)),
+        FaultClass::CrashOne => put(&mut scenario, at, InjectedFault::Kill(accepts, rng.skewed(0, 40) as u32)),
+        FaultClass::PowerOne => put(&mut scenario, at, InjectedFault::PowerOff(accepts, rng.skewed(0, 40) as u32)),
         _ => {
             for other in (0..devices).filter(|other| *other != accepts) {
                 for (from, to) in [(accepts, other), (other, accepts)] {
-                    put(&mut scenario, at, Fault::Cut(from, to));
-                    put(&mut scenario, back, Fault::Mend(from, to));
+                    put(&mut scenario, at, InjectedFault::Cut(from, to));
+                    put(&mut scenario, back, InjectedFault::Mend(from, to));
                 }
             }
         }
     }
-    if class != Class::Partition {
-        put(&mut scenario, back, Fault::Boot(accepts));
+    if class != FaultClass::Partition {
+        put(&mut scenario, back, InjectedFault::Boot(accepts));
     }
     scenario
 }
@@ -104,9 +106,11 @@ pub(super) fn batch_queries(seed: u64) -> Scenario {
 /// One part of a large batch, with more tasks than some devices keep of ordinary ones.
 pub(super) fn a_large_batch(seed: u64) -> Scenario {
     const TASKS: usize = 5;
-    let (mut scenario, mut rng) = tasks(seed, Class::Retention, 3, TASKS);
+    let (mut scenario, mut rng) = tasks(seed, FaultClass::Retention, 3, TASKS);
     let mut booted = [false; 3];
-    scenario.faults.retain(|(_, fault)| matches!(fault, Fault::Boot(d) if !std::mem::replace(&mut booted[*d], true)));
+    scenario
+        .faults
+        .retain(|(_, fault)| matches!(fault, InjectedFault::Boot(d) if !std::mem::replace(&mut booted[*d], true)));
     for (index, script) in &mut scenario.scripts {
         (script.at, script.device, script.length) = (CALM_BEFORE, 0, rng.between(5 * MS, SECOND));
         script.batch = if *index == 0 { TASKS - 1 } else { 0 };

@@ -1,23 +1,24 @@
 //! Draws runs of a large cluster, in which most devices do not exchange heartbeats with each other.
 
 use super::{brief, put, stage_with};
-use crate::class::Class;
-use crate::clock::{MS, Micros, SECOND};
-use crate::fault::{CALM_BEFORE, Fault};
-use crate::plan::Plan;
-use crate::rng::Rng;
+use crate::class::FaultClass;
+use crate::clock::{MS, SECOND, TrueMicros};
+use crate::fault::{CALM_BEFORE, InjectedFault};
+use crate::plan::RunPlan;
+use crate::rng::SimRng;
 use crate::scenario::Scenario;
 use rc_scheduler::Requirements;
 
 const DEVICES: usize = 10;
-/// Loads of a processor, parts per million.
+/// Loads of a CPU, parts per million.
 const IDLE: u32 = 10_000;
 const BUSY: u32 = 800_000;
 
 /// One task, accepted by the first of these devices and leased to the second one, after the devices have rested. The third
 /// one may run it, too.
-fn one_task(seed: u64, devices: usize, class: Class, length: Micros) -> (Scenario, [usize; 3], Rng) {
-    let plan = Plan { tasks: Some(1), devices: Some(devices), large: true, ..Plan::of_seed(seed).with_class(class) };
+fn one_task(seed: u64, devices: usize, class: FaultClass, length: TrueMicros) -> (Scenario, [usize; 3], SimRng) {
+    let plan =
+        RunPlan { tasks: Some(1), devices: Some(devices), large: true, ..RunPlan::of_seed(seed).with_class(class) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     let accepts = rng.index(devices);
     let [holds, other] = [1, 2 + rng.index(devices - 2)].map(|next| (accepts + next) % devices);
@@ -31,7 +32,7 @@ fn one_task(seed: u64, devices: usize, class: Class, length: Micros) -> (Scenari
         (script.at, script.length) = (CALM_BEFORE + 10 * SECOND, length);
         (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
         script.spec.idempotency_key = None;
-        script.spec.timeout = rc_scheduler::Span::from_secs(60);
+        script.spec.timeout = rc_scheduler::TimeSpan::from_secs(60);
         script.spec.requirements = Requirements { only_devices: names.into(), ..Requirements::default() };
     }
     (scenario, [accepts, holds, other], rng)
@@ -39,31 +40,31 @@ fn one_task(seed: u64, devices: usize, class: Class, length: Micros) -> (Scenari
 
 /// The holder loses power, and no link shows it. Its task must run elsewhere within little more than 6 s.
 pub(super) fn a_silent_loss(seed: u64) -> Scenario {
-    let (mut scenario, [_, holds, _], mut rng) = one_task(seed, DEVICES, Class::PowerOne, 2 * SECOND);
+    let (mut scenario, [_, holds, _], mut rng) = one_task(seed, DEVICES, FaultClass::PowerOne, 2 * SECOND);
     let off = CALM_BEFORE + 10 * SECOND + rng.between(300 * MS, 1_400 * MS);
-    put(&mut scenario, off, Fault::PowerOff(holds, 0));
-    put(&mut scenario, off + 40 * SECOND, Fault::Boot(holds));
+    put(&mut scenario, off, InjectedFault::PowerOff(holds, 0));
+    put(&mut scenario, off + 40 * SECOND, InjectedFault::Boot(holds));
     scenario.told_by = Some(off + 9 * SECOND);
     scenario
 }
 
 /// The acceptor and the holder lose each other, and the others hear both. The work must go on.
 pub(super) fn a_cut_pair(seed: u64) -> Scenario {
-    let (mut scenario, [accepts, holds, _], mut rng) = one_task(seed, DEVICES, Class::PairCut, 14 * SECOND);
+    let (mut scenario, [accepts, holds, _], mut rng) = one_task(seed, DEVICES, FaultClass::PairCut, 14 * SECOND);
     let cut = CALM_BEFORE + 10 * SECOND + rng.between(500 * MS, 4 * SECOND);
     for (from, to) in [(accepts, holds), (holds, accepts)] {
-        put(&mut scenario, cut, Fault::Cut(from, to));
-        put(&mut scenario, cut + 30 * SECOND, Fault::Mend(from, to));
+        put(&mut scenario, cut, InjectedFault::Cut(from, to));
+        put(&mut scenario, cut + 30 * SECOND, InjectedFault::Mend(from, to));
     }
     scenario.told_by = Some(CALM_BEFORE + 27 * SECOND);
     scenario
 }
 
-/// A task begins and ends, which changes the load of its holder twice; that of all processors changes by itself. Then a
+/// A task begins and ends, which changes the load of its holder twice; that of all CPUs changes by itself. Then a
 /// device stops storing tasks of others.
 pub(super) fn news(seed: u64) -> Scenario {
-    let (mut scenario, [at, _, of], _) = one_task(seed, DEVICES, Class::None, 2 * SECOND);
-    let change = Fault::Member { at, of, hosts_replicas: false, retired: false, revoked: false };
+    let (mut scenario, [at, _, of], _) = one_task(seed, DEVICES, FaultClass::None, 2 * SECOND);
+    let change = InjectedFault::Member { at, of, hosts_replicas: false, retired: false, revoked: false };
     put(&mut scenario, CALM_BEFORE + 20 * SECOND, change);
     scenario
 }
@@ -71,13 +72,13 @@ pub(super) fn news(seed: u64) -> Scenario {
 /// Fixes the load of a device: the first value from its start, the second from some seconds before the submit.
 fn load_changes(scenario: &mut Scenario, device: usize, [first, then]: [u32; 2]) {
     scenario.devices[device].cpu_usage_ppm = first;
-    put(scenario, 0, Fault::Load(device, first));
-    put(scenario, CALM_BEFORE + 6 * SECOND, Fault::Load(device, then));
+    put(scenario, 0, InjectedFault::Load(device, first));
+    put(scenario, CALM_BEFORE + 6 * SECOND, InjectedFault::Load(device, then));
 }
 
-/// A task needs an idle processor. The device that had one has become busy, and another one idle.
+/// A task needs an idle CPU. The device that had one has become busy, and another one idle.
 pub(super) fn readings(seed: u64) -> Scenario {
-    let (mut scenario, [_, was_idle, is_idle], _) = one_task(seed, 4, Class::None, SECOND);
+    let (mut scenario, [_, was_idle, is_idle], _) = one_task(seed, 4, FaultClass::None, SECOND);
     load_changes(&mut scenario, was_idle, [IDLE, BUSY]);
     load_changes(&mut scenario, is_idle, [BUSY, IDLE]);
     for script in scenario.scripts.values_mut() {
@@ -89,7 +90,7 @@ pub(super) fn readings(seed: u64) -> Scenario {
 
 /// All devices have become busy, so each one that the coordinator has not asked looks better than those that it has.
 pub(super) fn all_look_idle(seed: u64) -> Scenario {
-    let (mut scenario, _, _) = one_task(seed, 22, Class::None, SECOND);
+    let (mut scenario, _, _) = one_task(seed, 22, FaultClass::None, SECOND);
     (0..scenario.devices.len()).for_each(|device| load_changes(&mut scenario, device, [IDLE, BUSY]));
     scenario.scripts.values_mut().for_each(|script| script.spec.requirements.only_devices.clear());
     scenario

@@ -2,18 +2,18 @@
 //! record.
 
 use super::{brief, crowd, lengthen, put, stage, stage_with};
-use crate::class::Class;
-use crate::clock::{MS, Micros, SECOND};
-use crate::fault::{CALM_BEFORE, Fault};
+use crate::class::FaultClass;
+use crate::clock::{MS, SECOND, TrueMicros};
+use crate::fault::{CALM_BEFORE, InjectedFault};
 use crate::invariants::a_short_silence_costs_no_work::SHORT_SILENCE;
-use crate::plan::Plan;
+use crate::plan::RunPlan;
 use crate::scenario::Scenario;
-use crate::workload::Plot;
-use rc_scheduler::{Requirements, Span};
+use crate::workload::AttemptPattern;
+use rc_scheduler::{Requirements, TimeSpan};
 
 pub(super) fn failing_link(seed: u64) -> Scenario {
     let devices = 3 + seed as usize % 3;
-    let (mut scenario, mut rng) = stage(seed, Class::PowerOne, devices, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::PowerOne, devices, 60);
     let fails = rng.index(devices);
     crowd(&mut scenario, 6 * SECOND, &mut rng);
     for script in scenario.scripts.values_mut() {
@@ -23,25 +23,26 @@ pub(super) fn failing_link(seed: u64) -> Scenario {
         }
     }
     for device in (0..devices).filter(|device| *device != fails) {
-        put(&mut scenario, CALM_BEFORE, Fault::Disk(device, rng.between(2 * SECOND, 10 * SECOND / 3)));
+        put(&mut scenario, CALM_BEFORE, InjectedFault::Disk(device, rng.between(2 * SECOND, 10 * SECOND / 3)));
     }
     let at = CALM_BEFORE + rng.between(SECOND / 4, 6 * SECOND);
     let off = at + rng.skewed(10 * MS, 3 * SECOND);
     for other in (0..devices).filter(|other| *other != fails) {
         if rng.chance(500_000) {
-            put(&mut scenario, at, Fault::Cut(fails, other));
-            put(&mut scenario, off + 20 * SECOND, Fault::Mend(fails, other));
+            put(&mut scenario, at, InjectedFault::Cut(fails, other));
+            put(&mut scenario, off + 20 * SECOND, InjectedFault::Mend(fails, other));
         }
     }
-    put(&mut scenario, off, Fault::PowerOff(fails, 0));
-    put(&mut scenario, off + 25 * SECOND, Fault::Boot(fails));
+    put(&mut scenario, off, InjectedFault::PowerOff(fails, 0));
+    put(&mut scenario, off + 25 * SECOND, InjectedFault::Boot(fails));
     scenario
 }
 
 /// One task that runs for 20 s. If its attempt began again after the cut, it would be reported too late.
 pub(super) fn a_short_silence(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 3;
-    let plan = Plan { tasks: Some(1), devices: Some(devices), ..Plan::of_seed(seed).with_class(Class::Partition) };
+    let plan =
+        RunPlan { tasks: Some(1), devices: Some(devices), ..RunPlan::of_seed(seed).with_class(FaultClass::Partition) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     let alone = rng.index(devices);
     let holder = scenario.devices[alone].id.0;
@@ -49,7 +50,7 @@ pub(super) fn a_short_silence(seed: u64) -> Scenario {
     for script in scenario.scripts.values_mut() {
         brief(script, (alone + 1) % devices, &mut rng);
         (script.at, script.length) = (CALM_BEFORE, 20 * SECOND);
-        (script.spec.timeout, script.spec.side_effects) = (Span::from_secs(60), true);
+        (script.spec.timeout, script.spec.side_effects) = (TimeSpan::from_secs(60), true);
         (script.cancel_after, script.cancel_at_end, script.spec.idempotency_key) = (None, None, None);
         // No other device may run it. If the task does not name the holder, the holder suspends it, and the silence is
         // too short for others to take over.
@@ -71,7 +72,8 @@ pub(super) fn a_short_silence(seed: u64) -> Scenario {
 /// One task that runs for 20 s on the device that is cut off, as the others are busy. All of them may run it.
 pub(super) fn a_silence_among_others(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 4;
-    let plan = Plan { tasks: Some(1), devices: Some(devices), ..Plan::of_seed(seed).with_class(Class::Partition) };
+    let plan =
+        RunPlan { tasks: Some(1), devices: Some(devices), ..RunPlan::of_seed(seed).with_class(FaultClass::Partition) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     let alone = rng.index(devices);
     for (index, device) in scenario.devices.iter_mut().enumerate() {
@@ -80,7 +82,7 @@ pub(super) fn a_silence_among_others(seed: u64) -> Scenario {
     for script in scenario.scripts.values_mut() {
         brief(script, rng.index(devices), &mut rng);
         (script.at, script.length) = (CALM_BEFORE, 20 * SECOND);
-        (script.spec.timeout, script.spec.side_effects) = (Span::from_secs(60), true);
+        (script.spec.timeout, script.spec.side_effects) = (TimeSpan::from_secs(60), true);
         (script.cancel_after, script.cancel_at_end, script.spec.idempotency_key) = (None, None, None);
         script.spec.requirements = Requirements::default();
     }
@@ -97,7 +99,8 @@ pub(super) fn a_silence_among_others(seed: u64) -> Scenario {
 
 pub(super) fn both_sides_run_it(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 4;
-    let plan = Plan { tasks: Some(8), devices: Some(devices), ..Plan::of_seed(seed).with_class(Class::Partition) };
+    let plan =
+        RunPlan { tasks: Some(8), devices: Some(devices), ..RunPlan::of_seed(seed).with_class(FaultClass::Partition) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     crowd(&mut scenario, SECOND, &mut rng);
     scenario.scripts.values_mut().for_each(|script| lengthen(script, &mut rng));
@@ -105,87 +108,91 @@ pub(super) fn both_sides_run_it(seed: u64) -> Scenario {
     let mend = at + rng.between(8 * SECOND, 50 * SECOND);
     for (left, right) in (0..devices / 2).flat_map(|left| (devices / 2..devices).map(move |right| (left, right))) {
         for (from, to) in [(left, right), (right, left)] {
-            put(&mut scenario, at, Fault::Cut(from, to));
-            put(&mut scenario, mend, Fault::Mend(from, to));
+            put(&mut scenario, at, InjectedFault::Cut(from, to));
+            put(&mut scenario, mend, InjectedFault::Mend(from, to));
         }
     }
     scenario
 }
 
 /// Cuts a device off from all others.
-pub(super) fn cut_off(scenario: &mut Scenario, alone: usize, at: Micros, lasts: Micros) {
+pub(super) fn cut_off(scenario: &mut Scenario, alone: usize, at: TrueMicros, lasts: TrueMicros) {
     for other in (0..scenario.devices.len()).filter(|other| *other != alone) {
         for (from, to) in [(alone, other), (other, alone)] {
-            put(scenario, at, Fault::Cut(from, to));
-            put(scenario, at + lasts, Fault::Mend(from, to));
+            put(scenario, at, InjectedFault::Cut(from, to));
+            put(scenario, at + lasts, InjectedFault::Mend(from, to));
         }
     }
 }
 
 pub(super) fn crash_around_the_end(seed: u64) -> Scenario {
     let devices = 3;
-    let class = if seed.is_multiple_of(2) { Class::CrashOne } else { Class::PowerOne };
+    let class = if seed.is_multiple_of(2) { FaultClass::CrashOne } else { FaultClass::PowerOne };
     let (mut scenario, mut rng) = stage(seed, class, devices, 60);
     let dies = rng.index(devices);
     crowd(&mut scenario, 2 * SECOND, &mut rng);
     for script in scenario.scripts.values_mut() {
         script.length = rng.between(200 * MS, 2 * SECOND);
-        script.spec.timeout = Span::from_secs(20);
-        script.plot = if rng.chance(300_000) { Plot::Retry(1) } else { Plot::Ok };
+        script.spec.timeout = TimeSpan::from_secs(20);
+        script.plot = if rng.chance(300_000) { AttemptPattern::Retry(1) } else { AttemptPattern::Ok };
         script.device = dies;
     }
     let at = CALM_BEFORE + rng.between(SECOND / 2, 4 * SECOND);
     let effects = rng.between(0, 60) as u32;
-    let die = if class == Class::CrashOne { Fault::Kill(dies, effects) } else { Fault::PowerOff(dies, effects) };
+    let die = if class == FaultClass::CrashOne {
+        InjectedFault::Kill(dies, effects)
+    } else {
+        InjectedFault::PowerOff(dies, effects)
+    };
     put(&mut scenario, at, die);
-    put(&mut scenario, at + 35 * SECOND, Fault::Boot(dies));
+    put(&mut scenario, at + 35 * SECOND, InjectedFault::Boot(dies));
     scenario
 }
 
 pub(super) fn asleep_while_others_work(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 2;
-    let (mut scenario, mut rng) = stage(seed, Class::Suspend, devices, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::Suspend, devices, 60);
     let sleeps = rng.index(devices);
     crowd(&mut scenario, 4 * SECOND, &mut rng);
     for (index, script) in &mut scenario.scripts {
         brief(script, (sleeps + 1) % devices, &mut rng);
         script.spec.idempotency_key = Some(format!("key-{index}"));
     }
-    put(&mut scenario, CALM_BEFORE, Fault::Suspend(sleeps));
-    put(&mut scenario, CALM_BEFORE + rng.between(14 * SECOND, 30 * SECOND), Fault::Wake(sleeps));
+    put(&mut scenario, CALM_BEFORE, InjectedFault::Suspend(sleeps));
+    put(&mut scenario, CALM_BEFORE + rng.between(14 * SECOND, 30 * SECOND), InjectedFault::Wake(sleeps));
     scenario
 }
 
 pub(super) fn a_holder_is_back_soon(seed: u64) -> Scenario {
     let devices = 3;
-    let (mut scenario, mut rng) = stage(seed, Class::PowerOne, devices, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::PowerOne, devices, 60);
     let dies = rng.index(devices);
     crowd(&mut scenario, 2 * SECOND, &mut rng);
     for script in scenario.scripts.values_mut() {
         brief(script, (dies + 1) % devices, &mut rng);
         script.length = rng.between(200 * MS, 2 * SECOND);
-        script.spec.timeout = Span::from_secs(20);
+        script.spec.timeout = TimeSpan::from_secs(20);
         script.spec.idempotency_key = None;
     }
-    put(&mut scenario, CALM_BEFORE, Fault::Disk(dies, rng.between(100 * MS, 600 * MS)));
+    put(&mut scenario, CALM_BEFORE, InjectedFault::Disk(dies, rng.between(100 * MS, 600 * MS)));
     let at = CALM_BEFORE + rng.between(SECOND / 2, 4 * SECOND);
-    put(&mut scenario, at, Fault::PowerOff(dies, 0));
-    put(&mut scenario, at + rng.between(SECOND / 2, 3 * SECOND), Fault::Boot(dies));
+    put(&mut scenario, at, InjectedFault::PowerOff(dies, 0));
+    put(&mut scenario, at + rng.between(SECOND / 2, 3 * SECOND), InjectedFault::Boot(dies));
     scenario
 }
 
 pub(super) fn frames_vanish(seed: u64) -> Scenario {
     let devices = 3 + seed as usize % 3;
-    let (mut scenario, mut rng) = stage(seed, Class::FrameLoss, devices, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::FrameLoss, devices, 60);
     crowd(&mut scenario, 20 * SECOND, &mut rng);
-    put(&mut scenario, CALM_BEFORE, Fault::FrameLoss(200_000));
-    put(&mut scenario, CALM_BEFORE + 30 * SECOND, Fault::FrameLoss(0));
+    put(&mut scenario, CALM_BEFORE, InjectedFault::FrameLoss(200_000));
+    put(&mut scenario, CALM_BEFORE + 30 * SECOND, InjectedFault::FrameLoss(0));
     scenario
 }
 
 pub(super) fn the_last_replica(seed: u64) -> Scenario {
     let devices = 6;
-    let (mut scenario, mut rng) = stage(seed, Class::Partition, devices, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::Partition, devices, 60);
     let accepts = rng.index(devices);
     let keeps = (accepts + 1) % devices;
     let runs = scenario.devices[(accepts + 2) % devices].id.0;
@@ -199,34 +206,34 @@ pub(super) fn the_last_replica(seed: u64) -> Scenario {
     let (dies, mend) = (CALM_BEFORE + 20 * SECOND, CALM_BEFORE + 30 * SECOND);
     for other in (0..devices).filter(|other| ![accepts, keeps].contains(other)) {
         for (from, to) in [(accepts, other), (other, accepts), (keeps, other), (other, keeps)] {
-            put(&mut scenario, CALM_BEFORE, Fault::Cut(from, to));
-            put(&mut scenario, mend, Fault::Mend(from, to));
+            put(&mut scenario, CALM_BEFORE, InjectedFault::Cut(from, to));
+            put(&mut scenario, mend, InjectedFault::Mend(from, to));
         }
     }
-    put(&mut scenario, dies, Fault::Destroy(accepts));
+    put(&mut scenario, dies, InjectedFault::Destroy(accepts));
     scenario
 }
 
 pub(super) fn an_old_disk_image(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 2;
-    let (mut scenario, mut rng) = stage(seed, Class::Rollback, devices, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::Rollback, devices, 60);
     let forgets = rng.index(devices);
     crowd(&mut scenario, 30 * SECOND, &mut rng);
-    put(&mut scenario, CALM_BEFORE, Fault::Snapshot(forgets));
+    put(&mut scenario, CALM_BEFORE, InjectedFault::Snapshot(forgets));
     let mut at = CALM_BEFORE + rng.between(SECOND, 3 * SECOND);
     for _ in 0..rng.between(1, 3) {
-        put(&mut scenario, at, Fault::Kill(forgets, 0));
-        put(&mut scenario, at + SECOND, Fault::Boot(forgets));
+        put(&mut scenario, at, InjectedFault::Kill(forgets, 0));
+        put(&mut scenario, at + SECOND, InjectedFault::Boot(forgets));
         at += rng.between(2 * SECOND, 4 * SECOND);
     }
-    put(&mut scenario, at, Fault::Rollback(forgets, true));
-    put(&mut scenario, at + rng.between(SECOND, 15 * SECOND), Fault::Boot(forgets));
+    put(&mut scenario, at, InjectedFault::Rollback(forgets, true));
+    put(&mut scenario, at + rng.between(SECOND, 15 * SECOND), InjectedFault::Boot(forgets));
     scenario
 }
 
 pub(super) fn a_restored_backup(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 3;
-    let (mut scenario, mut rng) = stage(seed, Class::Restore, devices, 240);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::Restore, devices, 240);
     let restored = rng.index(devices);
     // Each period is longer than the longest retention.
     let period = |n: usize| CALM_BEFORE + 2 * SECOND + n as u64 * 110 * SECOND;
@@ -234,13 +241,13 @@ pub(super) fn a_restored_backup(seed: u64) -> Scenario {
         brief(script, restored, &mut rng);
         script.at = period(index % 3) + rng.between(MS, 6 * SECOND);
     }
-    put(&mut scenario, CALM_BEFORE, Fault::Snapshot(restored));
-    put(&mut scenario, CALM_BEFORE, Fault::Kill(restored, 0));
-    put(&mut scenario, period(0), Fault::Boot(restored));
+    put(&mut scenario, CALM_BEFORE, InjectedFault::Snapshot(restored));
+    put(&mut scenario, CALM_BEFORE, InjectedFault::Kill(restored, 0));
+    put(&mut scenario, period(0), InjectedFault::Boot(restored));
     for at in [period(1), period(2)] {
-        put(&mut scenario, at - SECOND, Fault::Rollback(restored, true));
-        put(&mut scenario, at, Fault::Wall(restored, 0));
-        put(&mut scenario, at, Fault::Boot(restored));
+        put(&mut scenario, at - SECOND, InjectedFault::Rollback(restored, true));
+        put(&mut scenario, at, InjectedFault::Wall(restored, 0));
+        put(&mut scenario, at, InjectedFault::Boot(restored));
         if rng.chance(500_000) {
             cut_off(&mut scenario, restored, at - SECOND, rng.between(2 * SECOND, 15 * SECOND));
         }
@@ -249,39 +256,39 @@ pub(super) fn a_restored_backup(seed: u64) -> Scenario {
 }
 
 pub(super) fn a_cloned_disk_starts(seed: u64) -> Scenario {
-    let (mut scenario, mut rng) = stage(seed, Class::DuplicateIdentity, 3, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::DuplicateIdentity, 3, 60);
     let (original, copy) = (rng.index(2), 2);
     crowd(&mut scenario, 16 * SECOND, &mut rng);
     let mut at = CALM_BEFORE;
-    put(&mut scenario, at, Fault::Kill(original, 0));
-    put(&mut scenario, at + SECOND / 2, Fault::Copy(original, copy));
-    put(&mut scenario, at + SECOND, Fault::Boot(original));
+    put(&mut scenario, at, InjectedFault::Kill(original, 0));
+    put(&mut scenario, at + SECOND / 2, InjectedFault::Copy(original, copy));
+    put(&mut scenario, at + SECOND, InjectedFault::Boot(original));
     for _ in 0..rng.between(0, 2) {
         at += rng.between(2 * SECOND, 10 * SECOND);
-        put(&mut scenario, at, Fault::Kill(original, rng.between(0, 20) as u32));
-        put(&mut scenario, at + SECOND, Fault::Boot(original));
+        put(&mut scenario, at, InjectedFault::Kill(original, rng.between(0, 20) as u32));
+        put(&mut scenario, at + SECOND, InjectedFault::Boot(original));
     }
-    put(&mut scenario, at + rng.between(2 * SECOND, 30 * SECOND), Fault::Boot(copy));
+    put(&mut scenario, at + rng.between(2 * SECOND, 30 * SECOND), InjectedFault::Boot(copy));
     scenario
 }
 
 pub(super) fn reconnected_through_one(seed: u64) -> Scenario {
     let devices = 3 + seed as usize % 2;
-    let (mut scenario, mut rng) = stage(seed, Class::PairCut, devices, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::PairCut, devices, 60);
     let alone = rng.index(devices);
     let mut at = CALM_BEFORE;
     let others: Vec<_> = (0..devices).filter(|other| *other != alone).collect();
     for other in &others {
         at += rng.between(0, 8 * SECOND);
         for (from, to) in [(alone, *other), (*other, alone)] {
-            put(&mut scenario, at, Fault::Cut(from, to));
+            put(&mut scenario, at, InjectedFault::Cut(from, to));
         }
     }
     // By then it has given up the last device and asked all others.
     let back = at + rng.between(8 * SECOND, 14 * SECOND);
     let through = rng.pick(&others);
     for (from, to) in [(alone, through), (through, alone)] {
-        put(&mut scenario, back, Fault::Mend(from, to));
+        put(&mut scenario, back, InjectedFault::Mend(from, to));
     }
     for script in scenario.scripts.values_mut() {
         lengthen(script, &mut rng);
@@ -294,12 +301,12 @@ pub(super) fn reconnected_through_one(seed: u64) -> Scenario {
 /// Two pairs of devices are split, and meet again except for one link. Then short tasks with keys are submitted at the
 /// devices that reach all others.
 pub(super) fn a_split_ends_link_by_link(seed: u64) -> Scenario {
-    let (mut scenario, mut rng) = stage(seed, Class::Partition, 4, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::Partition, 4, 60);
     let back = CALM_BEFORE + 12 * SECOND;
     for (left, right, later) in [(0, 2, 0), (1, 2, 0), (1, 3, 0), (0, 3, 9 * SECOND)] {
         for (from, to) in [(left, right), (right, left)] {
-            put(&mut scenario, CALM_BEFORE, Fault::Cut(from, to));
-            put(&mut scenario, back + later, Fault::Mend(from, to));
+            put(&mut scenario, CALM_BEFORE, InjectedFault::Cut(from, to));
+            put(&mut scenario, back + later, InjectedFault::Mend(from, to));
         }
     }
     for (index, script) in &mut scenario.scripts {

@@ -2,19 +2,19 @@
 
 use super::slow::kill_one;
 use super::{brief, put, stage_with};
-use crate::class::Class;
+use crate::class::FaultClass;
 use crate::clock::{MS, SECOND};
-use crate::fault::{CALM_BEFORE, Fault};
-use crate::plan::Plan;
-use crate::rng::Rng;
+use crate::fault::{CALM_BEFORE, InjectedFault};
+use crate::plan::RunPlan;
+use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use rc_scheduler::Span;
+use rc_scheduler::TimeSpan;
 use std::collections::BTreeSet;
 
 /// Devices with two slots each; short tasks, and long ones submitted after them, all at one device.
-fn long_behind_short(seed: u64, class: Class) -> (Scenario, Rng) {
+fn long_behind_short(seed: u64, class: FaultClass) -> (Scenario, SimRng) {
     let devices = 3 + seed as usize % 3;
-    let plan = Plan { devices: Some(devices), tasks: Some(130), ..Plan::of_seed(seed).with_class(class) };
+    let plan = RunPlan { devices: Some(devices), tasks: Some(130), ..RunPlan::of_seed(seed).with_class(class) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     scenario.devices.iter_mut().for_each(|device| device.slots = 2);
     let accepts = rng.index(devices);
@@ -25,30 +25,30 @@ fn long_behind_short(seed: u64, class: Class) -> (Scenario, Rng) {
         let long = index % 130 >= 110;
         script.length = if long { rng.between(4 * SECOND, 9 * SECOND) } else { rng.between(5 * MS, 20 * MS) };
         script.at = CALM_BEFORE + if long { rng.between(700 * MS, 900 * MS) } else { rng.between(0, 700 * MS) };
-        script.spec.timeout = Span::from_secs(200);
+        script.spec.timeout = TimeSpan::from_secs(200);
     }
     (scenario, rng)
 }
 
 pub(super) fn long_work_behind_short(seed: u64) -> Scenario {
-    long_behind_short(seed, Class::None).0
+    long_behind_short(seed, FaultClass::None).0
 }
 
 /// Adds a fault that is not the subject of the scene: none, one device, or one connection.
-fn mishap(scenario: &mut Scenario, rng: &mut Rng) {
+fn mishap(scenario: &mut Scenario, rng: &mut SimRng) {
     let devices = scenario.devices.len();
     match scenario.class {
-        Class::CrashOne => {
+        FaultClass::CrashOne => {
             let device = rng.index(devices);
             kill_one(scenario, device, rng);
         }
-        Class::Partition => {
+        FaultClass::Partition => {
             let (one, other) = (rng.index(devices), 1 + rng.index(devices - 1));
             let other = (one + other) % devices;
             let at = CALM_BEFORE + rng.between(SECOND / 2, 8 * SECOND);
             for (from, to) in [(one, other), (other, one)] {
-                put(scenario, at, Fault::Cut(from, to));
-                put(scenario, at + rng.between(SECOND, 20 * SECOND), Fault::Mend(from, to));
+                put(scenario, at, InjectedFault::Cut(from, to));
+                put(scenario, at + rng.between(SECOND, 20 * SECOND), InjectedFault::Mend(from, to));
             }
         }
         _ => {}
@@ -56,9 +56,9 @@ fn mishap(scenario: &mut Scenario, rng: &mut Rng) {
 }
 
 pub(super) fn two_submitters(seed: u64) -> Scenario {
-    let class = [Class::None, Class::CrashOne, Class::Partition][seed as usize % 3];
+    let class = [FaultClass::None, FaultClass::CrashOne, FaultClass::Partition][seed as usize % 3];
     let devices = 2 + seed as usize % 4;
-    let plan = Plan { devices: Some(devices), tasks: Some(120), ..Plan::of_seed(seed).with_class(class) };
+    let plan = RunPlan { devices: Some(devices), tasks: Some(120), ..RunPlan::of_seed(seed).with_class(class) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     let accepts = rng.index(devices);
     let few_from = rng.between(80, 110) as usize;
@@ -72,7 +72,7 @@ pub(super) fn two_submitters(seed: u64) -> Scenario {
         (script.spec.task_type, script.spec.priority) = ("echo".to_owned(), rc_scheduler::Priority::Normal);
         script.length = rng.between(200 * MS, 300 * MS);
         script.at = CALM_BEFORE + if few { rng.between(400 * MS, 600 * MS) } else { rng.between(0, 300 * MS) };
-        script.spec.timeout = Span::from_secs(100);
+        script.spec.timeout = TimeSpan::from_secs(100);
     }
     mishap(&mut scenario, &mut rng);
     scenario
@@ -81,9 +81,9 @@ pub(super) fn two_submitters(seed: u64) -> Scenario {
 /// Long tasks for several rounds on all slots; a few tasks outside the batch come before it and while it runs.
 pub(super) fn a_batch_of_long_and_short(seed: u64) -> Scenario {
     const ALONE: usize = 6;
-    let class = [Class::None, Class::None, Class::CrashOne, Class::Partition][seed as usize % 4];
+    let class = [FaultClass::None, FaultClass::None, FaultClass::CrashOne, FaultClass::Partition][seed as usize % 4];
     let devices = 3 + seed as usize % 3;
-    let plan = Plan { devices: Some(devices), tasks: Some(90), ..Plan::of_seed(seed).with_class(class) };
+    let plan = RunPlan { devices: Some(devices), tasks: Some(90), ..RunPlan::of_seed(seed).with_class(class) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     scenario.devices.iter_mut().for_each(|device| device.slots = 2);
     let accepts = rng.index(devices);
@@ -97,7 +97,7 @@ pub(super) fn a_batch_of_long_and_short(seed: u64) -> Scenario {
         let long = rng.chance(500_000);
         script.spec.task_type = if long { "sleep" } else { "echo" }.to_owned();
         script.length = if long { rng.between(600 * MS, 900 * MS) } else { rng.between(20 * MS, 60 * MS) };
-        script.spec.timeout = Span::from_secs(60);
+        script.spec.timeout = TimeSpan::from_secs(60);
         script.at = CALM_BEFORE;
         if *index == 0 {
             script.batch = of_batch - 1;
@@ -115,7 +115,8 @@ pub(super) fn a_batch_of_long_and_short(seed: u64) -> Scenario {
 pub(super) fn a_batch_beside_a_slow_device(seed: u64) -> Scenario {
     const BATCH: usize = 14;
     let devices = 3 + seed as usize % 3;
-    let plan = Plan { devices: Some(devices), tasks: Some(60), ..Plan::of_seed(seed).with_class(Class::None) };
+    let plan =
+        RunPlan { devices: Some(devices), tasks: Some(60), ..RunPlan::of_seed(seed).with_class(FaultClass::None) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     scenario.devices.iter_mut().for_each(|device| device.slots = 2);
     let (accepts, slow) = (rng.index(devices), rng.index(devices));
@@ -128,7 +129,7 @@ pub(super) fn a_batch_beside_a_slow_device(seed: u64) -> Scenario {
         script.spec.requirements = rc_scheduler::Requirements::default();
         (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
         script.spec.idempotency_key = None;
-        (script.spec.priority, script.spec.timeout) = (rc_scheduler::Priority::Normal, Span::from_secs(200));
+        (script.spec.priority, script.spec.timeout) = (rc_scheduler::Priority::Normal, TimeSpan::from_secs(200));
         script.slow_on = Some(slow);
         let long = *index >= before || index % 4 == 0;
         script.spec.task_type = if long { "sleep" } else { "echo" }.to_owned();
@@ -153,11 +154,11 @@ pub(super) fn a_batch_beside_a_slow_device(seed: u64) -> Scenario {
 
 /// The load is measured every second, so three measurements in a row take three seconds.
 pub(super) fn overload(seed: u64) -> Scenario {
-    let class = [Class::Owners, Class::CrashOne, Class::Partition][seed as usize % 3];
+    let class = [FaultClass::Owners, FaultClass::CrashOne, FaultClass::Partition][seed as usize % 3];
     let devices = 3 + seed as usize % 3;
-    let plan = Plan::of_seed(seed).with_class(class);
+    let plan = RunPlan::of_seed(seed).with_class(class);
     let (mut scenario, mut rng) =
-        stage_with(seed, Plan { devices: Some(devices), tasks: Some(24), seconds: 100, ..plan });
+        stage_with(seed, RunPlan { devices: Some(devices), tasks: Some(24), seconds: 100, ..plan });
     let hot = rng.index(devices);
     let busy = (hot + 1 + rng.index(devices - 1)) % devices;
     let names = [hot, busy].map(|device| scenario.devices[device].id.0);
@@ -174,31 +175,32 @@ pub(super) fn overload(seed: u64) -> Scenario {
         script.spec.requirements.only_devices.extend(only.map(|place: usize| names[place]));
         script.length = length;
         script.at = CALM_BEFORE + rng.between(0, within);
-        script.spec.timeout = Span::from_secs(60);
+        script.spec.timeout = TimeSpan::from_secs(60);
     }
-    // A long task that uses almost no processor time must not keep all others away.
+    // A long task that uses almost no CPU time must not keep all others away.
     scenario.devices[busy].slots = scenario.devices[busy].slots.max(2);
     if let Some(idles) = scenario.scripts.get_mut(&1) {
         (idles.length, idles.at) = (100 * SECOND, CALM_BEFORE);
-        idles.spec.timeout = Span::from_secs(200);
+        idles.spec.timeout = TimeSpan::from_secs(200);
     }
     let from = CALM_BEFORE + rng.between(0, 2 * SECOND);
     let looks = rng.between(4, 14);
     for look in 0..looks {
-        put(&mut scenario, from + look * SECOND, Fault::Work(hot, 900_000));
+        put(&mut scenario, from + look * SECOND, InjectedFault::Work(hot, 900_000));
     }
-    put(&mut scenario, from + looks * SECOND, Fault::Work(hot, 0));
+    put(&mut scenario, from + looks * SECOND, InjectedFault::Work(hot, 0));
     for look in 0..30 {
-        put(&mut scenario, SECOND + look * SECOND, Fault::Load(busy, 950_000));
+        put(&mut scenario, SECOND + look * SECOND, InjectedFault::Load(busy, 950_000));
     }
     mishap(&mut scenario, &mut rng);
-    scenario.told_by = (class == Class::Owners).then_some(CALM_BEFORE + 70 * SECOND);
+    scenario.told_by = (class == FaultClass::Owners).then_some(CALM_BEFORE + 70 * SECOND);
     scenario
 }
 
 pub(super) fn urgent_among_others(seed: u64) -> Scenario {
     let devices = 3 + seed as usize % 3;
-    let plan = Plan { devices: Some(devices), tasks: Some(90), ..Plan::of_seed(seed).with_class(Class::None) };
+    let plan =
+        RunPlan { devices: Some(devices), tasks: Some(90), ..RunPlan::of_seed(seed).with_class(FaultClass::None) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     scenario.devices.iter_mut().for_each(|device| device.slots = 1);
     let names: Vec<_> = scenario.devices.iter().map(|device| device.id.0).collect();
@@ -216,14 +218,15 @@ pub(super) fn urgent_among_others(seed: u64) -> Scenario {
             script.length = rng.between(SECOND, 2 * SECOND);
         }
         script.at = CALM_BEFORE + rng.between(0, 40) * 500 * MS;
-        script.spec.timeout = Span::from_secs(100);
+        script.spec.timeout = TimeSpan::from_secs(100);
     }
     scenario
 }
 
 pub(super) fn urgent_behind_work_taken_ahead(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 2;
-    let plan = Plan { devices: Some(devices), tasks: Some(120), ..Plan::of_seed(seed).with_class(Class::None) };
+    let plan =
+        RunPlan { devices: Some(devices), tasks: Some(120), ..RunPlan::of_seed(seed).with_class(FaultClass::None) };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     scenario.devices.iter_mut().for_each(|device| device.slots = 1);
     let names: Vec<_> = scenario.devices.iter().map(|device| device.id.0).collect();
@@ -244,7 +247,7 @@ pub(super) fn urgent_behind_work_taken_ahead(seed: u64) -> Scenario {
             script.spec.priority = rc_scheduler::Priority::Urgent;
         }
         script.at += CALM_BEFORE;
-        script.spec.timeout = Span::from_secs(200);
+        script.spec.timeout = TimeSpan::from_secs(200);
     }
     scenario
 }

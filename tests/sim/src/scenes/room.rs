@@ -1,29 +1,29 @@
 //! Draws runs in which free slots could stay unused because of tasks that cannot start.
 
 use super::{brief, crowd, put, stage, stage_with};
-use crate::class::Class;
+use crate::class::FaultClass;
 use crate::clock::{MS, SECOND};
-use crate::fault::{CALM_BEFORE, Fault};
-use crate::plan::Plan;
-use crate::rng::Rng;
+use crate::fault::{CALM_BEFORE, InjectedFault};
+use crate::plan::RunPlan;
+use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::Script;
-use rc_scheduler::{Requirements, Span};
+use crate::workload::TaskScript;
+use rc_scheduler::{Requirements, TimeSpan};
 use std::collections::BTreeSet;
 
 /// A task without requirements, submitted at this device.
-fn plain(script: &mut Script, device: usize, rng: &mut Rng) {
+fn plain(script: &mut TaskScript, device: usize, rng: &mut SimRng) {
     brief(script, device, rng);
     script.spec.requirements = Requirements::default();
     (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
     (script.spec.idempotency_key, script.also_after) = (None, Vec::new());
-    script.spec.timeout = Span::from_secs(60);
+    script.spec.timeout = TimeSpan::from_secs(60);
 }
 
 /// The only device able to run some tasks is lost for good. They wait at a device that also accepts other tasks.
 pub(super) fn tasks_that_no_device_can_run(seed: u64) -> Scenario {
     let devices = 3;
-    let (mut scenario, mut rng) = stage(seed, Class::DiskDeath, devices, 60);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::DiskDeath, devices, 60);
     let gone = rng.index(devices);
     let [wanted, wants] = [1, 2].map(|next| (gone + next) % devices);
     scenario.devices[wanted].slots = rng.between(1, 2) as u32;
@@ -34,15 +34,19 @@ pub(super) fn tasks_that_no_device_can_run(seed: u64) -> Scenario {
         script.spec.requirements.only_devices = [names[if waits { gone } else { wanted }]].into();
         script.at = CALM_BEFORE + SECOND + rng.between(0, if waits { SECOND } else { 10 * SECOND });
     }
-    put(&mut scenario, CALM_BEFORE, Fault::Destroy(gone));
+    put(&mut scenario, CALM_BEFORE, InjectedFault::Destroy(gone));
     scenario
 }
 
 /// Exclusive tasks, each submitted at a device where a long task has just started and some slots are free.
 pub(super) fn exclusive_tasks(seed: u64) -> Scenario {
     let devices = 2 + seed as usize % 2;
-    let plan =
-        Plan { devices: Some(devices), tasks: Some(6), seconds: 80, ..Plan::of_seed(seed).with_class(Class::None) };
+    let plan = RunPlan {
+        devices: Some(devices),
+        tasks: Some(6),
+        seconds: 80,
+        ..RunPlan::of_seed(seed).with_class(FaultClass::None)
+    };
     let (mut scenario, mut rng) = stage_with(seed, plan);
     scenario.devices.iter_mut().for_each(|device| device.slots = rng.between(2, 4) as u32);
     let accepts = rng.index(devices);
@@ -58,7 +62,7 @@ pub(super) fn exclusive_tasks(seed: u64) -> Scenario {
 
 pub(super) fn the_only_device_leaves(seed: u64) -> Scenario {
     let devices = 3 + seed as usize % 3;
-    let (mut scenario, mut rng) = stage(seed, Class::Leave, devices, 120);
+    let (mut scenario, mut rng) = stage(seed, FaultClass::Leave, devices, 120);
     let (stays, leaves, offline) = (0, 1, 2);
     let names: Vec<_> = scenario.devices.iter().map(|device| device.id.0).collect();
     crowd(&mut scenario, 2 * SECOND, &mut rng);
@@ -73,12 +77,12 @@ pub(super) fn the_only_device_leaves(seed: u64) -> Scenario {
             _ => (BTreeSet::new(), names.iter().copied().filter(|name| !may.contains(name)).collect()),
         };
     }
-    put(&mut scenario, CALM_BEFORE, Fault::PowerOff(offline, 0));
-    put(&mut scenario, CALM_BEFORE + rng.between(3 * SECOND, 4 * SECOND), Fault::PowerOff(leaves, 0));
+    put(&mut scenario, CALM_BEFORE, InjectedFault::PowerOff(offline, 0));
+    put(&mut scenario, CALM_BEFORE + rng.between(3 * SECOND, 4 * SECOND), InjectedFault::PowerOff(leaves, 0));
     let revoked = rng.chance(500_000);
-    let removal = Fault::Member { at: stays, of: leaves, hosts_replicas: true, retired: !revoked, revoked };
+    let removal = InjectedFault::Member { at: stays, of: leaves, hosts_replicas: true, retired: !revoked, revoked };
     put(&mut scenario, CALM_BEFORE + rng.between(10 * SECOND, 20 * SECOND), removal);
-    put(&mut scenario, CALM_BEFORE + 50 * SECOND, Fault::Boot(offline));
+    put(&mut scenario, CALM_BEFORE + 50 * SECOND, InjectedFault::Boot(offline));
     scenario.told_by = Some(CALM_BEFORE + 110 * SECOND);
     scenario
 }

@@ -1,25 +1,28 @@
 //! Simulates clients: they submit, repeat unanswered submits, cancel, retry, read, and record all replies.
 
-use super::World;
-use super::event::Event;
-use crate::class::Class;
-use crate::clock::{MS, Micros, SECOND};
+use super::SimWorld;
+use super::event::SimEvent;
+use crate::class::FaultClass;
+use crate::clock::{MS, SECOND, TrueMicros};
 use crate::invariants;
-use crate::oracle::{Accepted, Set};
-use crate::workload::{Op, batch_of};
-use rc_membership::Rights;
-use rc_scheduler::{BatchPlace, Command, Found, Input, NewTask, Record, Refusal, Reply, Status, TaskId, USES_MAX};
+use crate::oracle::{DeviceSet, ObservedAcceptance};
+use crate::workload::{ClientOp, batch_of};
+use rc_membership::CertifiedRights;
+use rc_scheduler::{
+    BatchPlace, CommandRefusal, CommandReply, FactRecord, FoundTask, NewTask, SchedulerInput, Status, TaskId, USES_MAX,
+    UserCommand,
+};
 
 /// A command that is not yet answered.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pending {
+pub(crate) struct PendingClientCommand {
     pub(crate) device: usize,
-    kind: Kind,
-    since: Micros,
+    kind: ClientCommandKind,
+    since: TrueMicros,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Kind {
+enum ClientCommandKind {
     Submit(usize),
     Cancel(TaskId),
     Reopen(TaskId),
@@ -32,55 +35,56 @@ enum Kind {
     ListOpen,
 }
 
-impl World {
-    pub(crate) fn client(&mut self, op: Op) {
-        let (Op::Submit(_, device, _)
-        | Op::Cancel(_, device)
-        | Op::Reopen(_, device)
-        | Op::Read(_, device)
-        | Op::Batch(_, device)
-        | Op::ListOpen(device)) = op
+impl SimWorld {
+    pub(crate) fn client(&mut self, op: ClientOp) {
+        let (ClientOp::Submit(_, device, _)
+        | ClientOp::Cancel(_, device)
+        | ClientOp::Reopen(_, device)
+        | ClientOp::Read(_, device)
+        | ClientOp::Batch(_, device)
+        | ClientOp::ListOpen(device)) = op
         else {
-            let Op::Check(script) = op else { return };
+            let ClientOp::Check(script) = op else { return };
             return self.check_submit(script);
         };
         if !self.devices[device].is_awake() {
             // A client is bound to its device, but it may send a request with an idempotency key to another device at
             // once.
-            let keyed = matches!(op, Op::Submit(script, ..) if self.scripts[script].spec.idempotency_key.is_some());
+            let keyed =
+                matches!(op, ClientOp::Submit(script, ..) if self.scripts[script].spec.idempotency_key.is_some());
             let elsewhere = if keyed { self.dice.clients.index(self.n()) } else { device };
             let op = match op {
-                Op::Submit(script, _, again) => Op::Submit(script, elsewhere, again),
+                ClientOp::Submit(script, _, again) => ClientOp::Submit(script, elsewhere, again),
                 other => other,
             };
             if !self.healed {
-                self.queue.push(self.now + SECOND, Event::Client(op));
+                self.queue.push(self.now + SECOND, SimEvent::Client(op));
             }
             return;
         }
         match op {
-            Op::Submit(script, device, _) => self.submit(script, device),
-            Op::Cancel(task, device) => {
+            ClientOp::Submit(script, device, _) => self.submit(script, device),
+            ClientOp::Cancel(task, device) => {
                 self.oracle.cancels.entry(task).or_insert(self.now);
                 self.oracle.again.remove(&task);
-                self.ask(device, Kind::Cancel(task), Command::Cancel(task));
+                self.ask(device, ClientCommandKind::Cancel(task), UserCommand::Cancel(task));
             }
-            Op::Reopen(task, device) => {
+            ClientOp::Reopen(task, device) => {
                 self.oracle.reopens.insert(task);
-                self.ask(device, Kind::Reopen(task), Command::Reopen(task));
+                self.ask(device, ClientCommandKind::Reopen(task), UserCommand::Reopen(task));
             }
-            Op::Read(task, device) => self.ask(device, Kind::Read(task), Command::Read(task)),
-            Op::Batch(first, device) => {
-                let command = Command::Batch { batch: batch_of(first), which: Status::ALL.to_vec() };
+            ClientOp::Read(task, device) => self.ask(device, ClientCommandKind::Read(task), UserCommand::Read(task)),
+            ClientOp::Batch(first, device) => {
+                let command = UserCommand::Batch { batch: batch_of(first), which: Status::ALL.to_vec() };
                 let asked = invariants::batch_reports_are_true::asked(self, first);
                 self.batch_asks.insert(self.next_command + 1, asked);
-                self.ask(device, Kind::Batch(first), command);
+                self.ask(device, ClientCommandKind::Batch(first), command);
             }
-            Op::ListOpen(device) => {
+            ClientOp::ListOpen(device) => {
                 let which = Status::ALL.iter().copied().filter(|status| !status.is_terminal()).collect();
-                self.ask(device, Kind::ListOpen, Command::List { limit: 1_000, which });
+                self.ask(device, ClientCommandKind::ListOpen, UserCommand::List { limit: 1_000, which });
             }
-            Op::Check(_) => {}
+            ClientOp::Check(_) => {}
         }
     }
 
@@ -88,26 +92,26 @@ impl World {
     /// second later which tasks are open.
     pub(crate) fn list_after_end(&mut self, device: usize) {
         if self.told_by.is_some() && self.devices.iter().any(|device| device.disk.full) {
-            self.queue.push(self.now + SECOND, Event::Client(Op::ListOpen(device)));
+            self.queue.push(self.now + SECOND, SimEvent::Client(ClientOp::ListOpen(device)));
         }
     }
 
     /// A device asks for the logs of its schedule.
-    pub(crate) fn ask_for_logs(&mut self, device: usize, command: Command) {
-        self.ask(device, Kind::Logs, command);
+    pub(crate) fn ask_for_logs(&mut self, device: usize, command: UserCommand) {
+        self.ask(device, ClientCommandKind::Logs, command);
     }
 
     /// A device submits a task of its schedule.
     pub(crate) fn submit_alone(&mut self, device: usize, script: usize) {
         let tasks = vec![self.scripts[script].task(script)];
-        self.ask(device, Kind::Submit(script), Command::Submit { tasks, disks: None });
+        self.ask(device, ClientCommandKind::Submit(script), UserCommand::Submit { tasks, disks: None });
     }
 
-    fn ask(&mut self, device: usize, kind: Kind, command: Command) {
+    fn ask(&mut self, device: usize, kind: ClientCommandKind, command: UserCommand) {
         self.next_command += 1;
         let id = self.next_command;
-        self.pending.insert(id, Pending { device, kind, since: self.now });
-        self.feed(device, Input::Command { id, command });
+        self.pending.insert(id, PendingClientCommand { device, kind, since: self.now });
+        self.feed(device, SchedulerInput::Command { id, command });
     }
 
     fn submit(&mut self, script: usize, device: usize) {
@@ -118,8 +122,8 @@ impl World {
             return;
         }
         let tasks = (script..=script + batch).map(|index| self.new_task(index, script)).collect();
-        self.queue.push(self.now + 5 * SECOND, Event::Client(Op::Check(script)));
-        self.ask(device, Kind::Submit(script), Command::Submit { tasks, disks: None });
+        self.queue.push(self.now + 5 * SECOND, SimEvent::Client(ClientOp::Check(script)));
+        self.ask(device, ClientCommandKind::Submit(script), UserCommand::Submit { tasks, disks: None });
     }
 
     /// The task of a script in the command that begins with the script `first`.
@@ -150,19 +154,22 @@ impl World {
 
     fn check_submit(&mut self, script: usize) {
         let answered = self.oracle.accepted.values().any(|accepted| accepted.script == script);
-        let waits = self.pending.values().any(|p| matches!(p.kind, Kind::Submit(other) if other == script));
+        let waits =
+            self.pending.values().any(|p| matches!(p.kind, ClientCommandKind::Submit(other) if other == script));
         if answered || self.healed {
             return;
         }
         // A full disk is no excuse: it says so.
-        let answers = |disk: &super::Disk| disk.full || !disk.is_busy();
-        let alive = |p: &super::Pending| self.devices[p.device].is_awake() && answers(&self.devices[p.device].disk);
+        let answers = |disk: &super::SimDisk| disk.full || !disk.is_busy();
+        let alive = |p: &super::PendingClientCommand| {
+            self.devices[p.device].is_awake() && answers(&self.devices[p.device].disk)
+        };
         if waits && self.devices.iter().all(|d| d.disk.slow == 0) && self.pending.values().all(alive) {
             let name = format!("no answer to the submit of t{script} after 5 s");
             self.fail("a_submit_is_answered_in_time", name);
         } else if self.scripts[script].spec.idempotency_key.is_some() {
             let device = self.dice.clients.index(self.n());
-            self.queue.push(self.now + SECOND, Event::Client(Op::Submit(script, device, true)));
+            self.queue.push(self.now + SECOND, SimEvent::Client(ClientOp::Submit(script, device, true)));
         }
     }
 
@@ -171,17 +178,17 @@ impl World {
         let tasks: Vec<TaskId> = self.oracle.accepted.keys().copied().collect();
         for task in tasks {
             for device in 0..self.n() {
-                self.queue.push(self.now + device as u64 * MS, Event::Client(Op::Read(task, device)));
+                self.queue.push(self.now + device as u64 * MS, SimEvent::Client(ClientOp::Read(task, device)));
             }
         }
         for first in (0..self.scripts.len()).filter(|first| !self.scripts[*first].asks.is_empty()) {
             for device in 0..self.n() {
-                self.queue.push(self.now + device as u64 * MS, Event::Client(Op::Batch(first, device)));
+                self.queue.push(self.now + device as u64 * MS, SimEvent::Client(ClientOp::Batch(first, device)));
             }
         }
     }
 
-    pub(crate) fn reply(&mut self, device: usize, id: u64, reply: Reply) {
+    pub(crate) fn reply(&mut self, device: usize, id: u64, reply: CommandReply) {
         let Some(pending) = self.pending.remove(&id) else {
             self.fail(
                 "a_command_is_answered_once",
@@ -190,55 +197,58 @@ impl World {
             return;
         };
         match (pending.kind, reply) {
-            (Kind::Submit(script), Reply::Accepted { tasks, disks, .. }) => {
+            (ClientCommandKind::Submit(script), CommandReply::Accepted { tasks, disks, .. }) => {
                 self.accepted(device, script, &tasks, &disks);
                 self.due_answered(device, script, true);
             }
-            (Kind::Submit(script), Reply::Refused(refusal)) => {
+            (ClientCommandKind::Submit(script), CommandReply::Refused(refusal)) => {
                 self.refused(device, script, &refusal);
                 self.due_answered(device, script, false);
             }
-            (Kind::Logs, Reply::Tasks { tasks, .. }) => self.logs_arrive(device, &tasks),
-            (Kind::ListOpen, Reply::Tasks { tasks, .. }) => {
+            (ClientCommandKind::Logs, CommandReply::Tasks { tasks, .. }) => self.logs_arrive(device, &tasks),
+            (ClientCommandKind::ListOpen, CommandReply::Tasks { tasks, .. }) => {
                 invariants::told_open(self, device, pending.since, &tasks);
             }
-            (Kind::Reopen(task), Reply::Status(..)) => _ = self.oracle.again.insert(task),
-            (_, Reply::Status(task, status)) => {
+            (ClientCommandKind::Reopen(task), CommandReply::Status(..)) => _ = self.oracle.again.insert(task),
+            (_, CommandReply::Status(task, status)) => {
                 if let Some(core) = &self.devices[device].core
                     && core.view().record(task).is_some()
                 {
                     invariants::told_status(self, device, task, status);
                 }
             }
-            (_, Reply::Found(Found { task, facts, .. })) => {
-                let record = Record::from_facts(facts);
+            (_, CommandReply::Found(FoundTask { task, facts, .. })) => {
+                let record = FactRecord::from_facts(facts);
                 invariants::told_record(self, device, task, &record);
                 self.reads.insert((task, device), record.resolve().status());
             }
-            (Kind::Batch(first), reply) => {
+            (ClientCommandKind::Batch(first), reply) => {
                 let asked = self.batch_asks.remove(&id).unwrap_or_default();
                 invariants::told_batch(self, device, first, &asked, &reply);
             }
-            (Kind::Read(task) | Kind::Cancel(task) | Kind::Reopen(task), Reply::NotFound) => {
+            (
+                ClientCommandKind::Read(task) | ClientCommandKind::Cancel(task) | ClientCommandKind::Reopen(task),
+                CommandReply::NotFound,
+            ) => {
                 invariants::told_not_found(self, device, id, pending.since, task);
             }
             _ => {}
         }
     }
 
-    fn refused(&mut self, device: usize, script: usize, refusal: &Refusal) {
+    fn refused(&mut self, device: usize, script: usize, refusal: &CommandRefusal) {
         match refusal {
-            Refusal::Storage if self.devices[device].disk.full || self.healed => {
+            CommandRefusal::Storage if self.devices[device].disk.full || self.healed => {
                 // The same request with a key may be accepted elsewhere.
                 let refused = script..=script + self.scripts[script].batch;
                 self.oracle.refused.extend(refused.filter(|one| self.scripts[*one].spec.idempotency_key.is_none()));
             }
-            Refusal::MayNotSubmit if !self.has_right(device, device, Rights::SUBMIT) => {}
-            Refusal::KeyConflict { earlier } if self.is_rival(script, *earlier) => {}
+            CommandRefusal::MayNotSubmit if !self.has_right(device, device, CertifiedRights::SUBMIT) => {}
+            CommandRefusal::KeyConflict { earlier } if self.is_rival(script, *earlier) => {}
             // A refused submit leaves nothing behind and may be repeated.
-            Refusal::QueueFull { limit } if *limit == self.devices[device].config.queue_max && self.healed => {}
-            Refusal::QueueFull { limit } if *limit == self.devices[device].config.queue_max => {
-                self.queue.push(self.now + SECOND, Event::Client(Op::Submit(script, device, true)));
+            CommandRefusal::QueueFull { limit } if *limit == self.devices[device].config.queue_max && self.healed => {}
+            CommandRefusal::QueueFull { limit } if *limit == self.devices[device].config.queue_max => {
+                self.queue.push(self.now + SECOND, SimEvent::Client(ClientOp::Submit(script, device, true)));
             }
             _ => self.fail("a_good_submit_is_accepted", format!("t{script} at d{device}: {refusal:?}")),
         }
@@ -253,9 +263,9 @@ impl World {
     fn accepted(&mut self, device: usize, first: usize, tasks: &[TaskId], disks: &[rc_scheduler::DeviceId]) {
         let named: Vec<usize> = disks.iter().filter_map(|d| self.names.index(*d)).collect();
         // If two hosts share a key, the reply does not tell whose disk is meant.
-        let disks = Set::of(self.n(), |i| named.contains(&i) && self.duplicate_of(i).is_none());
+        let disks = DeviceSet::of(self.n(), |i| named.contains(&i) && self.duplicate_of(i).is_none());
         for (after, device) in self.scripts[first].asks.clone() {
-            self.queue.push(self.now + after, Event::Client(Op::Batch(first, device)));
+            self.queue.push(self.now + after, SimEvent::Client(ClientOp::Batch(first, device)));
         }
         for (script, task) in (first..).zip(tasks) {
             self.names.task(*task, script);
@@ -268,29 +278,29 @@ impl World {
             self.tasks.insert(script, *task);
             let fresh = !self.oracle.accepted.contains_key(task);
             let at = self.now;
-            let entry = self.oracle.accepted.entry(*task).or_insert(Accepted { script, at, disks });
+            let entry = self.oracle.accepted.entry(*task).or_insert(ObservedAcceptance { script, at, disks });
             entry.disks.0 |= disks.0;
             if !fresh {
                 continue;
             }
             let n = self.n();
-            if self.plan.class == Class::Clients {
+            if self.plan.class == FaultClass::Clients {
                 for device in 0..n {
-                    self.queue.push(self.now, Event::Client(Op::Read(*task, device)));
+                    self.queue.push(self.now, SimEvent::Client(ClientOp::Read(*task, device)));
                 }
             }
             if let Some(after) = self.scripts[script].cancel_after {
                 let client = self.dice.clients.index(n);
-                self.queue.push(self.now + after, Event::Client(Op::Cancel(*task, client)));
+                self.queue.push(self.now + after, SimEvent::Client(ClientOp::Cancel(*task, client)));
             }
             if let Some(after) = self.scripts[script].again_after {
                 let client = self.dice.clients.index(n);
-                self.queue.push(self.now + after, Event::Client(Op::Reopen(*task, client)));
+                self.queue.push(self.now + after, SimEvent::Client(ClientOp::Reopen(*task, client)));
             }
             if self.dice.clients.chance(200_000) {
                 let client = self.dice.clients.index(n);
                 let wait = self.dice.clients.skewed(0, 5 * SECOND);
-                self.queue.push(self.now + wait, Event::Client(Op::Read(*task, client)));
+                self.queue.push(self.now + wait, SimEvent::Client(ClientOp::Read(*task, client)));
             }
         }
     }

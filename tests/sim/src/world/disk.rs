@@ -1,13 +1,13 @@
 //! Simulates a disk: what is durable, what is still being written, and what a crash leaves of that.
 
-use crate::rng::Rng;
-use rc_membership::Statements;
-use rc_scheduler::{DeviceId, Durable, Entry, Fact, FactKey, Incarnation, Member, TaskId, Tombstone};
+use crate::rng::SimRng;
+use rc_membership::StatementSet;
+use rc_scheduler::{ClusterMember, DeviceId, DiskEntry, DurableState, Fact, FactKey, Incarnation, TaskId, Tombstone};
 use std::collections::{BTreeMap, VecDeque};
 
 /// One device's disk.
 #[derive(Clone, Debug, Default)]
-pub struct Disk {
+pub struct SimDisk {
     /// Durable records by task.
     pub records: BTreeMap<TaskId, BTreeMap<FactKey, Fact>>,
     /// Running time of the device, in seconds, at which it learned of a task's end.
@@ -16,9 +16,9 @@ pub struct Disk {
     pub tombstones: BTreeMap<TaskId, Tombstone>,
     purged_numbers: BTreeMap<DeviceId, Vec<(u64, u64)>>,
     clock: Option<(u64, u32)>,
-    members: BTreeMap<DeviceId, Member>,
+    members: BTreeMap<DeviceId, ClusterMember>,
     boots: u32,
-    pending: VecDeque<(u64, Vec<Entry>)>,
+    pending: VecDeque<(u64, Vec<DiskEntry>)>,
     /// Number of `pending` writes that the running flush covers.
     in_flight: usize,
     /// Maximum duration of a flush; zero means the usual few milliseconds.
@@ -28,16 +28,16 @@ pub struct Disk {
     /// The disk is lost for good.
     pub destroyed: bool,
     /// In a certified cluster, what was signed about its devices.
-    pub statements: Option<Statements>,
+    pub statements: Option<StatementSet>,
     /// Number of completed flushes.
     pub flushes: u64,
     image: Option<Box<Self>>,
 }
 
-impl Disk {
+impl SimDisk {
     /// A disk that contains `members`.
     #[must_use]
-    pub fn new(members: &[Member]) -> Self {
+    pub fn new(members: &[ClusterMember]) -> Self {
         Self { members: members.iter().map(|m| (m.device, *m)).collect(), ..Self::default() }
     }
 
@@ -54,9 +54,9 @@ impl Disk {
     }
 
     /// Accepts the entries of a `Persist` effect. A full disk still drops tasks at once, unless they were purged.
-    pub fn write(&mut self, upto: u64, entries: Vec<Entry>) {
-        if self.full && !entries.iter().any(|entry| matches!(entry, Entry::PurgedNumbers(..))) {
-            let drops = entries.iter().filter(|entry| matches!(entry, Entry::Drop(_)));
+    pub fn write(&mut self, upto: u64, entries: Vec<DiskEntry>) {
+        if self.full && !entries.iter().any(|entry| matches!(entry, DiskEntry::PurgedNumbers(..))) {
+            let drops = entries.iter().filter(|entry| matches!(entry, DiskEntry::Drop(_)));
             drops.cloned().for_each(|entry| self.apply(entry));
         }
         self.pending.push_back((upto, entries));
@@ -86,9 +86,9 @@ impl Disk {
 
     /// Applies a crash: of the writes in progress, a random prefix is durable, possibly cut between two entries of one
     /// write.
-    pub fn crash(&mut self, rng: &mut Rng) {
+    pub fn crash(&mut self, rng: &mut SimRng) {
         self.in_flight = 0;
-        let entries: Vec<Entry> = self.pending.drain(..).flat_map(|(_, entries)| entries).collect();
+        let entries: Vec<DiskEntry> = self.pending.drain(..).flat_map(|(_, entries)| entries).collect();
         let kept = if rng.chance(500_000) || self.full { 0 } else { rng.index(entries.len() + 1) };
         entries.into_iter().take(kept).for_each(|entry| self.apply(entry));
     }
@@ -111,17 +111,17 @@ impl Disk {
 
     /// Adds a fact that this device's scheduler did not write.
     pub fn add_fact(&mut self, task: TaskId, fact: Fact) {
-        self.apply(Entry::Fact(task, fact));
+        self.apply(DiskEntry::Fact(task, fact));
     }
 
     /// The state found at a start. The increased number of boots is durable before the device does anything.
-    pub fn boot(&mut self) -> Durable {
+    pub fn boot(&mut self) -> DurableState {
         self.boots += 1;
         let mut facts = Vec::new();
         for (task, record) in &self.records {
             facts.extend(record.values().map(|fact| (*task, fact.clone())));
         }
-        Durable {
+        DurableState {
             incarnation: Incarnation { boots: self.boots, wakes: 0 },
             devices: Vec::new(),
             members: self.members.values().copied().collect(),
@@ -146,35 +146,35 @@ impl Disk {
         self.records.get(&task).is_some_and(|record| record.contains_key(key))
     }
 
-    fn apply(&mut self, entry: Entry) {
+    fn apply(&mut self, entry: DiskEntry) {
         match entry {
-            Entry::Ended(task, fact, ended) => {
+            DiskEntry::Ended(task, fact, ended) => {
                 self.ended.insert(task, ended);
-                self.apply(Entry::Fact(task, fact));
+                self.apply(DiskEntry::Fact(task, fact));
             }
-            Entry::Purge(task, tombstone) => {
+            DiskEntry::Purge(task, tombstone) => {
                 self.records.remove(&task);
                 self.ended.remove(&task);
                 self.tombstones.insert(task, tombstone);
             }
-            Entry::PurgedNumbers(by, row) => {
+            DiskEntry::PurgedNumbers(by, row) => {
                 self.purged_numbers.insert(by, row);
             }
-            Entry::Clock { ran_s, series } => self.clock = Some((ran_s, series)),
-            Entry::Fact(task, fact) => {
+            DiskEntry::Clock { ran_s, series } => self.clock = Some((ran_s, series)),
+            DiskEntry::Fact(task, fact) => {
                 self.records.entry(task).or_default().insert(fact.key(), fact);
             }
-            Entry::Forget(task, key) => {
+            DiskEntry::Forget(task, key) => {
                 if let Some(record) = self.records.get_mut(&task) {
                     record.remove(&key);
                 }
             }
-            Entry::Drop(task) => {
+            DiskEntry::Drop(task) => {
                 self.records.remove(&task);
                 self.ended.remove(&task);
                 self.tombstones.remove(&task);
             }
-            Entry::Member(member) => {
+            DiskEntry::Member(member) => {
                 self.members.insert(member.device, member);
             }
         }

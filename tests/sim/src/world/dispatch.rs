@@ -1,15 +1,15 @@
 //! Delivers events, one at a time, to the device or part of the world that they concern.
 
-use super::event::Event;
-use super::executor::Stage;
-use super::{TICK_LATE_MAX, World};
+use super::event::SimEvent;
+use super::executor::AttemptStage;
+use super::{SimWorld, TICK_LATE_MAX};
 use crate::clock::{MS, SECOND};
 use crate::invariants;
-use crate::workload::{Plot, TRANSFER_REPORT};
-use rc_scheduler::{AttemptEvent, Effect, Epoch, ErrorClass, Input, Outcome, Output, TaskId};
+use crate::workload::{AttemptPattern, TRANSFER_REPORT};
+use rc_scheduler::{AttemptEvent, AttemptOutcome, Effect, Epoch, ErrorClass, PollOutput, SchedulerInput, TaskId};
 
-impl World {
-    pub(crate) fn dispatch(&mut self, event: Event) {
+impl SimWorld {
+    pub(crate) fn dispatch(&mut self, event: SimEvent) {
         if let Some((device, source)) = event.meant_for()
             && self.devices[device].asleep_since.is_some()
         {
@@ -23,38 +23,38 @@ impl World {
             return;
         }
         match event {
-            Event::Tick { device, stamp } => {
+            SimEvent::Tick { device, stamp } => {
                 if self.devices[device].tick_stamp == stamp {
                     self.devices[device].tick_at = None;
-                    self.feed(device, Input::Tick);
+                    self.feed(device, SchedulerInput::Tick);
                 }
             }
-            Event::Flushed { device, life } => self.flushed(device, life),
-            Event::Loaded { device, life, task } => self.loaded(device, life, task),
-            Event::Frame { from, to, link, message } => self.frame_arrives(from, to, link, message),
-            Event::Statements { from, to, link, told } => self.statements_arrive(from, to, link, told),
-            Event::Fin { from, to, link } => self.fin_arrives(from, to, link),
-            Event::Up { device, peer, link } => self.link_up(device, peer, link),
-            Event::Down { device, peer, link } => self.link_down(device, peer, link),
-            Event::Refused { device, peer } => self.link_refused(device, peer),
-            Event::Dial { a, b } => self.dial(a, b),
-            Event::Probe { device, peer, link } => self.probe(device, peer, link),
-            Event::Gossip { to, record } => self.feed(to, Input::Device(record)),
-            Event::Stage { device, task, epoch, stamp } => self.next_stage(device, task, epoch, stamp),
-            Event::Progress { device, task, epoch, stamp } => self.progress(device, task, epoch, stamp),
-            Event::Measure { device, life } => self.measure(device, life),
-            Event::Clerk { device, life } => self.clerk(device, life),
-            Event::Client(op) => self.client(op),
-            Event::Fault(fault) => self.fault(fault),
+            SimEvent::Flushed { device, life } => self.flushed(device, life),
+            SimEvent::Loaded { device, life, task } => self.loaded(device, life, task),
+            SimEvent::Frame { from, to, link, message } => self.frame_arrives(from, to, link, message),
+            SimEvent::Statements { from, to, link, told } => self.statements_arrive(from, to, link, told),
+            SimEvent::Fin { from, to, link } => self.fin_arrives(from, to, link),
+            SimEvent::Up { device, peer, link } => self.link_up(device, peer, link),
+            SimEvent::Down { device, peer, link } => self.link_down(device, peer, link),
+            SimEvent::Refused { device, peer } => self.link_refused(device, peer),
+            SimEvent::Dial { a, b } => self.dial(a, b),
+            SimEvent::Probe { device, peer, link } => self.probe(device, peer, link),
+            SimEvent::Gossip { to, record } => self.feed(to, SchedulerInput::Device(record)),
+            SimEvent::Stage { device, task, epoch, stamp } => self.next_stage(device, task, epoch, stamp),
+            SimEvent::Progress { device, task, epoch, stamp } => self.progress(device, task, epoch, stamp),
+            SimEvent::Measure { device, life } => self.measure(device, life),
+            SimEvent::Clerk { device, life } => self.clerk(device, life),
+            SimEvent::Client(op) => self.client(op),
+            SimEvent::Fault(fault) => self.fault(fault),
         }
     }
 
-    fn is_attempt_asleep(&self, event: &Event) -> bool {
-        matches!(event, Event::Stage { device, .. } if self.devices[*device].executor.asleep_since.is_some())
+    fn is_attempt_asleep(&self, event: &SimEvent) -> bool {
+        matches!(event, SimEvent::Stage { device, .. } if self.devices[*device].executor.asleep_since.is_some())
     }
 
     /// Gives an input to a scheduler and carries out the resulting effects.
-    pub(crate) fn feed(&mut self, device: usize, input: Input) {
+    pub(crate) fn feed(&mut self, device: usize, input: SchedulerInput) {
         let now = self.devices[device].clock.read(self.now);
         let names = &self.names;
         let Some(core) = self.devices[device].core.as_mut() else {
@@ -74,8 +74,8 @@ impl World {
         let mut effects = Vec::new();
         let wake = loop {
             match core.poll() {
-                Output::Effect(effect) => effects.push(effect),
-                Output::Idle { wake } => break wake,
+                PollOutput::Effect(effect) => effects.push(effect),
+                PollOutput::Idle { wake } => break wake,
             }
             if effects.len() > 200_000 {
                 self.fail("a_core_comes_to_rest", format!("d{device} has more than 200000 effects after one input"));
@@ -113,7 +113,7 @@ impl World {
             let stamp = self.devices[device].tick_stamp;
             if let Some(at) = mono {
                 let late = self.dice.order.skewed(0, TICK_LATE_MAX);
-                self.queue.push(at + late, Event::Tick { device, stamp });
+                self.queue.push(at + late, SimEvent::Tick { device, stamp });
             }
         }
     }
@@ -133,7 +133,7 @@ impl World {
         if effects.len() < 2 || self.dice.order.chance(500_000) {
             return effects;
         }
-        let mut lanes: Vec<(Lane, std::collections::VecDeque<Effect>)> = Vec::new();
+        let mut lanes: Vec<(EffectLane, std::collections::VecDeque<Effect>)> = Vec::new();
         for effect in effects {
             let lane = lane(&effect);
             match lanes.iter_mut().find(|(other, _)| *other == lane) {
@@ -157,7 +157,7 @@ impl World {
             return;
         }
         if let Some(upto) = self.devices[device].disk.finish() {
-            self.feed(device, Input::Persisted { upto });
+            self.feed(device, SchedulerInput::Persisted { upto });
         }
         self.flush(device);
     }
@@ -165,7 +165,7 @@ impl World {
     fn loaded(&mut self, device: usize, life: u32, task: TaskId) {
         if self.devices[device].life == life && self.devices[device].core.is_some() {
             let facts = self.devices[device].disk.facts(task).cloned().collect();
-            self.feed(device, Input::Loaded { task, facts });
+            self.feed(device, SchedulerInput::Loaded { task, facts });
         }
     }
 
@@ -175,24 +175,24 @@ impl World {
         }
         let usage = self.dice.exec.between(0, 600_000) as u32;
         self.devices[device].capacity.cpu_usage_ppm = Some(self.devices[device].load.unwrap_or(usage));
-        self.queue.push(self.now + 10 * SECOND, Event::Measure { device, life });
+        self.queue.push(self.now + 10 * SECOND, SimEvent::Measure { device, life });
         self.tell_capacity(device);
     }
 
     fn progress(&mut self, device: usize, task: TaskId, epoch: Epoch, stamp: u64) {
         let Some(run) = self.devices[device].executor.runs.get(&(task, epoch)) else { return };
-        if run.stamp != stamp || run.stage == Stage::Stopping {
+        if run.stamp != stamp || run.stage == AttemptStage::Stopping {
             return;
         }
-        if run.stage == Stage::Starting {
-            self.queue.push(self.now + TRANSFER_REPORT, Event::Progress { device, task, epoch, stamp });
+        if run.stage == AttemptStage::Starting {
+            self.queue.push(self.now + TRANSFER_REPORT, SimEvent::Progress { device, task, epoch, stamp });
             let event = AttemptEvent::Progress { percent: None, text: "fetching".to_owned() };
-            self.feed(device, Input::Attempt { task, epoch, event });
+            self.feed(device, SchedulerInput::Attempt { task, epoch, event });
         } else if let Some(every) = self.scripts[run.script].progress_every {
-            self.queue.push(self.now + every, Event::Progress { device, task, epoch, stamp });
+            self.queue.push(self.now + every, SimEvent::Progress { device, task, epoch, stamp });
             let done = (self.now - run.started).saturating_mul(100) / run.length.max(1);
             let event = AttemptEvent::Progress { percent: Some(done.min(100) as u8), text: format!("{done} of 100") };
-            self.feed(device, Input::Attempt { task, epoch, event });
+            self.feed(device, SchedulerInput::Attempt { task, epoch, event });
         }
     }
 
@@ -204,42 +204,42 @@ impl World {
         if run.stamp != stamp {
             return;
         }
-        if run.stage == Stage::Running && self.scripts[run.script].plot == Plot::Kills {
+        if run.stage == AttemptStage::Running && self.scripts[run.script].plot == AttemptPattern::Kills {
             self.taken_down(device, task, epoch);
             return;
         }
         let event = match run.stage {
-            Stage::Starting => {
-                run.stage = Stage::Running;
+            AttemptStage::Starting => {
+                run.stage = AttemptStage::Running;
                 run.at = now + run.length;
                 let (at, script) = (run.at, run.script);
                 if run.side_effects {
                     crate::invariants::the_result_is_what_a_fenced_resource_keeps::write(self, task, epoch);
                 }
-                self.queue.push(at, Event::Stage { device, task, epoch, stamp });
+                self.queue.push(at, SimEvent::Stage { device, task, epoch, stamp });
                 if let Some(every) = self.scripts[script].progress_every {
-                    self.queue.push(now + every, Event::Progress { device, task, epoch, stamp });
+                    self.queue.push(now + every, SimEvent::Progress { device, task, epoch, stamp });
                 }
                 if let Some(around) = self.scripts[script].cancel_at_end
                     && !self.healed
                 {
                     let client = self.dice.clients.index(self.n());
                     let when = (at + around).saturating_sub(20 * MS).max(now);
-                    self.queue.push(when, Event::Client(crate::workload::Op::Cancel(task, client)));
+                    self.queue.push(when, SimEvent::Client(crate::workload::ClientOp::Cancel(task, client)));
                 }
                 AttemptEvent::Started
             }
-            Stage::Running => {
+            AttemptStage::Running => {
                 let mut outcome = run.outcome.clone();
                 outcome.finished_wall_ms = outcome.started_wall_ms + run.length / MS;
-                outcome.run = rc_scheduler::Span(run.length);
+                outcome.run = rc_scheduler::TimeSpan(run.length);
                 self.devices[device].executor.runs.remove(&(task, epoch));
                 AttemptEvent::Ended(outcome)
             }
-            Stage::Stopping => {
-                let outcome = Outcome {
+            AttemptStage::Stopping => {
+                let outcome = AttemptOutcome {
                     error: Some((ErrorClass::Preempted, "stopped".to_owned())),
-                    run: rc_scheduler::Span(now - run.started),
+                    run: rc_scheduler::TimeSpan(now - run.started),
                     ..run.outcome.clone()
                 };
                 self.devices[device].executor.runs.remove(&(task, epoch));
@@ -250,18 +250,18 @@ impl World {
             self.cool(device);
         }
         let twice = self.weather.hang && matches!(event, AttemptEvent::Ended(_)) && self.dice.exec.chance(200_000);
-        self.feed(device, Input::Attempt { task, epoch, event });
+        self.feed(device, SchedulerInput::Attempt { task, epoch, event });
         if twice {
             // An executor that reports the end twice, the second time with another outcome.
-            let outcome = Outcome {
+            let outcome = AttemptOutcome {
                 error: None,
                 body: b"twice".to_vec().into(),
                 started_wall_ms: 0,
                 finished_wall_ms: 0,
-                run: rc_scheduler::Span::ZERO,
+                run: rc_scheduler::TimeSpan::ZERO,
             };
-            self.feed(device, Input::Attempt { task, epoch, event: AttemptEvent::Started });
-            self.feed(device, Input::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) });
+            self.feed(device, SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Started });
+            self.feed(device, SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) });
         }
         invariants::after_attempt(self, device);
     }
@@ -269,7 +269,7 @@ impl World {
 
 /// Effects of the same lane keep their order.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Lane {
+enum EffectLane {
     Disk,
     Peer(rc_scheduler::DeviceId),
     Attempt(TaskId),
@@ -278,17 +278,17 @@ enum Lane {
     Watchers,
 }
 
-fn lane(effect: &Effect) -> Lane {
+fn lane(effect: &Effect) -> EffectLane {
     match effect {
-        Effect::Persist { .. } | Effect::Load { .. } => Lane::Disk,
-        Effect::Send { to, .. } => Lane::Peer(*to),
-        Effect::Gossip(_) => Lane::Gossip,
-        Effect::Start(start) => Lane::Attempt(start.task),
+        Effect::Persist { .. } | Effect::Load { .. } => EffectLane::Disk,
+        Effect::Send { to, .. } => EffectLane::Peer(*to),
+        Effect::Gossip(_) => EffectLane::Gossip,
+        Effect::Start(start) => EffectLane::Attempt(start.task),
         Effect::Stop { task, .. }
         | Effect::Suspend { task, .. }
         | Effect::Resume { task, .. }
-        | Effect::Continue { task, .. } => Lane::Attempt(*task),
-        Effect::Reply { id, .. } => Lane::Reply(*id),
-        Effect::Notify(_) => Lane::Watchers,
+        | Effect::Continue { task, .. } => EffectLane::Attempt(*task),
+        Effect::Reply { id, .. } => EffectLane::Reply(*id),
+        Effect::Notify(_) => EffectLane::Watchers,
     }
 }

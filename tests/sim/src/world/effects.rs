@@ -1,24 +1,24 @@
 //! Carries out the scheduler's effects, as the node's driver does.
 
-use super::World;
-use super::event::Event;
-use super::executor::{Run, Stage};
-use crate::clock::{MS, Micros, SECOND};
+use super::SimWorld;
+use super::event::SimEvent;
+use super::executor::{AttemptStage, SimAttempt};
+use crate::clock::{MS, SECOND, TrueMicros};
 use crate::fault::CALM_BEFORE;
 use crate::invariants::{self, a_short_silence_costs_no_work::SHORT_SILENCE};
-use crate::oracle::{Copied, Set, Started, Written};
-use crate::workload::{Plot, SLOWER, TRANSFER_REPORT, script_of};
-use rc_membership::Rights;
+use crate::oracle::{DeviceSet, ObservedCopy, ObservedDecision, ObservedStart};
+use crate::workload::{AttemptPattern, SLOWER, TRANSFER_REPORT, script_of};
+use rc_membership::CertifiedRights;
 use rc_scheduler::{
-    Close, DeviceFault, DeviceRecord, Effect, Entry, Epoch, ErrorClass, Event as Notice, Fact, Grounds, Leased,
-    Outcome, Released, Settled, Span, Start, TaskId,
+    AttemptOutcome, DeviceFault, DeviceRecord, DiskEntry, Effect, Epoch, ErrorClass, Fact, LeaseEnd, LeasedFact,
+    RefusalGrounds, ReleaseReason, SchedulerEvent, SettledFact, StartAttempt, TaskId, TimeSpan,
 };
 
 /// Two devices in undisturbed contact for longer than this have no excuse for different decisions: they had time to
 /// declare each other offline, to find each other again and to ask.
-pub(crate) const SETTLED_CONTACT: Micros = 18 * SECOND;
+pub(crate) const SETTLED_CONTACT: TrueMicros = 18 * SECOND;
 
-impl World {
+impl SimWorld {
     pub(crate) fn carry_out(&mut self, device: usize, effect: Effect) {
         invariants::effect(self, device, &effect);
         match effect {
@@ -27,8 +27,10 @@ impl World {
                 self.stats.entries += entries.len() as u64;
                 for entry in &entries {
                     match entry {
-                        Entry::Fact(task, fact) | Entry::Ended(task, fact, _) => self.note_fact(device, *task, fact),
-                        Entry::Drop(task) | Entry::Purge(task, _) => {
+                        DiskEntry::Fact(task, fact) | DiskEntry::Ended(task, fact, _) => {
+                            self.note_fact(device, *task, fact)
+                        }
+                        DiskEntry::Drop(task) | DiskEntry::Purge(task, _) => {
                             invariants::only_reported_tasks_are_purged::purges(self, device, *task);
                         }
                         _ => {}
@@ -56,7 +58,7 @@ impl World {
                 let epoch = self.devices[device].executor.lease_of(task, epoch);
                 let stamp = self.stamp();
                 if let Some(at) = self.devices[device].executor.resume(self.now, task, epoch, stamp) {
-                    self.queue.push(at, Event::Stage { device, task, epoch, stamp });
+                    self.queue.push(at, SimEvent::Stage { device, task, epoch, stamp });
                 }
             }
             Effect::Continue { task, epoch, later } => {
@@ -65,26 +67,26 @@ impl World {
             }
             Effect::Reply { id, reply } => self.reply(device, id, reply),
             Effect::Notify(notice) => match notice {
-                Notice::PeerLost { device: peer, .. } => {
+                SchedulerEvent::PeerLost { device: peer, .. } => {
                     if let Some(peer) = self.host(device, peer) {
                         self.give_up(device, peer);
                     }
                 }
-                Notice::PeerHeard { device: peer, incarnation } => {
+                SchedulerEvent::PeerHeard { device: peer, incarnation } => {
                     if let Some(peer) = self.host(device, peer) {
                         let heard = (device, self.devices[device].life, peer, incarnation);
                         self.oracle.greeted.entry(heard).or_insert(self.devices[peer].life);
                     }
                 }
-                Notice::Settled { task } => {
+                SchedulerEvent::Settled { task } => {
                     invariants::told(self, device, task);
                     self.list_after_end(device);
                 }
-                Notice::Twins { device: peer } => {
+                SchedulerEvent::Twins { device: peer } => {
                     let text = format!("d{device} reports a duplicate identity of {}", self.names.d(peer));
                     self.fail("one_host_is_not_taken_for_two", text);
                 }
-                Notice::Alarm { task, what } => {
+                SchedulerEvent::Alarm { task, what } => {
                     let text = format!("d{device} {}: {what}", self.names.t(task));
                     self.fail("a_key_has_one_value", text);
                 }
@@ -97,13 +99,15 @@ impl World {
     fn note_fact(&mut self, device: usize, task: TaskId, fact: &Fact) {
         let me = self.devices[device].id;
         if self.plan.class.is_certified() {
-            if matches!(fact, Fact::Submitted(f) if f.by == me) && !self.has_right(device, device, Rights::SUBMIT) {
+            if matches!(fact, Fact::Submitted(f) if f.by == me)
+                && !self.has_right(device, device, CertifiedRights::SUBMIT)
+            {
                 self.certified.void.insert(task);
             }
             invariants::written(self, device, task, fact);
         }
-        let silent = Set::of(self.n(), |peer| self.net.apart_for(device, peer, self.now) >= SHORT_SILENCE);
-        let written = Written { at: self.now, device, contacts: self.contacts(device), silent };
+        let silent = DeviceSet::of(self.n(), |peer| self.net.apart_for(device, peer, self.now) >= SHORT_SILENCE);
+        let written = ObservedDecision { at: self.now, device, contacts: self.contacts(device), silent };
         match fact {
             Fact::Submitted(f) => {
                 if let Some(script) = script_of(&f.payload) {
@@ -118,13 +122,13 @@ impl World {
                 self.stats.leases += 1;
                 self.oracle.leases.insert((task, f.epoch), written);
                 if let Some(first) = f.copy_of {
-                    self.oracle.copies.insert((task, f.epoch), Copied { first, attempt: f.attempt });
+                    self.oracle.copies.insert((task, f.epoch), ObservedCopy { first, attempt: f.attempt });
                     self.stats.copies += 1;
                     invariants::copied(self, device, task, f.epoch);
                 }
                 if let Some(to) = self.names.index(f.to) {
                     self.oracle.open.entry(to).or_default().insert((task, f.epoch));
-                    self.oracle.held.entry(to).or_default().insert((task, f.epoch), Micros::MAX);
+                    self.oracle.held.entry(to).or_default().insert((task, f.epoch), TrueMicros::MAX);
                     if self.devices[to].core.is_none() {
                         // The other devices do not know yet.
                         self.oracle.life_ends(to, self.now);
@@ -135,9 +139,10 @@ impl World {
             Fact::Closed(f) if f.by == me => {
                 self.oracle.open.entry(device).or_default().remove(&(task, f.epoch));
                 self.oracle.held.entry(device).or_default().insert((task, f.epoch), self.now);
-                let is_moved = matches!(f.close, Close::Released(Released::Refused { grounds: Grounds::Busy, .. }));
+                let is_moved =
+                    matches!(f.close, LeaseEnd::Released(ReleaseReason::Refused { grounds: RefusalGrounds::Busy, .. }));
                 self.stats.moved += u64::from(is_moved);
-                if let Close::Finished(outcome) = &f.close {
+                if let LeaseEnd::Finished(outcome) = &f.close {
                     self.oracle.ends.entry(device).or_default().push(self.now);
                     if !outcome.is_ok() {
                         self.oracle.failed(task, f.epoch, self.now);
@@ -150,10 +155,10 @@ impl World {
             Fact::Settled(f) if f.by == me => {
                 self.stats.settlements += 1;
                 // The end reported by the holder counts as decided by the device that granted the lease.
-                let granter = f.verdict.epoch().filter(|_| f.term == Settled::BY_HOLDER);
+                let granter = f.verdict.epoch().filter(|_| f.term == SettledFact::BY_HOLDER);
                 let granted = granter.and_then(|epoch| self.oracle.leases.get(&(task, epoch)));
                 let contacts = granted.map_or(written.contacts, |lease| self.contacts(lease.device));
-                let written = Written { contacts, ..written };
+                let written = ObservedDecision { contacts, ..written };
                 self.oracle.settlements.entry(task).or_default().push((f.clone(), written));
                 invariants::settled(self, device, task, f);
             }
@@ -162,8 +167,8 @@ impl World {
     }
 
     /// The device itself and those with which it has been in contact for a long time.
-    pub(crate) fn contacts(&self, device: usize) -> Set {
-        Set::of(self.n(), |peer| {
+    pub(crate) fn contacts(&self, device: usize) -> DeviceSet {
+        DeviceSet::of(self.n(), |peer| {
             peer == device
                 || self
                     .net
@@ -178,7 +183,7 @@ impl World {
             let usual = self.dice.disk.skewed(200, 12 * MS);
             let slow = it.disk.slow;
             let takes = if slow > 0 { self.dice.disk.between(slow / 2, slow) } else { usual };
-            self.queue.push(self.now + takes, Event::Flushed { device, life: it.life });
+            self.queue.push(self.now + takes, SimEvent::Flushed { device, life: it.life });
         }
     }
 
@@ -187,7 +192,7 @@ impl World {
         let usual = self.dice.disk.skewed(50, 4 * MS);
         let takes = if slow > 0 { self.dice.disk.between(slow / 2, slow) } else { usual };
         let life = self.devices[device].life;
-        self.queue.push(self.now + takes, Event::Loaded { device, life, task });
+        self.queue.push(self.now + takes, SimEvent::Loaded { device, life, task });
     }
 
     fn gossip(&mut self, device: usize, record: Box<DeviceRecord>) {
@@ -205,26 +210,26 @@ impl World {
             let copies = if self.weather.gossip_late && self.dice.net.chance(50_000) { 2 } else { 1 };
             for _ in 0..copies {
                 let at = self.now + self.dice.net.skewed(2 * MS, 300 * MS + late);
-                self.queue.push(at, Event::Gossip { to, record: record.clone() });
+                self.queue.push(at, SimEvent::Gossip { to, record: record.clone() });
             }
         }
     }
 
-    fn start(&mut self, device: usize, start: Start) {
+    fn start(&mut self, device: usize, start: StartAttempt) {
         self.stats.starts += 1;
         let Some(script) = script_of(&start.payload) else {
             self.fail("an_attempt_is_of_a_task", format!("d{device} starts {} without its payload", start.task));
             return;
         };
-        let started = Started { at: self.now, device, epoch: start.epoch, contacts: self.contacts(device) };
+        let started = ObservedStart { at: self.now, device, epoch: start.epoch, contacts: self.contacts(device) };
         // A device may start an attempt that it leased to itself before the lease is on its disk.
         let record = self.devices[device].core.as_ref().and_then(|core| core.view().record(start.task));
         let lease = record.into_iter().flat_map(|record| record.facts()).find_map(|fact| match fact {
             Fact::Leased(lease) if lease.epoch == start.epoch => Some(*lease),
             _ => None,
         });
-        if let Some(Leased { copy_of: Some(first), attempt, .. }) = lease {
-            self.oracle.copies.insert((start.task, start.epoch), Copied { first, attempt });
+        if let Some(LeasedFact { copy_of: Some(first), attempt, .. }) = lease {
+            self.oracle.copies.insert((start.task, start.epoch), ObservedCopy { first, attempt });
         }
         // A process can be suspended between checking a lease and starting the attempt; the scheduler stops such an
         // attempt at once.
@@ -258,7 +263,7 @@ impl World {
         if is_unable || away.is_some() {
             length = MS;
         }
-        let overrun = self.scripts[script].plot == Plot::Overrun;
+        let overrun = self.scripts[script].plot == AttemptPattern::Overrun;
         if overrun {
             length = start.timeout.0;
         }
@@ -274,20 +279,20 @@ impl World {
         let mut at = self.now + self.dice.exec.skewed(100, 30 * MS);
         if let Some(transfer) = self.scripts[script].transfer.filter(|_| source.is_some() && away.is_none()) {
             at += transfer;
-            let report = Event::Progress { device, task: start.task, epoch: start.epoch, stamp };
+            let report = SimEvent::Progress { device, task: start.task, epoch: start.epoch, stamp };
             self.queue.push(self.now + TRANSFER_REPORT, report);
         }
         let body = format!("{{\"on\":{device},\"epoch\":\"{}\"}}", start.epoch);
-        let outcome = Outcome {
+        let outcome = AttemptOutcome {
             error: error.map(|class| (class, "as the script says".to_owned())),
             body: body.into_bytes().into(),
             started_wall_ms: self.devices[device].clock.read(self.now).wall_ms,
             finished_wall_ms: 0,
-            run: Span::ZERO,
+            run: TimeSpan::ZERO,
         };
-        let run = Run {
+        let run = SimAttempt {
             script,
-            stage: Stage::Starting,
+            stage: AttemptStage::Starting,
             at,
             stamp,
             started: self.now,
@@ -302,7 +307,7 @@ impl World {
             deaf,
         };
         self.devices[device].executor.runs.insert((start.task, start.epoch), run);
-        self.queue.push(at, Event::Stage { device, task: start.task, epoch: start.epoch, stamp });
+        self.queue.push(at, SimEvent::Stage { device, task: start.task, epoch: start.epoch, stamp });
         invariants::after_attempt(self, device);
     }
 
@@ -312,18 +317,18 @@ impl World {
         let now = self.now;
         let executor = &mut self.devices[device].executor;
         if let Some(run) = executor.suspended.remove(&(task, epoch)) {
-            executor.runs.insert((task, epoch), Run { at: Micros::MAX, ..run });
+            executor.runs.insert((task, epoch), SimAttempt { at: TrueMicros::MAX, ..run });
         }
         let Some(run) = executor.runs.get_mut(&(task, epoch)) else {
             return;
         };
         let at = now + takes + run.deaf;
-        if run.stage == Stage::Stopping || (run.stage == Stage::Running && run.at <= at) {
+        if run.stage == AttemptStage::Stopping || (run.stage == AttemptStage::Running && run.at <= at) {
             return;
         }
-        run.stage = Stage::Stopping;
+        run.stage = AttemptStage::Stopping;
         run.at = at;
         run.stamp = stamp;
-        self.queue.push(at, Event::Stage { device, task, epoch, stamp });
+        self.queue.push(at, SimEvent::Stage { device, task, epoch, stamp });
     }
 }

@@ -1,17 +1,17 @@
 //! Defines the events of the world and their queue, ordered by time and then by insertion.
 
-use crate::clock::Micros;
-use crate::fault::Fault;
-use crate::workload::Op;
-use rc_membership::Signed;
-use rc_scheduler::{DeviceRecord, Epoch, Message, TaskId};
+use crate::clock::TrueMicros;
+use crate::fault::InjectedFault;
+use crate::workload::ClientOp;
+use rc_membership::SignedStatement;
+use rc_scheduler::{DeviceRecord, Epoch, PeerMessage, TaskId};
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 /// A future event. Devices are given by index; `life` and `stamp` mark events that are out of date.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "the fields are named for what they are")]
-pub enum Event {
+pub enum SimEvent {
     /// The timer that the scheduler asked for.
     Tick { device: usize, stamp: u64 },
     /// A disk has completed a flush.
@@ -19,9 +19,9 @@ pub enum Event {
     /// A record was read from disk.
     Loaded { device: usize, life: u32, task: TaskId },
     /// A message arrives.
-    Frame { from: usize, to: usize, link: u64, message: Box<Message> },
+    Frame { from: usize, to: usize, link: u64, message: Box<PeerMessage> },
     /// Statements about the cluster's devices arrive.
-    Statements { from: usize, to: usize, link: u64, told: Vec<Signed> },
+    Statements { from: usize, to: usize, link: u64, told: Vec<SignedStatement> },
     /// The other side has closed the link.
     Fin { from: usize, to: usize, link: u64 },
     /// A link is up.
@@ -45,12 +45,12 @@ pub enum Event {
     /// The device looks at the schedule.
     Clerk { device: usize, life: u32 },
     /// A client sends a request.
-    Client(Op),
+    Client(ClientOp),
     /// A fault begins or ends.
-    Fault(Fault),
+    Fault(InjectedFault),
 }
 
-impl Event {
+impl SimEvent {
     /// The device that must be awake for the event, and the event's source: events of one source keep their order.
     #[must_use]
     pub fn meant_for(&self) -> Option<(usize, usize)> {
@@ -73,24 +73,24 @@ impl Event {
     }
 }
 
-struct Queued {
-    at: Micros,
+struct QueuedEvent {
+    at: TrueMicros,
     order: u64,
-    event: Event,
+    event: SimEvent,
 }
 
-impl PartialEq for Queued {
+impl PartialEq for QueuedEvent {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other) == Ordering::Equal
     }
 }
-impl Eq for Queued {}
-impl PartialOrd for Queued {
+impl Eq for QueuedEvent {}
+impl PartialOrd for QueuedEvent {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
-impl Ord for Queued {
+impl Ord for QueuedEvent {
     fn cmp(&self, other: &Self) -> Ordering {
         (other.at, other.order).cmp(&(self.at, self.order))
     }
@@ -98,20 +98,20 @@ impl Ord for Queued {
 
 /// Future events, the next one first.
 #[derive(Default)]
-pub struct Queue {
-    heap: BinaryHeap<Queued>,
+pub struct EventQueue {
+    heap: BinaryHeap<QueuedEvent>,
     order: u64,
 }
 
-impl Queue {
+impl EventQueue {
     /// Adds an event at a time.
-    pub fn push(&mut self, at: Micros, event: Event) {
+    pub fn push(&mut self, at: TrueMicros, event: SimEvent) {
         self.order += 1;
-        self.heap.push(Queued { at, order: self.order, event });
+        self.heap.push(QueuedEvent { at, order: self.order, event });
     }
 
     /// The next event, if it is due by `until`.
-    pub fn pop(&mut self, until: Micros) -> Option<(Micros, Event)> {
+    pub fn pop(&mut self, until: TrueMicros) -> Option<(TrueMicros, SimEvent)> {
         if self.heap.peek()?.at > until {
             return None;
         }
@@ -119,14 +119,14 @@ impl Queue {
     }
 
     /// Removes and returns all faults, in order of time.
-    pub fn take_faults(&mut self) -> Vec<(Micros, Fault)> {
+    pub fn take_faults(&mut self) -> Vec<(TrueMicros, InjectedFault)> {
         let (faults, others): (Vec<_>, Vec<_>) =
-            self.heap.drain().partition(|queued| matches!(queued.event, Event::Fault(_)));
+            self.heap.drain().partition(|queued| matches!(queued.event, SimEvent::Fault(_)));
         self.heap = others.into();
         let mut faults: Vec<_> = faults
             .into_iter()
             .filter_map(|queued| match queued.event {
-                Event::Fault(fault) => Some((queued.at, queued.order, fault)),
+                SimEvent::Fault(fault) => Some((queued.at, queued.order, fault)),
                 _ => None,
             })
             .collect();
@@ -135,9 +135,9 @@ impl Queue {
     }
 
     /// Moves pending disk events to `until` at the latest, keeping their order.
-    pub fn hurry_disks(&mut self, until: Micros) {
-        let hurry = |mut queued: Queued| {
-            if matches!(queued.event, Event::Flushed { .. } | Event::Loaded { .. }) {
+    pub fn hurry_disks(&mut self, until: TrueMicros) {
+        let hurry = |mut queued: QueuedEvent| {
+            if matches!(queued.event, SimEvent::Flushed { .. } | SimEvent::Loaded { .. }) {
                 queued.at = queued.at.min(until);
             }
             queued
@@ -146,7 +146,7 @@ impl Queue {
     }
 
     /// Removes events for which `keep` is false.
-    pub fn retain(&mut self, keep: impl Fn(&Event) -> bool) {
+    pub fn retain(&mut self, keep: impl Fn(&SimEvent) -> bool) {
         self.heap.retain(|queued| keep(&queued.event));
     }
 }

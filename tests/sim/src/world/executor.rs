@@ -1,12 +1,12 @@
 //! Simulates the attempts on a device, each with the time of its next stage.
 
-use crate::clock::Micros;
-use rc_scheduler::{Epoch, Outcome, TaskId};
+use crate::clock::TrueMicros;
+use rc_scheduler::{AttemptOutcome, Epoch, TaskId};
 use std::collections::BTreeMap;
 
 /// The stage of an attempt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Stage {
+pub enum AttemptStage {
     /// Will report `Started`.
     Starting,
     /// Will report `Ended` by itself.
@@ -17,65 +17,65 @@ pub enum Stage {
 
 /// An attempt in progress.
 #[derive(Clone, Debug)]
-pub struct Run {
+pub struct SimAttempt {
     /// The script of its task.
     pub script: usize,
     /// Its present stage.
-    pub stage: Stage,
+    pub stage: AttemptStage,
     /// When its next stage begins.
-    pub at: Micros,
+    pub at: TrueMicros,
     /// Distinguishes the event of the next stage from older ones.
     pub stamp: u64,
     /// When it was started.
-    pub started: Micros,
+    pub started: TrueMicros,
     /// Its duration if it is not stopped.
-    pub length: Micros,
+    pub length: TrueMicros,
     /// Its outcome at the end.
-    pub outcome: Outcome,
+    pub outcome: AttemptOutcome,
     /// Its task is exclusive.
     pub exclusive: bool,
     /// Its task has side effects, so it must not run twice at the same time.
     pub side_effects: bool,
     /// Time for which it ignores a request to stop.
-    pub deaf: Micros,
+    pub deaf: TrueMicros,
 }
 
 /// A device's attempts.
 #[derive(Clone, Debug, Default)]
-pub struct Executor {
+pub struct SimExecutor {
     /// Attempts by task and lease.
-    pub runs: BTreeMap<(TaskId, Epoch), Run>,
+    pub runs: BTreeMap<(TaskId, Epoch), SimAttempt>,
     /// The lease under which an attempt continues, by that under which it started.
     pub later: BTreeMap<(TaskId, Epoch), Epoch>,
     /// Suspended attempts. Each would need the time `at` to its next stage.
-    pub suspended: BTreeMap<(TaskId, Epoch), Run>,
+    pub suspended: BTreeMap<(TaskId, Epoch), SimAttempt>,
     /// Attempts that a killed daemon left running: the task, and when the attempt ends.
-    pub orphans: Vec<(TaskId, Micros)>,
+    pub orphans: Vec<(TaskId, TrueMicros)>,
     /// Since when the attempts are suspended, with the device or alone.
-    pub asleep_since: Option<Micros>,
+    pub asleep_since: Option<TrueMicros>,
 }
 
-impl Executor {
+impl SimExecutor {
     /// The attempts of one task.
-    pub fn of(&self, task: TaskId) -> impl Iterator<Item = (Epoch, &Run)> {
+    pub fn of(&self, task: TaskId) -> impl Iterator<Item = (Epoch, &SimAttempt)> {
         self.runs.range((task, Epoch(0))..=(task, Epoch(u64::MAX))).map(|((_, epoch), run)| (*epoch, run))
     }
 
     /// Suspends an attempt, unless it is being stopped.
-    pub fn suspend(&mut self, now: Micros, task: TaskId, epoch: Epoch) {
+    pub fn suspend(&mut self, now: TrueMicros, task: TaskId, epoch: Epoch) {
         let clock = self.asleep_since.unwrap_or(now);
-        if self.runs.get(&(task, epoch)).is_some_and(|run| run.stage != Stage::Stopping)
+        if self.runs.get(&(task, epoch)).is_some_and(|run| run.stage != AttemptStage::Stopping)
             && let Some(run) = self.runs.remove(&(task, epoch))
         {
-            self.suspended.insert((task, epoch), Run { at: run.at.saturating_sub(clock), ..run });
+            self.suspended.insert((task, epoch), SimAttempt { at: run.at.saturating_sub(clock), ..run });
         }
     }
 
     /// Lets a suspended attempt go on. Returns when its next stage begins, unless the whole device sleeps.
-    pub fn resume(&mut self, now: Micros, task: TaskId, epoch: Epoch, stamp: u64) -> Option<Micros> {
+    pub fn resume(&mut self, now: TrueMicros, task: TaskId, epoch: Epoch, stamp: u64) -> Option<TrueMicros> {
         let run = self.suspended.remove(&(task, epoch))?;
         let at = self.asleep_since.unwrap_or(now) + run.at;
-        self.runs.insert((task, epoch), Run { at, stamp, ..run });
+        self.runs.insert((task, epoch), SimAttempt { at, stamp, ..run });
         self.asleep_since.is_none().then_some(at)
     }
 

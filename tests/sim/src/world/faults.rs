@@ -1,56 +1,60 @@
 //! Applies faults and repairs them.
 
-use super::event::Event;
-use super::{Doom, World};
+use super::event::SimEvent;
+use super::{PlannedFault, SimWorld};
 use crate::clock::SECOND;
-use crate::fault::{Fate, Fault, Timed, absurd};
-use rc_scheduler::{Input, Member, Message};
+use crate::fault::{InjectedFault, MidStepFault, TimedFault, absurd};
+use rc_scheduler::{ClusterMember, PeerMessage, SchedulerInput};
 
-impl World {
+impl SimWorld {
     /// Applies a fault now.
-    pub fn happen(&mut self, fault: Fault) {
+    pub fn happen(&mut self, fault: InjectedFault) {
         self.fault(fault);
     }
 
-    pub(crate) fn fault(&mut self, fault: Fault) {
+    pub(crate) fn fault(&mut self, fault: InjectedFault) {
         self.trace.line(self.now, || format!("** {fault:?}"));
         self.faults += 1;
         match fault {
-            Fault::Cut(from, to) => {
+            InjectedFault::Cut(from, to) => {
                 self.net.path(from, to).cuts += 1;
                 self.touch(from);
                 self.probe_later(from, to);
                 self.probe_later(to, from);
             }
-            Fault::Mend(from, to) => self.mend(from, to),
-            Fault::Close(a, b) => {
+            InjectedFault::Mend(from, to) => self.mend(from, to),
+            InjectedFault::Close(a, b) => {
                 for (device, peer) in [(a, b), (b, a)] {
                     if let Some(link) = self.net.conn(device, peer) {
-                        self.queue.push(self.now, Event::Down { device, peer, link });
+                        self.queue.push(self.now, SimEvent::Down { device, peer, link });
                     }
                 }
             }
-            Fault::Kill(device, effects) => self.doom(device, Doom { left: effects, fate: Fate::Kill, back: None }),
-            Fault::PowerOff(device, effects) => {
-                self.doom(device, Doom { left: effects, fate: Fate::PowerOff, back: None });
+            InjectedFault::Kill(device, effects) => {
+                self.doom(device, PlannedFault { left: effects, fate: MidStepFault::Kill, back: None })
             }
-            Fault::Meet(device, left, fate, back) => self.doom(device, Doom { left, fate, back: Some(back) }),
-            Fault::Boot(device) => self.boot(device),
-            Fault::Destroy(device) => {
+            InjectedFault::PowerOff(device, effects) => {
+                self.doom(device, PlannedFault { left: effects, fate: MidStepFault::PowerOff, back: None });
+            }
+            InjectedFault::Meet(device, left, fate, back) => {
+                self.doom(device, PlannedFault { left, fate, back: Some(back) })
+            }
+            InjectedFault::Boot(device) => self.boot(device),
+            InjectedFault::Destroy(device) => {
                 self.die(device, true);
                 self.devices[device].disk.destroyed = true;
                 self.devices[device].disk.records.clear();
             }
-            Fault::Suspend(device) => self.sleep(device, true),
-            Fault::Freeze(device) => self.sleep(device, false),
-            Fault::Stall(device) => self.stall(device),
-            Fault::Wake(device) => self.wake(device),
-            Fault::Disk(device, slow) => self.devices[device].disk.slow = slow,
-            Fault::Full(device, _) if self.devices[device].asleep_since.is_some() => {
+            InjectedFault::Suspend(device) => self.sleep(device, true),
+            InjectedFault::Freeze(device) => self.sleep(device, false),
+            InjectedFault::Stall(device) => self.stall(device),
+            InjectedFault::Wake(device) => self.wake(device),
+            InjectedFault::Disk(device, slow) => self.devices[device].disk.slow = slow,
+            InjectedFault::Full(device, _) if self.devices[device].asleep_since.is_some() => {
                 // A suspended device learns of it when it wakes.
-                self.devices[device].inbox.push((1_005, Event::Fault(fault)));
+                self.devices[device].inbox.push((1_005, SimEvent::Fault(fault)));
             }
-            Fault::Full(device, full) => {
+            InjectedFault::Full(device, full) => {
                 if self.devices[device].disk.full != full {
                     if full {
                         self.devices[device].disk.fill_up();
@@ -58,50 +62,50 @@ impl World {
                         self.devices[device].disk.full = false;
                     }
                     if self.devices[device].is_awake() {
-                        self.feed(device, Input::Storage { healthy: !full });
+                        self.feed(device, SchedulerInput::Storage { healthy: !full });
                         self.flush(device);
                     }
                 }
             }
-            Fault::Wall(device, wall_ms) => self.devices[device].clock.wall_ms = wall_ms,
-            Fault::Latency(from, to, slow) => {
+            InjectedFault::Wall(device, wall_ms) => self.devices[device].clock.wall_ms = wall_ms,
+            InjectedFault::Latency(from, to, slow) => {
                 self.net.path(from, to).slow = slow;
                 self.touch(from);
             }
-            Fault::FrameLoss(ppm) => self.weather.frame_loss = ppm,
-            Fault::GossipLoss(ppm) => self.weather.gossip_loss = ppm,
-            Fault::GossipReplay(device) => {
+            InjectedFault::FrameLoss(ppm) => self.weather.frame_loss = ppm,
+            InjectedFault::GossipLoss(ppm) => self.weather.gossip_loss = ppm,
+            InjectedFault::GossipReplay(device) => {
                 for record in self.devices[device].gossiped.clone() {
                     for to in (0..self.n()).filter(|to| *to != device) {
                         let at = self.now + self.dice.net.between(0, SECOND);
-                        self.queue.push(at, Event::Gossip { to, record: Box::new(record.clone()) });
+                        self.queue.push(at, SimEvent::Gossip { to, record: Box::new(record.clone()) });
                     }
                 }
             }
-            Fault::Hang(hang) => self.weather.hang = hang,
-            Fault::Pause(device, _)
-            | Fault::Resume(device)
-            | Fault::Load(device, _)
-            | Fault::Work(device, _)
-            | Fault::Battery(device, _)
+            InjectedFault::Hang(hang) => self.weather.hang = hang,
+            InjectedFault::Pause(device, _)
+            | InjectedFault::Resume(device)
+            | InjectedFault::Load(device, _)
+            | InjectedFault::Work(device, _)
+            | InjectedFault::Battery(device, _)
                 if self.devices[device].asleep_since.is_some() =>
             {
-                self.devices[device].inbox.push((1_005, Event::Fault(fault)));
+                self.devices[device].inbox.push((1_005, SimEvent::Fault(fault)));
             }
-            Fault::Pause(device, at_once) => self.pause(device, at_once),
-            Fault::Resume(device) => self.resume(device),
-            Fault::Battery(device, on) => {
+            InjectedFault::Pause(device, at_once) => self.pause(device, at_once),
+            InjectedFault::Resume(device) => self.resume(device),
+            InjectedFault::Battery(device, on) => {
                 self.devices[device].capacity.mains = !on;
                 let capacity = self.devices[device].capacity.clone();
                 if self.devices[device].is_awake() {
-                    self.feed(device, Input::Capacity(Box::new(capacity)));
+                    self.feed(device, SchedulerInput::Capacity(Box::new(capacity)));
                 }
             }
-            Fault::Load(device, ppm) => self.heat_up(device, ppm),
-            Fault::Work(device, ppm) => self.measure_own_usage(device, ppm),
-            Fault::Orphan(device) => self.orphan(device),
-            Fault::Snapshot(device) => self.devices[device].disk.snapshot(),
-            Fault::Rollback(device, boots_too) => {
+            InjectedFault::Load(device, ppm) => self.heat_up(device, ppm),
+            InjectedFault::Work(device, ppm) => self.measure_own_usage(device, ppm),
+            InjectedFault::Orphan(device) => self.orphan(device),
+            InjectedFault::Snapshot(device) => self.devices[device].disk.snapshot(),
+            InjectedFault::Rollback(device, boots_too) => {
                 self.die(device, true);
                 self.devices[device].disk.roll_back(boots_too);
                 self.forgetful[device] = true;
@@ -110,24 +114,25 @@ impl World {
                     accepted.disks.0 &= !(1 << device);
                 }
             }
-            Fault::Copy(original, copy) => {
+            InjectedFault::Copy(original, copy) => {
                 self.devices[copy].id = self.devices[original].id;
                 self.devices[copy].disk = self.devices[original].disk.clone();
                 self.duplicates = Some((original, copy));
                 self.forgetful[original] = true;
                 self.boot(copy);
             }
-            Fault::Absurd(to, from, kind) => self.absurd(to, from, kind),
-            Fault::Certify(by, of) => self.certify(by, of),
-            Fault::Revoke(by, of, keeps) => self.revoke(by, of, keeps),
-            Fault::LastWord(by, of) => self.have_the_last_word(by, of),
-            Fault::Steal(device) => self.certified.stolen[device] = true,
-            Fault::Member { at, of, hosts_replicas, retired, revoked } => {
+            InjectedFault::Absurd(to, from, kind) => self.absurd(to, from, kind),
+            InjectedFault::Certify(by, of) => self.certify(by, of),
+            InjectedFault::Revoke(by, of, keeps) => self.revoke(by, of, keeps),
+            InjectedFault::LastWord(by, of) => self.have_the_last_word(by, of),
+            InjectedFault::Steal(device) => self.certified.stolen[device] = true,
+            InjectedFault::Member { at, of, hosts_replicas, retired, revoked } => {
                 let (from, device) = (self.devices[of].id, self.devices[of].id);
-                let member = Member { device, version: u32::from(!hosts_replicas), hosts_replicas, retired, revoked };
+                let member =
+                    ClusterMember { device, version: u32::from(!hosts_replicas), hosts_replicas, retired, revoked };
                 if self.devices[at].is_awake() {
                     self.left[of] |= retired || revoked;
-                    self.feed(at, Input::Message { from, message: Message::Members(vec![member]) });
+                    self.feed(at, SchedulerInput::Message { from, message: PeerMessage::Members(vec![member]) });
                 }
             }
         }
@@ -139,24 +144,24 @@ impl World {
         let (mine, theirs) = (core.view().incarnation(), other.view().incarnation());
         let (me, from) = (self.devices[to].id, self.devices[from].id);
         let message = absurd::say(kind, me, mine, from, theirs, task);
-        self.feed(to, Input::Message { from, message });
+        self.feed(to, SchedulerInput::Message { from, message });
     }
 
     /// Replaces the drawn faults; the first start of each device stays.
-    pub fn restage(&mut self, faults: Vec<Timed>) {
+    pub fn restage(&mut self, faults: Vec<TimedFault>) {
         let mut first = vec![true; self.n()];
         let begun = self.queue.take_faults();
         for (at, fault) in begun {
-            if let Fault::Boot(device) = fault
+            if let InjectedFault::Boot(device) = fault
                 && std::mem::take(&mut first[device])
             {
-                self.queue.push(at, Event::Fault(fault));
+                self.queue.push(at, SimEvent::Fault(fault));
             }
         }
-        faults.into_iter().for_each(|(at, fault)| self.queue.push(at, Event::Fault(fault)));
+        faults.into_iter().for_each(|(at, fault)| self.queue.push(at, SimEvent::Fault(fault)));
     }
 
-    fn doom(&mut self, device: usize, doom: Doom) {
+    fn doom(&mut self, device: usize, doom: PlannedFault) {
         if self.devices[device].core.is_none() {
             return;
         }
@@ -177,27 +182,27 @@ impl World {
     }
 
     pub(crate) fn meet_doom(&mut self, device: usize) {
-        let Some(Doom { fate, back, .. }) = self.devices[device].doom.take() else { return };
+        let Some(PlannedFault { fate, back, .. }) = self.devices[device].doom.take() else { return };
         let returns = match fate {
-            Fate::Kill | Fate::PowerOff => {
-                self.die(device, fate == Fate::PowerOff);
-                Fault::Boot(device)
+            MidStepFault::Kill | MidStepFault::PowerOff => {
+                self.die(device, fate == MidStepFault::PowerOff);
+                InjectedFault::Boot(device)
             }
-            Fate::Suspend | Fate::Freeze => {
-                self.sleep(device, fate == Fate::Suspend);
-                Fault::Wake(device)
+            MidStepFault::Suspend | MidStepFault::Freeze => {
+                self.sleep(device, fate == MidStepFault::Suspend);
+                InjectedFault::Wake(device)
             }
-            Fate::Stall => {
+            MidStepFault::Stall => {
                 // The scheduler does not notice and continues.
                 self.stall(device);
                 for effect in std::mem::take(&mut self.devices[device].unfinished) {
                     self.take_effect(device, effect);
                 }
-                Fault::Wake(device)
+                InjectedFault::Wake(device)
             }
         };
         if let Some(back) = back.filter(|_| !self.healed) {
-            self.queue.push(self.now + back, Event::Fault(returns));
+            self.queue.push(self.now + back, SimEvent::Fault(returns));
         }
     }
 
@@ -219,7 +224,7 @@ impl World {
     pub fn heal(&mut self) {
         self.trace.line(self.now, || "** HEAL".to_owned());
         self.healed = true;
-        self.queue.retain(|event| !matches!(event, Event::Fault(_)));
+        self.queue.retain(|event| !matches!(event, SimEvent::Fault(_)));
         self.weather.frame_loss = 0;
         self.weather.gossip_loss = 0;
         self.weather.gossip_late = false;
@@ -229,7 +234,7 @@ impl World {
         self.queue.hurry_disks(self.now + SECOND);
         let n = self.n();
         if let Some((_, copy)) = self.duplicates {
-            self.fault(Fault::Destroy(copy));
+            self.fault(InjectedFault::Destroy(copy));
         }
         for from in 0..n {
             for to in (0..n).filter(|to| *to != from) {
@@ -249,9 +254,9 @@ impl World {
             }
             self.devices[device].disk.slow = 0;
             self.devices[device].doom = None;
-            self.devices[device].inbox.retain(|(_, event)| !matches!(event, Event::Fault(_)));
+            self.devices[device].inbox.retain(|(_, event)| !matches!(event, SimEvent::Fault(_)));
             self.wake(device);
-            self.fault(Fault::Full(device, false));
+            self.fault(InjectedFault::Full(device, false));
             self.resume(device);
             if self.devices[device].load.is_some() {
                 self.heat_up(device, 0);

@@ -1,20 +1,20 @@
-//! Simulates measurements of a device's processor load and decides whether its own attempts overload it.
+//! Simulates measurements of a device's CPU load and decides whether its own attempts overload it.
 
-use super::World;
-use crate::clock::Micros;
-use rc_scheduler::{Input, OVERLOAD_LOOKS, OVERLOAD_PPM};
+use super::SimWorld;
+use crate::clock::TrueMicros;
+use rc_scheduler::{OVERLOAD_LOOKS, OVERLOAD_PPM, SchedulerInput};
 
-/// Recent measurements of a processor.
+/// Recent measurements of a CPU.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Heat {
+pub struct CpuSamples {
     /// Number of consecutive measurements at which attempts overloaded it.
     looks: u8,
     /// Since when the device is overloaded and must not start anything.
-    pub since: Option<Micros>,
+    pub since: Option<TrueMicros>,
 }
 
-impl World {
-    /// Fixes a device's processor load, in parts per million, regardless of its cause; zero: the load follows from its
+impl SimWorld {
+    /// Fixes a device's CPU load, in parts per million, regardless of its cause; zero: the load follows from its
     /// attempts.
     pub(crate) fn heat_up(&mut self, device: usize, ppm: u32) {
         let it = &mut self.devices[device];
@@ -28,10 +28,10 @@ impl World {
     /// Reports the measured capacity to a scheduler.
     pub(crate) fn tell_capacity(&mut self, device: usize) {
         let capacity = Box::new(self.devices[device].capacity.clone());
-        self.feed(device, Input::Capacity(capacity));
+        self.feed(device, SchedulerInput::Capacity(capacity));
     }
 
-    /// Reports to a scheduler how much processor time its own attempts use.
+    /// Reports to a scheduler how much CPU time its own attempts use.
     pub(crate) fn measure_own_usage(&mut self, device: usize, cpu_ppm: u32) {
         let now = self.now;
         let it = &mut self.devices[device];
@@ -43,14 +43,14 @@ impl World {
         heat.looks = if is_much { heat.looks.saturating_add(1) } else { 0 };
         heat.since = (heat.looks >= OVERLOAD_LOOKS).then(|| heat.since.unwrap_or(now));
         self.pauses += u32::from(heat.since == Some(now));
-        self.feed(device, Input::OwnUsage { cpu_ppm });
+        self.feed(device, SchedulerInput::OwnUsage { cpu_ppm });
     }
 
     /// Records the end of an attempt. After the last one, the load no longer comes from attempts.
     pub(crate) fn cool(&mut self, device: usize) {
         let it = &mut self.devices[device];
         if it.executor.runs.is_empty() {
-            it.heat = Heat::default();
+            it.heat = CpuSamples::default();
         }
     }
 }

@@ -1,17 +1,17 @@
 //! Converts a scenario into a world at its beginning, and back.
 
-use super::event::{Event, Queue};
-use super::{Dice, Disk, World, member};
-use crate::names::Names;
-use crate::plan::Plan;
-use crate::scenario::{Machine, Name, Scenario};
-use crate::trace::Detail;
+use super::event::{EventQueue, SimEvent};
+use super::{RandomStreams, SimDisk, SimWorld, member};
+use crate::names::ShortNames;
+use crate::plan::RunPlan;
+use crate::scenario::{MachineSetup, ReadableId, Scenario};
+use crate::trace::TraceDetail;
 
-impl World {
+impl SimWorld {
     /// The world of a scenario at its beginning.
     #[must_use]
-    pub fn of(scenario: &Scenario, detail: Detail, filter: Option<String>) -> Self {
-        let plan = Plan {
+    pub fn of(scenario: &Scenario, detail: TraceDetail, filter: Option<String>) -> Self {
+        let plan = RunPlan {
             seed: scenario.seed,
             class: scenario.class,
             devices: Some(scenario.devices.len()),
@@ -22,13 +22,13 @@ impl World {
         };
         let mut world = Self::new(plan, detail, filter);
         let ids: Vec<_> = scenario.devices.iter().map(|machine| machine.id.0).collect();
-        world.names = Names::default();
+        world.names = ShortNames::default();
         ids.iter().enumerate().for_each(|(index, id)| world.names.device(*id, index));
         for (device, machine) in world.devices.iter_mut().zip(&scenario.devices) {
             let known: Vec<_> = machine.knows.iter().filter_map(|i| ids.get(*i)).map(|id| member(*id)).collect();
             device.id = machine.id.0;
             device.clock = machine.clock;
-            device.disk = Disk::new(&known);
+            device.disk = SimDisk::new(&known);
             device.capacity.name = device.id.to_string();
             device.capacity.max_concurrent_tasks = machine.slots;
             device.capacity.cpu_usage_ppm = Some(machine.cpu_usage_ppm);
@@ -36,14 +36,14 @@ impl World {
         }
         world.older = scenario.devices.iter().map(|machine| machine.older).collect();
         let [net, disk, exec, order, clients] = scenario.dice.clone();
-        world.dice = Dice { net, disk, exec, order, clients };
+        world.dice = RandomStreams { net, disk, exec, order, clients };
         let last = scenario.scripts.keys().next_back().map_or(0, |last| last + 1);
         let script = |index| scenario.scripts.get(&index).cloned().unwrap_or_else(Scenario::nothing);
         world.scripts = (0..last).map(script).collect();
         world.told_by = scenario.told_by;
-        world.queue = Queue::default();
+        world.queue = EventQueue::default();
         for (at, fault) in &scenario.faults {
-            world.queue.push(*at, Event::Fault(fault.clone()));
+            world.queue.push(*at, SimEvent::Fault(fault.clone()));
         }
         world.certify_all();
         world.enlist();
@@ -57,8 +57,8 @@ impl World {
             .devices
             .iter()
             .zip(&self.older)
-            .map(|(device, older)| Machine {
-                id: Name(device.id),
+            .map(|(device, older)| MachineSetup {
+                id: ReadableId(device.id),
                 clock: device.clock,
                 slots: device.capacity.max_concurrent_tasks,
                 cpu_usage_ppm: device.capacity.cpu_usage_ppm.unwrap_or_default(),

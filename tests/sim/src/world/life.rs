@@ -1,15 +1,15 @@
 //! Starts, kills, suspends, resumes and pauses devices.
 
-use super::World;
-use super::event::Event;
-use crate::class::Class;
+use super::SimWorld;
+use super::event::SimEvent;
+use crate::class::FaultClass;
 use crate::clock::{MS, SECOND};
-use crate::fault::Fault;
+use crate::fault::InjectedFault;
 use crate::invariants;
-use rc_scheduler::{Blocked, Durable, Epoch, Input, Scheduler, TaskId};
+use rc_scheduler::{Blocked, DurableState, Epoch, Scheduler, SchedulerInput, TaskId};
 use std::collections::{BTreeMap, VecDeque};
 
-impl World {
+impl SimWorld {
     pub(crate) fn boot(&mut self, device: usize) {
         let belongs = self.belongs(device);
         let it = &mut self.devices[device];
@@ -25,7 +25,7 @@ impl World {
         it.tick_stamp += 1;
         it.born = self.now;
         let life = it.life;
-        let durable = Durable { belongs, ..it.disk.boot() };
+        let durable = DurableState { belongs, ..it.disk.boot() };
         let now = it.clock.read(self.now);
         let seed = self.dice.exec.bytes();
         self.trace
@@ -39,14 +39,14 @@ impl World {
         }
         self.drain(device);
         if self.devices[device].disk.full {
-            self.feed(device, Input::Storage { healthy: false });
+            self.feed(device, SchedulerInput::Storage { healthy: false });
         }
         self.tell_capacity(device);
-        self.queue.push(self.now + 5 * SECOND, Event::Measure { device, life });
+        self.queue.push(self.now + 5 * SECOND, SimEvent::Measure { device, life });
         self.employ_clerk(device);
         for peer in 0..self.n() {
             if let Some(link) = self.net.conn(peer, device).filter(|_| peer != device) {
-                self.travel(device, peer, Event::Fin { from: device, to: peer, link });
+                self.travel(device, peer, SimEvent::Fin { from: device, to: peer, link });
             }
             if self.devices[peer].joined {
                 self.redial(device, peer);
@@ -69,7 +69,7 @@ impl World {
         it.inbox.clear();
         it.executor.runs.clear();
         it.executor.suspended.clear();
-        it.heat = super::Heat::default();
+        it.heat = super::CpuSamples::default();
         it.executor.asleep_since = None;
         it.unfinished.clear();
         it.life += 1;
@@ -78,15 +78,15 @@ impl World {
         for peer in (0..self.n()).filter(|peer| *peer != device) {
             let newest = self.net.newest(device, peer);
             self.net.set_conn(device, peer, None);
-            self.net.path(device, peer).stuck.retain(|event| matches!(event, Event::Fin { .. }));
+            self.net.path(device, peer).stuck.retain(|event| matches!(event, SimEvent::Fin { .. }));
             if power {
                 self.net.path(device, peer).stuck.clear();
                 self.probe_later(peer, device);
             } else {
                 if let Some(link) = self.net.conn(peer, device).filter(|link| *link != newest) {
-                    self.travel(device, peer, Event::Fin { from: device, to: peer, link });
+                    self.travel(device, peer, SimEvent::Fin { from: device, to: peer, link });
                 }
-                self.travel(device, peer, Event::Fin { from: device, to: peer, link: newest });
+                self.travel(device, peer, SimEvent::Fin { from: device, to: peer, link: newest });
             }
         }
         self.touch(device);
@@ -98,7 +98,7 @@ impl World {
         let power = self.dice.exec.chance(400_000);
         let back = self.now + self.dice.exec.between(SECOND, 12 * SECOND);
         self.die(device, power);
-        self.queue.push(back, Event::Fault(Fault::Boot(device)));
+        self.queue.push(back, SimEvent::Fault(InjectedFault::Boot(device)));
         invariants::taken_down(self, task);
     }
 
@@ -144,7 +144,7 @@ impl World {
             self.tell_capacity(device);
         }
         if at_once && self.devices[device].is_awake() {
-            self.feed(device, Input::Reclaim);
+            self.feed(device, SchedulerInput::Reclaim);
         }
     }
 
@@ -175,7 +175,7 @@ impl World {
         };
         for ((task, epoch), run) in &mut self.devices[device].executor.runs {
             run.at = self.now + run.at.saturating_sub(since.max(run.started));
-            let event = Event::Stage { device, task: *task, epoch: *epoch, stamp: run.stamp };
+            let event = SimEvent::Stage { device, task: *task, epoch: *epoch, stamp: run.stamp };
             self.queue.push(run.at, event);
         }
     }
@@ -187,12 +187,12 @@ impl World {
         let Some(since) = self.devices[device].asleep_since.take() else {
             return;
         };
-        if self.plan.class == Class::StoppedClock {
+        if self.plan.class == FaultClass::StoppedClock {
             let it = &mut self.devices[device].clock;
             it.base = it.base.saturating_sub(self.now - since);
         }
         self.trace.line(self.now, || format!("d{device} WAKES"));
-        self.devices[device].inbox.retain(|(_, event)| !matches!(event, Event::Tick { .. }));
+        self.devices[device].inbox.retain(|(_, event)| !matches!(event, SimEvent::Tick { .. }));
         self.devices[device].waking = true;
         for effect in std::mem::take(&mut self.devices[device].unfinished) {
             self.take_effect(device, effect);
@@ -201,17 +201,17 @@ impl World {
         self.devices[device].tick_stamp += 1;
         let stamp = self.devices[device].tick_stamp;
         self.devices[device].tick_at = None;
-        let mut lanes: BTreeMap<usize, VecDeque<Event>> = BTreeMap::new();
-        lanes.entry(1_000).or_default().push_back(Event::Tick { device, stamp });
+        let mut lanes: BTreeMap<usize, VecDeque<SimEvent>> = BTreeMap::new();
+        lanes.entry(1_000).or_default().push_back(SimEvent::Tick { device, stamp });
         for (source, event) in std::mem::take(&mut self.devices[device].inbox) {
             lanes.entry(source).or_default().push_back(event);
         }
-        let mut lanes: Vec<(usize, VecDeque<Event>)> = lanes.into_iter().collect();
+        let mut lanes: Vec<(usize, VecDeque<SimEvent>)> = lanes.into_iter().collect();
         let staged = self.wake_order.clone();
         if let Some(order) = &staged {
             lanes.sort_by_key(|(source, _)| order.iter().position(|other| other == source));
         }
-        let mut lanes: Vec<VecDeque<Event>> = lanes.into_iter().map(|(_, lane)| lane).collect();
+        let mut lanes: Vec<VecDeque<SimEvent>> = lanes.into_iter().map(|(_, lane)| lane).collect();
         let mut at = self.now;
         while !lanes.is_empty() {
             let pick = if staged.is_some() { 0 } else { self.dice.order.index(lanes.len()) };
@@ -228,16 +228,16 @@ impl World {
 
     /// Puts an event of the inbox back into the queue for a moment after the wake; nothing newer from the same source
     /// overtakes it.
-    fn put_back(&mut self, device: usize, at: u64, event: Event) {
+    fn put_back(&mut self, device: usize, at: u64, event: SimEvent) {
         let stamp = self.devices[device].tick_stamp;
         match &event {
-            Event::Frame { from, .. } | Event::Statements { from, .. } | Event::Fin { from, .. } => {
+            SimEvent::Frame { from, .. } | SimEvent::Statements { from, .. } | SimEvent::Fin { from, .. } => {
                 let path = self.net.path(*from, device);
                 path.last_arrival = path.last_arrival.max(at);
             }
             // The scheduler may have asked for another timer in the meantime; a late one does no harm.
-            Event::Tick { .. } => {
-                self.queue.push(at, Event::Tick { device, stamp });
+            SimEvent::Tick { .. } => {
+                self.queue.push(at, SimEvent::Tick { device, stamp });
                 return;
             }
             _ => {}

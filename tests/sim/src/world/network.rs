@@ -1,52 +1,52 @@
 //! Simulates paths and links between devices. A path carries bytes in one direction or is cut; a link is a connection
 //! over two paths, and each side may consider it open for longer than the other.
 
-use super::event::Event;
-use crate::clock::{Micros, SECOND};
+use super::event::SimEvent;
+use crate::clock::{SECOND, TrueMicros};
 
 /// Time within which two linked devices have exchanged heartbeats in both directions.
-const HEARD_WITHIN: Micros = 3 * SECOND;
+const HEARD_WITHIN: TrueMicros = 3 * SECOND;
 
 /// The path from one device to another.
 #[derive(Clone, Debug, Default)]
-pub struct Path {
+pub struct NetworkPath {
     /// Number of cuts; the path works when it is zero.
     pub cuts: u32,
     /// Maximum additional delay.
-    pub slow: Micros,
+    pub slow: TrueMicros,
     /// Arrival time of the last event sent; later ones do not overtake it.
-    pub last_arrival: Micros,
+    pub last_arrival: TrueMicros,
     /// Events sent while the path was cut. They arrive if it is repaired before the link is given up.
-    pub stuck: Vec<Event>,
+    pub stuck: Vec<SimEvent>,
 }
 
 /// All paths and links of `n` devices.
 #[derive(Clone, Debug)]
-pub struct Network {
+pub struct SimNetwork {
     n: usize,
-    paths: Vec<Path>,
+    paths: Vec<NetworkPath>,
     /// The link that each device considers open to each peer.
     conns: Vec<Option<u64>>,
     /// The newest link of each pair, stored at `a < b`.
     newest: Vec<u64>,
     dialing: Vec<bool>,
     /// Since when both devices are awake and linked, with no cut or delay between them.
-    contact: Vec<Option<Micros>>,
+    contact: Vec<Option<TrueMicros>>,
     /// When a contact of some duration last ended.
-    parted: Vec<Micros>,
+    parted: Vec<TrueMicros>,
     refused: Vec<bool>,
     next_link: u64,
     /// When the last split of the network was repaired.
-    reunited: Option<Micros>,
+    reunited: Option<TrueMicros>,
 }
 
-impl Network {
+impl SimNetwork {
     /// No links yet.
     #[must_use]
     pub fn new(n: usize) -> Self {
         Self {
             n,
-            paths: vec![Path::default(); n * n],
+            paths: vec![NetworkPath::default(); n * n],
             conns: vec![None; n * n],
             newest: vec![0; n * n],
             dialing: vec![false; n * n],
@@ -59,7 +59,7 @@ impl Network {
     }
 
     /// The path from one device to another.
-    pub fn path(&mut self, from: usize, to: usize) -> &mut Path {
+    pub fn path(&mut self, from: usize, to: usize) -> &mut NetworkPath {
         &mut self.paths[from * self.n + to]
     }
 
@@ -82,7 +82,7 @@ impl Network {
     }
 
     /// Removes one cut from a path.
-    pub fn mend(&mut self, from: usize, to: usize, now: Micros) {
+    pub fn mend(&mut self, from: usize, to: usize, now: TrueMicros) {
         if self.is_split() {
             self.reunited = Some(now);
         }
@@ -105,7 +105,7 @@ impl Network {
 
     /// Whether there was a split at any time since then.
     #[must_use]
-    pub fn was_split(&self, since: Micros) -> bool {
+    pub fn was_split(&self, since: TrueMicros) -> bool {
         self.is_split() || self.reunited.is_some_and(|at| at >= since)
     }
 
@@ -145,13 +145,13 @@ impl Network {
 
     /// Since when the two are in undisturbed contact.
     #[must_use]
-    pub fn contact(&self, a: usize, b: usize) -> Option<Micros> {
+    pub fn contact(&self, a: usize, b: usize) -> Option<TrueMicros> {
         self.contact[a.min(b) * self.n + a.max(b)]
     }
 
     /// For how long the two have not been in contact. A contact counts when it has lasted long enough for heartbeats.
     #[must_use]
-    pub fn apart_for(&self, a: usize, b: usize, now: Micros) -> Micros {
+    pub fn apart_for(&self, a: usize, b: usize, now: TrueMicros) -> TrueMicros {
         let pair = a.min(b) * self.n + a.max(b);
         match self.contact[pair] {
             Some(since) if now - since >= HEARD_WITHIN => 0,
@@ -160,7 +160,7 @@ impl Network {
     }
 
     /// Records whether the two are in contact now.
-    pub fn note_contact(&mut self, a: usize, b: usize, now: Micros, touching: bool) {
+    pub fn note_contact(&mut self, a: usize, b: usize, now: TrueMicros, touching: bool) {
         let pair = a.min(b) * self.n + a.max(b);
         let slot = &mut self.contact[pair];
         if !touching && slot.is_some_and(|since| now - since >= HEARD_WITHIN) {

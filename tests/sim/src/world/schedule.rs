@@ -3,13 +3,13 @@
 //! A script with a due time belongs to the schedule: no client submits it. The script after it is its log: an open task
 //! that no device runs, by which the others know that the due time is done.
 
-use super::World;
-use super::event::Event;
-use crate::clock::{MS, Micros, SECOND};
+use super::SimWorld;
+use super::event::SimEvent;
+use crate::clock::{MS, SECOND, TrueMicros};
 use crate::invariants;
-use crate::workload::Op;
-use rc_scheduler::schedule::{Missed, Overlap, SETTLE_MS, Sight, Step, turn};
-use rc_scheduler::{Command, Fact, Found, Incarnation, Liveness, TaskId, wire};
+use crate::workload::ClientOp;
+use rc_scheduler::schedule::{Missed, Overlap, SETTLE_MS, ScheduleState, ScheduleStep, turn};
+use rc_scheduler::{Fact, FoundTask, Incarnation, Liveness, TaskId, UserCommand, wire};
 
 /// The schedule's own task. All devices store it, so that the run does not depend on how records spread.
 const STORED_AS: TaskId = TaskId([7; 16]);
@@ -18,31 +18,31 @@ pub(crate) const LOG: &str = "log";
 /// Wall time at the true time zero, as a device's clock shows it if it is right.
 const ZERO_MS: u64 = 1_700_000_000_000;
 /// Pause between two looks.
-const PAUSE: Micros = 500 * MS;
+const PAUSE: TrueMicros = 500 * MS;
 /// A device that has been there for so long has acted on a due time of that age, also as the last in line and if it had
 /// to wait for answers.
-const ACTS_WITHIN: Micros = 45 * SECOND;
+const ACTS_WITHIN: TrueMicros = 45 * SECOND;
 
 /// A device's memory of the schedule.
 #[derive(Clone, Copy, Default, Debug)]
-pub struct Clerk {
+pub struct SimScheduleRunner {
     /// Since when it has known what the others do, by its wall clock in milliseconds, and in which incarnation.
     since_ms: Option<(Incarnation, u64)>,
     /// The same in true time.
-    since: Micros,
+    since: TrueMicros,
     /// The latest due time that it knows to be done, by the wall clock.
     done_ms: u64,
     /// It waits for an answer.
     waits: bool,
 }
 
-impl World {
+impl SimWorld {
     /// Starts the clerk of a device that has just booted.
     pub(crate) fn employ_clerk(&mut self, device: usize) {
-        self.clerks[device] = Clerk::default();
+        self.clerks[device] = SimScheduleRunner::default();
         if !self.older[device] && self.scripts.iter().any(|script| script.due.is_some()) {
             let life = self.devices[device].life;
-            self.queue.push(self.now + PAUSE, Event::Clerk { device, life });
+            self.queue.push(self.now + PAUSE, SimEvent::Clerk { device, life });
         }
     }
 
@@ -52,18 +52,20 @@ impl World {
             return;
         }
         if self.healed {
-            self.queue.push(self.now + 10 * SECOND, Event::Clerk { device, life });
+            self.queue.push(self.now + 10 * SECOND, SimEvent::Clerk { device, life });
             return self.remove_logs(device);
         }
-        self.queue.push(self.now + PAUSE, Event::Clerk { device, life });
-        if !self.clerks[device].waits && matches!(self.due_step(device), Some((_, Step::Submit | Step::SkipMissed))) {
+        self.queue.push(self.now + PAUSE, SimEvent::Clerk { device, life });
+        if !self.clerks[device].waits
+            && matches!(self.due_step(device), Some((_, ScheduleStep::Submit | ScheduleStep::SkipMissed)))
+        {
             self.clerks[device].waits = true;
-            self.ask_for_logs(device, Command::OpenOf(LOG.to_owned()));
+            self.ask_for_logs(device, UserCommand::OpenOf(LOG.to_owned()));
         }
     }
 
     /// The script of the latest due time, and what the device does about it.
-    fn due_step(&mut self, device: usize) -> Option<(usize, Step)> {
+    fn due_step(&mut self, device: usize) -> Option<(usize, ScheduleStep)> {
         let now_ms = self.devices[device].clock.read(self.now).wall_ms;
         let view = self.devices[device].core.as_ref()?.view();
         let clerk = &mut self.clerks[device];
@@ -79,7 +81,7 @@ impl World {
         let (due_ms, script) = dues.filter(|(due_ms, _)| *due_ms <= now_ms).max()?;
         let online: Vec<_> =
             view.peers().filter(|peer| peer.liveness == Liveness::Online).map(|peer| peer.device).collect();
-        let sight = Sight {
+        let sight = ScheduleState {
             now_ms,
             due_ms,
             done_ms: clerk.done_ms,
@@ -94,22 +96,22 @@ impl World {
     }
 
     /// The logs of all devices have arrived.
-    pub(crate) fn logs_arrive(&mut self, device: usize, logs: &[Found]) {
+    pub(crate) fn logs_arrive(&mut self, device: usize, logs: &[FoundTask]) {
         let done = logs.iter().filter_map(|found| self.due_of_log(found)).max().unwrap_or(0);
         let clerk = &mut self.clerks[device];
         (clerk.done_ms, clerk.waits) = (clerk.done_ms.max(done), false);
         match self.due_step(device) {
-            Some((script, Step::Submit)) => {
+            Some((script, ScheduleStep::Submit)) => {
                 invariants::a_due_time_comes(self, device, script);
                 self.submit_due(device, script);
             }
-            Some((script, Step::SkipMissed)) => self.submit_due(device, script + 1),
+            Some((script, ScheduleStep::SkipMissed)) => self.submit_due(device, script + 1),
             _ => {}
         }
     }
 
     /// The due time, by the wall clock, that a log names in its key.
-    fn due_of_log(&self, log: &Found) -> Option<u64> {
+    fn due_of_log(&self, log: &FoundTask) -> Option<u64> {
         let submitted = log.facts.iter().find_map(|fact| match fact {
             Fact::Submitted(submitted) => Some(submitted),
             _ => None,
@@ -144,7 +146,7 @@ impl World {
         };
         let logs: Vec<_> = view.tasks().filter(is_log).collect();
         for log in logs {
-            self.client(Op::Cancel(log, device));
+            self.client(ClientOp::Cancel(log, device));
         }
     }
 
@@ -157,7 +159,7 @@ impl World {
     }
 
     /// A device that has been able to act on due times since this time.
-    pub(crate) fn there_since(&self, time: Micros) -> Option<usize> {
+    pub(crate) fn there_since(&self, time: TrueMicros) -> Option<usize> {
         (0..self.n()).find(|device| {
             let (it, clerk) = (&self.devices[*device], &self.clerks[*device]);
             it.is_awake() && !it.disk.full && clerk.since_ms.is_some() && clerk.since <= time

@@ -1,17 +1,17 @@
 //! Simulates the links of the node's transport: ordered, without loss while they are open, and closed without notice to
 //! the other side when nothing gets through.
 
-use super::World;
-use super::event::Event;
-use crate::clock::{MS, Micros, SECOND};
+use super::SimWorld;
+use super::event::SimEvent;
+use crate::clock::{MS, SECOND, TrueMicros};
 use crate::digest;
-use rc_scheduler::{Input, Message, wire};
+use rc_scheduler::{PeerMessage, SchedulerInput, wire};
 
 /// Maximum number of hellos in one direction in one second; more of them are a loop.
 const HELLOS_A_SECOND: u32 = 60;
 
-impl World {
-    pub(crate) fn send(&mut self, from: usize, to: usize, message: Message) {
+impl SimWorld {
+    pub(crate) fn send(&mut self, from: usize, to: usize, message: PeerMessage) {
         let Some(link) = self.net.conn(from, to) else {
             return;
         };
@@ -23,14 +23,14 @@ impl World {
             return;
         }
         if self.dice.net.chance(self.weather.frame_loss / 4) {
-            self.travel(from, to, Event::Frame { from, to, link, message: Box::new(message.clone()) });
+            self.travel(from, to, SimEvent::Frame { from, to, link, message: Box::new(message.clone()) });
         }
-        self.travel(from, to, Event::Frame { from, to, link, message: Box::new(message) });
+        self.travel(from, to, SimEvent::Frame { from, to, link, message: Box::new(message) });
     }
 
     /// Devices that disagree about their identity must not repeat hellos as fast as the link allows.
-    fn count_hello(&mut self, from: usize, to: usize, message: &Message) {
-        if !matches!(message, Message::Hello(_)) {
+    fn count_hello(&mut self, from: usize, to: usize, message: &PeerMessage) {
+        if !matches!(message, PeerMessage::Hello(_)) {
             return;
         }
         let second = self.now / SECOND;
@@ -42,13 +42,13 @@ impl World {
     }
 
     /// The message after encoding and decoding; counts its bytes.
-    fn over_the_wire(&mut self, from: usize, message: Message) -> Option<Message> {
+    fn over_the_wire(&mut self, from: usize, message: PeerMessage) -> Option<PeerMessage> {
         if !self.wire {
             self.stats.bytes += digest::message_bytes(&message) as u64;
             return Some(message);
         }
         let mut message = message;
-        if let (Message::Hello(hello), true) = (&mut message, self.newer[from]) {
+        if let (PeerMessage::Hello(hello), true) = (&mut message, self.newer[from]) {
             hello.protocol += 1;
         }
         let bytes = wire::encode(&message);
@@ -66,7 +66,7 @@ impl World {
     }
 
     /// Sends an event over a path, in order.
-    pub(crate) fn travel(&mut self, from: usize, to: usize, event: Event) {
+    pub(crate) fn travel(&mut self, from: usize, to: usize, event: SimEvent) {
         let usual = self.dice.net.skewed(150, 4 * MS);
         let now = self.now;
         let path = self.net.path(from, to);
@@ -79,9 +79,9 @@ impl World {
         self.queue.push(path.last_arrival, event);
     }
 
-    pub(crate) fn frame_arrives(&mut self, from: usize, to: usize, link: u64, message: Box<Message>) {
+    pub(crate) fn frame_arrives(&mut self, from: usize, to: usize, link: u64, message: Box<PeerMessage>) {
         if !self.net.is_open(from, to) {
-            let event = Event::Frame { from, to, link, message };
+            let event = SimEvent::Frame { from, to, link, message };
             self.net.path(from, to).stuck.push(event);
             return;
         }
@@ -89,13 +89,13 @@ impl World {
         let stale = self.weather.stale_frames && current.is_some_and(|current| link < current);
         if current == Some(link) || stale {
             let from = self.devices[from].id;
-            self.feed(to, Input::Message { from, message: *message });
+            self.feed(to, SchedulerInput::Message { from, message: *message });
         }
     }
 
     pub(crate) fn fin_arrives(&mut self, from: usize, to: usize, link: u64) {
         if !self.net.is_open(from, to) {
-            self.net.path(from, to).stuck.push(Event::Fin { from, to, link });
+            self.net.path(from, to).stuck.push(SimEvent::Fin { from, to, link });
             return;
         }
         self.link_down(to, from, link);
@@ -110,11 +110,11 @@ impl World {
             self.duplicate_of(peer).and_then(|duplicate| Some((duplicate, self.net.conn(device, duplicate)?)))
         {
             self.link_down(device, duplicate, old);
-            self.travel(device, duplicate, Event::Fin { from: device, to: duplicate, link: old });
+            self.travel(device, duplicate, SimEvent::Fin { from: device, to: duplicate, link: old });
         }
         let id = self.devices[peer].id;
         if self.net.conn(device, peer).is_some() && !self.weather.no_down {
-            self.feed(device, Input::PeerDown(id));
+            self.feed(device, SchedulerInput::PeerDown(id));
         }
         self.net.set_conn(device, peer, Some(link));
         *self.net.refused(device, peer) = false;
@@ -122,7 +122,7 @@ impl World {
         if !self.greet(device, peer, link) {
             return;
         }
-        self.feed(device, Input::PeerUp(id));
+        self.feed(device, SchedulerInput::PeerUp(id));
     }
 
     /// A link ends for one side.
@@ -135,7 +135,7 @@ impl World {
         if self.devices[device].core.is_some() {
             if !self.weather.no_down {
                 let id = self.devices[peer].id;
-                self.feed(device, Input::PeerDown(id));
+                self.feed(device, SchedulerInput::PeerDown(id));
             }
             self.redial(device, peer);
         }
@@ -144,7 +144,7 @@ impl World {
     pub(crate) fn link_refused(&mut self, device: usize, peer: usize) {
         if self.net.conn(device, peer).is_none() && self.devices[device].core.is_some() {
             let id = self.devices[peer].id;
-            self.feed(device, Input::PeerRefused(id));
+            self.feed(device, SchedulerInput::PeerRefused(id));
         }
     }
 
@@ -152,8 +152,8 @@ impl World {
     pub(crate) fn give_up(&mut self, device: usize, peer: usize) {
         match self.net.conn(device, peer) {
             Some(link) => {
-                self.queue.push(self.now + MS, Event::Down { device, peer, link });
-                self.travel(device, peer, Event::Fin { from: device, to: peer, link });
+                self.queue.push(self.now + MS, SimEvent::Down { device, peer, link });
+                self.travel(device, peer, SimEvent::Fin { from: device, to: peer, link });
             }
             None => self.redial(device, peer),
         }
@@ -162,7 +162,7 @@ impl World {
     pub(crate) fn redial(&mut self, a: usize, b: usize) {
         if a != b && self.duplicate_of(a) != Some(b) && !std::mem::replace(self.net.dialing(a, b), true) {
             let wait = self.dice.net.between(5 * MS, 100 * MS);
-            self.queue.push(self.now + wait, Event::Dial { a, b });
+            self.queue.push(self.now + wait, SimEvent::Dial { a, b });
         }
     }
 
@@ -180,30 +180,30 @@ impl World {
         if open && self.devices[a].is_awake() && self.devices[b].is_awake() {
             if self.admit_each_other(a, b) {
                 let link = self.net.open(a, b);
-                self.travel(b, a, Event::Up { device: a, peer: b, link });
-                self.travel(a, b, Event::Up { device: b, peer: a, link });
+                self.travel(b, a, SimEvent::Up { device: a, peer: b, link });
+                self.travel(a, b, SimEvent::Up { device: b, peer: a, link });
             }
         } else if open {
             for (device, peer) in [(a, b), (b, a)] {
                 let dead = self.devices[peer].core.is_none() && self.devices[peer].host_up;
                 let asks = self.devices[device].is_awake() && self.net.conn(device, peer).is_none();
                 if dead && asks && !std::mem::replace(self.net.refused(device, peer), true) {
-                    self.queue.push(self.now + MS, Event::Refused { device, peer });
+                    self.queue.push(self.now + MS, SimEvent::Refused { device, peer });
                 }
             }
         }
         if !self.healed || (self.devices[a].core.is_some() && self.devices[b].core.is_some()) {
             let wait = self.dice.net.between(200 * MS, SECOND);
             *self.net.dialing(a, b) = true;
-            self.queue.push(self.now + wait, Event::Dial { a, b });
+            self.queue.push(self.now + wait, SimEvent::Dial { a, b });
         }
     }
 
     /// Schedules the transport's keep-alive check: each side closes a link that carries nothing after a while.
     pub(crate) fn probe_later(&mut self, device: usize, peer: usize) {
         if let Some(link) = self.net.conn(device, peer) {
-            let wait: Micros = self.dice.net.between(15 * SECOND, 30 * SECOND);
-            self.queue.push(self.now + wait, Event::Probe { device, peer, link });
+            let wait: TrueMicros = self.dice.net.between(15 * SECOND, 30 * SECOND);
+            self.queue.push(self.now + wait, SimEvent::Probe { device, peer, link });
         }
     }
 

@@ -4,9 +4,9 @@ use super::{apart, plan, play};
 use rc_scheduler::{Status, TaskId};
 use rc_sim::clock::{MS, SECOND};
 use rc_sim::fault::CALM_BEFORE;
-use rc_sim::workload::Plot;
-use rc_sim::world::World;
-use rc_sim::{Class, Detail};
+use rc_sim::workload::AttemptPattern;
+use rc_sim::world::SimWorld;
+use rc_sim::{FaultClass, TraceDetail};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// 2: each device is asked for ends of every kind while it is isolated, just after it has reconnected, and when there
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 fn lesson_2_every_device_reports_the_same_end() {
     let mut kinds = BTreeSet::new();
     for seed in 0..12 {
-        let mut world = World::new(plan(seed, Class::Partition, 3, 12), Detail::Hash, None);
+        let mut world = SimWorld::new(plan(seed, FaultClass::Partition, 3, 12), TraceDetail::Hash, None);
         let cuts = (0..3).flat_map(|device| {
             let at = CALM_BEFORE + (30 + 20 * device as u64) * SECOND;
             apart(3, &[device], at, at + 14 * SECOND)
@@ -24,8 +24,10 @@ fn lesson_2_every_device_reports_the_same_end() {
         for (index, script) in world.scripts.iter_mut().enumerate() {
             script.at = CALM_BEFORE + index as u64 * 10 * MS;
             script.length = 500 * MS;
-            script.plot = [Plot::Ok, Plot::Final, Plot::Overrun, Plot::Retry(9)][index % 4];
-            script.spec.timeout = rc_scheduler::Span::from_ms(400);
+            script.plot =
+                [AttemptPattern::Ok, AttemptPattern::Final, AttemptPattern::Overrun, AttemptPattern::Retry(9)]
+                    [index % 4];
+            script.spec.timeout = rc_scheduler::TimeSpan::from_ms(400);
             script.spec.retry.max_retries = 1;
             script.cancel_after = (index % 5 == 4).then_some(100 * MS);
             script.after = None;
@@ -57,8 +59,8 @@ fn lesson_2_every_device_reports_the_same_end() {
 fn lesson_7_an_id_is_a_hash_of_the_request() {
     for seed in 0..20 {
         let (class, cuts) = match seed % 2 {
-            0 => (Class::Clients, Vec::new()),
-            _ => (Class::Partition, apart(4, &[0, 1], CALM_BEFORE - SECOND, CALM_BEFORE + 20 * SECOND)),
+            0 => (FaultClass::Clients, Vec::new()),
+            _ => (FaultClass::Partition, apart(4, &[0, 1], CALM_BEFORE - SECOND, CALM_BEFORE + 20 * SECOND)),
         };
         let calm = cuts.is_empty();
         let world = play(&plan(seed, class, 4, 10), cuts, |world| {
@@ -67,7 +69,7 @@ fn lesson_7_an_id_is_a_hash_of_the_request() {
                 script.device = 0;
                 script.batch = 0;
                 script.after = None;
-                script.plot = Plot::Ok;
+                script.plot = AttemptPattern::Ok;
                 (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
                 // In the first half each task is submitted twice; in the other half each pair has one key and two
                 // payloads.
@@ -95,11 +97,11 @@ fn lesson_7_an_id_is_a_hash_of_the_request() {
 #[test]
 fn lesson_15_progress_is_not_a_fact() {
     let run = |every| {
-        let world = play(&plan(3, Class::None, 3, 6), Vec::new(), |world| {
+        let world = play(&plan(3, FaultClass::None, 3, 6), Vec::new(), |world| {
             for script in &mut world.scripts {
                 script.length = 30 * SECOND;
-                script.spec.timeout = rc_scheduler::Span::from_secs(60);
-                script.plot = Plot::Ok;
+                script.spec.timeout = rc_scheduler::TimeSpan::from_secs(60);
+                script.plot = AttemptPattern::Ok;
                 script.after = None;
                 (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
                 script.progress_every = every;

@@ -3,12 +3,12 @@
 use super::{plan, play};
 use rc_scheduler::{Requirements, Status};
 use rc_sim::clock::{MS, SECOND};
-use rc_sim::fault::{CALM_BEFORE, Fault};
-use rc_sim::world::World;
-use rc_sim::{Class, Detail, Plan};
+use rc_sim::fault::{CALM_BEFORE, InjectedFault};
+use rc_sim::world::SimWorld;
+use rc_sim::{FaultClass, RunPlan, TraceDetail};
 
 /// Submits all tasks at once at `device`, without requirements or delays.
-fn simply(world: &mut World, device: usize) {
+fn simply(world: &mut SimWorld, device: usize) {
     for (index, script) in world.scripts.iter_mut().enumerate() {
         script.at = CALM_BEFORE + SECOND + index as u64 * 5 * MS;
         script.device = device;
@@ -31,12 +31,12 @@ fn lesson_5_every_device_with_a_record_is_responsible_for_it() {
     for seed in 0..12 {
         let away = seed as usize % 6;
         let from = (away + 1) % 6;
-        let mut faults = vec![(CALM_BEFORE, Fault::PowerOff(away, 0))];
+        let mut faults = vec![(CALM_BEFORE, InjectedFault::PowerOff(away, 0))];
         for (turn, device) in (0..6).filter(|device| *device != away).take(3).enumerate() {
-            faults.push((CALM_BEFORE + (40 + 50 * turn as u64) * SECOND, Fault::Destroy(device)));
+            faults.push((CALM_BEFORE + (40 + 50 * turn as u64) * SECOND, InjectedFault::Destroy(device)));
         }
-        faults.push((CALM_BEFORE + 160 * SECOND, Fault::Boot(away)));
-        let plan = Plan { seconds: 200, ..plan(seed, Class::DiskDeath, 6, 12) };
+        faults.push((CALM_BEFORE + 160 * SECOND, InjectedFault::Boot(away)));
+        let plan = RunPlan { seconds: 200, ..plan(seed, FaultClass::DiskDeath, 6, 12) };
         let world = play(&plan, faults, |world| {
             simply(world, from);
             let needed = world.devices[away].id;
@@ -58,14 +58,14 @@ fn lesson_5_every_device_with_a_record_is_responsible_for_it() {
 fn lesson_6_a_suspended_laptop_moves_no_records() {
     for seed in 0..12 {
         let lid = seed as usize % 6;
-        let plan = Plan { seconds: 200, ..plan(seed, Class::Suspend, 6, 30) };
-        let mut world = World::new(plan, Detail::Hash, None);
+        let plan = RunPlan { seconds: 200, ..plan(seed, FaultClass::Suspend, 6, 30) };
+        let mut world = SimWorld::new(plan, TraceDetail::Hash, None);
         let (short, long) = (CALM_BEFORE + 40 * SECOND, CALM_BEFORE + 80 * SECOND);
         world.restage(vec![
-            (short, Fault::Suspend(lid)),
-            (short + 10 * SECOND, Fault::Wake(lid)),
-            (long, Fault::Suspend(lid)),
-            (long + 60 * SECOND, Fault::Wake(lid)),
+            (short, InjectedFault::Suspend(lid)),
+            (short + 10 * SECOND, InjectedFault::Wake(lid)),
+            (long, InjectedFault::Suspend(lid)),
+            (long + 60 * SECOND, InjectedFault::Wake(lid)),
         ]);
         simply(&mut world, 0);
         world.enlist();
@@ -87,9 +87,10 @@ fn lesson_11_tasks_of_a_submitter_that_leaves_are_not_lost() {
     for seed in 0..20 {
         let (embedded, now) = (seed as usize % 4, CALM_BEFORE);
         let no_replicas =
-            Fault::Member { at: embedded, of: embedded, hosts_replicas: false, retired: false, revoked: false };
-        let faults = vec![(now, no_replicas), (now + SECOND + 200 * MS + seed * 40 * MS, Fault::Destroy(embedded))];
-        let world = play(&plan(seed, Class::DiskDeath, 4, 12), faults, |world| simply(world, embedded));
+            InjectedFault::Member { at: embedded, of: embedded, hosts_replicas: false, retired: false, revoked: false };
+        let faults =
+            vec![(now, no_replicas), (now + SECOND + 200 * MS + seed * 40 * MS, InjectedFault::Destroy(embedded))];
+        let world = play(&plan(seed, FaultClass::DiskDeath, 4, 12), faults, |world| simply(world, embedded));
         assert!(world.oracle.accepted.len() >= 3, "seed {seed}: {}", world.oracle.accepted.len());
         for (task, accepted) in &world.oracle.accepted {
             assert!(accepted.disks.0 & !(1 << embedded) != 0, "seed {seed}: {task} is stored by nobody who stays");
@@ -109,12 +110,12 @@ fn lesson_12_ended_tasks_are_known_by_id_and_not_by_age() {
         let at = |seconds: u64| CALM_BEFORE + seconds * SECOND;
         let (away, lone) = (2, seed.is_multiple_of(2));
         // The tasks are accepted and stored within the first second; those that sleep end after the device is off.
-        let mut faults = vec![(at(2), Fault::PowerOff(away, 0)), (at(70), Fault::Boot(away))];
+        let mut faults = vec![(at(2), InjectedFault::PowerOff(away, 0)), (at(70), InjectedFault::Boot(away))];
         if lone {
-            faults.extend([(at(1), Fault::PowerOff(0, 0)), (at(1), Fault::PowerOff(1, 0))]);
-            faults.extend([(at(75), Fault::Boot(0)), (at(75), Fault::Boot(1))]);
+            faults.extend([(at(1), InjectedFault::PowerOff(0, 0)), (at(1), InjectedFault::PowerOff(1, 0))]);
+            faults.extend([(at(75), InjectedFault::Boot(0)), (at(75), InjectedFault::Boot(1))]);
         }
-        let plan = Plan { seconds: 80, ..plan(seed, Class::Retention, 3, 8) };
+        let plan = RunPlan { seconds: 80, ..plan(seed, FaultClass::Retention, 3, 8) };
         let world = play(&plan, faults, |world| {
             let from = if lone { away } else { 0 };
             simply(world, from);
@@ -123,7 +124,7 @@ fn lesson_12_ended_tasks_are_known_by_id_and_not_by_age() {
                 script.length = 4 * SECOND;
             }
             for device in &mut world.devices {
-                device.config.retention = rc_scheduler::Span::from_secs(20);
+                device.config.retention = rc_scheduler::TimeSpan::from_secs(20);
                 device.config.ended_tasks_max = 100_000;
             }
         });

@@ -3,27 +3,29 @@
 
 use super::Coordinator;
 use super::crash::crashed_too_often;
-use crate::core::{Environment, Scheduler};
-use crate::device::Devices;
-use crate::holder::{Holder, Phase};
+use crate::core::{LocalContext, Scheduler};
+use crate::device::DeviceRecords;
+use crate::holder::{LeaseHolder, LeasePhase};
 use crate::id::{DeviceId, Epoch, TaskId};
-use crate::record::{Close, Closed, Committed, DepDone, Fact, Leased, Outcome, State, Verdict};
+use crate::record::{
+    AttemptOutcome, ClosedFact, CommittedFact, DepDone, Fact, LeaseEnd, LeasedFact, ResolvedState, TaskVerdict,
+};
 use crate::replication::{push_targets, rendezvous};
-use crate::session::{Life, Peer, Peers};
-use crate::store::Entry;
+use crate::session::{PeerLiveness, PeerSession, PeerSessions};
+use crate::store::RecordEntry;
 use crate::task::ErrorClass;
-use crate::time::{Mono, Span};
+use crate::time::{MonoTime, TimeSpan};
 use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
 /// The coordinator's next step for a task.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) enum Duty {
+pub(crate) enum NextAction {
     /// Another device coordinates it, or nothing can be done before something happens.
     Nothing,
     /// Look again at this time.
-    Wait(Mono),
+    Wait(MonoTime),
     /// Query its dependencies.
     Await,
     /// Record that some dependencies have completed.
@@ -33,59 +35,60 @@ pub(crate) enum Duty {
     /// Find a device for a copy of the running attempt (rule 28c); look again later if there is none.
     Copy {
         /// Since when the attempt is a straggler.
-        since: Mono,
+        since: MonoTime,
         /// When to look at the attempt itself again.
-        until: Mono,
+        until: MonoTime,
     },
     /// Decide how the task ended.
-    Settle(Verdict),
+    Settle(TaskVerdict),
     /// Commit the decision: from now on it may be reported.
-    Commit(Committed),
+    Commit(CommittedFact),
 }
 
-impl Duty {
+impl NextAction {
     /// The task fails with the error of this outcome.
-    pub(super) fn fail(epoch: Epoch, outcome: &Outcome) -> Self {
+    pub(super) fn fail(epoch: Epoch, outcome: &AttemptOutcome) -> Self {
         let Some((class, message)) = &outcome.error else { return Self::Nothing };
         Self::Settle(match class {
-            ErrorClass::Timeout => Verdict::Timeout(epoch),
-            class => Verdict::Failed { class: *class, message: message.clone(), epoch: Some(epoch) },
+            ErrorClass::Timeout => TaskVerdict::Timeout(epoch),
+            class => TaskVerdict::Failed { class: *class, message: message.clone(), epoch: Some(epoch) },
         })
     }
 }
 
 /// Pause before the next lease after one that ended without the task's fault, multiplied by the number of such ends.
-const LOSS_PAUSE: Span = Span::from_ms(250);
+const LOSS_PAUSE: TimeSpan = TimeSpan::from_ms(250);
 /// Pause before a task looks for its data again although no device has returned: a user may have stored it anew.
-const DATA_PAUSE: Span = Span::from_secs(3_600);
+const DATA_PAUSE: TimeSpan = TimeSpan::from_secs(3_600);
 /// This many such ends cost no pause.
 const LOSSES_FREE: u32 = 2;
 
 /// The state of an attempt: its lease, and the copy of it, if there is one.
-enum End {
+enum AttemptState {
     /// There is no lease.
     NoLease,
     /// All holders have released or lost it.
     Over,
     /// A holder has it; look again at this time.
-    Open(Mono),
+    Open(MonoTime),
 }
 
-impl Peers {
-    /// Whether a device can coordinate, as far as this one knows. `is_able` tells whether this device's own disk works.
-    fn is_willing(&self, device: DeviceId, is_able: bool) -> bool {
-        if device == self.me() { is_able } else { self.get(device).is_some_and(Peer::may_coordinate) }
+impl PeerSessions {
+    /// Whether a device can coordinate, as far as this one knows. `is_disk_healthy` tells whether this device's own
+    /// disk works.
+    fn is_willing(&self, device: DeviceId, is_disk_healthy: bool) -> bool {
+        if device == self.me() { is_disk_healthy } else { self.get(device).is_some_and(PeerSession::may_coordinate) }
     }
 
-    /// The device that coordinates a task (rule 22). `is_able` tells whether this device's own disk works.
+    /// The device that coordinates a task (rule 22). `is_disk_healthy` tells whether this device's own disk works.
     pub(crate) fn coordinator_of(
         &self,
         task: TaskId,
-        entry: &Entry,
-        state: &State<'_>,
-        is_able: bool,
+        entry: &RecordEntry,
+        state: &ResolvedState<'_>,
+        is_disk_healthy: bool,
     ) -> Option<DeviceId> {
-        let is_willing = |device: DeviceId| self.is_willing(device, is_able);
+        let is_willing = |device: DeviceId| self.is_willing(device, is_disk_healthy);
         if let Some(lease) = state.lease
             && is_willing(lease.by)
             && self.may_coordinate(lease.by, entry)
@@ -112,7 +115,7 @@ impl Peers {
     }
 
     /// Whether a replica of the task can only be heard through another peer, so that its facts come with a delay.
-    fn are_kept_out_of_hearing(&self, entry: &Entry) -> bool {
+    fn are_kept_out_of_hearing(&self, entry: &RecordEntry) -> bool {
         let replica_set = entry.replica_set().iter().copied();
         let mut replicas = replica_set.chain(entry.replicas().devices()).chain(entry.acceptors());
         replicas.any(|device| self.relay_to(device).is_some())
@@ -120,73 +123,77 @@ impl Peers {
 }
 
 /// A task, with all that its next step depends on. Only computes: it changes nothing.
-pub(super) struct Case<'a> {
-    pub(super) env: &'a Environment,
-    pub(super) peers: &'a Peers,
-    pub(super) devices: &'a Devices,
+pub(super) struct DecisionInputs<'a> {
+    pub(super) env: &'a LocalContext,
+    pub(super) peers: &'a PeerSessions,
+    pub(super) devices: &'a DeviceRecords,
     pub(super) coordinator: &'a Coordinator,
-    pub(super) holder: &'a Holder,
+    pub(super) holder: &'a LeaseHolder,
     /// Whether this device's disk works.
-    pub(super) is_able: bool,
+    pub(super) is_disk_healthy: bool,
     pub(super) task: TaskId,
-    pub(super) entry: &'a Entry,
-    pub(super) state: State<'a>,
+    pub(super) entry: &'a RecordEntry,
+    pub(super) state: ResolvedState<'a>,
 }
 
 impl Scheduler {
     /// The case of a task whose next step is to be decided.
-    pub(super) fn case<'a>(&'a self, task: TaskId, entry: &'a Entry) -> Case<'a> {
+    pub(super) fn case<'a>(&'a self, task: TaskId, entry: &'a RecordEntry) -> DecisionInputs<'a> {
         let Self { env, peers, devices, coordinator, holder, .. } = self;
-        let (is_able, state) = (self.is_able(), entry.record().resolve());
-        Case { env, peers, devices, coordinator, holder, is_able, task, entry, state }
+        let (is_disk_healthy, state) = (self.is_disk_healthy(), entry.record().resolve());
+        DecisionInputs { env, peers, devices, coordinator, holder, is_disk_healthy, task, entry, state }
     }
 }
 
-impl Case<'_> {
+impl DecisionInputs<'_> {
     /// The next step of this device for the task.
-    pub(super) fn duty(&self) -> Duty {
+    pub(super) fn duty(&self) -> NextAction {
         let (entry, state) = (self.entry, &self.state);
         if state.committed.is_some() {
-            return Duty::Nothing;
+            return NextAction::Nothing;
         }
         if state.marker() == Some((self.env.me(), self.env.inc())) && state.is_complete() {
             return self.commit();
         }
-        if self.peers.coordinator_of(self.task, entry, state, self.is_able) != Some(self.env.me())
+        if self.peers.coordinator_of(self.task, entry, state, self.is_disk_healthy) != Some(self.env.me())
             || !(self.peers.is_synced() || entry.is_accepted_here())
         {
-            return Duty::Nothing;
+            return NextAction::Nothing;
         }
         let relayed = self.peers.heard_of() + self.env.config().beat;
         if self.env.now() < relayed && !entry.is_accepted_here() && self.peers.are_kept_out_of_hearing(entry) {
-            return Duty::Wait(relayed);
+            return NextAction::Wait(relayed);
         }
         if let Some(settled) = state.settled
             && state.is_complete()
         {
             // The decision of another device, or of an earlier incarnation of this one, that was never committed: take
             // it over.
-            return if self.peers.is_synced() { Duty::Settle(settled.verdict.clone()) } else { Duty::Nothing };
+            return if self.peers.is_synced() {
+                NextAction::Settle(settled.verdict.clone())
+            } else {
+                NextAction::Nothing
+            };
         }
         if let Some(epoch) = entry.record().result(entry.spec()) {
-            return Duty::Settle(Verdict::Result(epoch));
+            return NextAction::Settle(TaskVerdict::Result(epoch));
         }
         let end = self.attempt_end();
         if state.cancel_asked {
             return match end {
-                End::Open(at) => Duty::Wait(at),
-                End::NoLease | End::Over => Duty::Settle(Verdict::Cancelled),
+                AttemptState::Open(at) => NextAction::Wait(at),
+                AttemptState::NoLease | AttemptState::Over => NextAction::Settle(TaskVerdict::Cancelled),
             };
         }
-        if matches!(end, End::NoLease)
+        if matches!(end, AttemptState::NoLease)
             && let Some(duty) = self.coordinator.awaits.duty(self.env, entry)
         {
             return duty;
         }
         let duty = match (end, state.lease) {
-            (End::NoLease, _) | (_, None) => self.first_lease(),
-            (End::Open(at), Some(lease)) => self.straggler(lease, at),
-            (End::Over, Some(lease)) => match (state.failure(), state.closed) {
+            (AttemptState::NoLease, _) | (_, None) => self.first_lease(),
+            (AttemptState::Open(at), Some(lease)) => self.straggler(lease, at),
+            (AttemptState::Over, Some(lease)) => match (state.failure(), state.closed) {
                 (Some((closed, outcome)), _) => self.after_failure(lease, closed, outcome),
                 (None, Some(closed)) => self.after_release(lease, closed),
                 // A coordinator that is lost here may still be granting leases, and learn of this device's through the
@@ -194,15 +201,17 @@ impl Case<'_> {
                 (None, None) => self.after_loss(lease, (lease.by != self.env.me()).then_some(entry.seen().lease())),
             },
         };
-        if (duty == Duty::Lease || state.data_wait().is_some())
+        if (duty == NextAction::Lease || state.data_wait().is_some())
             && let Some(duty) = self.after_departures()
         {
             return duty;
         }
         match self.peers.is_cut_off_until(self.env) {
             // The others go on with the task, unless it has only been here.
-            Some(until) if duty == Duty::Lease && !(entry.acceptors().eq([self.env.me()]) && state.lease.is_none()) => {
-                Duty::Wait(until)
+            Some(until)
+                if duty == NextAction::Lease && !(entry.acceptors().eq([self.env.me()]) && state.lease.is_none()) =>
+            {
+                NextAction::Wait(until)
             }
             _ => duty,
         }
@@ -220,17 +229,22 @@ impl Case<'_> {
         members.replica_hosts().chain(push_targets(self.env, self.peers, self.task, self.entry)).all(gone)
     }
 
-    fn commit(&self) -> Duty {
-        let Some(settled) = self.state.settled else { return Duty::Nothing };
+    fn commit(&self) -> NextAction {
+        let Some(settled) = self.state.settled else { return NextAction::Nothing };
         let (replicas, needed) = (self.entry.replicas(), self.entry.settlement_slots(settled));
         if replicas.here() & needed != needed {
-            return Duty::Nothing;
+            return NextAction::Nothing;
         }
         let copies = replicas.with_all(needed).count();
         if copies == 0 && !self.is_alone() {
-            return Duty::Nothing;
+            return NextAction::Nothing;
         }
-        Duty::Commit(Committed { round: settled.round, term: settled.term, by: settled.by, disks: 1 + copies as u32 })
+        NextAction::Commit(CommittedFact {
+            round: settled.round,
+            term: settled.term,
+            by: settled.by,
+            disks: 1 + copies as u32,
+        })
     }
 
     /// Delays the first lease by one beat where another device may be about to write it. For a keyed task, the
@@ -238,38 +252,39 @@ impl Case<'_> {
     /// one is alive, waits until the others know too. A replica that has just received the record waits to hear who
     /// else has: of several that got it at the same moment, only one may act. And after another coordinator recorded
     /// completed dependencies, that one may be about to grant the lease.
-    fn first_lease(&self) -> Duty {
+    fn first_lease(&self) -> NextAction {
         let noted = |fact: &Fact| matches!(fact, Fact::DepDone(done) if done.by != self.env.me());
-        let noted = if self.entry.record().facts().any(noted) { self.entry.seen().change() } else { Mono(0) };
+        let noted = if self.entry.record().facts().any(noted) { self.entry.seen().change() } else { MonoTime(0) };
         let due = self.undisputed_since().max(noted);
-        self.lease_from(if due == Mono(0) { due } else { due + self.env.config().beat })
+        self.lease_from(if due == MonoTime(0) { due } else { due + self.env.config().beat })
     }
 
     /// Leases the task, but not before this time.
-    pub(super) fn lease_from(&self, due: Mono) -> Duty {
-        if self.env.now() < due { Duty::Wait(due) } else { Duty::Lease }
+    pub(super) fn lease_from(&self, due: MonoTime) -> NextAction {
+        if self.env.now() < due { NextAction::Wait(due) } else { NextAction::Lease }
     }
 
     /// Since when, plus one beat, no other device can be about to write the first lease; zero if none ever could.
-    fn undisputed_since(&self) -> Mono {
+    fn undisputed_since(&self) -> MonoTime {
         if self.entry.spec().idempotency_key.is_some() {
             // A split ends link by link: the device for which this one stands in may have been sent the task, too.
             let is_healing = self.peers.returned().is_some_and(|at| self.env.now() < at + self.env.config().patience);
             let stands_in = self.entry.replica_set().first() != Some(&self.env.me());
-            let arrived = if is_healing && stands_in { self.entry.seen().record() } else { Mono(0) };
+            let arrived = if is_healing && stands_in { self.entry.seen().record() } else { MonoTime(0) };
             match self.peers.members().present().nth(1) {
                 Some(_) => self.peers.members_changed().max(self.peers.heard_of()).max(arrived),
-                None => Mono(0),
+                None => MonoTime(0),
             }
         } else if self.entry.acceptors().any(|by| by == self.env.me()) {
-            Mono(0)
+            MonoTime(0)
         } else {
             self.entry.seen().record()
         }
     }
 
-    fn after_loss(&self, lease: &Leased, since: Option<Mono>) -> Duty {
-        let lost = |message| Duty::Settle(Verdict::Failed { class: ErrorClass::DeviceLost, message, epoch: None });
+    fn after_loss(&self, lease: &LeasedFact, since: Option<MonoTime>) -> NextAction {
+        let lost =
+            |message| NextAction::Settle(TaskVerdict::Failed { class: ErrorClass::DeviceLost, message, epoch: None });
         if let Some(crashes) = crashed_too_often(self.env, self.peers, self.entry.spec(), self.entry.record()) {
             let limit = self.entry.spec().retry.crash_limit;
             return lost(format!("its device crashed {crashes} times while running it (crash_limit {limit})"));
@@ -277,65 +292,67 @@ impl Case<'_> {
         if lease.losses >= self.env.config().releases_max {
             return lost("its devices were lost or gave it back too often".to_string());
         }
-        let pause = Span(LOSS_PAUSE.0 * u64::from(lease.losses.saturating_sub(LOSSES_FREE)));
-        since.map_or(Duty::Lease, |since| self.lease_from(since + pause))
+        let pause = TimeSpan(LOSS_PAUSE.0 * u64::from(lease.losses.saturating_sub(LOSSES_FREE)));
+        since.map_or(NextAction::Lease, |since| self.lease_from(since + pause))
     }
 
-    fn after_release(&self, lease: &Leased, closed: &Closed) -> Duty {
+    fn after_release(&self, lease: &LeasedFact, closed: &ClosedFact) -> NextAction {
         match &closed.close {
-            Close::Released(why) if why.is_free() => Duty::Lease,
-            Close::Finished(outcome) if outcome.waits_for_data() => self.after_data_wait(outcome),
+            LeaseEnd::Released(why) if why.is_free() => NextAction::Lease,
+            LeaseEnd::Finished(outcome) if outcome.waits_for_data() => self.after_data_wait(outcome),
             _ => self.after_loss(lease, Some(self.entry.seen().end())),
         }
     }
 
     /// Leases the task again when a device that may have its data is back or has left for good (rule 31g). The pause
     /// keeps leases rare while the holder cannot reach a device that this one hears.
-    fn after_data_wait(&self, outcome: &Outcome) -> Duty {
+    fn after_data_wait(&self, outcome: &AttemptOutcome) -> NextAction {
         let is_away =
             |device| device != self.env.me() && !self.peers.is_up(device) && !self.peers.members().has_left(device);
         let pause = if outcome.data_on().all(is_away) { DATA_PAUSE } else { self.env.config().dead };
         self.lease_from(self.entry.seen().end() + pause)
     }
 
-    fn after_failure(&self, lease: &Leased, closed: &Closed, outcome: &Outcome) -> Duty {
+    fn after_failure(&self, lease: &LeasedFact, closed: &ClosedFact, outcome: &AttemptOutcome) -> NextAction {
         if let Some(duty) = self.after_fault(lease, closed, outcome) {
             return duty;
         }
         let retry = &self.entry.spec().retry;
         let is_retried = |class| retry.retries(class) && !outcome.is_over_own_limit();
         if outcome.error.as_ref().is_none_or(|(class, _)| !is_retried(*class)) || lease.attempt > retry.max_retries {
-            return Duty::fail(closed.epoch, outcome);
+            return NextAction::fail(closed.epoch, outcome);
         }
         self.lease_from(self.entry.seen().end() + retry.delay(self.task, lease.attempt))
     }
 
     /// A lease and its copy are one attempt, which is over when both are.
-    fn attempt_end(&self) -> End {
+    fn attempt_end(&self) -> AttemptState {
         let (state, seen) = (&self.state, self.entry.seen());
-        let Some(lease) = state.lease else { return End::NoLease };
+        let Some(lease) = state.lease else { return AttemptState::NoLease };
         let end = self.lease_end(lease, state.closed, seen.lease());
         let Some(copy) = state.copy else { return end };
         match (end, self.lease_end(copy, state.copy_closed, seen.copy())) {
-            (End::Open(one), End::Open(other)) => End::Open(one.min(other)),
-            (End::Open(at), _) | (_, End::Open(at)) => End::Open(at),
-            _ => End::Over,
+            (AttemptState::Open(one), AttemptState::Open(other)) => AttemptState::Open(one.min(other)),
+            (AttemptState::Open(at), _) | (_, AttemptState::Open(at)) => AttemptState::Open(at),
+            _ => AttemptState::Over,
         }
     }
 
-    fn lease_end(&self, lease: &Leased, closed: Option<&Closed>, seen: Mono) -> End {
+    fn lease_end(&self, lease: &LeasedFact, closed: Option<&ClosedFact>, seen: MonoTime) -> AttemptState {
         if closed.is_some() {
-            return End::Over;
+            return AttemptState::Over;
         }
         let now = self.env.now();
         // The time in which the holder transfers data does not count (rule 31c).
         let transfer = self.entry.seen().transfer();
-        let overrun_of = |since: Mono| since.max(transfer) + self.entry.spec().timeout + self.env.config().overrun;
+        let overrun_of = |since: MonoTime| since.max(transfer) + self.entry.spec().timeout + self.env.config().overrun;
         let overrun = overrun_of(seen);
         let over = if lease.to == self.env.me() {
             match self.holder.runs().get(self.task) {
                 // A lease that waits or is being stopped here cannot be lost; an attempt that runs too long can.
-                Some(run) if run.phase != Phase::Running => return End::Open(now + self.env.config().overrun),
+                Some(run) if run.phase != LeasePhase::Running => {
+                    return AttemptState::Open(now + self.env.config().overrun);
+                }
                 Some(run) => overrun_of(run.started),
                 None if lease.to_inc == self.env.inc() || !self.peers.is_synced() => overrun,
                 None => now,
@@ -347,9 +364,9 @@ impl Case<'_> {
                 Some(peer) if peer.is_up() && peer.is_synced() && peer.inc() > Some(lease.to_inc) => now,
                 Some(peer) => match peer.life() {
                     // The proof concerns the incarnation known then; a lease to a later one waits for silence.
-                    Life::Lost { confirmed: true, proven: true } if Some(lease.to_inc) <= peer.inc() => now,
-                    Life::Lost { confirmed: true, .. } => {
-                        let patience = Span(now.since(seen).0 / 4).min(self.env.config().silent_holder_max);
+                    PeerLiveness::Lost { confirmed: true, proven: true } if Some(lease.to_inc) <= peer.inc() => now,
+                    PeerLiveness::Lost { confirmed: true, .. } => {
+                        let patience = TimeSpan(now.since(seen).0 / 4).min(self.env.config().silent_holder_max);
                         // A lease that arrives only now shows that somebody has heard its holder or granter.
                         let arrived = seen + self.env.config().beat;
                         overrun.min((peer.heard() + patience.max(self.env.config().dead)).max(arrived))
@@ -363,7 +380,7 @@ impl Case<'_> {
                 },
             }
         };
-        if now >= over { End::Over } else { End::Open(over) }
+        if now >= over { AttemptState::Over } else { AttemptState::Open(over) }
     }
 }
 
@@ -371,29 +388,35 @@ impl Case<'_> {
 mod tests {
     use super::*;
     use crate::bytes::Bytes;
-    use crate::member::Member;
-    use crate::record::{Merged, Submitted};
-    use crate::replication::Replication;
-    use crate::store::Store;
+    use crate::member::ClusterMember;
+    use crate::record::{MergeOutcome, SubmittedFact};
+    use crate::replication::ReplicationState;
+    use crate::store::RecordStore;
     use crate::task::TaskSpec;
     use alloc::sync::Arc;
 
     #[test]
     fn the_acceptor_coordinates_a_task_while_it_may_live() {
         let (me, acceptor, task) = (DeviceId([1; 16]), DeviceId([2; 16]), TaskId([7; 16]));
-        let env = Environment::of_test(me, Mono(1));
+        let env = LocalContext::of_test(me, MonoTime(1));
         let peers_if = |revoked| {
-            let mut peers = Peers::new(me);
+            let mut peers = PeerSessions::new(me);
             for (device, revoked) in [(me, false), (acceptor, revoked)] {
-                peers.restore_member(Member { device, version: 0, hosts_replicas: true, retired: false, revoked });
+                peers.restore_member(ClusterMember {
+                    device,
+                    version: 0,
+                    hosts_replicas: true,
+                    retired: false,
+                    revoked,
+                });
             }
-            peers.restore_peers(&env, &mut Replication::default());
+            peers.restore_peers(&env, &mut ReplicationState::default());
             peers
         };
-        let mut store = Store::new(me);
+        let mut store = RecordStore::new(me);
         store.add(task, Arc::new(TaskSpec::default()), env.now());
         let entry = store.get_mut(task).unwrap();
-        let submitted = Fact::Submitted(Submitted {
+        let submitted = Fact::Submitted(SubmittedFact {
             by: acceptor,
             by_inc: env.inc(),
             number: 1,
@@ -402,11 +425,12 @@ mod tests {
             spec: Bytes::default(),
             payload: Bytes::default(),
         });
-        let Merged::New(slot) = entry.merge(&submitted, env.now()) else { panic!("the record was empty") };
+        let MergeOutcome::New(slot) = entry.merge(&submitted, env.now()) else { panic!("the record was empty") };
         entry.persisted(slot as u8, submitted.key().hash());
 
         let state = entry.record().resolve();
-        let coordinator = |revoked, is_able| peers_if(revoked).coordinator_of(task, entry, &state, is_able);
+        let coordinator =
+            |revoked, is_disk_healthy| peers_if(revoked).coordinator_of(task, entry, &state, is_disk_healthy);
         assert_eq!(coordinator(false, true), Some(acceptor));
         assert_eq!(coordinator(true, true), Some(me), "the record is on this device's disk");
         assert_eq!(coordinator(true, false), None, "which no longer works");
