@@ -4,8 +4,8 @@
 //! `cargo run --example fibonacci -- 90`
 
 use async_trait::async_trait;
-use rc_node::handlers::{Fields, TaskContext, TaskError, TaskHandler};
-use rc_node::node::{Hooks, Node, NodeConfig};
+use rc_node::handlers::{PayloadFields, TaskContext, TaskError, TaskHandler};
+use rc_node::node::{Node, NodeConfig, TaskHooks};
 use rc_scheduler::{DeviceId, NewTask, TaskId, TaskSpec};
 use serde_json::{Value, json};
 use std::error::Error;
@@ -13,10 +13,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 /// The task type `fibonacci`: `{"n": …}` gives `{"fibonacci": …}`.
-struct Fibonacci;
+struct FibonacciHandler;
 
 #[async_trait]
-impl TaskHandler for Fibonacci {
+impl TaskHandler for FibonacciHandler {
     fn task_type(&self) -> &str {
         "fibonacci"
     }
@@ -26,7 +26,7 @@ impl TaskHandler for Fibonacci {
     }
 
     async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
-        let fields = Fields::new(&payload, &["n"])?;
+        let fields = PayloadFields::new(&payload, &["n"])?;
         let n = fields.value("n").and_then(Value::as_u64).filter(|n| *n <= 186);
         let n = n.ok_or_else(|| TaskError::invalid("`n` must be a whole number up to 186"))?;
         let (mut a, mut b) = (0_u128, 1_u128);
@@ -42,9 +42,9 @@ impl TaskHandler for Fibonacci {
 }
 
 /// Prints events to stderr.
-struct Tell;
+struct PrintingHooks;
 
-impl Hooks for Tell {
+impl TaskHooks for PrintingHooks {
     fn on_submit(&self, task: TaskId) {
         eprintln!("{task} submitted");
     }
@@ -87,8 +87,8 @@ async fn run(n: u64) -> Result<(), Box<dyn Error>> {
     // Ignores this machine's battery and temperature.
     config.policy = None;
     config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse()?];
-    config.handlers = vec![Arc::new(Fibonacci)];
-    config.hooks = Some(Arc::new(Tell));
+    config.handlers = vec![Arc::new(FibonacciHandler)];
+    config.hooks = Some(Arc::new(PrintingHooks));
     let node = Node::start(config).await?;
     let handle = node.handle();
     let spec = TaskSpec { task_type: "fibonacci".to_owned(), ..TaskSpec::default() };

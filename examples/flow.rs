@@ -7,14 +7,14 @@ use rc_node::api::model::{
     BatchHead, TEMPLATE_KEPT_AS, batch_tasks, flow_tasks, new_batch_id, parse_batch, parse_flow, parse_tasks,
 };
 use rc_node::clock;
-use rc_node::driver::Handle;
+use rc_node::driver::NodeHandle;
 use rc_node::node::{Node, NodeConfig};
 use rc_scheduler::{BatchId, DeviceId, NewTask, Status};
 use serde_json::{Value, json};
 use std::error::Error;
 use std::process::ExitCode;
 
-type Result<T> = std::result::Result<T, Box<dyn Error>>;
+type ExampleResult<T> = std::result::Result<T, Box<dyn Error>>;
 
 fn main() -> ExitCode {
     let mut args = std::env::args().skip(1);
@@ -38,7 +38,7 @@ fn main() -> ExitCode {
 }
 
 /// Returns a summary of the batch, and the result of the flow's last task.
-pub(crate) async fn run(n: usize) -> Result<[Value; 2]> {
+pub(crate) async fn run(n: usize) -> ExampleResult<[Value; 2]> {
     let dir = std::env::temp_dir().join(format!("rc-flow-{}", std::process::id()));
     let mut config = NodeConfig::new(&dir, "flow");
     config.mdns = false;
@@ -58,7 +58,7 @@ fn nobody(name: &str) -> std::result::Result<DeviceId, String> {
 }
 
 /// Submits tasks as one batch and waits for all results.
-async fn hand_in(handle: &Handle, tasks: Vec<NewTask>, batch: BatchId) -> Result<Vec<Value>> {
+async fn hand_in(handle: &NodeHandle, tasks: Vec<NewTask>, batch: BatchId) -> ExampleResult<Vec<Value>> {
     let accepted = handle.submit(tasks, None).await?;
     let mut ends = handle.wait_many(accepted.tasks.clone()).await?;
     let mut results = vec![Value::Null; accepted.tasks.len()];
@@ -71,7 +71,7 @@ async fn hand_in(handle: &Handle, tasks: Vec<NewTask>, batch: BatchId) -> Result
     Ok(results)
 }
 
-async fn batch(handle: &Handle, n: usize) -> Result<Value> {
+async fn batch(handle: &NodeHandle, n: usize) -> ExampleResult<Value> {
     let tasks: Vec<_> = (0..n).map(|n| json!({"task_type": "echo", "payload": {"n": n}})).collect();
     let request = parse_batch(json!({"name": "numbers", "tasks": tasks}).to_string().as_bytes())?;
     let batch = new_batch_id(None, clock::now().wall_ms);
@@ -83,7 +83,7 @@ async fn batch(handle: &Handle, n: usize) -> Result<Value> {
     Ok(json!({"batch": batch.to_string(), "completed": completed, "of": found.statuses.len()}))
 }
 
-async fn flow(handle: &Handle, n: usize) -> Result<Value> {
+async fn flow(handle: &NodeHandle, n: usize) -> ExampleResult<Value> {
     let template = json!({
         "variables": {"n": 1},
         "tasks": {

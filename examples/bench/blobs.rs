@@ -5,10 +5,10 @@
 //! copy.
 
 use super::cost::rss_peak_mb;
-use super::nodes::{Cluster, run_one};
-use super::{Args, Result, figure, ms};
+use super::nodes::{BenchCluster, run_one};
+use super::{BenchArgs, BenchResult, figure, ms};
 use hyper::Method;
-use rc_node::client::{Client, get_blob, put_blob};
+use rc_node::client::{ApiClient, get_blob, put_blob};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::pin::Pin;
@@ -19,12 +19,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const MIB: u64 = 1 << 20;
 
 /// Generates a given number of bytes that do not repeat.
-struct Source {
+struct RandomReader {
     left: u64,
     state: u64,
 }
 
-impl AsyncRead for Source {
+impl AsyncRead for RandomReader {
     fn poll_read(mut self: Pin<&mut Self>, _: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<std::io::Result<()>> {
         while self.left > 0 && out.remaining() > 0 {
             self.state = self.state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -39,12 +39,12 @@ impl AsyncRead for Source {
 
 /// Counts and hashes what is written to it.
 #[derive(Default)]
-struct Sink {
+struct HashingSink {
     bytes: u64,
     hasher: blake3::Hasher,
 }
 
-impl AsyncWrite for Sink {
+impl AsyncWrite for HashingSink {
     fn poll_write(mut self: Pin<&mut Self>, _: &mut Context<'_>, data: &[u8]) -> Poll<std::io::Result<usize>> {
         self.bytes += data.len() as u64;
         self.hasher.update(data);
@@ -60,7 +60,7 @@ impl AsyncWrite for Sink {
     }
 }
 
-pub(crate) fn run(mut args: Args) -> Result<()> {
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let (mut mib, mut dir) = (1024, std::env::temp_dir());
     while let Some(arg) = args.next() {
         match arg.as_str() {
@@ -74,19 +74,19 @@ pub(crate) fn run(mut args: Args) -> Result<()> {
     runtime.block_on(bench(mib, &dir))
 }
 
-async fn bench(mib: u64, dir: &Path) -> Result<()> {
-    let mut pair = Cluster::new(dir, "blobs")?;
+async fn bench(mib: u64, dir: &Path) -> BenchResult<()> {
+    let mut pair = BenchCluster::new(dir, "blobs")?;
     let (mut first, ticket) = pair.start_first().await?;
     pair.start_next(&ticket)?;
     let mut second = pair.client(1).await?;
     pair.wait_for_all(&mut first).await?;
     run_one(&mut second).await?;
     figure("mib", mib as f64);
-    let peaks = || pair.pids().into_iter().map(rss_peak_mb).collect::<Result<Vec<_>>>();
+    let peaks = || pair.pids().into_iter().map(rss_peak_mb).collect::<BenchResult<Vec<_>>>();
     let fresh = peaks()?;
 
     let begun = Instant::now();
-    let source = Source { left: mib * MIB, state: 1 };
+    let source = RandomReader { left: mib * MIB, state: 1 };
     let blob = put_blob(&pair.socket(0)?, source, Some(mib * MIB)).await?;
     rate("put_mib_per_s", mib, begun);
 
@@ -98,7 +98,7 @@ async fn bench(mib: u64, dir: &Path) -> Result<()> {
     let body = serde_json::to_vec(&task)?;
     let copy = async {
         let accepted: Value = hidden.request(Method::POST, "/v1/tasks", Some(body)).await?.json()?;
-        Result::<Value>::Ok(accepted)
+        BenchResult::<Value>::Ok(accepted)
     };
     tokio::pin!(copy);
     let accepted = loop {
@@ -122,7 +122,7 @@ async fn bench(mib: u64, dir: &Path) -> Result<()> {
     }
 
     let begun = Instant::now();
-    let mut sink = Sink::default();
+    let mut sink = HashingSink::default();
     get_blob(&pair.socket(1)?, &blob.blob, &mut sink).await?;
     rate("get_mib_per_s", mib, begun);
     if sink.bytes != blob.bytes || sink.hasher.finalize().to_hex().as_str() != blob.blob {
@@ -135,7 +135,7 @@ async fn bench(mib: u64, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-async fn timed(client: &mut Client) -> Result<Duration> {
+async fn timed(client: &mut ApiClient) -> BenchResult<Duration> {
     let begun = Instant::now();
     run_one(client).await?;
     Ok(begun.elapsed())

@@ -5,11 +5,11 @@
 //! interface, so run it where nothing else uses that, or in a network namespace (`unshare -n`, then `ip link set lo
 //! up`).
 
-use super::cost::{Cost, rss_mb};
-use super::nodes::{Cluster, run_one};
-use super::{Args, Result, figure, ms, peers, shell};
+use super::cost::{ResourceCost, rss_mb};
+use super::nodes::{BenchCluster, run_one};
+use super::{BenchArgs, BenchResult, figure, ms, peers, shell};
 use hyper::Method;
-use rc_node::client::Client;
+use rc_node::client::ApiClient;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{Read, Write};
@@ -24,22 +24,22 @@ const CHUNK: usize = 1_000;
 /// Bytes of one durable write when measuring the disk, about the size of one record of an echo task.
 const WRITE_BYTES: usize = 300;
 
-struct Options {
+struct ClusterOptions {
     tasks: usize,
     sequential: usize,
     idle: Duration,
     dir: PathBuf,
 }
 
-pub(crate) fn run(args: Args) -> Result<()> {
+pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
     let options = options(args)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(bench(&options))
 }
 
-fn options(mut args: Args) -> Result<Options> {
+fn options(mut args: BenchArgs) -> BenchResult<ClusterOptions> {
     let mut options =
-        Options { tasks: 10_000, sequential: 1_000, idle: Duration::from_secs(20), dir: std::env::temp_dir() };
+        ClusterOptions { tasks: 10_000, sequential: 1_000, idle: Duration::from_secs(20), dir: std::env::temp_dir() };
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--quick" => {
@@ -54,8 +54,8 @@ fn options(mut args: Args) -> Result<Options> {
     Ok(options)
 }
 
-async fn bench(options: &Options) -> Result<()> {
-    let mut cluster = Cluster::new(&options.dir, "bench")?;
+async fn bench(options: &ClusterOptions) -> BenchResult<()> {
+    let mut cluster = BenchCluster::new(&options.dir, "bench")?;
     cluster.flags = vec!["--allow=command".to_owned()];
     let started = Instant::now();
     let (mut first, ticket) = cluster.start_first().await?;
@@ -80,7 +80,7 @@ async fn bench(options: &Options) -> Result<()> {
     per_task("batch", spent, options.tasks);
 
     // Measured before and after the tasks; a large difference means that the machine was busy.
-    let floor = Floor::measure(&cluster.dir)?;
+    let floor = MachineBaseline::measure(&cluster.dir)?;
     let mut times = Vec::new();
     let before = cost(&cluster, &mut clients).await?;
     for _ in 0..options.sequential {
@@ -89,7 +89,7 @@ async fn bench(options: &Options) -> Result<()> {
         times.push(begun.elapsed());
     }
     let spent = cost(&cluster, &mut clients).await? - before;
-    let floor = floor.with(Floor::measure(&cluster.dir)?);
+    let floor = floor.with(MachineBaseline::measure(&cluster.dir)?);
     let (p50, p99) = percentiles(&mut times);
     figure("sequential_p50_ms", p50);
     figure("sequential_p99_ms", p99);
@@ -104,15 +104,15 @@ async fn bench(options: &Options) -> Result<()> {
 
     // Waits for follow-up traffic (gossip, digests) to end.
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let before = Cost::of(&cluster.pids())?;
+    let before = ResourceCost::of(&cluster.pids())?;
     tokio::time::sleep(options.idle).await;
-    let spent = Cost::of(&cluster.pids())? - before;
+    let spent = ResourceCost::of(&cluster.pids())? - before;
     let share = spent.cpu_s / options.idle.as_secs_f64() / NODES as f64;
     figure("idle_cpu_percent_of_a_core_per_node", share * 100.0);
-    let rss: Vec<f64> = cluster.pids().into_iter().map(rss_mb).collect::<Result<_>>()?;
+    let rss: Vec<f64> = cluster.pids().into_iter().map(rss_mb).collect::<BenchResult<_>>()?;
     figure("rss_after_batch_mb_max", rss.into_iter().fold(0.0, f64::max));
 
-    let mut fresh = Cluster::new(&options.dir, "bench-fresh")?;
+    let mut fresh = BenchCluster::new(&options.dir, "bench-fresh")?;
     let (mut alone, _) = fresh.start_first().await?;
     run_one(&mut alone).await?;
     figure("rss_fresh_mb", rss_mb(fresh.pids()[0])?);
@@ -120,8 +120,8 @@ async fn bench(options: &Options) -> Result<()> {
 }
 
 /// The current totals of all nodes.
-async fn cost(cluster: &Cluster, clients: &mut [Client]) -> Result<Cost> {
-    let mut cost = Cost::of(&cluster.pids())?;
+async fn cost(cluster: &BenchCluster, clients: &mut [ApiClient]) -> BenchResult<ResourceCost> {
+    let mut cost = ResourceCost::of(&cluster.pids())?;
     for client in clients {
         cost.add_told(&client.get("/v1/cluster").await?);
     }
@@ -129,7 +129,7 @@ async fn cost(cluster: &Cluster, clients: &mut [Client]) -> Result<Cost> {
 }
 
 /// Prints what one task cost all nodes together.
-fn per_task(what: &str, spent: Cost, tasks: usize) {
+fn per_task(what: &str, spent: ResourceCost, tasks: usize) {
     let figures = [
         ("cpu_us", spent.cpu_s * 1e6),
         ("thread_wakes", spent.wakes),
@@ -146,7 +146,7 @@ fn per_task(what: &str, spent: Cost, tasks: usize) {
 }
 
 /// Submits a batch of `echo` tasks and waits for all results.
-async fn run_batch(client: &mut Client, tasks: usize) -> Result<Duration> {
+async fn run_batch(client: &mut ApiClient, tasks: usize) -> BenchResult<Duration> {
     let task = json!({"task_type": "echo", "payload": {"message": "hi"}});
     let begun = Instant::now();
     let mut ids: Vec<Value> = Vec::with_capacity(tasks);
@@ -169,15 +169,15 @@ async fn run_batch(client: &mut Client, tasks: usize) -> Result<Duration> {
 }
 
 /// Lower bounds for any program on this machine.
-struct Floor {
+struct MachineBaseline {
     /// One write to the disk with a sync.
     fsync_ms: f64,
     /// One byte to another thread and back, over TCP on the loopback interface.
     round_trip_ms: f64,
 }
 
-impl Floor {
-    fn measure(dir: &Path) -> Result<Self> {
+impl MachineBaseline {
+    fn measure(dir: &Path) -> BenchResult<Self> {
         Ok(Self { fsync_ms: fsync_p50_ms(dir)?, round_trip_ms: round_trip_p50_ms()? })
     }
 
@@ -190,7 +190,7 @@ impl Floor {
     }
 }
 
-fn fsync_p50_ms(dir: &Path) -> Result<f64> {
+fn fsync_p50_ms(dir: &Path) -> BenchResult<f64> {
     let mut file = File::create(dir.join("fsync"))?;
     file.write_all(&vec![0; 1 << 20])?;
     file.sync_all()?;
@@ -204,7 +204,7 @@ fn fsync_p50_ms(dir: &Path) -> Result<f64> {
     Ok(percentiles(&mut times).0)
 }
 
-fn round_trip_p50_ms() -> Result<f64> {
+fn round_trip_p50_ms() -> BenchResult<f64> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let mut near = TcpStream::connect(listener.local_addr()?)?;
     let (mut far, _) = listener.accept()?;

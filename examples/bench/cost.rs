@@ -1,14 +1,14 @@
 //! Reads the resource usage of processes and of the loopback interface from `/proc`. The difference of two readings is
 //! the cost of what happened between them.
 
-use super::Result;
+use super::BenchResult;
 use serde_json::Value;
 use std::fs;
 use std::ops::Sub;
 
 /// Totals of several processes, including counters that the nodes report.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Cost {
+pub(crate) struct ResourceCost {
     /// CPU seconds, user and system (`/proc/PID/task/*/schedstat`).
     pub(crate) cpu_s: f64,
     /// How often a thread slept and was woken (`voluntary_ctxt_switches` of `/proc/PID/task/*/status`).
@@ -27,9 +27,9 @@ pub(crate) struct Cost {
     pub(crate) packets: f64,
 }
 
-impl Cost {
+impl ResourceCost {
     /// The current totals of some processes.
-    pub(crate) fn of(pids: &[u32]) -> Result<Self> {
+    pub(crate) fn of(pids: &[u32]) -> BenchResult<Self> {
         let mut cost = Self::default();
         for pid in pids {
             for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
@@ -64,7 +64,7 @@ impl Cost {
     }
 }
 
-impl Sub for Cost {
+impl Sub for ResourceCost {
     type Output = Self;
 
     fn sub(self, before: Self) -> Self {
@@ -82,16 +82,16 @@ impl Sub for Cost {
 }
 
 /// Current memory of a process in MB (`VmRSS`).
-pub(crate) fn rss_mb(pid: u32) -> Result<f64> {
+pub(crate) fn rss_mb(pid: u32) -> BenchResult<f64> {
     memory_mb(pid, "VmRSS:")
 }
 
 /// Peak memory of a process in MB (`VmHWM`).
-pub(crate) fn rss_peak_mb(pid: u32) -> Result<f64> {
+pub(crate) fn rss_peak_mb(pid: u32) -> BenchResult<f64> {
     memory_mb(pid, "VmHWM:")
 }
 
-fn memory_mb(pid: u32, word: &str) -> Result<f64> {
+fn memory_mb(pid: u32, word: &str) -> BenchResult<f64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     Ok(number(&status, word).ok_or_else(|| format!("no {word}"))? / 1024.0)
 }

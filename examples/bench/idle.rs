@@ -7,10 +7,10 @@
 //! bare networks still have all links at the end. If the system allows it, everything runs in a separate network
 //! namespace, so that no other traffic is counted; there, all nodes also use multicast DNS.
 
-use super::cost::{Cost, rss_mb};
-use super::nodes::{Cluster, alive};
-use super::{Args, Result, figure};
-use rc_p2p::{Config, Event, Keypair, Multiaddr, Secret};
+use super::cost::{ResourceCost, rss_mb};
+use super::nodes::{BenchCluster, alive};
+use super::{BenchArgs, BenchResult, figure};
+use rc_p2p::{ClusterSecret, Keypair, Multiaddr, NetworkConfig, NetworkEvent};
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
@@ -39,13 +39,13 @@ const NETWORK: &str = "ip link set lo up && ip link add rc-air type veth peer na
     && ip link set rc-end addrgenmode none && ip link set rc-end up && ip address add 192.0.2.1/24 dev rc-air";
 const LAN: &str = "192.0.2.1";
 
-struct Options {
+struct IdleOptions {
     time: Duration,
     nodes: usize,
     dir: PathBuf,
 }
 
-pub(crate) fn run(args: Args) -> Result<()> {
+pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
     let options = options(args)?;
     if std::env::var_os(APART).is_none() && can_be_apart() {
         let mut again = Command::new("unshare");
@@ -56,12 +56,12 @@ pub(crate) fn run(args: Args) -> Result<()> {
 }
 
 /// Uses as many threads for a bare network as a node has.
-fn runtime() -> Result<tokio::runtime::Runtime> {
+fn runtime() -> BenchResult<tokio::runtime::Runtime> {
     Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?)
 }
 
-fn options(mut words: Args) -> Result<Options> {
-    let mut options = Options { time: Duration::from_secs(600), nodes: 6, dir: std::env::temp_dir() };
+fn options(mut words: BenchArgs) -> BenchResult<IdleOptions> {
+    let mut options = IdleOptions { time: Duration::from_secs(600), nodes: 6, dir: std::env::temp_dir() };
     while let Some(word) = words.next() {
         let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
         match word.as_str() {
@@ -85,11 +85,11 @@ fn can_be_apart() -> bool {
     try_it.status().is_ok_and(|status| status.success())
 }
 
-async fn bench(options: &Options) -> Result<()> {
+async fn bench(options: &IdleOptions) -> BenchResult<()> {
     figure("apart_from_other_traffic", f64::from(u8::from(std::env::var_os(APART).is_some())));
     let time = options.time.min(Duration::from_secs(120));
     let bare = {
-        let mut networks = Bare::start(options.nodes)?;
+        let mut networks = BareNetworks::start(options.nodes)?;
         networks.wait_for_all().await?;
         settle(options.nodes).await;
         let spent = measure(&networks.pids(), time).await?;
@@ -98,7 +98,7 @@ async fn bench(options: &Options) -> Result<()> {
     };
     tell("libp2p_alone", bare, time, options.nodes);
 
-    let mut cluster = Cluster::new(&options.dir, "idle")?;
+    let mut cluster = BenchCluster::new(&options.dir, "idle")?;
     cluster.lan = std::env::var_os(APART).map(|_| LAN);
     let begun = Instant::now();
     let (mut first, ticket) = cluster.start_first().await?;
@@ -111,7 +111,7 @@ async fn bench(options: &Options) -> Result<()> {
         clients.push(client);
     }
     figure("all_know_each_other_s", begun.elapsed().as_secs_f64());
-    let mut told = [Cost::default(), Cost::default()];
+    let mut told = [ResourceCost::default(), ResourceCost::default()];
     settle(options.nodes).await;
     if options.nodes >= LARGE {
         tokio::time::sleep(READINGS_EACH * options.nodes as u32).await;
@@ -128,12 +128,14 @@ async fn bench(options: &Options) -> Result<()> {
     let per_second = |value: f64| value / options.time.as_secs_f64() / options.nodes as f64;
     figure("frames_per_s", per_second(ours.frames));
     figure("frame_bytes_per_s", per_second(ours.frame_bytes));
-    let rate = |cost: Cost, time: Duration, of: fn(&Cost) -> f64| of(&cost) / time.as_secs_f64() / options.nodes as f64;
-    let beyond = |of: fn(&Cost) -> f64| rate(spent, options.time, of) - rate(bare, time, of);
+    let rate = |cost: ResourceCost, time: Duration, of: fn(&ResourceCost) -> f64| {
+        of(&cost) / time.as_secs_f64() / options.nodes as f64
+    };
+    let beyond = |of: fn(&ResourceCost) -> f64| rate(spent, options.time, of) - rate(bare, time, of);
     figure("beyond_libp2p_thread_wakes_per_s", beyond(|cost| cost.wakes));
     figure("beyond_libp2p_air_bytes_per_s", beyond(|cost| cost.wire_bytes));
 
-    let rss: Vec<f64> = cluster.pids().into_iter().map(rss_mb).collect::<Result<_>>()?;
+    let rss: Vec<f64> = cluster.pids().into_iter().map(rss_mb).collect::<BenchResult<_>>()?;
     figure("rss_mb_max", rss.into_iter().fold(0.0, f64::max));
     let mut deaths = 0;
     for index in 0..options.nodes {
@@ -149,14 +151,14 @@ async fn settle(nodes: usize) {
     tokio::time::sleep(SETTLE + SETTLE_EACH * nodes as u32).await;
 }
 
-async fn measure(pids: &[u32], time: Duration) -> Result<Cost> {
-    let before = Cost::of(pids)?;
+async fn measure(pids: &[u32], time: Duration) -> BenchResult<ResourceCost> {
+    let before = ResourceCost::of(pids)?;
     tokio::time::sleep(time).await;
-    Ok(Cost::of(pids)? - before)
+    Ok(ResourceCost::of(pids)? - before)
 }
 
 /// Prints the cost per node and second.
-fn tell(what: &str, spent: Cost, time: Duration, nodes: usize) {
+fn tell(what: &str, spent: ResourceCost, time: Duration, nodes: usize) {
     let per_second = |value: f64| value / time.as_secs_f64() / nodes as f64;
     figure(&format!("{what}_cpu_percent_of_a_core"), per_second(spent.cpu_s) * 100.0);
     figure(&format!("{what}_thread_wakes_per_s"), per_second(spent.wakes));
@@ -166,13 +168,13 @@ fn tell(what: &str, spent: Cost, time: Duration, nodes: usize) {
 }
 
 /// Bare networks, each in its own process, that send no messages of rc-node.
-struct Bare {
+struct BareNetworks {
     children: Vec<Child>,
     /// Number of links of each network, as reported by its process.
     links: Vec<Arc<AtomicUsize>>,
 }
 
-impl Drop for Bare {
+impl Drop for BareNetworks {
     fn drop(&mut self) {
         for child in &mut self.children {
             // An error means that the process has ended already.
@@ -182,8 +184,8 @@ impl Drop for Bare {
     }
 }
 
-impl Bare {
-    fn start(nodes: usize) -> Result<Self> {
+impl BareNetworks {
+    fn start(nodes: usize) -> BenchResult<Self> {
         let mut started = Self { children: Vec::new(), links: Vec::new() };
         let mut first = None;
         for _ in 0..nodes {
@@ -210,7 +212,7 @@ impl Bare {
     }
 
     /// Waits until every network is linked to every other.
-    async fn wait_for_all(&mut self) -> Result<()> {
+    async fn wait_for_all(&mut self) -> BenchResult<()> {
         let begun = Instant::now();
         while let Err(error) = self.check() {
             if begun.elapsed() > LINK_TIME_MAX + LINK_TIME_EACH * self.children.len() as u32 {
@@ -222,7 +224,7 @@ impl Bare {
     }
 
     /// Checks that every network is running and linked to every other.
-    fn check(&mut self) -> Result<()> {
+    fn check(&mut self) -> BenchResult<()> {
         for child in &mut self.children {
             if let Some(status) = child.try_wait()? {
                 return Err(format!("a bare network has ended: {status}").into());
@@ -236,21 +238,21 @@ impl Bare {
 
 /// Runs a bare network: prints its address, joins the network at the given address, and prints its number of links
 /// whenever that changes.
-pub(crate) fn bare(peers: Args) -> Result<()> {
+pub(crate) fn bare(peers: BenchArgs) -> BenchResult<()> {
     runtime()?.block_on(stay(&peers.collect::<Vec<_>>()))
 }
 
-async fn stay(peers: &[String]) -> Result<()> {
+async fn stay(peers: &[String]) -> BenchResult<()> {
     let listen: Multiaddr = "/ip4/127.0.0.1/tcp/0".parse()?;
-    let mut config = Config::new(Keypair::generate_ed25519(), Secret::from([7; 32]));
+    let mut config = NetworkConfig::new(Keypair::generate_ed25519(), ClusterSecret::from([7; 32]));
     config.listen = vec![listen];
     config.mdns = false;
     config.peers = peers.iter().map(|peer| peer.parse()).collect::<std::result::Result<_, _>>()?;
     let (client, mut events) = rc_p2p::start(config).await?;
     while let Some(event) = events.next().await {
         match event {
-            Event::Listening(address) => println!("{address}"),
-            Event::Up { .. } | Event::Down { .. } => println!("{}", client.linked().len()),
+            NetworkEvent::Listening(address) => println!("{address}"),
+            NetworkEvent::Up { .. } | NetworkEvent::Down { .. } => println!("{}", client.linked().len()),
             _ => {}
         }
     }

@@ -5,11 +5,11 @@
 //! is start − submission as recorded by the nodes, in whole milliseconds; the response time is measured by the client,
 //! from before the submission until the result arrives.
 
-use super::cost::{Cost, rss_mb};
-use super::nodes::{Cluster, RUN, run_task};
-use super::{Args, Result, figure};
+use super::cost::{ResourceCost, rss_mb};
+use super::nodes::{BenchCluster, RUN, run_task};
+use super::{BenchArgs, BenchResult, figure};
 use hyper::Method;
-use rc_node::client::Client;
+use rc_node::client::ApiClient;
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const CLIENTS: [usize; 4] = [100, 1_000, 3_000, 5_000];
 /// Slots of each node. Sleeping tasks cost nothing, so only the cluster itself limits the closed loop.
 const SLOTS: &str = "1024";
 
-pub(crate) fn run(mut args: Args) -> Result<()> {
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let (mut seconds, mut only, mut dir) = (10, None, std::env::temp_dir());
     while let Some(arg) = args.next() {
         match arg.as_str() {
@@ -40,8 +40,8 @@ pub(crate) fn run(mut args: Args) -> Result<()> {
     runtime.block_on(bench(Duration::from_secs(seconds), only, dir))
 }
 
-async fn bench(time: Duration, only: Option<usize>, dir: PathBuf) -> Result<()> {
-    let mut cluster = Cluster::new(&dir, "load")?;
+async fn bench(time: Duration, only: Option<usize>, dir: PathBuf) -> BenchResult<()> {
+    let mut cluster = BenchCluster::new(&dir, "load")?;
     cluster.flags = vec!["--max-concurrent-tasks".to_owned(), SLOTS.to_owned()];
     let (mut first, ticket) = cluster.start_first().await?;
     for _ in 1..NODES {
@@ -58,7 +58,8 @@ async fn bench(time: Duration, only: Option<usize>, dir: PathBuf) -> Result<()> 
     }
     let mut peak: f64 = 0.0;
     for clients in only.map_or(CLIENTS.to_vec(), |only| vec![only]) {
-        let Load { rate, cost, own_cpu_s, tasks, again } = closed_loop(&cluster, &mut nodes, clients, time).await?;
+        let LoadResult { rate, cost, own_cpu_s, tasks, again } =
+            closed_loop(&cluster, &mut nodes, clients, time).await?;
         let told = |name: &str, value| figure(&format!("closed_loop_{clients}_clients_{name}"), value);
         told("per_s", rate);
         told("cpu_us_per_task", cost.cpu_s * 1e6 / tasks);
@@ -72,14 +73,14 @@ async fn bench(time: Duration, only: Option<usize>, dir: PathBuf) -> Result<()> 
             figure("closed_loop_share_of_peak_at_most_clients_percent", rate / peak * 100.0);
         }
     }
-    let rss: Vec<f64> = cluster.pids().into_iter().map(rss_mb).collect::<Result<_>>()?;
+    let rss: Vec<f64> = cluster.pids().into_iter().map(rss_mb).collect::<BenchResult<_>>()?;
     figure("rss_mb_max", rss.into_iter().fold(0.0, f64::max));
     Ok(())
 }
 
 /// The total cost that the nodes have reported so far.
-async fn told(nodes: &mut [Client]) -> Result<Cost> {
-    let mut cost = Cost::default();
+async fn told(nodes: &mut [ApiClient]) -> BenchResult<ResourceCost> {
+    let mut cost = ResourceCost::default();
     for node in nodes {
         cost.add_told(&node.get("/v1/cluster").await?);
     }
@@ -87,9 +88,9 @@ async fn told(nodes: &mut [Client]) -> Result<Cost> {
 }
 
 /// Submits `echo` tasks at a fixed rate, each over an idle connection or else a new one.
-async fn open_loop(nodes: &[Client], rate: u64, time: Duration, told: bool) -> Result<()> {
+async fn open_loop(nodes: &[ApiClient], rate: u64, time: Duration, told: bool) -> BenchResult<()> {
     let task: Arc<[u8]> = serde_json::to_vec(&json!({"task_type": "echo", "payload": {"message": "hi"}}))?.into();
-    let free: Arc<Mutex<Vec<Client>>> = Arc::default();
+    let free: Arc<Mutex<Vec<ApiClient>>> = Arc::default();
     let (ended, mut ends) = mpsc::unbounded_channel();
     let tasks = time.as_millis() as u64 * rate / 1_000;
     let begun = tokio::time::Instant::now();
@@ -134,11 +135,11 @@ async fn open_loop(nodes: &[Client], rate: u64, time: Duration, told: bool) -> R
 }
 
 /// The result of a closed loop, measured once every client was working.
-struct Load {
+struct LoadResult {
     /// Tasks completed per second.
     rate: f64,
     /// The cost of the nodes.
-    cost: Cost,
+    cost: ResourceCost,
     /// CPU seconds of this program, which runs all clients.
     own_cpu_s: f64,
     /// Number of completed tasks.
@@ -149,7 +150,7 @@ struct Load {
 
 /// Counters that the clients share.
 #[derive(Default)]
-struct Counts {
+struct ClientCounters {
     /// Number of clients that have had a result.
     begun: AtomicU64,
     done: AtomicU64,
@@ -159,7 +160,12 @@ struct Counts {
 
 /// Runs a number of clients with one task each at a time. Measuring starts when all are connected and each has had a
 /// result.
-async fn closed_loop(cluster: &Cluster, nodes: &mut [Client], clients: usize, time: Duration) -> Result<Load> {
+async fn closed_loop(
+    cluster: &BenchCluster,
+    nodes: &mut [ApiClient],
+    clients: usize,
+    time: Duration,
+) -> BenchResult<LoadResult> {
     let task: Arc<[u8]> = serde_json::to_vec(&json!({"task_type": "sleep", "payload": {"duration": 0.05}}))?.into();
     let mut connected = Vec::with_capacity(clients);
     for number in 0..clients {
@@ -167,7 +173,7 @@ async fn closed_loop(cluster: &Cluster, nodes: &mut [Client], clients: usize, ti
         client.connect().await?;
         connected.push(client);
     }
-    let counts: Arc<Counts> = Arc::default();
+    let counts: Arc<ClientCounters> = Arc::default();
     let mut all = Vec::with_capacity(clients);
     for mut client in connected {
         let (task, counts) = (Arc::clone(&task), Arc::clone(&counts));
@@ -188,25 +194,25 @@ async fn closed_loop(cluster: &Cluster, nodes: &mut [Client], clients: usize, ti
     let here = [std::process::id()];
     let counted = |of: &AtomicU64| of.load(Relaxed) as f64;
     let told = told(nodes).await?;
-    let (begun, before, own) = (Instant::now(), Cost::of(&cluster.pids())?, Cost::of(&here)?);
+    let (begun, before, own) = (Instant::now(), ResourceCost::of(&cluster.pids())?, ResourceCost::of(&here)?);
     let (done, again) = (counted(&counts.done), counted(&counts.again));
     tokio::time::sleep(time).await;
     let (took, tasks) = (begun.elapsed().as_secs_f64(), counted(&counts.done) - done);
     let again = counted(&counts.again) - again;
-    let own_cpu_s = (Cost::of(&here)? - own).cpu_s;
-    let spent = Cost::of(&cluster.pids())? - before;
+    let own_cpu_s = (ResourceCost::of(&here)? - own).cpu_s;
+    let spent = ResourceCost::of(&cluster.pids())? - before;
     let told = self::told(nodes).await? - told;
-    let cost = Cost { cpu_s: spent.cpu_s, wakes: spent.wakes, ..told };
+    let cost = ResourceCost { cpu_s: spent.cpu_s, wakes: spent.wakes, ..told };
     counts.enough.store(true, Relaxed);
     for client in all {
         client.await??;
     }
-    Ok(Load { rate: tasks / took, cost, own_cpu_s, tasks, again })
+    Ok(LoadResult { rate: tasks / took, cost, own_cpu_s, tasks, again })
 }
 
 /// Submits one task, waits for its result and returns its number of attempts. Parses as little as possible, because the
 /// clients share the CPU with the nodes.
-async fn run_again(client: &mut Client, task: &[u8]) -> Result<u64> {
+async fn run_again(client: &mut ApiClient, task: &[u8]) -> BenchResult<u64> {
     let result = client.request(Method::POST, RUN, Some(task.to_vec())).await?;
     let attempts = text_of(&result.body, r#""attempt":"#, ',').and_then(|text| text.parse().ok());
     match (text_of(&result.body, r#""status":""#, '"'), attempts) {

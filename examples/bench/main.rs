@@ -24,9 +24,9 @@ use std::error::Error;
 use std::process::ExitCode;
 use std::time::Duration;
 
-type Result<T> = std::result::Result<T, Box<dyn Error>>;
+type BenchResult<T> = std::result::Result<T, Box<dyn Error>>;
 /// The arguments after the benchmark's name.
-type Args = std::iter::Skip<std::env::Args>;
+type BenchArgs = std::iter::Skip<std::env::Args>;
 
 fn main() -> ExitCode {
     let what = std::env::args().nth(1).unwrap_or_default();

@@ -4,8 +4,8 @@
 //! `map [--quick] [--files N] [--dir DIR]`: 10,000 small files by default, 300 with `--quick`.
 
 use super::cost::rss_peak_mb;
-use super::nodes::{Cluster, rc_node};
-use super::{Args, Result, figure};
+use super::nodes::{BenchCluster, rc_node};
+use super::{BenchArgs, BenchResult, figure};
 use std::fs;
 use std::io::Write;
 use std::path::Path;
@@ -18,7 +18,7 @@ const SLOW_FILES: usize = 50;
 const SLOW: &str = "sleep 0.2; cp {} {}.copy";
 const DEVICES: usize = 4;
 
-pub(crate) fn run(mut args: Args) -> Result<()> {
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let (mut files, mut dir) = (10_000, std::env::temp_dir());
     while let Some(arg) = args.next() {
         match arg.as_str() {
@@ -32,15 +32,15 @@ pub(crate) fn run(mut args: Args) -> Result<()> {
     runtime.block_on(bench(files, &dir))
 }
 
-async fn bench(files: usize, dir: &Path) -> Result<()> {
+async fn bench(files: usize, dir: &Path) -> BenchResult<()> {
     figure("files", files as f64);
-    let mut one = Cluster::new(dir, "map")?;
+    let mut one = BenchCluster::new(dir, "map")?;
     one.flags = ["--allow", "command"].map(str::to_owned).into();
     one.start_first().await?;
     let map = |command: &str| {
         let mut program = rc_node(&one.data_dir(0))?;
         program.args(["map", command]);
-        Result::Ok(program)
+        BenchResult::Ok(program)
     };
     let (took, peak) = measure(map(COPY)?, &one.dir.join("ours"), files)?;
     figure("map_ms_per_file", took.as_secs_f64() * 1e3 / files as f64);
@@ -55,7 +55,7 @@ async fn bench(files: usize, dir: &Path) -> Result<()> {
     }
     drop(one);
 
-    let mut four = Cluster::new(dir, "map")?;
+    let mut four = BenchCluster::new(dir, "map")?;
     four.flags = ["--allow", "command", "--max-concurrent-tasks", "1"].map(str::to_owned).into();
     let (mut first, ticket) = four.start_first().await?;
     for _ in 1..DEVICES {
@@ -72,7 +72,7 @@ async fn bench(files: usize, dir: &Path) -> Result<()> {
 }
 
 /// Runs a program that copies files in a new directory; returns its time and its peak memory in MB.
-pub(crate) fn measure(mut program: Command, dir: &Path, files: usize) -> Result<(Duration, f64)> {
+pub(crate) fn measure(mut program: Command, dir: &Path, files: usize) -> BenchResult<(Duration, f64)> {
     fs::create_dir(dir)?;
     let names: Vec<_> = (0..files).map(|number| format!("{number}.txt")).collect();
     for name in &names {

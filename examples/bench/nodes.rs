@@ -1,8 +1,8 @@
 //! Starts nodes for the benchmarks as real processes with real disks, and removes them afterwards.
 
-use super::Result;
+use super::BenchResult;
 use hyper::Method;
-use rc_node::client::Client;
+use rc_node::client::ApiClient;
 use rc_node::config::paths;
 use serde_json::Value;
 use std::fs::{self, File};
@@ -17,7 +17,7 @@ const START_TIME_EACH: Duration = Duration::from_secs(3);
 pub(crate) const RUN: &str = "/v1/tasks?wait=60";
 
 /// Nodes that are killed with this program, and their data directory.
-pub(crate) struct Cluster {
+pub(crate) struct BenchCluster {
     pub(crate) dir: PathBuf,
     pub(crate) children: Vec<Child>,
     /// Additional flags for each node.
@@ -26,7 +26,7 @@ pub(crate) struct Cluster {
     pub(crate) lan: Option<&'static str>,
 }
 
-impl Drop for Cluster {
+impl Drop for BenchCluster {
     fn drop(&mut self) {
         for child in &mut self.children {
             // An error means that the process has ended already.
@@ -37,16 +37,16 @@ impl Drop for Cluster {
     }
 }
 
-impl Cluster {
+impl BenchCluster {
     /// Creates a directory below `parent`, without starting any node.
-    pub(crate) fn new(parent: &Path, name: &str) -> Result<Self> {
+    pub(crate) fn new(parent: &Path, name: &str) -> BenchResult<Self> {
         let dir = parent.join(format!("rc-{name}-{}", std::process::id()));
         fs::create_dir_all(&dir)?;
         Ok(Self { dir, children: Vec::new(), flags: Vec::new(), lan: None })
     }
 
     /// Starts the first node and returns the ticket for the others.
-    pub(crate) async fn start_first(&mut self) -> Result<(Client, String)> {
+    pub(crate) async fn start_first(&mut self) -> BenchResult<(ApiClient, String)> {
         self.start(0)?;
         let mut first = self.client(0).await?;
         let ticket = first.get::<Value>("/v1/invite").await?["ticket"].as_str().ok_or("no ticket")?.to_owned();
@@ -54,7 +54,7 @@ impl Cluster {
     }
 
     /// Starts another node, which joins with the ticket.
-    pub(crate) fn start_next(&mut self, ticket: &str) -> Result<()> {
+    pub(crate) fn start_next(&mut self, ticket: &str) -> BenchResult<()> {
         let index = self.children.len();
         let output = rc_node(&self.data_dir(index))?.args(["join", ticket]).output()?;
         if !output.status.success() {
@@ -63,7 +63,7 @@ impl Cluster {
         self.start(index)
     }
 
-    fn start(&mut self, index: usize) -> Result<()> {
+    fn start(&mut self, index: usize) -> BenchResult<()> {
         let listen = format!("{}:0", self.lan.unwrap_or("127.0.0.1"));
         let log = File::create(self.log(index))?;
         let mut command = rc_node(&self.data_dir(index))?;
@@ -76,7 +76,7 @@ impl Cluster {
     }
 
     /// Waits until a node sees all the others online.
-    pub(crate) async fn wait_for_all(&self, client: &mut Client) -> Result<()> {
+    pub(crate) async fn wait_for_all(&self, client: &mut ApiClient) -> BenchResult<()> {
         let begun = Instant::now();
         while alive(&client.get::<Value>("/v1/peers").await?) < self.children.len() {
             pause(begun, self.children.len()).await?;
@@ -85,10 +85,10 @@ impl Cluster {
     }
 
     /// Connects to a node, waiting until it answers.
-    pub(crate) async fn client(&self, index: usize) -> Result<Client> {
+    pub(crate) async fn client(&self, index: usize) -> BenchResult<ApiClient> {
         let begun = Instant::now();
         loop {
-            let mut client = Client::new(&self.socket(index)?);
+            let mut client = ApiClient::new(&self.socket(index)?);
             if client.connect().await.is_ok() {
                 return Ok(client);
             }
@@ -97,7 +97,7 @@ impl Cluster {
     }
 
     /// The socket of a node's API.
-    pub(crate) fn socket(&self, index: usize) -> Result<PathBuf> {
+    pub(crate) fn socket(&self, index: usize) -> BenchResult<PathBuf> {
         Ok(paths::socket(&self.data_dir(index), &|name| std::env::var_os(name))?)
     }
 
@@ -118,7 +118,7 @@ impl Cluster {
 }
 
 /// The `rc-node` binary beside this program.
-pub(crate) fn rc_node(data_dir: &Path) -> Result<Command> {
+pub(crate) fn rc_node(data_dir: &Path) -> BenchResult<Command> {
     let binary = std::env::current_exe()?.with_file_name("rc-node");
     if !binary.exists() {
         return Err(format!("{} does not exist; run cargo build --release first", binary.display()).into());
@@ -136,7 +136,7 @@ pub(crate) fn alive(peers: &Value) -> usize {
     peers.as_array().map_or(0, |peers| peers.iter().filter(takes_work).count())
 }
 
-async fn pause(begun: Instant, nodes: usize) -> Result<()> {
+async fn pause(begun: Instant, nodes: usize) -> BenchResult<()> {
     if begun.elapsed() > START_TIME_MAX + START_TIME_EACH * nodes as u32 {
         return Err("the nodes take too long to start; see their logs".into());
     }
@@ -145,12 +145,12 @@ async fn pause(begun: Instant, nodes: usize) -> Result<()> {
 }
 
 /// Submits one `echo` task and waits for its result.
-pub(crate) async fn run_one(client: &mut Client) -> Result<()> {
+pub(crate) async fn run_one(client: &mut ApiClient) -> BenchResult<()> {
     run_task(client, br#"{"task_type":"echo","payload":{"message":"hi"}}"#).await.map(drop)
 }
 
 /// Submits one task and waits for its result.
-pub(crate) async fn run_task(client: &mut Client, task: &[u8]) -> Result<Value> {
+pub(crate) async fn run_task(client: &mut ApiClient, task: &[u8]) -> BenchResult<Value> {
     let result: Value = client.request(Method::POST, RUN, Some(task.to_vec())).await?.json()?;
     if result["status"] == "completed" { Ok(result) } else { Err(format!("not completed: {result}").into()) }
 }

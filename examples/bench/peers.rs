@@ -1,13 +1,13 @@
 //! Gives the same work to other task systems, as far as `python3` has them, and prints how rc-node compares.
 
-use super::{Result, figure};
+use super::{BenchResult, figure};
 use std::io::ErrorKind;
 use std::process::{Command, Stdio};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/python/benchmarks/peers.py");
 
 /// Each pair is a number of tasks and the figure of rc-node: for a batch, and for one task after the other.
-pub(crate) fn compare((batch, tasks_per_s): (usize, f64), (sequential, p50_ms): (usize, f64)) -> Result<()> {
+pub(crate) fn compare((batch, tasks_per_s): (usize, f64), (sequential, p50_ms): (usize, f64)) -> BenchResult<()> {
     let mut python = Command::new("python3");
     python.args([SCRIPT, &batch.to_string(), &sequential.to_string()]).stderr(Stdio::inherit());
     let output = match python.output() {

@@ -3,22 +3,24 @@
 //!
 //! `sandbox [ROUNDS]`; run it both as root and as an ordinary user.
 
-use super::{Args, Result};
+use super::{BenchArgs, BenchResult};
 
 #[cfg(not(target_os = "linux"))]
-pub(crate) fn run(_: Args) -> Result<()> {
+pub(crate) fn run(_: BenchArgs) -> BenchResult<()> {
     Err("this benchmark needs Linux".into())
 }
 
 #[cfg(target_os = "linux")]
-pub(crate) fn run(mut args: Args) -> Result<()> {
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     linux::run(args.next().map_or(Ok(1000), |rounds| rounds.parse())?);
     Ok(())
 }
 
 #[cfg(target_os = "linux")]
 mod linux {
-    use rc_node::sandbox::{Hold, Process, ProcessLimits, Program, Shelter, ShelterConfig, Tier, own_executable};
+    use rc_node::sandbox::{
+        AccessPolicy, ProcessLimits, ProgramSpec, Sandbox, SandboxConfig, SandboxTier, SandboxedProcess, own_executable,
+    };
     use std::path::{Path, PathBuf};
     use std::time::{Duration, Instant};
     use tokio::io::AsyncReadExt;
@@ -37,10 +39,10 @@ mod linux {
             plain.push(begin.elapsed());
         }
         let base = report("plain spawn", plain);
-        for tier in [Tier::Limits, Tier::Filters, Tier::Namespaces] {
+        for tier in [SandboxTier::Limits, SandboxTier::Filters, SandboxTier::Namespaces] {
             let program = own_executable().expect("it is known");
-            let config = ShelterConfig { program, work_root: dir.clone(), tier_max: tier };
-            let shelter = Shelter::new(config).await.expect("a thread");
+            let config = SandboxConfig { program, work_root: dir.clone(), tier_max: tier };
+            let shelter = Sandbox::new(config).await.expect("a thread");
             if shelter.tier() != tier {
                 println!("{:<22} not available: {:?}", tier.text(), shelter.shortfalls());
                 continue;
@@ -57,9 +59,9 @@ mod linux {
         let _ = std::fs::remove_dir_all(dir);
     }
 
-    async fn once(shelter: &Shelter, work: &Path) -> Duration {
+    async fn once(shelter: &Sandbox, work: &Path) -> Duration {
         let begin = Instant::now();
-        let program = Program {
+        let program = ProgramSpec {
             program: "/bin/true".into(),
             args: Vec::new(),
             env: vec![("PATH".into(), "/usr/bin:/bin".into())],
@@ -67,7 +69,7 @@ mod linux {
             stdin: false,
             limits: ProcessLimits { file_bytes: Some(100_000_000), open_files: Some(256), ..ProcessLimits::default() },
         };
-        let hold = Hold {
+        let hold = AccessPolicy {
             work: work.to_owned(),
             network: false,
             read: Vec::new(),
@@ -82,7 +84,7 @@ mod linux {
         begin.elapsed()
     }
 
-    async fn drain(process: &mut Process) {
+    async fn drain(process: &mut SandboxedProcess) {
         let mut bytes = Vec::new();
         if let Some(mut pipe) = process.stdout.take() {
             let _ = pipe.read_to_end(&mut bytes).await;

@@ -1,13 +1,13 @@
 //! Measures how long a task takes from a shell, beyond the time that an empty process takes.
 
 use super::cluster::percentiles;
-use super::nodes::{Cluster, rc_node};
-use super::{Result, figure};
+use super::nodes::{BenchCluster, rc_node};
+use super::{BenchResult, figure};
 use std::process::Command;
 use std::time::Instant;
 
 /// Runs each command `runs` times at the first node.
-pub(crate) fn measure(cluster: &Cluster, runs: usize) -> Result<()> {
+pub(crate) fn measure(cluster: &BenchCluster, runs: usize) -> BenchResult<()> {
     let empty = median_ms(&mut Command::new("true"), runs)?;
     for words in [["submit", "echo", "--wait"], ["exec", "--", "true"]] {
         let took = median_ms(rc_node(&cluster.data_dir(0))?.args(words), runs)?;
@@ -16,7 +16,7 @@ pub(crate) fn measure(cluster: &Cluster, runs: usize) -> Result<()> {
     Ok(())
 }
 
-fn median_ms(command: &mut Command, runs: usize) -> Result<f64> {
+fn median_ms(command: &mut Command, runs: usize) -> BenchResult<f64> {
     let mut times = Vec::new();
     for _ in 0..runs.max(1) {
         let begun = Instant::now();

@@ -5,9 +5,9 @@
 //! else is measured. Tasks are accepted on one disk.
 
 use super::cost::rss_mb;
-use super::{Args, Result};
+use super::{BenchArgs, BenchResult};
 use rc_node::node::{Node, NodeConfig};
-use rc_node::stats::{By, StatsAsk};
+use rc_node::stats::{GroupBy, StatsAsk};
 use rc_scheduler::{NewTask, Requirements, TaskSpec};
 use serde_json::{Value, json};
 use std::fs;
@@ -20,7 +20,7 @@ const CHUNK: usize = 1_000;
 /// Submissions in progress at a time.
 const AHEAD: usize = 4;
 
-struct Options {
+struct StateOptions {
     tasks: usize,
     live: usize,
     keep: usize,
@@ -28,21 +28,21 @@ struct Options {
 }
 
 /// A directory that is removed when this program ends.
-struct Scratch(PathBuf);
+struct ScratchDir(PathBuf);
 
-impl Drop for Scratch {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-pub(crate) fn run(args: Args) -> Result<()> {
+pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
     let options = options(args)?;
     tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?.block_on(bench(&options))
 }
 
-fn options(mut args: Args) -> Result<Options> {
-    let mut options = Options { tasks: 1_000_000, live: 100_000, keep: 100_000, dir: std::env::temp_dir() };
+fn options(mut args: BenchArgs) -> BenchResult<StateOptions> {
+    let mut options = StateOptions { tasks: 1_000_000, live: 100_000, keep: 100_000, dir: std::env::temp_dir() };
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--quick" => (options.tasks, options.live, options.keep) = (10_000, 2_000, 2_000),
@@ -56,8 +56,8 @@ fn options(mut args: Args) -> Result<Options> {
     Ok(options)
 }
 
-async fn bench(options: &Options) -> Result<()> {
-    let scratch = Scratch(options.dir.join(format!("rc-bench-state-{}", std::process::id())));
+async fn bench(options: &StateOptions) -> BenchResult<()> {
+    let scratch = ScratchDir(options.dir.join(format!("rc-bench-state-{}", std::process::id())));
     let ended = scratch.0.join("ended");
     let node = start(&ended, options.keep).await?;
     figure("start_empty", json!({ "rss_mb": rss_mb(std::process::id())? }));
@@ -70,7 +70,7 @@ async fn bench(options: &Options) -> Result<()> {
         json!({ "rss_mb": rss_mb(std::process::id())?, "disk_mb": disk_mb(&ended)?, "kept": status.tasks_kept, "open": status.tasks_open }),
     );
     let begun = Instant::now();
-    let stats = node.handle().stats(StatsAsk { period: Duration::from_hours(24), by: By::Type }).await?;
+    let stats = node.handle().stats(StatsAsk { period: Duration::from_hours(24), by: GroupBy::Type }).await?;
     let (took, counted) = (begun.elapsed().as_secs_f64(), stats.counts.all.completed);
     figure("stats_of_a_day", json!({ "seconds": took, "tasks": counted, "partial": !stats.partial.is_empty() }));
     node.stop().await;
@@ -92,7 +92,7 @@ async fn bench(options: &Options) -> Result<()> {
 }
 
 /// Runs all tasks, and prints ten interim reports.
-async fn through(node: &Node, options: &Options, dir: &Path) -> Result<()> {
+async fn through(node: &Node, options: &StateOptions, dir: &Path) -> BenchResult<()> {
     let echo = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
     let step = (options.tasks / 10).max(CHUNK);
     let (mut done, mut next, begun) = (0, step, Instant::now());
@@ -124,7 +124,7 @@ async fn through(node: &Node, options: &Options, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-async fn start(dir: &Path, keep: usize) -> Result<Node> {
+async fn start(dir: &Path, keep: usize) -> BenchResult<Node> {
     let mut config = NodeConfig::new(dir, "bench");
     config.mdns = false;
     // Ignores this machine's battery and temperature.
@@ -135,7 +135,7 @@ async fn start(dir: &Path, keep: usize) -> Result<Node> {
     Ok(Node::start(config).await?)
 }
 
-async fn restart(name: &str, dir: &Path, keep: usize) -> Result<()> {
+async fn restart(name: &str, dir: &Path, keep: usize) -> BenchResult<()> {
     let begun = Instant::now();
     let node = start(dir, keep).await?;
     let status = node.handle().status().await?;
@@ -158,8 +158,8 @@ fn figure(name: &str, value: Value) {
 }
 
 /// Disk space that a directory uses, MB.
-fn disk_mb(dir: &Path) -> Result<f64> {
-    fn bytes(dir: &Path) -> Result<u64> {
+fn disk_mb(dir: &Path) -> BenchResult<f64> {
+    fn bytes(dir: &Path) -> BenchResult<u64> {
         let mut sum = 0;
         for entry in fs::read_dir(dir)? {
             let entry = entry?;

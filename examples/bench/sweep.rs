@@ -3,16 +3,16 @@
 //!
 //! `sweep [--quick] [--points N] [--dir DIR]`: 1,000,000 points by default, 11,000 with `--quick`.
 
-use super::cost::{Cost, rss_peak_mb};
-use super::nodes::{Cluster, rc_node};
-use super::{Args, Result, figure, ms};
+use super::cost::{ResourceCost, rss_peak_mb};
+use super::nodes::{BenchCluster, rc_node};
+use super::{BenchArgs, BenchResult, figure, ms};
 use serde_json::{Value, json};
 use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-pub(crate) fn run(mut args: Args) -> Result<()> {
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let (mut points, mut dir) = (1_000_000, std::env::temp_dir());
     while let Some(arg) = args.next() {
         match arg.as_str() {
@@ -25,7 +25,7 @@ pub(crate) fn run(mut args: Args) -> Result<()> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(bench(points, &dir))
 }
 
-async fn bench(points: usize, dir: &Path) -> Result<()> {
+async fn bench(points: usize, dir: &Path) -> BenchResult<()> {
     for tasks in [points / 1_000, points / 100] {
         let group = json!({ "task_type": "echo", "each": Vec::from_iter(0..tasks) });
         let flow = json!({ "tasks": { "first": group, "second": group }, "chains": ["first", "second"] });
@@ -39,15 +39,15 @@ async fn bench(points: usize, dir: &Path) -> Result<()> {
 }
 
 /// Runs a command, which must succeed, on a new cluster. The file `input` has a line for each value.
-async fn measure(dir: &Path, name: &str, input: impl IntoIterator<Item = Value>, args: &[&str]) -> Result<()> {
-    let mut cluster = Cluster::new(dir, "sweep")?;
+async fn measure(dir: &Path, name: &str, input: impl IntoIterator<Item = Value>, args: &[&str]) -> BenchResult<()> {
+    let mut cluster = BenchCluster::new(dir, "sweep")?;
     let (mut client, ticket) = cluster.start_first().await?;
     (0..2).try_for_each(|_| cluster.start_next(&ticket))?;
     cluster.wait_for_all(&mut client).await?;
     let mut file = BufWriter::new(std::fs::File::create(cluster.dir.join("input"))?);
     input.into_iter().try_for_each(|value| writeln!(file, "{value}"))?;
     file.flush()?;
-    let (before, begun, mut silent) = (Cost::of(&cluster.pids())?, Instant::now(), Duration::ZERO);
+    let (before, begun, mut silent) = (ResourceCost::of(&cluster.pids())?, Instant::now(), Duration::ZERO);
     let mut command = rc_node(&cluster.data_dir(0))?;
     let mut child = command.args(args).current_dir(&cluster.dir).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
     let ended = loop {
@@ -63,7 +63,7 @@ async fn measure(dir: &Path, name: &str, input: impl IntoIterator<Item = Value>,
         return Err(format!("{args:?}: {ended}").into());
     }
     figure(&format!("{name}_s"), begun.elapsed().as_secs_f64());
-    figure(&format!("{name}_cpu_s"), Cost::of(&cluster.pids())?.cpu_s - before.cpu_s);
+    figure(&format!("{name}_cpu_s"), ResourceCost::of(&cluster.pids())?.cpu_s - before.cpu_s);
     figure(&format!("{name}_longest_silence_ms"), ms(silent));
     figure(&format!("{name}_rss_peak_mb"), rss_peak_mb(cluster.pids()[0])?);
     Ok(())

@@ -3,10 +3,10 @@
 //!
 //! `watch [--quick] [--dir DIR]`: a backlog of 3,000 files and 100,000 idle ones; with `--quick`, 300 and 20,000.
 
-use super::cost::{Cost, rss_peak_mb};
+use super::cost::{ResourceCost, rss_peak_mb};
 use super::map::{COPY, measure};
-use super::nodes::{Cluster, rc_node};
-use super::{Args, Result, figure};
+use super::nodes::{BenchCluster, rc_node};
+use super::{BenchArgs, BenchResult, figure};
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Stdio};
@@ -17,7 +17,7 @@ const IDLE_PERCENT_MAX: f64 = 1.0;
 const IDLE_TIME: Duration = Duration::from_secs(10);
 const PATIENCE: Duration = Duration::from_secs(600);
 
-pub(crate) fn run(mut args: Args) -> Result<()> {
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let (mut backlog, mut idle, mut dir) = (3_000, 100_000, std::env::temp_dir());
     while let Some(arg) = args.next() {
         match arg.as_str() {
@@ -30,21 +30,21 @@ pub(crate) fn run(mut args: Args) -> Result<()> {
     runtime.block_on(bench(backlog, idle, &dir))
 }
 
-async fn bench(backlog: usize, idle: usize, dir: &Path) -> Result<()> {
-    let mut cluster = Cluster::new(dir, "watch")?;
+async fn bench(backlog: usize, idle: usize, dir: &Path) -> BenchResult<()> {
+    let mut cluster = BenchCluster::new(dir, "watch")?;
     cluster.flags = ["--allow", "command"].map(str::to_owned).into();
     cluster.start_first().await?;
     let mut map = rc_node(&cluster.data_dir(0))?;
     map.args(["map", COPY]);
     let (by_map, _) = measure(map, &cluster.dir.join("map"), backlog)?;
-    let (_, by_watch) = Watcher::until(&cluster, backlog, &["--existing", "--quiet", "0s"], (" done\n", backlog))?;
+    let (_, by_watch) = WatchProcess::until(&cluster, backlog, &["--existing", "--quiet", "0s"], (" done\n", backlog))?;
     figure("map_ms_per_file", by_map.as_secs_f64() * 1e3 / backlog as f64);
     figure("watch_ms_per_file", by_watch.as_secs_f64() * 1e3 / backlog as f64);
 
-    let (watcher, start) = Watcher::until(&cluster, idle, &[], ("waiting for new files", 1))?;
-    let before = Cost::of(&[watcher.0.id()])?.cpu_s;
+    let (watcher, start) = WatchProcess::until(&cluster, idle, &[], ("waiting for new files", 1))?;
+    let before = ResourceCost::of(&[watcher.0.id()])?.cpu_s;
     std::thread::sleep(IDLE_TIME);
-    let percent = (Cost::of(&[watcher.0.id()])?.cpu_s - before) / IDLE_TIME.as_secs_f64() * 100.0;
+    let percent = (ResourceCost::of(&[watcher.0.id()])?.cpu_s - before) / IDLE_TIME.as_secs_f64() * 100.0;
     figure("idle_files", idle as f64);
     figure("first_start_s", start.as_secs_f64());
     figure("idle_cpu_percent_of_a_core", percent);
@@ -56,16 +56,16 @@ async fn bench(backlog: usize, idle: usize, dir: &Path) -> Result<()> {
 }
 
 /// A running `watch`, which ends when this is dropped.
-struct Watcher(Child);
+struct WatchProcess(Child);
 
-impl Watcher {
+impl WatchProcess {
     /// Starts `watch` in a new directory of so many files, and waits until it has said some words so many times.
     fn until(
-        cluster: &Cluster,
+        cluster: &BenchCluster,
         files: usize,
         flags: &[&str],
         (words, times): (&str, usize),
-    ) -> Result<(Self, Duration)> {
+    ) -> BenchResult<(Self, Duration)> {
         let dir = cluster.dir.join(files.to_string());
         let log = dir.with_extension("log");
         fs::create_dir(&dir)?;
@@ -84,7 +84,7 @@ impl Watcher {
     }
 }
 
-impl Drop for Watcher {
+impl Drop for WatchProcess {
     fn drop(&mut self) {
         // It may have ended by itself.
         drop(self.0.kill().and_then(|()| self.0.wait()));

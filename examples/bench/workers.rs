@@ -1,9 +1,9 @@
 //! Measures the time of one evaluation in a warm worker process, from the call of the handler to its result, and the
 //! part of the interpreter in it. Usage: `workers`.
 
-use super::Result;
+use super::BenchResult;
 use rc_node::handlers::python::{self, PythonEval};
-use rc_node::handlers::wasm::{self, Wasm};
+use rc_node::handlers::wasm::{self, WasmHandler};
 use rc_node::handlers::workers::{PoolLimits, WorkerPool};
 use rc_node::handlers::{TaskContext, TaskHandler};
 use rc_node::sandbox::PlainLauncher;
@@ -25,7 +25,7 @@ const MODULE: &str = r#"(module
             (else (i32.add (call $fib (i32.sub (local.get 0) (i32.const 1)))
                            (call $fib (i32.sub (local.get 0) (i32.const 2))))))))"#;
 
-pub(crate) fn run() -> Result<()> {
+pub(crate) fn run() -> BenchResult<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     // Runs on a runtime thread, as a node's handlers do.
     Ok(runtime.block_on(async { tokio::spawn(measure()).await })?)
@@ -46,7 +46,7 @@ async fn measure() {
     once(&python, &json!({"expression": "sum(range(1000000))"})).await;
     report("python_eval sum(range(1000000))", begin.elapsed(), 1);
 
-    let wasm = Wasm::new(pool(wasm::WORKER_KIND, Wasm::pool_limits()));
+    let wasm = WasmHandler::new(pool(wasm::WORKER_KIND, WasmHandler::pool_limits()));
     let module = data_encoding::BASE64.encode(&wat::parse_str(MODULE).expect("it is valid"));
     let call = |name: &str, n: u32| json!({"module": module, "function": name, "args": [n]});
     report("wasm, first one", once(&wasm, &call("same", 1)).await, 1);

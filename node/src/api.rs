@@ -2,10 +2,10 @@
 //! token. Reaches the node only through [`NodeApi`] and decides nothing about tasks.
 
 mod body;
-mod door;
 mod guard;
 mod hints;
 mod large;
+mod middleware;
 pub mod model;
 mod page;
 pub(crate) mod problem;
@@ -19,9 +19,15 @@ mod token;
 
 pub use crate::config::paths::TOKEN_FILE;
 pub use crate::node::api::NodeApi;
-pub use door::Door;
-pub use problem::{Code, Problem};
+pub use middleware::ApiService;
+pub use problem::{ApiProblem, ErrorCode};
 pub use routes::{door_http, door_socket};
-pub use serve::{Certificate, HttpServer, SocketServer, serve_http, serve_https, serve_socket};
-pub use state::App;
-pub use token::{Token, TokenError};
+pub use serve::{HttpServer, SocketServer, TlsCertificate, serve_http, serve_https, serve_socket};
+pub use state::AppState;
+pub use token::{ApiToken, TokenError};
+
+// The names of earlier releases.
+pub use self::{
+    ApiProblem as Problem, ApiService as Door, ApiToken as Token, AppState as App, ErrorCode as Code,
+    TlsCertificate as Certificate,
+};

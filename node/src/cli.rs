@@ -14,8 +14,8 @@ pub(crate) mod launcher;
 mod logs;
 mod manual;
 mod notices;
-mod outlet;
 mod output;
+mod output_writer;
 mod progress;
 mod replacement;
 mod request;
@@ -27,7 +27,7 @@ mod watch;
 mod width;
 
 pub use crate::daemon::main;
-pub use error::{CliError, Exit};
+pub use error::{CliError, ExitKind};
 pub use launcher::EngineError;
 
 use clap::error::ErrorKind;
@@ -35,6 +35,9 @@ use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
 use launcher::NodeLauncher;
 use std::io::Write;
 use std::process::ExitCode;
+
+// The names of earlier releases.
+pub use self::ExitKind as Exit;
 
 /// Runs the command line with the process's arguments.
 #[must_use]
@@ -55,12 +58,12 @@ pub(crate) fn run_with(launcher: &'static dyn NodeLauncher) -> ExitCode {
 }
 
 /// Reads the command line. Prints help and mistakes, and ends the program after them.
-fn parse() -> Result<command::Cli, CliError> {
-    if let Ok(frequent) = command::Frequent::try_parse() {
+fn parse() -> Result<command::CliArgs, CliError> {
+    if let Ok(frequent) = command::FrequentCliArgs::try_parse() {
         return Ok(frequent.into());
     }
     let parsed = manual::with_topics(grammar()).try_get_matches();
-    match parsed.and_then(|matches| command::Cli::from_arg_matches(&matches)) {
+    match parsed.and_then(|matches| command::CliArgs::from_arg_matches(&matches)) {
         Ok(cli) => Ok(cli),
         Err(error) if error.kind() == ErrorKind::InvalidUtf8 => Err(advice::not_text(std::env::args_os().skip(1))),
         Err(error) => {
@@ -76,7 +79,8 @@ fn parse() -> Result<command::Cli, CliError> {
 /// Prints help or the version, which the user asked for. The result says that all is well, or that writing failed.
 fn help_printed(help: &clap::Error) -> CliError {
     let written = help.print().and_then(|()| std::io::stdout().flush());
-    written.map_or_else(|error| CliError::output("standard output", &error), |()| CliError::new(Exit::Ok, "", "", ""))
+    written
+        .map_or_else(|error| CliError::output("standard output", &error), |()| CliError::new(ExitKind::Ok, "", "", ""))
 }
 
 /// `--out` of a command that nobody waits for.
@@ -94,7 +98,7 @@ const ONLY_THESE: &str = "Fetch only files whose names match, e.g. 'small-*', hi
 
 /// The verbs and their flags. Some verbs share flags that mean something else there, or nothing.
 fn grammar() -> Command {
-    command::Cli::command()
+    command::CliArgs::command()
         .mut_subcommand("submit", |submit| submit.mut_arg("outs", kept_until("rc-node result --out DIR")))
         .mut_subcommand("plan", |plan| {
             let plan = plan.mut_arg("outs", kept_until("rc-node result --out DIR"));

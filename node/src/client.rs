@@ -7,4 +7,7 @@ mod connection;
 pub use crate::model::endpoint::path_part;
 pub(crate) use blobs::post_pieces;
 pub use blobs::{TransferError, download, get_blob, put_blob, upload};
-pub use connection::{Answer, Client, ClientError};
+pub use connection::{ApiClient, ApiResponse, ClientError};
+
+// The names of earlier releases.
+pub use self::{ApiClient as Client, ApiResponse as Answer};

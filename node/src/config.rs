@@ -20,12 +20,15 @@ mod tests;
 pub use crate::base::units;
 pub(crate) use daemon::DaemonConfig;
 pub use file::{FileError, read_file};
-pub use hooks::Hooks;
-pub use http::{Http, PageReach};
-pub use layer::{EnvError, Layer, read_env, unknown_variables};
-pub use node::{INTERNET_PROBE_DEFAULT, NodeConfig, OwnerSays};
-pub use settings::Settings;
+pub use hooks::TaskHooks;
+pub use http::{HttpSetting, PageReach};
+pub use layer::{EnvError, SettingsLayer, read_env, unknown_variables};
+pub use node::{INTERNET_PROBE_DEFAULT, NodeConfig, PolicySources};
+pub use settings::NodeSettings;
 pub(crate) use sources::{LoadError, load_config};
 pub use telemetry::LogFormat;
 pub(crate) use values::addresses;
 pub use values::{HandlerLayer, SettingsError};
+
+// The names of earlier releases.
+pub use self::{HttpSetting as Http, NodeSettings as Settings, SettingsLayer as Layer};

@@ -1,12 +1,12 @@
 //! Joins the parts of the program: runs a node together with its unix socket and HTTP port, for the command line.
 
 use crate::api::{
-    App, Certificate, HttpServer, SocketServer, Token, door_http, door_socket, serve_https, serve_socket,
+    ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, door_http, door_socket, serve_https, serve_socket,
 };
-use crate::base::text::without_number;
-use crate::cli::launcher::{EngineError, LaunchError, NodeLauncher, RunningNode};
-use crate::config::{DaemonConfig, Http, LogFormat, paths};
-use crate::node::driver::Handle;
+use crate::base::text::strip_os_error_code;
+use crate::cli::launcher::{EngineError, NodeLaunchError, NodeLauncher, RunningNode};
+use crate::config::{DaemonConfig, HttpSetting, LogFormat, paths};
+use crate::node::driver::NodeHandle;
 use crate::node::{Node, NodeError};
 use crate::observe::reports::NodeStatus;
 use futures_util::future::LocalBoxFuture;
@@ -35,7 +35,7 @@ impl NodeLauncher for DaemonLauncher {
         &self,
         settings: &'a DaemonConfig,
         socket: &'a Path,
-    ) -> LocalBoxFuture<'a, Result<Box<dyn RunningNode>, LaunchError>> {
+    ) -> LocalBoxFuture<'a, Result<Box<dyn RunningNode>, NodeLaunchError>> {
         Box::pin(async move { Ok(Box::new(NodeDaemon::start(settings, socket).await?) as Box<dyn RunningNode>) })
     }
 
@@ -56,7 +56,7 @@ impl NodeLauncher for DaemonLauncher {
 
 /// A running node and its servers.
 struct NodeDaemon {
-    handle: Handle,
+    handle: NodeHandle,
     stopped: watch::Receiver<bool>,
     http: Option<HttpServer>,
     notices: Vec<String>,
@@ -64,19 +64,19 @@ struct NodeDaemon {
 }
 
 impl NodeDaemon {
-    async fn start(settings: &DaemonConfig, socket: &Path) -> Result<Self, LaunchError> {
-        paths::make_private_dir(&settings.node.data_dir).map_err(LaunchError::DataDir)?;
+    async fn start(settings: &DaemonConfig, socket: &Path) -> Result<Self, NodeLaunchError> {
+        paths::make_private_dir(&settings.node.data_dir).map_err(NodeLaunchError::DataDir)?;
         let handle = Node::start(settings.node.clone()).await.map_err(launch_error)?.handle();
         // A full disk must not stop the start: without the file, programs ask `rc-node socket-path`.
         if let Err(error) = paths::record_socket(&settings.node.data_dir, socket) {
             tracing::debug!(%error, "cannot write the socket's path into the data directory");
         }
-        let (app, stopped) = App::new(handle.clone());
+        let (app, stopped) = AppState::new(handle.clone());
         let server = match serve_socket(socket, door_socket(app.clone()), stopped.clone()).await {
             Ok(server) => server,
             Err(error) => {
                 handle.shutdown().await;
-                return Err(LaunchError::Engine(EngineError::InUse(format!("{}: {error}", socket.display()))));
+                return Err(NodeLaunchError::Engine(EngineError::InUse(format!("{}: {error}", socket.display()))));
             }
         };
         tokio::spawn(app.clone().record_series());
@@ -88,16 +88,16 @@ impl NodeDaemon {
         Ok(daemon)
     }
 
-    async fn open_http(&mut self, settings: &DaemonConfig, app: App<Handle>) -> Result<(), LaunchError> {
-        let Http::On { address, chosen } = settings.http else {
+    async fn open_http(&mut self, settings: &DaemonConfig, app: AppState<NodeHandle>) -> Result<(), NodeLaunchError> {
+        let HttpSetting::On { address, chosen } = settings.http else {
             return Ok(());
         };
-        let token = Token::load_or_create(&settings.node.data_dir);
-        let token = token.map_err(|error| LaunchError::HttpPort(error.to_string()))?;
+        let token = ApiToken::load_or_create(&settings.node.data_dir);
+        let token = token.map_err(|error| NodeLaunchError::HttpPort(error.to_string()))?;
         let token = token.open_tasks(settings.tasks_without_token);
         let certificate = match &settings.page_cert[..] {
             [] => None,
-            files => Some(Certificate::read(files).map_err(LaunchError::Certificate)?),
+            files => Some(TlsCertificate::read(files).map_err(NodeLaunchError::Certificate)?),
         };
         let is_encrypted = certificate.is_some();
         match serve_https(address, door_http(app.clone(), token), self.stopped.clone(), certificate).await {
@@ -105,10 +105,10 @@ impl NodeDaemon {
                 app.open_page(settings.page, server.address(), is_encrypted, &settings.node.data_dir);
                 self.http = Some(server);
             }
-            Err(error) if chosen => return Err(LaunchError::HttpPort(format!("{address}: {error}"))),
+            Err(error) if chosen => return Err(NodeLaunchError::HttpPort(format!("{address}: {error}"))),
             // The default port is optional: the command line uses the socket.
             Err(error) => {
-                let why = without_number(&error);
+                let why = strip_os_error_code(&error);
                 let notice = format!("cannot open the HTTP port {address}: {why}; choose another with --http ADDR");
                 self.notices.push(notice);
             }
@@ -158,10 +158,12 @@ impl RunningNode for NodeDaemon {
     }
 }
 
-fn launch_error(error: NodeError) -> LaunchError {
+fn launch_error(error: NodeError) -> NodeLaunchError {
     match error {
-        NodeError::InUse { .. } => LaunchError::Engine(EngineError::InUse(error.to_string())),
-        NodeError::Network(StartError::AddressInUse(address)) => LaunchError::ListenAddressInUse(address.to_string()),
-        _ => LaunchError::Engine(EngineError::Failed(error.to_string())),
+        NodeError::InUse { .. } => NodeLaunchError::Engine(EngineError::InUse(error.to_string())),
+        NodeError::Network(StartError::AddressInUse(address)) => {
+            NodeLaunchError::ListenAddressInUse(address.to_string())
+        }
+        _ => NodeLaunchError::Engine(EngineError::Failed(error.to_string())),
     }
 }

@@ -23,8 +23,8 @@ mod streams;
 mod types;
 
 use crate::base::boxed;
-pub use crate::config::{Hooks, INTERNET_PROBE_DEFAULT, NodeConfig, OwnerSays};
-use driver::Handle;
+pub use crate::config::{INTERNET_PROBE_DEFAULT, NodeConfig, PolicySources, TaskHooks};
+use driver::NodeHandle;
 pub use error::NodeError;
 use rc_p2p::Multiaddr;
 use rc_scheduler::DeviceId;
@@ -33,13 +33,16 @@ use start::AssembledNode;
 use std::time::Duration;
 use tokio::sync::watch;
 
+// The names of earlier releases.
+pub use self::{PolicySources as OwnerSays, TaskHooks as Hooks};
+
 /// Longest wait for the first listen address at the start.
 const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// A running node. Dropping it and all its handles also stops it, but without waiting until it has stopped.
 #[derive(Debug)]
 pub struct Node {
-    handle: Handle,
+    handle: NodeHandle,
     id: DeviceId,
     name: String,
     listening: watch::Receiver<Vec<Multiaddr>>,
@@ -68,13 +71,13 @@ impl Node {
 
     /// A handle to the node.
     #[must_use]
-    pub fn handle(&self) -> Handle {
+    pub fn handle(&self) -> NodeHandle {
         self.handle.clone()
     }
 
     /// Manages the cluster's schedules. Like a handle, the service keeps the node running.
     #[must_use]
-    pub fn service(&self) -> ClusterService<Handle> {
+    pub fn service(&self) -> ClusterService<NodeHandle> {
         ClusterService::new(self.handle())
     }
 
@@ -84,7 +87,7 @@ impl Node {
         self.id
     }
 
-    /// The name with which this device was started; [`Handle::name`] tells the present one.
+    /// The name with which this device was started; [`NodeHandle::name`] tells the present one.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name

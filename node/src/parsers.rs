@@ -3,11 +3,14 @@
 
 use futures_util::FutureExt;
 
+// The names of earlier releases.
+pub use self::FuzzTarget as Parser;
+
 /// Feeds any bytes to one parser.
-pub type Parser = fn(&[u8]);
+pub type FuzzTarget = fn(&[u8]);
 
 /// All parsers of this crate, by name.
-pub const ALL: &[(&str, Parser)] = &[
+pub const ALL: &[(&str, FuzzTarget)] = &[
     ("blob_stream", blob_stream),
     ("device_order", device_order),
     ("checkup", checkup),
@@ -15,7 +18,7 @@ pub const ALL: &[(&str, Parser)] = &[
     ("stats_share", stats_share),
     ("alias_search", alias_search),
     ("membership_stream", crate::node::membership::fuzz),
-    ("log_frames", crate::data::storage::hear),
+    ("log_frames", crate::data::storage::fuzz_decode),
     #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
     ("worker_reply", crate::running::handlers::workers::fuzz_frames),
     ("payloads", crate::model::task_types::fuzz_payloads),
@@ -39,33 +42,33 @@ const BLOB_BYTES_MAX: u64 = 1 << 30;
 
 fn blob_stream(bytes: &[u8]) {
     // All bytes are available, so the parser never waits.
-    let done = crate::data::blobs::hear(&mut &bytes[..], BLOB_BYTES_MAX).now_or_never();
+    let done = crate::data::blobs::fuzz_decode(&mut &bytes[..], BLOB_BYTES_MAX).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 /// All bytes are available, so the parser never waits.
 fn device_order(bytes: &[u8]) {
-    let done = crate::device::policy::hear_order(&mut &bytes[..]).now_or_never();
+    let done = crate::device::policy::fuzz_decode_order(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 fn checkup(bytes: &[u8]) {
-    let done = crate::node::checkup::hear(&mut &bytes[..]).now_or_never();
+    let done = crate::node::checkup::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 fn attempt_frames(bytes: &[u8]) {
-    let done = crate::running::live::hear(&mut &bytes[..]).now_or_never();
+    let done = crate::running::live::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 fn stats_share(bytes: &[u8]) {
-    let done = crate::observe::stats::hear(&mut &bytes[..]).now_or_never();
+    let done = crate::observe::stats::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 fn alias_search(bytes: &[u8]) {
-    let done = crate::observe::aliases::hear(&mut &bytes[..]).now_or_never();
+    let done = crate::observe::aliases::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
@@ -88,27 +91,27 @@ fn task_request(bytes: &[u8]) {
         let spec = rc_scheduler::wire::encode_spec(&task.spec);
         let back: Result<rc_scheduler::TaskSpec, _> = ciborium::from_reader(&spec[..]);
         assert_eq!(back.ok().as_ref(), Some(&task.spec), "the task changed");
-        crate::running::handlers::SandboxAsk::of(&task.spec.extra).needs();
+        crate::running::handlers::SandboxOptions::of(&task.spec.extra).needs();
     }
 }
 
 fn outcome_body(bytes: &[u8]) {
     let _ = crate::data::blobs::BodyBlobs::of(bytes);
-    crate::running::handlers::SandboxAsk::of(bytes).tighten(crate::running::handlers::TaskLimits::default());
+    crate::running::handlers::SandboxOptions::of(bytes).tighten(crate::running::handlers::TaskLimits::default());
 }
 
 /// A flow in each file format. An accepted flow must survive conversion to JSON.
 fn flow_file(bytes: &[u8]) {
-    use crate::plan::flow::{Definition, Format, Node, Plan, graph};
+    use crate::plan::flow::{DocumentNode, FlowDefinition, FlowFormat, FlowPlan, graph};
     let text = String::from_utf8_lossy(bytes);
-    for format in [Format::Toml, Format::Yaml, Format::Json] {
-        let Ok(root) = Node::read(format, &text) else { continue };
-        let Ok(definition) = Definition::new(&root) else { continue };
-        let Ok(plan) = Plan::new(&definition, &std::collections::BTreeMap::new()) else { continue };
+    for format in [FlowFormat::Toml, FlowFormat::Yaml, FlowFormat::Json] {
+        let Ok(root) = DocumentNode::read(format, &text) else { continue };
+        let Ok(definition) = FlowDefinition::new(&root) else { continue };
+        let Ok(plan) = FlowPlan::new(&definition, &std::collections::BTreeMap::new()) else { continue };
         let _ = crate::api::model::flow_tasks(&plan);
         let back = crate::api::model::parse_flow(root.to_value().to_string().as_bytes());
         assert_eq!(back.map(|back| back.tasks.len()).ok(), Some(plan.tasks.len()), "the flow changed");
-        for picture in [graph::Picture::Text, graph::Picture::Dot, graph::Picture::Mermaid] {
+        for picture in [graph::DiagramFormat::Text, graph::DiagramFormat::Dot, graph::DiagramFormat::Mermaid] {
             let _ = graph::draw(&plan, picture);
         }
     }
@@ -116,7 +119,7 @@ fn flow_file(bytes: &[u8]) {
 
 /// A payload with placeholders and the results that fill them. Filled JSON must still be JSON.
 fn placeholders(bytes: &[u8]) {
-    use crate::running::fill::{fill, references};
+    use crate::running::interpolate::{fill, references};
     let text = String::from_utf8_lossy(bytes);
     let (payload, body) =
         text.split_once("---").unwrap_or((&text, "{\"result\": {\"a\": [1, \"x\"]}, \"stdout\": \"y\"}"));
@@ -147,7 +150,7 @@ fn units(bytes: &[u8]) {
         let _ = show_size(size);
     }
     let _ = (parse_duration(&text).map_err(|why| why.to_string()), parse_size(&text).map_err(|why| why.to_string()));
-    if let Ok(windows) = text.parse::<crate::device::policy::Windows>() {
+    if let Ok(windows) = text.parse::<crate::device::policy::WorkingHours>() {
         assert_eq!(windows.to_string().parse(), Ok(windows), "{text:?}");
     }
     if let Ok(when) = crate::plan::schedule::canonical(&text)
@@ -161,5 +164,5 @@ fn units(bytes: &[u8]) {
 }
 
 fn configuration(bytes: &[u8]) {
-    drop(toml::from_str::<crate::config::Layer>(&String::from_utf8_lossy(bytes)));
+    drop(toml::from_str::<crate::config::SettingsLayer>(&String::from_utf8_lossy(bytes)));
 }

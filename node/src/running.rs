@@ -3,10 +3,10 @@
 
 pub(crate) mod conventions;
 pub mod executor;
-pub mod fill;
 pub mod handlers;
+pub mod interpolate;
 pub mod live;
+pub(crate) mod number_literals;
 pub(crate) mod passed_files;
 pub mod placeholder;
 pub mod sandbox;
-pub(crate) mod spelling;

@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rc_node::config::{Settings, read_file};
-use rc_node::handlers::command::{Command, CommandGrants};
-use rc_node::handlers::script::Script;
-use rc_node::handlers::{ErrorClass, Stream, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits, TaskSink};
-use rc_node::sandbox::{PlainLauncher, Shelter, ShelterConfig, Tier};
+use rc_node::config::{NodeSettings, read_file};
+use rc_node::handlers::command::{CommandGrants, CommandHandler};
+use rc_node::handlers::script::ScriptHandler;
+use rc_node::handlers::{
+    ErrorClass, OutputStream, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits, TaskSink,
+};
+use rc_node::sandbox::{PlainLauncher, Sandbox, SandboxConfig, SandboxTier};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -20,20 +22,20 @@ fn examples() -> PathBuf {
 
 /// The progress and output that a task reported.
 #[derive(Default)]
-struct Heard(Mutex<Vec<String>>);
+struct RecordingSink(Mutex<Vec<String>>);
 
-impl TaskSink for Heard {
+impl TaskSink for RecordingSink {
     fn progress(&self, percent: u8, text: &str) {
         self.0.lock().unwrap().push(format!("{percent} {text}"));
     }
-    fn output(&self, stream: Stream, chunk: &[u8]) {
+    fn output(&self, stream: OutputStream, chunk: &[u8]) {
         self.0.lock().unwrap().push(format!("{stream:?} {}", String::from_utf8_lossy(chunk)));
     }
 }
 
 struct Rig {
     work: tempfile::TempDir,
-    heard: Arc<Heard>,
+    heard: Arc<RecordingSink>,
 }
 
 impl Rig {
@@ -43,11 +45,11 @@ impl Rig {
 
     async fn run(&self, argv: &[&str], payload: Value) -> Result<Value, TaskError> {
         let program = PathBuf::from(env!("CARGO_BIN_EXE_rc-node"));
-        let config = ShelterConfig { program, work_root: self.work.path().join("work"), tier_max: Tier::Limits };
-        let shelter = Arc::new(Shelter::new(config).await.unwrap());
-        let command = Command::new(shelter, self.work.path().join("work"), CommandGrants::default());
+        let config = SandboxConfig { program, work_root: self.work.path().join("work"), tier_max: SandboxTier::Limits };
+        let shelter = Arc::new(Sandbox::new(config).await.unwrap());
+        let command = CommandHandler::new(shelter, self.work.path().join("work"), CommandGrants::default());
         let argv: Vec<_> = argv.iter().map(|word| (*word).to_owned()).collect();
-        let script = Script::new("fibonacci", &argv, Vec::new(), Arc::new(command));
+        let script = ScriptHandler::new("fibonacci", &argv, Vec::new(), Arc::new(command));
         let limits = TaskLimits { timeout: Duration::from_secs(200), ..TaskLimits::default() };
         let sink: Arc<dyn TaskSink> = self.heard.clone();
         let ctx = TaskContext::new(TaskInfo::default(), limits, CancellationToken::new(), Some(sink));
@@ -62,7 +64,7 @@ impl Rig {
 #[tokio::test]
 async fn a_python_script_of_the_configuration_is_a_task_type() {
     let layer = read_file(&examples().join("config.toml"), true).unwrap();
-    let settings = Settings::resolve(layer, "/d".into(), None).unwrap();
+    let settings = NodeSettings::resolve(layer, "/d".into(), None).unwrap();
     let argv: Vec<_> = settings.scripts["fibonacci"].iter().map(String::as_str).collect();
     assert!(Path::new(argv[1]).is_absolute(), "a file beside the configuration");
     if std::process::Command::new("python3").arg("--version").output().is_err() {
@@ -105,13 +107,13 @@ async fn what_a_script_prints_is_its_result_or_an_error() {
 #[tokio::test]
 async fn a_module_is_a_task_type_without_installation() {
     use data_encoding::BASE64;
-    use rc_node::handlers::wasm::{WORKER_KIND, Wasm};
+    use rc_node::handlers::wasm::{WORKER_KIND, WasmHandler};
     use rc_node::handlers::workers::WorkerPool;
     let text = std::fs::read_to_string(examples().join("fib.wat")).unwrap();
     let module = BASE64.encode(&wat::parse_str(&text).unwrap());
     let launcher = Arc::new(PlainLauncher::new().unwrap());
-    let pool = WorkerPool::new(WORKER_KIND, launcher, env!("CARGO_BIN_EXE_rc-node").into(), Wasm::pool_limits());
+    let pool = WorkerPool::new(WORKER_KIND, launcher, env!("CARGO_BIN_EXE_rc-node").into(), WasmHandler::pool_limits());
     let payload = json!({"module": module, "function": "fibonacci", "args": [90]});
-    let done = Wasm::new(pool).execute(TaskContext::detached("t"), payload).await;
+    let done = WasmHandler::new(pool).execute(TaskContext::detached("t"), payload).await;
     assert_eq!(done, Ok(json!({"return_value": 2_880_067_194_370_816_120_i64})));
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rc_node::sandbox::{Launcher, PlainLauncher, ProcessLimits, Program};
+use rc_node::sandbox::{PlainLauncher, ProcessLauncher, ProcessLimits, ProgramSpec};
 
 const ROLE: &str = "RC_NODE_TEST_ROLE";
 
@@ -18,7 +18,7 @@ fn a_process_with_a_child() {
         return;
     }
     let launcher = PlainLauncher::new().unwrap();
-    let program = Program {
+    let program = ProgramSpec {
         program: "/bin/sleep".into(),
         args: vec!["1000".into()],
         env: Vec::new(),

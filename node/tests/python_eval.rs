@@ -12,7 +12,9 @@ use std::time::Duration;
 use eventually::eventually;
 use rc_node::handlers::python::{PythonEval, WORKER_KIND};
 use rc_node::handlers::workers::{PoolLimits, WorkerPool};
-use rc_node::handlers::{ErrorClass, Stream, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits, TaskSink};
+use rc_node::handlers::{
+    ErrorClass, OutputStream, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits, TaskSink,
+};
 use rc_node::sandbox::PlainLauncher;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -201,9 +203,9 @@ impl Reader {
 
 impl TaskSink for Reader {
     fn progress(&self, _: u8, _: &str) {}
-    fn output(&self, stream: Stream, chunk: &[u8]) {
+    fn output(&self, stream: OutputStream, chunk: &[u8]) {
         let text = std::str::from_utf8(chunk).unwrap();
-        assert!(stream == Stream::Stdout || text.starts_with("rc-node: "), "{text}");
+        assert!(stream == OutputStream::Stdout || text.starts_with("rc-node: "), "{text}");
         self.0.lock().unwrap().push_str(text);
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::BASE64;
-use rc_node::handlers::wasm::{WORKER_KIND, Wasm};
+use rc_node::handlers::wasm::{WORKER_KIND, WasmHandler};
 use rc_node::handlers::workers::{PoolLimits, WorkerPool};
 use rc_node::handlers::{ErrorClass, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits};
 use rc_node::sandbox::PlainLauncher;
@@ -39,18 +39,18 @@ fn module() -> String {
     BASE64.encode(&wat::parse_str(MODULE).unwrap())
 }
 
-fn handler() -> Wasm {
+fn handler() -> WasmHandler {
     let launcher = Arc::new(PlainLauncher::new().unwrap());
     let program = PathBuf::from(env!("CARGO_BIN_EXE_rc-node"));
-    let limits = PoolLimits { workers_max: 1, ..Wasm::pool_limits() };
-    Wasm::new(WorkerPool::new(WORKER_KIND, launcher, program, limits))
+    let limits = PoolLimits { workers_max: 1, ..WasmHandler::pool_limits() };
+    WasmHandler::new(WorkerPool::new(WORKER_KIND, launcher, program, limits))
 }
 
 fn context(limits: TaskLimits) -> TaskContext {
     TaskContext::new(TaskInfo::default(), limits, CancellationToken::new(), None)
 }
 
-async fn call(handler: &Wasm, more: Value) -> Result<Value, TaskError> {
+async fn call(handler: &WasmHandler, more: Value) -> Result<Value, TaskError> {
     let mut payload = json!({"module": module()});
     payload.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
     let limits = TaskLimits { timeout: Duration::from_secs(200), ..TaskLimits::default() };
@@ -134,11 +134,11 @@ async fn bombs_hurt_the_worker_only() {
 
 /// Collects the output.
 #[derive(Default)]
-struct Ears(std::sync::Mutex<Vec<u8>>, tokio::sync::Notify);
+struct OutputCollector(std::sync::Mutex<Vec<u8>>, tokio::sync::Notify);
 
-impl rc_node::handlers::TaskSink for Ears {
+impl rc_node::handlers::TaskSink for OutputCollector {
     fn progress(&self, _: u8, _: &str) {}
-    fn output(&self, _: rc_node::handlers::Stream, chunk: &[u8]) {
+    fn output(&self, _: rc_node::handlers::OutputStream, chunk: &[u8]) {
         self.0.lock().unwrap().extend_from_slice(chunk);
         self.1.notify_one();
     }
@@ -163,13 +163,13 @@ async fn what_a_program_writes_is_heard_while_it_runs_and_once() {
                 (br_if 0 (i32.gt_s (local.get $n) (i32.const 0))))))"#;
     let module = BASE64.encode(&wat::parse_str(ticking).unwrap());
     let handler = handler();
-    let run = |ears: &Arc<Ears>, times: i32| {
+    let run = |ears: &Arc<OutputCollector>, times: i32| {
         let limits = TaskLimits { timeout: Duration::from_secs(200), ..TaskLimits::default() };
         let ctx = TaskContext::new(TaskInfo::default(), limits, CancellationToken::new(), Some(ears.clone()));
         let payload = json!({"module": module, "function": "tick", "args": [times]});
         (ctx.clone(), handler.execute(ctx, payload))
     };
-    let ears = Arc::new(Ears::default());
+    let ears = Arc::new(OutputCollector::default());
     let (ctx, endless) = run(&ears, 1_000_000);
     let stop = async {
         while ears.0.lock().unwrap().len() < 3 {
@@ -179,7 +179,7 @@ async fn what_a_program_writes_is_heard_while_it_runs_and_once() {
     };
     let (done, ()) = tokio::join!(endless, stop);
     assert_eq!(done.unwrap_err().class, ErrorClass::Preempted);
-    let ears = Arc::new(Ears::default());
+    let ears = Arc::new(OutputCollector::default());
     let (ctx, some) = run(&ears, 5);
     some.await.unwrap();
     assert_eq!((ears.0.lock().unwrap().as_slice(), ctx.captured().0.text().as_str()), (&b"!!!!!"[..], "!!!!!"));

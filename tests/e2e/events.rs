@@ -10,9 +10,9 @@ use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
 /// A command that keeps running, and the file with its output.
-struct Following(Child, PathBuf);
+struct FollowingCommand(Child, PathBuf);
 
-impl Following {
+impl FollowingCommand {
     fn start(device: &Device, args: &[&str]) -> Self {
         let out = device.dir.with_extension(format!("{}.out", args[0]));
         let file = File::create(&out).expect("a file");
@@ -29,7 +29,7 @@ impl Following {
     }
 }
 
-impl Drop for Following {
+impl Drop for FollowingCommand {
     fn drop(&mut self) {
         // It may have ended by itself.
         let _ = self.0.kill();
@@ -55,7 +55,7 @@ fn every_device_tells_the_life_of_a_task_and_goes_on_after_a_restart() {
     to follow them: rc-node events -f
     ");
     let following: Vec<_> =
-        trio.nodes.iter().map(|node| Following::start(node, &["events", "-f", "-o", "jsonl"])).collect();
+        trio.nodes.iter().map(|node| FollowingCommand::start(node, &["events", "-f", "-o", "jsonl"])).collect();
     until("somebody listens everywhere", PATIENCE, || {
         let known = trio.nodes[0].submit(&["echo", "-p", "n=1"]);
         trio.nodes[0].result(&known, PATIENCE);
@@ -80,7 +80,7 @@ fn every_device_tells_the_life_of_a_task_and_goes_on_after_a_restart() {
         });
     }
     // Only the device that settles the failure raises an alert.
-    let alerts = |one: &Following| kinds(&one.events(), &failing).iter().filter(|kind| *kind == "alert").count();
+    let alerts = |one: &FollowingCommand| kinds(&one.events(), &failing).iter().filter(|kind| *kind == "alert").count();
     until("one alert is raised", PATIENCE, || match following.iter().map(alerts).sum() {
         1usize => Ok(()),
         raised => Err(format!("{raised} were")),
@@ -118,8 +118,8 @@ fn every_device_tells_the_life_of_a_task_and_goes_on_after_a_restart() {
 #[test]
 fn a_list_that_is_watched_tells_of_changes_only() {
     let trio = Trio::start(&[]);
-    let tasks = Following::start(&trio.nodes[2], &["ps", "--watch"]);
-    let peers = Following::start(&trio.nodes[1], &["peers", "--watch", "-o", "jsonl"]);
+    let tasks = FollowingCommand::start(&trio.nodes[2], &["ps", "--watch"]);
+    let peers = FollowingCommand::start(&trio.nodes[1], &["peers", "--watch", "-o", "jsonl"]);
     let id = trio.nodes[0].submit(&["sleep", "-p", "duration=2"]);
     let lines = || tasks.printed().lines().filter(|line| line.starts_with(&id)).map(str::to_owned).collect::<Vec<_>>();
     until("its end is told", PATIENCE, || {

@@ -1,7 +1,7 @@
 //! A full disk: new tasks are refused, a batch as a whole, old results are served, a restart works, and the node accepts
 //! tasks again when there is space.
 
-use crate::device::{Device, Said, finish};
+use crate::device::{CliOutput, Device, finish};
 use crate::trio::{PATIENCE, device};
 use crate::wait::until;
 use insta::assert_snapshot;
@@ -65,7 +65,7 @@ fn is_healthy(node: &Device) -> bool {
 }
 
 /// Submits tasks until the node refuses one, and returns the error.
-fn refused(node: &Device) -> Said {
+fn refused(node: &Device) -> CliOutput {
     let (said, _) = until("new work is refused", PATIENCE, || {
         let payload = format!("\"{}\"", "x".repeat(60_000));
         let said = node.say(&["submit", "echo", "--payload", &payload]);

@@ -1,7 +1,7 @@
 //! Bad input: each time a clear error, and the node keeps working.
 
 use crate::depth::amount;
-use crate::device::{Device, Said, finish};
+use crate::device::{CliOutput, Device, finish};
 use crate::queue::http_address;
 use crate::trio::{NAMES, PATIENCE, Trio, address, device, transcript};
 use insta::assert_snapshot;
@@ -26,7 +26,7 @@ fn lives(node: &mut Device) {
 }
 
 /// Whether the output is one short error message and no crash.
-fn is_clear(said: &Said) -> bool {
+fn is_clear(said: &CliOutput) -> bool {
     said.out.is_empty() && said.err.starts_with("error: ") && said.err.len() < 2_000 && !said.err.contains("panicked")
 }
 

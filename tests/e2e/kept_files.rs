@@ -1,7 +1,7 @@
 //! No file is lost and none is missing without a word, in the situations that the differential test cannot make: edits
 //! while a command runs, results that collide, runs that continue earlier ones, and the verbs that fetch files later.
 
-use crate::device::{Device, Said, finish};
+use crate::device::{CliOutput, Device, finish};
 use crate::map::{shell, sorted};
 use crate::trio::{PATIENCE, device};
 use crate::wait::until;
@@ -11,13 +11,13 @@ use std::process::{Child, Stdio};
 use tempfile::TempDir;
 
 /// A node, and a directory to work in.
-pub struct Desk {
+pub struct NodeWithWorkDir {
     node: Device,
     here: TempDir,
     data: TempDir,
 }
 
-impl Desk {
+impl NodeWithWorkDir {
     pub fn new() -> Self {
         let [here, data] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
         let mut node = device(&data, "attic", &["--allow", "command", "--max-concurrent-tasks", "4"]);
@@ -25,7 +25,7 @@ impl Desk {
         Self { node, here, data }
     }
 
-    pub fn say(&self, script: &str) -> Said {
+    pub fn say(&self, script: &str) -> CliOutput {
         finish(shell(&self.node, self.here.path(), script), b"")
     }
 
@@ -73,7 +73,7 @@ pub fn stop(mut child: Child) {
 
 #[test]
 fn an_edit_that_is_saved_while_the_command_runs_stays() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     let mut notices = String::new();
     for (args, code) in [
         ("map 'sed -i s/f/F/ {}' a", 1),
@@ -88,7 +88,8 @@ fn an_edit_that_is_saved_while_the_command_runs_stays() {
         let (ended, said) = desk.meanwhile(args, "echo saved >> a");
         assert_eq!((ended, &*desk.run("cat a")), (code, "first saved"), "{args}: {said}");
         if code != 0 {
-            notices += &Said { code, out: String::new(), err: said }.lines_with("changed here|^error").titled(args);
+            notices +=
+                &CliOutput { code, out: String::new(), err: said }.lines_with("changed here|^error").titled(args);
             assert_eq!(desk.run("cat .rc-node-backup/a.*"), "First", "{args}");
         }
     }
@@ -97,7 +98,7 @@ fn an_edit_that_is_saved_while_the_command_runs_stays() {
 
 #[test]
 fn commands_that_change_one_file_all_leave_their_mark() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     desk.run("for n in $(seq 12); do echo $n > f$n; done; echo old > old; tar cf all.tar old");
     let said = desk.say("rc-node map 'tar rf all.tar {}; cat {} >> all.txt' f? f??");
     assert_snapshot!(said.lines_with("change all.tar|files done"), @"
@@ -112,7 +113,7 @@ fn commands_that_change_one_file_all_leave_their_mark() {
 
 #[test]
 fn resume_does_what_is_left_or_out_of_date_and_nothing_twice() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     desk.run("mkdir p q; echo p > p/i; echo q > q/i; echo 1 > a; echo 2 > b; echo 'echo old' > tool.sh");
     let mut collisions = String::new();
     for run in ["first run", "second run"] {
@@ -165,7 +166,7 @@ fn resume_does_what_is_left_or_out_of_date_and_nothing_twice() {
 
 #[test]
 fn watch_knows_its_directory_and_keeps_the_newest_result() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     desk.run("mkdir in other out; ln -s in link; echo true > in/old; echo true > other/older");
     let watch = |dir: &str| {
         let child =
@@ -215,7 +216,7 @@ fn watch_knows_its_directory_and_keeps_the_newest_result() {
 
 #[test]
 fn all_verbs_write_files_as_the_shell_does() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     let make = "echo new | tee link hard pipe private key; chmod 600 key; touch -d 2009-05-06 key; mkdir empty";
     for fetch in [
         format!("rc-node exec --out . -- sh -c '{make}'"),
@@ -239,7 +240,7 @@ fn all_verbs_write_files_as_the_shell_does() {
 
 #[test]
 fn nothing_is_missing_without_a_word() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     desk.run("mkdir enc; echo 1 > a.wav; echo 2 > a.srt");
     // Only the pattern without a match is named.
     assert_snapshot!(desk.say("rc-node exec --out x --out '*.png' -- touch x"), @"
@@ -293,7 +294,7 @@ fn nothing_is_missing_without_a_word() {
 
 #[test]
 fn a_step_of_a_flow_gets_all_files_of_another_with_modes_and_dates() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     let make =
         "mkdir -p d/empty; for n in $(seq 60); do echo $n > f$n; done; chmod 600 f1 f9; touch -d 2009-05-06 f1 f9";
     let count = "echo $(cat f* | wc -l) $(stat -c %a f1 f9) $(date -r f1 +%Y) $(date -r f9 +%Y) d/* > count";
@@ -308,7 +309,7 @@ fn a_step_of_a_flow_gets_all_files_of_another_with_modes_and_dates() {
 
 #[test]
 fn a_key_stands_for_the_same_task_whatever_the_dates_of_its_files() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     let submit = "rc-node submit command -p command=true --in a --out b --idempotency-key k";
     let ids = desk.run(&format!("echo 1 > a; {submit}; touch -d 2009-05-06 a; {submit}"));
     assert!(matches!(ids.split_once(' '), Some((first, second)) if first == second), "{ids}");

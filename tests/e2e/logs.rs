@@ -1,6 +1,6 @@
 //! The output of a task can be read on any device, while it runs and afterwards.
 
-use crate::device::{Device, Said, finish};
+use crate::device::{CliOutput, Device, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
 use insta::assert_snapshot;
@@ -82,7 +82,7 @@ fn logs_are_live_on_every_device_and_stay_after_the_end() {
     for running in follow {
         let (code, out, err) = running.end();
         insta::allow_duplicates! {
-            assert_snapshot!(Said { code, out, err }, @"
+            assert_snapshot!(CliOutput { code, out, err }, @"
             exit code 1
             --- stdout
             one
@@ -148,7 +148,7 @@ fn a_long_output_that_is_read_late_has_its_beginning_and_its_end() {
     let said = node.say(&["logs", &id]);
     assert!(said.err.contains("the-end\n"), "{}", said.err);
     // The task's own line may come before or after the notice of the gap.
-    let notices = Said { code: said.code, out: String::new(), err: said.err.replace("the-end\n", "") };
+    let notices = CliOutput { code: said.code, out: String::new(), err: said.err.replace("the-end\n", "") };
     assert_snapshot!(notices.masking(r"\d+ bytes of output", "[N] bytes of output"), @"
     exit code 1
     --- stderr
@@ -166,7 +166,7 @@ fn a_long_output_that_is_read_late_has_its_beginning_and_its_end() {
     assert!(said.out.len() > 300 << 10, "{} bytes: 64 KiB of the beginning, 256 KiB of the end", said.out.len());
     let said = node.say(&["result", &id]);
     assert!(said.code == 1 && said.out.len() == 64 << 10, "{}", said.err);
-    assert_snapshot!(Said { out: String::new(), ..said }.naming(&whole.to_string(), "[WHOLE]"), @"
+    assert_snapshot!(CliOutput { out: String::new(), ..said }.naming(&whole.to_string(), "[WHOLE]"), @"
     exit code 1
     --- stderr
     the-end

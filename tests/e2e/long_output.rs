@@ -1,6 +1,6 @@
 //! Long output, files and arguments are whole, or an error says what is missing and why.
 
-use crate::device::{Device, Said, finish};
+use crate::device::{CliOutput, Device, finish};
 use crate::trio::{PATIENCE, device};
 use crate::wait::until;
 use insta::assert_snapshot;
@@ -103,7 +103,7 @@ fn a_command_on_all_devices_fails_if_output_is_missing() {
     });
     let said = exec.wait_with_output().expect("it ends");
     let err = String::from_utf8_lossy(&said.stderr);
-    assert_snapshot!(Said { code: said.status.code().unwrap_or(-1), out: String::new(), err: err.into() }.lines_with("^rc-node: (done|part)"), @"
+    assert_snapshot!(CliOutput { code: said.status.code().unwrap_or(-1), out: String::new(), err: err.into() }.lines_with("^rc-node: (done|part)"), @"
     exit code 9
     --- stderr
     rc-node: done on 1 device

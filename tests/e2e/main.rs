@@ -68,4 +68,4 @@ mod urgent;
 mod wait;
 mod watch;
 
-use device::Said;
+use device::CliOutput;

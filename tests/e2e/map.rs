@@ -1,6 +1,6 @@
 //! A command for each of many files: the files travel, and the results are where the command would have written them.
 
-use crate::device::{Device, Said, finish};
+use crate::device::{CliOutput, Device, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
 use insta::assert_snapshot;
@@ -31,7 +31,7 @@ fn map(node: &Device, here: &Path, args: &[&str], files: &[&[u8]]) -> Command {
 }
 
 /// Sorts the notices before the summary, and the failed files in it, because files end in any order. Hides the device.
-pub fn sorted(said: &Said) -> Said {
+pub fn sorted(said: &CliOutput) -> CliOutput {
     let said = said.masking(r"(code \d+ on) \w+", "${1} [DEVICE]");
     let mut notices: Vec<_> = said.err.split("rc-node: ").skip(1).map(|text| format!("rc-node: {text}")).collect();
     let mut summary = notices.pop().expect("a summary");
@@ -40,7 +40,7 @@ pub fn sorted(said: &Said) -> Said {
         let files = Vec::from_iter(BTreeSet::from_iter(files.split(", ")));
         summary = format!("{counts} failed: {}\n", files.join(", "));
     }
-    Said { err: notices.concat() + &summary, ..said }
+    CliOutput { err: notices.concat() + &summary, ..said }
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a_file_counts_as_done_only_when_everything_of_it_has_arrived() {
     // More than is stored of it.
     let long = "head -c 9000000 /dev/zero | tr '\\0' x; : {}";
     let said = finish(run(&["-j1", long]), b"");
-    assert_snapshot!(sorted(&Said { out: String::new(), ..said }), @"
+    assert_snapshot!(sorted(&CliOutput { out: String::new(), ..said }), @"
     exit code 2
     --- stderr
     rc-node: p/i failed: the output is incomplete: only the first 64 KiB of each stream are here; the rest was not stored: standard output or error had 9000000 bytes, and the limit is 8 MiB; use `rc-node exec`, or let the command write a file and fetch it with --out
@@ -285,7 +285,7 @@ fn mistakes_are_named_before_anything_runs() {
 }
 
 /// Runs the last shell block of a section of the manual on a device.
-pub fn session(node: &Device, here: &Path, page: &str, heading: &str) -> Said {
+pub fn session(node: &Device, here: &Path, page: &str, heading: &str) -> CliOutput {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(page);
     let text = fs::read_to_string(path).expect("a page of the manual");
     let (_, rest) = text.split_once(&format!("# {heading}\n")).unwrap_or_else(|| panic!("no section {heading:?}"));

@@ -1,7 +1,7 @@
 //! The sandbox as users see it: a command cannot harm the device, and a task whose limits a device cannot enforce is
 //! not placed there, with the reason.
 
-use crate::device::{Device, Said, finish};
+use crate::device::{CliOutput, Device, finish};
 use crate::trio::device;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -185,7 +185,7 @@ fn control_groups_of_a_killed_node_are_removed_at_its_next_start() {
 
 /// Runs a shell line through `exec` on a device whose programs all start with `prefix`. `None` if this system cannot
 /// start programs so.
-fn exec_below(prefix: &[&str], line: &str) -> Option<Said> {
+fn exec_below(prefix: &[&str], line: &str) -> Option<CliOutput> {
     let probe = Command::new(prefix[0]).args(&prefix[1..]).arg("true").status();
     if !probe.is_ok_and(|status| status.success()) {
         eprintln!("SKIPPED: this system cannot start programs with {prefix:?}");

@@ -1,6 +1,6 @@
 //! `rc-node service` with programs that stand in for the service managers and write down how they are called.
 
-use crate::device::{Device, Said, finish};
+use crate::device::{CliOutput, Device, finish};
 use crate::wait::{PATIENCE, until};
 use insta::assert_snapshot;
 use std::fs;
@@ -42,7 +42,7 @@ impl User {
         calls.lines().map(str::to_owned).collect()
     }
 
-    fn say(&self, args: &[&str]) -> Said {
+    fn say(&self, args: &[&str]) -> CliOutput {
         let mut command = Command::new(env!("CARGO_BIN_EXE_rc-node"));
         command.env_clear().env("HOME", self.home()).args(args);
         command.env("PATH", format!("{}:/usr/bin:/bin", self.dir.path().join("bin").display()));
@@ -50,7 +50,7 @@ impl User {
     }
 
     /// Runs `service VERB --user`, because the tests may run as root.
-    fn service(&self, verb: &str, args: &[&str]) -> Said {
+    fn service(&self, verb: &str, args: &[&str]) -> CliOutput {
         self.say(&[&["service", verb, "--user"][..], args].concat())
     }
 

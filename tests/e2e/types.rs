@@ -49,7 +49,7 @@ fn names(column: &str) -> Vec<String> {
 }
 
 /// Runs a line in a shell, as a reader would.
-fn typed(device: &Device, line: &str) -> crate::device::Said {
+fn typed(device: &Device, line: &str) -> crate::device::CliOutput {
     let mut shell = Command::new("sh");
     let binary = Path::new(env!("CARGO_BIN_EXE_rc-node")).parent().expect("it lies in a directory");
     let path = std::env::join_paths([binary.to_owned(), "/usr/bin".into(), "/bin".into()]).expect("a path");

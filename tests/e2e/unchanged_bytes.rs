@@ -1,6 +1,6 @@
 //! Text and bytes of users arrive unchanged, or are refused with the reason.
 
-use crate::device::{Device, Said, finish};
+use crate::device::{CliOutput, Device, finish};
 use crate::trio::device;
 use insta::assert_snapshot;
 use std::ffi::OsStr;
@@ -77,7 +77,7 @@ fn a_file_that_is_changed_while_it_is_read_is_refused() {
     }
     let said = put.wait_with_output().expect("it has ended");
     let err = String::from_utf8_lossy(&said.stderr);
-    assert_snapshot!(Said { code: said.status.code().unwrap_or(-1), out: String::new(), err: err.into() }, @"
+    assert_snapshot!(CliOutput { code: said.status.code().unwrap_or(-1), out: String::new(), err: err.into() }, @"
     exit code 2
     --- stderr
     error: cannot read [TMP]/changing
@@ -177,11 +177,11 @@ fn every_file_of_a_command_comes_back() {
 
 /// Runs a command whose output goes to a full disk.
 #[cfg(target_os = "linux")]
-fn to_full_disk(node: &Device, args: &[&str]) -> Said {
+fn to_full_disk(node: &Device, args: &[&str]) -> CliOutput {
     let full = File::options().write(true).open("/dev/full").expect("a full disk");
     let output = node.command(args).stdout(full).output().expect("it runs");
     let err = String::from_utf8_lossy(&output.stderr).into_owned();
-    Said { code: output.status.code().unwrap_or(-1), out: String::new(), err }
+    CliOutput { code: output.status.code().unwrap_or(-1), out: String::new(), err }
 }
 
 #[cfg(target_os = "linux")]

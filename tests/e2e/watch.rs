@@ -1,18 +1,18 @@
 //! `watch` with subdirectories and patterns, with a directory that goes away, and on a share.
 
-use crate::kept_files::{Desk, stop};
+use crate::kept_files::{NodeWithWorkDir, stop};
 use crate::trio::PATIENCE;
 use crate::wait::until;
 use insta::assert_snapshot;
 
 /// The names of all tasks, which are those of their files.
-fn taken(desk: &Desk) -> String {
+fn taken(desk: &NodeWithWorkDir) -> String {
     desk.run(r#"rc-node ps -o jsonl | grep -o '"name":"[^"]*"' | cut -d '"' -f 4 | sort"#)
 }
 
 #[test]
 fn subdirectories_and_patterns_take_only_new_files_and_no_results() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     desk.run("mkdir -p in/a in/tmp; touch in/old.jpg in/old.txt in/a/old.jpg");
     let watch = |flags: &str| {
         let child = desk.start(&format!("watch in --quiet 0s {flags} -- cp {{}} {{.}}.copy.jpg"));
@@ -51,7 +51,7 @@ fn subdirectories_and_patterns_take_only_new_files_and_no_results() {
 
 #[test]
 fn a_directory_that_is_away_costs_no_file_and_repeats_none() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     desk.run("mkdir in; touch in/old");
     let watching = desk.start("watch in --quiet 0s -- 'echo {} >> all; cp {} {}.copy'");
     desk.until_said("waiting for new files", 1);
@@ -75,7 +75,7 @@ fn a_directory_that_is_away_costs_no_file_and_repeats_none() {
 /// `bindfs` plays the share: what is written to `server` causes no notification in `in`, and `stat` is cached there.
 #[test]
 fn a_growing_file_on_a_share_is_taken_once() {
-    let desk = Desk::new();
+    let desk = NodeWithWorkDir::new();
     let mount = "bindfs -o attr_timeout=8,entry_timeout=8 server in";
     if desk.say(&format!("mkdir server in; unshare --mount sh -ec '{mount}; umount in'")).code != 0 {
         assert!(std::env::var_os("CI").is_none(), "CI needs bindfs and root");

@@ -26,7 +26,7 @@ use targets::Target;
 
 /// Changed copies per parser in an ordinary run.
 const COPIES: u64 = 500;
-/// A parser that uses more processor time than this for one input hangs. Processor time does not depend on what else
+/// A parser that uses more CPU time than this for one input hangs. CPU time does not depend on what else
 /// the machine does.
 const HANG: Duration = Duration::from_secs(20);
 /// The memory limit of the process. Beyond it an allocation fails and the run ends.
@@ -43,7 +43,7 @@ fn inputs(target: &Target) -> Vec<Vec<u8>> {
     names.iter().map(|path| std::fs::read(path).unwrap()).chain((target.seeds)()).collect()
 }
 
-/// The processor time that this process has used.
+/// The CPU time that this process has used.
 fn used() -> Duration {
     use rustix::time::{ClockId, clock_gettime};
     clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap()

@@ -3,7 +3,7 @@
 //!
 //! Does not know the host's network, or what runs on the host.
 
-use crate::device::{Said, finish};
+use crate::device::{CliOutput, finish};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::chown;
@@ -108,7 +108,7 @@ impl Host {
     }
 
     /// Runs a line in the user's shell.
-    pub fn say(&self, line: &str) -> Said {
+    pub fn say(&self, line: &str) -> CliOutput {
         finish(self.shell(line), b"")
     }
 
@@ -162,7 +162,7 @@ impl Host {
     }
 }
 
-fn succeeded(line: &str, said: &Said) -> String {
+fn succeeded(line: &str, said: &CliOutput) -> String {
     assert_eq!(said.code, 0, "{line}\n{}{}", said.out, said.err);
     said.out.trim_end_matches('\n').to_owned()
 }

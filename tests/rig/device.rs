@@ -23,13 +23,13 @@ const LOG_LINES_SHOWN: usize = 60;
 
 /// The exit code and output of a command.
 #[derive(Debug)]
-pub struct Said {
+pub struct CliOutput {
     pub code: i32,
     pub out: String,
     pub err: String,
 }
 
-impl Said {
+impl CliOutput {
     /// The standard output as JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("{error}: {self:?}"))
@@ -140,7 +140,7 @@ impl Device {
     }
 
     /// Runs a command and returns what it prints.
-    pub fn say(&self, args: &[&str]) -> Said {
+    pub fn say(&self, args: &[&str]) -> CliOutput {
         finish(self.command(args), b"")
     }
 
@@ -206,7 +206,7 @@ impl Device {
 }
 
 /// Runs a command with `stdin` as its input and kills it if it takes too long.
-pub fn finish(mut command: Command, stdin: &[u8]) -> Said {
+pub fn finish(mut command: Command, stdin: &[u8]) -> CliOutput {
     // Files instead of pipes, because nothing has to read them while the command runs.
     let mut files = [(); 3].map(|()| tempfile::tempfile().expect("a temporary file"));
     files[0].write_all(stdin).expect("room");
@@ -225,7 +225,7 @@ pub fn finish(mut command: Command, stdin: &[u8]) -> Said {
         }
     };
     let [_, out, err] = files.each_mut().map(read);
-    Said { code: status.code().unwrap_or(-1), out, err }
+    CliOutput { code: status.code().unwrap_or(-1), out, err }
 }
 
 fn read(file: &mut File) -> String {

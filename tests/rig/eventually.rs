@@ -8,7 +8,7 @@ pub const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// An answer to the question whether a condition holds: `true`, `Some` or `Ok` if it does.
-pub trait Look {
+pub trait PollResult {
     /// The result once the condition holds.
     type Found;
     /// The state before that, for the message of a failure.
@@ -16,7 +16,7 @@ pub trait Look {
     fn found(self) -> Result<Self::Found, Self::Seen>;
 }
 
-impl Look for bool {
+impl PollResult for bool {
     type Found = ();
     type Seen = Self;
     fn found(self) -> Result<(), Self> {
@@ -24,7 +24,7 @@ impl Look for bool {
     }
 }
 
-impl<T> Look for Option<T> {
+impl<T> PollResult for Option<T> {
     type Found = T;
     type Seen = Option<()>;
     fn found(self) -> Result<T, Option<()>> {
@@ -32,7 +32,7 @@ impl<T> Look for Option<T> {
     }
 }
 
-impl<T, E: Debug> Look for Result<T, E> {
+impl<T, E: Debug> PollResult for Result<T, E> {
     type Found = T;
     type Seen = E;
     fn found(self) -> Self {
@@ -41,7 +41,7 @@ impl<T, E: Debug> Look for Result<T, E> {
 }
 
 /// Repeats `look` until the condition holds.
-pub async fn eventually<L: Look>(what: &str, mut look: impl AsyncFnMut() -> L) -> L::Found {
+pub async fn eventually<L: PollResult>(what: &str, mut look: impl AsyncFnMut() -> L) -> L::Found {
     let deadline = Instant::now() + PATIENCE;
     loop {
         match look().await.found() {

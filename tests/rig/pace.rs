@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// A promised time covers a chain of steps: a process notices something, asks others, writes to disk, answers. Each
-/// step waits for the processor at most as long as starting a whole process takes at that moment, and no chain that is
+/// step waits for the CPU at most as long as starting a whole process takes at that moment, and no chain that is
 /// measured here is longer than this.
 const STEPS: u32 = 10;
 

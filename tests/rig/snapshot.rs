@@ -1,9 +1,9 @@
 //! The text of a finished command for `insta::assert_snapshot!`: exit code, standard output and standard error.
 //!
 //! [`FILTERS`] hide the values that vary wherever they are printed. Any other duration, size or device name may be the
-//! subject of a test, so a test in which one varies hides it itself, with [`Said::masking`].
+//! subject of a test, so a test in which one varies hides it itself, with [`CliOutput::masking`].
 
-use crate::Said;
+use crate::CliOutput;
 use regex::{Captures, Regex};
 use std::fmt;
 use std::sync::LazyLock;
@@ -50,7 +50,7 @@ pub fn normalise(text: &str) -> String {
     FILTERS.iter().fold(text.to_owned(), |text, (pattern, replacement)| replace(&text, pattern, replacement))
 }
 
-impl Said {
+impl CliOutput {
     fn edited(&self, edit: impl Fn(&str) -> String) -> Self {
         Self { code: self.code, out: edit(&self.out), err: edit(&self.err) }
     }
@@ -88,7 +88,7 @@ impl Said {
     }
 }
 
-impl fmt::Display for Said {
+impl fmt::Display for CliOutput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "exit code {}", self.code)?;
         for (name, text) in [("stdout", normalise(&self.out)), ("stderr", normalise(&self.err))] {

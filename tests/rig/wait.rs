@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Pause between two looks: three times as long as the last look took, within these limits. Tests that wait by starting
-/// programs would otherwise keep the processor from what they wait for.
+/// programs would otherwise keep the CPU from what they wait for.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 

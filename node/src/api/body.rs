@@ -1,6 +1,6 @@
 //! Reads a request's body with a size limit that depends on whether it holds one task or many.
 
-use super::problem::{Code, LARGE_HINT, MANY_HINT, Problem};
+use super::problem::{ApiProblem, ErrorCode, LARGE_HINT, MANY_HINT};
 use crate::base::blocking::compute;
 use crate::base::text::{self, NotText};
 use axum::body::{Body, BodyDataStream};
@@ -20,12 +20,12 @@ const DISCARD_BYTES_MAX: usize = 512 * 1024 * 1024;
 const DISCARD_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Reads the body as UTF-8, or refuses it if it is too large; `payload_bytes_max` is the longest payload of a task.
-pub(super) async fn read(headers: &HeaderMap, body: Body, payload_bytes_max: u64) -> Result<Vec<u8>, Problem> {
+pub(super) async fn read(headers: &HeaderMap, body: Body, payload_bytes_max: u64) -> Result<Vec<u8>, ApiProblem> {
     read_if(headers, body, payload_bytes_max, is_list).await
 }
 
 /// Reads the body of a batch or a flow, which can be too large as a whole even if no task is.
-pub(super) async fn read_many(headers: &HeaderMap, body: Body, payload_bytes_max: u64) -> Result<Vec<u8>, Problem> {
+pub(super) async fn read_many(headers: &HeaderMap, body: Body, payload_bytes_max: u64) -> Result<Vec<u8>, ApiProblem> {
     read_if(headers, body, payload_bytes_max, |_| true).await
 }
 
@@ -35,7 +35,7 @@ async fn read_if(
     mut body: Body,
     payload_bytes_max: u64,
     has_many: fn(&[u8]) -> bool,
-) -> Result<Vec<u8>, Problem> {
+) -> Result<Vec<u8>, ApiProblem> {
     let one = usize::try_from(payload_bytes_max).unwrap_or(usize::MAX).saturating_add(REST_BYTES_MAX);
     let many = MANY_BYTES_MAX.max(one);
     let too_large = |has_many: bool| {
@@ -46,7 +46,7 @@ async fn read_if(
                 LARGE_HINT,
             ),
         };
-        Problem::new(Code::TooLarge, format!("the body is longer than {why}")).hint(hint)
+        ApiProblem::new(ErrorCode::TooLarge, format!("the body is longer than {why}")).hint(hint)
     };
     let announced = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let waits = headers.contains_key(header::EXPECT);
@@ -79,13 +79,14 @@ pub(super) fn with_pauses_up_to(limit: Duration, body: Body) -> Body {
 }
 
 /// The client has not sent all of the body.
-pub(super) fn ends_early(error: &axum::Error) -> Problem {
-    Problem::new(Code::InvalidRequest, format!("the body ends early: {error}"))
+pub(super) fn ends_early(error: &axum::Error) -> ApiProblem {
+    ApiProblem::new(ErrorCode::InvalidRequest, format!("the body ends early: {error}"))
 }
 
 /// The body as UTF-8 without a byte-order mark, as the JSON parsers need it.
-pub(super) fn decoded(bytes: Vec<u8>) -> Result<Vec<u8>, Problem> {
-    let refused = |error: NotText| Problem::new(Code::InvalidRequest, format!("`body`: {error}")).hint(error.hint());
+pub(super) fn decoded(bytes: Vec<u8>) -> Result<Vec<u8>, ApiProblem> {
+    let refused =
+        |error: NotText| ApiProblem::new(ErrorCode::InvalidRequest, format!("`body`: {error}")).hint(error.hint());
     text::decode(bytes).map(String::into_bytes).map_err(refused)
 }
 
@@ -133,7 +134,7 @@ mod tests {
     #[tokio::test]
     async fn a_batch_that_is_too_large_is_split_and_a_task_becomes_a_blob() {
         let body = |bytes: usize| Body::from(format!("{{{}", " ".repeat(bytes)));
-        let hint = |result: Result<Vec<u8>, Problem>| result.unwrap_err().hint.unwrap_or_default();
+        let hint = |result: Result<Vec<u8>, ApiProblem>| result.unwrap_err().hint.unwrap_or_default();
         let headers = HeaderMap::new();
         assert_eq!(&*hint(read_many(&headers, body(MANY_BYTES_MAX), 0).await), MANY_HINT);
         assert_eq!(&*hint(read(&headers, body(REST_BYTES_MAX), 0).await), LARGE_HINT);

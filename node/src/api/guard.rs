@@ -4,10 +4,10 @@
 
 mod advice;
 
-use super::page::{Page, Session};
-use super::problem::{Code, Problem};
-use super::serve::Near;
-use super::token::Token;
+use super::page::{BrowserSession, WebPage};
+use super::problem::{ApiProblem, ErrorCode};
+use super::serve::FromLoopback;
+use super::token::ApiToken;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, header};
 use axum::middleware::Next;
@@ -17,19 +17,19 @@ use std::sync::Arc;
 
 /// The secrets that let requests in, and what they are for.
 #[derive(Clone)]
-pub(super) struct Keys {
-    pub(super) token: Token,
-    pub(super) page: Arc<Page>,
+pub(super) struct AccessSecrets {
+    pub(super) token: ApiToken,
+    pub(super) page: Arc<WebPage>,
     /// The paths of `POST` requests that only ask something.
     pub(super) questions: [&'static str; 3],
 }
 
 /// Passes the request on, or refuses it.
-pub(super) async fn check(State(keys): State<Keys>, request: Request, next: Next) -> Response {
+pub(super) async fn check(State(keys): State<AccessSecrets>, request: Request, next: Next) -> Response {
     match allow(&keys, &request) {
         Ok(()) => next.run(request).await,
         Err(mut problem) => {
-            let is_unauthorized = &*problem.code == Code::Unauthorized.word();
+            let is_unauthorized = &*problem.code == ErrorCode::Unauthorized.word();
             let has_wrong_token = is_unauthorized && matches!(bearer_token(request.headers()), Ok(Some(_)));
             if is_unauthorized && is_near(&request) {
                 problem = problem.hint(advice::with_token(&keys.token, request).await);
@@ -46,7 +46,7 @@ pub(super) async fn check(State(keys): State<Keys>, request: Request, next: Next
 
 /// Whether a program on this device sent the request.
 pub(super) fn is_near(request: &Request) -> bool {
-    request.extensions().get::<Near>().is_some()
+    request.extensions().get::<FromLoopback>().is_some()
 }
 
 /// Whether the path is one of the older system.
@@ -60,20 +60,23 @@ fn is_change(request: &Request, questions: &[&str]) -> bool {
 }
 
 /// Refuses requests under a foreign name, and changes that a page of another origin asks for.
-pub(super) fn from_here(request: &Request) -> Result<(), Problem> {
+pub(super) fn from_here(request: &Request) -> Result<(), ApiProblem> {
     let headers = request.headers();
     let host = one(headers, &header::HOST)?;
     // Anyone can make a host name point at this machine, but not an address.
     if !host.is_some_and(names_this_machine) {
-        return Err(Problem::new(Code::Forbidden, format!("the Host header is {:?}", host.unwrap_or("nothing")))
-            .hint("use an address or localhost in the URL"));
+        return Err(ApiProblem::new(
+            ErrorCode::Forbidden,
+            format!("the Host header is {:?}", host.unwrap_or("nothing")),
+        )
+        .hint("use an address or localhost in the URL"));
     }
     let changes = !matches!(*request.method(), Method::GET | Method::HEAD);
     if changes && let Some(origin) = one(headers, &header::ORIGIN)? {
         let from = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
         if from != host {
-            return Err(Problem::new(
-                Code::Forbidden,
+            return Err(ApiProblem::new(
+                ErrorCode::Forbidden,
                 format!("web pages from {origin:?} may not change anything here"),
             ));
         }
@@ -83,19 +86,19 @@ pub(super) fn from_here(request: &Request) -> Result<(), Problem> {
 
 /// Whether a signed-in browser may do this. It also sends its cookie with requests that come from pages at other ports
 /// of this device.
-fn allow_browser(session: &Session, request: &Request, questions: &[&str]) -> Result<(), Problem> {
+fn allow_browser(session: &BrowserSession, request: &Request, questions: &[&str]) -> Result<(), ApiProblem> {
     let site = one(request.headers(), &header::HeaderName::from_static("sec-fetch-site"))?;
     if !matches!(site, None | Some("same-origin" | "none")) {
-        return Err(Problem::new(Code::Forbidden, "the request comes from another web page"));
+        return Err(ApiProblem::new(ErrorCode::Forbidden, "the request comes from another web page"));
     }
     if session.read_only && is_change(request, questions) {
-        return Err(Problem::new(Code::ReadOnly, "it was signed in with --read-only")
+        return Err(ApiProblem::new(ErrorCode::ReadOnly, "it was signed in with --read-only")
             .hint("`rc-node open` signs in a browser that may change things"));
     }
     Ok(())
 }
 
-fn allow(Keys { token, page, questions }: &Keys, request: &Request) -> Result<(), Problem> {
+fn allow(AccessSecrets { token, page, questions }: &AccessSecrets, request: &Request) -> Result<(), ApiProblem> {
     from_here(request)?;
     let headers = request.headers();
     let shown = bearer_token(headers)?;
@@ -109,22 +112,22 @@ fn allow(Keys { token, page, questions }: &Keys, request: &Request) -> Result<()
             None => "there is no `Authorization: Bearer …` header",
         },
     };
-    Err(Problem::new(Code::Unauthorized, why)
+    Err(ApiProblem::new(ErrorCode::Unauthorized, why)
         .hint(format!("the token is in the file `{}` of the node's data directory", super::TOKEN_FILE)))
 }
 
-fn bearer_token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
+fn bearer_token(headers: &HeaderMap) -> Result<Option<&str>, ApiProblem> {
     let credentials = one(headers, &header::AUTHORIZATION)?.and_then(|value| value.split_once(' '));
     Ok(credentials.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, token)| token))
 }
 
-fn one<'a>(headers: &'a HeaderMap, name: &header::HeaderName) -> Result<Option<&'a str>, Problem> {
+fn one<'a>(headers: &'a HeaderMap, name: &header::HeaderName) -> Result<Option<&'a str>, ApiProblem> {
     let mut values = headers.get_all(name).iter();
     let first = values.next();
     let text = first.map(|value| value.to_str()).transpose();
     match (text, values.next()) {
         (Ok(text), None) => Ok(text),
-        _ => Err(Problem::new(Code::InvalidRequest, format!("the {name} header is malformed or given twice"))),
+        _ => Err(ApiProblem::new(ErrorCode::InvalidRequest, format!("the {name} header is malformed or given twice"))),
     }
 }
 

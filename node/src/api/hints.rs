@@ -1,23 +1,27 @@
 //! Adds hints to 404 answers: whether the id belongs to something of another kind, and the names of devices that did
 //! not answer.
 
-use crate::api::problem::{Code, Problem};
-use crate::api::state::App;
+use crate::api::problem::{ApiProblem, ErrorCode};
+use crate::api::state::AppState;
 use crate::node::api::NodeApi;
 use axum::response::{IntoResponse, Response};
 
 /// An improved answer for a `problem` with this path, if there is one.
-pub(in crate::api) async fn explain<N: NodeApi>(app: &App<N>, path: &str, problem: Problem) -> Option<Response> {
-    let code = Code::from_word(&problem.code)?;
-    let is_lost = matches!(code, Code::NotFound | Code::NoBatch | Code::Unknown);
+pub(in crate::api) async fn explain<N: NodeApi>(
+    app: &AppState<N>,
+    path: &str,
+    problem: ApiProblem,
+) -> Option<Response> {
+    let code = ErrorCode::from_word(&problem.code)?;
+    let is_lost = matches!(code, ErrorCode::NotFound | ErrorCode::NoBatch | ErrorCode::Unknown);
     if is_lost { Some(described(app, code, path, problem).await.into_response()) } else { None }
 }
 
-async fn described<N: NodeApi>(app: &App<N>, code: Code, path: &str, mut problem: Problem) -> Problem {
+async fn described<N: NodeApi>(app: &AppState<N>, code: ErrorCode, path: &str, mut problem: ApiProblem) -> ApiProblem {
     let mut parts = path.strip_prefix("/v1/").unwrap_or_default().split('/');
     let (kind, id) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default().to_ascii_lowercase());
     match code {
-        Code::NotFound => {
+        ErrorCode::NotFound => {
             if let Ok(batch) = id.parse()
                 && let Ok((found, _)) = app.node().batch(batch, Vec::new()).await
                 && !found.statuses.is_empty()
@@ -25,7 +29,7 @@ async fn described<N: NodeApi>(app: &App<N>, code: Code, path: &str, mut problem
                 return problem.hint(format!("{id} is a batch or a flow: rc-node batch show {id}"));
             }
         }
-        Code::NoBatch => {
+        ErrorCode::NoBatch => {
             if kind == "flows" {
                 problem.title = "there is no such flow".into();
                 problem = problem.hint("`rc-node flow ls` lists the cluster's flows");

@@ -2,7 +2,7 @@
 //! where an answer holds many results, each is loaded as a whole.
 
 use super::model::ResultView;
-use super::problem::{Code, Problem};
+use super::problem::{ApiProblem, ErrorCode};
 use crate::data::blobs::{BlobError, BlobReader, BodyBlobs};
 use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
@@ -23,7 +23,7 @@ fn body_of(report: &TaskReport) -> Option<BlobRef> {
 }
 
 /// Loads the whole result into the report, for answers with many results.
-pub(super) async fn whole<N: NodeApi>(node: &N, report: &mut TaskReport) -> Result<(), Problem> {
+pub(super) async fn whole<N: NodeApi>(node: &N, report: &mut TaskReport) -> Result<(), ApiProblem> {
     if let (Some(blob), Some(blobs), Some(outcome)) = (body_of(report), node.blobs(), &mut report.outcome) {
         let refs = BodyBlobs { body: None, ..BodyBlobs::of(&outcome.body) };
         let body = blobs.load(blob, blobs.payload_bytes_max().max(blob.bytes)).await.map_err(unreachable)?;
@@ -33,7 +33,11 @@ pub(super) async fn whole<N: NodeApi>(node: &N, report: &mut TaskReport) -> Resu
 }
 
 /// Answers with the result object; a long result is streamed from the disk without being loaded into memory.
-pub(super) async fn result<N: NodeApi>(node: &N, report: &TaskReport, view: ResultView) -> Result<Response, Problem> {
+pub(super) async fn result<N: NodeApi>(
+    node: &N,
+    report: &TaskReport,
+    view: ResultView,
+) -> Result<Response, ApiProblem> {
     let (Some(blob), Some(blobs)) = (body_of(report), node.blobs()) else {
         return Ok(axum::Json(view).into_response());
     };
@@ -43,7 +47,7 @@ pub(super) async fn result<N: NodeApi>(node: &N, report: &TaskReport, view: Resu
             fields.retain(|name, _| !IN_BODY.contains(&name.as_str()));
             serde_json::to_vec(&fields).unwrap_or_default()
         }
-        _ => return Err(Problem::new(Code::Busy, "the result cannot be written")),
+        _ => return Err(ApiProblem::new(ErrorCode::Busy, "the result cannot be written")),
     };
     // Join two JSON objects: drop the first one's closing brace and the second one's opening brace.
     head.pop();
@@ -60,7 +64,7 @@ pub(super) fn chunks(reader: BlobReader) -> impl Stream<Item = Result<Bytes, Blo
     stream::try_unfold(reader, |mut reader| async move { Ok(reader.next().await?.map(|data| (data, reader))) })
 }
 
-fn unreachable(error: BlobError) -> Problem {
-    Problem::new(Code::BlobMissing, format!("the task's result is not available now: {error}"))
+fn unreachable(error: BlobError) -> ApiProblem {
+    ApiProblem::new(ErrorCode::BlobMissing, format!("the task's result is not available now: {error}"))
         .hint("try again when the devices that have it are online; `rc-node peers` shows which are offline")
 }

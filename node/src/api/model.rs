@@ -27,19 +27,21 @@ mod tests;
 
 pub use crate::base::parse_error::without_place;
 pub use crate::base::timestamp::{parse_rfc3339, rfc3339};
-pub use crate::model::catalog::{MODULE_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, TEMPLATE_KEPT_AS, is_keeper};
+pub use crate::model::catalog::{
+    MODULE_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, TEMPLATE_KEPT_AS, is_system_task,
+};
 pub use crate::model::reasons::{AttemptEnd, CodedReason, ReasonKind};
 pub use crate::observe::states::{DeviceState, OpenAttempt, SkippedRun};
 pub use crate::plan::request::head::BatchHead;
-pub use crate::plan::request::links::Links;
-pub use crate::plan::request::number::Invalid;
+pub use crate::plan::request::links::TaskLinks;
+pub use crate::plan::request::number::InvalidRequest;
 pub use crate::plan::request::priority::parse_priority;
-pub use crate::plan::request::registered::{Registered, check_type, mistyped};
+pub use crate::plan::request::registered::{RegisteredModule, check_type, mistyped};
 pub use crate::plan::request::requirements::{GB_BYTES, REQUIREMENT_WORDS, unseen_device};
 pub use crate::plan::request::{TaskRequest, current_name, noted_batch, task_fields};
 pub use crate::running::conventions::{BUILT_IN_TYPES, NO_TIMEOUT, PURE_TASK_TYPES, SECONDS_MAX};
-pub use crate::running::fill::used_names;
-pub use crate::running::spelling::{holds_text, is_meant_as_text, keep_spelling};
+pub use crate::running::interpolate::used_names;
+pub use crate::running::number_literals::{holds_text, is_meant_as_text, keep_spelling};
 pub(crate) use batch::{BATCH_BYTES_MAX, JSON_LINES, LARGE_BATCH_TASKS_MAX};
 pub use batch::{
     BatchAccepted, BatchDone, BatchRequest, BatchTaskView, BatchView, DeviceShareView, FORGOTTEN, OFFLINE, UnfitView,
@@ -56,7 +58,7 @@ pub use forecast::{ExtraRequest, ForecastView, SimulateRequest, SimulateView, Ta
 pub use log::{LogLines, LogView};
 pub use log_place::LogPlace;
 pub use names::{distinct, matching};
-pub use outcome::{ErrorView, ResultView, Usage};
+pub use outcome::{ErrorView, ResultView, UsageView};
 pub use policy::{LimitView, PauseRequest, PolicyView, ReadingsView, ReasonView, parse_limits, parse_pause};
 pub use schedule::{ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork};
 pub use series::{DeviceSeriesView, MeasureView, SeriesView};
@@ -69,6 +71,12 @@ pub use template::{check_template, check_types};
 pub use why::{ContentionView, DecidedView, ExplainRowView, ExplainView, ExplainedView, WouldRunView};
 
 use rc_scheduler::DeviceId;
+
+// The names of earlier releases.
+pub use self::{
+    InvalidRequest as Invalid, RegisteredModule as Registered, TaskLinks as Links, UsageView as Usage,
+    is_system_task as is_keeper,
+};
 
 /// Maps devices to names.
 pub trait DeviceNames {

@@ -4,52 +4,52 @@ mod files;
 mod sessions;
 
 pub(super) use files::answer;
-pub(super) use sessions::{CODE_TTL, SESSION_TTL, Session};
+pub(super) use sessions::{BrowserSession, CODE_TTL, SESSION_TTL};
 
-use super::problem::{Code, Problem};
+use super::problem::{ApiProblem, ErrorCode};
 use crate::config::PageReach;
 use axum::http::{HeaderMap, header};
-use sessions::Sessions;
+use sessions::BrowserSessions;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// The page of a node; closed until the HTTP port is open.
 #[derive(Default)]
-pub(super) struct Page(OnceLock<Open>);
+pub(super) struct WebPage(OnceLock<OpenPage>);
 
 /// A page that browsers can reach.
-pub(super) struct Open {
+pub(super) struct OpenPage {
     reach: PageReach,
     address: SocketAddr,
     pub(super) is_encrypted: bool,
-    sessions: Mutex<Sessions>,
+    sessions: Mutex<BrowserSessions>,
 }
 
-impl Page {
+impl WebPage {
     /// Opens the page on a port. The browsers that were signed in before a restart still are.
     pub(super) fn open(&self, reach: PageReach, address: SocketAddr, is_encrypted: bool, data_dir: &Path) {
-        let sessions = Mutex::new(Sessions::load(data_dir));
+        let sessions = Mutex::new(BrowserSessions::load(data_dir));
         // A node has one HTTP port, so there is no second call.
-        let _ = self.0.set(Open { reach, address, is_encrypted, sessions });
+        let _ = self.0.set(OpenPage { reach, address, is_encrypted, sessions });
     }
 
     /// The open page, for a browser on this device or elsewhere.
-    pub(super) fn reached(&self, is_near: bool) -> Result<&Open, Problem> {
+    pub(super) fn reached(&self, is_near: bool) -> Result<&OpenPage, ApiProblem> {
         let open = self.0.get().filter(|open| open.reach != PageReach::Off);
         let open = open.ok_or_else(|| {
-            Problem::new(Code::NoRoute, "this node serves no page")
+            ApiProblem::new(ErrorCode::NoRoute, "this node serves no page")
                 .hint("start it without `--page off` and `--http off`")
         })?;
         if !is_near && open.reach != PageReach::Lan {
-            return Err(Problem::new(Code::Forbidden, "the page is only for browsers on this device")
+            return Err(ApiProblem::new(ErrorCode::Forbidden, "the page is only for browsers on this device")
                 .hint("its owner can start it with `--page lan`"));
         }
         Ok(open)
     }
 
     /// The session of a browser, if it is signed in and may be used from where the request comes.
-    pub(super) fn session(&self, headers: &HeaderMap, is_near: bool) -> Option<Session> {
+    pub(super) fn session(&self, headers: &HeaderMap, is_near: bool) -> Option<BrowserSession> {
         let open = self.reached(is_near).ok()?;
         let cookies = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
         let mut pairs = cookies.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
@@ -58,13 +58,13 @@ impl Page {
     }
 }
 
-impl Open {
+impl OpenPage {
     /// Browsers send cookies to all ports of a host, so each port has a name of its own.
     pub(super) fn cookie(&self) -> String {
         format!("rc-session-{}", self.address.port())
     }
 
-    pub(super) fn sessions(&self) -> MutexGuard<'_, Sessions> {
+    pub(super) fn sessions(&self) -> MutexGuard<'_, BrowserSessions> {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -79,15 +79,16 @@ impl Open {
     }
 
     /// The port's address for other devices. `listening` are the addresses at which they reach this one.
-    pub(super) fn in_network(&self, listening: &[String]) -> Result<SocketAddr, Problem> {
+    pub(super) fn in_network(&self, listening: &[String]) -> Result<SocketAddr, ApiProblem> {
         let ip = self.address.ip();
         if self.reach != PageReach::Lan || ip.is_loopback() {
-            return Err(Problem::new(Code::Forbidden, "the page is only for browsers on this device")
+            return Err(ApiProblem::new(ErrorCode::Forbidden, "the page is only for browsers on this device")
                 .hint("start the node with `--page lan`"));
         }
         let found = if ip.is_unspecified() { listening.iter().find_map(|address| ip_of(address)) } else { Some(ip) };
         found.map(|ip| SocketAddr::new(ip, self.address.port())).ok_or_else(|| {
-            Problem::new(Code::NoAnswer, "this device has no address in a network").hint("connect it to your Wi-Fi")
+            ApiProblem::new(ErrorCode::NoAnswer, "this device has no address in a network")
+                .hint("connect it to your Wi-Fi")
         })
     }
 }

@@ -1,12 +1,12 @@
 //! Errors as `application/problem+json` (RFC 9457) with a stable `code`, an explanation and a suggestion.
 
-use super::model::Invalid;
+use super::model::InvalidRequest;
 use crate::data::blobs::BlobError;
 use crate::device::policy::PolicyError;
 use crate::observe::reports::DriverError;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use rc_scheduler::{Refusal, SpecError, TaskId};
+use rc_scheduler::{CommandRefusal, SpecError, TaskId};
 use serde::{Deserialize, Serialize};
 
 /// Suggestion for a request with too many or too large tasks.
@@ -20,9 +20,9 @@ macro_rules! codes {
     ($($(#[$meta:meta])* $variant:ident $word:literal $status:ident $title:literal,)+) => {
         /// The kind of problem. The words are stable, so programs can compare them.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        pub enum Code { $($(#[$meta])* $variant,)+ }
+        pub enum ErrorCode { $($(#[$meta])* $variant,)+ }
 
-        impl Code {
+        impl ErrorCode {
             #[cfg(test)]
             pub(crate) const ALL: &[Self] = &[$(Self::$variant),+];
 
@@ -112,7 +112,8 @@ codes! {
 #[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
 #[error("{title}: {detail}")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Problem {
+#[cfg_attr(test, schemars(rename = "Problem"))]
+pub struct ApiProblem {
     /// A URN for the kind of problem.
     #[serde(rename = "type", default)]
     pub kind: Box<str>,
@@ -135,9 +136,9 @@ pub struct Problem {
     pub matches: Vec<String>,
 }
 
-impl Problem {
+impl ApiProblem {
     /// A problem of this kind.
-    pub fn new(code: Code, detail: impl Into<Box<str>>) -> Self {
+    pub fn new(code: ErrorCode, detail: impl Into<Box<str>>) -> Self {
         Self {
             kind: format!("urn:rc-node:problem:{}", code.word()).into(),
             title: code.title().into(),
@@ -161,69 +162,73 @@ impl Problem {
     pub fn ambiguous(text: &str, ids: &[TaskId]) -> Self {
         let detail = format!("at least {} ids start with {text:?}", ids.len());
         let matches = ids.iter().map(TaskId::to_string).collect();
-        Self { matches, ..Self::new(Code::Ambiguous, detail).hint("give more characters of the id") }
+        Self { matches, ..Self::new(ErrorCode::Ambiguous, detail).hint("give more characters of the id") }
     }
 }
 
-impl From<Invalid> for Problem {
-    fn from(invalid: Invalid) -> Self {
+impl From<InvalidRequest> for ApiProblem {
+    fn from(invalid: InvalidRequest) -> Self {
         if invalid.too_large {
-            return Self::new(Code::TooLarge, invalid.to_string()).hint(LARGE_HINT);
+            return Self::new(ErrorCode::TooLarge, invalid.to_string()).hint(LARGE_HINT);
         }
-        Self::new(Code::InvalidRequest, invalid.to_string())
+        Self::new(ErrorCode::InvalidRequest, invalid.to_string())
     }
 }
 
-impl From<PolicyError> for Problem {
+impl From<PolicyError> for ApiProblem {
     fn from(error: PolicyError) -> Self {
         let text = error.to_string();
         match error {
-            PolicyError::Rules(_) => Self::new(Code::Policy, text).hint("`rc-node policy show` lists the limits"),
-            PolicyError::Fixed(_) => Self::new(Code::Policy, text).hint("start the node without that flag or variable"),
-            PolicyError::Store(_) => Self::new(Code::Storage, text).hint("free some space; nothing was changed"),
-            PolicyError::Stopping => Self::new(Code::Stopping, text).hint("restart the node"),
+            PolicyError::Rules(_) => Self::new(ErrorCode::Policy, text).hint("`rc-node policy show` lists the limits"),
+            PolicyError::Fixed(_) => {
+                Self::new(ErrorCode::Policy, text).hint("start the node without that flag or variable")
+            }
+            PolicyError::Store(_) => Self::new(ErrorCode::Storage, text).hint("free some space; nothing was changed"),
+            PolicyError::Stopping => Self::new(ErrorCode::Stopping, text).hint("restart the node"),
         }
     }
 }
 
-impl From<BlobError> for Problem {
+impl From<BlobError> for ApiProblem {
     fn from(error: BlobError) -> Self {
         let text = error.to_string();
         match error {
-            _ if error.is_full() => Self::new(Code::BlobsFull, text).hint(FULL_HINT),
-            BlobError::TooLong { .. } => Self::new(Code::TooLarge, text),
-            BlobError::Missing { .. } | BlobError::Damaged(_) => Self::new(Code::BlobMissing, text).hint(MISSING_HINT),
-            _ => Self::new(Code::Storage, text).hint("see the node's log"),
+            _ if error.is_full() => Self::new(ErrorCode::BlobsFull, text).hint(FULL_HINT),
+            BlobError::TooLong { .. } => Self::new(ErrorCode::TooLarge, text),
+            BlobError::Missing { .. } | BlobError::Damaged(_) => {
+                Self::new(ErrorCode::BlobMissing, text).hint(MISSING_HINT)
+            }
+            _ => Self::new(ErrorCode::Storage, text).hint("see the node's log"),
         }
     }
 }
 
-impl From<DriverError> for Problem {
+impl From<DriverError> for ApiProblem {
     fn from(error: DriverError) -> Self {
         let text = error.to_string();
         match error {
-            DriverError::Stopping => Self::new(Code::Stopping, text).hint("restart the node"),
-            DriverError::Busy => Self::new(Code::Busy, text).hint("try again in a moment"),
-            DriverError::NotFound => Self::new(Code::NotFound, "all devices answered, and none has it")
+            DriverError::Stopping => Self::new(ErrorCode::Stopping, text).hint("restart the node"),
+            DriverError::Busy => Self::new(ErrorCode::Busy, text).hint("try again in a moment"),
+            DriverError::NotFound => Self::new(ErrorCode::NotFound, "all devices answered, and none has it")
                 .hint("`rc-node ps` lists the cluster's tasks"),
             DriverError::Unknown(silent) => {
                 let names: Vec<_> = silent.iter().take(8).map(ToString::to_string).collect();
-                Self::new(Code::Unknown, format!("{text} ({})", names.join(", ")))
+                Self::new(ErrorCode::Unknown, format!("{text} ({})", names.join(", ")))
                     .hint("try again when they are online; `rc-node peers` shows which devices are offline")
             }
             DriverError::Refused(refusal) => refused(refusal),
-            DriverError::PayloadTooLarge { .. } => Self::new(Code::TooLarge, text).hint(LARGE_HINT),
-            DriverError::BlobsFull(_) => Self::new(Code::BlobsFull, text).hint(FULL_HINT),
-            DriverError::BlobMissing(_) => Self::new(Code::BlobMissing, text).hint(MISSING_HINT),
+            DriverError::PayloadTooLarge { .. } => Self::new(ErrorCode::TooLarge, text).hint(LARGE_HINT),
+            DriverError::BlobsFull(_) => Self::new(ErrorCode::BlobsFull, text).hint(FULL_HINT),
+            DriverError::BlobMissing(_) => Self::new(ErrorCode::BlobMissing, text).hint(MISSING_HINT),
         }
     }
 }
 
-fn refused(refusal: Refusal) -> Problem {
+fn refused(refusal: CommandRefusal) -> ApiProblem {
     match refusal {
-        Refusal::Spec { index, error } => {
+        CommandRefusal::Spec { index, error } => {
             let code = match error {
-                SpecError::PayloadTooLarge(_) | SpecError::SpecTooLarge(_) => Code::TooLarge,
+                SpecError::PayloadTooLarge(_) | SpecError::SpecTooLarge(_) => ErrorCode::TooLarge,
                 SpecError::NoTaskType
                 | SpecError::TooManyBlobs(_)
                 | SpecError::TooManyDependencies(_)
@@ -233,34 +238,36 @@ fn refused(refusal: Refusal) -> Problem {
                 | SpecError::BadUse(_)
                 | SpecError::CopiesDoHarm
                 | SpecError::CopiesOfExclusive
-                | SpecError::BatchPlace(_) => Code::InvalidRequest,
+                | SpecError::BatchPlace(_) => ErrorCode::InvalidRequest,
             };
-            Problem::new(code, format!("task {index}: {error}"))
+            ApiProblem::new(code, format!("task {index}: {error}"))
         }
-        Refusal::QueueFull { limit } => Problem::new(
-            Code::QueueFull,
+        CommandRefusal::QueueFull { limit } => ApiProblem::new(
+            ErrorCode::QueueFull,
             format!(
                 "it has reached its limit of {limit} open tasks (--queue-max); no task of this request was accepted"
             ),
         )
         .hint("wait until some have ended, or submit to another device"),
-        Refusal::NotFailed { status } => {
-            Problem::new(Code::NotFailed, format!("the task is {status}")).hint(if status.is_terminal() {
+        CommandRefusal::NotFailed { status } => ApiProblem::new(ErrorCode::NotFailed, format!("the task is {status}"))
+            .hint(if status.is_terminal() {
                 "to run it again, submit it again"
             } else {
                 "cancel it first, or wait for its end"
-            })
+            }),
+        CommandRefusal::Storage => {
+            ApiProblem::new(ErrorCode::Storage, "its disk is full or failing; nothing was accepted")
+                .hint("free some space, or submit to another device")
         }
-        Refusal::Storage => Problem::new(Code::Storage, "its disk is full or failing; nothing was accepted")
-            .hint("free some space, or submit to another device"),
-        Refusal::MayNotSubmit => {
-            Problem::new(Code::MayNotSubmit, "it may only run tasks, or does not belong to the cluster any more")
-                .hint("submit on another device; `rc-node doctor` on this one says more")
-        }
-        Refusal::KeyConflict { earlier } => Problem {
+        CommandRefusal::MayNotSubmit => ApiProblem::new(
+            ErrorCode::MayNotSubmit,
+            "it may only run tasks, or does not belong to the cluster any more",
+        )
+        .hint("submit on another device; `rc-node doctor` on this one says more"),
+        CommandRefusal::KeyConflict { earlier } => ApiProblem {
             matches: vec![earlier.to_string()],
-            ..Problem::new(
-                Code::KeyConflict,
+            ..ApiProblem::new(
+                ErrorCode::KeyConflict,
                 format!("task {earlier} was submitted with this key and differs from the request"),
             )
             .hint("use a new key for a new task")
@@ -268,13 +275,13 @@ fn refused(refusal: Refusal) -> Problem {
     }
 }
 
-impl IntoResponse for Problem {
+impl IntoResponse for ApiProblem {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let body = serde_json::to_vec(&self).unwrap_or_default();
         let kind = [(header::CONTENT_TYPE, "application/problem+json")];
         let mut response = (status, kind, body).into_response();
-        // `Door::answer` may add a hint; see `routes::hints`.
+        // `ApiService::answer` may add a hint; see `routes::hints`.
         response.extensions_mut().insert(self);
         let headers = response.headers_mut();
         if status == StatusCode::TOO_MANY_REQUESTS {

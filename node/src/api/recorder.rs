@@ -1,18 +1,18 @@
-//! Records the node's figures for [`Series`](super::series::Series) while it runs.
+//! Records the node's metrics for [`MetricSeries`](super::series::MetricSeries) while it runs.
 
-use super::series::{STEP, Step};
-use super::state::App;
+use super::series::{STEP, SeriesSample};
+use super::state::AppState;
 use crate::base::clock;
 use crate::node::api::NodeApi;
 use crate::observe::metrics::MetricsReport;
 use tokio::time::{Instant, MissedTickBehavior};
 
-impl<N: NodeApi> App<N> {
-    /// Records the node's figures until it stops.
+impl<N: NodeApi> AppState<N> {
+    /// Records the node's metrics until it stops.
     pub async fn record_series(self) {
         let (mut before, mut at) = (None::<Box<MetricsReport>>, Instant::now());
         let mut ticks = tokio::time::interval(STEP);
-        // After a suspend, what was missed has no figures.
+        // After a suspend, what was missed has no metrics.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
@@ -20,7 +20,8 @@ impl<N: NodeApi> App<N> {
             if let Some(before) = &before {
                 let own = peers.iter().find(|peer| peer.me);
                 let minutes = at.elapsed().as_secs_f64().max(1.0) / 60.0;
-                let step = Step { now: &now, before, minutes, own, has_readings: self.node().has_readings().await };
+                let step =
+                    SeriesSample { now: &now, before, minutes, own, has_readings: self.node().has_readings().await };
                 self.series().add(&step, &peers, clock::now().wall_ms);
             }
             (before, at) = (Some(now), Instant::now());

@@ -1,15 +1,15 @@
 //! Collects the handlers of the routes, sorted by the rules under which they are served.
 
-use super::state::App;
+use super::state::AppState;
 use crate::api::NodeApi;
-use crate::model::endpoint::{Endpoint, RouteClass};
+use crate::model::endpoint::{ApiEndpoint, RouteClass};
 use axum::Router;
 use axum::handler::Handler;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use serde::Serialize;
 
 /// The routes with their handlers.
-pub(super) struct RouteTable<N>(Vec<(RouteClass, &'static str, MethodRouter<App<N>>)>);
+pub(super) struct RouteTable<N>(Vec<(RouteClass, &'static str, MethodRouter<AppState<N>>)>);
 
 impl<N: NodeApi> RouteTable<N> {
     /// Lets each topic add its routes.
@@ -19,13 +19,17 @@ impl<N: NodeApi> RouteTable<N> {
         table
     }
 
-    pub(super) fn add<A, Q: Serialize, T: 'static>(&mut self, route: Endpoint<A, Q>, handler: impl Handler<T, App<N>>) {
+    pub(super) fn add<A, Q: Serialize, T: 'static>(
+        &mut self,
+        route: ApiEndpoint<A, Q>,
+        handler: impl Handler<T, AppState<N>>,
+    ) {
         let method = MethodFilter::try_from(route.method().clone()).expect("routes have standard methods");
         self.0.push((route.class(), route.path(), on(method, handler)));
     }
 
     /// Takes the routes of one class out of the table.
-    pub(super) fn take(&mut self, class: RouteClass) -> Router<App<N>> {
+    pub(super) fn take(&mut self, class: RouteClass) -> Router<AppState<N>> {
         let routes = self.0.extract_if(.., |(own, ..)| *own == class);
         routes.fold(Router::new(), |router, (_, path, handler)| router.route(path, handler))
     }

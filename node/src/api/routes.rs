@@ -24,12 +24,12 @@ mod submit;
 mod tasks;
 mod wait;
 
-use super::door::Door;
 use super::guard;
-use super::problem::{Code, Problem};
+use super::middleware::ApiService;
+use super::problem::{ApiProblem, ErrorCode};
 use super::route_table::RouteTable;
-use super::state::App;
-use super::token::Token;
+use super::state::AppState;
+use super::token::ApiToken;
 use crate::base::parse_error::reworded;
 use crate::model::endpoint::RouteClass;
 use crate::model::routes::{PLAN, SIMULATE, WAIT};
@@ -77,7 +77,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
 }
 
 /// All routes, for the unix socket.
-pub fn door_socket<N: NodeApi>(app: App<N>) -> Door<N> {
+pub fn door_socket<N: NodeApi>(app: AppState<N>) -> ApiService<N> {
     let mut table = table();
     finish(
         common(&mut table)
@@ -88,9 +88,12 @@ pub fn door_socket<N: NodeApi>(app: App<N>) -> Door<N> {
 }
 
 /// The routes for the TCP port: all except those for the owner, behind the token; what only informs is open.
-pub fn door_http<N: NodeApi>(app: App<N>, token: Token) -> Door<N> {
-    let keys =
-        guard::Keys { token, page: Arc::clone(app.page()), questions: [PLAN.path(), SIMULATE.path(), WAIT.path()] };
+pub fn door_http<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiService<N> {
+    let keys = guard::AccessSecrets {
+        token,
+        page: Arc::clone(app.page()),
+        questions: [PLAN.path(), SIMULATE.path(), WAIT.path()],
+    };
     let mut table = table();
     let common = common(&mut table).layer(middleware::from_fn_with_state(keys, guard::check));
     finish(
@@ -102,26 +105,26 @@ pub fn door_http<N: NodeApi>(app: App<N>, token: Token) -> Door<N> {
 }
 
 /// The routes for every client that has the token.
-fn common<N: NodeApi>(table: &mut RouteTable<N>) -> Router<App<N>> {
+fn common<N: NodeApi>(table: &mut RouteTable<N>) -> Router<AppState<N>> {
     let quick = table.take(RouteClass::Quick).layer(middleware::from_fn(in_time));
     quick
         .merge(table.take(RouteClass::Waiting))
         .merge(table.take(RouteClass::Bulk).layer(middleware::map_request(limit_pauses)))
 }
 
-fn finish<N: NodeApi>(router: Router<App<N>>, app: App<N>) -> Door<N> {
-    Door::new(app, router.fallback(no_route).method_not_allowed_fallback(method))
+fn finish<N: NodeApi>(router: Router<AppState<N>>, app: AppState<N>) -> ApiService<N> {
+    ApiService::new(app, router.fallback(no_route).method_not_allowed_fallback(method))
 }
 
-async fn no_route(request: Request) -> Problem {
-    Problem::new(Code::NoRoute, format!("no {} {}", request.method(), request.uri().path()))
+async fn no_route(request: Request) -> ApiProblem {
+    ApiProblem::new(ErrorCode::NoRoute, format!("no {} {}", request.method(), request.uri().path()))
 }
 
-async fn method(request: Request) -> Problem {
-    Problem::new(Code::Method, format!("{} does not take {}", request.uri().path(), request.method()))
+async fn method(request: Request) -> ApiProblem {
+    ApiProblem::new(ErrorCode::Method, format!("{} does not take {}", request.uri().path(), request.method()))
 }
 
-async fn in_time(request: Request, next: Next) -> Result<Response, Problem> {
+async fn in_time(request: Request, next: Next) -> Result<Response, ApiProblem> {
     within(REQUEST_TIME_MAX, next.run(request)).await
 }
 
@@ -129,13 +132,13 @@ async fn limit_pauses(request: Request) -> Request {
     request.map(|body| super::body::with_pauses_up_to(BODY_PAUSE_MAX, body))
 }
 
-async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, Problem> {
+async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, ApiProblem> {
     let done = tokio::time::timeout(limit, work).await;
-    done.map_err(|_| Problem::new(Code::Timeout, format!("it took longer than {} s", limit.as_secs())))
+    done.map_err(|_| ApiProblem::new(ErrorCode::Timeout, format!("it took longer than {} s", limit.as_secs())))
 }
 
-impl From<QueryRejection> for Problem {
+impl From<QueryRejection> for ApiProblem {
     fn from(rejection: QueryRejection) -> Self {
-        Self::new(Code::InvalidRequest, reworded(&rejection.body_text(), "an object"))
+        Self::new(ErrorCode::InvalidRequest, reworded(&rejection.body_text(), "an object"))
     }
 }

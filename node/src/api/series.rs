@@ -1,4 +1,4 @@
-//! Records this device's figures every 15 seconds: the last hour in full, and a day in means of five minutes. Takes
+//! Records this device's metrics every 15 seconds: the last hour in full, and a day in means of five minutes. Takes
 //! less than 200 KB, however long the node runs.
 
 use super::model::{DeviceSeriesView, MeasureView, SeriesView, rfc3339};
@@ -23,7 +23,7 @@ const DEVICES_MAX: usize = 128;
 const UNKNOWN: u8 = u8::MAX;
 
 /// The state at the end of a step.
-pub(super) struct Step<'a> {
+pub(super) struct SeriesSample<'a> {
     pub(super) now: &'a MetricsReport,
     pub(super) before: &'a MetricsReport,
     pub(super) minutes: f64,
@@ -32,23 +32,23 @@ pub(super) struct Step<'a> {
     pub(super) has_readings: bool,
 }
 
-struct Measure {
+struct SeriesMetric {
     name: &'static str,
     group: &'static str,
     unit: &'static str,
-    read: fn(&Step<'_>) -> Option<f64>,
+    read: fn(&SeriesSample<'_>) -> Option<f64>,
 }
 
 const fn measure(
     name: &'static str,
     group: &'static str,
     unit: &'static str,
-    read: fn(&Step<'_>) -> Option<f64>,
-) -> Measure {
-    Measure { name, group, unit, read }
+    read: fn(&SeriesSample<'_>) -> Option<f64>,
+) -> SeriesMetric {
+    SeriesMetric { name, group, unit, read }
 }
 
-const MEASURES: [Measure; 15] = [
+const MEASURES: [SeriesMetric; 15] = [
     measure("queue", "application", "tasks", |step| {
         Some(step.now.status.waiting.values().map(|waiting| waiting.tasks as f64).sum())
     }),
@@ -84,7 +84,7 @@ const MEASURES: [Measure; 15] = [
     }),
 ];
 
-impl Step<'_> {
+impl SeriesSample<'_> {
     fn ended(&self, counts: fn(Status) -> bool) -> f64 {
         let sum = |report: &MetricsReport| {
             report
@@ -114,29 +114,29 @@ fn known(percent: u8) -> Option<f64> {
 }
 
 /// `NaN` is unknown.
-type Values = [f32; MEASURES.len()];
+type MetricValues = [f32; MEASURES.len()];
 
 #[derive(Default)]
-struct Rings {
-    steps: VecDeque<Values>,
-    means: VecDeque<Values>,
+struct SeriesBuffers {
+    steps: VecDeque<MetricValues>,
+    means: VecDeque<MetricValues>,
     /// Steps since the last mean.
     since_mean: usize,
     devices: BTreeMap<DeviceId, VecDeque<(u8, u8)>>,
     last_ms: Option<u64>,
 }
 
-/// The recorded figures.
+/// The recorded metrics.
 #[derive(Default)]
-pub(super) struct Series(Mutex<Rings>);
+pub(super) struct MetricSeries(Mutex<SeriesBuffers>);
 
-impl Series {
-    fn rings(&self) -> MutexGuard<'_, Rings> {
+impl MetricSeries {
+    fn rings(&self) -> MutexGuard<'_, SeriesBuffers> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds the values of a step, in which these devices were known.
-    pub(super) fn add(&self, step: &Step<'_>, peers: &[PeerReport], wall_ms: u64) {
+    pub(super) fn add(&self, step: &SeriesSample<'_>, peers: &[PeerReport], wall_ms: u64) {
         let mut rings = self.rings();
         let values = MEASURES.each_ref().map(|measure| (measure.read)(step).map_or(f32::NAN, |value| value as f32));
         push(&mut rings.steps, values, KEPT);
@@ -186,8 +186,8 @@ fn push<T>(ring: &mut VecDeque<T>, value: T, most: usize) {
     ring.push_back(value);
 }
 
-/// The mean of each figure over the steps in which it was known.
-fn mean<'a>(steps: impl Iterator<Item = &'a Values> + Clone) -> Values {
+/// The mean of each metric over the steps in which it was known.
+fn mean<'a>(steps: impl Iterator<Item = &'a MetricValues> + Clone) -> MetricValues {
     std::array::from_fn(|at| {
         let known = steps.clone().map(|values| values[at]).filter(|value| !value.is_nan());
         let (sum, count) = known.fold((0.0, 0.0), |(sum, count), value| (sum + value, count + 1.0));
@@ -196,7 +196,7 @@ fn mean<'a>(steps: impl Iterator<Item = &'a Values> + Clone) -> Values {
     })
 }
 
-fn view(ring: &VecDeque<Values>, step: Duration, last_ms: Option<u64>) -> SeriesView {
+fn view(ring: &VecDeque<MetricValues>, step: Duration, last_ms: Option<u64>) -> SeriesView {
     let round = |value: f32| (!value.is_nan()).then(|| (f64::from(value) * 1_000.0).round() / 1_000.0);
     let series = MEASURES.iter().enumerate().map(|(at, measure)| MeasureView {
         name: measure.name.to_owned(),
@@ -212,8 +212,8 @@ fn view(ring: &VecDeque<Values>, step: Duration, last_ms: Option<u64>) -> Series
 mod tests {
     use super::*;
 
-    fn filled(steps: usize) -> Rings {
-        let mut rings = Rings::default();
+    fn filled(steps: usize) -> SeriesBuffers {
+        let mut rings = SeriesBuffers::default();
         for step in 0..steps {
             let value = if step % 2 == 0 { f32::NAN } else { step as f32 };
             push(&mut rings.steps, [value; MEASURES.len()], KEPT);

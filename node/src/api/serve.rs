@@ -7,7 +7,7 @@ mod http;
 mod slots;
 mod socket;
 
-pub use certificate::Certificate;
-pub(super) use connection::Near;
+pub use certificate::TlsCertificate;
+pub(super) use connection::FromLoopback;
 pub use http::{HttpServer, serve_http, serve_https};
 pub use socket::{SocketServer, serve_socket};

@@ -1,7 +1,7 @@
 //! The state that all request handlers share: the node's service, the web page, and a stop signal.
 
-use super::page::Page;
-use super::series::Series;
+use super::page::WebPage;
+use super::series::MetricSeries;
 use crate::config::PageReach;
 use crate::node::api::NodeApi;
 use crate::node::service::ClusterService;
@@ -13,16 +13,16 @@ use tokio::sync::watch;
 
 /// The shared state; cheap to clone. Has all methods of the [`ClusterService`] in it.
 #[derive(Clone)]
-pub struct App<N>(Arc<Shared<N>>);
+pub struct AppState<N>(Arc<AppStateInner<N>>);
 
-struct Shared<N> {
+struct AppStateInner<N> {
     service: ClusterService<N>,
     stop: watch::Sender<bool>,
-    page: Arc<Page>,
-    series: Series,
+    page: Arc<WebPage>,
+    series: MetricSeries,
 }
 
-impl<N> Deref for App<N> {
+impl<N> Deref for AppState<N> {
     type Target = ClusterService<N>;
 
     fn deref(&self) -> &Self::Target {
@@ -30,13 +30,17 @@ impl<N> Deref for App<N> {
     }
 }
 
-impl<N: NodeApi> App<N> {
+impl<N: NodeApi> AppState<N> {
     /// Creates the state for `node`. The receiver reports a request to stop.
     #[must_use]
     pub fn new(node: N) -> (Self, watch::Receiver<bool>) {
         let (stop, stopped) = watch::channel(false);
-        let shared =
-            Shared { service: ClusterService::new(node), stop, page: Arc::default(), series: Series::default() };
+        let shared = AppStateInner {
+            service: ClusterService::new(node),
+            stop,
+            page: Arc::default(),
+            series: MetricSeries::default(),
+        };
         (Self(Arc::new(shared)), stopped)
     }
 
@@ -51,11 +55,11 @@ impl<N: NodeApi> App<N> {
         self.0.page.open(reach, address, is_encrypted, data_dir);
     }
 
-    pub(super) fn page(&self) -> &Arc<Page> {
+    pub(super) fn page(&self) -> &Arc<WebPage> {
         &self.0.page
     }
 
-    pub(super) fn series(&self) -> &Series {
+    pub(super) fn series(&self) -> &MetricSeries {
         &self.0.series
     }
 

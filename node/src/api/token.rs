@@ -12,7 +12,7 @@ const FILE_BYTES_MAX: u64 = 256;
 
 /// The token; compared in constant time and never printed.
 #[derive(Clone)]
-pub struct Token {
+pub struct ApiToken {
     hash: blake3::Hash,
     path: Arc<Path>,
     opens_tasks: bool,
@@ -40,7 +40,7 @@ pub enum TokenError {
     Random(getrandom::Error),
 }
 
-impl Token {
+impl ApiToken {
     /// Reads the token of a data directory, or creates it.
     ///
     /// # Errors
@@ -114,8 +114,8 @@ fn is_exposed(_: &File) -> std::io::Result<bool> {
     Ok(false)
 }
 
-impl std::fmt::Debug for Token {
+impl std::fmt::Debug for ApiToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Token")
+        f.write_str("ApiToken")
     }
 }

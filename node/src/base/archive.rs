@@ -21,7 +21,7 @@ const OCTAL_END: u64 = 1 << 33;
 
 /// A file in the archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
+pub(crate) struct ArchiveEntry {
     /// The path, relative to the packed directory.
     pub(crate) path: Vec<u8>,
     /// Length of the content.
@@ -32,7 +32,7 @@ pub(crate) struct Entry {
     pub(crate) modified_ns: i64,
 }
 
-impl Entry {
+impl ArchiveEntry {
     /// Writes the entry with its content, which must have the announced length.
     #[cfg(any(unix, test))]
     pub(crate) async fn write(
@@ -161,8 +161,8 @@ fn number(field: &[u8]) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn entry(path: &[u8], bytes: u64, mode: u32) -> Entry {
-        Entry { path: path.to_vec(), bytes, mode, modified_ns: 1_700_000_000_999_999_999 }
+    fn entry(path: &[u8], bytes: u64, mode: u32) -> ArchiveEntry {
+        ArchiveEntry { path: path.to_vec(), bytes, mode, modified_ns: 1_700_000_000_999_999_999 }
     }
 
     #[tokio::test]
@@ -179,13 +179,13 @@ mod tests {
         finish(&mut archive).await.unwrap();
         let mut source = &archive[..];
         for (entry, content) in files {
-            assert_eq!(Entry::read(&mut source).await.unwrap(), Some(entry.clone()));
+            assert_eq!(ArchiveEntry::read(&mut source).await.unwrap(), Some(entry.clone()));
             let mut read = vec![0; content.len()];
             source.read_exact(&mut read).await.unwrap();
             skip_padding(&mut source, entry.bytes).await.unwrap();
             assert_eq!(read, content);
         }
-        assert_eq!(Entry::read(&mut source).await.unwrap(), None);
+        assert_eq!(ArchiveEntry::read(&mut source).await.unwrap(), None);
     }
 
     #[tokio::test]
@@ -193,7 +193,7 @@ mod tests {
         for bytes in [OCTAL_END - 1, OCTAL_END, 50_000_000_000] {
             let film = entry(b"film.mkv", bytes, 0o644);
             let written = block(&film.path, b'0', 0o644, bytes, film.modified_ns);
-            assert_eq!(Entry::read(&mut &written[..]).await.unwrap(), Some(film));
+            assert_eq!(ArchiveEntry::read(&mut &written[..]).await.unwrap(), Some(film));
         }
     }
 
@@ -203,8 +203,8 @@ mod tests {
         entry(b"one.txt", 5, 0o644).write(&b"aaaaa"[..], &mut archive).await.unwrap();
         assert!(entry(b"short", 5, 0o644).write(&b"aaaa"[..], &mut Vec::new()).await.is_err());
         let cut = &archive[..100];
-        assert!(Entry::read(&mut &cut[..]).await.is_err());
+        assert!(ArchiveEntry::read(&mut &cut[..]).await.is_err());
         archive[3] ^= 1;
-        assert!(Entry::read(&mut &archive[..]).await.is_err());
+        assert!(ArchiveEntry::read(&mut &archive[..]).await.is_err());
     }
 }

@@ -8,9 +8,9 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 /// A byte stream of any kind, which another task may own.
-pub(crate) trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
+pub(crate) trait DuplexIo: AsyncRead + AsyncWrite + Unpin + Send {}
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Duplex for S {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> DuplexIo for S {}
 
 /// Starts a task on the current runtime.
 pub(crate) fn spawn(work: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {

@@ -8,16 +8,19 @@ mod local_time;
 pub(crate) use ask::{learn, serve};
 pub use correction::SET_MS;
 
-use confirmation::Confirmation;
-use correction::{Correction, OFF_MS_MAX, Reading, agreed};
-pub use local_time::Local;
-use rc_scheduler::{Mono, Now};
+use confirmation::ClockConfirmation;
+use correction::{ClockCorrection, ClockReading, OFF_MS_MAX, agreed};
+pub use local_time::LocalTime;
+use rc_scheduler::{ClockTimes, MonoTime};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+// The names of earlier releases.
+pub use self::PolicyTime as Moment;
+
 /// All nodes of a process share the system's clock.
-static CORRECTION: Correction = Correction::new();
-static CONFIRMATION: Confirmation = Confirmation::new();
+static CORRECTION: ClockCorrection = ClockCorrection::new();
+static CONFIRMATION: ClockConfirmation = ClockConfirmation::new();
 
 /// Pause between two looks at [`CONFIRMATION`].
 const CONFIRMATION_PAUSE: Duration = Duration::from_millis(20);
@@ -28,16 +31,16 @@ const RECORDS_MS: u64 = 1_577_836_800_000;
 
 /// The current time of both clocks.
 #[must_use]
-pub fn now() -> Now {
-    Now { mono: mono(), wall_ms: wall_ms() }
+pub fn now() -> ClockTimes {
+    ClockTimes { mono: mono(), wall_ms: wall_ms() }
 }
 
 /// The current time of both clocks and the offset from UTC, for the owner's policy.
 #[must_use]
-pub fn moment() -> Moment {
+pub fn moment() -> PolicyTime {
     // An estimate is good enough for people, but not to decide whether the device may work at this hour.
     let wall_ms = known_ms().unwrap_or_else(system_ms);
-    Moment { mono: mono(), wall_ms, ahead_s: ahead_of_utc_s() }
+    PolicyTime { mono: mono(), wall_ms, ahead_s: ahead_of_utc_s() }
 }
 
 /// The time in milliseconds since 1970 by this device's own clock; if that is not set, by those of the other devices;
@@ -104,21 +107,21 @@ pub const fn are_comparable(one_ms: u64, other_ms: u64) -> bool {
 
 /// Uses a clock that also runs during suspend, so that a device knows how long it slept.
 #[cfg(any(target_os = "linux", target_os = "android"))]
-fn mono() -> Mono {
+fn mono() -> MonoTime {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
-    Mono(seconds * 1_000_000 + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000)
+    MonoTime(seconds * 1_000_000 + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000)
 }
 
 /// Other systems offer no such clock here; a device that slept may learn from its peers how long.
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
-fn mono() -> Mono {
+fn mono() -> MonoTime {
     use std::sync::OnceLock;
     use std::time::Instant;
     static START: OnceLock<Instant> = OnceLock::new();
     let since = START.get_or_init(Instant::now).elapsed();
     // Does not start at zero, because the scheduler reads zero as "never".
-    Mono(1_000_000 + u64::try_from(since.as_micros()).unwrap_or(u64::MAX / 2))
+    MonoTime(1_000_000 + u64::try_from(since.as_micros()).unwrap_or(u64::MAX / 2))
 }
 
 /// Milliseconds since 1970, corrected if the device's clock is wrong.
@@ -126,8 +129,8 @@ fn wall_ms() -> u64 {
     CORRECTION.apply(reading())
 }
 
-fn reading() -> Reading {
-    Reading { wall_ms: system_ms(), mono_ms: mono().0 / 1_000 }
+fn reading() -> ClockReading {
+    ClockReading { wall_ms: system_ms(), mono_ms: mono().0 / 1_000 }
 }
 
 /// Milliseconds since 1970 by the device's clock; 0 if the clock is set to an earlier date.
@@ -148,9 +151,9 @@ fn ahead_of_utc_s() -> i32 {
 
 /// The time at which a policy is judged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Moment {
+pub struct PolicyTime {
     /// Monotonic time, which also runs during suspend.
-    pub mono: Mono,
+    pub mono: MonoTime,
     /// Milliseconds since 1970 by the device's clock.
     pub wall_ms: u64,
     /// Offset of the local time from UTC, in seconds.

@@ -7,4 +7,4 @@ mod socket;
 #[path = "local/pipe.rs"]
 mod socket;
 
-pub(crate) use socket::{Client, Listener, connect};
+pub(crate) use socket::{LocalListener, LocalStream, connect};

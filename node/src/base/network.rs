@@ -2,33 +2,33 @@
 //! proven members can open streams. Does not know what a stream carries.
 
 use async_trait::async_trait;
-use rc_p2p::{Client, PeerId};
+use rc_p2p::{NetworkClient, PeerId};
 use rc_scheduler::DeviceId;
 use std::io;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
 /// A stream to or from another device.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait PeerStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> PeerStream for T {}
 
 /// Access to the other devices.
 #[async_trait]
-pub trait Network: Send + Sync {
+pub trait PeerNetwork: Send + Sync {
     /// The devices that are connected now.
     fn linked(&self) -> Vec<DeviceId>;
     /// Opens a stream to a connected device.
-    async fn open(&self, device: DeviceId) -> io::Result<Box<dyn Stream>>;
+    async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>>;
 }
 
 #[async_trait]
-impl Network for Client {
+impl PeerNetwork for NetworkClient {
     fn linked(&self) -> Vec<DeviceId> {
         Self::linked(self).iter().map(device_id).collect()
     }
 
-    async fn open(&self, device: DeviceId) -> io::Result<Box<dyn Stream>> {
+    async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
         let peer = Self::linked(self).into_iter().find(|peer| device_id(peer) == device);
         let peer = peer.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "not connected"))?;
         let stream = Self::open(self, peer).await.map_err(io::Error::other)?;

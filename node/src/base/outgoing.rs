@@ -13,7 +13,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(3600);
 
 /// An answer of any status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct PostResponse {
     pub(crate) status: u16,
     /// The pause that the server asks for.
     pub(crate) retry_after: Option<Duration>,
@@ -21,7 +21,7 @@ pub(crate) struct Answer {
     pub(crate) body: Bytes,
 }
 
-impl Answer {
+impl PostResponse {
     pub(crate) fn new(status: u16, headers: &HeaderMap, body: Bytes) -> Self {
         let retry_after = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok());
         Self { status, retry_after: retry_after.and_then(|text| pause(text, Timestamp::now())), body }
@@ -55,18 +55,18 @@ pub(crate) fn jittered(pause: Duration) -> Duration {
 }
 
 /// Sends alerts to the configured URL.
-pub(crate) trait Post: Send + Sync {
+pub(crate) trait PostSender: Send + Sync {
     /// Sends JSON text. Returns the answer without its body, or why there was none.
-    fn post(&self, body: Vec<u8>) -> impl Future<Output = Result<Answer, String>> + Send;
+    fn post(&self, body: Vec<u8>) -> impl Future<Output = Result<PostResponse, String>> + Send;
 }
 
 /// Stands for a sender in a build without HTTP.
 #[cfg(not(feature = "http"))]
-pub(crate) enum Nobody {}
+pub(crate) enum NoPostSender {}
 
 #[cfg(not(feature = "http"))]
-impl Post for Nobody {
-    async fn post(&self, _: Vec<u8>) -> Result<Answer, String> {
+impl PostSender for NoPostSender {
+    async fn post(&self, _: Vec<u8>) -> Result<PostResponse, String> {
         match *self {}
     }
 }

@@ -6,13 +6,13 @@ use std::borrow::Cow;
 use std::fmt;
 
 /// The fields of a JSON object in their order.
-pub(crate) struct Pairs<'a>(pub(crate) Vec<(Cow<'a, str>, &'a RawValue)>);
+pub(crate) struct OrderedFields<'a>(pub(crate) Vec<(Cow<'a, str>, &'a RawValue)>);
 
-impl<'de> Deserialize<'de> for Pairs<'de> {
+impl<'de> Deserialize<'de> for OrderedFields<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct InOrder;
         impl<'de> Visitor<'de> for InOrder {
-            type Value = Pairs<'de>;
+            type Value = OrderedFields<'de>;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("an object")
             }
@@ -21,7 +21,7 @@ impl<'de> Deserialize<'de> for Pairs<'de> {
                 while let Some(pair) = map.next_entry()? {
                     pairs.push(pair);
                 }
-                Ok(Pairs(pairs))
+                Ok(OrderedFields(pairs))
             }
         }
         deserializer.deserialize_map(InOrder)
@@ -58,7 +58,7 @@ pub(crate) fn spliced<'a>(text: &'a str, edits: impl IntoIterator<Item = (&'a st
 #[must_use]
 #[cfg(any(test, feature = "http"))]
 pub(crate) fn written_field(payload: &str, name: &str) -> Option<String> {
-    let Pairs(fields) = serde_json::from_str(payload).ok()?;
+    let OrderedFields(fields) = serde_json::from_str(payload).ok()?;
     let (_, value) = fields.into_iter().rfind(|(field, _)| field == name)?;
     (value.get() != "null").then(|| in_one_line(value.get()))
 }

@@ -1,7 +1,7 @@
 //! Rewords the errors of `serde`, its JSON, TOML and query parsers, and Rust's number parsers. They speak of Rust types
 //! and of the parser's state; users need to know what to write.
 
-use super::near::with_nearest;
+use super::suggest::with_nearest;
 use super::text::place_of;
 
 /// Errors of the standard library's parsers, and what they mean.
@@ -79,7 +79,7 @@ pub(crate) fn has_false_space(line: &str) -> bool {
     line.trim_start_matches(' ').starts_with('\u{a0}') || line.contains(":\u{a0}") || line.contains("=\u{a0}")
 }
 
-/// Removes line and column from a JSON error, for texts that the user did not write.
+/// Removes line and column from a JSON error, for strings that the user did not write.
 #[must_use]
 pub fn without_place(said: &str) -> &str {
     said.rsplit_once(" at line ").map_or(said, |(what, _)| what)

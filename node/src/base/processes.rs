@@ -12,7 +12,7 @@ pub(crate) const PROCESSES_MAX: usize = 4096;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 pub(crate) fn ticks_below(proc: &Path, root: u32) -> Option<u64> {
     let root = i32::try_from(root).ok()?;
-    let ticks = |pid: i32| Some(Stat::read(&proc.join(pid.to_string()))?.ticks);
+    let ticks = |pid: i32| Some(ProcessStat::read(&proc.join(pid.to_string()))?.ticks);
     let own = ticks(root)?;
     Some(below(proc, root).into_iter().filter(|pid| *pid != root).filter_map(ticks).fold(own, u64::saturating_add))
 }
@@ -42,12 +42,12 @@ pub(crate) fn below(proc: &Path, root: i32) -> BTreeSet<i32> {
     found
 }
 
-pub(crate) struct Stat {
+pub(crate) struct ProcessStat {
     pub(crate) group: i32,
     pub(crate) ticks: u64,
 }
 
-impl Stat {
+impl ProcessStat {
     /// The second field, the name, may contain anything, so reading starts after its last bracket.
     pub(crate) fn read(dir: &Path) -> Option<Self> {
         let stat = fs::read(dir.join("stat")).ok()?;

@@ -11,7 +11,7 @@ const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ksh", "zsh"];
 
 /// The quotes around a place in the line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Quoting {
+pub(crate) enum ShellQuoting {
     Bare,
     Single,
     Double,
@@ -21,11 +21,11 @@ pub(crate) enum Quoting {
 
 /// A part of the line that the caller replaces before the shell reads it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Placeholder<T> {
+pub(crate) struct ShellPlaceholder<T> {
     pub(crate) value: T,
     /// Its bytes in the line.
     pub(crate) range: Range<usize>,
-    pub(crate) quoting: Quoting,
+    pub(crate) quoting: ShellQuoting,
     /// It begins a word, which a program could take for an option.
     pub(crate) begins_word: bool,
 }
@@ -84,7 +84,7 @@ pub(crate) struct ShellLine<T = ()> {
     /// In the order in which they end.
     pub(crate) words: Vec<ShellWord<T>>,
     /// In the order of the line.
-    pub(crate) placeholders: Vec<Placeholder<T>>,
+    pub(crate) placeholders: Vec<ShellPlaceholder<T>>,
     /// The variables that it reads; `~` counts as `HOME`.
     pub(crate) variables: BTreeSet<String>,
     /// The operators that it uses, such as `||` and `>>`.
@@ -102,7 +102,7 @@ impl ShellLine {
 
 impl<T: Copy> ShellLine<T> {
     /// Reads a line. `find` returns the placeholder that begins at a byte of the line, and its length.
-    pub(crate) fn read(line: &str, find: impl FnMut(usize, Quoting) -> Option<(T, usize)>) -> Self {
+    pub(crate) fn read(line: &str, find: impl FnMut(usize, ShellQuoting) -> Option<(T, usize)>) -> Self {
         reader::read(line, find)
     }
 

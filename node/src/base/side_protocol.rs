@@ -2,7 +2,7 @@
 //! first byte names the protocol. Lengths are big-endian, and are checked before anything is read. Does not know what a
 //! frame means.
 
-use crate::base::network::{Network, Stream};
+use crate::base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::DeviceId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -154,7 +154,7 @@ impl JsonProtocol {
     /// Sends a request to a connected device, and reads its answer.
     pub(crate) async fn ask<Q: Serialize + Sync, A: DeserializeOwned>(
         &self,
-        network: &dyn Network,
+        network: &dyn PeerNetwork,
         device: DeviceId,
         request: &Q,
     ) -> Result<A, ExchangeError> {
@@ -172,7 +172,7 @@ impl JsonProtocol {
     pub(crate) async fn serve<Q: DeserializeOwned, A: Serialize, F: Future<Output = io::Result<A>>>(
         &self,
         peer: DeviceId,
-        mut stream: Box<dyn Stream>,
+        mut stream: Box<dyn PeerStream>,
         answer: impl FnOnce(Q) -> F,
     ) {
         let exchange = async {
@@ -215,12 +215,12 @@ mod tests {
     struct OneStream(Mutex<Option<DuplexStream>>);
 
     #[async_trait]
-    impl Network for OneStream {
+    impl PeerNetwork for OneStream {
         fn linked(&self) -> Vec<DeviceId> {
             vec![PEER]
         }
 
-        async fn open(&self, _: DeviceId) -> io::Result<Box<dyn Stream>> {
+        async fn open(&self, _: DeviceId) -> io::Result<Box<dyn PeerStream>> {
             let stream = self.0.lock().unwrap().take().ok_or(io::ErrorKind::NotConnected)?;
             Ok(Box::new(stream))
         }

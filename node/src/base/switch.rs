@@ -22,8 +22,8 @@ pub(crate) fn is_off(text: &str) -> bool {
 
 /// Deserializes a switch in a query or in the configuration file.
 pub(crate) fn switch<'de, D: Deserializer<'de>, T: From<bool>>(from: D) -> Result<T, D::Error> {
-    struct Switch;
-    impl Visitor<'_> for Switch {
+    struct SwitchVisitor;
+    impl Visitor<'_> for SwitchVisitor {
         type Value = bool;
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             f.write_str("true or false")
@@ -38,5 +38,5 @@ pub(crate) fn switch<'de, D: Deserializer<'de>, T: From<bool>>(from: D) -> Resul
             parse_switch(text).map_err(E::custom)
         }
     }
-    from.deserialize_any(Switch).map(T::from)
+    from.deserialize_any(SwitchVisitor).map(T::from)
 }

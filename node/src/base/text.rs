@@ -102,7 +102,7 @@ pub(crate) fn place_of(error: &serde_json::Error, text: &str) -> (usize, usize) 
 }
 
 /// An error's message without the number of the system's error, which means nothing to most users.
-pub(crate) fn without_number(error: &impl std::fmt::Display) -> String {
+pub(crate) fn strip_os_error_code(error: &impl std::fmt::Display) -> String {
     let text = error.to_string();
     match text.split_once(" (os error ") {
         Some((before, rest)) => format!("{before}{}", rest.split_once(')').map_or("", |(_, after)| after)),
@@ -158,10 +158,10 @@ mod tests {
     #[test]
     fn numbers_of_system_errors_are_left_out() {
         let missing = std::io::Error::from_raw_os_error(2);
-        let alone = without_number(&missing);
+        let alone = strip_os_error_code(&missing);
         assert!(!alone.is_empty() && !alone.contains("os error"), "{alone}");
-        assert_eq!(without_number(&format!("x: {missing}; try y")), format!("x: {alone}; try y"));
-        assert_eq!(without_number(&"a (b)"), "a (b)");
+        assert_eq!(strip_os_error_code(&format!("x: {missing}; try y")), format!("x: {alone}; try y"));
+        assert_eq!(strip_os_error_code(&"a (b)"), "a (b)");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Parses durations, sizes and percentages as people write them: `90s`, `1h30m`, `2 weeks`, `512MiB`, `1,5GB`,
 //! `50%`.
 
-use super::near::nearest;
+use super::suggest::nearest;
 use std::time::Duration;
 
 /// Units of time: the short form, the length in milliseconds, and other names, which may be plurals, too.

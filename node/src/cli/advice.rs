@@ -1,9 +1,9 @@
 //! Suggestions for words that are no commands: those of similar tools, and typing errors after `help`.
 
-use super::error::{CliError, Exit};
+use super::error::{CliError, ExitKind};
 use super::{grammar, manual};
-use crate::base::near::nearest;
 use crate::base::parse_error::reworded;
+use crate::base::suggest::nearest;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use std::error::Error as _;
 use std::ffi::OsString;
@@ -109,7 +109,7 @@ pub(super) fn not_text(args: impl Iterator<Item = OsString>) -> CliError {
     let named: Vec<_> = args.map(|(before, arg)| format!("argument {}, {arg:?}", before + 1)).collect();
     let hint = "to send a file with such a name: --in FILE:NAME; to send such data: --stdin FILE";
     CliError::new(
-        Exit::Usage,
+        ExitKind::Usage,
         format!("not UTF-8 text: {}", named.join("; ")),
         "tasks hold their arguments as text",
         hint,
@@ -193,12 +193,12 @@ mod tests {
         use std::os::unix::ffi::OsStringExt;
         let args = [b"exec".to_vec(), b"--".to_vec(), b"cat".to_vec(), b"caf\xe9".to_vec()];
         let error = not_text(args.into_iter().map(OsString::from_vec));
-        assert_eq!((error.what.as_str(), error.exit), (r#"not UTF-8 text: argument 4, "caf\xE9""#, Exit::Usage));
+        assert_eq!((error.what.as_str(), error.exit), (r#"not UTF-8 text: argument 4, "caf\xE9""#, ExitKind::Usage));
     }
 
     #[test]
     fn no_command_is_listed_as_missing() {
-        let cli = crate::cli::command::Cli::command();
+        let cli = crate::cli::command::CliArgs::command();
         for (known, _) in ELSEWHERE {
             let mut found = Some(&cli);
             for word in known.split(' ') {

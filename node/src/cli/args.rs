@@ -14,7 +14,7 @@ mod service;
 mod task;
 mod verbs;
 
-pub(super) use batch::{BatchArgs, BatchSubmitArgs, BatchVerb, Listed, SubmissionFlags};
+pub(super) use batch::{BatchArgs, BatchSubmitArgs, BatchVerb, SubmissionFlags, TaskSelection};
 pub(super) use blob::{BlobArgs, BlobVerb};
 pub(super) use cluster::{
     DemoArgs, DoctorArgs, InviteArgs, JoinArgs, LeaveArgs, NameArgs, OpenArgs, PeersArgs, StatusArgs,
@@ -26,7 +26,7 @@ pub(super) use map::{EachFileFlags, MapArgs, WatchArgs};
 pub(super) use mcp::McpArgs;
 pub(super) use owner::{ChangeArgs, DeviceArgs, PeersVerb, PolicyArgs, PolicyVerb};
 pub(super) use schedule::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb};
-pub(super) use service::{InstallArgs, ServiceArgs, ServiceVerb, Whose};
+pub(super) use service::{InstallArgs, ServiceArgs, ServiceScope, ServiceVerb};
 pub(super) use task::{BackupFlag, CommandFlags, TaskFlags};
 pub(super) use verbs::{
     AttachArgs, CancelArgs, ExecArgs, IdArgs, LogsArgs, OutputArgs, PsArgs, ResultArgs, SchedArgs, SchedVerb,
@@ -40,7 +40,7 @@ use std::path::PathBuf;
 const LAST: usize = 900;
 
 #[derive(Args, Debug, Clone)]
-pub(super) struct Global {
+pub(super) struct GlobalFlags {
     /// Directory with the node's identity, data and socket [env: RC_NODE_DATA_DIR] [default: ~/.local/share/rc-node]
     #[arg(long, global = true, value_name = "DIR", display_order = LAST)]
     pub(super) data_dir: Option<PathBuf>,

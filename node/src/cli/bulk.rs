@@ -11,13 +11,14 @@ use files::STDIN;
 use range::NumberRange;
 
 use super::args::{BatchSubmitArgs, CommandFlags, TaskFlags};
-use super::error::{CliError, Exit};
+use super::error::{CliError, ExitKind};
 use super::input::InputText;
-use super::progress::Progress;
+use super::progress::ProgressReporter;
 use super::replacement::{is_in, left_in, replaced};
-use super::request::Object;
+use super::request::RawObject;
 use crate::api::model::{
-    BATCH_BYTES_MAX, BatchHead, Invalid, LARGE_BATCH_TASKS_MAX, TASKS_PER_REQUEST_MAX, parse_batch, unseen_device,
+    BATCH_BYTES_MAX, BatchHead, InvalidRequest, LARGE_BATCH_TASKS_MAX, TASKS_PER_REQUEST_MAX, parse_batch,
+    unseen_device,
 };
 use crate::base::parse_error::json_cause;
 use crate::base::text::{list_of, place_of};
@@ -37,7 +38,7 @@ const JSON_BYTES_MAX: usize = 64 << 20;
 
 /// Fields of the batch as a whole.
 #[derive(Debug, Default, Serialize)]
-struct Head {
+struct BatchDescription {
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,7 +48,7 @@ struct Head {
 /// A batch as the HTTP API takes it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Whole<'a> {
+struct BatchDocument<'a> {
     name: Option<String>,
     description: Option<String>,
     #[serde(borrow)]
@@ -67,7 +68,7 @@ pub(super) struct BatchInput<'a> {
     args: &'a BatchSubmitArgs,
     /// The flags for each task.
     flags: TaskFlags,
-    head: Head,
+    head: BatchDescription,
     source: TaskSource<'a>,
 }
 
@@ -75,11 +76,11 @@ impl<'a> BatchInput<'a> {
     /// `text` is what [`read`] returned.
     pub(super) fn new(args: &'a BatchSubmitArgs, text: &'a str) -> Result<Self, CliError> {
         // The name belongs to the batch as a whole.
-        let mut head = Head { name: args.task.name.clone(), description: args.description.clone() };
+        let mut head = BatchDescription { name: args.task.name.clone(), description: args.description.clone() };
         if let Some(one) = args.array.as_deref().and_then(|array| array.parse::<u64>().ok()).filter(|one| *one > 1) {
             let notice =
                 format!("--array {one} is a single task with the number {one}; for {one} tasks: --array 1-{one}");
-            Progress::stderr().notice(&notice);
+            ProgressReporter::stderr().notice(&notice);
         }
         check_strings(args)?;
         let reads_lines = args.array.is_none() && args.file.as_deref().is_none_or(|file| file == STDIN);
@@ -115,11 +116,14 @@ impl<'a> BatchInput<'a> {
                 };
                 let file = if file == STDIN { "standard input" } else { file };
                 let (own, tasks) = of_file(file, text)?;
-                head = Head { name: head.name.or(own.name), description: head.description.or(own.description) };
+                head = BatchDescription {
+                    name: head.name.or(own.name),
+                    description: head.description.or(own.description),
+                };
                 TaskSource::Json(file, text, tasks)
             }
         };
-        let invalid = |error: Invalid| CliError::usage(error.to_string(), "see `rc-node batch submit --help`");
+        let invalid = |error: InvalidRequest| CliError::usage(error.to_string(), "see `rc-node batch submit --help`");
         BatchHead::new(head.name.clone(), head.description.clone(), false).map_err(invalid)?;
         let input = Self { args, flags: TaskFlags { name: None, ..args.task.clone() }, head, source };
         check_count(input.count())?;
@@ -158,7 +162,7 @@ impl<'a> BatchInput<'a> {
     /// Appends a task as JSON. The hashes of files that are not stored yet are placeholders.
     fn write_task(&self, index: usize, files: &mut BatchFiles, out: &mut Vec<u8>) -> Result<(), CliError> {
         let wrong = |error: serde_json::Error| {
-            refused(&self.place(index), Invalid::new("task", json_cause(&error, &self.value(index))))
+            refused(&self.place(index), InvalidRequest::new("task", json_cause(&error, &self.value(index))))
         };
         let mut task = match self.source {
             TaskSource::Json(..) => serde_json::from_str(&self.value(index)).map_err(wrong)?,
@@ -230,13 +234,13 @@ impl<'a> BatchInput<'a> {
 
     /// Validates the batch as the node will, except for device names, which only a node knows.
     fn check(&self, bytes: &[u8]) -> Result<(), CliError> {
-        let at = |mut error: Invalid, index: usize| {
+        let at = |mut error: InvalidRequest, index: usize| {
             if let Some(field) = error.field.strip_prefix(&format!("tasks[{index}].")) {
                 error.field = field.to_owned();
             }
             refused(&self.place(index), error)
         };
-        let index = |error: &Invalid| error.field.strip_prefix("tasks[")?.split_once(']')?.0.parse().ok();
+        let index = |error: &InvalidRequest| error.field.strip_prefix("tasks[")?.split_once(']')?.0.parse().ok();
         let batch = parse_batch(bytes).map_err(|error| match index(&error) {
             Some(index) => at(error, index),
             None => CliError::usage(error.to_string(), "see `rc-node batch submit --help`"),
@@ -259,9 +263,9 @@ fn check_count(count: usize) -> Result<(), CliError> {
     }
 }
 
-fn refused(place: &str, error: Invalid) -> CliError {
+fn refused(place: &str, error: InvalidRequest) -> CliError {
     let why = format!("{place}: {error}");
-    CliError::new(Exit::Usage, "the batch is not valid", why, "correct it; nothing was submitted")
+    CliError::new(ExitKind::Usage, "the batch is not valid", why, "correct it; nothing was submitted")
 }
 
 /// Reads the file or the standard input that the tasks are made of; empty if they come from a range.
@@ -273,13 +277,13 @@ pub(super) fn read(args: &BatchSubmitArgs) -> Result<String, CliError> {
 }
 
 /// Reads the tasks of a file: a JSON list, JSON objects one after the other, or a batch as the HTTP API takes it.
-fn of_file<'a>(file: &str, text: &'a str) -> Result<(Head, Vec<&'a RawValue>), CliError> {
+fn of_file<'a>(file: &str, text: &'a str) -> Result<(BatchDescription, Vec<&'a RawValue>), CliError> {
     let broken = |error: &serde_json::Error| {
         let (line, column) = place_of(error, text);
         let why = format!("{file}:{line}:{column}: is not JSON: {}", json_cause(error, text));
         let hint =
             "write a JSON list of tasks, or one task per line; for a command for each line: --each-line -- CMD {}";
-        CliError::new(Exit::Usage, "the batch is not valid", why, hint)
+        CliError::new(ExitKind::Usage, "the batch is not valid", why, hint)
     };
     let raws: Vec<&RawValue> = if text.trim_start().starts_with('[') {
         serde_json::from_str(text).map_err(|error| broken(&error))?
@@ -287,16 +291,16 @@ fn of_file<'a>(file: &str, text: &'a str) -> Result<(Head, Vec<&'a RawValue>), C
         let values = serde_json::Deserializer::from_str(text).into_iter();
         values.collect::<Result<_, _>>().map_err(|error| broken(&error))?
     };
-    let (mut head, mut raws) = (Head::default(), raws);
+    let (mut head, mut raws) = (BatchDescription::default(), raws);
     // Only a batch has the field `tasks`; a task does not.
     if let [one] = raws[..]
         && serde_json::from_str::<BTreeMap<&str, &RawValue>>(one.get()).is_ok_and(|fields| fields.contains_key("tasks"))
     {
-        let whole: Whole<'a> = serde_json::from_str(one.get()).map_err(|error| {
+        let whole: BatchDocument<'a> = serde_json::from_str(one.get()).map_err(|error| {
             let why = format!("{file}: {}", json_cause(&error, one.get()));
-            CliError::new(Exit::Usage, "the batch is not valid", why, "correct it; nothing was submitted")
+            CliError::new(ExitKind::Usage, "the batch is not valid", why, "correct it; nothing was submitted")
         })?;
-        (head, raws) = (Head { name: whole.name, description: whole.description }, whole.tasks);
+        (head, raws) = (BatchDescription { name: whole.name, description: whole.description }, whole.tasks);
     }
     Ok((head, raws))
 }
@@ -312,7 +316,7 @@ fn check_strings(args: &BatchSubmitArgs) -> Result<(), CliError> {
             }
             None => continue,
         };
-        Progress::stderr().notice(&format!("rc-node: {why}"));
+        ProgressReporter::stderr().notice(&format!("rc-node: {why}"));
     }
     Ok(())
 }
@@ -324,7 +328,7 @@ fn command(
     number: u64,
     flags: &CommandFlags,
     files: &mut BatchFiles,
-) -> Result<Object, CliError> {
+) -> Result<RawObject, CliError> {
     let all_strings = flags.is_given();
     let fill =
         |word: &String| if all_strings { replaced(word, value, number) } else { word.replace(PLACEHOLDER, value) };
@@ -334,5 +338,5 @@ fn command(
     }
     let mut payload = CommandPayload::of_argv(words);
     files.apply(flags, value, number, &mut payload)?;
-    Object::of(&TaskRequest::command(&payload))
+    RawObject::of(&TaskRequest::command(&payload))
 }

@@ -50,14 +50,15 @@ mod wait;
 #[cfg(feature = "mcp")]
 use super::args::McpArgs;
 use super::args::{
-    AttachArgs, BatchArgs, BlobArgs, CancelArgs, DemoArgs, DoctorArgs, EventsArgs, ExecArgs, FlowArgs, Global, IdArgs,
-    InviteArgs, JoinArgs, LeaveArgs, LogsArgs, MapArgs, NameArgs, OpenArgs, PeersArgs, PolicyArgs, PsArgs, ResultArgs,
-    SchedArgs, ScheduleArgs, ServiceArgs, StatusArgs, SubmitArgs, TaskArgs, TemplateArgs, WaitArgs, WatchArgs,
+    AttachArgs, BatchArgs, BlobArgs, CancelArgs, DemoArgs, DoctorArgs, EventsArgs, ExecArgs, FlowArgs, GlobalFlags,
+    IdArgs, InviteArgs, JoinArgs, LeaveArgs, LogsArgs, MapArgs, NameArgs, OpenArgs, PeersArgs, PolicyArgs, PsArgs,
+    ResultArgs, SchedArgs, ScheduleArgs, ServiceArgs, StatusArgs, SubmitArgs, TaskArgs, TemplateArgs, WaitArgs,
+    WatchArgs,
 };
 use super::error::CliError;
 use super::launcher::{NodeLauncher, no_runtime};
-use super::session::Place;
-use crate::config::Layer;
+use super::session::NodePaths;
+use crate::config::SettingsLayer;
 use clap::{Parser, Subcommand};
 use futures_util::FutureExt;
 use std::future::Future;
@@ -85,21 +86,21 @@ Exit codes: 0 ok, 1 failed, 2 invalid arguments, 3 not found, 4 not allowed, 5 n
 6 not ended yet, 7 accepted but no suitable device now, 8 ambiguous id, 9 some tasks failed.
 Settings come from flags, then RC_NODE_* variables, then the config file, then defaults."
 )]
-pub(super) struct Cli {
+pub(super) struct CliArgs {
     #[command(flatten)]
-    pub(super) global: Global,
+    pub(super) global: GlobalFlags,
     #[command(flatten)]
-    pub(super) run: Layer,
+    pub(super) run: SettingsLayer,
     #[command(subcommand)]
-    pub(super) verb: Option<Verb>,
+    pub(super) verb: Option<CliVerb>,
 }
 
 /// The verbs that scripts call in loops. Defining the flags of all others would be half of such a call's work.
 #[derive(Parser)]
 #[command(name = "rc-node")]
-pub(super) struct Frequent {
+pub(super) struct FrequentCliArgs {
     #[command(flatten)]
-    global: Global,
+    global: GlobalFlags,
     #[command(subcommand)]
     verb: FrequentVerb,
 }
@@ -110,23 +111,23 @@ enum FrequentVerb {
     Exec(Box<ExecArgs>),
 }
 
-impl From<Frequent> for Cli {
-    fn from(Frequent { global, verb }: Frequent) -> Self {
+impl From<FrequentCliArgs> for CliArgs {
+    fn from(FrequentCliArgs { global, verb }: FrequentCliArgs) -> Self {
         let verb = match verb {
-            FrequentVerb::Submit(args) => Verb::Submit(args),
-            FrequentVerb::Exec(args) => Verb::Exec(args),
+            FrequentVerb::Submit(args) => CliVerb::Submit(args),
+            FrequentVerb::Exec(args) => CliVerb::Exec(args),
         };
-        Self { global, run: Layer::default(), verb: Some(verb) }
+        Self { global, run: SettingsLayer::default(), verb: Some(verb) }
     }
 }
 
 #[derive(Subcommand, Debug)]
-pub(super) enum Verb {
+pub(super) enum CliVerb {
     /// Run a node on this device until it is stopped (the default without a command)
     #[command(
         after_help = "Examples:\n  rc-node run --name attic --tag nas --allow command\n  RC_NODE_HTTP=off rc-node"
     )]
-    Run(Box<Layer>),
+    Run(Box<SettingsLayer>),
     /// Try it out: run three nodes and a few tasks on this device
     Demo(DemoArgs),
     /// Invite another device to this cluster, with three words or with a ticket
@@ -256,64 +257,64 @@ Example:
 }
 
 /// Runs the verb and returns the exit code.
-pub(super) fn dispatch(cli: Cli, launcher: &'static dyn NodeLauncher) -> Result<u8, CliError> {
-    let Cli { global, run, mut verb } = cli;
-    if run != Layer::default() && !matches!(verb, None | Some(Verb::Run(_))) {
+pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Result<u8, CliError> {
+    let CliArgs { global, run, mut verb } = cli;
+    if run != SettingsLayer::default() && !matches!(verb, None | Some(CliVerb::Run(_))) {
         return Err(CliError::usage(
             "an option of `run` stands before another command",
             "put options after the command; `rc-node COMMAND --help` lists them",
         ));
     }
-    let place = Place::of(&global, launcher);
+    let place = NodePaths::of(&global, launcher);
     let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
     if let (Ok(place), false) = (&place, lists.is_empty()) {
         block(name_lists::rejoin(place, lists).map(|()| Ok(0)))?;
     }
     match verb {
         None => run::run(&place?, run),
-        Some(Verb::Run(layer)) => run::run(&place?, (*layer).over(run)),
-        Some(Verb::Demo(args)) => block(demo::demo(args)),
-        Some(Verb::Invite(args)) => block(invite::invite(&place?, args)),
-        Some(Verb::Open(args)) => block(open::open(&place?, args)),
-        Some(Verb::Join(args)) => block(join::join(&place?, &args)),
-        Some(Verb::Leave(args)) => block(leave::leave(&place?, args)),
-        Some(Verb::Name(args)) => block(name::name(&place?, args)),
-        Some(Verb::Doctor(args)) => block(doctor::doctor(&place?, args)),
-        Some(Verb::Status(args)) => block(status::status(&place?, args)),
-        Some(Verb::Submit(args)) => block(submit::submit(&place?, *args)),
-        Some(Verb::Exec(args)) => block(exec::exec(&place?, *args)),
-        Some(Verb::Attach(args)) => block(attach::attach(&place?, args)),
-        Some(Verb::Watch(args)) => block(map::watch(&place?, *args)),
-        Some(Verb::Map(args)) => block(map::map(&place?, *args)),
-        Some(Verb::Peers(args)) => block(peers::peers(&place?, args)),
-        Some(Verb::Policy(args)) => block(policy::policy(&place?, args)),
-        Some(Verb::Task(args)) => block(task::task(&place?, args)),
-        Some(Verb::Ps(args)) => block(ps::ps(&place?, args)),
-        Some(Verb::Show(args)) => block(show::show(&place?, args)),
-        Some(Verb::Result(args)) => block(result::result(&place?, args)),
-        Some(Verb::Logs(args)) => block(logs::logs(&place?, args)),
-        Some(Verb::Wait(args)) => block(wait::wait(&place?, args)),
-        Some(Verb::Cancel(args)) => block(cancel::cancel(&place?, args)),
-        Some(Verb::Explain(args)) => block(explain::explain(&place?, args)),
-        Some(Verb::Plan(args)) => block(plan::plan(&place?, *args)),
-        Some(Verb::Sched(args)) => block(sched::sched(&place?, args)),
-        Some(Verb::Schedule(args)) => block(schedule::schedule(&place?, args)),
-        Some(Verb::Service(args)) => block(service::service(&place?, args)),
-        Some(Verb::History(args)) => block(history::history(&place?, args)),
-        Some(Verb::Batch(args)) => block(batch::batch(&place?, args)),
-        Some(Verb::Retry(args)) => block(retry::retry(&place?, args)),
-        Some(Verb::Flow(args)) => block(flow::flow(place.ok(), args)),
-        Some(Verb::Template(args)) => block(template::template(&place?, args)),
-        Some(Verb::Events(args)) => block(events::events(&place?, args)),
-        Some(Verb::Stats(args)) => block(stats::stats(&place?, args)),
-        Some(Verb::Metrics) => block(metrics::metrics(&place?)),
+        Some(CliVerb::Run(layer)) => run::run(&place?, (*layer).over(run)),
+        Some(CliVerb::Demo(args)) => block(demo::demo(args)),
+        Some(CliVerb::Invite(args)) => block(invite::invite(&place?, args)),
+        Some(CliVerb::Open(args)) => block(open::open(&place?, args)),
+        Some(CliVerb::Join(args)) => block(join::join(&place?, &args)),
+        Some(CliVerb::Leave(args)) => block(leave::leave(&place?, args)),
+        Some(CliVerb::Name(args)) => block(name::name(&place?, args)),
+        Some(CliVerb::Doctor(args)) => block(doctor::doctor(&place?, args)),
+        Some(CliVerb::Status(args)) => block(status::status(&place?, args)),
+        Some(CliVerb::Submit(args)) => block(submit::submit(&place?, *args)),
+        Some(CliVerb::Exec(args)) => block(exec::exec(&place?, *args)),
+        Some(CliVerb::Attach(args)) => block(attach::attach(&place?, args)),
+        Some(CliVerb::Watch(args)) => block(map::watch(&place?, *args)),
+        Some(CliVerb::Map(args)) => block(map::map(&place?, *args)),
+        Some(CliVerb::Peers(args)) => block(peers::peers(&place?, args)),
+        Some(CliVerb::Policy(args)) => block(policy::policy(&place?, args)),
+        Some(CliVerb::Task(args)) => block(task::task(&place?, args)),
+        Some(CliVerb::Ps(args)) => block(ps::ps(&place?, args)),
+        Some(CliVerb::Show(args)) => block(show::show(&place?, args)),
+        Some(CliVerb::Result(args)) => block(result::result(&place?, args)),
+        Some(CliVerb::Logs(args)) => block(logs::logs(&place?, args)),
+        Some(CliVerb::Wait(args)) => block(wait::wait(&place?, args)),
+        Some(CliVerb::Cancel(args)) => block(cancel::cancel(&place?, args)),
+        Some(CliVerb::Explain(args)) => block(explain::explain(&place?, args)),
+        Some(CliVerb::Plan(args)) => block(plan::plan(&place?, *args)),
+        Some(CliVerb::Sched(args)) => block(sched::sched(&place?, args)),
+        Some(CliVerb::Schedule(args)) => block(schedule::schedule(&place?, args)),
+        Some(CliVerb::Service(args)) => block(service::service(&place?, args)),
+        Some(CliVerb::History(args)) => block(history::history(&place?, args)),
+        Some(CliVerb::Batch(args)) => block(batch::batch(&place?, args)),
+        Some(CliVerb::Retry(args)) => block(retry::retry(&place?, args)),
+        Some(CliVerb::Flow(args)) => block(flow::flow(place.ok(), args)),
+        Some(CliVerb::Template(args)) => block(template::template(&place?, args)),
+        Some(CliVerb::Events(args)) => block(events::events(&place?, args)),
+        Some(CliVerb::Stats(args)) => block(stats::stats(&place?, args)),
+        Some(CliVerb::Metrics) => block(metrics::metrics(&place?)),
         #[cfg(feature = "mcp")]
-        Some(Verb::Mcp(args)) => block(mcp::mcp(&place?, args)),
-        Some(Verb::Blob(args)) => block(blob::blob(&place?, args)),
-        Some(Verb::Embedded) => block(embedded::embedded(&place?)),
-        Some(Verb::SocketPath) => embedded::socket_path(&place?),
-        Some(Verb::Completions { shell }) => completions::completions(shell),
-        Some(Verb::Manpages { dir }) => manpages::manpages(&dir),
+        Some(CliVerb::Mcp(args)) => block(mcp::mcp(&place?, args)),
+        Some(CliVerb::Blob(args)) => block(blob::blob(&place?, args)),
+        Some(CliVerb::Embedded) => block(embedded::embedded(&place?)),
+        Some(CliVerb::SocketPath) => embedded::socket_path(&place?),
+        Some(CliVerb::Completions { shell }) => completions::completions(shell),
+        Some(CliVerb::Manpages { dir }) => manpages::manpages(&dir),
     }
 }
 

@@ -1,14 +1,14 @@
 //! Errors for the command line: what happened, why, what to do next, and the exit code for scripts.
 
 use super::width::{prose_for_stderr, shown_lines};
-use crate::api::{Code, Problem};
-use crate::base::text::without_number;
+use crate::api::{ApiProblem, ErrorCode};
+use crate::base::text::strip_os_error_code;
 use crate::client::{ClientError, TransferError};
 use std::io::Write;
 
 /// Exit codes; `exec` also passes on the command's own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Exit {
+pub enum ExitKind {
     /// Success.
     Ok,
     /// The operation or the task failed.
@@ -39,7 +39,7 @@ pub enum Exit {
     BrokenPipe,
 }
 
-impl Exit {
+impl ExitKind {
     /// The process's exit code.
     #[must_use]
     pub const fn code(self) -> u8 {
@@ -75,28 +75,28 @@ pub struct CliError {
     /// The next step for the user; may be empty.
     pub hint: String,
     /// The exit code for scripts.
-    pub exit: Exit,
+    pub exit: ExitKind,
 }
 
 impl CliError {
     /// Creates an error from its parts.
-    pub fn new(exit: Exit, what: impl Into<String>, why: impl Into<String>, hint: impl Into<String>) -> Self {
+    pub fn new(exit: ExitKind, what: impl Into<String>, why: impl Into<String>, hint: impl Into<String>) -> Self {
         Self { what: what.into(), why: why.into(), hint: hint.into(), exit }
     }
 
     /// Invalid arguments or an invalid request.
     pub fn usage(what: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self::new(Exit::Usage, what, "", hint)
+        Self::new(ExitKind::Usage, what, "", hint)
     }
 
     /// A file that cannot be read, written or created; `verb` says which.
     pub(super) fn file(verb: &str, name: impl std::fmt::Display, error: &std::io::Error) -> Self {
         use std::io::ErrorKind;
         let (exit, hint) = match error.kind() {
-            ErrorKind::NotFound => (Exit::Usage, "check the file's name"),
-            ErrorKind::PermissionDenied => (Exit::Usage, "check the file's permissions"),
-            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => (Exit::Failed, "free some space on this device"),
-            _ => (Exit::Usage, ""),
+            ErrorKind::NotFound => (ExitKind::Usage, "check the file's name"),
+            ErrorKind::PermissionDenied => (ExitKind::Usage, "check the file's permissions"),
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => (ExitKind::Failed, "free some space on this device"),
+            _ => (ExitKind::Usage, ""),
         };
         Self::new(exit, format!("cannot {verb} {name}"), system_reason(error), hint)
     }
@@ -104,8 +104,8 @@ impl CliError {
     /// Output that cannot be written. A closed pipe is not an error, e.g. in `rc-node ps | head`.
     pub(super) fn output(stream: &str, error: &std::io::Error) -> Self {
         match error.kind() {
-            std::io::ErrorKind::BrokenPipe => Self::new(Exit::Ok, "", "", ""),
-            _ => Self { exit: Exit::Failed, ..Self::file("write to", stream, error) },
+            std::io::ErrorKind::BrokenPipe => Self::new(ExitKind::Ok, "", "", ""),
+            _ => Self { exit: ExitKind::Failed, ..Self::file("write to", stream, error) },
         }
     }
 
@@ -125,7 +125,7 @@ impl CliError {
 
     /// The same error with another exit code.
     #[must_use]
-    pub fn with_exit(self, exit: Exit) -> Self {
+    pub fn with_exit(self, exit: ExitKind) -> Self {
         Self { exit, ..self }
     }
 
@@ -139,7 +139,7 @@ impl CliError {
     /// task continues.
     #[must_use]
     pub fn while_waiting(self, what: &str, again: &str) -> Self {
-        if self.exit != Exit::NoDaemon {
+        if self.exit != ExitKind::NoDaemon {
             return self;
         }
         let hint = format!("{again}, here or on another device ({what} continues)");
@@ -172,27 +172,31 @@ impl CliError {
 
 /// The system's message as a part of a sentence.
 fn system_reason(error: &std::io::Error) -> String {
-    without_number(error).to_lowercase()
+    strip_os_error_code(error).to_lowercase()
 }
 
-impl From<Problem> for CliError {
-    fn from(problem: Problem) -> Self {
-        let exit = match Code::from_word(&problem.code) {
-            Some(Code::InvalidRequest | Code::TooLarge | Code::Policy) => Exit::Usage,
-            Some(Code::NotFound | Code::NoBatch | Code::NoSchedule | Code::BlobMissing | Code::NoDevice) => {
-                Exit::NotFound
-            }
-            Some(Code::Unauthorized | Code::Forbidden) => Exit::NotAllowed,
-            Some(Code::Ambiguous) => Exit::Ambiguous,
-            Some(Code::Stopping) => Exit::NoDaemon,
-            Some(Code::Timeout) => Exit::WaitTimedOut,
-            _ => Exit::Failed,
+impl From<ApiProblem> for CliError {
+    fn from(problem: ApiProblem) -> Self {
+        let exit = match ErrorCode::from_word(&problem.code) {
+            Some(ErrorCode::InvalidRequest | ErrorCode::TooLarge | ErrorCode::Policy) => ExitKind::Usage,
+            Some(
+                ErrorCode::NotFound
+                | ErrorCode::NoBatch
+                | ErrorCode::NoSchedule
+                | ErrorCode::BlobMissing
+                | ErrorCode::NoDevice,
+            ) => ExitKind::NotFound,
+            Some(ErrorCode::Unauthorized | ErrorCode::Forbidden) => ExitKind::NotAllowed,
+            Some(ErrorCode::Ambiguous) => ExitKind::Ambiguous,
+            Some(ErrorCode::Stopping) => ExitKind::NoDaemon,
+            Some(ErrorCode::Timeout) => ExitKind::WaitTimedOut,
+            _ => ExitKind::Failed,
         };
         let mut why = problem.detail.into_string();
         if *why == *problem.title {
             why.clear();
         }
-        if exit == Exit::Ambiguous {
+        if exit == ExitKind::Ambiguous {
             for id in &problem.matches {
                 why.push('\n');
                 why.push_str(id);
@@ -208,19 +212,19 @@ impl From<ClientError> for CliError {
         match error {
             ClientError::Problem(problem) => (*problem).into(),
             ClientError::NoDaemon { path, source } => Self::new(
-                Exit::NoDaemon,
+                ExitKind::NoDaemon,
                 "no node is running on this device",
                 format!("nothing answers at {}: {}", path.display(), system_reason(&source)),
                 "start it with `rc-node`, or name another node's directory with --data-dir",
             ),
             ClientError::Broken(why) => Self::new(
-                Exit::NoDaemon,
+                ExitKind::NoDaemon,
                 "lost the connection to the node",
                 why,
                 "check `rc-node status`, then try again; accepted tasks are not lost",
             ),
             ClientError::Nonsense(why) => Self::new(
-                Exit::Failed,
+                ExitKind::Failed,
                 "cannot understand the node's answer",
                 why,
                 "the node may run another version: restart it with this one",
@@ -236,7 +240,7 @@ mod tests {
     #[test]
     fn a_lost_connection_while_waiting_says_that_the_task_continues() {
         let gone = CliError::from(ClientError::Broken("it broke".to_owned())).while_waiting("task t", "rc-node wait t");
-        assert_eq!((gone.exit, &*gone.why), (Exit::NoDaemon, "it broke"));
+        assert_eq!((gone.exit, &*gone.why), (ExitKind::NoDaemon, "it broke"));
         assert!(gone.hint.contains("task t continues") && gone.hint.starts_with("rc-node wait t"), "{gone:?}");
         let other = CliError::usage("no", "do");
         assert_eq!(other.clone().while_waiting("task t", "rc-node wait t"), other);
@@ -248,15 +252,15 @@ mod tests {
         let error = CliError::file("write", "copy.mkv", &full);
         assert_eq!(
             (error.exit, &*error.what, &*error.why),
-            (Exit::Failed, "cannot write copy.mkv", "no space left on device")
+            (ExitKind::Failed, "cannot write copy.mkv", "no space left on device")
         );
         assert_eq!(CliError::output("standard output", &full).what, "cannot write to standard output");
-        assert_eq!(CliError::output("standard output", &std::io::ErrorKind::BrokenPipe.into()).exit, Exit::Ok);
+        assert_eq!(CliError::output("standard output", &std::io::ErrorKind::BrokenPipe.into()).exit, ExitKind::Ok);
     }
 
     #[test]
     fn no_error_drives_the_terminal() {
-        let error = CliError::new(Exit::Failed, "task \u{1b}]0;x\u{7} failed", "one\r\n\u{9b}2Jtwo", "");
+        let error = CliError::new(ExitKind::Failed, "task \u{1b}]0;x\u{7} failed", "one\r\n\u{9b}2Jtwo", "");
         assert_eq!(error.lines(), "error: task  ]0;x  failed\n  why: one \n        2Jtwo\n");
     }
 }

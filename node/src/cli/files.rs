@@ -7,16 +7,16 @@ mod save;
 mod sent;
 mod writer;
 
-pub(super) use arrival::{Arrival, Basis};
-pub(super) use fetch::{ArrivedDirectory, Destination, OutputFiles, device_path, not_requested};
-pub(super) use save::{Saver, backup_notice, why_none};
+pub(super) use arrival::{FetchedFile, OverwriteBasis};
+pub(super) use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
+pub(super) use save::{FileSaver, backup_notice, why_none};
 pub(super) use sent::{COPIERS, NO_HASH, SentFile, list_files, stand_in};
-pub(super) use writer::{Attributes, Draft, WriteMethod, hash_of, is_stream, move_to_backup};
+pub(super) use writer::{FileAttributes, TempDownload, WriteMethod, hash_of, is_stream, move_to_backup};
 
 use super::args::CommandFlags;
 use super::error::CliError;
 use super::key_values::texts;
-use super::session::Place;
+use super::session::NodePaths;
 use super::stored::store;
 use super::system;
 use crate::base::file_details::out_pattern;
@@ -34,7 +34,7 @@ use tokio::io::AsyncReadExt;
 const TEXT_BYTES_MAX: u64 = 32 * 1024;
 
 /// A file for the command.
-struct Local {
+struct LocalInput {
     path: PathBuf,
     /// Until it is uploaded.
     file: Option<(File, Metadata)>,
@@ -42,7 +42,7 @@ struct Local {
 }
 
 /// The command's standard input.
-enum Input {
+enum StdinSource {
     Text(String),
     /// The part that was read already, and the rest of the file.
     Long(Vec<u8>, File),
@@ -50,9 +50,9 @@ enum Input {
 }
 
 /// Everything that goes with a command.
-pub(super) struct Files {
-    ins: Vec<Local>,
-    stdin: Option<Input>,
+pub(super) struct CommandFiles {
+    ins: Vec<LocalInput>,
+    stdin: Option<StdinSource>,
     outs: Vec<String>,
     env: Vec<String>,
 }
@@ -62,7 +62,7 @@ pub(super) fn is_below(path: &Path) -> bool {
     !path.as_os_str().is_empty() && path.components().all(|part| matches!(part, Component::Normal(_)))
 }
 
-impl Local {
+impl LocalInput {
     /// Opens `FILE`, or `FILE:NAME` to give it another name on the device.
     fn open(text: &OsStr) -> Result<Self, CliError> {
         let whole = Path::new(text);
@@ -95,7 +95,7 @@ impl Local {
     }
 }
 
-impl Input {
+impl StdinSource {
     fn open(text: &OsStr) -> Result<Self, CliError> {
         let path = Path::new(text);
         let unreadable = |error| CliError::file("read", path.display(), &error);
@@ -143,13 +143,13 @@ pub(super) fn variable(text: &str) -> Result<String, CliError> {
     Ok(format!("{text}={value}"))
 }
 
-impl Files {
+impl CommandFiles {
     /// Opens the files that the flags name; nothing is sent yet.
     pub(super) fn open(flags: &CommandFlags, stdin: bool) -> Result<Self, CliError> {
         let input = flags.stdin.as_deref().or(stdin.then_some(OsStr::new("-")));
         Ok(Self {
-            ins: flags.ins.iter().map(|text| Local::open(text)).collect::<Result<_, _>>()?,
-            stdin: input.map(Input::open).transpose()?,
+            ins: flags.ins.iter().map(|text| LocalInput::open(text)).collect::<Result<_, _>>()?,
+            stdin: input.map(StdinSource::open).transpose()?,
             outs: patterns(&flags.outs),
             env: flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?,
         })
@@ -161,7 +161,7 @@ impl Files {
     }
 
     /// Uploads files and long input as blobs.
-    pub(super) async fn upload(&mut self, place: &Place) -> Result<(), CliError> {
+    pub(super) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
         for local in &mut self.ins {
             if let Some((file, about)) = local.file.take() {
                 let view = store(place, &file, &about).await;
@@ -169,13 +169,13 @@ impl Files {
                 local.sent.blob = view.map_err(|error| CliError::transfer(error, unread))?.blob;
             }
         }
-        if let Some(Input::Long(..)) = &self.stdin
-            && let Some(Input::Long(head, rest)) = self.stdin.take()
+        if let Some(StdinSource::Long(..)) = &self.stdin
+            && let Some(StdinSource::Long(head, rest)) = self.stdin.take()
         {
             let source = AsyncReadExt::chain(Cursor::new(head), tokio::fs::File::from_std(rest));
             let unread = |error: &io::Error| CliError::file("read", "the command's input", error);
             let view = upload(&place.socket, source, None).await;
-            self.stdin = Some(Input::Blob(view.map_err(|error| CliError::transfer(error, unread))?.blob));
+            self.stdin = Some(StdinSource::Blob(view.map_err(|error| CliError::transfer(error, unread))?.blob));
         }
         Ok(())
     }
@@ -198,8 +198,10 @@ impl Files {
     pub(super) fn settings(&self) -> impl Iterator<Item = (String, &str)> {
         let variables = self.env.iter().filter_map(|text| text.split_once('='));
         let stdin = self.stdin.iter().filter_map(|input| match input {
-            Input::Text(text) | Input::Blob(text) => Some(("the input of --stdin".to_owned(), text.as_str())),
-            Input::Long(..) => None,
+            StdinSource::Text(text) | StdinSource::Blob(text) => {
+                Some(("the input of --stdin".to_owned(), text.as_str()))
+            }
+            StdinSource::Long(..) => None,
         });
         variables.map(|(name, value)| (format!("the value of {name}"), value)).chain(stdin)
     }
@@ -213,9 +215,9 @@ impl Files {
         let sent: Vec<_> = self.ins.iter().map(|local| local.sent.clone()).collect();
         set_files(payload, &sent, &self.outs, is_keyed);
         match &self.stdin {
-            Some(Input::Text(text)) => payload.stdin.set(text.clone()),
-            Some(Input::Blob(hash)) => payload.stdin_blob.set(hash.clone()),
-            Some(Input::Long(..)) => payload.stdin_blob.set(NO_HASH.to_owned()),
+            Some(StdinSource::Text(text)) => payload.stdin.set(text.clone()),
+            Some(StdinSource::Blob(hash)) => payload.stdin_blob.set(hash.clone()),
+            Some(StdinSource::Long(..)) => payload.stdin_blob.set(NO_HASH.to_owned()),
             None => {}
         }
         Ok(())

@@ -2,11 +2,11 @@
 //! the memory.
 
 use super::args::SubmitArgs;
-use super::error::{CliError, Exit};
-use super::session::{Place, Session};
+use super::error::{CliError, ExitKind};
+use super::session::{NodePaths, NodeSession};
 use crate::base::text::{self, NotText};
 use crate::base::units::show_size;
-use crate::config::Layer;
+use crate::config::SettingsLayer;
 use crate::data::blobs::StoreLimits;
 use crate::model::routes::BLOBS;
 use serde::de::IgnoredAny;
@@ -59,7 +59,7 @@ impl InputText {
         match values.find_map(|value| value.err().filter(|error| is_json && error.is_syntax())) {
             Some(error) => {
                 let why = format!("it is not JSON from line {}, column {}", error.line(), error.column());
-                Err(CliError::new(Exit::Usage, format!("cannot read {}", self.name), why, BLOB_HINT))
+                Err(CliError::new(ExitKind::Usage, format!("cannot read {}", self.name), why, BLOB_HINT))
             }
             None => Ok(()),
         }
@@ -88,14 +88,14 @@ impl InputText {
 
     /// The whole text, if it has no more than the node's longest payload and `rest`. Asks the node only for a text that
     /// exceeds the default.
-    async fn read_for(mut self, place: &Place, rest: u64) -> Result<String, CliError> {
+    async fn read_for(mut self, place: &NodePaths, rest: u64) -> Result<String, CliError> {
         let usual = StoreLimits::default().payload_bytes_max;
         if self.fits(usual + rest)? {
             return self.read(usual + rest);
         }
-        let limit = match Session::daemon(place).await {
+        let limit = match NodeSession::daemon(place).await {
             Ok(mut session) => session.client.call(BLOBS.call()).await?.payload_max_bytes.unwrap_or(usual),
-            Err(_) => place.settings(Layer::default())?.node.blobs.payload_bytes_max,
+            Err(_) => place.settings(SettingsLayer::default())?.node.blobs.payload_bytes_max,
         };
         if !self.fits(limit + rest)? {
             let error = self.too_large(limit);
@@ -108,25 +108,25 @@ impl InputText {
         let is_known = self.known_bytes > max;
         let length = if is_known { format!("has {}", show_size(self.known_bytes)) } else { "is too long".to_owned() };
         let why = format!("{} {length}; the limit is {}", self.name, show_size(max));
-        CliError::new(Exit::Usage, "the request is too large", why, BLOB_HINT)
+        CliError::new(ExitKind::Usage, "the request is too large", why, BLOB_HINT)
     }
 
     fn not_text(&self, error: NotText) -> CliError {
-        CliError::new(Exit::Usage, format!("cannot read {}", self.name), error.to_string(), error.hint())
+        CliError::new(ExitKind::Usage, format!("cannot read {}", self.name), error.to_string(), error.hint())
     }
 }
 
 const BLOB_HINT: &str =
     "check the file's name; give large data to a command with --in, or store it: rc-node blob put FILE";
 
-/// The texts that `--file` and `--payload` name.
+/// The strings that `--file` and `--payload` name.
 pub(super) struct SubmitInput {
     pub(super) file: Option<String>,
     pub(super) payload: Option<String>,
 }
 
 impl SubmitInput {
-    pub(super) async fn read(place: &Place, args: &SubmitArgs) -> Result<Self, CliError> {
+    pub(super) async fn read(place: &NodePaths, args: &SubmitArgs) -> Result<Self, CliError> {
         let read = async |path: &Path, rest| InputText::open(path, true)?.read_for(place, rest).await;
         let file = match &args.file {
             Some(path) => Some(read(path, REST_BYTES_MAX).await?),

@@ -1,7 +1,7 @@
 //! Catches the signals that ask this program to end: Ctrl-C, SIGTERM, and SIGHUP when the terminal closes.
 
-use super::error::{CliError, Exit};
-use crate::base::text::without_number;
+use super::error::{CliError, ExitKind};
+use crate::base::text::strip_os_error_code;
 #[cfg(unix)]
 use crate::running::sandbox::ignores;
 #[cfg(unix)]
@@ -12,24 +12,24 @@ use tokio::signal::windows::{
 };
 
 fn cannot_catch(error: &std::io::Error) -> CliError {
-    CliError::new(Exit::Failed, "cannot handle signals", without_number(error), "")
+    CliError::new(ExitKind::Failed, "cannot handle signals", strip_os_error_code(error), "")
 }
 
 /// Fetches files. A signal ends that, and removes what is half written.
 pub(super) async fn fetched<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
-    let mut interrupt = Interrupt::arm()?;
+    let mut interrupt = InterruptListener::arm()?;
     tokio::select! {
         done = work => done,
         () = interrupt.hit() => {
             let hint = "run the command again";
-            Err(CliError::new(Exit::Interrupted, "interrupted before all files were written", "", hint))
+            Err(CliError::new(ExitKind::Interrupted, "interrupted before all files were written", "", hint))
         }
     }
 }
 
 /// Catches the signals. Create it before sending anything: from then on, they no longer end the process by themselves.
 #[cfg(unix)]
-pub(super) struct Interrupt {
+pub(super) struct InterruptListener {
     /// `None` in the background of a script, where Ctrl-C is meant for others.
     interrupt: Option<Signal>,
     quit: Option<Signal>,
@@ -40,7 +40,7 @@ pub(super) struct Interrupt {
 }
 
 #[cfg(unix)]
-impl Interrupt {
+impl InterruptListener {
     /// Starts catching them.
     pub(super) fn arm() -> Result<Self, CliError> {
         let on = |kind| signal(kind).map_err(|error| cannot_catch(&error));
@@ -51,7 +51,7 @@ impl Interrupt {
             quit: unless_ignored(SignalKind::quit())?,
             terminate: on(SignalKind::terminate())?,
             hangup: unless_ignored(SignalKind::hangup())?,
-            code: Exit::Interrupted.code(),
+            code: ExitKind::Interrupted.code(),
         })
     }
 
@@ -80,7 +80,7 @@ impl Interrupt {
 /// Catches what asks a program on Windows to end: keys, a closed console, and the system's end. Create it before
 /// sending anything.
 #[cfg(windows)]
-pub(super) struct Interrupt {
+pub(super) struct InterruptListener {
     interrupt: CtrlC,
     stop: CtrlBreak,
     close: CtrlClose,
@@ -88,7 +88,7 @@ pub(super) struct Interrupt {
 }
 
 #[cfg(windows)]
-impl Interrupt {
+impl InterruptListener {
     /// Starts catching them.
     pub(super) fn arm() -> Result<Self, CliError> {
         let arm = || -> std::io::Result<Self> {
@@ -109,6 +109,6 @@ impl Interrupt {
 
     /// The exit code after one of them.
     pub(super) const fn code(&self) -> u8 {
-        Exit::Interrupted.code()
+        ExitKind::Interrupted.code()
     }
 }

@@ -14,7 +14,7 @@ pub(super) fn pair<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), 
     }
 }
 
-/// Parses `KEY=VALUE` pairs into a map of texts.
+/// Parses `KEY=VALUE` pairs into a map of strings.
 pub(super) fn texts(flag: &str, pairs: &[String]) -> Result<BTreeMap<String, String>, CliError> {
     let split = |text: &String| pair(flag, text).map(|(k, v)| (k.to_owned(), v.to_owned()));
     pairs.iter().map(split).collect()

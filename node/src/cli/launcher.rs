@@ -1,8 +1,8 @@
 //! The functions that the program gives to the command line, which knows neither the engine nor the server.
 
-use super::error::{CliError, Exit};
+use super::error::{CliError, ExitKind};
 use super::output::address as shown;
-use crate::base::text::without_number;
+use crate::base::text::strip_os_error_code;
 use crate::config::{DaemonConfig, LogFormat};
 use crate::observe::reports::NodeStatus;
 use futures_util::future::LocalBoxFuture;
@@ -17,7 +17,7 @@ pub(crate) trait NodeLauncher: std::fmt::Debug + Sync {
         &self,
         settings: &'a DaemonConfig,
         socket: &'a Path,
-    ) -> LocalBoxFuture<'a, Result<Box<dyn RunningNode>, LaunchError>>;
+    ) -> LocalBoxFuture<'a, Result<Box<dyn RunningNode>, NodeLaunchError>>;
 
     /// Sends the log of this process to stderr.
     fn start_logging(&self, format: LogFormat);
@@ -65,7 +65,7 @@ pub enum EngineError {
 /// The node or one of its servers did not start. Nothing is left running.
 #[derive(Debug)]
 #[non_exhaustive]
-pub(crate) enum LaunchError {
+pub(crate) enum NodeLaunchError {
     /// The system refuses to start threads.
     Threads(io::Error),
     /// The data directory cannot be created.
@@ -80,29 +80,31 @@ pub(crate) enum LaunchError {
     Certificate(String),
 }
 
-impl LaunchError {
+impl NodeLaunchError {
     /// The error for the user, about the node of this data directory.
     pub(super) fn explain(self, data_dir: &Path) -> CliError {
         let dir = data_dir.display();
-        let failed = |what: &str, why: String, hint: &str| CliError::new(Exit::Failed, what, why, hint);
+        let failed = |what: &str, why: String, hint: &str| CliError::new(ExitKind::Failed, what, why, hint);
         let not_started =
             |why| failed("the node did not start", why, "see `rc-node run --help` and `rc-node help configuration`");
         match self {
             Self::Threads(error) => no_runtime(&error),
-            Self::DataDir(error) => {
-                failed(&format!("cannot use {dir}"), without_number(&error), "choose another directory with --data-dir")
-            }
+            Self::DataDir(error) => failed(
+                &format!("cannot use {dir}"),
+                strip_os_error_code(&error),
+                "choose another directory with --data-dir",
+            ),
             Self::Engine(EngineError::InUse(why)) => {
                 let hint = "use or stop that node, or choose another directory with --data-dir";
                 failed(&format!("a node is already running with {dir}"), why, hint)
             }
-            Self::Engine(EngineError::Failed(why)) => not_started(without_number(&why)),
+            Self::Engine(EngineError::Failed(why)) => not_started(strip_os_error_code(&why)),
             Self::ListenAddressInUse(address) => {
                 not_started(format!("another program uses {}; choose another port with --listen", shown(&address)))
             }
             Self::HttpPort(why) => {
                 let hint = "choose another address with --http ADDR, or turn HTTP off with --http off";
-                failed("cannot open the HTTP port", without_number(&why), hint)
+                failed("cannot open the HTTP port", strip_os_error_code(&why), hint)
             }
             Self::Certificate(why) => {
                 let hint = "give a certificate and its key in PEM files: --page-cert cert.pem,key.pem";
@@ -114,5 +116,5 @@ impl LaunchError {
 
 pub(super) fn no_runtime(error: &io::Error) -> CliError {
     let hint = "check the limits on processes and open files: ulimit -a";
-    CliError::new(Exit::Failed, "cannot start threads", without_number(error), hint)
+    CliError::new(ExitKind::Failed, "cannot start threads", strip_os_error_code(error), hint)
 }

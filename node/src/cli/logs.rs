@@ -1,26 +1,26 @@
 //! Prints a task's output as it arrives, each stream to the matching stream of this process.
 
-use super::error::{CliError, Exit};
-use super::outlet::Outlet;
-use super::progress::Progress;
+use super::error::{CliError, ExitKind};
+use super::output_writer::OutputWriter;
+use super::progress::ProgressReporter;
 use crate::api::model::LogView;
-use crate::client::Client;
+use crate::client::ApiClient;
 use crate::model::reasons::AttemptEnd;
 use crate::model::routes::{LOGS, LogsQuery};
 use rc_scheduler::ErrorClass;
 
 /// The state of a printed log.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct PrintedLog {
     /// The task's status, if it has ended.
     pub(super) status: Option<String>,
     /// Part of the output was not kept.
     pub(super) truncated: bool,
-    /// The output cannot be written any more; an error with [`Exit::Ok`] means that its reader is gone.
+    /// The output cannot be written any more; an error with [`ExitKind::Ok`] means that its reader is gone.
     pub(super) broken: Option<CliError>,
     /// The task has written something.
     pub(super) output: bool,
-    outlet: Outlet,
+    outlet: OutputWriter,
     attempts: u32,
     command: bool,
     /// The notice about an attempt of a command that failed. It is printed if another attempt follows; otherwise the
@@ -32,12 +32,12 @@ pub(super) struct Seen {
 
 /// Prints a task's log; with `raw`, as lines of JSON. Progress reports go to `progress`.
 pub(super) async fn print(
-    client: &mut Client,
+    client: &mut ApiClient,
     id: &str,
     follow: bool,
     raw: bool,
-    seen: &mut Seen,
-    mut progress: Progress,
+    seen: &mut PrintedLog,
+    mut progress: ProgressReporter,
 ) -> Result<(), CliError> {
     let call = LOGS.of(id).query(&LogsQuery { follow });
     let mut invalid = None;
@@ -59,12 +59,12 @@ pub(super) async fn print(
     }
     seen.broken = outlet.broken();
     match invalid {
-        Some(why) => Err(CliError::new(Exit::Failed, "cannot understand the node's answer", why, "")),
+        Some(why) => Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", why, "")),
         None => Ok(()),
     }
 }
 
-impl Seen {
+impl PrintedLog {
     /// For `exec`: the command has the terminal to itself once it writes.
     pub(super) fn for_command() -> Self {
         Self { command: true, ..Self::default() }
@@ -91,7 +91,7 @@ impl Seen {
         }
     }
 
-    fn show(&mut self, view: &LogView, progress: &mut Progress) {
+    fn show(&mut self, view: &LogView, progress: &mut ProgressReporter) {
         self.note(view);
         match view {
             LogView::Output { stream, .. } => {
@@ -155,7 +155,7 @@ impl Seen {
 
 /// Prints a notice of rc-node between a task's lines. Names and errors come from other devices, so control characters
 /// are removed.
-fn notice(progress: &mut Progress, text: &str) {
+fn notice(progress: &mut ProgressReporter, text: &str) {
     let plain: String = text.chars().filter(|c| !c.is_control()).collect();
     progress.notice(&format!("rc-node: {plain}"));
 }

@@ -3,8 +3,8 @@
 #[cfg(test)]
 mod tests;
 
-use super::error::{CliError, Exit};
-use super::output::{Format, Output, Style};
+use super::error::{CliError, ExitKind};
+use super::output::{FormatPrinter, OutputFormat, OutputStyle};
 use crate::manual::{ManualPage, PAGES, to_terminal};
 use clap::Command;
 use std::ffi::OsString;
@@ -31,10 +31,10 @@ pub(super) fn topics() -> impl Iterator<Item = &'static str> {
 
 /// Prints a page: rendered on a terminal, and as Markdown for other programs.
 pub(super) fn print(page: &ManualPage) -> Result<u8, CliError> {
-    let style = Style::of_stdout();
+    let style = OutputStyle::of_stdout();
     let rendered = style.columns.map(|columns| to_terminal(&page.html(), columns.min(COLUMNS_MAX), style.colour));
-    Output::stdout(Format::Table).text(rendered.as_deref().unwrap_or(page.markdown))?;
-    Ok(Exit::Ok.code())
+    FormatPrinter::stdout(OutputFormat::Table).text(rendered.as_deref().unwrap_or(page.markdown))?;
+    Ok(ExitKind::Ok.code())
 }
 
 /// The command line with the topics in its help: all of them in the long one, and where to find them in the short one.

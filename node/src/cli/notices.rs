@@ -1,7 +1,7 @@
 //! Tells the user where a command's effect here differs from what it would have been in the local shell. Of many notices
 //! of one kind it prints the first ones, and counts the others.
 
-use super::progress::Progress;
+use super::progress::ProgressReporter;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Most notices of one kind that are printed.
@@ -35,18 +35,18 @@ impl NoticeKind {
 }
 
 /// A notice that is not printed yet.
-pub(super) type Notice = (NoticeKind, String);
+pub(super) type PendingNotice = (NoticeKind, String);
 
 /// The notices so far.
 #[derive(Debug, Default)]
-pub(super) struct Notices {
+pub(super) struct NoticeLog {
     /// For each kind, the printed texts and the number of the others.
     kinds: BTreeMap<NoticeKind, (BTreeSet<String>, usize)>,
 }
 
-impl Notices {
+impl NoticeLog {
     /// Prints a notice, unless it was printed before or its kind has had its share.
-    pub(super) fn tell(&mut self, progress: &mut Progress, (kind, text): Notice) {
+    pub(super) fn tell(&mut self, progress: &mut ProgressReporter, (kind, text): PendingNotice) {
         let (printed, others) = self.kinds.entry(kind).or_default();
         if printed.contains(&text) {
             return;
@@ -60,7 +60,7 @@ impl Notices {
     }
 
     /// Says how many notices were not printed, and begins anew.
-    pub(super) fn end(&mut self, progress: &mut Progress) {
+    pub(super) fn end(&mut self, progress: &mut ProgressReporter) {
         for (kind, (_, others)) in std::mem::take(&mut self.kinds).into_iter().filter(|(_, (_, others))| *others > 0) {
             progress.notice(&format!("rc-node: {others} more {}", kind.plural()));
         }

@@ -9,19 +9,19 @@ mod table;
 mod words;
 
 pub(super) use super::width::{columns, prose_for_stderr, shown_lines};
-pub(super) use batch::{Done, bar, blocks};
+pub(super) use batch::{BatchActionResult, bar, blocks};
 pub(super) use rows::result_card;
-pub(super) use style::{Cell, Paint, Style};
+pub(super) use style::{ColourRole, OutputStyle, StyledCell};
 pub(super) use words::{address, error_line};
 
-use super::error::{CliError, Exit};
+use super::error::{CliError, ExitKind};
 use clap::ValueEnum;
 use serde::Serialize;
 use std::io::{self, Write};
 
 /// Output formats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(super) enum Format {
+pub(super) enum OutputFormat {
     /// A table
     #[default]
     Table,
@@ -36,52 +36,52 @@ pub(super) enum Format {
 }
 
 /// Data that is printed as a row of a table.
-pub(super) trait Row: Serialize {
+pub(super) trait TableRow: Serialize {
     /// Column headings: those of the normal table, and the additional ones of the wide table.
     const HEAD: (&'static [&'static str], &'static [&'static str]);
     /// The id that `-o id` prints.
     fn id(&self) -> String;
     /// One cell per heading, including the wide ones.
-    fn cells(&self, style: &Style) -> Vec<Cell>;
+    fn cells(&self, style: &OutputStyle) -> Vec<StyledCell>;
     /// Whether people tell the rows apart by a text, which therefore is never shortened.
     const TOLD_BY_TEXT: bool = false;
 }
 
-impl<T: Row> Row for &T {
+impl<T: TableRow> TableRow for &T {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = T::HEAD;
     const TOLD_BY_TEXT: bool = T::TOLD_BY_TEXT;
     fn id(&self) -> String {
         T::id(self)
     }
-    fn cells(&self, style: &Style) -> Vec<Cell> {
+    fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         T::cells(self, style)
     }
 }
 
 /// Data that is printed as labelled lines.
-pub(super) trait Card: Serialize {
+pub(super) trait DetailCard: Serialize {
     /// The id that `-o id` prints.
     fn id(&self) -> String;
     /// Labels and values; lines with empty values are left out.
-    fn lines(&self, wide: bool, style: &Style) -> Vec<(&'static str, Cell)>;
+    fn lines(&self, wide: bool, style: &OutputStyle) -> Vec<(&'static str, StyledCell)>;
 }
 
 /// Prints to a writer in one format.
-pub(super) struct Output<W> {
-    format: Format,
-    style: Style,
+pub(super) struct FormatPrinter<W> {
+    format: OutputFormat,
+    style: OutputStyle,
     to: W,
 }
 
-impl Output<io::Stdout> {
+impl FormatPrinter<io::Stdout> {
     /// Prints to stdout.
-    pub(super) fn stdout(format: Format) -> Self {
-        Self::new(format, Style::of_stdout(), io::stdout())
+    pub(super) fn stdout(format: OutputFormat) -> Self {
+        Self::new(format, OutputStyle::of_stdout(), io::stdout())
     }
 }
 
-impl<W: Write> Output<W> {
-    pub(super) const fn new(format: Format, style: Style, to: W) -> Self {
+impl<W: Write> FormatPrinter<W> {
+    pub(super) const fn new(format: OutputFormat, style: OutputStyle, to: W) -> Self {
         Self { format, style, to }
     }
 
@@ -90,15 +90,15 @@ impl<W: Write> Output<W> {
         self.style.look_at_the_clock();
     }
 
-    pub(super) const fn format(&self) -> Format {
+    pub(super) const fn format(&self) -> OutputFormat {
         self.format
     }
 
     /// Prints a list: as a table, a JSON array, or a line each.
-    pub(super) fn list<T: Row>(&mut self, rows: &[T]) -> Result<(), CliError> {
+    pub(super) fn list<T: TableRow>(&mut self, rows: &[T]) -> Result<(), CliError> {
         let text = match self.format {
-            Format::Table | Format::Wide => {
-                let wide = self.format == Format::Wide;
+            OutputFormat::Table | OutputFormat::Wide => {
+                let wide = self.format == OutputFormat::Wide;
                 let (narrow, more) = T::HEAD;
                 let mut head = narrow.to_vec();
                 if wide {
@@ -112,19 +112,19 @@ impl<W: Write> Output<W> {
                 let cells = cells.collect::<Vec<_>>();
                 table::table(&head, &cells, &self.style, wide || T::TOLD_BY_TEXT)
             }
-            Format::Json => pretty(&rows)?,
-            Format::Jsonl => rows.iter().map(compact).collect::<Result<String, _>>()?,
-            Format::Id => rows.iter().map(|row| row.id() + "\n").collect(),
+            OutputFormat::Json => pretty(&rows)?,
+            OutputFormat::Jsonl => rows.iter().map(compact).collect::<Result<String, _>>()?,
+            OutputFormat::Id => rows.iter().map(|row| row.id() + "\n").collect(),
         };
         self.text(&text)
     }
 
     /// Prints one line for each row, without headings, for output that grows: words for a table, otherwise as in a
     /// list.
-    pub(super) fn lines<T: Row>(&mut self, rows: &[T]) -> Result<(), CliError> {
-        if !matches!(self.format, Format::Table | Format::Wide) {
+    pub(super) fn lines<T: TableRow>(&mut self, rows: &[T]) -> Result<(), CliError> {
+        if !matches!(self.format, OutputFormat::Table | OutputFormat::Wide) {
             let format = self.format;
-            self.format = if format == Format::Id { Format::Id } else { Format::Jsonl };
+            self.format = if format == OutputFormat::Id { OutputFormat::Id } else { OutputFormat::Jsonl };
             let done = self.list(rows);
             self.format = format;
             return done;
@@ -142,15 +142,15 @@ impl<W: Write> Output<W> {
     }
 
     /// Prints a single item.
-    pub(super) fn one<T: Card>(&mut self, card: &T) -> Result<(), CliError> {
+    pub(super) fn one<T: DetailCard>(&mut self, card: &T) -> Result<(), CliError> {
         let text = match self.format {
-            Format::Table | Format::Wide => {
-                let wide = self.format == Format::Wide;
+            OutputFormat::Table | OutputFormat::Wide => {
+                let wide = self.format == OutputFormat::Wide;
                 table::card(&card.lines(wide, &self.style), &self.style)
             }
-            Format::Json => pretty(card)?,
-            Format::Jsonl => compact(card)?,
-            Format::Id => card.id() + "\n",
+            OutputFormat::Json => pretty(card)?,
+            OutputFormat::Jsonl => compact(card)?,
+            OutputFormat::Id => card.id() + "\n",
         };
         self.text(&text)
     }
@@ -158,7 +158,7 @@ impl<W: Write> Output<W> {
     /// Prints a value as JSON.
     pub(super) fn json(&mut self, value: &impl Serialize) -> Result<(), CliError> {
         let text = match self.format {
-            Format::Json => pretty(value)?,
+            OutputFormat::Json => pretty(value)?,
             _ => compact(value)?,
         };
         self.text(&text)
@@ -193,5 +193,5 @@ fn compact(value: &impl Serialize) -> Result<String, CliError> {
 }
 
 fn unprintable(error: serde_json::Error) -> CliError {
-    CliError::new(Exit::Failed, "cannot print", error.to_string(), "")
+    CliError::new(ExitKind::Failed, "cannot print", error.to_string(), "")
 }

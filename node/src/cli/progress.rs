@@ -11,21 +11,21 @@ const LINE_CHARS_MAX: usize = 160;
 
 /// A writer of progress reports and notices.
 #[derive(Debug)]
-pub(super) struct Progress {
+pub(super) struct ProgressReporter {
     terminal: bool,
     silent: bool,
     last: String,
-    line: Rc<Line>,
+    line: Rc<StatusLine>,
 }
 
 /// The state of the terminal's line, shared by all writers.
 #[derive(Debug, Default)]
-struct Line {
+struct StatusLine {
     shown: Cell<bool>,
     quiet: Cell<bool>,
 }
 
-impl Progress {
+impl ProgressReporter {
     /// Writes to stderr.
     pub(super) fn stderr() -> Self {
         Self { terminal: std::io::stderr().is_terminal(), silent: false, last: String::new(), line: Rc::default() }
@@ -96,7 +96,7 @@ impl Progress {
     }
 }
 
-impl Drop for Progress {
+impl Drop for ProgressReporter {
     fn drop(&mut self) {
         self.clear();
     }

@@ -4,7 +4,7 @@ use super::error::CliError;
 
 /// A part of a file's name, or the file's number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Part {
+pub(super) enum FileNamePart {
     /// `{}`: the whole name.
     Whole,
     /// `{.}`: without the extension.
@@ -19,13 +19,13 @@ pub(super) enum Part {
     Number,
 }
 
-const ALL: [(&str, Part); 6] = [
-    ("{}", Part::Whole),
-    ("{.}", Part::Stem),
-    ("{/}", Part::Name),
-    ("{//}", Part::Dir),
-    ("{/.}", Part::NameStem),
-    ("{#}", Part::Number),
+const ALL: [(&str, FileNamePart); 6] = [
+    ("{}", FileNamePart::Whole),
+    ("{.}", FileNamePart::Stem),
+    ("{/}", FileNamePart::Name),
+    ("{//}", FileNamePart::Dir),
+    ("{/.}", FileNamePart::NameStem),
+    ("{#}", FileNamePart::Number),
 ];
 
 /// The insides of the other strings that GNU parallel has, most of them with `--plus`.
@@ -75,7 +75,7 @@ fn dir(name: &[u8]) -> &[u8] {
     }
 }
 
-impl Part {
+impl FileNamePart {
     /// The replacement string that a text begins with, and its length. There is one input, so `{1.}` and `{-1.}` are
     /// `{.}`. `{1}` is none of them, because other programs use it, too.
     pub(super) fn at(text: &str) -> Option<(Self, usize)> {
@@ -100,14 +100,14 @@ impl Part {
 
 /// Whether a text has a replacement string.
 pub(super) fn is_in(text: &str) -> bool {
-    text.char_indices().any(|(at, _)| Part::at(&text[at..]).is_some())
+    text.char_indices().any(|(at, _)| FileNamePart::at(&text[at..]).is_some())
 }
 
 /// A text with the parts of a name in place of its replacement strings.
 pub(super) fn replaced_bytes(text: &str, name: &[u8], number: u64) -> Vec<u8> {
     let (mut whole, mut rest) = (Vec::new(), text);
     while let Some(c) = rest.chars().next() {
-        let (value, length) = match Part::at(rest) {
+        let (value, length) = match FileNamePart::at(rest) {
             Some((part, length)) => (part.of(name, number), length),
             None => (c.to_string().into_bytes(), c.len_utf8()),
         };
@@ -135,7 +135,7 @@ impl<'a> UnknownString<'a> {
     pub(super) fn at(text: &'a str, at: usize) -> Option<Self> {
         let (before, rest) = text.split_at(at);
         // A variable of the shell, or a repetition in a regular expression.
-        if !rest.starts_with('{') || before.ends_with(['$', ']', ')']) || Part::at(rest).is_some() {
+        if !rest.starts_with('{') || before.ends_with(['$', ']', ')']) || FileNamePart::at(rest).is_some() {
             return None;
         }
         if let Some(end) = rest.strip_prefix("{=").and_then(|perl| perl.find("=}")) {

@@ -3,21 +3,21 @@
 mod flags;
 
 use super::args::{SubmitArgs, TaskFlags};
-use super::error::{CliError, Exit};
-use super::files::Files;
+use super::error::{CliError, ExitKind};
+use super::files::CommandFiles;
 use super::input::SubmitInput;
 use super::key_values::pair;
 use crate::api::model::{
-    ExtraRequest, Invalid, TASKS_PER_REQUEST_MAX, TaskRequests, is_meant_as_text, parse_json, parse_tasks,
+    ExtraRequest, InvalidRequest, TASKS_PER_REQUEST_MAX, TaskRequests, is_meant_as_text, parse_json, parse_tasks,
     unseen_device,
 };
-use crate::base::pairs::Pairs;
+use crate::base::pairs::OrderedFields;
 use crate::base::parse_error::{json_cause, json_fault};
 use crate::base::text;
 use crate::base::units::parse_duration;
 use crate::model::command_payload::CommandPayload;
 use crate::model::task_types::built_in;
-use crate::observe::trace::Traceparent;
+use crate::observe::trace::TraceContext;
 use crate::plan::request::TaskRequest;
 use data_encoding::BASE64;
 use flags::trimmed;
@@ -34,17 +34,17 @@ use std::path::Path;
 /// Longest WebAssembly module in bytes, the same limit as on the devices.
 const MODULE_BYTES_MAX: u64 = 16 << 20;
 
-type Raw = Box<RawValue>;
+type RawJson = Box<RawValue>;
 
 /// A JSON object that keeps its values as they were written, so that no number loses digits.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(transparent)]
-pub(super) struct Object(BTreeMap<String, Raw>);
+pub(super) struct RawObject(BTreeMap<String, RawJson>);
 
-impl<'de> Deserialize<'de> for Object {
+impl<'de> Deserialize<'de> for RawObject {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut fields = BTreeMap::new();
-        for (name, value) in Pairs::deserialize(deserializer)?.0 {
+        for (name, value) in OrderedFields::deserialize(deserializer)?.0 {
             if fields.insert(name.clone().into_owned(), value.to_owned()).is_some() {
                 return Err(D::Error::custom(format!("has the field `{name}` twice")));
             }
@@ -53,7 +53,7 @@ impl<'de> Deserialize<'de> for Object {
     }
 }
 
-impl Object {
+impl RawObject {
     /// The fields of a request or a payload.
     pub(super) fn of(value: &impl Serialize) -> Result<Self, CliError> {
         let object = serde_json::to_string(value).and_then(|json| serde_json::from_str(&json));
@@ -141,14 +141,14 @@ impl Object {
 
 /// The trace that the flags or the environment name. A command that runs as a task finds its own trace in
 /// RC_TRACEPARENT. An invalid value is ignored.
-pub(super) fn trace_of(given: Option<Traceparent>) -> Option<Traceparent> {
+pub(super) fn trace_of(given: Option<TraceContext>) -> Option<TraceContext> {
     let around = || std::env::var("RC_TRACEPARENT").ok()?.parse().ok();
     given.or_else(around)
 }
 
 /// A validated request.
 #[derive(Debug)]
-pub(super) struct Body {
+pub(super) struct RequestBody {
     /// JSON text.
     pub(super) bytes: Vec<u8>,
     /// Whether it is a list of tasks.
@@ -175,9 +175,9 @@ pub(super) fn extra(text: &str) -> Result<ExtraRequest, CliError> {
             (None, _) => return Err(invalid(format!("{part:?} has no `=`"))),
         }
     }
-    let mut object = Object::default();
+    let mut object = RawObject::default();
     for (key, value) in &pairs {
-        match serde_json::from_str::<Raw>(value) {
+        match serde_json::from_str::<RawJson>(value) {
             _ if LISTS.contains(key) => object.set(key, value.split('+').collect::<Vec<_>>())?,
             Ok(raw) if !["like", "name"].contains(key) || value.starts_with('"') => object.set(key, raw)?,
             _ => object.set(key, value)?,
@@ -187,7 +187,7 @@ pub(super) fn extra(text: &str) -> Result<ExtraRequest, CliError> {
 }
 
 /// Builds the request that the flags of `submit` ask for.
-pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &Files) -> Result<Body, CliError> {
+pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &CommandFiles) -> Result<RequestBody, CliError> {
     if args.wait == Some(None)
         && let [time] = &args.more[..]
         && parse_duration(time).is_ok()
@@ -204,7 +204,7 @@ pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &Files) -
     }
     let text = input.file.as_deref().unwrap_or("{}");
     let many = text.trim_start().starts_with('[');
-    let mut tasks: Vec<Object> = if many {
+    let mut tasks: Vec<RawObject> = if many {
         let count = serde_json::from_str::<Vec<IgnoredAny>>(text).map_or(0, |tasks| tasks.len());
         if count > TASKS_PER_REQUEST_MAX {
             let why = format!("the file has {count} tasks; the limit is {TASKS_PER_REQUEST_MAX}");
@@ -216,7 +216,7 @@ pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &Files) -
         })?
     } else {
         let example = r#"{"task_type": "echo", "payload": {"message": "hi"}}"#;
-        vec![Object::parse("the file", text, example)?]
+        vec![RawObject::parse("the file", text, example)?]
     };
     let payload = input.payload.as_deref().map(payload).transpose()?;
     let module = args.module.as_deref().map(module).transpose()?;
@@ -230,7 +230,7 @@ pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &Files) -
             let mut object = task.take("payload")?;
             for param in &args.param {
                 let (key, value) = pair("-p", param)?;
-                match serde_json::from_str::<Raw>(value) {
+                match serde_json::from_str::<RawJson>(value) {
                     Ok(raw) if !is_meant_as_text(&task_type, key, raw.get()) => object.set(key, raw)?,
                     _ => object.set(key, value)?,
                 }
@@ -254,7 +254,7 @@ pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &Files) -
             let mut command = CommandPayload::decode(&given);
             files.apply(&mut command, args.task.idempotency_key.is_some() || task.0.contains_key("idempotency_key"))?;
             // Unknown fields stay, so that the check names them.
-            object.0.extend(Object::of(&command)?.0);
+            object.0.extend(RawObject::of(&command)?.0);
             task.set("payload", &object.0)?;
         }
         task.apply(&args.task)?;
@@ -292,12 +292,12 @@ fn by_name(task_type: &str, more: &[String]) -> CliError {
 }
 
 /// Adds dependencies on these tasks to every task of the request.
-pub(super) fn with_after(body: Body, ids: &[String]) -> Result<Body, CliError> {
+pub(super) fn with_after(body: RequestBody, ids: &[String]) -> Result<RequestBody, CliError> {
     if ids.is_empty() {
         return Ok(body);
     }
     let broken = |error: serde_json::Error| CliError::usage(error.to_string(), "");
-    let mut tasks: Vec<Object> = if body.many {
+    let mut tasks: Vec<RawObject> = if body.many {
         serde_json::from_slice(&body.bytes).map_err(broken)?
     } else {
         vec![serde_json::from_slice(&body.bytes).map_err(broken)?]
@@ -314,23 +314,23 @@ pub(super) fn with_after(body: Body, ids: &[String]) -> Result<Body, CliError> {
 }
 
 /// The fields of a task, with the flags applied.
-pub(super) fn with_flags(task: &TaskRequest, flags: &TaskFlags) -> Result<Object, CliError> {
-    let mut object = Object::of(task)?;
+pub(super) fn with_flags(task: &TaskRequest, flags: &TaskFlags) -> Result<RawObject, CliError> {
+    let mut object = RawObject::of(task)?;
     object.apply(flags).map(|()| object)
 }
 
 /// Builds a request from the fields of one task.
-pub(super) fn of_object(object: &Object) -> Result<Body, CliError> {
+pub(super) fn of_object(object: &RawObject) -> Result<RequestBody, CliError> {
     let bytes = serde_json::to_vec(&object.0);
     check(bytes.map_err(|error| CliError::usage(error.to_string(), ""))?)
 }
 
 /// Validates the request as the node will, except for device names, which only a node knows.
-pub(super) fn check(bytes: Vec<u8>) -> Result<Body, CliError> {
-    let invalid = |error: Invalid, task_type: &str| {
+pub(super) fn check(bytes: Vec<u8>) -> Result<RequestBody, CliError> {
+    let invalid = |error: InvalidRequest, task_type: &str| {
         let of_payload = error.field.ends_with("payload").then(|| example(task_type, None)).flatten();
         let hint = of_payload.map_or("see `rc-node submit --help`".to_owned(), |example| format!("e.g. {example}"));
-        CliError::new(Exit::Usage, "the task is not valid", error.to_string(), hint)
+        CliError::new(ExitKind::Usage, "the task is not valid", error.to_string(), hint)
     };
     let (tasks, many) = match parse_tasks(&bytes).map_err(|error| invalid(error, ""))? {
         TaskRequests::One(task) => (vec![*task], false),
@@ -339,14 +339,14 @@ pub(super) fn check(bytes: Vec<u8>) -> Result<Body, CliError> {
     let mut needs_command = false;
     for (index, task) in tasks.into_iter().enumerate() {
         let task_type = task.task_type().to_owned();
-        let place = |error: Invalid| invalid(if many { error.at(index) } else { error }, &task_type);
+        let place = |error: InvalidRequest| invalid(if many { error.at(index) } else { error }, &task_type);
         let task = task.into_task(&unseen_device).map_err(place)?;
         needs_command |= task.spec.task_type == CommandPayload::TASK_TYPE;
     }
-    Ok(Body { bytes, many, needs_command })
+    Ok(RequestBody { bytes, many, needs_command })
 }
 
-fn payload(text: &str) -> Result<Raw, CliError> {
+fn payload(text: &str) -> Result<RawJson, CliError> {
     serde_json::from_str(text).map_err(|error| {
         CliError::usage(
             format!("the payload {}", json_fault(&error, text)),

@@ -2,10 +2,10 @@
 //! after an event of the node, at most once a second, and at a regular interval for changes that have no event.
 
 use super::error::CliError;
-use super::output::{Format, Output, Row, Style};
-use super::progress::Progress;
+use super::output::{FormatPrinter, OutputFormat, OutputStyle, TableRow};
+use super::progress::ProgressReporter;
 use crate::base::boxed;
-use crate::client::{Client, ClientError};
+use crate::client::{ApiClient, ClientError};
 use crate::model::routes::{EVENTS, EventsQuery};
 use std::collections::HashMap;
 use std::io::IsTerminal;
@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const LINES_DEFAULT: usize = 24;
 
 /// A watched list, and how to refresh it.
-pub(super) struct Watched<'a, T> {
+pub(super) struct RefreshPlan<'a, T> {
     /// The events that trigger a refresh.
     pub(super) events: EventsQuery,
     /// Refresh interval without events.
@@ -31,21 +31,21 @@ pub(super) struct Watched<'a, T> {
 }
 
 /// Rows, and an optional note below them.
-pub(super) type Shown<T> = (Vec<T>, Option<String>);
+pub(super) type ScreenRows<T> = (Vec<T>, Option<String>);
 
 /// Runs until Ctrl-C, or until the reader of the output is gone.
-pub(super) async fn watch<T: Row>(
-    client: &mut Client,
-    format: Format,
-    watched: Watched<'_, T>,
-    mut ask: impl AsyncFnMut(&mut Client) -> Result<Shown<T>, ClientError>,
+pub(super) async fn watch<T: TableRow>(
+    client: &mut ApiClient,
+    format: OutputFormat,
+    watched: RefreshPlan<'_, T>,
+    mut ask: impl AsyncFnMut(&mut ApiClient) -> Result<ScreenRows<T>, ClientError>,
 ) -> Result<(), CliError> {
     let changed = Arc::new(Notify::new());
     let events = EVENTS.call().query(&watched.events).uri;
     boxed::spawn(listen(client.another(), events, Arc::clone(&changed)));
-    let in_place = std::io::stdout().is_terminal() && matches!(format, Format::Table | Format::Wide);
+    let in_place = std::io::stdout().is_terminal() && matches!(format, OutputFormat::Table | OutputFormat::Wide);
     let mut known: HashMap<String, String> = HashMap::new();
-    let mut progress = Progress::stderr();
+    let mut progress = ProgressReporter::stderr();
     let mut away = false;
     loop {
         let asked = Instant::now();
@@ -56,7 +56,7 @@ pub(super) async fn watch<T: Row>(
                 } else {
                     let is_news = |row: &&T| known.get(&row.id()) != Some(&(watched.changes)(row));
                     let news: Vec<&T> = rows.iter().filter(is_news).collect();
-                    Output::stdout(format).lines(&news)?;
+                    FormatPrinter::stdout(format).lines(&news)?;
                     known = rows.iter().map(|row| (row.id(), (watched.changes)(row))).collect();
                 }
                 away = false;
@@ -75,7 +75,7 @@ pub(super) async fn watch<T: Row>(
 }
 
 /// Signals `changed` whenever the node reports an event.
-async fn listen(mut client: Client, path: String, changed: Arc<Notify>) {
+async fn listen(mut client: ApiClient, path: String, changed: Arc<Notify>) {
     loop {
         let on_line = |line: &[u8]| {
             if line.starts_with(b"data:") {
@@ -90,12 +90,12 @@ async fn listen(mut client: Client, path: String, changed: Arc<Notify>) {
 }
 
 /// Draws from the upper left corner, as many lines as fit.
-fn draw<T: Row>(format: Format, rows: &[T], note: Option<&str>) -> Result<(), CliError> {
+fn draw<T: TableRow>(format: OutputFormat, rows: &[T], note: Option<&str>) -> Result<(), CliError> {
     let mut table = Vec::new();
-    Output::new(format, Style::of_stdout(), &mut table).list(rows)?;
+    FormatPrinter::new(format, OutputStyle::of_stdout(), &mut table).list(rows)?;
     let table = String::from_utf8_lossy(&table).into_owned();
     let room = terminal_size_of(std::io::stdout()).map_or(LINES_DEFAULT, |(_, Height(rows))| usize::from(rows));
-    Output::stdout(format).text(&frame(&table, note, room.max(2)))
+    FormatPrinter::stdout(format).text(&frame(&table, note, room.max(2)))
 }
 
 /// Overwrites the previous content, cuts lines at the edge and clears what is left below.

@@ -1,13 +1,13 @@
 //! Connects a verb to a node: the one that runs in the data directory or, for `submit`, `exec` and `plan`, a temporary
 //! one in this process.
 
-use super::args::Global;
-use super::error::{CliError, Exit};
-use super::launcher::{EngineError, LaunchError, NodeLauncher, no_runtime};
+use super::args::GlobalFlags;
+use super::error::{CliError, ExitKind};
+use super::launcher::{EngineError, NodeLaunchError, NodeLauncher, no_runtime};
 use super::system;
-use crate::base::text::without_number;
-use crate::client::{Client, ClientError};
-use crate::config::{DaemonConfig, Http, Layer, LoadError, load_config, paths};
+use crate::base::text::strip_os_error_code;
+use crate::client::{ApiClient, ClientError};
+use crate::config::{DaemonConfig, HttpSetting, LoadError, SettingsLayer, load_config, paths};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +21,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// The data directory, socket and config file that this invocation uses.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct NodePaths {
     pub(super) data_dir: PathBuf,
     pub(super) socket: PathBuf,
     config: Option<PathBuf>,
@@ -35,9 +35,9 @@ fn env(name: &'static str) -> Option<OsString> {
     std::env::var_os(name)
 }
 
-impl Place {
+impl NodePaths {
     /// Determines them from flags and environment.
-    pub(super) fn of(global: &Global, launcher: &'static dyn NodeLauncher) -> Result<Self, CliError> {
+    pub(super) fn of(global: &GlobalFlags, launcher: &'static dyn NodeLauncher) -> Result<Self, CliError> {
         let given = |name| env(name).filter(|v| !v.is_empty()).map(PathBuf::from);
         let data_dir = global
             .data_dir
@@ -45,11 +45,12 @@ impl Place {
             .or_else(|| given("RC_NODE_DATA_DIR"))
             .or_else(|| paths::data_dir(&env))
             .ok_or_else(|| CliError::usage("there is no home directory", "choose a data directory with --data-dir"))?;
-        let data_dir = std::path::absolute(&data_dir)
-            .map_err(|error| CliError::usage(without_number(&error), "choose another directory with --data-dir"))?;
+        let data_dir = std::path::absolute(&data_dir).map_err(|error| {
+            CliError::usage(strip_os_error_code(&error), "choose another directory with --data-dir")
+        })?;
         let socket = paths::socket(&data_dir, &env).map_err(|error| {
             let hint = "set XDG_RUNTIME_DIR, or choose a shorter --data-dir";
-            CliError::new(Exit::Failed, "cannot place the node's socket", without_number(&error), hint)
+            CliError::new(ExitKind::Failed, "cannot place the node's socket", strip_os_error_code(&error), hint)
         })?;
         let config = global.config.clone().or_else(|| given("RC_NODE_CONFIG"));
         Ok(Self { data_dir, socket, config, by_flag: global.data_dir.is_some(), launcher })
@@ -67,7 +68,7 @@ impl Place {
     }
 
     /// The settings in effect with these flags.
-    pub(super) fn settings(&self, flags: Layer) -> Result<DaemonConfig, CliError> {
+    pub(super) fn settings(&self, flags: SettingsLayer) -> Result<DaemonConfig, CliError> {
         let host_name = system::host_name();
         load_config(flags, &env, self.config(), self.data_dir.clone(), host_name.as_deref()).map_err(|error| {
             let hint = match error {
@@ -75,7 +76,7 @@ impl Place {
                 LoadError::File(_) => "see `rc-node help configuration`",
                 LoadError::Value(_) => "see `rc-node run --help`",
             };
-            CliError::new(Exit::Usage, "invalid setting", error.to_string(), hint)
+            CliError::new(ExitKind::Usage, "invalid setting", error.to_string(), hint)
         })
     }
 }
@@ -93,38 +94,38 @@ pub(super) fn next(command: &str, note: &str) -> String {
 }
 
 /// A connection to a node, and the node itself if it runs in this process.
-pub(super) struct Session {
-    pub(super) client: Client,
-    embedded: Option<Embedded>,
+pub(super) struct NodeSession {
+    pub(super) client: ApiClient,
+    embedded: Option<EmbeddedNode>,
 }
 
-struct Embedded {
+struct EmbeddedNode {
     stop: oneshot::Sender<()>,
     thread: JoinHandle<()>,
 }
 
-impl Session {
+impl NodeSession {
     /// Connects to the running node; an error if there is none.
-    pub(super) async fn daemon(place: &Place) -> Result<Self, CliError> {
-        let mut client = Client::new(&place.socket);
+    pub(super) async fn daemon(place: &NodePaths) -> Result<Self, CliError> {
+        let mut client = ApiClient::new(&place.socket);
         client.connect().await.map_err(|error| CliError::from(error).with_start(&place.start()))?;
         Ok(Self { client, embedded: None })
     }
 
     /// Connects to the running node, or starts one in this process.
-    pub(super) async fn daemon_or_embedded(place: &Place, needs_command: bool) -> Result<Self, CliError> {
+    pub(super) async fn daemon_or_embedded(place: &NodePaths, needs_command: bool) -> Result<Self, CliError> {
         // The user of this device wants the task done now, so its owner policy does not apply.
         Self::connected(place, needs_command, false).await
     }
 
     /// The same for an assistant, which works for longer than one task, so the owner policy applies.
     #[cfg(feature = "mcp")]
-    pub(super) async fn for_assistant(place: &Place, needs_command: bool) -> Result<Self, CliError> {
+    pub(super) async fn for_assistant(place: &NodePaths, needs_command: bool) -> Result<Self, CliError> {
         Self::connected(place, needs_command, true).await
     }
 
-    async fn connected(place: &Place, needs_command: bool, policy_on: bool) -> Result<Self, CliError> {
-        let mut client = Client::new(&place.socket);
+    async fn connected(place: &NodePaths, needs_command: bool, policy_on: bool) -> Result<Self, CliError> {
+        let mut client = ApiClient::new(&place.socket);
         for attempt in 0.. {
             match client.connect().await {
                 Ok(()) => break,
@@ -132,13 +133,13 @@ impl Session {
                 Err(error) => return Err(error.into()),
             }
             let settings = embedded_settings(place, needs_command, policy_on)?;
-            match Embedded::start(place, settings).await? {
+            match EmbeddedNode::start(place, settings).await? {
                 Ok(embedded) => {
                     HAS_NODE.store(true, Ordering::Relaxed);
                     return Ok(Self { client, embedded: Some(embedded) });
                 }
                 // Another process holds the directory: soon its socket will answer or the directory will be free.
-                Err(LaunchError::Engine(EngineError::InUse(_))) if attempt < RETRIES => {
+                Err(NodeLaunchError::Engine(EngineError::InUse(_))) if attempt < RETRIES => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 Err(error) => return Err(error.explain(&place.data_dir)),
@@ -164,9 +165,9 @@ impl Session {
 }
 
 /// The settings of a temporary node.
-fn embedded_settings(place: &Place, needs_command: bool, policy_on: bool) -> Result<DaemonConfig, CliError> {
-    let mut settings = place.settings(Layer::default())?;
-    settings.http = Http::Off;
+fn embedded_settings(place: &NodePaths, needs_command: bool, policy_on: bool) -> Result<DaemonConfig, CliError> {
+    let mut settings = place.settings(SettingsLayer::default())?;
+    settings.http = HttpSetting::Off;
     if !policy_on {
         settings.node.policy = None;
     }
@@ -177,10 +178,10 @@ fn embedded_settings(place: &Place, needs_command: bool, policy_on: bool) -> Res
     Ok(settings)
 }
 
-impl Embedded {
+impl EmbeddedNode {
     /// Starts a node on a thread of its own, because the verb's runtime has only one. The outer error is a failure of
     /// that thread.
-    async fn start(place: &Place, settings: DaemonConfig) -> Result<Result<Self, LaunchError>, CliError> {
+    async fn start(place: &NodePaths, settings: DaemonConfig) -> Result<Result<Self, NodeLaunchError>, CliError> {
         let (launcher, socket) = (place.launcher, place.socket.clone());
         let (started, start) = oneshot::channel();
         let (stop, stopped) = oneshot::channel::<()>();
@@ -191,7 +192,7 @@ impl Embedded {
                 let runtime = match runtime {
                     Ok(runtime) => runtime,
                     Err(error) => {
-                        let _ = started.send(Err(LaunchError::Threads(error)));
+                        let _ = started.send(Err(NodeLaunchError::Threads(error)));
                         return;
                     }
                 };
@@ -215,7 +216,7 @@ impl Embedded {
             .map_err(|error| no_runtime(&error))?;
         let started = start.await.map_err(|_| {
             let hint = "run `rc-node` to see its log";
-            CliError::new(Exit::Failed, "the node did not start", "its thread ended unexpectedly", hint)
+            CliError::new(ExitKind::Failed, "the node did not start", "its thread ended unexpectedly", hint)
         })?;
         Ok(started.map(|()| Self { stop, thread }))
     }

@@ -1,12 +1,12 @@
 //! Waits for tasks, reports their progress, and decides when to give up.
 
-use super::error::{CliError, Exit};
-use super::interrupt::Interrupt;
-use super::progress::Progress;
-use crate::api::Problem;
+use super::error::{CliError, ExitKind};
+use super::interrupt::InterruptListener;
+use super::progress::ProgressReporter;
+use crate::api::ApiProblem;
 use crate::api::model::{ResultView, TaskDetail};
 use crate::base::units::show_duration;
-use crate::client::Client;
+use crate::client::ApiClient;
 use crate::model::reasons::{CodedReason, ReasonKind, failed_attempt, optional_words};
 use crate::model::routes::{NOT_LIVE, RESULT, ResultQuery, TASK, WAIT, WaitRequest};
 use rc_scheduler::{Reason, Status};
@@ -34,7 +34,7 @@ pub(super) fn fits_nowhere(status: Option<Status>, reason: Option<&str>) -> bool
 
 /// Limits on waiting.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Limits {
+pub(super) struct WaitLimits {
     /// Stop after this long.
     pub(super) timeout: Option<Duration>,
     /// Stop when no device has been suitable for this long.
@@ -43,7 +43,7 @@ pub(super) struct Limits {
 
 /// How a wait ended.
 #[derive(Debug)]
-pub(super) enum Ended {
+pub(super) enum WaitOutcome {
     /// The task ended.
     Settled(Box<ResultView>),
     /// The time limit passed; holds the task's last known state.
@@ -145,11 +145,11 @@ pub(super) fn timed_out(state: &WatchedState, hint: String) -> CliError {
         // Nothing but its progress explains why it still runs.
         _ => ("was still running", state.progress.as_str()),
     };
-    CliError::new(Exit::WaitTimedOut, format!("the task {had} when the wait ended"), why, hint)
+    CliError::new(ExitKind::WaitTimedOut, format!("the task {had} when the wait ended"), why, hint)
 }
 
 /// Waits for a task's end, however long that takes.
-pub(super) async fn end_of(client: &mut Client, id: &str) -> Result<ResultView, CliError> {
+pub(super) async fn end_of(client: &mut ApiClient, id: &str) -> Result<ResultView, CliError> {
     loop {
         let view = client.call(RESULT.of(id).query(&ResultQuery { wait: Some(ASK_SECONDS) })).await?;
         if is_end(view.status()) {
@@ -160,12 +160,12 @@ pub(super) async fn end_of(client: &mut Client, id: &str) -> Result<ResultView, 
 
 /// Waits for one task and reports its progress.
 pub(super) async fn one(
-    client: &mut Client,
+    client: &mut ApiClient,
     id: &str,
-    limits: Limits,
-    interrupt: &mut Interrupt,
-    progress: &mut Progress,
-) -> Result<Ended, CliError> {
+    limits: WaitLimits,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> Result<WaitOutcome, CliError> {
     let start = Instant::now();
     let mut poll = client.another();
     let asked = end_of(client, id);
@@ -175,7 +175,7 @@ pub(super) async fn one(
     let mut no_fit_since = None;
     let mut state = WatchedState { words: "its state is unknown".to_owned(), ..WatchedState::default() };
     let mut no_fit = None;
-    let mut waiting = Waiting::default();
+    let mut waiting = WaitReasonReporter::default();
     // One look at least: on a busy machine the time may be over before the first one.
     let mut looked = false;
     loop {
@@ -184,12 +184,12 @@ pub(super) async fn one(
             biased;
             view = &mut asked => {
                 progress.clear();
-                return Ok(Ended::Settled(Box::new(view?)));
+                return Ok(WaitOutcome::Settled(Box::new(view?)));
             }
-            () = interrupt.hit() => return Ok(Ended::Interrupted),
+            () = interrupt.hit() => return Ok(WaitOutcome::Interrupted),
             () = deadline, if looked => {
                 progress.clear();
-                return Ok(no_fit.map_or(Ended::TimedOut(state), Ended::NoFit));
+                return Ok(no_fit.map_or(WaitOutcome::TimedOut(state), WaitOutcome::NoFit));
             }
             _ = tick.tick() => {}
         }
@@ -213,21 +213,21 @@ pub(super) async fn one(
         let too_long = |since: Instant| limits.no_fit_after.is_some_and(|after| since.elapsed() >= after);
         if no_fit_since.is_some_and(too_long) {
             progress.clear();
-            return Ok(Ended::NoFit(no_fit.unwrap_or_default()));
+            return Ok(WaitOutcome::NoFit(no_fit.unwrap_or_default()));
         }
     }
 }
 
 /// Reports why a task waits where no status line does: output that goes to a file, or a command that owns the terminal.
 #[derive(Default)]
-struct Waiting {
+struct WaitReasonReporter {
     since: Option<Instant>,
     /// The reason that was reported last.
     said: Option<String>,
 }
 
-impl Waiting {
-    fn note(&mut self, task: &TaskDetail, state: &WatchedState, progress: &mut Progress) {
+impl WaitReasonReporter {
+    fn note(&mut self, task: &TaskDetail, state: &WatchedState, progress: &mut ProgressReporter) {
         if !waits_for_device(task.status()) {
             *self = Self::default();
             return;
@@ -250,11 +250,11 @@ async fn sleep_until(deadline: Option<Instant>) {
 
 /// A task whose end the node could not report.
 #[derive(Debug, Deserialize)]
-pub(super) struct Unreported {
+pub(super) struct UnreportedEnd {
     /// The task's id.
     pub(super) task_id: String,
     /// The reason.
-    pub(super) problem: Problem,
+    pub(super) problem: ApiProblem,
 }
 
 /// How a wait for many tasks ended.
@@ -270,15 +270,15 @@ pub(super) enum ManyEnded {
 
 /// Waits for many tasks and calls `settled` for each as it ends.
 pub(super) async fn many(
-    client: &mut Client,
+    client: &mut ApiClient,
     ids: &[String],
     timeout: Option<Duration>,
-    interrupt: &mut Interrupt,
-    progress: &mut Progress,
-    mut settled: impl FnMut(Result<ResultView, Unreported>),
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+    mut settled: impl FnMut(Result<ResultView, UnreportedEnd>),
 ) -> Result<ManyEnded, CliError> {
     let body = serde_json::to_vec(&WaitRequest { ids: ids.to_vec() })
-        .map_err(|error| CliError::new(Exit::Failed, "cannot send the request", error.to_string(), ""))?;
+        .map_err(|error| CliError::new(ExitKind::Failed, "cannot send the request", error.to_string(), ""))?;
     let start = Instant::now();
     let total = ids.len();
     let mut done = 0;
@@ -304,11 +304,11 @@ pub(super) async fn many(
     };
     progress.clear();
     if let Some(why) = invalid {
-        return Err(CliError::new(Exit::Failed, "cannot understand the node's answer", why, ""));
+        return Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", why, ""));
     }
     if ended == ManyEnded::All && done < total {
         return Err(CliError::new(
-            Exit::NoDaemon,
+            ExitKind::NoDaemon,
             "lost the connection to the node",
             format!("{done} of {total} results had arrived"),
             "check `rc-node status`, then wait again; accepted tasks are not lost",

@@ -1,9 +1,9 @@
 //! Uploads and downloads of blobs and other long bodies, each on its own connection.
 
-use super::connection::{Answer, ClientError, connect, read};
-use crate::api::Problem;
+use super::connection::{ApiResponse, ClientError, connect, read};
+use crate::api::ApiProblem;
 use crate::api::model::BlobView;
-use crate::base::boxed::{self, Duplex};
+use crate::base::boxed::{self, DuplexIo};
 use crate::model::routes::{GET_BLOB, PUT_BLOB};
 use bytes::Bytes;
 use futures_util::TryStreamExt;
@@ -32,7 +32,7 @@ async fn send(
     socket: &Path,
     request: Request<UnsyncBoxBody<Bytes, io::Error>>,
 ) -> Result<Response<Incoming>, ClientError> {
-    let stream: Box<dyn Duplex> = Box::new(connect(socket).await?);
+    let stream: Box<dyn DuplexIo> = Box::new(connect(socket).await?);
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
     // Errors of the connection are reported by the request.
     boxed::spawn(async move { drop(connection.await) });
@@ -42,7 +42,7 @@ async fn send(
         return Ok(response);
     }
     let body = read(response.into_body()).await?;
-    Err(match serde_json::from_slice::<Problem>(&body) {
+    Err(match serde_json::from_slice::<ApiProblem>(&body) {
         Ok(problem) => ClientError::Problem(Box::new(problem)),
         Err(_) => ClientError::Nonsense(format!("HTTP status {status}")),
     })
@@ -56,7 +56,7 @@ pub(crate) async fn post_pieces<E>(
     media_type: &str,
     key: Option<&str>,
     pieces: impl Iterator<Item = Result<Vec<u8>, E>>,
-) -> Result<Result<Answer, ClientError>, E> {
+) -> Result<Result<ApiResponse, ClientError>, E> {
     let (sender, mut made) = tokio::sync::mpsc::channel(1);
     // The body ends only when it is told to, so that an error cannot make it end early.
     let frames = futures_util::stream::poll_fn(move |cx| {
@@ -72,7 +72,7 @@ pub(crate) async fn post_pieces<E>(
     let answer = async {
         let request = request.body(StreamBody::new(frames).boxed_unsync()).map_err(broken)?;
         let (head, body) = send(socket, request).await?.into_parts();
-        Ok(Answer { headers: head.headers, body: read(body).await? })
+        Ok(ApiResponse { headers: head.headers, body: read(body).await? })
     };
     let make = async move {
         for piece in pieces.map(|piece| piece.map(Some)).chain([Ok(None)]) {
@@ -128,8 +128,11 @@ pub async fn upload(
     bytes: Option<u64>,
 ) -> Result<BlobView, TransferError> {
     let unread = Arc::default();
-    let source =
-        Source { inner: Box::pin(source.take(bytes.unwrap_or(u64::MAX))), left: bytes, unread: Arc::clone(&unread) };
+    let source = UploadSource {
+        inner: Box::pin(source.take(bytes.unwrap_or(u64::MAX))),
+        left: bytes,
+        unread: Arc::clone(&unread),
+    };
     let frames = ReaderStream::with_capacity(source, READ_BYTES).map_ok(Frame::data);
     let mut request =
         Request::builder().method(Method::POST).uri(PUT_BLOB.call().uri).header(header::HOST, "localhost");
@@ -146,14 +149,14 @@ pub async fn upload(
 }
 
 /// The source of an upload. Keeps the error that ends it, of which the connection reports only that there was one.
-struct Source {
+struct UploadSource {
     inner: Pin<Box<dyn AsyncRead + Send + Sync>>,
     /// The rest of the announced length. Files may change while they are read.
     left: Option<u64>,
     unread: Arc<Mutex<Option<io::Error>>>,
 }
 
-impl AsyncRead for Source {
+impl AsyncRead for UploadSource {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let mut read = ready!(self.inner.as_mut().poll_read(cx, buf));

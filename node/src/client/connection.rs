@@ -1,11 +1,11 @@
 //! A connection to the node, opened when needed and kept open.
 
-use crate::api::Problem;
-use crate::model::endpoint::Call;
-use crate::base::boxed::{self, Duplex};
+use crate::api::ApiProblem;
+use crate::base::boxed::{self, DuplexIo};
 use crate::base::{clock, local};
+use crate::model::endpoint::ApiCall;
 use crate::model::headers::TIME_HEADER;
-use crate::observe::trace::Traceparent;
+use crate::observe::trace::TraceContext;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
@@ -45,7 +45,7 @@ pub enum ClientError {
     Broken(String),
     /// The node refused the request.
     #[error("{}: {}", .0.title, .0.detail)]
-    Problem(Box<Problem>),
+    Problem(Box<ApiProblem>),
     /// The answer has an unknown format.
     #[error("the node's answer has an unknown format: {0}")]
     Nonsense(String),
@@ -53,7 +53,7 @@ pub enum ClientError {
 
 /// A complete answer.
 #[derive(Debug)]
-pub struct Answer {
+pub struct ApiResponse {
     /// The answer's headers.
     pub headers: HeaderMap,
     /// The answer's body.
@@ -62,14 +62,14 @@ pub struct Answer {
 
 /// A client for one node.
 #[derive(Debug)]
-pub struct Client {
+pub struct ApiClient {
     socket: PathBuf,
     sender: Option<SendRequest<Full<Bytes>>>,
-    trace: Option<Traceparent>,
+    trace: Option<TraceContext>,
     follows: bool,
 }
 
-impl Client {
+impl ApiClient {
     /// Creates a client for the node that listens on `socket`; connects with the first request.
     #[must_use]
     pub fn new(socket: &Path) -> Self {
@@ -77,7 +77,7 @@ impl Client {
     }
 
     /// Sets the trace that all further requests belong to.
-    pub fn set_trace(&mut self, trace: Option<Traceparent>) {
+    pub fn set_trace(&mut self, trace: Option<TraceContext>) {
         self.trace = trace;
     }
 
@@ -113,7 +113,7 @@ impl Client {
         };
         if !open {
             let stream = connect(&self.socket).await?;
-            let stream: Box<dyn Duplex> = Box::new(stream);
+            let stream: Box<dyn DuplexIo> = Box::new(stream);
             let (sender, connection) =
                 http1::handshake(TokioIo::new(stream)).await.map_err(|error| ClientError::Broken(error.to_string()))?;
             // Errors of the connection are reported by the requests.
@@ -193,7 +193,12 @@ impl Client {
     ///
     /// # Errors
     /// See [`ClientError`].
-    pub async fn request(&mut self, method: Method, path: &str, body: Option<Vec<u8>>) -> Result<Answer, ClientError> {
+    pub async fn request(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: Option<Vec<u8>>,
+    ) -> Result<ApiResponse, ClientError> {
         self.request_once(method, path, body, None).await
     }
 
@@ -207,15 +212,15 @@ impl Client {
         path: &str,
         body: Option<Vec<u8>>,
         key: Option<&str>,
-    ) -> Result<Answer, ClientError> {
+    ) -> Result<ApiResponse, ClientError> {
         let response = self.send(method, path, body, key).await?;
         let headers = response.headers().clone();
         let body = read(response.into_body()).await?;
-        Ok(Answer { headers, body })
+        Ok(ApiResponse { headers, body })
     }
 
     /// Calls a route and parses its answer.
-    pub(crate) async fn call<A: DeserializeOwned, Q>(&mut self, call: Call<A, Q>) -> Result<A, ClientError> {
+    pub(crate) async fn call<A: DeserializeOwned, Q>(&mut self, call: ApiCall<A, Q>) -> Result<A, ClientError> {
         self.request(call.method, &call.uri, call.body).await?.json()
     }
 
@@ -282,7 +287,7 @@ impl Client {
 }
 
 /// Connects to the node; waits while too many other clients do the same.
-pub(super) async fn connect(socket: &Path) -> Result<local::Client, ClientError> {
+pub(super) async fn connect(socket: &Path) -> Result<local::LocalStream, ClientError> {
     let begun = Instant::now();
     loop {
         match local::connect(socket).await {
@@ -309,7 +314,7 @@ pub(super) async fn read(body: Incoming) -> Result<Bytes, ClientError> {
     Ok(whole.to_bytes())
 }
 
-impl Answer {
+impl ApiResponse {
     /// Parses the body.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! The configuration of the program `rc-node run`: a node, its servers and its log.
 
-use super::http::{Http, PageReach};
+use super::http::{HttpSetting, PageReach};
 use super::node::NodeConfig;
 use super::telemetry::LogFormat;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ pub(crate) struct DaemonConfig {
     /// The node itself.
     pub(crate) node: NodeConfig,
     /// The HTTP port.
-    pub(crate) http: Http,
+    pub(crate) http: HttpSetting,
     /// The browsers that may open the web page.
     pub(crate) page: PageReach,
     /// A certificate and its key for the HTTP port, in PEM files.
@@ -27,7 +27,7 @@ impl DaemonConfig {
     /// Default values for everything except the node.
     pub(super) fn new(node: NodeConfig) -> Self {
         let page = PageReach::default();
-        let http = Http::On { address: page.default_address(), chosen: false };
+        let http = HttpSetting::On { address: page.default_address(), chosen: false };
         Self { node, http, page, page_cert: Vec::new(), tasks_without_token: false, log_format: LogFormat::Text }
     }
 }

@@ -1,6 +1,6 @@
 //! Reads the configuration file: TOML, with the same names as the flags. An unknown key is an error.
 
-use super::layer::Layer;
+use super::layer::SettingsLayer;
 use crate::base::parse_error::{pasted, reworded};
 use crate::base::text;
 use clap::{Args, Command};
@@ -15,7 +15,7 @@ const FILE_BYTES_MAX: u64 = 256 * 1024;
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     /// The file cannot be read.
-    #[error("cannot read {path}: {}", text::without_number(.source))]
+    #[error("cannot read {path}: {}", text::strip_os_error_code(.source))]
     Io {
         /// The file.
         path: PathBuf,
@@ -39,12 +39,12 @@ pub enum FileError {
 ///
 /// # Errors
 /// See [`FileError`].
-pub fn read_file(path: &Path, asked_for: bool) -> Result<Layer, FileError> {
+pub fn read_file(path: &Path, asked_for: bool) -> Result<SettingsLayer, FileError> {
     let io = |source| FileError::Io { path: path.to_owned(), source };
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound && !asked_for => {
-            return Ok(Layer::default());
+            return Ok(SettingsLayer::default());
         }
         Err(error) => return Err(io(error)),
     };
@@ -55,7 +55,8 @@ pub fn read_file(path: &Path, asked_for: bool) -> Result<Layer, FileError> {
     }
     let syntax = |message: String| FileError::Syntax { path: path.to_owned(), message };
     let text = text::decode(bytes).map_err(|error| syntax(format!("{error}; {}", error.hint())))?;
-    let mut layer: Layer = toml::from_str(&text).map_err(|error| syntax(plain(&error.to_string()) + &pasted(&text)))?;
+    let mut layer: SettingsLayer =
+        toml::from_str(&text).map_err(|error| syntax(plain(&error.to_string()) + &pasted(&text)))?;
     let dir = std::path::absolute(path).map_err(io)?;
     for handler in layer.handlers.iter_mut().flat_map(|handlers| handlers.values_mut()) {
         handler.command.iter_mut().for_each(|word| beside(word, &dir));
@@ -66,11 +67,11 @@ pub fn read_file(path: &Path, asked_for: bool) -> Result<Layer, FileError> {
 /// The parser's message. Where a value has the wrong type, it says what to write instead.
 fn plain(message: &str) -> String {
     let message = message.trim_end();
-    instead(message).unwrap_or_else(|| reworded(message, "a table"))
+    reworded_setting(message).unwrap_or_else(|| reworded(message, "a table"))
 }
 
 /// Shows how to write a single value that should be a list, and a number that should be text.
-fn instead(message: &str) -> Option<String> {
+fn reworded_setting(message: &str) -> Option<String> {
     let (place, rest) = message.split_once("invalid type: ")?;
     let (given, expected) = rest.rsplit_once(", expected ")?;
     let number = given.strip_prefix("integer `").or_else(|| given.strip_prefix("floating point `"));
@@ -95,7 +96,7 @@ fn instead(message: &str) -> Option<String> {
 
 /// The placeholder for the value of a key in the help of its flag.
 fn value_name(key: &str) -> Option<String> {
-    let flags = Layer::augment_args(Command::new("run"));
+    let flags = SettingsLayer::augment_args(Command::new("run"));
     let flag = flags.get_arguments().find(|flag| flag.get_id() == key)?;
     flag.get_value_names()?.first().map(ToString::to_string)
 }

@@ -4,7 +4,7 @@ use rc_scheduler::{DeviceId, TaskId};
 
 /// Receives events of the tasks whose records are on this device or which run here. The methods are called one after
 /// the other in a separate task: a slow hook delays the next one, not the node. A hook that is too slow misses events.
-pub trait Hooks: Send + Sync {
+pub trait TaskHooks: Send + Sync {
     /// The task was accepted.
     fn on_submit(&self, _task: TaskId) {}
     /// A device was chosen for the next attempt.

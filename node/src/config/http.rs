@@ -7,7 +7,7 @@ const PORT_DEFAULT: u16 = 8081;
 
 /// The HTTP port for programs and browsers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Http {
+pub enum HttpSetting {
     /// No HTTP port.
     Off,
     /// Open the port. If the address is the default and in use, the node starts without it.
@@ -54,7 +54,7 @@ impl PageReach {
     }
 }
 
-impl Http {
+impl HttpSetting {
     /// Reads `--http`. A page for the network needs an address that other devices reach. The error says what is
     /// allowed.
     pub(super) fn read(text: Option<&str>, page: PageReach) -> Result<Self, &'static str> {
@@ -83,8 +83,8 @@ mod tests {
 
     #[test]
     fn a_page_for_the_network_opens_the_port_to_it() {
-        let address = |text, page| match Http::read(text, page) {
-            Ok(Http::On { address, .. }) => address.to_string(),
+        let address = |text, page| match HttpSetting::read(text, page) {
+            Ok(HttpSetting::On { address, .. }) => address.to_string(),
             other => format!("{other:?}"),
         };
         assert_eq!(address(None, PageReach::Device), "127.0.0.1:8081");

@@ -2,11 +2,11 @@
 
 use super::daemon::DaemonConfig;
 use super::defaults::{self, DEFAULTS, ShownDefault};
-use super::http::{Http, PageReach};
+use super::http::{HttpSetting, PageReach};
 use super::limits;
 use super::node::{NodeConfig, tasks_default};
 use super::values::{self, HandlerLayer, SettingsError};
-use crate::base::near::nearest;
+use crate::base::suggest::nearest;
 use crate::base::switch::{parse_switch, switch};
 use crate::device::name::saved_name;
 use clap::Args;
@@ -27,9 +27,9 @@ macro_rules! settings {
         /// Settings from one source.
         #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize)]
         #[serde(deny_unknown_fields, default)]
-        pub struct Layer { $($(#[$($flag)*])* pub $field: Option<$type>,)+ }
+        pub struct SettingsLayer { $($(#[$($flag)*])* pub $field: Option<$type>,)+ }
 
-        impl Layer {
+        impl SettingsLayer {
             /// Merges two layers: settings of this one take precedence over those of `lower`.
             #[must_use]
             pub fn over(self, lower: Self) -> Self {
@@ -50,8 +50,8 @@ macro_rules! settings {
         ///
         /// # Errors
         /// A value is not UTF-8, or has the wrong type.
-        pub fn read_env(get: &dyn Fn(&'static str) -> Option<OsString>) -> Result<Layer, EnvError> {
-            Ok(Layer { $($field: settings!(@ get $($variable $($separator)?)?),)+ })
+        pub fn read_env(get: &dyn Fn(&'static str) -> Option<OsString>) -> Result<SettingsLayer, EnvError> {
+            Ok(SettingsLayer { $($field: settings!(@ get $($variable $($separator)?)?),)+ })
         }
 
         /// The variables of all settings.
@@ -203,7 +203,7 @@ settings! {
 
     /// Address of the HTTP API for programs on this device, or `off`
     #[arg(long, value_name = "ADDR|off", shown_default = DEFAULTS.page.default_address())]
-    // `Layer::resolve` reads this one, because it depends on `page`.
+    // `SettingsLayer::resolve` reads this one, because it depends on `page`.
     http: String = "RC_NODE_HTTP",
 
     /// The browsers that may open the web page: those on this `device`, those in the network (`lan`), or none (`off`)
@@ -240,7 +240,7 @@ settings! {
         => |to, table| to.node.scripts = values::scripts(table)?,
 }
 
-impl Layer {
+impl SettingsLayer {
     /// Validates a merged layer and adds the defaults. `host_name` is the default for the device's name, unless its
     /// user has renamed it.
     pub(crate) fn resolve(
@@ -252,8 +252,8 @@ impl Layer {
         let mut config = DaemonConfig::new(NodeConfig::new(data_dir, ""));
         self.apply(&mut config)?;
         let http = self.http.as_deref();
-        config.http =
-            Http::read(http, config.page).map_err(|why| SettingsError::new("http", http.unwrap_or_default(), why))?;
+        config.http = HttpSetting::read(http, config.page)
+            .map_err(|why| SettingsError::new("http", http.unwrap_or_default(), why))?;
         config.node.policy.iter().try_for_each(values::check_policy)?;
         Ok(config)
     }
@@ -269,36 +269,36 @@ pub struct EnvError {
 }
 
 /// A type of settings, as environment variables have it.
-trait Value: Sized {
+trait SettingValue: Sized {
     /// The error says what is wrong.
     fn read(text: &str, separator: char) -> Result<Self, &'static str>;
 }
 
-impl Value for String {
+impl SettingValue for String {
     fn read(text: &str, _: char) -> Result<Self, &'static str> {
         Ok(text.to_owned())
     }
 }
 
-impl Value for Vec<String> {
+impl SettingValue for Vec<String> {
     fn read(text: &str, separator: char) -> Result<Self, &'static str> {
         Ok(text.split(separator).map(|part| part.trim().to_owned()).collect())
     }
 }
 
-impl Value for u32 {
+impl SettingValue for u32 {
     fn read(text: &str, _: char) -> Result<Self, &'static str> {
         text.trim().parse().map_err(|_| "is not a whole number")
     }
 }
 
-impl Value for bool {
+impl SettingValue for bool {
     fn read(text: &str, _: char) -> Result<Self, &'static str> {
         parse_switch(text).map_err(|_| "is neither true nor false")
     }
 }
 
-fn variable<T: Value>(
+fn variable<T: SettingValue>(
     get: &dyn Fn(&'static str) -> Option<OsString>,
     name: &'static str,
     separator: char,

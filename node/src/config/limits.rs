@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 /// A value in the file; names have at most two parts.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "write a whole number, a word, true or false, or a list of texts")]
-enum Value {
+enum LimitValue {
     Flag(bool),
     Number(i64),
     Text(String),
     List(Vec<String>),
-    Table(BTreeMap<String, Value>),
+    Table(BTreeMap<String, LimitValue>),
 }
 
-impl Value {
+impl LimitValue {
     fn text(self) -> Option<String> {
         Some(match self {
             Self::Flag(true) => "on".to_owned(),
@@ -31,9 +31,9 @@ impl Value {
 /// Converts to dotted names and values as they would be typed on the command line.
 pub(super) fn flat<'de, D: Deserializer<'de>>(from: D) -> Result<Option<BTreeMap<String, String>>, D::Error> {
     let mut flat = BTreeMap::new();
-    for (name, value) in BTreeMap::<String, Value>::deserialize(from)? {
+    for (name, value) in BTreeMap::<String, LimitValue>::deserialize(from)? {
         match value {
-            Value::Table(inner) => {
+            LimitValue::Table(inner) => {
                 for (part, value) in inner {
                     let name = format!("{name}.{part}");
                     let text = value.text().ok_or_else(|| D::Error::custom(format!("policy.{name} is a table")))?;

@@ -1,9 +1,9 @@
 //! The configuration of a node. Does not know where the values come from (flags, files).
 
-use super::hooks::Hooks;
-use super::telemetry::Collector;
+use super::hooks::TaskHooks;
+use super::telemetry::CollectorAddress;
 use crate::data::blobs::StoreLimits;
-use crate::device::policy::Limits;
+use crate::device::policy::LimitStrings;
 use crate::model::handler::TaskHandler;
 use crate::model::task_types::offered;
 use rc_p2p::Multiaddr;
@@ -73,7 +73,7 @@ pub struct NodeConfig {
     /// kept.
     pub max_task_disk: Option<u64>,
     /// The owner's policy for when this device works. `None`: it always works, and `policy` saves nothing.
-    pub policy: Option<OwnerSays>,
+    pub policy: Option<PolicySources>,
     /// Disk space and storage time of large data.
     pub blobs: StoreLimits,
     /// How long ended tasks that this device accepted are kept, measured in its running time.
@@ -93,9 +93,9 @@ pub struct NodeConfig {
     /// Further task types, each implemented by a program with arguments, see `rc_node::handlers::script`.
     pub scripts: BTreeMap<String, Vec<String>>,
     /// Notified of events of tasks. A node with hooks runs until it is stopped; dropping it is not enough.
-    pub hooks: Option<Arc<dyn Hooks>>,
+    pub hooks: Option<Arc<dyn TaskHooks>>,
     /// Receives the trace spans of tasks accepted here. Default: none.
-    pub otlp: Option<Collector>,
+    pub otlp: Option<CollectorAddress>,
     /// The program to start for worker processes and commands; it must call `rc_node::worker_main`. Default: this
     /// program.
     pub worker_program: Option<PathBuf>,
@@ -103,11 +103,11 @@ pub struct NodeConfig {
 
 /// The owner's limits by source. Limits set while the node runs rank between the two.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct OwnerSays {
+pub struct PolicySources {
     /// From the configuration file.
-    pub file: Limits,
+    pub file: LimitStrings,
     /// From flags and environment variables, which take priority.
-    pub flags: Limits,
+    pub flags: LimitStrings,
 }
 
 impl NodeConfig {
@@ -133,7 +133,7 @@ impl NodeConfig {
             max_concurrent_tasks: tasks_default(ROLE_DEFAULT),
             max_task_time: None,
             max_task_disk: None,
-            policy: Some(OwnerSays::default()),
+            policy: Some(PolicySources::default()),
             blobs: StoreLimits::default(),
             retention: Duration::from_secs(7 * 24 * 3_600),
             keep_tasks: 100_000,

@@ -5,6 +5,9 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
+// The names of earlier releases.
+pub use self::EnvLookup as Env;
+
 /// The file in the data directory with the token for the HTTP port.
 pub const TOKEN_FILE: &str = "http-token";
 
@@ -12,15 +15,15 @@ pub const TOKEN_FILE: &str = "http-token";
 const HASH_CHARS: usize = 24;
 
 /// Reads one environment variable.
-pub type Env<'a> = &'a dyn Fn(&'static str) -> Option<OsString>;
+pub type EnvLookup<'a> = &'a dyn Fn(&'static str) -> Option<OsString>;
 
-fn dir(env: Env<'_>, name: &'static str) -> Option<PathBuf> {
+fn dir(env: EnvLookup<'_>, name: &'static str) -> Option<PathBuf> {
     let path = PathBuf::from(env(name)?);
     path.is_absolute().then_some(path)
 }
 
 /// The user's directory of one kind: on Windows the variable `windows` names it, elsewhere it is `unix` below `HOME`.
-fn base(env: Env<'_>, windows: &'static str, unix: &str) -> Option<PathBuf> {
+fn base(env: EnvLookup<'_>, windows: &'static str, unix: &str) -> Option<PathBuf> {
     // Some shells on Windows set HOME and others do not, and the choice must not depend on the shell.
     if cfg!(windows) { dir(env, windows) } else { Some(dir(env, "HOME")?.join(unix)) }
 }
@@ -28,7 +31,7 @@ fn base(env: Env<'_>, windows: &'static str, unix: &str) -> Option<PathBuf> {
 /// `$XDG_DATA_HOME/rc-node`, usually `~/.local/share/rc-node`, on Windows `%LOCALAPPDATA%\rc-node`; `None` without a
 /// home directory.
 #[must_use]
-pub fn data_dir(env: Env<'_>) -> Option<PathBuf> {
+pub fn data_dir(env: EnvLookup<'_>) -> Option<PathBuf> {
     let base = dir(env, "XDG_DATA_HOME").or_else(|| base(env, "LOCALAPPDATA", ".local/share"))?;
     Some(base.join("rc-node"))
 }
@@ -36,7 +39,7 @@ pub fn data_dir(env: Env<'_>) -> Option<PathBuf> {
 /// `$XDG_CONFIG_HOME/rc-node/config.toml`, usually `~/.config/rc-node/config.toml`, on Windows
 /// `%APPDATA%\rc-node\config.toml`.
 #[must_use]
-pub fn config_file(env: Env<'_>) -> Option<PathBuf> {
+pub fn config_file(env: EnvLookup<'_>) -> Option<PathBuf> {
     let base = dir(env, "XDG_CONFIG_HOME").or_else(|| base(env, "APPDATA", ".config"))?;
     Some(base.join("rc-node").join("config.toml"))
 }
@@ -60,7 +63,7 @@ fn hash(path: &Path) -> String {
 /// # Errors
 /// The private directory belongs to another user.
 #[cfg(unix)]
-pub fn socket(data_dir: &Path, env: Env<'_>) -> io::Result<PathBuf> {
+pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
     use std::os::unix::fs::{MetadataExt, PermissionsExt};
     /// Longest path of a unix socket that all supported systems accept, including its closing zero.
     const SOCKET_PATH_BYTES_MAX: usize = 100;
@@ -108,7 +111,7 @@ pub(crate) fn record_socket(data_dir: &Path, socket: &Path) -> io::Result<()> {
 /// # Errors
 /// The data directory's path is empty.
 #[cfg(not(unix))]
-pub fn socket(data_dir: &Path, _: Env<'_>) -> io::Result<PathBuf> {
+pub fn socket(data_dir: &Path, _: EnvLookup<'_>) -> io::Result<PathBuf> {
     // Not the canonical path, which is only known once the directory exists. Names differ only in more than their case.
     let whole = std::path::absolute(data_dir)?.as_os_str().to_ascii_lowercase();
     Ok(PathBuf::from(format!(r"\\.\pipe\rc-node-{}", hash(Path::new(&whole)))))

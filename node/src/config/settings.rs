@@ -1,11 +1,11 @@
-//! [`Settings`], a flat view of the validated settings for programs that read rc-node's configuration. The node itself
-//! does not use it.
+//! [`NodeSettings`], a flat view of the validated settings for programs that read rc-node's configuration. The node
+//! itself does not use it.
 
 use super::daemon::DaemonConfig;
-use super::http::{Http, PageReach};
-use super::layer::Layer;
-use super::node::OwnerSays;
-use super::telemetry::{Collector, LogFormat};
+use super::http::{HttpSetting, PageReach};
+use super::layer::SettingsLayer;
+use super::node::PolicySources;
+use super::telemetry::{CollectorAddress, LogFormat};
 use super::values::{SettingsError, words};
 use crate::data::blobs::StoreLimits;
 use rc_p2p::Multiaddr;
@@ -18,7 +18,7 @@ use std::time::Duration;
 /// The validated settings of a node. The fields are frozen: new settings stand only in
 /// [`NodeConfig`](super::NodeConfig).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
+pub struct NodeSettings {
     /// Directory with identity, data and socket.
     pub data_dir: PathBuf,
     /// The device's name in the cluster.
@@ -33,9 +33,9 @@ pub struct Settings {
     pub sensors: BTreeSet<String>,
     /// The speed of the network link in Mbit/s, if the owner states it.
     pub bandwidth_mbps: Option<u32>,
-    /// Listening addresses as multiaddr texts; empty leaves the choice to the network layer.
+    /// Listening addresses as multiaddr strings; empty leaves the choice to the network layer.
     pub listen: Vec<String>,
-    /// Addresses of devices to connect to, as multiaddr texts.
+    /// Addresses of devices to connect to, as multiaddr strings.
     pub peers: Vec<String>,
     /// Whether to search for devices on the local network.
     pub mdns: bool,
@@ -60,7 +60,7 @@ pub struct Settings {
     /// Most disk space for the files of a command, in bytes.
     pub max_task_disk: Option<u64>,
     /// The owner policy from the file and the flags.
-    pub policy: OwnerSays,
+    pub policy: PolicySources,
     /// Whether the owner policy applies. It does not for a temporary node that works only for the user who started it.
     pub policy_on: bool,
     /// Limits for blobs.
@@ -72,7 +72,7 @@ pub struct Settings {
     /// Maximum number of open tasks on this device.
     pub queue_max: u32,
     /// The HTTP port.
-    pub http: Http,
+    pub http: HttpSetting,
     /// The browsers that may open the web page.
     pub page: PageReach,
     /// A certificate and its key for the HTTP port, in PEM files.
@@ -82,17 +82,17 @@ pub struct Settings {
     /// The log format.
     pub log_format: LogFormat,
     /// The collector for traces of tasks.
-    pub otlp: Option<Collector>,
+    pub otlp: Option<CollectorAddress>,
     /// Task types that run a program of the owner, with the program and its arguments.
     pub scripts: BTreeMap<String, Vec<String>>,
 }
 
-impl Settings {
+impl NodeSettings {
     /// Validates a merged layer. `host_name` is the default for the device's name, unless its user has renamed it.
     ///
     /// # Errors
     /// Names the setting and says what is accepted.
-    pub fn resolve(layer: Layer, data_dir: PathBuf, host_name: Option<String>) -> Result<Self, SettingsError> {
+    pub fn resolve(layer: SettingsLayer, data_dir: PathBuf, host_name: Option<String>) -> Result<Self, SettingsError> {
         let allow = words("allow", layer.allow.as_deref().unwrap_or_default())?;
         let DaemonConfig { node, http, page, page_cert, tasks_without_token, log_format, .. } =
             layer.resolve(data_dir, host_name)?;

@@ -2,8 +2,8 @@
 
 use super::daemon::DaemonConfig;
 use super::file::{FileError, read_file};
-use super::layer::{EnvError, Layer, read_env};
-use super::paths::{self, Env};
+use super::layer::{EnvError, SettingsLayer, read_env};
+use super::paths::{self, EnvLookup};
 use super::values::SettingsError;
 use std::path::{Path, PathBuf};
 
@@ -23,8 +23,8 @@ pub(crate) enum LoadError {
 
 /// Reads, merges and validates all settings. `named_file` replaces the usual configuration file, and has to exist.
 pub(crate) fn load_config(
-    flags: Layer,
-    env: Env<'_>,
+    flags: SettingsLayer,
+    env: EnvLookup<'_>,
     named_file: Option<&Path>,
     data_dir: PathBuf,
     host_name: Option<&str>,
@@ -35,7 +35,7 @@ pub(crate) fn load_config(
     let host = host_name.and_then(|name| name.split('.').next()).filter(|name| !name.is_empty());
     // A binary built for Linux also runs in Termux, so the environment tells whether this is a phone.
     let phone = env("ANDROID_ROOT").is_some_and(|root| !root.is_empty());
-    let guess = Layer { role: phone.then(|| "mobile".to_owned()), ..Layer::default() };
+    let guess = SettingsLayer { role: phone.then(|| "mobile".to_owned()), ..SettingsLayer::default() };
     let name_from = match (&flags.name, &vars.name, &file.name) {
         (Some(_), ..) => Some("the option --name".to_owned()),
         (_, Some(_), _) => Some("the variable RC_NODE_NAME".to_owned()),

@@ -29,7 +29,7 @@ impl LogFormat {
 /// The address of a collector.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Collector {
+pub struct CollectorAddress {
     /// Whether to use TLS.
     pub(crate) secure: bool,
     /// A name or an IP address; one of IPv6 stands in brackets.
@@ -55,7 +55,7 @@ pub enum BadCollector {
     Tls,
 }
 
-impl FromStr for Collector {
+impl FromStr for CollectorAddress {
     type Err = BadCollector;
 
     fn from_str(text: &str) -> Result<Self, BadCollector> {
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn a_collector_is_named_by_a_plain_url() {
-        let of = |text: &str| text.parse::<Collector>().map(|to| (to.secure, to.host, to.port, to.path));
+        let of = |text: &str| text.parse::<CollectorAddress>().map(|to| (to.secure, to.host, to.port, to.path));
         let named = |host: &str, port, path: &str| Ok((false, host.to_owned(), port, path.to_owned()));
         assert_eq!(of("http://collector"), named("collector", 4318, "/v1/traces"));
         assert_eq!(of("http://[::1]:9/"), named("[::1]", 9, "/v1/traces"));

@@ -11,13 +11,13 @@ fn env(pairs: &'static [(&'static str, &'static str)]) -> impl Fn(&'static str) 
     }
 }
 
-fn resolve(layer: Layer) -> Result<Settings, SettingsError> {
-    Settings::resolve(layer, PathBuf::from("/d"), Some("host".into()))
+fn resolve(layer: SettingsLayer) -> Result<NodeSettings, SettingsError> {
+    NodeSettings::resolve(layer, PathBuf::from("/d"), Some("host".into()))
 }
 
 #[test]
 fn flags_win_over_environment_over_file_over_defaults() {
-    let flags = Layer { name: Some("by-flag".into()), ..Layer::default() };
+    let flags = SettingsLayer { name: Some("by-flag".into()), ..SettingsLayer::default() };
     let vars = read_env(&env(&[
         ("RC_NODE_NAME", "by-env"),
         ("RC_NODE_TAGS", "a, b"),
@@ -26,7 +26,7 @@ fn flags_win_over_environment_over_file_over_defaults() {
         ("RC_NODE_ROLE", ""),
     ]))
     .expect("valid");
-    let file: Layer = toml::from_str("name = \"by-file\"\ntags = [\"c\"]\nrole = \"mobile\"").expect("valid");
+    let file: SettingsLayer = toml::from_str("name = \"by-file\"\ntags = [\"c\"]\nrole = \"mobile\"").expect("valid");
     let settings = resolve(flags.over(vars).over(file)).expect("valid");
     assert_eq!(settings.name, "by-flag");
     assert_eq!(settings.tags, ["a".to_owned(), "b".to_owned()].into());
@@ -34,9 +34,9 @@ fn flags_win_over_environment_over_file_over_defaults() {
     assert_eq!(settings.role, rc_scheduler::Role::Mobile);
     assert_eq!(settings.max_concurrent_tasks, 2);
     assert!(!settings.mdns);
-    let settings = resolve(Layer::default()).expect("defaults are valid");
+    let settings = resolve(SettingsLayer::default()).expect("defaults are valid");
     assert_eq!((settings.name.as_str(), settings.max_concurrent_tasks), ("host", 5));
-    assert!(matches!(settings.http, Http::On { chosen: false, .. }));
+    assert!(matches!(settings.http, HttpSetting::On { chosen: false, .. }));
 }
 
 #[test]
@@ -48,21 +48,22 @@ fn the_sources_are_loaded_in_their_order() {
         |flags, vars, file| load_config(flags, &env(vars), file, dir.path().into(), Some("attic.lan")).unwrap().node;
     let named = |node: NodeConfig| (node.name, node.name_from.unwrap_or_default());
     let name = |name: &str, from: &str| (name.to_owned(), from.to_owned());
-    let (flag, vars) = (Layer { name: Some("by-flag".into()), ..Layer::default() }, &[("RC_NODE_NAME", "by-env")]);
+    let (flag, vars) =
+        (SettingsLayer { name: Some("by-flag".into()), ..SettingsLayer::default() }, &[("RC_NODE_NAME", "by-env")]);
     assert_eq!(named(load(flag, vars, Some(&file))), name("by-flag", "the option --name"));
-    assert_eq!(named(load(Layer::default(), vars, Some(&file))), name("by-env", "the variable RC_NODE_NAME"));
-    assert_eq!(named(load(Layer::default(), &[], Some(&file))), name("by-file", &file.display().to_string()));
-    assert_eq!(named(load(Layer::default(), &[], None)), name("attic", ""));
+    assert_eq!(named(load(SettingsLayer::default(), vars, Some(&file))), name("by-env", "the variable RC_NODE_NAME"));
+    assert_eq!(named(load(SettingsLayer::default(), &[], Some(&file))), name("by-file", &file.display().to_string()));
+    assert_eq!(named(load(SettingsLayer::default(), &[], None)), name("attic", ""));
 
-    let phone = load(Layer::default(), &[("ANDROID_ROOT", "/system")], Some(&file));
+    let phone = load(SettingsLayer::default(), &[("ANDROID_ROOT", "/system")], Some(&file));
     assert_eq!((phone.role, phone.max_concurrent_tasks), (rc_scheduler::Role::Mobile, 2));
     assert!(phone.allow.contains("command") && phone.allow.contains("echo"), "`allow` adds to the default");
 }
 
 #[test]
 fn an_invalid_setting_is_named() {
-    let layer = |set: &dyn Fn(&mut Layer)| {
-        let mut layer = Layer::default();
+    let layer = |set: &dyn Fn(&mut SettingsLayer)| {
+        let mut layer = SettingsLayer::default();
         set(&mut layer);
         resolve(layer).expect_err("bad").to_string()
     };
@@ -77,7 +78,7 @@ fn an_invalid_setting_is_named() {
     assert!(layer(&|l| l.peers = Some(vec!["attic".into()])).starts_with("peer \"attic\""));
     assert!(layer(&|l| l.listen = Some(vec!["/ip4/attic".into()])).starts_with("listen \"/ip4/attic\": "));
     assert!(layer(&|l| l.name = text("")).starts_with("name \"\""));
-    let unknown = toml::from_str::<Layer>("nmae = \"x\"").expect_err("typo").to_string();
+    let unknown = toml::from_str::<SettingsLayer>("nmae = \"x\"").expect_err("typo").to_string();
     assert!(unknown.contains("unknown field `nmae`"), "{unknown}");
     let error = read_env(&env(&[("RC_NODE_NO_MDNS", "maybe")])).expect_err("bad");
     assert_eq!(error.to_string(), "RC_NODE_NO_MDNS=\"maybe\": is neither true nor false");
@@ -85,17 +86,17 @@ fn an_invalid_setting_is_named() {
 
 #[test]
 fn addresses_become_multiaddrs() {
-    let settings = resolve(Layer {
+    let settings = resolve(SettingsLayer {
         listen: Some(vec!["4001".into(), "127.0.0.1:0".into(), "[::1]:5".into()]),
         peers: Some(vec!["/ip4/10.0.0.2/udp/4/quic-v1".into()]),
         http: Some("9000".into()),
-        ..Layer::default()
+        ..SettingsLayer::default()
     })
     .expect("valid");
     assert_eq!(settings.listen, ["/ip4/0.0.0.0/tcp/4001", "/ip4/127.0.0.1/tcp/0", "/ip6/::1/tcp/5"]);
     assert_eq!(settings.peers, ["/ip4/10.0.0.2/udp/4/quic-v1"]);
     let address = "127.0.0.1:9000".parse().expect("valid");
-    assert_eq!(settings.http, Http::On { address, chosen: true });
+    assert_eq!(settings.http, HttpSetting::On { address, chosen: true });
 }
 
 #[test]
@@ -123,24 +124,24 @@ fn only_a_socket_outside_the_data_directory_is_recorded() {
 
 #[test]
 fn the_owners_limits_are_read_from_file_and_flags_and_checked() {
-    use crate::device::policy::Key;
+    use crate::device::policy::LimitKey;
     let file = "[policy]\nbattery.min = 30\nwindows = [\"22:00-07:00\", \"sat-sun 00:00-24:00\"]\ncharge_only = true\n\
                 [policy.temp]\nmax = \"45\"";
-    let file: Layer = toml::from_str(file).expect("valid");
+    let file: SettingsLayer = toml::from_str(file).expect("valid");
     let vars = read_env(&env(&[("RC_NODE_POLICY", "cpu.max=50; windows=01:00-02:00,03:00-04:00")])).expect("valid");
     let says = resolve(vars.over(file)).expect("valid").policy;
     let text = |key, text: &str| (key, text.to_owned());
     let expected = [
-        text(Key::BatteryMin, "30"),
-        text(Key::ChargeOnly, "on"),
-        text(Key::TempMax, "45"),
-        text(Key::Windows, "22:00-07:00, sat-sun 00:00-24:00"),
+        text(LimitKey::BatteryMin, "30"),
+        text(LimitKey::ChargeOnly, "on"),
+        text(LimitKey::TempMax, "45"),
+        text(LimitKey::Windows, "22:00-07:00, sat-sun 00:00-24:00"),
     ];
     assert_eq!(says.file, expected.into());
-    assert_eq!(says.flags, [text(Key::CpuMax, "50"), text(Key::Windows, "01:00-02:00,03:00-04:00")].into());
+    assert_eq!(says.flags, [text(LimitKey::CpuMax, "50"), text(LimitKey::Windows, "01:00-02:00,03:00-04:00")].into());
 
     let wrong = |file: &str| {
-        let layer: Result<Layer, _> = toml::from_str(file);
+        let layer: Result<SettingsLayer, _> = toml::from_str(file);
         layer.map_err(|error| error.to_string()).and_then(|layer| resolve(layer).map_err(|error| error.to_string()))
     };
     for (file, names) in [
@@ -153,7 +154,7 @@ fn the_owners_limits_are_read_from_file_and_flags_and_checked() {
         let error = wrong(file).unwrap_err();
         assert!(error.contains(names), "{file}: {error}");
     }
-    let flag = Layer { policy: Some(vec!["battery.min".to_owned()]), ..Layer::default() };
+    let flag = SettingsLayer { policy: Some(vec!["battery.min".to_owned()]), ..SettingsLayer::default() };
     assert!(resolve(flag).unwrap_err().to_string().contains("NAME=VALUE"));
 }
 

@@ -1,13 +1,13 @@
 //! Validates the values of settings as they were typed. Knows neither their sources nor their defaults.
 
-use super::node::OwnerSays;
-use super::telemetry::{BadCollector, Collector, LogFormat};
+use super::node::PolicySources;
+use super::telemetry::{BadCollector, CollectorAddress, LogFormat};
 use crate::base::names::composed;
-use crate::base::near::instead;
+use crate::base::suggest::did_you_mean;
 use crate::base::switch::is_off;
 use crate::base::units::{UnitError, parse_duration, parse_size, show_size};
 use crate::device::name::read_name;
-use crate::device::policy::{Key, Limits, Rules, RulesError};
+use crate::device::policy::{LimitKey, LimitStrings, PolicyRules, RulesError};
 use rc_p2p::Multiaddr;
 use rc_scheduler::Role;
 use serde::Deserialize;
@@ -109,7 +109,7 @@ pub(super) fn paths(setting: &'static str, texts: &[String]) -> Result<Vec<PathB
     texts.iter().map(path).collect()
 }
 
-/// Converts to multiaddr texts, the only format that the network layer reads.
+/// Converts to multiaddr strings, the only format that the network layer reads.
 pub(crate) fn addresses(setting: &'static str, texts: &[String]) -> Result<Vec<String>, SettingsError> {
     at_most(setting, texts.len(), LIST_MAX)?;
     let allowed = "write an IP address and a port, e.g. 192.168.1.7:4001, or a multiaddr; names are not looked up";
@@ -143,7 +143,7 @@ pub(super) fn name(text: &str) -> Result<String, SettingsError> {
 pub(super) fn role(text: &str) -> Result<Role, SettingsError> {
     Role::from_word(&text.trim().to_ascii_lowercase()).ok_or_else(|| {
         let words: Vec<_> = Role::ALL.iter().map(|role| role.word()).collect();
-        SettingsError::new("role", text, instead(text, &words))
+        SettingsError::new("role", text, did_you_mean(text, &words))
     })
 }
 
@@ -201,16 +201,16 @@ pub(super) fn retention(text: &str) -> Result<Duration, SettingsError> {
 
 pub(super) fn log_format(text: &str) -> Result<LogFormat, SettingsError> {
     let (text, all) = (text.trim().to_ascii_lowercase(), [LogFormat::Text, LogFormat::Json]);
-    let unknown = || SettingsError::new("log-format", &text, instead(&text, &all.map(LogFormat::word)));
+    let unknown = || SettingsError::new("log-format", &text, did_you_mean(&text, &all.map(LogFormat::word)));
     all.into_iter().find(|format| format.word() == text).ok_or_else(unknown)
 }
 
-pub(super) fn otlp(text: &str) -> Result<Collector, SettingsError> {
+pub(super) fn otlp(text: &str) -> Result<CollectorAddress, SettingsError> {
     text.parse().map_err(|error: BadCollector| SettingsError::new("otlp", text, error.to_string()))
 }
 
 /// The limits of `--policy`, each checked on its own.
-pub(super) fn policy_flags(texts: &[String]) -> Result<Limits, SettingsError> {
+pub(super) fn policy_flags(texts: &[String]) -> Result<LimitStrings, SettingsError> {
     let flag = |text: &String| {
         let wrong = || SettingsError::new("policy", text, "write NAME=VALUE, e.g. battery.min=30");
         let (name, value) = text.split_once('=').ok_or_else(wrong)?;
@@ -220,20 +220,20 @@ pub(super) fn policy_flags(texts: &[String]) -> Result<Limits, SettingsError> {
 }
 
 /// The limits of `[policy]`, each checked on its own.
-pub(super) fn policy_file(table: &BTreeMap<String, String>) -> Result<Limits, SettingsError> {
+pub(super) fn policy_file(table: &BTreeMap<String, String>) -> Result<LimitStrings, SettingsError> {
     table.iter().map(|(name, value)| limit("[policy]", name, value)).collect()
 }
 
-fn limit(setting: &'static str, name: &str, value: &str) -> Result<(Key, String), SettingsError> {
+fn limit(setting: &'static str, name: &str, value: &str) -> Result<(LimitKey, String), SettingsError> {
     let error = |error: RulesError| SettingsError::new(setting, &format!("{name}={value}"), error.to_string());
-    let key = Key::from_word(name.trim()).map_err(error)?;
-    Rules::new(false).with(&[(key, value.to_owned())].into()).map_err(error)?;
+    let key = LimitKey::from_word(name.trim()).map_err(error)?;
+    PolicyRules::new(false).with(&[(key, value.to_owned())].into()).map_err(error)?;
     Ok((key, value.trim().to_owned()))
 }
 
 /// Checks that the limits of the owner policy fit together.
-pub(super) fn check_policy(says: &OwnerSays) -> Result<(), SettingsError> {
-    let together = Rules::new(false).with(&says.file).and_then(|rules| rules.with(&says.flags));
+pub(super) fn check_policy(says: &PolicySources) -> Result<(), SettingsError> {
+    let together = PolicyRules::new(false).with(&says.file).and_then(|rules| rules.with(&says.flags));
     together.map(drop).map_err(|error| {
         let all: Vec<_> = says.file.iter().chain(&says.flags).map(|(key, value)| format!("{key}={value}")).collect();
         SettingsError::new("policy", &all.join(" "), error.to_string())

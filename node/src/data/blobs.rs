@@ -17,19 +17,22 @@ mod store;
 mod tree;
 mod wire;
 
-pub use crate::base::network::{Network, Stream};
+pub use crate::base::network::{PeerNetwork, PeerStream};
 pub use error::BlobError;
 pub use reader::BlobReader;
 pub use refs::BodyBlobs;
 pub(crate) use refs::named_by;
 pub(crate) use search::FetchError;
-pub use service::{BlobStats, Blobs};
-pub(crate) use store::Pinned;
+pub use service::{BlobService, BlobStats};
+pub(crate) use store::PinGuard;
 pub use store::{BlobRow, StoreLimits, StoreUsage};
 pub use tree::GROUP_BYTES;
-pub(crate) use wire::hear;
+pub(crate) use wire::fuzz_decode;
 
 use std::time::Duration;
+
+// The names of earlier releases.
+pub use self::{BlobService as Blobs, PeerNetwork as Network, PeerStream as Stream};
 
 /// How long to wait for a device that is asked to copy this many bytes and does not fetch them: 2 s plus the time they
 /// take at 1 MiB/s, at most 15 minutes.

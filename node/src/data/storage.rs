@@ -12,12 +12,13 @@
 //!
 //! # Guarantees
 //!
-//! - Once [`Storage::commit`] returns or [`Event::Durable`] arrives, a crash or power cut loses nothing of that commit.
+//! - Once [`LogStore::commit`] returns or [`WriterEvent::Durable`] arrives, a crash or power cut loses nothing of that
+//!   commit.
 //! - A torn end of the log is cut off and reported. Other unreadable places are reported, by task and key if only a
 //!   value is damaged, and everything else is served. A flipped bit in the very last commit cannot be told from a torn
 //!   one: that commit is cut, and the report names its entries.
 //! - When the disk is full, a new record is refused as a whole. Reads still work, and so do restarts (a file of fixed
-//!   size counts them, see `Counter`) and removals (they may use a reserve).
+//!   size counts them, see `DurableCounter`) and removals (they may use a reserve).
 //! - After any other write error nothing is written until the store is opened again, because the state of the disk is
 //!   unknown.
 //! - A store of a later format version is refused with an error that names the version, and stays unchanged.
@@ -87,12 +88,19 @@ mod store;
 mod tests;
 mod writer;
 
-pub use batch::{BATCH_BYTES_MAX, Batch, KEY_BYTES_MAX, LimitError, TaskKey, VALUE_BYTES_MAX};
+pub use batch::{BATCH_BYTES_MAX, KEY_BYTES_MAX, LimitError, TaskKey, VALUE_BYTES_MAX, WriteBatch};
 pub use chain::TaskRecord;
-pub use counter::Counter;
-pub use error::{CommitError, OpenError, ReadError};
-pub(crate) use frame::hear;
-pub use options::{Options, Usage};
-pub use report::{Cut, DAMAGE_LISTED_MAX, Damage, Damaged, Report};
-pub use store::Storage;
-pub use writer::{Event, Numbered, SubmitError, Writer};
+pub use counter::DurableCounter;
+pub use error::{CommitError, ReadError, StorageOpenError};
+pub(crate) use frame::fuzz_decode;
+pub use options::{StorageOptions, StorageUsage};
+pub use report::{DAMAGE_LISTED_MAX, DamageKind, DamagedRange, RecoveryReport, TruncatedTail};
+pub use store::LogStore;
+pub use writer::{NumberedBatches, StorageWriter, SubmitError, WriterEvent};
+
+// The names of earlier releases.
+pub use self::{
+    DamageKind as Damaged, DamagedRange as Damage, DurableCounter as Counter, LogStore as Storage,
+    NumberedBatches as Numbered, RecoveryReport as Report, StorageOpenError as OpenError, StorageOptions as Options,
+    StorageUsage as Usage, StorageWriter as Writer, TruncatedTail as Cut, WriteBatch as Batch, WriterEvent as Event,
+};

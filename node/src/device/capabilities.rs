@@ -24,20 +24,23 @@ mod termux;
 #[cfg(any(windows, test))]
 mod windows;
 
-pub use sampler::Sampler;
+pub use sampler::DeviceSampler;
 
 use std::path::PathBuf;
 
 use serde::Serialize;
 
+// The names of earlier releases.
+pub use self::{BatteryState as Battery, DeviceCapabilities as Capabilities, DeviceSampler as Sampler};
+
 /// The state of one device at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
-pub struct Capabilities {
+pub struct DeviceCapabilities {
     /// Host name.
     pub name: Option<String>,
     /// `linux`, `android` (including Termux), `windows`, `macos`, or the compiler's name for another system.
     pub platform: String,
-    /// `x86_64`, `aarch64`, `armv7`, `armv6`, `i686`, or the compiler's name for another processor.
+    /// `x86_64`, `aarch64`, `armv7`, `armv6`, `i686`, or the compiler's name for another CPU.
     pub arch: String,
     /// Name of the system for display, e.g. `Debian GNU/Linux 12 (bookworm)`.
     pub os_version: Option<String>,
@@ -58,16 +61,16 @@ pub struct Capabilities {
     pub storage_total_bytes: Option<u64>,
     /// Bytes of it that this user can use.
     pub storage_available_bytes: Option<u64>,
-    /// Vendor or driver of the graphics processor; [`NO_GPU`] if there is none.
+    /// Vendor or driver of the graphics CPU; [`NO_GPU`] if there is none.
     pub gpu: Option<String>,
     /// Kinds of sensors found, ordered by name: `accelerometer`, `camera`, `gps`, …
     pub sensors: Option<Vec<String>>,
     /// `None` if no battery was found.
-    pub battery: Option<Battery>,
+    pub battery: Option<BatteryState>,
     /// The system reports that it has no battery.
     #[serde(skip)]
     pub no_battery: bool,
-    /// The highest temperature of processor and board, in 1/1000 °C.
+    /// The highest temperature of CPU and board, in 1/1000 °C.
     pub temperature_milli_c: Option<i32>,
     /// Whether the Internet is reachable. `Some(false)` if there is no default route; an existing route proves nothing.
     pub internet: Option<bool>,
@@ -77,12 +80,12 @@ pub struct Capabilities {
     pub sandbox_level: u8,
 }
 
-/// Value of `gpu` on a device without a graphics processor.
+/// Value of `gpu` on a device without a graphics CPU.
 pub const NO_GPU: &str = "none";
 
 /// The battery, or all batteries combined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
-pub struct Battery {
+pub struct BatteryState {
     /// Charge in percent, 0 to 100.
     pub level_percent: Option<u8>,
     /// Whether external power is connected.
@@ -95,7 +98,7 @@ pub struct Battery {
 
 /// The directories with the kernel's information. Tests use fixtures instead.
 #[derive(Debug, Clone)]
-struct Roots {
+struct SystemDirs {
     proc: PathBuf,
     sys: PathBuf,
     #[cfg(any(target_os = "linux", target_os = "android", test))]
@@ -108,7 +111,7 @@ struct Roots {
 /// battery runs low or its files are forbidden.
 const ROOT_VARIABLE: &str = "RC_NODE_SENSORS";
 
-impl Roots {
+impl SystemDirs {
     /// The system's directories, or those that the environment sets.
     fn from_environment() -> Self {
         let root = std::env::var_os(ROOT_VARIABLE).filter(|root| !root.is_empty());

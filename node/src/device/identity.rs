@@ -10,9 +10,9 @@ pub use crate::base::network::device_id;
 pub use leave::{LeaveError, leave};
 pub(crate) use private::{make_dir, read as read_private, write as write_private};
 
-use crate::data::storage::{self, Batch, CommitError, LimitError, OpenError, Storage};
-use rc_p2p::statements::Statements;
-use rc_p2p::{Keypair, Secret, Ticket};
+use crate::data::storage::{self, CommitError, LimitError, LogStore, StorageOpenError, WriteBatch};
+use rc_p2p::statements::StatementSet;
+use rc_p2p::{ClusterSecret, JoinTicket, Keypair};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -80,7 +80,7 @@ pub enum JoinError {
     Identity(#[from] IdentityError),
     /// The log cannot be opened.
     #[error(transparent)]
-    Open(OpenError),
+    Open(StorageOpenError),
     /// The cluster has more devices than this one can store.
     #[error("the statements about the cluster's devices are too long: {0}")]
     TooMany(LimitError),
@@ -96,7 +96,7 @@ pub enum JoinError {
 pub fn load_or_create(data_dir: &Path) -> Result<Keypair, IdentityError> {
     let path = data_dir.join(IDENTITY_FILE);
     let damaged =
-        |why: rc_p2p::identity::IdentityError| IdentityError::Damaged { path: path.clone(), why: why.to_string() };
+        |why: rc_p2p::identity::InvalidKeypair| IdentityError::Damaged { path: path.clone(), why: why.to_string() };
     if let Some(bytes) = read(&path)? {
         return rc_p2p::identity::decode(&bytes).map_err(damaged);
     }
@@ -109,13 +109,13 @@ pub fn load_or_create(data_dir: &Path) -> Result<Keypair, IdentityError> {
 ///
 /// # Errors
 /// See [`IdentityError`].
-pub fn load_or_create_cluster(data_dir: &Path) -> Result<Secret, IdentityError> {
+pub fn load_or_create_cluster(data_dir: &Path) -> Result<ClusterSecret, IdentityError> {
     let path = data_dir.join(CLUSTER_FILE);
     if let Some(secret) = cluster(data_dir)? {
         return Ok(secret);
     }
     let secret =
-        Secret::generate().map_err(|source| IdentityError::Io { what: "create", path: path.clone(), source })?;
+        ClusterSecret::generate().map_err(|source| IdentityError::Io { what: "create", path: path.clone(), source })?;
     write(&path, secret.as_bytes())?;
     Ok(secret)
 }
@@ -124,14 +124,14 @@ pub fn load_or_create_cluster(data_dir: &Path) -> Result<Secret, IdentityError> 
 ///
 /// # Errors
 /// See [`IdentityError`].
-pub fn cluster(data_dir: &Path) -> Result<Option<Secret>, IdentityError> {
+pub fn cluster(data_dir: &Path) -> Result<Option<ClusterSecret>, IdentityError> {
     let path = data_dir.join(CLUSTER_FILE);
     let Some(bytes) = read(&path)? else { return Ok(None) };
     let bytes: [u8; 32] = bytes.as_slice().try_into().map_err(|_| IdentityError::Damaged {
         path,
         why: format!("it has {} bytes, a cluster's secret has 32", bytes.len()),
     })?;
-    Ok(Some(Secret::from(bytes)))
+    Ok(Some(ClusterSecret::from(bytes)))
 }
 
 /// Whether the device is a member of a cluster, be it the only one.
@@ -150,17 +150,17 @@ pub fn may_join(data_dir: &Path) -> Result<(), JoinError> {
     if cluster(data_dir)?.is_some() && members > 1 { Err(JoinError::AlreadyMember { members }) } else { Ok(()) }
 }
 
-fn open_log(data_dir: &Path) -> Result<Storage, JoinError> {
+fn open_log(data_dir: &Path) -> Result<LogStore, JoinError> {
     let io = |source| IdentityError::Io { what: "create", path: data_dir.to_owned(), source };
     make_dir(data_dir).map_err(io)?;
-    let opened = Storage::open(&data_dir.join(LOG_DIR), storage::Options::default());
+    let opened = LogStore::open(&data_dir.join(LOG_DIR), storage::StorageOptions::default());
     opened.map(|(log, _)| log).map_err(|error| match error {
-        OpenError::InUse { holder, .. } => JoinError::InUse { data_dir: data_dir.to_owned(), holder },
+        StorageOpenError::InUse { holder, .. } => JoinError::InUse { data_dir: data_dir.to_owned(), holder },
         error => JoinError::Open(error),
     })
 }
 
-fn known_members(log: &Storage) -> usize {
+fn known_members(log: &LogStore) -> usize {
     log.cells().filter(|(name, _)| name.starts_with(MEMBER_CELL)).count()
 }
 
@@ -169,7 +169,7 @@ fn known_members(log: &Storage) -> usize {
 ///
 /// # Errors
 /// See [`JoinError`].
-pub fn join(data_dir: &Path, ticket: &Ticket) -> Result<(), JoinError> {
+pub fn join(data_dir: &Path, ticket: &JoinTicket) -> Result<(), JoinError> {
     join_certified(data_dir, ticket, None)
 }
 
@@ -177,7 +177,7 @@ pub fn join(data_dir: &Path, ticket: &Ticket) -> Result<(), JoinError> {
 ///
 /// # Errors
 /// See [`JoinError`].
-pub fn join_certified(data_dir: &Path, ticket: &Ticket, certified: Option<&Statements>) -> Result<(), JoinError> {
+pub fn join_certified(data_dir: &Path, ticket: &JoinTicket, certified: Option<&StatementSet>) -> Result<(), JoinError> {
     let mut log = open_log(data_dir)?;
     let current = cluster(data_dir)?;
     let is_new = current.as_ref() != Some(ticket.secret());
@@ -186,7 +186,7 @@ pub fn join_certified(data_dir: &Path, ticket: &Ticket, certified: Option<&State
         return Err(JoinError::AlreadyMember { members });
     }
     let seeds: Vec<_> = ticket.addresses().iter().map(ToString::to_string).collect();
-    let mut batch = Batch::new();
+    let mut batch = WriteBatch::new();
     // A ticket has few addresses of bounded length, so they fit; without them, mDNS still finds the cluster.
     let fits = batch.put_cell(SEEDS_CELL, seeds.join("\n").as_bytes());
     debug_assert!(fits.is_ok(), "a ticket has four short addresses");

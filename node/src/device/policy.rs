@@ -2,7 +2,7 @@
 //! tasks back.
 //!
 //! Each rule has its own file. A rule is a function of the readings, the time and its own previous decision. None reads
-//! a clock, a sensor or a disk, so tables can test them. [`Policy`] combines the rules; `controller` stores the
+//! a clock, a sensor or a disk, so tables can test them. [`OwnerPolicy`] combines the rules; `controller` stores the
 //! settings and provides the readings. The policy knows neither tasks nor leases nor other devices. An unknown reading
 //! leaves a rule's last decision unchanged; only rules that require proof (that the device is charging, or what time it
 //! is) block on an unknown value.
@@ -25,16 +25,24 @@ mod windows;
 #[cfg(test)]
 mod tests;
 
-pub use crate::base::clock::Local;
-pub use crate::base::clock::Moment;
-pub(crate) use controller::{Asked, Controller};
-pub use controller::{Limit, PolicyError, PolicyHandle, PolicyReport, Source};
-pub use judge::{Policy, Reason, Verdict};
-pub use moment::{Power, Readings};
-pub use order::{Order, Pause};
-pub use remembered::Remembered;
-pub use remote::{DeviceOrder, OrderError, Orders};
-pub(crate) use remote::{hear as hear_order, obey, serve as serve_order};
-pub use rules::{Key, Limits, Rules, RulesError};
+pub use crate::base::clock::LocalTime;
+pub use crate::base::clock::PolicyTime;
+pub use controller::{EffectiveLimit, LimitSource, PolicyError, PolicyHandle, PolicyReport};
+pub(crate) use controller::{PendingPolicyCommand, PolicyController};
+pub use judge::{BlockReason, OwnerPolicy, PolicyVerdict};
+pub use moment::{PowerSource, SensorReadings};
+pub use order::{OwnerOrder, PauseOrder};
+pub use remembered::LatchedRules;
+pub use remote::{DeviceOrder, OrderError, OrderSender};
+pub(crate) use remote::{fuzz_decode as fuzz_decode_order, obey, serve as serve_order};
+pub use rules::{LimitKey, LimitStrings, PolicyRules, RulesError};
 pub use store::StoreError;
-pub use windows::Windows;
+pub use windows::WorkingHours;
+
+// The names of earlier releases.
+pub use self::{
+    BlockReason as Reason, EffectiveLimit as Limit, LatchedRules as Remembered, LimitKey as Key, LimitSource as Source,
+    LimitStrings as Limits, LocalTime as Local, OrderSender as Orders, OwnerOrder as Order, OwnerPolicy as Policy,
+    PauseOrder as Pause, PolicyRules as Rules, PolicyTime as Moment, PolicyVerdict as Verdict, PowerSource as Power,
+    SensorReadings as Readings, WorkingHours as Windows,
+};

@@ -1,4 +1,4 @@
-//! Fits paragraphs and tables into the width of a terminal. The texts may contain escape sequences for styles.
+//! Fits paragraphs and tables into the width of a terminal. The strings may contain escape sequences for styles.
 
 use textwrap::core::display_width;
 use textwrap::{Options, WordSplitter};

@@ -8,10 +8,10 @@ pub(crate) use schedule::{ScheduleRun, ScheduleSpec, StoredScheduleLog};
 
 use super::task_metadata::TaskMetadata;
 use crate::api::model::ScheduledWork;
-use crate::base::near::nearest;
+use crate::base::suggest::nearest;
 use crate::observe::reports::TaskReport;
-use crate::plan::request::number::Invalid;
-use crate::plan::request::registered::Registered;
+use crate::plan::request::number::InvalidRequest;
+use crate::plan::request::registered::RegisteredModule;
 use rc_scheduler::{BlobRef, Status, TaskId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -48,13 +48,13 @@ const HIDDEN_TASK_TYPES: &[&str] = &[
 
 /// Whether tasks of this type only store something and never run.
 #[must_use]
-pub fn is_keeper(task_type: &str) -> bool {
+pub fn is_system_task(task_type: &str) -> bool {
     HIDDEN_TASK_TYPES.contains(&task_type)
 }
 
 /// Whether the task only stores something, such as a template, and was not submitted by a user.
 pub(crate) fn only_stores(report: &TaskReport) -> bool {
-    report.spec.as_ref().is_some_and(|spec| is_keeper(&spec.task_type))
+    report.spec.as_ref().is_some_and(|spec| is_system_task(&spec.task_type))
 }
 
 /// A kind of entry. Devices of other versions read and write the same tasks, so new fields must be optional.
@@ -71,8 +71,9 @@ pub(crate) trait CatalogKind {
     type Payload: Serialize + DeserializeOwned;
 
     /// Parses the payload of an entry's task.
-    fn read_payload(payload: &[u8]) -> Result<Self::Payload, Invalid> {
-        serde_json::from_slice(payload).map_err(|error| Invalid::new(Self::NOUN, format!("cannot be read: {error}")))
+    fn read_payload(payload: &[u8]) -> Result<Self::Payload, InvalidRequest> {
+        serde_json::from_slice(payload)
+            .map_err(|error| InvalidRequest::new(Self::NOUN, format!("cannot be read: {error}")))
     }
 
     /// The hint for a name that is not among the `known` ones.
@@ -91,7 +92,7 @@ impl CatalogKind for ModuleKind {
     const TASK_TYPE: &'static str = MODULE_KEPT_AS;
     const NOUN: &'static str = "module";
     const LIST_COMMAND: &'static str = "rc-node task types";
-    type Metadata = Registered;
+    type Metadata = RegisteredModule;
     type Payload = ();
 }
 
@@ -192,7 +193,7 @@ pub(crate) struct NewEntry<'a, K: CatalogKind> {
 
 impl<K: CatalogKind> NewEntry<'_, K> {
     /// The request for the task that stores it, as JSON.
-    pub(crate) fn task_request(&self) -> Result<Vec<u8>, Invalid> {
+    pub(crate) fn task_request(&self) -> Result<Vec<u8>, InvalidRequest> {
         #[derive(Serialize)]
         struct EntryRequest<'a> {
             task_type: &'a str,
@@ -213,7 +214,7 @@ impl<K: CatalogKind> NewEntry<'_, K> {
                 blobs: self.blobs,
             })
         };
-        write().map_err(|error| Invalid::new(K::NOUN, error.to_string()))
+        write().map_err(|error| InvalidRequest::new(K::NOUN, error.to_string()))
     }
 }
 
@@ -226,7 +227,7 @@ mod tests {
     fn stored<K: CatalogKind>(entry: &NewEntry<'_, K>) -> [String; 2] {
         let request: TaskRequest = serde_json::from_slice(&entry.task_request().unwrap()).unwrap();
         let task = request.into_task(&|name| Err(name.to_owned())).unwrap();
-        assert!(is_keeper(&task.spec.task_type));
+        assert!(is_system_task(&task.spec.task_type));
         [&task.spec.extra[..], &task.payload[..]].map(|json| String::from_utf8_lossy(json).into_owned())
     }
 
@@ -235,7 +236,7 @@ mod tests {
         let flow = RawValue::from_string(r#"{"tasks":{"b":{},"a":{}}}"#.to_owned()).unwrap();
         let template = NewEntry::<TemplateKind> { name: "pair", metadata: &(), payload: &flow, blobs: &[] };
         assert_eq!(stored(&template), [r#"{"name":"pair"}"#, flow.get()]);
-        let metadata = &Registered { module: "0b".to_owned(), function: None, params: Vec::new() };
+        let metadata = &RegisteredModule { module: "0b".to_owned(), function: None, params: Vec::new() };
         let module = NewEntry::<ModuleKind> { name: "fib", metadata, payload: &(), blobs: &[] };
         assert_eq!(stored(&module), [r#"{"name":"fib","metadata":{"function":null,"module":"0b","params":[]}}"#, "{}"]);
     }

@@ -9,7 +9,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;
 
 /// The environment of a command. Users may write numbers, too, which keep their spelling.
-type Variables<'a> = BTreeMap<String, LazyField<'a, String>>;
+type CommandEnvironment<'a> = BTreeMap<String, LazyField<'a, String>>;
 
 /// The payload of a `command` task.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub(crate) struct CommandPayload<'a> {
     pub(crate) cwd: LazyField<'a, String>,
     /// Environment variables.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
-    pub(crate) env: LazyField<'a, Variables<'a>>,
+    pub(crate) env: LazyField<'a, CommandEnvironment<'a>>,
     /// Files to copy into the work directory.
     #[serde(rename = "in", skip_serializing_if = "LazyField::is_unset")]
     pub(crate) files: LazyField<'a, Vec<CommandFile>>,
@@ -100,7 +100,7 @@ impl<'a> CommandPayload<'a> {
     /// Adds the details to `env`, unless that is not an object: it may be a placeholder.
     pub(crate) fn set_details(&mut self, details: &InputDetails) {
         let env = match &self.env {
-            LazyField::Unset => Some(Variables::new()),
+            LazyField::Unset => Some(CommandEnvironment::new()),
             LazyField::Json(_) => self.env.read_as::<Option<_>>().map(Option::unwrap_or_default),
             LazyField::Value(env) => Some(env.clone()),
         };

@@ -11,9 +11,9 @@ macro_rules! routes {
     ($(#[doc = $about:literal]
         $name:ident: $class:ident = $method:ident $path:literal ($($query:ty)? $(; $body:ty)?) -> $answer:ty;)+) => {
         $(#[doc = $about]
-        pub(crate) const $name: $crate::model::endpoint::Endpoint<$answer $(, $query)?> = {
-            use $crate::model::endpoint::{Endpoint, Method, RouteClass};
-            Endpoint::new(RouteClass::$class, Method::$method, $path)
+        pub(crate) const $name: $crate::model::endpoint::ApiEndpoint<$answer $(, $query)?> = {
+            use $crate::model::endpoint::{ApiEndpoint, Method, RouteClass};
+            ApiEndpoint::new(RouteClass::$class, Method::$method, $path)
         };)+
 
         #[cfg(test)]
@@ -52,7 +52,7 @@ pub(crate) enum RouteClass {
 }
 
 /// A route whose query is a `Q` and whose answer is an `A`, or a stream of them.
-pub(crate) struct Endpoint<A, Q = ()> {
+pub(crate) struct ApiEndpoint<A, Q = ()> {
     class: RouteClass,
     method: Method,
     path: &'static str,
@@ -60,7 +60,7 @@ pub(crate) struct Endpoint<A, Q = ()> {
 }
 
 /// A request to a route.
-pub(crate) struct Call<A, Q = ()> {
+pub(crate) struct ApiCall<A, Q = ()> {
     pub(crate) method: Method,
     /// The path with its parameters filled in, and the query.
     pub(crate) uri: String,
@@ -68,7 +68,7 @@ pub(crate) struct Call<A, Q = ()> {
     types: PhantomData<fn(Q) -> A>,
 }
 
-impl<A, Q: Serialize> Endpoint<A, Q> {
+impl<A, Q: Serialize> ApiEndpoint<A, Q> {
     pub(super) const fn new(class: RouteClass, method: Method, path: &'static str) -> Self {
         Self { class, method, path, types: PhantomData }
     }
@@ -89,17 +89,17 @@ impl<A, Q: Serialize> Endpoint<A, Q> {
     }
 
     /// A request to a route without parameters.
-    pub(crate) fn call(&self) -> Call<A, Q> {
-        Call { method: self.method.clone(), uri: self.path.to_owned(), body: None, types: PhantomData }
+    pub(crate) fn call(&self) -> ApiCall<A, Q> {
+        ApiCall { method: self.method.clone(), uri: self.path.to_owned(), body: None, types: PhantomData }
     }
 
     /// A request about one task, batch or device.
-    pub(crate) fn of(&self, id: &str) -> Call<A, Q> {
+    pub(crate) fn of(&self, id: &str) -> ApiCall<A, Q> {
         self.call().of(id)
     }
 }
 
-impl<A, Q: Serialize> Call<A, Q> {
+impl<A, Q: Serialize> ApiCall<A, Q> {
     /// Fills in the next parameter of the path.
     pub(crate) fn of(mut self, part: &str) -> Self {
         if let (Some(begin), Some(end)) = (self.uri.find('{'), self.uri.find('}')) {
@@ -141,7 +141,8 @@ mod tests {
 
     #[test]
     fn a_request_names_its_parameters() {
-        let order: Endpoint<(), Query> = Endpoint::new(RouteClass::Quick, Method::POST, "/v1/peers/{device}/{order}");
+        let order: ApiEndpoint<(), Query> =
+            ApiEndpoint::new(RouteClass::Quick, Method::POST, "/v1/peers/{device}/{order}");
         let call = order.of("a/b {x}").of("pause");
         assert_eq!((call.method.clone(), call.uri.as_str()), (Method::POST, "/v1/peers/a%2Fb%20%7Bx%7D/pause"));
         let uri = |wait, task_type| order.call().query(&Query { wait, task_type }).uri;

@@ -1,11 +1,11 @@
 //! The reasons why a task is where it is, as the node reports them.
 
 use crate::model::reasons::CodedReason;
-use rc_scheduler::{DeviceId, Epoch, ErrorClass, Reason, Row, Status, TaskId};
+use rc_scheduler::{DeviceId, Epoch, ErrorClass, ExplanationRow, Reason, Status, TaskId};
 
 /// Why a task is where it is.
 #[derive(Clone, Debug)]
-pub struct Explanation {
+pub struct TaskExplanation {
     /// The task; `None` for a planned one.
     pub task: Option<TaskId>,
     /// Its task type.
@@ -27,16 +27,16 @@ pub struct Explanation {
     /// Why it failed, if it did.
     pub error: Option<(ErrorClass, String)>,
     /// Its last placement, or the one that led to its result.
-    pub placed: Option<Placed>,
+    pub placed: Option<DecidedPlacement>,
     /// Hash of the view that the explanation is based on.
     pub view_hash: u64,
     /// How well each device fits the task now, the best first.
-    pub rows: Vec<Row>,
+    pub rows: Vec<ExplanationRow>,
 }
 
 /// A placement as it was decided.
 #[derive(Clone, Debug)]
-pub struct Placed {
+pub struct DecidedPlacement {
     /// The chosen device.
     pub device: DeviceId,
     /// The coordinator that decided.

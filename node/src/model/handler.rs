@@ -7,7 +7,7 @@ mod suspension;
 
 pub use blobs::BlobAccess;
 pub(crate) use context::STREAM_BYTES_MAX;
-pub use context::{Captured, Stream, TaskContext, TaskInfo, TaskSink};
+pub use context::{CapturedOutput, OutputStream, TaskContext, TaskInfo, TaskSink};
 
 use super::payload_fields::PassedOn;
 use super::task_error::TaskError;
@@ -17,7 +17,7 @@ use serde_json::Value;
 
 /// Permissions that the owner of a device must grant before tasks of some types may run there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Permission {
+pub enum TaskPermission {
     /// `read_files`
     ReadFiles,
     /// `write_files`
@@ -28,7 +28,7 @@ pub enum Permission {
     SystemCommands,
 }
 
-impl Permission {
+impl TaskPermission {
     /// The wire name.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -40,14 +40,14 @@ impl Permission {
     }
 }
 
-/// One task type. Implement it and put it into a [`Registry`] to add a type to a device.
+/// One task type. Implement it and put it into a `HandlerRegistry` to add a type to a device.
 #[async_trait]
 pub trait TaskHandler: Send + Sync {
     /// The name that tasks give as `task_type`.
     fn task_type(&self) -> &str;
 
     /// Permissions that every task of this type needs, whatever its payload.
-    fn permissions(&self) -> &[Permission] {
+    fn permissions(&self) -> &[TaskPermission] {
         &[]
     }
 

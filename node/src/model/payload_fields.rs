@@ -5,18 +5,18 @@ use serde_json::{Map, Value};
 use std::borrow::Cow;
 
 use super::task_error::TaskError;
-use crate::base::near::nearest;
+use crate::base::suggest::nearest;
 
 /// The start of the message about an unknown field. [`TaskError`] has no finer kind than its class.
 const UNKNOWN_FIELD: &str = "unknown payload field";
 
 /// The fields of a payload that is a JSON object.
 #[derive(Debug)]
-pub struct Fields<'a> {
+pub struct PayloadFields<'a> {
     map: Option<&'a Map<String, Value>>,
 }
 
-impl<'a> Fields<'a> {
+impl<'a> PayloadFields<'a> {
     /// Takes a payload that may only have the fields in `known`. `null` counts as an empty object.
     ///
     /// # Errors
@@ -147,7 +147,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Whether [`Fields::new`] has refused a field by its name, whatever its value.
+/// Whether [`PayloadFields::new`] has refused a field by its name, whatever its value.
 pub(crate) fn is_unknown_field(error: &TaskError) -> bool {
     error.message.starts_with(UNKNOWN_FIELD)
 }
@@ -204,14 +204,14 @@ mod tests {
     #[test]
     fn errors_name_the_field_and_what_is_wrong() {
         let message = |e: TaskError| e.message;
-        let err = Fields::new(&json!({"durration": 1}), &["duration"]).unwrap_err();
+        let err = PayloadFields::new(&json!({"durration": 1}), &["duration"]).unwrap_err();
         assert_eq!(message(err), "unknown payload field `durration`; did you mean `duration`?");
-        let err = Fields::new(&json!({"size": 1}), &["duration"]).unwrap_err();
+        let err = PayloadFields::new(&json!({"size": 1}), &["duration"]).unwrap_err();
         assert_eq!(message(err), "unknown payload field `size`; valid fields: duration");
-        assert_eq!(message(Fields::new(&json!([1]), &[]).unwrap_err()), "payload must be an object, not a list");
+        assert_eq!(message(PayloadFields::new(&json!([1]), &[]).unwrap_err()), "payload must be an object, not a list");
 
         let payload = json!({"s": 1, "n": "1", "l": ["a", 2], "m": {"k": []}, "b": 0});
-        let fields = Fields::new(&payload, &["s", "n", "l", "m", "b"]).unwrap();
+        let fields = PayloadFields::new(&payload, &["s", "n", "l", "m", "b"]).unwrap();
         assert_eq!(message(fields.string("s").unwrap_err()), "`s` must be a string, not a number");
         assert_eq!(message(fields.seconds("n", 1.0).unwrap_err()), "`n` must be a number of seconds, not a string");
         assert_eq!(message(fields.strings("l").unwrap_err()), "`l[1]` must be a string, not a number");

@@ -30,9 +30,9 @@ pub struct TaskLimits {
     /// Total size of all files in the task's work directory. Default: no limit but the free space of the device, of
     /// which some is kept.
     pub disk_bytes_max: u64,
-    /// The task's wishes for its sandbox. Where it also asks for one of the limits above, the tighter value is in the
+    /// The task's sandbox options. Where it also asks for one of the limits above, the tighter value is in the
     /// field above.
-    pub sandbox: SandboxAsk,
+    pub sandbox: SandboxOptions,
 }
 
 impl Default for TaskLimits {
@@ -46,7 +46,7 @@ impl Default for TaskLimits {
             open_files_max: 1024,
             processes_max: 512,
             disk_bytes_max: u64::MAX,
-            sandbox: SandboxAsk::default(),
+            sandbox: SandboxOptions::default(),
         }
     }
 }
@@ -62,10 +62,10 @@ pub const MEMORY: &str = "memory";
 /// See [`NETWORK`].
 pub const CPU: &str = "cpu";
 
-/// A task's wishes for its sandbox. `None` means the device's default.
+/// A task's sandbox options. `None` means the device's default.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct SandboxAsk {
+pub struct SandboxOptions {
     /// Whether the task may reach the network. `Some(false)` demands a device that can block it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allow_network: Option<bool>,
@@ -92,7 +92,7 @@ pub struct SandboxAsk {
     pub writes: bool,
 }
 
-impl SandboxAsk {
+impl SandboxOptions {
     /// Whether the task asks for files outside its work directory.
     pub fn wants_files(&self) -> bool {
         self.allow_filesystem != Some(false) && (self.allow_filesystem == Some(true) || !self.allowed_paths.is_empty())
@@ -139,9 +139,9 @@ mod tests {
 
     #[test]
     fn unset_fields_ask_for_nothing() {
-        assert_eq!(SandboxAsk::of(b""), SandboxAsk::default());
-        assert_eq!(SandboxAsk::of(br#"{"name":"x"}"#).needs(), Vec::<&str>::new());
-        let all = SandboxAsk::of(
+        assert_eq!(SandboxOptions::of(b""), SandboxOptions::default());
+        assert_eq!(SandboxOptions::of(br#"{"name":"x"}"#).needs(), Vec::<&str>::new());
+        let all = SandboxOptions::of(
             br#"{"sandbox":{"allow_network":false,"allowed_paths":["/srv"],"max_file_size":7,"memory_limit":9,"cpu_limit":50}}"#,
         );
         assert_eq!(all.needs(), [NETWORK, FILESYSTEM, FILE_SIZE, MEMORY, CPU]);
@@ -149,8 +149,9 @@ mod tests {
         let rule = TaskLimits { memory_bytes_max: Some(5), ..TaskLimits::default() };
         let limits = all.tighten(rule);
         assert_eq!((limits.memory_bytes_max, limits.file_bytes_max), (Some(5), 7));
-        let free =
-            SandboxAsk::of(br#"{"sandbox":{"allow_network":true,"allow_filesystem":false,"max_execution_time":1.5}}"#);
+        let free = SandboxOptions::of(
+            br#"{"sandbox":{"allow_network":true,"allow_filesystem":false,"max_execution_time":1.5}}"#,
+        );
         assert_eq!((free.needs(), free.wants_files()), (vec![FILESYSTEM], false));
         assert_eq!(free.tighten(TaskLimits::default()).timeout, Duration::from_millis(1500));
     }

@@ -4,7 +4,7 @@
 //! stored object is never written again: fields of later versions, and the data of embedding programs, stay as they are.
 
 use super::lazy_field::LazyField;
-use super::task_limits::SandboxAsk;
+use super::task_limits::SandboxOptions;
 use crate::base::text::mentions;
 use rc_scheduler::{Bytes, TaskSpec};
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub(crate) struct TaskMetadata<'a> {
     pub(crate) batch_id: LazyField<'a, String>,
     /// The limits that the task asks for.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
-    pub(crate) sandbox: LazyField<'a, SandboxAsk>,
+    pub(crate) sandbox: LazyField<'a, SandboxOptions>,
     /// In the first task of a batch: the fields of the batch.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub(crate) batch: LazyField<'a, BatchHead>,
@@ -147,7 +147,7 @@ impl BatchHead {
     }
 }
 
-impl SandboxAsk {
+impl SandboxOptions {
     /// Reads the `sandbox` object from the handler's part of a specification. Invalid JSON counts as an empty object,
     /// because the specification was checked when the task was accepted.
     pub fn of(extra: &[u8]) -> Self {
@@ -163,7 +163,8 @@ mod tests {
     fn fields_are_written_in_a_fixed_order_and_unset_ones_are_left_out() {
         assert!(TaskMetadata::default().encode().is_empty());
         let head = BatchHead { name: Some("b".to_owned()), description: None, flow: true };
-        let sandbox = SandboxAsk { seconds: Some(2.0), file_bytes: Some(0), writes: true, ..SandboxAsk::default() };
+        let sandbox =
+            SandboxOptions { seconds: Some(2.0), file_bytes: Some(0), writes: true, ..SandboxOptions::default() };
         let all = TaskMetadata {
             name: Some("n".to_owned()).into(),
             labels: Some([("k".to_owned(), "v".to_owned())].into()).into(),

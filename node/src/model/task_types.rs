@@ -13,7 +13,7 @@ pub(crate) mod sleep;
 #[cfg(all(unix, feature = "wasm"))]
 pub(crate) mod wasm;
 
-use super::payload_fields::Fields;
+use super::payload_fields::PayloadFields;
 use super::quantity::QuantityKind::{self, Seconds, Switch};
 use super::task_error::TaskError;
 use super::task_limits::{CPU, MEMORY, NETWORK};
@@ -41,7 +41,7 @@ pub(crate) const BUILT_IN: &[TypeDescriptor] = &[
         ..TypeDescriptor::pure("sleep")
     },
     TypeDescriptor {
-        check: Some(|payload| Fields::new(payload, &[]).map(drop)),
+        check: Some(|payload| PayloadFields::new(payload, &[]).map(drop)),
         ..TypeDescriptor::pure("system_info")
     },
     TypeDescriptor {
@@ -114,7 +114,7 @@ pub(crate) struct TypeDescriptor {
     pub(crate) check: Option<PayloadCheck>,
     /// Payload fields that hold one text.
     pub(crate) texts: &'static [&'static str],
-    /// Payload fields that hold several texts, as a list or an object.
+    /// Payload fields that hold several strings, as a list or an object.
     pub(crate) text_lists: &'static [&'static str],
     /// Payload fields whose number or boolean may be written as text.
     pub(crate) quantities: &'static [(&'static str, QuantityKind)],

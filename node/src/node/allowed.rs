@@ -1,11 +1,15 @@
 //! The words that an owner may write after `--allow`, and a suggestion for one that is none of them.
 
-use crate::base::near::nearest;
-use crate::model::handler::Permission;
+use crate::base::suggest::nearest;
+use crate::model::handler::TaskPermission;
 use crate::model::task_types::offered;
 
-pub(crate) const PERMISSIONS: [Permission; 4] =
-    [Permission::ReadFiles, Permission::WriteFiles, Permission::NetworkAccess, Permission::SystemCommands];
+pub(crate) const PERMISSIONS: [TaskPermission; 4] = [
+    TaskPermission::ReadFiles,
+    TaskPermission::WriteFiles,
+    TaskPermission::NetworkAccess,
+    TaskPermission::SystemCommands,
+];
 
 /// A suggestion for a word after `--allow` that is neither a task type nor a permission.
 pub(crate) fn like(word: &str) -> String {

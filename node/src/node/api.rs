@@ -1,18 +1,18 @@
 //! The functions of a node that the API needs. Implemented by the driver's handle, and by fakes in tests.
 
-use crate::data::blobs::Blobs;
+use crate::data::blobs::BlobService;
 use crate::device::name::DeviceName;
-use crate::device::policy::{Orders, PolicyHandle};
+use crate::device::policy::{OrderSender, PolicyHandle};
 use crate::node::checkup::Checkup;
-use crate::node::driver::{Accepted, Explanation, Handle, Schedules};
-use crate::node::invitations::Invitations;
-use crate::node::membership::Registrar;
+use crate::node::driver::{AcceptedTasks, LocalSchedules, NodeHandle, TaskExplanation};
+use crate::node::invitations::InvitationService;
+use crate::node::membership::MembershipRegistrar;
 use crate::observe::events::EventLog;
 use crate::observe::metrics::MetricsReport;
-use crate::observe::reports::{DriverError, HistoryRow, Leaving, NodeStatus, PeerReport, TaskReport};
+use crate::observe::reports::{DriverError, HistoryRow, LeaveProgress, NodeStatus, PeerReport, TaskReport};
 use crate::observe::stats::{StatsAsk, StatsReport};
-use crate::observe::trace::{Trace, Traceparent, stamp};
-use crate::running::live::{LiveState, LogEvent};
+use crate::observe::trace::{TaskTrace, TraceContext, stamp};
+use crate::running::live::{AttemptProgress, LogEvent};
 use crate::running::sandbox::SandboxReport;
 use rc_scheduler::{BatchFound, BatchId, DeviceId, NewTask, Status, TaskId};
 use std::future::Future;
@@ -20,33 +20,33 @@ use tokio::sync::mpsc;
 
 macro_rules! node_api {
     ($($(#[$meta:meta])* fn $name:ident($($arg:ident: $type:ty),*) -> $out:ty;)+) => {
-        /// A node, as the API sees it; see [`Handle`] for what each call does.
+        /// A node, as the API sees it; see [`NodeHandle`] for what each call does.
         pub trait NodeApi: Clone + Send + Sync + 'static {
             $($(#[$meta])* fn $name(&self, $($arg: $type),*) -> impl Future<Output = Result<$out, DriverError>> + Send;)+
             /// Stops the node.
             fn shutdown(&self) -> impl Future<Output = ()> + Send;
             /// The handle of a real node, for everything that has no function here; `None` for an imitation. The
             /// functions below use it.
-            fn driver_handle(&self) -> Option<&Handle> {
+            fn driver_handle(&self) -> Option<&NodeHandle> {
                 None
             }
             /// Storage for large data; `None` if the node has none.
-            fn blobs(&self) -> Option<&Blobs> {
-                self.driver_handle().map(Handle::blobs)
+            fn blobs(&self) -> Option<&BlobService> {
+                self.driver_handle().map(NodeHandle::blobs)
             }
             /// Puts tasks into a trace. Without `context`, each task gets a trace of its own, if the node creates
             /// traces.
-            fn trace(&self, tasks: &mut [NewTask], context: Option<Traceparent>) {
+            fn trace(&self, tasks: &mut [NewTask], context: Option<TraceContext>) {
                 if let Some(handle) = self.driver_handle() {
                     handle.trace(tasks, context);
                 } else if let Some(context) = context {
                     for task in tasks {
-                        stamp(task, || Trace::from(context));
+                        stamp(task, || TaskTrace::from(context));
                     }
                 }
             }
             /// The schedules that this device stores, as soon as there is one. An error if there will never be one.
-            fn schedules(&self) -> impl Future<Output = Result<Schedules, DriverError>> + Send {
+            fn schedules(&self) -> impl Future<Output = Result<LocalSchedules, DriverError>> + Send {
                 async { self.driver_handle().ok_or(DriverError::Stopping)?.schedules().await }
             }
             /// Whether the readings in [`Self::peers`] are current.
@@ -66,42 +66,42 @@ macro_rules! node_api {
             }
             /// Recent events; `None` if the node records none.
             fn events(&self) -> Option<&EventLog> {
-                self.driver_handle().map(Handle::events)
+                self.driver_handle().map(NodeHandle::events)
             }
             /// How well this device isolates commands; `None` if that is unknown.
             fn sandbox(&self) -> Option<&SandboxReport> {
-                self.driver_handle().map(Handle::sandbox)
+                self.driver_handle().map(NodeHandle::sandbox)
             }
             /// The owner policy, and a way to send orders to other devices; `None` if the node has no policy.
-            fn policy(&self) -> Option<(&PolicyHandle, &Orders)> {
+            fn policy(&self) -> Option<(&PolicyHandle, &OrderSender)> {
                 self.driver_handle().map(|handle| (handle.policy(), handle.orders()))
             }
             /// This device's name; `None` if it cannot be changed.
             fn name(&self) -> Option<&DeviceName> {
-                self.driver_handle().map(Handle::name)
+                self.driver_handle().map(NodeHandle::name)
             }
             /// Asks the other devices how they see this one; `None` if the node cannot.
             fn checkup(&self) -> Option<&Checkup> {
-                self.driver_handle().map(Handle::checkup)
+                self.driver_handle().map(NodeHandle::checkup)
             }
             /// Signs who belongs to the cluster; `None` if the node cannot.
-            fn registrar(&self) -> Option<&Registrar> {
-                self.driver_handle().map(Handle::registrar)
+            fn registrar(&self) -> Option<&MembershipRegistrar> {
+                self.driver_handle().map(NodeHandle::registrar)
             }
             /// Invites other devices; `None` if the node cannot.
-            fn invitations(&self) -> Option<&Invitations> {
-                self.driver_handle().map(Handle::invitations)
+            fn invitations(&self) -> Option<&InvitationService> {
+                self.driver_handle().map(NodeHandle::invitations)
             }
         }
 
-        impl NodeApi for Handle {
+        impl NodeApi for NodeHandle {
             $(fn $name(&self, $($arg: $type),*) -> impl Future<Output = Result<$out, DriverError>> + Send {
-                Handle::$name(self, $($arg),*)
+                NodeHandle::$name(self, $($arg),*)
             })+
             fn shutdown(&self) -> impl Future<Output = ()> + Send {
-                Handle::shutdown(self)
+                NodeHandle::shutdown(self)
             }
-            fn driver_handle(&self) -> Option<&Handle> {
+            fn driver_handle(&self) -> Option<&NodeHandle> {
                 Some(self)
             }
         }
@@ -110,7 +110,7 @@ macro_rules! node_api {
 
 node_api! {
     /// Accepts tasks, all or none.
-    fn submit(tasks: Vec<NewTask>, disks: Option<usize>) -> Accepted;
+    fn submit(tasks: Vec<NewTask>, disks: Option<usize>) -> AcceptedTasks;
     /// Cancels a task.
     fn cancel(task: TaskId) -> Status;
     /// Retries a task that ended without a result.
@@ -136,9 +136,9 @@ node_api! {
     /// The members, this device first.
     fn peers() -> Vec<PeerReport>;
     /// Explains a task's placement.
-    fn explain(task: TaskId) -> Explanation;
+    fn explain(task: TaskId) -> TaskExplanation;
     /// Shows where tasks would be placed, without submitting them.
-    fn plan(tasks: Vec<NewTask>) -> Vec<Explanation>;
+    fn plan(tasks: Vec<NewTask>) -> Vec<TaskExplanation>;
     /// The state of this node.
     fn status() -> NodeStatus;
     /// Task statistics of a period.
@@ -150,9 +150,9 @@ node_api! {
     /// Removes a device that is gone for good from the members.
     fn forget(device: DeviceId) -> ();
     /// Prepares this device for leaving the cluster, and reports what is still missing.
-    fn leave(force: bool) -> Leaving;
+    fn leave(force: bool) -> LeaveProgress;
     /// A task's output so far and, with `stay`, until the task ends.
     fn logs(task: TaskId, stay: bool) -> mpsc::Receiver<LogEvent>;
     /// The progress of the running attempt.
-    fn live_state(task: TaskId) -> Option<LiveState>;
+    fn live_state(task: TaskId) -> Option<AttemptProgress>;
 }

@@ -5,17 +5,21 @@ use super::error::NodeError;
 use crate::base::clock;
 use crate::base::network::device_id;
 use crate::data::blobs::named_by;
-use crate::data::storage::{Batch, Counter, Damaged, OpenError, Options, Report, Storage};
+use crate::data::storage::{
+    DamageKind, DurableCounter, LogStore, RecoveryReport, StorageOpenError, StorageOptions, WriteBatch,
+};
 use crate::device::identity::{self, LOG_DIR, MEMBER_CELL, SEEDS_CELL};
 use crate::node::driver::{
     ALERT_CELL, CLOCK_CELL, DEVICE_CELL, PEER_CELL, PURGED_CELL, VERSION_CELL, belongs, decode_addresses, decode_clock,
     decode_member, decode_peer, decode_purged, decode_record, decode_version,
 };
-use crate::observe::alerts::Alert;
+use crate::observe::alerts::FailureAlert;
 use crate::observe::aliases::AliasIndex;
-use rc_p2p::statements::{Key, Statements};
+use rc_p2p::statements::{StatementSet, VerificationKey};
 use rc_p2p::{Multiaddr, PeerId};
-use rc_scheduler::{BlobRef, Config, DeviceId, Durable, Incarnation, Restore, Scheduler, Span, TaskId, wire};
+use rc_scheduler::{
+    BlobRef, DeviceId, DurableState, Incarnation, Scheduler, SchedulerConfig, SchedulerRestore, TaskId, TimeSpan, wire,
+};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -27,9 +31,9 @@ const DAMAGE_SHOWN_MAX: usize = 8;
 const BOOTS_LEAP: u32 = 1 << 12;
 
 /// The complete state after reading the disk.
-pub(super) struct Ready {
+pub(super) struct RestoredNode {
     pub(super) core: Scheduler,
-    pub(super) storage: Storage,
+    pub(super) storage: LogStore,
     pub(super) known: Vec<(PeerId, Vec<Multiaddr>)>,
     pub(super) versions: BTreeMap<DeviceId, String>,
     pub(super) seeds: Vec<Multiaddr>,
@@ -38,37 +42,42 @@ pub(super) struct Ready {
     pub(super) blobs: Vec<(TaskId, BlobRef)>,
     pub(super) aliases: AliasIndex,
     /// Alerts that were not sent yet, the oldest first.
-    pub(super) alerts: Vec<Alert>,
+    pub(super) alerts: Vec<FailureAlert>,
     /// Cut and damaged places of the log, as text.
     pub(super) disk_found: Vec<String>,
     /// The running time, over all starts, at which the last task ended. The scheduler saves its own count rarely.
-    pub(super) ran_least: Span,
+    pub(super) ran_least: TimeSpan,
 }
 
 /// The state on disk, except for the task records.
-pub(super) struct Boot {
-    pub(super) storage: Storage,
-    pub(super) durable: Durable,
+pub(super) struct BootState {
+    pub(super) storage: LogStore,
+    pub(super) durable: DurableState,
     /// The statements of a certified cluster.
-    pub(super) statements: Option<Statements>,
+    pub(super) statements: Option<StatementSet>,
     /// The root key to which this device has agreed.
-    pub(super) promised: Option<Key>,
+    pub(super) promised: Option<VerificationKey>,
     pub(super) known: Vec<(PeerId, Vec<Multiaddr>)>,
     pub(super) versions: BTreeMap<DeviceId, String>,
     pub(super) seeds: Vec<Multiaddr>,
     pub(super) ports: Option<Vec<u8>>,
     /// Alerts that were not sent yet, the oldest first.
-    pub(super) alerts: Vec<Alert>,
+    pub(super) alerts: Vec<FailureAlert>,
     /// Cut and damaged places of the log, as text.
     pub(super) disk_found: Vec<String>,
 }
 
-impl Boot {
+impl BootState {
     /// Creates the scheduler and loads the stored records into it, one after the other.
-    pub(super) async fn restore(self, me: DeviceId, config: Config, seed: [u8; 32]) -> Result<Ready, NodeError> {
+    pub(super) async fn restore(
+        self,
+        me: DeviceId,
+        config: SchedulerConfig,
+        seed: [u8; 32],
+    ) -> Result<RestoredNode, NodeError> {
         tokio::task::spawn_blocking(move || {
             let Self { mut storage, durable, known, versions, seeds, ports, alerts, disk_found, .. } = self;
-            let mut restore = Restore::new(me, config, seed, durable, clock::now())?;
+            let mut restore = SchedulerRestore::new(me, config, seed, durable, clock::now())?;
             let (mut blobs, mut aliases, mut last_end_s) = (Vec::new(), AliasIndex::default(), 0);
             storage.for_each_task(|record| {
                 let task = TaskId(record.task);
@@ -83,31 +92,43 @@ impl Boot {
                     }
                 }
             })?;
-            let (core, ran_least) = (restore.finish(clock::now()), Span::from_secs(last_end_s.into()));
-            Ok(Ready { core, storage, known, versions, seeds, ports, blobs, aliases, alerts, disk_found, ran_least })
+            let (core, ran_least) = (restore.finish(clock::now()), TimeSpan::from_secs(last_end_s.into()));
+            Ok(RestoredNode {
+                core,
+                storage,
+                known,
+                versions,
+                seeds,
+                ports,
+                blobs,
+                aliases,
+                alerts,
+                disk_found,
+                ran_least,
+            })
         })
         .await?
     }
 }
 
 /// Opens the data directory exclusively for this node.
-pub(super) async fn open(data_dir: &Path) -> Result<Boot, NodeError> {
+pub(super) async fn open(data_dir: &Path) -> Result<BootState, NodeError> {
     let data_dir: PathBuf = data_dir.to_owned();
     tokio::task::spawn_blocking(move || read(&data_dir)).await?
 }
 
-fn read(data_dir: &Path) -> Result<Boot, NodeError> {
+fn read(data_dir: &Path) -> Result<BootState, NodeError> {
     identity::make_dir(data_dir).map_err(|source| NodeError::DataDir { path: data_dir.to_owned(), source })?;
     clock::continue_from(data_dir);
     let log_dir = data_dir.join(LOG_DIR);
-    let (mut storage, report) = Storage::open(&log_dir, Options::default()).map_err(|error| match error {
-        OpenError::InUse { holder, .. } => NodeError::InUse { data_dir: data_dir.to_owned(), holder },
+    let (mut storage, report) = LogStore::open(&log_dir, StorageOptions::default()).map_err(|error| match error {
+        StorageOpenError::InUse { holder, .. } => NodeError::InUse { data_dir: data_dir.to_owned(), holder },
         error => NodeError::Open(error),
     })?;
     let disk_found = tell(&report);
     let incarnation = count_up(&log_dir, &mut storage, &report)?;
 
-    let mut durable = Durable { incarnation, ..Durable::default() };
+    let mut durable = DurableState { incarnation, ..DurableState::default() };
     let mut known = Vec::new();
     let mut versions = BTreeMap::new();
     let mut alerts = Vec::new();
@@ -129,7 +150,7 @@ fn read(data_dir: &Path) -> Result<Boot, NodeError> {
         } else if name.starts_with(DEVICE_CELL) {
             durable.devices.extend(wire::decode_record(value));
         } else if name.starts_with(ALERT_CELL) {
-            alerts.extend(Alert::from_bytes(value));
+            alerts.extend(FailureAlert::from_bytes(value));
         }
     }
     if let Some((ran_s, series)) = storage.cell(CLOCK_CELL).and_then(decode_clock) {
@@ -143,34 +164,34 @@ fn read(data_dir: &Path) -> Result<Boot, NodeError> {
     durable.belongs = statements.as_ref().map(belongs);
     let seeds = storage.cell(SEEDS_CELL).map(decode_addresses).unwrap_or_default();
     let ports = storage.cell(PORTS_CELL).map(<[u8]>::to_vec);
-    alerts.sort_by(Alert::by_time);
-    Ok(Boot { storage, durable, statements, promised, known, versions, seeds, ports, alerts, disk_found })
+    alerts.sort_by(FailureAlert::by_time);
+    Ok(BootState { storage, durable, statements, promised, known, versions, seeds, ports, alerts, disk_found })
 }
 
 /// Records a new incarnation on disk before the node starts, so that nobody can mistake it for an earlier one. It is
 /// written to the counter, which works even on a full disk, and to the log, where versions without a counter look for
 /// it.
-fn count_up(log_dir: &Path, storage: &mut Storage, report: &Report) -> Result<Incarnation, NodeError> {
+fn count_up(log_dir: &Path, storage: &mut LogStore, report: &RecoveryReport) -> Result<Incarnation, NodeError> {
     let in_log = storage.cell(BOOTS_CELL).and_then(|bytes| bytes.try_into().ok()).map_or(0, u32::from_be_bytes);
-    let mut counter = match Counter::open(log_dir) {
+    let mut counter = match DurableCounter::open(log_dir) {
         Ok(counter) => Some(counter),
-        Err(error @ OpenError::Version { .. }) => return Err(NodeError::Open(error)),
+        Err(error @ StorageOpenError::Version { .. }) => return Err(NodeError::Open(error)),
         // The disk was already full when the counter should have been created.
         Err(error) => {
             tracing::warn!(%error, "cannot use the file that counts this node's starts; only the log counts them now");
             None
         }
     };
-    let counted = counter.as_ref().and_then(Counter::value).unwrap_or(0);
+    let counted = counter.as_ref().and_then(DurableCounter::value).unwrap_or(0);
     // A new counter holds no information yet.
-    let certain = counted > 0 && counter.as_ref().is_some_and(Counter::is_certain);
-    let hurt = |what: &Damaged| matches!(what, Damaged::Cell { name } if name == BOOTS_CELL);
+    let certain = counted > 0 && counter.as_ref().is_some_and(DurableCounter::is_certain);
+    let hurt = |what: &DamageKind| matches!(what, DamageKind::Cell { name } if name == BOOTS_CELL);
     let log_hurt = report.damage_count > 0 || report.cut.as_ref().is_some_and(|cut| cut.entries.iter().any(hurt));
     let counter_hurt = counter.as_ref().is_some_and(|counter| !counter.is_certain());
     let may_be_old = counter_hurt || (log_hurt && !certain);
     let boots = counted.max(in_log).saturating_add(if may_be_old { BOOTS_LEAP } else { 1 });
     let counted = counter.as_mut().map(|counter| counter.raise(boots));
-    let mut batch = Batch::new();
+    let mut batch = WriteBatch::new();
     let fits = batch.put_cell(BOOTS_CELL, &boots.to_be_bytes());
     debug_assert!(fits.is_ok(), "a short name and four bytes are within the limits");
     let logged = storage.commit(&batch);
@@ -185,7 +206,7 @@ fn count_up(log_dir: &Path, storage: &mut Storage, report: &Report) -> Result<In
 }
 
 /// Reports damage in the program's log and returns it for `status`. Undamaged data is still served.
-fn tell(report: &Report) -> Vec<String> {
+fn tell(report: &RecoveryReport) -> Vec<String> {
     let mut found = Vec::new();
     if let Some(cut) = &report.cut {
         tracing::warn!(

@@ -1,16 +1,16 @@
 //! Finds out how the other devices see this one: whether they can connect to it, whether they hear its announcements,
 //! what time they have, and which version they run.
 //!
-//! A request is a [`Question`], and the answer an [`Answer`]. Older versions close the stream. The asked device connects
-//! only to the host that asks, so that no device can make another one connect to a third.
+//! A request is a [`CheckupRequest`], and the answer a [`CheckupReply`]. Older versions close the stream. The asked
+//! device connects only to the host that asks, so that no device can make another one connect to a third.
 
 use crate::base::clock;
-use crate::base::network::{Stream, device_id};
+use crate::base::network::{PeerStream, device_id};
 use crate::base::side_protocol::{JsonProtocol, StreamKind};
-use crate::model::routes::Reached;
+use crate::model::routes::PortReachability;
 use futures_util::future::join_all;
 use rc_p2p::multiaddr::Protocol;
-use rc_p2p::{Client, Multiaddr, Multicast, PeerId};
+use rc_p2p::{Multiaddr, MulticastStatus, NetworkClient, PeerId};
 use rc_scheduler::DeviceId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ const ASKED_MAX: usize = 16;
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-struct Question {
+struct CheckupRequest {
     /// The ports on which the asking device listens.
     ports: Vec<u16>,
 }
@@ -41,19 +41,19 @@ struct Question {
 /// The view of another device.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-struct Answer {
+struct CheckupReply {
     version: String,
     /// Its time in milliseconds since 1970, if its clock is set.
     wall_ms: Option<u64>,
     /// Whether it hears the announcements of the asking device; `None` if it does not listen for any.
     hears: Option<bool>,
-    ports: BTreeMap<u16, Reached>,
+    ports: BTreeMap<u16, PortReachability>,
     twins: bool,
 }
 
 /// The answer of another device.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Checked {
+pub struct PeerCheckup {
     /// The device.
     pub device: DeviceId,
     /// The version of its program.
@@ -63,14 +63,14 @@ pub struct Checked {
     /// Whether it hears this device's announcements; `None` if it does not listen for any.
     pub hears: Option<bool>,
     /// Whether it could connect to the ports of this device.
-    pub ports: BTreeMap<u16, Reached>,
+    pub ports: BTreeMap<u16, PortReachability>,
     /// Whether it sees two hosts with the identity of this device, which neither of them can.
     pub twins: bool,
 }
 
 /// The result of a check-up.
 #[derive(Debug, Clone, Default)]
-pub struct Report {
+pub struct CheckupReport {
     /// Whether this device looks for others by multicast DNS.
     pub multicast: bool,
     /// The system's error, if that does not work.
@@ -84,12 +84,12 @@ pub struct Report {
     /// The devices that were asked and gave no answer, perhaps because their version is older.
     pub silent: BTreeSet<DeviceId>,
     /// The other answers.
-    pub checked: Vec<Checked>,
+    pub checked: Vec<PeerCheckup>,
 }
 
 /// The scheduler's view of the identities of other devices.
 #[async_trait::async_trait]
-pub(super) trait Identities: Send + Sync {
+pub(super) trait DuplicateDetector: Send + Sync {
     /// Whether two hosts use the identity of a device; `None` if the node is stopping.
     async fn is_duplicate(&self, device: DeviceId) -> Option<bool>;
 }
@@ -97,9 +97,9 @@ pub(super) trait Identities: Send + Sync {
 /// Asks the connected devices.
 #[derive(Clone)]
 pub struct Checkup {
-    client: Client,
+    client: NetworkClient,
     listening: watch::Receiver<Vec<Multiaddr>>,
-    driver: Arc<OnceLock<Box<dyn Identities>>>,
+    driver: Arc<OnceLock<Box<dyn DuplicateDetector>>>,
 }
 
 impl std::fmt::Debug for Checkup {
@@ -109,24 +109,24 @@ impl std::fmt::Debug for Checkup {
 }
 
 impl Checkup {
-    pub(super) fn new(client: Client, listening: watch::Receiver<Vec<Multiaddr>>) -> Self {
+    pub(super) fn new(client: NetworkClient, listening: watch::Receiver<Vec<Multiaddr>>) -> Self {
         Self { client, listening, driver: Arc::default() }
     }
 
     /// Connects the driver, which is built later.
-    pub(super) fn set_driver(&self, driver: Box<dyn Identities>) {
+    pub(super) fn set_driver(&self, driver: Box<dyn DuplicateDetector>) {
         self.driver.get_or_init(|| driver);
     }
 
     /// Asks all connected devices at the same time; takes some seconds if one of them cannot connect to this one.
-    pub async fn run(&self) -> Report {
+    pub async fn run(&self) -> CheckupReport {
         let ports: BTreeSet<u16> = self.listening.borrow().iter().filter_map(socket).map(|own| own.port()).collect();
-        let question = Question { ports: ports.into_iter().take(PORTS_MAX).collect() };
+        let question = CheckupRequest { ports: ports.into_iter().take(PORTS_MAX).collect() };
         let linked = self.client.linked();
         let asked =
             linked.iter().take(ASKED_MAX).map(|peer| async { (device_id(peer), self.ask(*peer, &question).await) });
-        let Multicast { is_on, problem, heard } = self.client.multicast();
-        let mut report = Report {
+        let MulticastStatus { is_on, problem, heard } = self.client.multicast();
+        let mut report = CheckupReport {
             multicast: is_on,
             multicast_problem: problem,
             heard: heard
@@ -135,7 +135,7 @@ impl Checkup {
                 .collect(),
             rejected_by: self.client.rejected_by().iter().filter_map(socket).map(|at| at.to_string()).collect(),
             relayed: linked.iter().filter(|peer| self.client.address(peer).is_none()).map(device_id).collect(),
-            ..Report::default()
+            ..CheckupReport::default()
         };
         for (device, answer) in join_all(asked).await {
             match answer {
@@ -146,11 +146,11 @@ impl Checkup {
         report
     }
 
-    async fn ask(&self, peer: PeerId, question: &Question) -> Option<Checked> {
+    async fn ask(&self, peer: PeerId, question: &CheckupRequest) -> Option<PeerCheckup> {
         match PROTOCOL.ask(&self.client, device_id(&peer), question).await {
-            Ok(Answer { version, wall_ms, hears, ports, twins }) => {
+            Ok(CheckupReply { version, wall_ms, hears, ports, twins }) => {
                 let ahead = |ms: u64| i64::try_from(ms).ok()?.checked_sub_unsigned(clock::system_ms());
-                Some(Checked {
+                Some(PeerCheckup {
                     device: device_id(&peer),
                     version,
                     clock_ahead_ms: wall_ms.and_then(ahead),
@@ -167,19 +167,19 @@ impl Checkup {
     }
 
     /// Answers a request; its kind has already been read.
-    pub(super) async fn serve(self, peer: PeerId, stream: Box<dyn Stream>) {
+    pub(super) async fn serve(self, peer: PeerId, stream: Box<dyn PeerStream>) {
         let answer = |question| async move { Ok(self.answer(peer, question).await) };
         PROTOCOL.serve(device_id(&peer), stream, answer).await;
     }
 
-    async fn answer(&self, peer: PeerId, question: Question) -> Answer {
+    async fn answer(&self, peer: PeerId, question: CheckupRequest) -> CheckupReply {
         // Without a direct connection, the address of its host is not certain, so nothing is tried.
         let host = self.client.address(&peer).as_ref().and_then(socket).map(|address| address.ip());
         let tried =
             host.into_iter().flat_map(|host| question.ports.iter().take(PORTS_MAX).map(move |port| (host, *port)));
         let ports = join_all(tried.map(|(host, port)| async move { (port, connect(host, port).await) })).await;
         let multicast = self.client.multicast();
-        Answer {
+        CheckupReply {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             wall_ms: clock::known_ms(),
             hears: (multicast.is_on && multicast.problem.is_none()).then(|| multicast.heard.contains_key(&peer)),
@@ -193,14 +193,14 @@ impl Checkup {
 }
 
 /// Connects, and closes the connection at once.
-async fn connect(host: IpAddr, port: u16) -> Reached {
+async fn connect(host: IpAddr, port: u16) -> PortReachability {
     let began = Instant::now();
     match timeout(CONNECT_TIME_MAX, TcpStream::connect((host, port))).await {
-        Ok(Ok(_)) => Reached::Open,
-        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Reached::Refused,
+        Ok(Ok(_)) => PortReachability::Open,
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => PortReachability::Refused,
         // A firewall may also reject with "unreachable", which comes at once.
-        Ok(Err(_)) if began.elapsed() < CONNECT_TIME_MAX / 2 => Reached::Refused,
-        _ => Reached::Silent,
+        Ok(Err(_)) if began.elapsed() < CONNECT_TIME_MAX / 2 => PortReachability::Refused,
+        _ => PortReachability::Silent,
     }
 }
 
@@ -219,9 +219,9 @@ fn socket(address: &Multiaddr) -> Option<SocketAddr> {
 }
 
 /// Fuzz target: reads a question and an answer.
-pub(crate) async fn hear<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
-    PROTOCOL.request.read_json::<Question, _>(stream).await?;
-    PROTOCOL.answer.read_json::<Answer, _>(stream).await.map(drop)
+pub(crate) async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
+    PROTOCOL.request.read_json::<CheckupRequest, _>(stream).await?;
+    PROTOCOL.answer.read_json::<CheckupReply, _>(stream).await.map(drop)
 }
 
 #[cfg(test)]
@@ -232,16 +232,16 @@ mod tests {
     async fn an_open_port_and_a_closed_one_are_told_apart() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        assert_eq!(connect(address.ip(), address.port()).await, Reached::Open);
+        assert_eq!(connect(address.ip(), address.port()).await, PortReachability::Open);
         drop(listener);
-        assert_eq!(connect(address.ip(), address.port()).await, Reached::Refused);
+        assert_eq!(connect(address.ip(), address.port()).await, PortReachability::Refused);
     }
 
     #[test]
     fn later_versions_may_ask_and_tell_more() {
-        let question: Question = serde_json::from_str(r#"{"ports": [4001], "mood": "good"}"#).unwrap();
+        let question: CheckupRequest = serde_json::from_str(r#"{"ports": [4001], "mood": "good"}"#).unwrap();
         assert_eq!(question.ports, [4001]);
-        let answer: Answer = serde_json::from_str(r#"{"version": "9", "mood": "good"}"#).unwrap();
+        let answer: CheckupReply = serde_json::from_str(r#"{"version": "9", "mood": "good"}"#).unwrap();
         assert_eq!((answer.version.as_str(), answer.wall_ms), ("9", None));
     }
 }

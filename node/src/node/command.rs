@@ -4,10 +4,10 @@
 use super::error::NodeError;
 use crate::config::NodeConfig;
 use crate::running::handlers::ask::FILESYSTEM;
-use crate::running::handlers::command::{Command, CommandGrants, is_closed, sweep_work_root};
-use crate::running::handlers::script::Script;
-use crate::running::handlers::{Permission, TaskContext, TaskError, TaskHandler};
-use crate::running::sandbox::{Groups, Shelter, ShelterConfig, Tier, own_executable};
+use crate::running::handlers::command::{CommandGrants, CommandHandler, is_closed, sweep_work_root};
+use crate::running::handlers::script::ScriptHandler;
+use crate::running::handlers::{TaskContext, TaskError, TaskHandler, TaskPermission};
+use crate::running::sandbox::{CgroupFactory, Sandbox, SandboxConfig, SandboxTier, own_executable};
 use async_trait::async_trait;
 use serde_json::Value;
 use std::io;
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Creates the sandbox and finds out how well it works here, if any programs may run.
-pub(super) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Shelter>>, NodeError> {
+pub(super) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>, NodeError> {
     if !config.allow.contains("command") && config.scripts.is_empty() {
         return Ok(None);
     }
@@ -24,11 +24,11 @@ pub(super) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Shelter>>,
         tracing::warn!(%error, "cannot remove the files of earlier commands");
     }
     let program = config.worker_program.clone().map_or_else(own_executable, Ok).map_err(NodeError::Workers)?;
-    let shelter = ShelterConfig { program, work_root, tier_max: Tier::Namespaces };
-    let mut shelter = Shelter::new(shelter).await.map_err(NodeError::Workers)?;
+    let shelter = SandboxConfig { program, work_root, tier_max: SandboxTier::Namespaces };
+    let mut shelter = Sandbox::new(shelter).await.map_err(NodeError::Workers)?;
     if cfg!(target_os = "linux") {
         let key = blake3::hash(config.data_dir.as_os_str().as_encoded_bytes()).to_hex();
-        let find = move || Groups::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key[..16]);
+        let find = move || CgroupFactory::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key[..16]);
         shelter.use_groups(tokio::task::spawn_blocking(find).await?).await;
     }
     let (isolation, own_network) = (shelter.tier().text(), shelter.own_network());
@@ -47,23 +47,23 @@ pub(super) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Shelter>>,
 }
 
 /// Creates the handler of `command`.
-pub(super) fn handler(config: &NodeConfig, shelter: Arc<Shelter>) -> Command {
-    let granted = |permission: Permission| config.allow.contains(permission.as_str());
-    let write = granted(Permission::WriteFiles);
+pub(super) fn handler(config: &NodeConfig, shelter: Arc<Sandbox>) -> CommandHandler {
+    let granted = |permission: TaskPermission| config.allow.contains(permission.as_str());
+    let write = granted(TaskPermission::WriteFiles);
     let grants = CommandGrants {
-        network: granted(Permission::NetworkAccess),
-        read: write || granted(Permission::ReadFiles),
+        network: granted(TaskPermission::NetworkAccess),
+        read: write || granted(TaskPermission::ReadFiles),
         write,
         // Links are resolved now; a path that does not exist grants nothing.
         paths: config.allowed_paths.iter().filter_map(|path| path.canonicalize().ok()).collect(),
     };
     let work_root = shelter.work_root().to_owned();
-    Command::new(shelter, work_root, grants).with_software(&config.software)
+    CommandHandler::new(shelter, work_root, grants).with_software(&config.software)
 }
 
 /// Creates a task type for each program that the owner configured.
-pub(super) fn scripts(config: &NodeConfig, shelter: &Arc<Shelter>) -> Vec<Arc<dyn TaskHandler>> {
-    let network = config.allow.contains(Permission::NetworkAccess.as_str());
+pub(super) fn scripts(config: &NodeConfig, shelter: &Arc<Sandbox>) -> Vec<Arc<dyn TaskHandler>> {
+    let network = config.allow.contains(TaskPermission::NetworkAccess.as_str());
     let program = |(name, argv): (&String, &Vec<String>)| -> Arc<dyn TaskHandler> {
         let (name, argv, shelter) = (name.clone(), argv.clone(), Arc::clone(shelter));
         Arc::new(OwnProgram { name, argv, network, software: config.software.clone(), shelter })
@@ -78,22 +78,22 @@ struct OwnProgram {
     argv: Vec<String>,
     network: bool,
     software: Vec<PathBuf>,
-    shelter: Arc<Shelter>,
+    shelter: Arc<Sandbox>,
 }
 
 impl OwnProgram {
-    fn script(&self) -> Script {
+    fn script(&self) -> ScriptHandler {
         let real = |word: &String| Path::new(word).canonicalize().ok().filter(|path| path.is_file());
         let named = |word: &String| Path::new(word).is_absolute().then(|| real(word))?;
         let files: Vec<PathBuf> = self.argv.iter().filter_map(named).collect();
         let text = |word: &String| named(word).and_then(|path| path.to_str().map(str::to_owned));
         let argv: Vec<_> = self.argv.iter().map(|word| text(word).unwrap_or_else(|| word.clone())).collect();
         let grants = CommandGrants { network: self.network, read: true, write: false, paths: files.clone() };
-        let command = Command::new(Arc::clone(&self.shelter), self.shelter.work_root().to_owned(), grants);
+        let command = CommandHandler::new(Arc::clone(&self.shelter), self.shelter.work_root().to_owned(), grants);
         let command = command.with_software(&self.software);
         // Without a file sandbox, a request for certain files would be refused.
         let held = command.enforces().contains(&FILESYSTEM);
-        Script::new(&self.name, &argv, if held { files } else { Vec::new() }, Arc::new(command))
+        ScriptHandler::new(&self.name, &argv, if held { files } else { Vec::new() }, Arc::new(command))
     }
 }
 

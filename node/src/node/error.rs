@@ -1,6 +1,6 @@
 //! Why a node does not start.
 
-use crate::data::storage::{CommitError, OpenError, ReadError};
+use crate::data::storage::{CommitError, ReadError, StorageOpenError};
 use crate::device::identity::IdentityError;
 use crate::device::policy::StoreError;
 use crate::running::handlers::RegistryError;
@@ -30,7 +30,7 @@ pub enum NodeError {
     },
     /// The log cannot be opened.
     #[error(transparent)]
-    Open(OpenError),
+    Open(StorageOpenError),
     /// The log cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),

@@ -1,22 +1,22 @@
 //! Reports events of tasks to a program that embeds a node.
 
-use crate::config::Hooks;
-use crate::node::driver::Handle;
+use crate::config::TaskHooks;
+use crate::node::driver::NodeHandle;
 use crate::observe::reports::DriverError;
-use rc_scheduler::{Event, Status};
+use rc_scheduler::{SchedulerEvent, Status};
 use std::sync::Arc;
 use tokio::sync::broadcast::error::RecvError;
 
 /// Calls the hooks until the node stops.
-pub(super) async fn tell(hooks: Arc<dyn Hooks>, handle: Handle) {
+pub(super) async fn tell(hooks: Arc<dyn TaskHooks>, handle: NodeHandle) {
     let mut news = handle.watch();
     loop {
         match news.recv().await {
-            Ok(Event::Submitted { task }) => hooks.on_submit(task),
-            Ok(Event::Leased { task, to, .. }) => hooks.on_schedule(task, to),
-            Ok(Event::Started { task, .. }) => hooks.on_start(task),
-            Ok(Event::Progress { task, percent, text, .. }) => hooks.on_progress(task, percent, &text),
-            Ok(Event::Settled { task }) => match handle.task(task).await {
+            Ok(SchedulerEvent::Submitted { task }) => hooks.on_submit(task),
+            Ok(SchedulerEvent::Leased { task, to, .. }) => hooks.on_schedule(task, to),
+            Ok(SchedulerEvent::Started { task, .. }) => hooks.on_start(task),
+            Ok(SchedulerEvent::Progress { task, percent, text, .. }) => hooks.on_progress(task, percent, &text),
+            Ok(SchedulerEvent::Settled { task }) => match handle.task(task).await {
                 Err(DriverError::Stopping) => return,
                 // The record is already gone, so the result is unknown.
                 Err(_) => {}

@@ -6,57 +6,63 @@
 use crate::base::boxed;
 use crate::base::clock;
 pub use crate::model::routes::InvitationReport;
-use crate::node::membership::{Membership, MembershipError, Registrar};
+use crate::node::membership::{MembershipError, MembershipRegistrar, MembershipRole};
 use rc_p2p::multiaddr::{Multiaddr, Protocol};
-use rc_p2p::{Client, Guest, Guests, PeerId, Phrase, Secret, Ticket, Welcome, WordsTicket, random_words};
-use rc_scheduler::{Mono, Span};
+use rc_p2p::{
+    ClusterSecret, JoinCredentials, JoinRequest, JoinRequests, JoinTicket, NetworkClient, PeerId, RecoveryPhrase,
+    WordsTicket, random_words,
+};
+use rc_scheduler::{MonoTime, TimeSpan};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
+// The names of earlier releases.
+pub use self::InvitationService as Invitations;
+
 /// How often the end of an invitation is checked. The clock goes on while the device sleeps; the runtime's timers do not.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-struct Open {
+struct OpenInvitation {
     words: String,
-    role: Membership,
+    role: MembershipRole,
     devices: u32,
     joined: BTreeSet<PeerId>,
-    until: Mono,
+    until: MonoTime,
 }
 
 /// Gives invitations and tickets.
 #[derive(Clone)]
-pub struct Invitations {
-    client: Client,
-    secret: Secret,
+pub struct InvitationService {
+    client: NetworkClient,
+    secret: ClusterSecret,
     listening: watch::Receiver<Vec<Multiaddr>>,
-    registrar: Registrar,
-    open: Arc<Mutex<Option<Open>>>,
+    registrar: MembershipRegistrar,
+    open: Arc<Mutex<Option<OpenInvitation>>>,
 }
 
-impl std::fmt::Debug for Invitations {
+impl std::fmt::Debug for InvitationService {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Invitations")
+        f.write_str("InvitationService")
     }
 }
 
-impl Invitations {
+impl InvitationService {
     pub(super) fn new(
-        client: Client,
-        secret: Secret,
+        client: NetworkClient,
+        secret: ClusterSecret,
         listening: watch::Receiver<Vec<Multiaddr>>,
-        registrar: Registrar,
+        registrar: MembershipRegistrar,
     ) -> Self {
         Self { client, secret, listening, registrar, open: Arc::default() }
     }
 
     /// A ticket for this cluster, with this node's addresses.
     #[must_use]
-    pub fn ticket(&self) -> Ticket {
-        Ticket::new(self.secret.clone(), inviting(&self.listening.borrow()))
+    pub fn ticket(&self) -> JoinTicket {
+        JoinTicket::new(self.secret.clone(), inviting(&self.listening.borrow()))
     }
 
     /// Invites this many devices for this long, which ends the invitation before. An invitation that needs the recovery
@@ -68,15 +74,15 @@ impl Invitations {
         &self,
         devices: u32,
         time: Duration,
-        role: Membership,
-        phrase: Option<&Phrase>,
+        role: MembershipRole,
+        phrase: Option<&RecoveryPhrase>,
     ) -> Result<InvitationReport, MembershipError> {
         let may_until = self.registrar.may_invite(role, phrase)?;
         let words = random_words().map_err(MembershipError::Randomness)?;
         let guests = self.client.invite(words.clone());
-        let until = clock::now().mono + Span(u64::try_from(time.as_micros()).unwrap_or(u64::MAX / 2));
+        let until = clock::now().mono + TimeSpan(u64::try_from(time.as_micros()).unwrap_or(u64::MAX / 2));
         let until = may_until.map_or(until, |end| end.min(until));
-        let open = Open { words: words.clone(), role, devices, joined: BTreeSet::new(), until };
+        let open = OpenInvitation { words: words.clone(), role, devices, joined: BTreeSet::new(), until };
         let report = self.report(&open);
         *self.open() = Some(open);
         boxed::spawn(self.clone().serve(words, guests));
@@ -95,12 +101,12 @@ impl Invitations {
         ended.map(|open| self.report(&open))
     }
 
-    fn open(&self) -> MutexGuard<'_, Option<Open>> {
+    fn open(&self) -> MutexGuard<'_, Option<OpenInvitation>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Answers the devices that know the words, until the invitation has ended.
-    async fn serve(mut self, words: String, mut guests: Guests) {
+    async fn serve(mut self, words: String, mut guests: JoinRequests) {
         while self.is_open(&words) {
             tokio::select! {
                 guest = guests.next() => match guest {
@@ -117,7 +123,7 @@ impl Invitations {
         }
     }
 
-    fn report(&self, open: &Open) -> InvitationReport {
+    fn report(&self, open: &OpenInvitation) -> InvitationReport {
         let is_certified = self.registrar.is_certified();
         let short = WordsTicket::new(&open.words, self.client.me(), inviting(&self.listening.borrow()));
         InvitationReport {
@@ -137,7 +143,7 @@ impl Invitations {
         self.open().as_ref().is_some_and(|open| open.words == words && clock::now().mono < open.until)
     }
 
-    fn receive(&self, words: &str, guest: Guest) {
+    fn receive(&self, words: &str, guest: JoinRequest) {
         let peer = guest.peer();
         let mut open = self.open();
         let Some(open) = open.as_mut().filter(|open| open.words == words) else { return };
@@ -152,7 +158,7 @@ impl Invitations {
             };
             open.joined.insert(peer);
             tracing::info!(%peer, joined = open.joined.len(), of = open.devices, "a device joined with the words");
-            guest.welcome(Welcome { ticket: self.ticket(), statements });
+            guest.welcome(JoinCredentials { ticket: self.ticket(), statements });
         } else {
             tracing::warn!(%peer, "a device knows the words, but the invitation was for {} only", open.devices);
         }

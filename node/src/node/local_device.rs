@@ -3,17 +3,17 @@
 #[cfg(unix)]
 use super::command;
 use super::driver::{
-    CapacityUpdate, Hosts, Internet, Latest, OwnCapacity, Owner, PublishedCapacity, SampleSignal, Watch,
-    first_capacity, watch_capacity,
+    CapacityUpdate, InternetProbe, LatestSample, MemberAddresses, OwnCapacity, OwnerSettings, PublishedCapacity,
+    SampleSignal, SamplingTask, first_capacity, watch_capacity,
 };
 use super::error::NodeError;
-use super::types::{self, Types};
+use super::types::{self, OfferedTypes};
 use crate::base::{boxed, clock};
 use crate::config::NodeConfig;
-use crate::device::capabilities::Sampler;
+use crate::device::capabilities::DeviceSampler;
 use crate::device::name::DeviceName;
-use crate::device::policy::{Controller, PolicyHandle, Rules};
-use crate::running::handlers::Registry;
+use crate::device::policy::{PolicyController, PolicyHandle, PolicyRules};
+use crate::running::handlers::HandlerRegistry;
 use crate::running::sandbox::SandboxReport;
 use rc_scheduler::{Capacity, Role};
 use std::collections::BTreeSet;
@@ -23,16 +23,16 @@ use tokio::sync::mpsc;
 /// This device, ready for work.
 pub(super) struct LocalDevice {
     pub(super) name: DeviceName,
-    pub(super) registry: Registry,
+    pub(super) registry: HandlerRegistry,
     pub(super) sandbox: Arc<SandboxReport>,
-    pub(super) hosts: Arc<Hosts>,
+    pub(super) hosts: Arc<MemberAddresses>,
     pub(super) policy: PolicyHandle,
     pub(super) monitor: DeviceMonitor,
 }
 
 /// The task that measures the device, before it is started.
 pub(super) struct DeviceMonitor {
-    watch: Watch,
+    watch: SamplingTask,
     updates: mpsc::Receiver<CapacityUpdate>,
     first: Capacity,
     published: PublishedCapacity,
@@ -49,7 +49,7 @@ impl LocalDevice {
             config.allow.append(&mut config.allow_alone);
         }
         let data_dir = config.data_dir.clone();
-        let mut sampler = tokio::task::spawn_blocking(move || Sampler::new(&data_dir)).await?;
+        let mut sampler = tokio::task::spawn_blocking(move || DeviceSampler::new(&data_dir)).await?;
         #[cfg(unix)]
         let shelter = command::shelter(config).await?;
         #[cfg(unix)]
@@ -57,8 +57,8 @@ impl LocalDevice {
         #[cfg(not(unix))]
         let sandbox = SandboxReport::default();
         sampler.set_sandbox_level(sandbox.tier.map_or(0, |tier| tier as u8));
-        let latest: Latest = Arc::new(RwLock::new(sampler.capabilities().clone()));
-        let hosts: Arc<Hosts> = Arc::default();
+        let latest: LatestSample = Arc::new(RwLock::new(sampler.capabilities().clone()));
+        let hosts: Arc<MemberAddresses> = Arc::default();
         #[cfg(unix)]
         let scripts = shelter.as_ref().map_or_else(Vec::new, |shelter| command::scripts(config, shelter));
         #[cfg(unix)]
@@ -78,8 +78,9 @@ impl LocalDevice {
         let (policy, asks) = PolicyHandle::new();
         let (out, updates) = mpsc::channel(1);
         let signal: Arc<SampleSignal> = Arc::default();
-        let internet = Internet::new(config.internet_probe.clone());
-        let watch = Watch { sampler, controller, owner, names: name.changes(), latest, signal, internet, asks, out };
+        let internet = InternetProbe::new(config.internet_probe.clone());
+        let watch =
+            SamplingTask { sampler, controller, owner, names: name.changes(), latest, signal, internet, asks, out };
         let monitor = DeviceMonitor { watch, updates, first, published, alone };
         Ok(Self { name, registry: types.registry, sandbox: Arc::new(sandbox), hosts, policy, monitor })
     }
@@ -99,8 +100,8 @@ impl DeviceMonitor {
     }
 }
 
-fn owner(config: &NodeConfig, types: &Types, enforces: BTreeSet<String>) -> Owner {
-    Owner {
+fn owner(config: &NodeConfig, types: &OfferedTypes, enforces: BTreeSet<String>) -> OwnerSettings {
+    OwnerSettings {
         name: config.name.clone(),
         role: config.role,
         tags: config.tags.clone(),
@@ -115,12 +116,12 @@ fn owner(config: &NodeConfig, types: &Types, enforces: BTreeSet<String>) -> Owne
     }
 }
 
-fn controller(config: &NodeConfig, sampler: &Sampler) -> Result<Controller, NodeError> {
+fn controller(config: &NodeConfig, sampler: &DeviceSampler) -> Result<PolicyController, NodeError> {
     Ok(match &config.policy {
         Some(said) => {
-            let base = Rules::new(config.role == Role::Mobile || sampler.capabilities().platform == "android");
-            Controller::open(base, &said.file, &said.flags, &config.data_dir, clock::moment())?
+            let base = PolicyRules::new(config.role == Role::Mobile || sampler.capabilities().platform == "android");
+            PolicyController::open(base, &said.file, &said.flags, &config.data_dir, clock::moment())?
         }
-        None => Controller::off(clock::moment()),
+        None => PolicyController::off(clock::moment()),
     })
 }

@@ -6,20 +6,26 @@
 mod problem;
 mod recent;
 mod role;
-mod tell;
+mod sync;
 
-pub use role::Membership;
-pub(crate) use tell::{fuzz, serve};
+pub use role::MembershipRole;
+pub(crate) use sync::{fuzz, serve};
 
 use crate::base::boxed;
 use crate::base::network::device_id;
-use rc_p2p::statements::{Device, Key, Rights, SecretKey, Signed, Standing, Statement, Statements};
-use rc_p2p::{Client, PeerId, Phrase, key_of, peer_of};
-use rc_scheduler::{DeviceId, Mono};
+use rc_p2p::statements::{
+    CertifiedRights, DeviceStanding, MemberId, MembershipStatement, SecretKey, SignedStatement, StatementSet,
+    VerificationKey,
+};
+use rc_p2p::{NetworkClient, PeerId, RecoveryPhrase, key_of, peer_of};
+use rc_scheduler::{DeviceId, MonoTime};
 use recent::RecentPhrase;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+// The names of earlier releases.
+pub use self::{MembershipRegistrar as Registrar, MembershipRole as Membership, PropagationStatus as Heard};
 
 /// The membership did not change.
 #[derive(Debug, thiserror::Error)]
@@ -58,7 +64,7 @@ pub enum MembershipError {
     Revoked,
     /// Certificates add up, so a new one takes no right away.
     #[error("this device has the role {} already, and a new role takes no rights away", .0.word())]
-    HasMoreRights(Membership),
+    HasMoreRights(MembershipRole),
     /// The last member cannot leave.
     #[error(
         "this device is the only full member that is online, and nobody could invite or revoke devices without one"
@@ -71,7 +77,7 @@ pub enum MembershipError {
 
 /// The devices that have heard of a change, and the others that belong to the cluster.
 #[derive(Debug, Default)]
-pub struct Heard {
+pub struct PropagationStatus {
     /// These have it on record.
     pub heard: BTreeSet<DeviceId>,
     /// These will hear it from the first device that they meet.
@@ -80,45 +86,49 @@ pub struct Heard {
 
 /// Signs statements about the devices of the cluster.
 #[derive(Clone)]
-pub struct Registrar(Arc<Inner>);
+pub struct MembershipRegistrar(Arc<RegistrarInner>);
 
-struct Inner {
-    client: Client,
+struct RegistrarInner {
+    client: NetworkClient,
     key: Option<SecretKey>,
     /// This device is asking all others to certify the cluster.
     asks: AtomicBool,
     recent: RecentPhrase,
 }
 
-impl std::fmt::Debug for Registrar {
+impl std::fmt::Debug for MembershipRegistrar {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Registrar")
+        f.write_str("MembershipRegistrar")
     }
 }
 
-fn device(id: DeviceId) -> Device {
-    Device(id.0)
+fn device(id: DeviceId) -> MemberId {
+    MemberId(id.0)
 }
 
-fn id(key: Key) -> DeviceId {
+fn id(key: VerificationKey) -> DeviceId {
     DeviceId(key.device().0)
 }
 
 /// The role that a device was let in with, whether or not that counts now. Not `member`: only the phrase gives that.
-fn given_role(all: &Statements, key: Key) -> Membership {
+fn given_role(all: &StatementSet, key: VerificationKey) -> MembershipRole {
     let rights = all.iter().filter_map(|signed| match signed.statement() {
-        Statement::Certificate { device, rights, .. } if *device == key && !rights.has(Rights::SIGN) => Some(*rights),
+        MembershipStatement::Certificate { device, rights, .. }
+            if *device == key && !rights.has(CertifiedRights::SIGN) =>
+        {
+            Some(*rights)
+        }
         _ => None,
     });
-    rights.reduce(Rights::and).map_or(Membership::default(), Membership::from)
+    rights.reduce(CertifiedRights::and).map_or(MembershipRole::default(), MembershipRole::from)
 }
 
-impl Registrar {
-    pub(super) fn new(client: Client, key: Option<SecretKey>) -> Self {
-        Self(Arc::new(Inner { client, key, asks: AtomicBool::new(false), recent: RecentPhrase::default() }))
+impl MembershipRegistrar {
+    pub(super) fn new(client: NetworkClient, key: Option<SecretKey>) -> Self {
+        Self(Arc::new(RegistrarInner { client, key, asks: AtomicBool::new(false), recent: RecentPhrase::default() }))
     }
 
-    fn statements(&self) -> Result<Statements, MembershipError> {
+    fn statements(&self) -> Result<StatementSet, MembershipError> {
         self.0.client.statements().ok_or(MembershipError::NotCertified)
     }
 
@@ -131,14 +141,14 @@ impl Registrar {
     /// The devices of a certified cluster: those that belong to it with their roles, and those that wait for approval.
     /// Each with the device that let it in, unless that was the recovery phrase.
     #[must_use]
-    pub fn roles(&self) -> BTreeMap<DeviceId, (Option<Membership>, Option<DeviceId>)> {
+    pub fn roles(&self) -> BTreeMap<DeviceId, (Option<MembershipRole>, Option<DeviceId>)> {
         let Ok(all) = self.statements() else { return BTreeMap::new() };
-        let let_in: BTreeMap<Key, Key> = all
+        let let_in: BTreeMap<VerificationKey, VerificationKey> = all
             .view()
             .devices()
             .flat_map(|(by, _)| all.let_in_by(by).map(move |device| (device, by)).collect::<Vec<_>>())
             .collect();
-        let by = |key: Key| let_in.get(&key).copied().map(id);
+        let by = |key: VerificationKey| let_in.get(&key).copied().map(id);
         let inside = all.view().devices().map(|(key, rights)| (id(key), (Some(rights.into()), by(key))));
         inside.chain(all.view().waiting().map(|key| (id(key), (None, by(key))))).collect()
     }
@@ -153,7 +163,7 @@ impl Registrar {
         members: &[DeviceId],
         workers: &BTreeSet<DeviceId>,
         without: &BTreeSet<DeviceId>,
-    ) -> Result<Phrase, MembershipError> {
+    ) -> Result<RecoveryPhrase, MembershipError> {
         let inner = &*self.0;
         let own = inner.key.as_ref().ok_or(MembershipError::Unknown)?;
         if self.is_certified() || inner.asks.swap(true, Ordering::SeqCst) {
@@ -167,20 +177,20 @@ impl Registrar {
             for member in members.iter().filter(|member| **member != me && !without.contains(member)) {
                 others.push((*member, *linked.get(member).ok_or(MembershipError::Away(*member))?));
             }
-            let phrase = Phrase::generate().map_err(MembershipError::Randomness)?;
+            let phrase = RecoveryPhrase::generate().map_err(MembershipError::Randomness)?;
             let root = phrase.key();
             for (member, peer) in &others {
-                match tell::agree(&inner.client, *peer, root.public()).await {
+                match sync::agree(&inner.client, *peer, root.public()).await {
                     Some(true) => {}
                     Some(false) => return Err(MembershipError::Busy(*member)),
                     None => return Err(MembershipError::Silent(*member)),
                 }
             }
-            let mut statements = Statements::new(root.public());
-            let mut certify = |key: Key| {
+            let mut statements = StatementSet::new(root.public());
+            let mut certify = |key: VerificationKey| {
                 let is_worker = key != own.public() && workers.contains(&id(key));
-                let role = if is_worker { Membership::Worker } else { Membership::Member };
-                statements.merge([Signed::certificate(root.public(), &root, key, role.rights())]);
+                let role = if is_worker { MembershipRole::Worker } else { MembershipRole::Member };
+                statements.merge([SignedStatement::certificate(root.public(), &root, key, role.rights())]);
             };
             certify(own.public());
             others.iter().filter_map(|(_, peer)| key_of(peer)).for_each(&mut certify);
@@ -197,7 +207,7 @@ impl Registrar {
     }
 
     /// The key of a phrase that was typed, if it is the phrase of this cluster.
-    fn root(&self, all: &Statements, phrase: &Phrase) -> Result<SecretKey, MembershipError> {
+    fn root(&self, all: &StatementSet, phrase: &RecoveryPhrase) -> Result<SecretKey, MembershipError> {
         let key = phrase.key();
         if key.public() != all.root() {
             return Err(MembershipError::WrongPhrase);
@@ -207,10 +217,10 @@ impl Registrar {
     }
 
     /// This device's key, if it may sign.
-    fn own_key<'a>(&'a self, all: &Statements) -> Result<&'a SecretKey, MembershipError> {
+    fn own_key<'a>(&'a self, all: &StatementSet) -> Result<&'a SecretKey, MembershipError> {
         let key = self.0.key.as_ref().ok_or(MembershipError::Unknown)?;
         match all.view().standing(key.public()) {
-            Standing::In(rights) if rights.has(Rights::SIGN) => Ok(key),
+            DeviceStanding::In(rights) if rights.has(CertifiedRights::SIGN) => Ok(key),
             _ => Err(MembershipError::NotAMember),
         }
     }
@@ -224,23 +234,23 @@ impl Registrar {
         &self,
         target: DeviceId,
         keeps: &BTreeSet<DeviceId>,
-        phrase: Option<&Phrase>,
-    ) -> Result<Heard, MembershipError> {
+        phrase: Option<&RecoveryPhrase>,
+    ) -> Result<PropagationStatus, MembershipError> {
         let all = self.statements()?;
         let key = all.key_of(device(target)).ok_or(MembershipError::Unknown)?;
         let kept = keeps.iter().copied().map(device);
         let signed = match phrase {
             Some(phrase) => {
                 let root = self.root(&all, phrase)?;
-                let mut signed = vec![Signed::revocation(all.root(), &root, key, kept)];
+                let mut signed = vec![SignedStatement::revocation(all.root(), &root, key, kept)];
                 // Other revocations of the device may not name them.
                 let let_in = keeps.iter().filter_map(|kept| all.key_of(device(*kept)));
-                signed.extend(
-                    let_in.map(|kept| Signed::certificate(all.root(), &root, kept, given_role(&all, kept).rights())),
-                );
+                signed.extend(let_in.map(|kept| {
+                    SignedStatement::certificate(all.root(), &root, kept, given_role(&all, kept).rights())
+                }));
                 signed
             }
-            None => vec![Signed::revocation(all.root(), self.own_key(&all)?, key, kept)],
+            None => vec![SignedStatement::revocation(all.root(), self.own_key(&all)?, key, kept)],
         };
         self.0.client.add_statements(signed);
         Ok(self.tell_all().await)
@@ -250,7 +260,11 @@ impl Registrar {
     ///
     /// # Errors
     /// See [`MembershipError`].
-    pub async fn approve(&self, target: DeviceId, phrase: Option<&Phrase>) -> Result<Heard, MembershipError> {
+    pub async fn approve(
+        &self,
+        target: DeviceId,
+        phrase: Option<&RecoveryPhrase>,
+    ) -> Result<PropagationStatus, MembershipError> {
         let all = self.statements()?;
         let key = all.key_of(device(target)).ok_or(MembershipError::Unknown)?;
         self.admit(&all, key, given_role(&all, key), phrase)?;
@@ -264,12 +278,12 @@ impl Registrar {
     pub async fn set_role(
         &self,
         target: DeviceId,
-        role: Membership,
-        phrase: Option<&Phrase>,
-    ) -> Result<Heard, MembershipError> {
+        role: MembershipRole,
+        phrase: Option<&RecoveryPhrase>,
+    ) -> Result<PropagationStatus, MembershipError> {
         let all = self.statements()?;
         let key = all.key_of(device(target)).ok_or(MembershipError::Unknown)?;
-        if let Standing::In(rights) = all.view().standing(key)
+        if let DeviceStanding::In(rights) = all.view().standing(key)
             && !role.rights().has(rights)
         {
             return Err(MembershipError::HasMoreRights(rights.into()));
@@ -281,16 +295,16 @@ impl Registrar {
     /// Signs a certificate.
     fn admit(
         &self,
-        all: &Statements,
-        key: Key,
-        role: Membership,
-        phrase: Option<&Phrase>,
+        all: &StatementSet,
+        key: VerificationKey,
+        role: MembershipRole,
+        phrase: Option<&RecoveryPhrase>,
     ) -> Result<(), MembershipError> {
-        if all.view().standing(key) == Standing::Revoked {
+        if all.view().standing(key) == DeviceStanding::Revoked {
             return Err(MembershipError::Revoked);
         }
         let by = self.signer(all, role, phrase)?;
-        self.0.client.add_statements(vec![Signed::certificate(all.root(), &by, key, role.rights())]);
+        self.0.client.add_statements(vec![SignedStatement::certificate(all.root(), &by, key, role.rights())]);
         Ok(())
     }
 
@@ -298,15 +312,15 @@ impl Registrar {
     /// phrase that was typed or printed here within the last hour.
     fn signer(
         &self,
-        all: &Statements,
-        role: Membership,
-        phrase: Option<&Phrase>,
+        all: &StatementSet,
+        role: MembershipRole,
+        phrase: Option<&RecoveryPhrase>,
     ) -> Result<SecretKey, MembershipError> {
         if let Some(phrase) = phrase {
             return self.root(all, phrase);
         }
         let own = match role {
-            Membership::Member => Err(MembershipError::NeedsPhrase),
+            MembershipRole::Member => Err(MembershipError::NeedsPhrase),
             _ => self.own_key(all).cloned(),
         };
         own.or_else(|error| self.0.recent.get().map(|(phrase, _)| phrase.key()).ok_or(error))
@@ -319,23 +333,23 @@ impl Registrar {
     /// See [`MembershipError`].
     pub(super) fn may_invite(
         &self,
-        role: Membership,
-        phrase: Option<&Phrase>,
-    ) -> Result<Option<Mono>, MembershipError> {
+        role: MembershipRole,
+        phrase: Option<&RecoveryPhrase>,
+    ) -> Result<Option<MonoTime>, MembershipError> {
         let Ok(all) = self.statements() else {
-            return if role == Membership::default() { Ok(None) } else { Err(MembershipError::NotCertified) };
+            return if role == MembershipRole::default() { Ok(None) } else { Err(MembershipError::NotCertified) };
         };
-        if self.0.key.as_ref().is_some_and(|key| all.view().standing(key.public()) == Standing::Revoked) {
+        if self.0.key.as_ref().is_some_and(|key| all.view().standing(key.public()) == DeviceStanding::Revoked) {
             return Err(MembershipError::Revoked);
         }
         self.signer(&all, role, phrase)?;
-        let needs_phrase = role == Membership::Member || self.own_key(&all).is_err();
+        let needs_phrase = role == MembershipRole::Member || self.own_key(&all).is_err();
         Ok(self.0.recent.get().filter(|_| needs_phrase).map(|(_, until)| until))
     }
 
     /// Lets in a device that knew the words of an invitation. Returns what it needs to know; nothing if the cluster is not
     /// certified.
-    pub(super) fn welcome(&self, peer: &PeerId, role: Membership) -> Result<Vec<u8>, MembershipError> {
+    pub(super) fn welcome(&self, peer: &PeerId, role: MembershipRole) -> Result<Vec<u8>, MembershipError> {
         let Ok(all) = self.statements() else { return Ok(Vec::new()) };
         let key = key_of(peer).ok_or(MembershipError::Unknown)?;
         self.admit(&all, key, role, None)?;
@@ -350,15 +364,16 @@ impl Registrar {
     pub async fn leave(&self) -> Result<(), MembershipError> {
         let Ok(all) = self.statements() else { return Ok(()) };
         let key = self.0.key.as_ref().ok_or(MembershipError::Unknown)?;
-        let Standing::In(rights) = all.view().standing(key.public()) else { return Ok(()) };
-        if !rights.has(Rights::SIGN) || all.view().devices().count() == 1 {
-            self.0.client.add_statements(vec![Signed::revocation(all.root(), key, key.public(), [])]);
+        let DeviceStanding::In(rights) = all.view().standing(key.public()) else { return Ok(()) };
+        if !rights.has(CertifiedRights::SIGN) || all.view().devices().count() == 1 {
+            self.0.client.add_statements(vec![SignedStatement::revocation(all.root(), key, key.public(), [])]);
             self.tell_all().await;
             return Ok(());
         }
-        let others = all.view().devices().filter(|(other, rights)| *other != key.public() && rights.has(Rights::SIGN));
+        let others =
+            all.view().devices().filter(|(other, rights)| *other != key.public() && rights.has(CertifiedRights::SIGN));
         for peer in others.filter_map(|(other, _)| peer_of(&other)) {
-            if tell::sign_out(&self.0.client, peer).await {
+            if sync::sign_out(&self.0.client, peer).await {
                 return Ok(());
             }
         }
@@ -375,7 +390,7 @@ impl Registrar {
         let all = self.statements()?;
         let key = key_of(peer).ok_or(MembershipError::Unknown)?;
         let keeps: Vec<_> = all.let_in_by(key).map(|kept| kept.device()).collect();
-        let signed = Signed::revocation(all.root(), self.own_key(&all)?, key, keeps);
+        let signed = SignedStatement::revocation(all.root(), self.own_key(&all)?, key, keeps);
         self.0.client.add_statements(vec![signed]);
         Ok(())
     }
@@ -384,22 +399,22 @@ impl Registrar {
     pub(crate) fn greet(&self, peer: PeerId) {
         if self.is_certified() {
             let registrar = self.clone();
-            boxed::spawn(async move { _ = tell::statements(&registrar.0.client, peer).await });
+            boxed::spawn(async move { _ = sync::statements(&registrar.0.client, peer).await });
         }
     }
 
     /// Tells all connected devices.
-    pub(crate) async fn tell_all(&self) -> Heard {
+    pub(crate) async fn tell_all(&self) -> PropagationStatus {
         let client = &self.0.client;
         let linked = client.linked();
         let told =
-            linked.iter().map(|peer| async move { tell::statements(client, *peer).await.then(|| device_id(peer)) });
+            linked.iter().map(|peer| async move { sync::statements(client, *peer).await.then(|| device_id(peer)) });
         let told: BTreeSet<DeviceId> = futures_util::future::join_all(told).await.into_iter().flatten().collect();
         let me = self.0.key.as_ref().map(SecretKey::public);
         let all = client.statements();
         // A device that was revoked may have heard, too, but nobody counts on it.
         let devices = all.iter().flat_map(|all| all.view().devices()).filter(|(key, _)| Some(*key) != me);
         let (heard, not_yet) = devices.map(|(key, _)| id(key)).partition(|device| told.contains(device));
-        Heard { heard, not_yet }
+        PropagationStatus { heard, not_yet }
     }
 }

@@ -20,8 +20,8 @@ mod task_list;
 mod unfit;
 
 use super::api::NodeApi;
-use super::driver::{Handle, ScheduleSignals};
-use crate::data::blobs::{Blobs, StoreLimits};
+use super::driver::{NodeHandle, ScheduleSignals};
+use crate::data::blobs::{BlobService, StoreLimits};
 use known_devices::DeviceCache;
 use registered::ModuleLookup;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ impl<N: NodeApi> ClusterService<N> {
     /// Creates the service for `node`.
     #[must_use]
     pub fn new(node: N) -> Self {
-        let schedule_signals = node.driver_handle().map(Handle::schedule_signals).cloned().unwrap_or_default();
+        let schedule_signals = node.driver_handle().map(NodeHandle::schedule_signals).cloned().unwrap_or_default();
         let (devices, modules) = Default::default();
         Self(Arc::new(ServiceState { node, devices, modules, schedule_signals }))
     }
@@ -55,12 +55,12 @@ impl<N: NodeApi> ClusterService<N> {
     /// Longest payload that the node accepts, in bytes.
     pub(crate) fn payload_bytes_max(&self) -> u64 {
         let default = || StoreLimits::default().payload_bytes_max;
-        self.0.node.blobs().map_or_else(default, Blobs::payload_bytes_max)
+        self.0.node.blobs().map_or_else(default, BlobService::payload_bytes_max)
     }
 }
 
 /// Starts running schedules and large batches, until the result is dropped. The runners do not keep the node alive.
-pub(super) fn spawn_runners(handle: &Handle) -> JoinSet<()> {
+pub(super) fn spawn_runners(handle: &NodeHandle) -> JoinSet<()> {
     let (service, mut runners) = (ClusterService::new(handle.detached()), JoinSet::new());
     runners.spawn(service.clone().run_schedules());
     runners.spawn(service.run_large_batches());

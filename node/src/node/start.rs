@@ -1,36 +1,36 @@
 //! Builds a node in stages, and connects them: log, device, scheduler, network, services and driver.
 
-use super::boot::{self, Ready};
+use super::boot::{self, RestoredNode};
 use super::checkup::Checkup;
-use super::driver::ports::Ports;
+use super::driver::ports::ListenPorts;
 use super::driver::{
-    BlobStaging, BootSummary, Disk, Driver, DriverLoop, DriverTelemetry, EventSources, Handle, LocalAttempts,
-    OwnMembership, PeerLinks, Peers, PendingRequests, ShutdownState, TaskIndex, TimedScheduler, read_needs,
+    BlobStaging, BootSummary, DiskWriter, Driver, DriverLoop, DriverTelemetry, EventSources, LocalAttempts, NodeHandle,
+    OwnMembership, PeerDirectory, PeerLinks, PendingRequests, ShutdownState, TaskIndex, TimedScheduler, read_needs,
 };
 use super::error::NodeError;
-use super::invitations::Invitations;
+use super::invitations::InvitationService;
 use super::local_device::LocalDevice;
-use super::membership::Registrar;
+use super::membership::MembershipRegistrar;
 use super::services::NodeServices;
 use super::{multicast, streams};
-use crate::base::network::{Network, device_id};
-use crate::base::outgoing::Post;
+use crate::base::network::{PeerNetwork, device_id};
+use crate::base::outgoing::PostSender;
 use crate::base::{boxed, clock};
 use crate::config::NodeConfig;
-use crate::data::blobs::Blobs;
-use crate::data::storage::Writer;
+use crate::data::blobs::BlobService;
+use crate::data::storage::StorageWriter;
 use crate::device::identity;
-use crate::device::policy::Orders;
-use crate::observe::alerts::{self, Alert, Outbox};
+use crate::device::policy::OrderSender;
+use crate::observe::alerts::{self, AlertQueue, FailureAlert};
 use crate::observe::aliases::AliasFinder;
-use crate::observe::stats::Counter;
-use crate::observe::telemetry::otlp::Exporter;
-use crate::observe::trace::Trace;
-use crate::running::executor::{Executor, ExecutorLimits};
-use crate::running::live::Live;
-use rc_p2p::statements::{SecretKey, Statements};
-use rc_p2p::{Client, Events, Multiaddr, Secret, StartError};
-use rc_scheduler::{BlobRef, Config, DeviceId, Span, TaskId};
+use crate::observe::stats::StatsCollector;
+use crate::observe::telemetry::otlp::SpanExporter;
+use crate::observe::trace::TaskTrace;
+use crate::running::executor::{ExecutorLimits, TaskExecutor};
+use crate::running::live::LiveService;
+use rc_p2p::statements::{SecretKey, StatementSet};
+use rc_p2p::{ClusterSecret, EventReceiver, Multiaddr, NetworkClient, StartError};
+use rc_scheduler::{BlobRef, DeviceId, SchedulerConfig, TaskId, TimeSpan};
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,20 +47,20 @@ const SILENCE_MAX: Duration = Duration::from_millis(1_500);
 pub(super) struct AssembledNode {
     pub(super) id: DeviceId,
     pub(super) driver: DriverLoop,
-    pub(super) handle: Handle,
+    pub(super) handle: NodeHandle,
     pub(super) listening: watch::Receiver<Vec<Multiaddr>>,
 }
 
 /// The running network, with what it was started from.
 struct StartedNetwork {
-    client: Client,
-    events: Events,
-    ports: Ports,
+    client: NetworkClient,
+    events: EventReceiver,
+    ports: ListenPorts,
     listening: watch::Sender<Vec<Multiaddr>>,
-    secret: Secret,
+    secret: ClusterSecret,
     signing_key: Option<SecretKey>,
     /// The statements of a certified cluster, as they are on disk.
-    statements: Option<Statements>,
+    statements: Option<StatementSet>,
     /// Some other member has a known address.
     has_members: bool,
 }
@@ -77,7 +77,7 @@ pub(super) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, N
 
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|error| NodeError::Randomness(error.to_string()))?;
-    let mut network = rc_p2p::Config::new(keypair.clone(), secret.clone());
+    let mut network = rc_p2p::NetworkConfig::new(keypair.clone(), secret.clone());
     (network.statements, network.promised) = (boot.statements.take(), boot.promised);
     let mut stored = boot.restore(id, scheduler_config(config), seed).await?;
 
@@ -89,9 +89,9 @@ pub(super) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, N
     let listening = network.listening.subscribe();
     let services = start_services(config, &device, &network, &mut stored).await?;
 
-    let (outbox, queued) = Outbox::new();
+    let (outbox, queued) = AlertQueue::new();
     let unsent = take(&mut stored.alerts);
-    let spans = config.otlp.take().map(|to| Exporter::start(to, id, device.name.clone()));
+    let spans = config.otlp.take().map(|to| SpanExporter::start(to, id, device.name.clone()));
     let telemetry = DriverTelemetry::new(stored.core.view(), spans, poster.is_some().then(|| outbox.clone()));
     let (driver, sources) = build_driver(config, stored, device, network, &services, telemetry)?;
     let (driver, handle) = DriverLoop::new(driver, sources, services);
@@ -102,22 +102,22 @@ pub(super) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, N
     Ok(AssembledNode { id, driver, handle, listening })
 }
 
-fn scheduler_config(config: &NodeConfig) -> Config {
-    Config {
-        retention: Span(u64::try_from(config.retention.as_micros()).unwrap_or(u64::MAX)),
+fn scheduler_config(config: &NodeConfig) -> SchedulerConfig {
+    SchedulerConfig {
+        retention: TimeSpan(u64::try_from(config.retention.as_micros()).unwrap_or(u64::MAX)),
         ended_tasks_max: config.keep_tasks,
         queue_max: config.queue_max,
         read_needs,
-        ..Config::default()
+        ..SchedulerConfig::default()
     }
 }
 
 /// Adds the addresses to `network` and starts it.
 async fn start_network(
     config: &NodeConfig,
-    mut network: rc_p2p::Config,
-    (secret, signing_key): (Secret, Option<SecretKey>),
-    stored: &mut Ready,
+    mut network: rc_p2p::NetworkConfig,
+    (secret, signing_key): (ClusterSecret, Option<SecretKey>),
+    stored: &mut RestoredNode,
 ) -> Result<StartedNetwork, NodeError> {
     if !config.listen.is_empty() {
         network.listen.clone_from(&config.listen);
@@ -127,7 +127,7 @@ async fn start_network(
     network.mdns = config.mdns;
     let has_members = !network.peers.is_empty() || !network.known.is_empty();
     network.limits.silence_max = Some(SILENCE_MAX);
-    let ports = Ports::new(network.listen.clone(), stored.ports.take());
+    let ports = ListenPorts::new(network.listen.clone(), stored.ports.take());
     let statements = network.statements.clone();
     let (client, events) = listen(network, &ports).await?;
     let listening = watch::Sender::new(Vec::new());
@@ -135,7 +135,10 @@ async fn start_network(
 }
 
 /// Starts the network on the ports of the previous run, or on others if one of those is taken.
-async fn listen(mut config: rc_p2p::Config, ports: &Ports) -> Result<(Client, Events), NodeError> {
+async fn listen(
+    mut config: rc_p2p::NetworkConfig,
+    ports: &ListenPorts,
+) -> Result<(NetworkClient, EventReceiver), NodeError> {
     let asked = std::mem::replace(&mut config.listen, ports.remembered());
     if config.listen == asked {
         return Ok(rc_p2p::start(config).await?);
@@ -155,21 +158,26 @@ async fn start_services(
     config: &NodeConfig,
     device: &LocalDevice,
     network: &StartedNetwork,
-    stored: &mut Ready,
+    stored: &mut RestoredNode,
 ) -> Result<NodeServices, NodeError> {
     let (id, client, listening) = (stored.core.view().me(), &network.client, network.listening.subscribe());
     let blobs = blobs(config, client, take(&mut stored.blobs)).await?;
-    let shared: Arc<dyn Network> = Arc::new(client.clone());
+    let shared: Arc<dyn PeerNetwork> = Arc::new(client.clone());
     boxed::spawn(clock::learn(Arc::downgrade(&shared), network.has_members));
-    let registrar = Registrar::new(client.clone(), network.signing_key.clone());
+    let registrar = MembershipRegistrar::new(client.clone(), network.signing_key.clone());
     let services = NodeServices {
         blobs,
-        live: Live::new(id, Arc::clone(&shared)),
+        live: LiveService::new(id, Arc::clone(&shared)),
         policy: device.policy.clone(),
-        orders: Orders::new(Arc::clone(&shared)),
+        orders: OrderSender::new(Arc::clone(&shared)),
         aliases: AliasFinder::new(take(&mut stored.aliases), Arc::clone(&shared)),
-        counter: Counter::new(id, shared),
-        invitations: Invitations::new(client.clone(), network.secret.clone(), listening.clone(), registrar.clone()),
+        counter: StatsCollector::new(id, shared),
+        invitations: InvitationService::new(
+            client.clone(),
+            network.secret.clone(),
+            listening.clone(),
+            registrar.clone(),
+        ),
         registrar,
         checkup: Checkup::new(client.clone(), listening),
         name: device.name.clone(),
@@ -181,13 +189,17 @@ async fn start_services(
     Ok(services)
 }
 
-async fn blobs(config: &NodeConfig, client: &Client, named: Vec<(TaskId, BlobRef)>) -> Result<Blobs, NodeError> {
+async fn blobs(
+    config: &NodeConfig,
+    client: &NetworkClient,
+    named: Vec<(TaskId, BlobRef)>,
+) -> Result<BlobService, NodeError> {
     let dir = config.data_dir.join(identity::BLOBS_DIR);
     let (limits, network) = (config.blobs, Arc::new(client.clone()));
     let runtime = tokio::runtime::Handle::current();
     let opened = tokio::task::spawn_blocking(move || {
         let _within = runtime.enter();
-        Blobs::open(&dir, limits, network)
+        BlobService::open(&dir, limits, network)
     });
     let blobs = opened.await?.map_err(NodeError::Blobs)?;
     blobs.restore(named);
@@ -197,7 +209,7 @@ async fn blobs(config: &NodeConfig, client: &Client, named: Vec<(TaskId, BlobRef
 /// Starts the executor, the writer of the log and the measurements, and builds the driver that they report to.
 fn build_driver(
     config: &NodeConfig,
-    stored: Ready,
+    stored: RestoredNode,
     device: LocalDevice,
     network: StartedNetwork,
     services: &NodeServices,
@@ -205,12 +217,12 @@ fn build_driver(
 ) -> Result<(Driver, EventSources), NodeError> {
     let (executor_tell, executor_events) = mpsc::channel(EXECUTOR_EVENTS_MAX);
     let blobs = Arc::new(services.blobs.clone());
-    let executor = Executor::with_blobs(device.registry, executor_limits(config), executor_tell, Some(blobs));
+    let executor = TaskExecutor::with_blobs(device.registry, executor_limits(config), executor_tell, Some(blobs));
     let (staging, staging_events) = BlobStaging::new(services.blobs.clone());
     let (disk_tell, disk_events) = mpsc::unbounded_channel();
     // An error means that the driver has ended and needs no more events.
     let tell = move |event| drop(disk_tell.send(event));
-    let writer = Writer::start(stored.storage, DISK_QUEUE_MAX, tell).map_err(NodeError::Thread)?;
+    let writer = StorageWriter::start(stored.storage, DISK_QUEUE_MAX, tell).map_err(NodeError::Thread)?;
     let (capacity, capacity_events) = device.monitor.start();
     let sources = EventSources {
         disk: disk_events,
@@ -220,9 +232,9 @@ fn build_driver(
         capacity: capacity_events,
         statements: network.client.statement_changes(),
     };
-    let peers = Peers::new(&stored.known, stored.versions, device.hosts);
+    let peers = PeerDirectory::new(&stored.known, stored.versions, device.hosts);
     let driver = Driver {
-        disk: Disk::new(writer),
+        disk: DiskWriter::new(writer),
         links: PeerLinks::new(network.client, peers, network.ports, network.listening, !stored.seeds.is_empty()),
         attempts: LocalAttempts::new(executor, staging, services.live.clone()),
         capacity,
@@ -246,14 +258,14 @@ fn executor_limits(config: &NodeConfig) -> ExecutorLimits {
 
 /// The sender for alerts, if an address is configured.
 #[cfg(feature = "http")]
-fn poster(config: &NodeConfig) -> Result<Option<crate::running::handlers::http::Poster>, NodeError> {
+fn poster(config: &NodeConfig) -> Result<Option<crate::running::handlers::http::HttpPoster>, NodeError> {
     let alerts = |why| NodeError::AlertWebhook { why };
-    config.alert_webhook.as_deref().map(crate::running::handlers::http::Poster::new).transpose().map_err(alerts)
+    config.alert_webhook.as_deref().map(crate::running::handlers::http::HttpPoster::new).transpose().map_err(alerts)
 }
 
 /// This program was built without HTTP and cannot send alerts.
 #[cfg(not(feature = "http"))]
-fn poster(config: &NodeConfig) -> Result<Option<crate::base::outgoing::Nobody>, NodeError> {
+fn poster(config: &NodeConfig) -> Result<Option<crate::base::outgoing::NoPostSender>, NodeError> {
     match config.alert_webhook {
         Some(_) => Err(NodeError::AlertWebhook {
             why: "this rc-node was built without HTTP and cannot send alerts".to_owned(),
@@ -264,14 +276,14 @@ fn poster(config: &NodeConfig) -> Result<Option<crate::base::outgoing::Nobody>, 
 
 /// Sends the alerts that earlier runs left, and then those that the driver queues.
 fn send_alerts(
-    poster: impl Post + 'static,
-    unsent: Vec<Alert>,
-    (outbox, queued): (&Outbox, mpsc::Receiver<Alert>),
+    poster: impl PostSender + 'static,
+    unsent: Vec<FailureAlert>,
+    (outbox, queued): (&AlertQueue, mpsc::Receiver<FailureAlert>),
     id: DeviceId,
-    handle: &Handle,
+    handle: &NodeHandle,
 ) {
     let asked = handle.clone();
-    let over = move |alert: Alert| {
+    let over = move |alert: FailureAlert| {
         let asked = asked.clone();
         async move { asked.alert_over(alert.name()).await }
     };
@@ -280,7 +292,7 @@ fn send_alerts(
         let asked = asked.clone();
         async move {
             let spec = asked.task(task).await.ok().and_then(|report| report.spec);
-            Trace::of(task, spec.as_ref()).id.to_string()
+            TaskTrace::of(task, spec.as_ref()).id.to_string()
         }
     };
     let told_by = (handle.name().clone(), id.to_string(), outbox.count());
@@ -288,7 +300,7 @@ fn send_alerts(
 }
 
 /// Drops the alerts of earlier runs, because alerts are switched off now.
-fn drop_alerts(unsent: Vec<Alert>, handle: Handle) {
+fn drop_alerts(unsent: Vec<FailureAlert>, handle: NodeHandle) {
     boxed::spawn(async move {
         for alert in unsent {
             handle.alert_over(alert.name()).await;

@@ -6,7 +6,7 @@ use crate::base::network::device_id;
 use crate::base::side_protocol::{StreamKind, within};
 use crate::base::{boxed, clock};
 use crate::device::policy::serve_order;
-use rc_p2p::{Incoming, PeerId, Stream};
+use rc_p2p::{IncomingStreams, PeerId, Stream};
 use std::io::Cursor;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
@@ -16,7 +16,7 @@ use tokio_util::compat::FuturesAsyncReadCompatExt;
 const FIRST_BYTE_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Passes each stream to its service, until the network ends.
-pub(super) async fn serve(mut incoming: Incoming, services: NodeServices) {
+pub(super) async fn serve(mut incoming: IncomingStreams, services: NodeServices) {
     while let Some((peer, stream)) = incoming.next().await {
         boxed::spawn(hand_over(peer, stream, services.clone()));
     }

@@ -6,35 +6,37 @@ use super::error::NodeError;
 use crate::config::NodeConfig;
 use crate::device::name::DeviceName;
 use crate::model::task_types::{BUILT_IN, built_in};
-use crate::node::driver::{Hosts, Latest, PublishedCapacity};
-use crate::running::handlers::{HandlerSetup, Permission, Registry, SetupError, TaskHandler, built_in_handlers};
+use crate::node::driver::{LatestSample, MemberAddresses, PublishedCapacity};
+use crate::running::handlers::{
+    HandlerRegistry, HandlerSetup, SetupError, TaskHandler, TaskPermission, built_in_handlers,
+};
 use rc_scheduler::{TEXT_BYTES_MAX, WhyNot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError};
 
 /// The offered task types.
-pub(super) struct Types {
-    pub(super) registry: Registry,
+pub(super) struct OfferedTypes {
+    pub(super) registry: HandlerRegistry,
     pub(super) permissions: BTreeSet<String>,
 }
 
 /// The handler that runs programs, if this system supports it.
 #[cfg(unix)]
-type Command = crate::running::handlers::command::Command;
+type PlatformCommandHandler = crate::running::handlers::command::CommandHandler;
 /// The handler that runs programs, if this system supports it.
 #[cfg(not(unix))]
-type Command = crate::running::handlers::echo::Echo;
+type PlatformCommandHandler = crate::running::handlers::echo::EchoHandler;
 
 /// Collects all handlers, including `command`, if available, and the owner's scripts.
 pub(super) fn registry(
     config: &NodeConfig,
     name: DeviceName,
-    (latest, published): (&Latest, &PublishedCapacity),
-    hosts: &Arc<Hosts>,
-    command: Option<Command>,
+    (latest, published): (&LatestSample, &PublishedCapacity),
+    hosts: &Arc<MemberAddresses>,
+    command: Option<PlatformCommandHandler>,
     scripts: Vec<Arc<dyn TaskHandler>>,
-) -> Result<Types, NodeError> {
+) -> Result<OfferedTypes, NodeError> {
     let (latest, published) = (Arc::clone(latest), published.clone());
     let source = move || {
         let now = latest.read().unwrap_or_else(PoisonError::into_inner);
@@ -65,14 +67,14 @@ pub(super) fn registry(
         }
     }
 
-    let mut registry = Registry::new();
+    let mut registry = HandlerRegistry::new();
     let granted = PERMISSIONS.iter().map(|permission| permission.as_str()).filter(|word| config.allow.contains(*word));
     let mut permissions: BTreeSet<_> = granted.map(str::to_owned).collect();
     for handler in handlers {
         permissions.extend(handler.permissions().iter().map(|permission| permission.as_str().to_owned()));
         registry.register(handler)?;
     }
-    Ok(Types { registry, permissions })
+    Ok(OfferedTypes { registry, permissions })
 }
 
 impl From<SetupError> for NodeError {
@@ -89,7 +91,7 @@ impl From<SetupError> for NodeError {
 }
 
 /// The known task types that this device does not offer, with the reason.
-pub(super) fn lacks(registry: &Registry) -> BTreeMap<String, WhyNot> {
+pub(super) fn lacks(registry: &HandlerRegistry) -> BTreeMap<String, WhyNot> {
     let lacks = BUILT_IN.iter().filter(|known| registry.get(known.name).is_none());
     lacks.map(|known| (known.name.to_owned(), known.missing.unwrap_or(WhyNot::NotAllowed))).collect()
 }
@@ -99,7 +101,9 @@ pub(super) fn lacks(registry: &Registry) -> BTreeMap<String, WhyNot> {
 pub(super) fn granted_paths(allowed: &[PathBuf], permissions: &BTreeSet<String>) -> Option<BTreeSet<String>> {
     const PATHS_MAX: usize = 32;
     const BYTES_MAX: usize = 2_048;
-    if !permissions.contains(Permission::ReadFiles.as_str()) && !permissions.contains(Permission::WriteFiles.as_str()) {
+    if !permissions.contains(TaskPermission::ReadFiles.as_str())
+        && !permissions.contains(TaskPermission::WriteFiles.as_str())
+    {
         return None;
     }
     let real = allowed.iter().filter_map(|path| Some([path.clone(), path.canonicalize().ok()?]));

@@ -3,9 +3,9 @@
 //! as are alerts that arrive faster than they can be sent; both are counted. A waiting alert is written to disk before
 //! the task's end is, so that it is sent after a restart. Does not know that storage.
 
-use crate::base::outgoing::Post;
+use crate::base::outgoing::PostSender;
 use crate::base::timestamp::rfc3339;
-use rc_scheduler::{Event, TaskId};
+use rc_scheduler::{SchedulerEvent, TaskId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::fmt::Display;
@@ -24,7 +24,7 @@ const SEND_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The final failure of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Alert {
+pub(crate) struct FailureAlert {
     task: String,
     class: String,
     message: String,
@@ -33,10 +33,10 @@ pub(crate) struct Alert {
     at_wall_ms: u64,
 }
 
-impl Alert {
+impl FailureAlert {
     /// Creates an alert from an event; `None` for other events.
-    pub(crate) fn of(event: &Event, at_wall_ms: u64) -> Option<Self> {
-        let Event::Alert { task, class, message, attempts } = event else { return None };
+    pub(crate) fn of(event: &SchedulerEvent, at_wall_ms: u64) -> Option<Self> {
+        let SchedulerEvent::Alert { task, class, message, attempts } = event else { return None };
         let (task, class, message) = (task.to_string(), class.word().to_owned(), message.clone());
         Some(Self { task, class, message, attempts: *attempts, at_wall_ms })
     }
@@ -64,20 +64,20 @@ impl Alert {
 
 /// The queue of alerts to send; adding to it never waits.
 #[derive(Debug, Clone)]
-pub(crate) struct Outbox {
-    queue: mpsc::Sender<Alert>,
+pub(crate) struct AlertQueue {
+    queue: mpsc::Sender<FailureAlert>,
     unsent: Arc<AtomicU64>,
 }
 
-impl Outbox {
+impl AlertQueue {
     /// Creates the queue and its receiving end.
-    pub(crate) fn new() -> (Self, mpsc::Receiver<Alert>) {
+    pub(crate) fn new() -> (Self, mpsc::Receiver<FailureAlert>) {
         let (queue, queued) = mpsc::channel(QUEUE_MAX);
         (Self { queue, unsent: Arc::default() }, queued)
     }
 
     /// Queues an alert. Returns false if the queue is full and the alert is dropped.
-    pub(crate) fn take(&self, alert: Alert) -> bool {
+    pub(crate) fn take(&self, alert: FailureAlert) -> bool {
         let taken = self.queue.try_send(alert).is_ok();
         self.unsent.fetch_add(u64::from(!taken), Ordering::Relaxed);
         taken
@@ -97,12 +97,12 @@ impl Outbox {
 /// Sends the alerts that the last run of the node left, then those from the queue, until the node stops. `trace_id`
 /// finds a task's trace; `over` is called for each alert that was sent or dropped.
 pub(crate) async fn serve<T, O>(
-    post: impl Post,
-    left: Vec<Alert>,
-    mut queued: mpsc::Receiver<Alert>,
+    post: impl PostSender,
+    left: Vec<FailureAlert>,
+    mut queued: mpsc::Receiver<FailureAlert>,
     (device, device_id, unsent): (impl Display, String, Arc<AtomicU64>),
     trace_id: impl Fn(TaskId) -> T,
-    over: impl Fn(Alert) -> O,
+    over: impl Fn(FailureAlert) -> O,
 ) where
     T: Future<Output = String> + Send,
     O: Future<Output = ()> + Send,
@@ -138,7 +138,7 @@ pub(crate) async fn serve<T, O>(
 }
 
 /// Sends an alert, with retries. Returns false if none of them succeeded.
-async fn send(post: &impl Post, body: Vec<u8>, pauses: &[Duration]) -> bool {
+async fn send(post: &impl PostSender, body: Vec<u8>, pauses: &[Duration]) -> bool {
     let mut pauses = pauses.iter();
     loop {
         let (why, after) = match tokio::time::timeout(SEND_TIME_MAX, post.post(body.clone())).await {
@@ -163,36 +163,36 @@ async fn send(post: &impl Post, body: Vec<u8>, pauses: &[Duration]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::outgoing::Answer;
+    use crate::base::outgoing::PostResponse;
     use rc_scheduler::ErrorClass;
     use std::sync::{Arc, Mutex};
 
     /// Accepts every second request.
     #[derive(Clone, Default)]
-    struct Second(Arc<Mutex<Vec<serde_json::Value>>>);
+    struct EverySecondPost(Arc<Mutex<Vec<serde_json::Value>>>);
 
-    impl Post for Second {
-        async fn post(&self, body: Vec<u8>) -> Result<Answer, String> {
+    impl PostSender for EverySecondPost {
+        async fn post(&self, body: Vec<u8>) -> Result<PostResponse, String> {
             let mut sent = self.0.lock().unwrap();
             sent.push(serde_json::from_slice(&body).unwrap());
             let status = if sent.len().is_multiple_of(2) { 204 } else { 503 };
-            Ok(Answer { status, ..Answer::default() })
+            Ok(PostResponse { status, ..PostResponse::default() })
         }
     }
 
-    fn failed(message: &str) -> Alert {
+    fn failed(message: &str) -> FailureAlert {
         let (task, message) = (TaskId([7; 16]), message.to_owned());
-        let event = Event::Alert { task, class: ErrorClass::Task, message, attempts: 4 };
-        Alert::of(&event, 1_000).unwrap()
+        let event = SchedulerEvent::Alert { task, class: ErrorClass::Task, message, attempts: 4 };
+        FailureAlert::of(&event, 1_000).unwrap()
     }
 
     #[tokio::test(start_paused = true)]
     async fn alerts_are_retried_and_stored_ones_are_sent_first() {
-        let (outbox, queued) = Outbox::new();
-        let post = Second::default();
+        let (outbox, queued) = AlertQueue::new();
+        let post = EverySecondPost::default();
         let over = Arc::<Mutex<Vec<String>>>::default();
         let reported = Arc::clone(&over);
-        let left = Alert::from_bytes(&failed("left").to_bytes()).unwrap();
+        let left = FailureAlert::from_bytes(&failed("left").to_bytes()).unwrap();
         let serving = serve(
             post.clone(),
             vec![left],
@@ -214,19 +214,19 @@ mod tests {
         assert_eq!((&sent[3]["task_id"], &sent[3]["attempts"]), (&TaskId([7; 16]).to_string().into(), &4.into()));
         assert_eq!(sent[3]["error"], json!({"class": "task_error", "message": "no \"way\""}));
         assert_eq!(*over.lock().unwrap(), ["left", "no \"way\""]);
-        assert_eq!(Alert::of(&Event::Settled { task: TaskId([7; 16]) }, 1), None);
+        assert_eq!(FailureAlert::of(&SchedulerEvent::Settled { task: TaskId([7; 16]) }, 1), None);
     }
 
     #[tokio::test(start_paused = true)]
     async fn dropped_alerts_are_counted() {
-        let (outbox, queued) = Outbox::new();
+        let (outbox, queued) = AlertQueue::new();
         let taken = (0..QUEUE_MAX + 3).filter(|_| outbox.take(failed("x"))).count();
         assert_eq!((taken, outbox.unsent()), (QUEUE_MAX, 3));
         let counted = outbox.clone();
         let count = outbox.count();
         drop(outbox);
         let serving = tokio::spawn(serve(
-            Never(Mutex::new(0)),
+            RefusingPost(Mutex::new(0)),
             Vec::new(),
             queued,
             ("attic".to_owned(), "1a76".to_owned(), count),
@@ -239,35 +239,35 @@ mod tests {
         serving.abort();
     }
 
-    struct Never(Mutex<u32>);
+    struct RefusingPost(Mutex<u32>);
 
-    impl Post for Never {
-        async fn post(&self, _: Vec<u8>) -> Result<Answer, String> {
+    impl PostSender for RefusingPost {
+        async fn post(&self, _: Vec<u8>) -> Result<PostResponse, String> {
             *self.0.lock().unwrap() += 1;
             std::future::pending().await
         }
     }
 
     /// Accepts what comes after the pause that it asks for.
-    struct Throttled(tokio::time::Instant);
+    struct ThrottledPost(tokio::time::Instant);
 
-    impl Post for Throttled {
-        async fn post(&self, _: Vec<u8>) -> Result<Answer, String> {
+    impl PostSender for ThrottledPost {
+        async fn post(&self, _: Vec<u8>) -> Result<PostResponse, String> {
             let left = self.0.saturating_duration_since(tokio::time::Instant::now());
             let status = if left.is_zero() { 200 } else { 429 };
-            Ok(Answer { status, retry_after: Some(left), ..Answer::default() })
+            Ok(PostResponse { status, retry_after: Some(left), ..PostResponse::default() })
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_server_decides_how_long_to_wait() {
-        let throttled = Throttled(tokio::time::Instant::now() + Duration::from_secs(300));
+        let throttled = ThrottledPost(tokio::time::Instant::now() + Duration::from_secs(300));
         assert!(send(&throttled, Vec::new(), &PAUSES[..1]).await);
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_alert_is_dropped_after_the_last_retry() {
-        let never = Never(Mutex::new(0));
+        let never = RefusingPost(Mutex::new(0));
         assert!(!send(&never, Vec::new(), &PAUSES).await);
         assert_eq!(*never.0.lock().unwrap(), 4);
     }

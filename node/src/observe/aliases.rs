@@ -4,10 +4,10 @@
 //! A request is an [`AliasQuery`], the answer a list of [`AliasMatch`].
 
 use crate::base::names::{composed, is_same};
-use crate::base::network::{Network, Stream};
+use crate::base::network::{PeerNetwork, PeerStream};
 use crate::base::side_protocol::{JsonProtocol, StreamKind};
 use crate::base::text::mentions;
-use crate::model::catalog::is_keeper;
+use crate::model::catalog::is_system_task;
 use crate::model::task_metadata::TaskMetadata;
 use futures_util::future::join_all;
 use rc_scheduler::{DeviceId, FOUND_MAX, Fact, TaskId, TaskSpec, wire};
@@ -41,7 +41,7 @@ fn aliases(spec: &TaskSpec) -> impl Iterator<Item = (AliasKind, String)> + use<>
         (AliasKind::BatchKey, batch_key.map(str::to_owned)),
         (AliasKind::BatchName, metadata.batch.read().and_then(|batch| batch.name)),
     ];
-    let is_users = !is_keeper(&spec.task_type);
+    let is_users = !is_system_task(&spec.task_type);
     all.into_iter().filter_map(move |(kind, text)| Some((kind, text.filter(|_| is_users)?)))
 }
 
@@ -123,7 +123,7 @@ impl AliasIndex {
 #[derive(Clone)]
 pub struct AliasFinder {
     index: Arc<Mutex<AliasIndex>>,
-    network: Arc<dyn Network>,
+    network: Arc<dyn PeerNetwork>,
 }
 
 impl std::fmt::Debug for AliasFinder {
@@ -133,7 +133,7 @@ impl std::fmt::Debug for AliasFinder {
 }
 
 impl AliasFinder {
-    pub(crate) fn new(index: AliasIndex, network: Arc<dyn Network>) -> Self {
+    pub(crate) fn new(index: AliasIndex, network: Arc<dyn PeerNetwork>) -> Self {
         Self { index: Arc::new(Mutex::new(index)), network }
     }
 
@@ -150,13 +150,13 @@ impl AliasFinder {
     }
 
     /// Answers one request of another member, whose kind was already read.
-    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn Stream>) {
+    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn PeerStream>) {
         PROTOCOL.serve(peer, stream, |query: AliasQuery| std::future::ready(Ok(self.index().search(&query)))).await;
     }
 }
 
 /// Entry point for the fuzz targets: reads a request and an answer.
-pub(crate) async fn hear<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
+pub(crate) async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
     AliasIndex::default().search(&PROTOCOL.request.read_json(stream).await?);
     keep_best(&mut PROTOCOL.answer.read_json(stream).await?);
     Ok(())

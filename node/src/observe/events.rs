@@ -8,6 +8,9 @@ mod reader;
 mod ring;
 mod row;
 
-pub use reader::{Batch, EventReader};
+pub use reader::{EventBatch, EventReader};
 pub use ring::EventLog;
 pub use row::{EventId, EventKind, EventRow};
+
+// The names of earlier releases.
+pub use self::EventBatch as Batch;

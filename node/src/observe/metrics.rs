@@ -7,12 +7,15 @@
 mod counts;
 mod text;
 
-pub use counts::{Buckets, MetricCounts};
+pub use counts::{DurationBuckets, MetricCounts};
 pub use text::render;
 
 use crate::observe::reports::NodeStatus;
-use rc_scheduler::Counters;
+use rc_scheduler::DropCounters;
 use std::collections::BTreeMap;
+
+// The names of earlier releases.
+pub use self::DurationBuckets as Buckets;
 
 /// All values that are exported.
 #[derive(Debug, Clone)]
@@ -26,7 +29,7 @@ pub struct MetricsReport {
     /// Maximum number of tasks at once.
     pub slots: u32,
     /// Inputs that the scheduler core dropped.
-    pub dropped: Counters,
+    pub dropped: DropCounters,
     /// Frames and records that could not be decoded.
     pub bad_messages: u64,
     /// Spans that could not be sent to the collector.

@@ -3,8 +3,8 @@
 use crate::data::blobs::BlobError;
 use crate::model::reasons::CodedReason;
 use rc_scheduler::{
-    BatchId, DeviceId, DeviceRecord, Epoch, ErrorClass, Incarnation, Outcome, Priority, Reason, Refusal, Status,
-    TaskId, TaskSpec, Waiting,
+    AttemptOutcome, BatchId, CommandRefusal, DeviceId, DeviceRecord, Epoch, ErrorClass, Incarnation, Priority, Reason,
+    Status, TaskId, TaskSpec, WaitingTasks,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -37,8 +37,8 @@ pub struct TaskReport {
     /// The lease whose result was chosen as the task's result, if any.
     pub decided: Option<Epoch>,
     /// The outcome that counts, if the task has ended with one. A body that is too long for a fact is stored in a blob,
-    /// which [`crate::data::blobs::BodyBlobs`] names and [`crate::data::blobs::Blobs::load`] reads.
-    pub outcome: Option<Outcome>,
+    /// which [`crate::data::blobs::BodyBlobs`] names and [`crate::data::blobs::BlobService::load`] reads.
+    pub outcome: Option<AttemptOutcome>,
     /// Why the task failed, if it did.
     pub error: Option<(ErrorClass, String)>,
     /// Number of disks that held the final decision when it was reported; 0 before.
@@ -167,7 +167,7 @@ pub struct NodeStatus {
     /// Attempts running on this device.
     pub running: usize,
     /// Tasks that this device coordinates and that wait for a device, by priority.
-    pub waiting: BTreeMap<Priority, Waiting>,
+    pub waiting: BTreeMap<Priority, WaitingTasks>,
     /// Whether the disk accepts new records.
     pub storage_healthy: bool,
     /// Cut or damaged places found at the last start, in words.
@@ -192,7 +192,8 @@ pub struct NodeStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
-pub struct Leaving {
+#[cfg_attr(test, schemars(rename = "Leaving"))]
+pub struct LeaveProgress {
     /// This device.
     #[cfg_attr(test, schemars(with = "String"))]
     pub id: DeviceId,
@@ -213,7 +214,7 @@ pub struct Leaving {
     pub refused: Option<String>,
 }
 
-impl Leaving {
+impl LeaveProgress {
     /// Whether nothing is missing.
     #[must_use]
     pub const fn is_ready(&self) -> bool {
@@ -245,7 +246,7 @@ pub enum DriverError {
     Unknown(Vec<DeviceId>),
     /// No task was accepted.
     #[error("refused: {0:?}")]
-    Refused(Refusal),
+    Refused(CommandRefusal),
     /// A payload exceeds this node's limit. No task was accepted.
     #[error("task {index}: the payload has {bytes} bytes, but this node accepts at most {limit} (--payload-max-bytes)")]
     PayloadTooLarge {

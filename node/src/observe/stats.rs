@@ -13,8 +13,11 @@ mod report;
 mod row;
 mod tally;
 
-pub(crate) use exchange::{Counter, EndedTasks, hear};
-pub use histogram::Histogram;
+pub(crate) use exchange::{EndedTasks, StatsCollector, fuzz_decode};
+pub use histogram::SparseHistogram;
 pub use report::{StatsAsk, StatsReport};
 pub(crate) use row::{EndedPart, EndedRow};
-pub use tally::{By, Counts, Tally};
+pub use tally::{GroupBy, PeriodCounts, TaskTally};
+
+// The names of earlier releases.
+pub use self::{GroupBy as By, PeriodCounts as Counts, SparseHistogram as Histogram, TaskTally as Tally};

@@ -39,8 +39,8 @@ pub fn init(format: LogFormat) {
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     let started = match format {
         LogFormat::Json => {
-            let lines = json::Lines::new(std::io::stderr());
-            builder.with_ansi(false).event_format(json::Json).with_writer(lines).finish().try_init()
+            let lines = json::NumberedLines::new(std::io::stderr());
+            builder.with_ansi(false).event_format(json::JsonFormatter).with_writer(lines).finish().try_init()
         }
         LogFormat::Text => {
             let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());

@@ -8,7 +8,7 @@
 mod context;
 mod ids;
 
-pub use context::{BadTraceparent, SpanId, TraceId, Traceparent};
+pub use context::{BadTraceparent, SpanId, TraceContext, TraceId};
 pub use ids::TraceIds;
 
 use crate::model::task_metadata::TaskMetadata;
@@ -16,9 +16,12 @@ use rc_scheduler::{Bytes, Epoch, NewTask, TaskId, TaskSpec};
 use std::fmt;
 use std::str::FromStr;
 
+// The names of earlier releases.
+pub use self::{TaskTrace as Trace, TraceContext as Traceparent};
+
 /// The trace of a task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Trace {
+pub struct TaskTrace {
     /// The trace's id.
     pub id: TraceId,
     /// The submitter's span, if the task was submitted within a trace.
@@ -27,7 +30,7 @@ pub struct Trace {
     pub sampled: bool,
 }
 
-impl Trace {
+impl TaskTrace {
     /// A new trace that starts with this task.
     #[must_use]
     pub const fn new(id: TraceId) -> Self {
@@ -37,37 +40,44 @@ impl Trace {
     /// The trace of a task with this specification; if it names none, the trace is derived from the task's id.
     #[must_use]
     pub fn of(task: TaskId, spec: Option<&TaskSpec>) -> Self {
-        spec.and_then(Self::told).unwrap_or_else(|| Self::new(TraceId::of_task(task)))
+        spec.and_then(Self::from_spec).unwrap_or_else(|| Self::new(TraceId::of_task(task)))
     }
 
     /// The trace in a specification: the one that it names or, with an idempotency key, that of its batch.
     #[must_use]
-    pub fn told(spec: &TaskSpec) -> Option<Self> {
+    pub fn from_spec(spec: &TaskSpec) -> Option<Self> {
         let batch = spec.batch.filter(|_| spec.idempotency_key.is_some());
         named(&spec.extra).or_else(|| Some(Self::new(TraceId::of_batch(batch?.batch))))
     }
 
+    /// The former name of [`from_spec`](Self::from_spec).
+    #[deprecated(since = "0.2.0", note = "use `from_spec`")]
+    #[must_use]
+    pub fn told(spec: &TaskSpec) -> Option<Self> {
+        Self::from_spec(spec)
+    }
+
     /// The trace context for an attempt, so that its own operations become part of the trace.
     #[must_use]
-    pub fn of_attempt(self, task: TaskId, epoch: Epoch) -> Traceparent {
-        Traceparent { trace: self.id, span: SpanId::of(task, "execute", epoch.0), sampled: self.sampled }
+    pub fn of_attempt(self, task: TaskId, epoch: Epoch) -> TraceContext {
+        TraceContext { trace: self.id, span: SpanId::of(task, "execute", epoch.0), sampled: self.sampled }
     }
 
     /// The trace context for the submitter: the span of the whole task.
     #[must_use]
-    pub fn response(self, task: TaskId) -> Traceparent {
-        Traceparent { trace: self.id, span: SpanId::of(task, "task", 0), sampled: self.sampled }
+    pub fn response(self, task: TaskId) -> TraceContext {
+        TraceContext { trace: self.id, span: SpanId::of(task, "task", 0), sampled: self.sampled }
     }
 }
 
-impl From<Traceparent> for Trace {
-    fn from(context: Traceparent) -> Self {
+impl From<TraceContext> for TaskTrace {
+    fn from(context: TraceContext) -> Self {
         Self { id: context.trace, parent: Some(context.span), sampled: context.sampled }
     }
 }
 
 /// The id; with a parent also the parent's id and the flags.
-impl fmt::Display for Trace {
+impl fmt::Display for TaskTrace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.parent {
             Some(parent) => write!(f, "{}-{parent}-{:02x}", self.id, u8::from(self.sampled)),
@@ -76,20 +86,20 @@ impl fmt::Display for Trace {
     }
 }
 
-impl FromStr for Trace {
+impl FromStr for TaskTrace {
     type Err = BadTraceparent;
 
     fn from_str(text: &str) -> Result<Self, BadTraceparent> {
         match text.split_once('-') {
             None => text.parse().map(Self::new),
-            Some(_) => format!("00-{text}").parse::<Traceparent>().map(Self::from),
+            Some(_) => format!("00-{text}").parse::<TraceContext>().map(Self::from),
         }
     }
 }
 
 /// Stores a trace in a task's specification, unless it has one already or has an idempotency key. Returns whether it
 /// did.
-pub fn stamp(task: &mut NewTask, trace: impl FnOnce() -> Trace) -> bool {
+pub fn stamp(task: &mut NewTask, trace: impl FnOnce() -> TaskTrace) -> bool {
     let spec = &mut task.spec;
     if spec.idempotency_key.is_some() || named(&spec.extra).is_some() {
         return false;
@@ -101,13 +111,13 @@ pub fn stamp(task: &mut NewTask, trace: impl FnOnce() -> Trace) -> bool {
 
 /// The trace that a specification names.
 #[must_use]
-pub fn named(extra: &[u8]) -> Option<Trace> {
+pub fn named(extra: &[u8]) -> Option<TaskTrace> {
     TaskMetadata::trace(extra)
 }
 
 /// Splits a specification's `extra` into the JSON text without the trace, and the trace.
 #[must_use]
-pub fn split(extra: &[u8]) -> (Bytes, Option<Trace>) {
+pub fn split(extra: &[u8]) -> (Bytes, Option<TaskTrace>) {
     TaskMetadata::split_trace(extra)
 }
 
@@ -124,8 +134,8 @@ mod tests {
 
     #[test]
     fn a_trace_goes_into_the_specification_and_comes_out_again() {
-        let own = Trace::new(TraceId::new(7).unwrap());
-        let told: Traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00".parse().unwrap();
+        let own = TaskTrace::new(TraceId::new(7).unwrap());
+        let told: TraceContext = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00".parse().unwrap();
         for trace in [own, told.into()] {
             for extra in ["", "{}", r#"{"name":"n"}"#, r#"{"labels":{"trace":"00000000000000000000000000000001"}}"#] {
                 let mut task = task(extra, None);
@@ -138,7 +148,7 @@ mod tests {
                 let (rest, found) = split(&task.spec.extra);
                 assert_eq!(found, Some(trace), "{text}");
                 assert_eq!(rest.as_slice(), if extra == "{}" { b"" } else { extra.as_bytes() });
-                assert_eq!(Trace::of(TaskId([9; 16]), Some(&task.spec)), trace);
+                assert_eq!(TaskTrace::of(TaskId([9; 16]), Some(&task.spec)), trace);
             }
         }
     }
@@ -149,17 +159,17 @@ mod tests {
         assert!(!stamp(&mut keyed, || unreachable!("its trace follows from its id")));
         assert_eq!(keyed, task("", Some("k")));
         let id = TaskId([9; 16]);
-        assert_eq!(Trace::of(id, Some(&keyed.spec)).id.to_string(), "09".repeat(16));
+        assert_eq!(TaskTrace::of(id, Some(&keyed.spec)).id.to_string(), "09".repeat(16));
         let batch = BatchId([7; 16]);
         keyed.spec.batch = Some(BatchPlace { batch, index: 0, of: 2 });
-        assert_eq!(Trace::of(id, Some(&keyed.spec)).id.to_string(), "07".repeat(16), "all of a batch are in one");
+        assert_eq!(TaskTrace::of(id, Some(&keyed.spec)).id.to_string(), "07".repeat(16), "all of a batch are in one");
     }
 
     #[test]
     fn data_that_is_not_an_object_stays_unchanged() {
         for odd in ["[1]", "null", "{\"a\":1", "  "] {
             let mut task = task(odd, None);
-            assert!(!stamp(&mut task, || Trace::new(TraceId::new(7).unwrap())), "{odd}");
+            assert!(!stamp(&mut task, || TaskTrace::new(TraceId::new(7).unwrap())), "{odd}");
             assert_eq!(task.spec.extra.as_slice(), odd.as_bytes());
         }
     }

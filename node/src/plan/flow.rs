@@ -6,19 +6,31 @@
 
 pub mod definition;
 pub mod graph;
+pub mod number_literals;
 mod order;
 pub mod plan;
-pub mod spelling;
 pub mod tree;
+
+// The names of earlier releases.
+pub use self::{
+    DocumentNode as Node, FlowDefinition as Definition, FlowFileError as Refused, FlowFormat as Format,
+    FlowPlan as Plan, PlannedTask as Planned, SourcePosition as Place, interpolate as fill,
+    number_literals as spelling,
+};
 
 /// The former name of [`placeholder`].
 #[deprecated(note = "use `flow::placeholder`")]
 pub mod hole {
     pub use crate::running::placeholder::*;
+
+    // The names of earlier releases.
+    pub use self::{
+        MalformedPlaceholder as Malformed, PathStep as Step, ResultReference as Reference, StringPart as Part,
+    };
 }
 
-pub use crate::running::fill;
+pub use crate::running::interpolate;
 pub use crate::running::placeholder;
-pub use definition::Definition;
-pub use plan::{Plan, Planned};
-pub use tree::{Format, Node, Place, Refused};
+pub use definition::FlowDefinition;
+pub use plan::{FlowPlan, PlannedTask};
+pub use tree::{DocumentNode, FlowFileError, FlowFormat, SourcePosition};

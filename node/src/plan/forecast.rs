@@ -12,12 +12,15 @@ mod setup;
 mod tests;
 mod times;
 
-pub use setup::{Asked, Extra};
+pub use setup::{AddedDevice, ForecastChanges};
 pub(crate) use setup::{extra_of, forecast};
 
 use crate::model::reasons::CodedReason;
 use rc_scheduler::{DeviceId, TaskId};
 use std::time::Duration;
+
+// The names of earlier releases.
+pub use self::{AddedDevice as Extra, ClusterForecast as Forecast, EstimateBasis as Basis, ForecastChanges as Asked};
 
 /// Most devices in a simulation, and most tasks. If there are more tasks, the newest are used.
 pub const DEVICES_MAX: usize = 64;
@@ -45,7 +48,7 @@ pub enum ForecastError {
 
 /// The result of a simulation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Forecast {
+pub struct ClusterForecast {
     /// Milliseconds until the last task that can run has ended; in a replay, since the first submission.
     pub makespan_ms: u64,
     /// All tasks, in the order of their submission.
@@ -68,12 +71,12 @@ pub struct TaskForecast {
     /// The same as a value, if it waits for a device.
     pub cause: Option<CodedReason>,
     /// The source of its running time.
-    pub basis: Basis,
+    pub basis: EstimateBasis,
 }
 
 /// The source of a running time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Basis {
+pub enum EstimateBasis {
     /// The task's own record: it has run on that device.
     Own,
     /// The median of this many similar tasks on that device.

@@ -17,16 +17,16 @@ pub(crate) mod sandbox;
 
 use crate::base::parse_error::json_cause;
 use crate::model::command_payload::CommandPayload;
-use crate::model::task_limits::SandboxAsk;
+use crate::model::task_limits::SandboxOptions;
 use crate::model::task_metadata::TaskMetadata;
 use crate::model::task_types::{TYPE_NAME_BYTES_MAX, built_in, is_type_name};
-use crate::running::spelling::keep_spelling;
+use crate::running::number_literals::keep_spelling;
 use blob::BlobRequest;
 use each_device::EachDeviceRequest;
 use fields::fields_of;
 use head::{BarrierMarks, BatchHead};
-use links::Links;
-use number::{Invalid, count, exact, text, word};
+use links::TaskLinks;
+use number::{InvalidRequest, count, exact, text, word};
 use payload::completed;
 use priority::PriorityRequest;
 use rc_scheduler::{BLOBS_PER_TASK_MAX, DeviceId, NewTask, Priority, TaskSpec};
@@ -95,14 +95,14 @@ pub struct TaskRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) idempotency_key: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "Option<Metadata>"))]
+    #[cfg_attr(test, schemars(with = "Option<MetadataMap>"))]
     pub(crate) metadata: Option<Box<RawValue>>,
     /// Fields of the batch, if this is its first task.
     #[serde(skip)]
     pub(crate) head: Option<BatchHead>,
     /// The resolved dependencies.
     #[serde(skip)]
-    pub(crate) links: Links,
+    pub(crate) links: TaskLinks,
     /// See [`start_before`](crate::running::conventions::start_before).
     #[serde(skip)]
     pub(crate) start_before: Option<u64>,
@@ -157,7 +157,7 @@ impl TaskRequest {
     }
 
     /// Sets the resolved dependencies.
-    pub fn set_links(&mut self, links: Links) {
+    pub fn set_links(&mut self, links: TaskLinks) {
         self.links = links;
     }
 
@@ -170,9 +170,9 @@ impl TaskRequest {
     ///
     /// # Errors
     /// The request has another key.
-    pub fn set_key(&mut self, key: &str) -> Result<(), Invalid> {
+    pub fn set_key(&mut self, key: &str) -> Result<(), InvalidRequest> {
         match &self.idempotency_key {
-            Some(own) if own != key => Err(Invalid::new(
+            Some(own) if own != key => Err(InvalidRequest::new(
                 "idempotency_key",
                 format!("is {own:?}, but the Idempotency-Key header is {key:?}; send only one"),
             )),
@@ -204,7 +204,7 @@ impl TaskRequest {
     ///
     /// # Errors
     /// Names the field, and says what is accepted.
-    pub fn into_task(mut self, device: &dyn Fn(&str) -> Result<DeviceId, String>) -> Result<NewTask, Invalid> {
+    pub fn into_task(mut self, device: &dyn Fn(&str) -> Result<DeviceId, String>) -> Result<NewTask, InvalidRequest> {
         let with_numbers = quantities::payload_with_numbers(&self.task_type, self.payload.get())?;
         self.payload = with_numbers.and_then(|text| RawValue::from_string(text).ok()).unwrap_or(self.payload);
         self.links.make_portable(&mut self.payload);
@@ -231,7 +231,7 @@ impl TaskRequest {
         let (name, labels) = (word_of("name", self.name)?, labels(self.labels)?);
         let (metadata, batch_id) = (metadata(self.metadata)?, word_of("batch_id", self.batch_id)?);
         let sandbox = self.sandbox.map(SandboxRequest::checked).transpose()?;
-        let needs = sandbox.as_ref().map(SandboxAsk::needs).unwrap_or_default();
+        let needs = sandbox.as_ref().map(SandboxOptions::needs).unwrap_or_default();
         let extra = TaskMetadata {
             name: name.into(),
             labels: Some(labels).filter(|labels| !labels.is_empty()).into(),
@@ -277,7 +277,7 @@ impl TaskRequest {
 }
 
 /// A copy may run at the same time as the attempt, so this must do no harm.
-fn check_speculative(task_type: &str, side_effects: bool, exclusive: bool) -> Result<(), Invalid> {
+fn check_speculative(task_type: &str, side_effects: bool, exclusive: bool) -> Result<(), InvalidRequest> {
     let why = match (side_effects, exclusive) {
         (true, _) => format!(
             "may run the task twice at once, which can do harm for a `{task_type}` task; \
@@ -286,21 +286,21 @@ fn check_speculative(task_type: &str, side_effects: bool, exclusive: bool) -> Re
         (_, true) => "cannot be combined with `exclusive`".to_owned(),
         _ => return Ok(()),
     };
-    Err(Invalid::new("speculative", why))
+    Err(InvalidRequest::new("speculative", why))
 }
 
 fn empty_object() -> Box<RawValue> {
     RawValue::from_string("{}".to_owned()).unwrap_or_else(|_| unreachable!("{{}} is JSON"))
 }
 
-fn word_of(field: &str, value: Option<String>) -> Result<Option<String>, Invalid> {
+fn word_of(field: &str, value: Option<String>) -> Result<Option<String>, InvalidRequest> {
     value.map(|value| text(field, value, WORD_BYTES_MAX)).transpose()
 }
 
-fn task_type(value: String) -> Result<String, Invalid> {
+fn task_type(value: String) -> Result<String, InvalidRequest> {
     let value = text("task_type", value, TYPE_NAME_BYTES_MAX)?;
     if !is_type_name(&value) {
-        return Err(Invalid::new(
+        return Err(InvalidRequest::new(
             "task_type",
             format!("{value:?} has characters other than English letters, digits and _ - . :"),
         ));
@@ -308,19 +308,19 @@ fn task_type(value: String) -> Result<String, Invalid> {
     Ok(value)
 }
 
-fn permissions(values: Vec<String>) -> Result<BTreeSet<String>, Invalid> {
+fn permissions(values: Vec<String>) -> Result<BTreeSet<String>, InvalidRequest> {
     let field = "required_permissions";
     count(field, values.len(), PERMISSIONS_MAX)?;
     let known = |text: &str| PERMISSIONS.into_iter().find(|known| *known == text);
     values.iter().map(|value| word(field, value, &PERMISSIONS, known, |known| known).map(str::to_owned)).collect()
 }
 
-fn labels(labels: BTreeMap<String, String>) -> Result<BTreeMap<String, String>, Invalid> {
+fn labels(labels: BTreeMap<String, String>) -> Result<BTreeMap<String, String>, InvalidRequest> {
     count("labels", labels.len(), LABELS_MAX)?;
     for (key, value) in &labels {
         text("labels", key.clone(), WORD_BYTES_MAX)?;
         if value.len() > WORD_BYTES_MAX {
-            return Err(Invalid::new(
+            return Err(InvalidRequest::new(
                 format!("labels.{key}"),
                 format!("has {} bytes; the limit is {WORD_BYTES_MAX}", value.len()),
             ));
@@ -329,18 +329,19 @@ fn labels(labels: BTreeMap<String, String>) -> Result<BTreeMap<String, String>, 
     Ok(labels)
 }
 
-type Metadata = serde_json::Map<String, serde_json::Value>;
+type MetadataMap = serde_json::Map<String, serde_json::Value>;
 
 /// Checks the length first: parsed JSON takes up to fifty times its length in memory.
-fn metadata(written: Option<Box<RawValue>>) -> Result<Option<Metadata>, Invalid> {
+fn metadata(written: Option<Box<RawValue>>) -> Result<Option<MetadataMap>, InvalidRequest> {
     let Some(written) = written else { return Ok(None) };
-    let too_long = |bytes| Invalid::new("metadata", format!("has {bytes} bytes; the limit is {METADATA_BYTES_MAX}"));
+    let too_long =
+        |bytes| InvalidRequest::new("metadata", format!("has {bytes} bytes; the limit is {METADATA_BYTES_MAX}"));
     // Spaces and escapes do not count.
     if written.get().len() > 16 * METADATA_BYTES_MAX {
         return Err(too_long(written.get().len()));
     }
-    let map: Metadata = serde_json::from_str(written.get())
-        .map_err(|error| Invalid::new("metadata", json_cause(&error, written.get())))?;
+    let map: MetadataMap = serde_json::from_str(written.get())
+        .map_err(|error| InvalidRequest::new("metadata", json_cause(&error, written.get())))?;
     match serde_json::to_string(&map).map_or(usize::MAX, |text| text.len()) {
         bytes if bytes > METADATA_BYTES_MAX => Err(too_long(bytes)),
         _ => Ok(Some(map).filter(|map| !map.is_empty())),

@@ -5,8 +5,8 @@ mod when;
 
 pub use when::canonical;
 
-use super::request::number::Invalid;
-use crate::base::near::instead;
+use super::request::number::InvalidRequest;
+use crate::base::suggest::did_you_mean;
 use crate::base::units::parse_duration;
 use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
 use croner::{Cron, CronError};
@@ -28,12 +28,12 @@ const FORMS: &str = "write '0 2 * * *', '@hourly', 'every 15m' or 'at 2026-12-24
 /// The due times of a schedule, all of them whole seconds.
 #[derive(Debug)]
 pub struct DueTimes {
-    rule: Rule,
+    rule: RecurrenceRule,
     zone: TimeZone,
 }
 
 #[derive(Debug)]
-enum Rule {
+enum RecurrenceRule {
     Cron(Box<Cron>),
     /// Seconds since 1970 of the beginning, which is not due itself, and the interval.
     Every(u64, u64),
@@ -45,12 +45,12 @@ enum Rule {
 ///
 /// # Errors
 /// Its configuration does not tell the name.
-pub fn own_zone() -> Result<String, Invalid> {
+pub fn own_zone() -> Result<String, InvalidRequest> {
     let zone = TimeZone::system();
     // A system without a configured zone, such as most containers, uses UTC.
     let name = if zone.is_unknown() { Some("UTC") } else { zone.iana_name() };
     let missing =
-        || Invalid::new("zone", "is missing: this device's time zone is unknown; name one, e.g. Europe/Berlin");
+        || InvalidRequest::new("zone", "is missing: this device's time zone is unknown; name one, e.g. Europe/Berlin");
     name.map(str::to_owned).ok_or_else(missing)
 }
 
@@ -75,17 +75,18 @@ impl DueTimes {
     ///
     /// # Errors
     /// Names the field, and says what is accepted.
-    pub fn read(when: &str, zone: &str, begun_ms: u64) -> Result<Self, Invalid> {
-        let unknown = |_| Invalid::new("zone", format!("{zone:?} is not a time zone; write e.g. Europe/Berlin or UTC"));
+    pub fn read(when: &str, zone: &str, begun_ms: u64) -> Result<Self, InvalidRequest> {
+        let unknown =
+            |_| InvalidRequest::new("zone", format!("{zone:?} is not a time zone; write e.g. Europe/Berlin or UTC"));
         let zone = TimeZone::get(zone).map_err(unknown)?;
         let when = when.trim();
         let word = when.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
         let rest = when.get(word.len()..).unwrap_or_default().trim();
         let rule = match word.as_str() {
-            "" => return Err(Invalid::new("when", format!("is empty; {FORMS}"))),
-            "every" | "@every" => Rule::Every(begun_ms / 1_000, every(rest)?),
-            "at" => Rule::At(at(rest, &zone)?),
-            _ => Rule::Cron(Box::new(cron(when)?)),
+            "" => return Err(InvalidRequest::new("when", format!("is empty; {FORMS}"))),
+            "every" | "@every" => RecurrenceRule::Every(begun_ms / 1_000, every(rest)?),
+            "at" => RecurrenceRule::At(at(rest, &zone)?),
+            _ => RecurrenceRule::Cron(Box::new(cron(when)?)),
         };
         Ok(Self { rule, zone })
     }
@@ -95,9 +96,9 @@ impl DueTimes {
     pub fn next(&self, after_ms: u64) -> Option<u64> {
         let after = after_ms / 1_000;
         let next = match &self.rule {
-            Rule::Cron(cron) => self.seconds(cron.find_next_occurrence(&self.zoned(after)?, false)),
-            Rule::Every(begun, step) => Some(begun + (after.saturating_sub(*begun) / step + 1) * step),
-            Rule::At(at) => Some(*at).filter(|at| *at > after),
+            RecurrenceRule::Cron(cron) => self.seconds(cron.find_next_occurrence(&self.zoned(after)?, false)),
+            RecurrenceRule::Every(begun, step) => Some(begun + (after.saturating_sub(*begun) / step + 1) * step),
+            RecurrenceRule::At(at) => Some(*at).filter(|at| *at > after),
         };
         next.map(|seconds| seconds * 1_000)
     }
@@ -107,11 +108,11 @@ impl DueTimes {
     pub fn last(&self, now_ms: u64) -> Option<u64> {
         let now = now_ms / 1_000;
         let last = match &self.rule {
-            Rule::Cron(cron) => self.seconds(cron.find_previous_occurrence(&self.zoned(now)?, true)),
-            Rule::Every(begun, step) => {
+            RecurrenceRule::Cron(cron) => self.seconds(cron.find_previous_occurrence(&self.zoned(now)?, true)),
+            RecurrenceRule::Every(begun, step) => {
                 Some(begun + now.saturating_sub(*begun) / step * step).filter(|last| last > begun)
             }
-            Rule::At(at) => Some(*at).filter(|at| *at <= now),
+            RecurrenceRule::At(at) => Some(*at).filter(|at| *at <= now),
         };
         last.map(|seconds| seconds * 1_000)
     }
@@ -137,30 +138,31 @@ impl DueTimes {
     }
 }
 
-fn every(text: &str) -> Result<u64, Invalid> {
-    let step = parse_duration(text).map_err(|error| Invalid::new("when", error.to_string()))?;
+fn every(text: &str) -> Result<u64, InvalidRequest> {
+    let step = parse_duration(text).map_err(|error| InvalidRequest::new("when", error.to_string()))?;
     if step.subsec_nanos() != 0 || step.as_secs() < EVERY_SECONDS_MIN {
         let why =
             format!("\"every {text}\" is too short; the shortest interval is {EVERY_SECONDS_MIN}s, in whole seconds");
-        return Err(Invalid::new("when", why));
+        return Err(InvalidRequest::new("when", why));
     }
     Ok(step.as_secs())
 }
 
-fn at(text: &str, zone: &TimeZone) -> Result<u64, Invalid> {
+fn at(text: &str, zone: &TimeZone) -> Result<u64, InvalidRequest> {
     // A time with an offset from UTC needs no time zone.
     let own = || text.parse::<DateTime>().and_then(|at| zone.to_timestamp(at));
     let at = text.parse::<Timestamp>().or_else(|_| own()).ok();
     let seconds = at.and_then(|at| u64::try_from(at.as_second()).ok());
-    seconds.ok_or_else(|| Invalid::new("when", format!("{text:?} is not a date; write e.g. 'at 2026-12-24 18:00'")))
+    seconds
+        .ok_or_else(|| InvalidRequest::new("when", format!("{text:?} is not a date; write e.g. 'at 2026-12-24 18:00'")))
 }
 
-fn cron(text: &str) -> Result<Cron, Invalid> {
+fn cron(text: &str) -> Result<Cron, InvalidRequest> {
     if !text.starts_with('@') && text.split_whitespace().count() != CRON_FIELDS {
-        return Err(Invalid::new("when", format!("{text:?} is not a schedule; {FORMS}")));
+        return Err(InvalidRequest::new("when", format!("{text:?} is not a schedule; {FORMS}")));
     }
     if text.starts_with('@') && !NAMES.contains(&text.to_ascii_lowercase().as_str()) {
-        return Err(Invalid::new("when", format!("{text:?} is not a schedule; {}", instead(text, &NAMES))));
+        return Err(InvalidRequest::new("when", format!("{text:?} is not a schedule; {}", did_you_mean(text, &NAMES))));
     }
     let parser = CronParser::builder()
         .seconds(Seconds::Disallowed)
@@ -177,7 +179,7 @@ fn cron(text: &str) -> Result<Cron, Invalid> {
         // A text of another form is no mistyped cron expression, and what is wrong with it as one says little.
         let is_cron = text.split_whitespace().count() == CRON_FIELDS;
         let why = if is_cron { format!(": {}", why.trim_end_matches('.')) } else { String::new() };
-        Invalid::new("when", format!("{text:?} is not a schedule{why}; {FORMS}"))
+        InvalidRequest::new("when", format!("{text:?} is not a schedule{why}; {FORMS}"))
     })
 }
 

@@ -5,7 +5,7 @@ use crate::base::file_details::{DETAILS_VARIABLE, InputDetails};
 use crate::base::text::mentions;
 use crate::model::task_metadata::TaskMetadata;
 use crate::model::task_types::BUILT_IN;
-use rc_scheduler::{BlobHash, Span, TaskSpec};
+use rc_scheduler::{BlobHash, TaskSpec, TimeSpan};
 use serde::Deserialize;
 
 /// Built-in task types, whose names cannot be registered.
@@ -41,7 +41,7 @@ const fn names<const N: usize>(all: bool) -> [&'static str; N] {
 pub const SECONDS_MAX: f64 = 31_536_000.0;
 
 /// The timeout of a task without one: a year, the longest that every version accepts.
-pub const NO_TIMEOUT: Span = Span::from_secs(SECONDS_MAX as u64);
+pub const NO_TIMEOUT: TimeSpan = TimeSpan::from_secs(SECONDS_MAX as u64);
 
 /// Whether the files of a task are kept with its record. Otherwise whoever submitted it has the input, waits for its
 /// end, and fetches the output at once.
@@ -56,7 +56,7 @@ pub fn keeps_files(spec: &TaskSpec) -> bool {
 pub(crate) fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
-    struct Payload {
+    struct BlobPayload {
         #[serde(rename = "in")]
         files: Vec<Self>,
         #[serde(alias = "stdin_blob", alias = "module")]
@@ -68,7 +68,7 @@ pub(crate) fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
         "wasm" => true,
         _ => false,
     };
-    let payload: Payload = may_have.then(|| serde_json::from_slice(payload).ok()).flatten().unwrap_or_default();
+    let payload: BlobPayload = may_have.then(|| serde_json::from_slice(payload).ok()).flatten().unwrap_or_default();
     let details = payload.env[DETAILS_VARIABLE].as_str().and_then(|json| serde_json::from_str(json).ok());
     let archive = details.and_then(|details: InputDetails| details.archive?.parse().ok());
     let mut hashes: Vec<_> =

@@ -1,7 +1,7 @@
 //! Runs assigned tasks and reports the end of each exactly once.
 //!
 //! Enforces time limits and stops for every task type, and protects the node from handlers that panic or never return.
-//! Permissions and retries are up to the caller of [`Executor::start`].
+//! Permissions and retries are up to the caller of [`TaskExecutor::start`].
 
 mod outcome;
 mod payload;
@@ -11,7 +11,7 @@ mod watchdog;
 #[cfg(test)]
 mod tests;
 
-pub use outcome::{Outcome, StopReason};
+pub use outcome::{AttemptStopReason, ExecutionOutcome};
 
 use crate::base::boxed;
 use crate::running::conventions::PURE_TASK_TYPES;
@@ -26,9 +26,15 @@ use tokio::time::Instant;
 use tracing::Instrument;
 
 use crate::running::handlers::{
-    BlobAccess, ErrorClass, Registry, SandboxAsk, TaskError, TaskInfo, TaskLimits, TaskSink,
+    BlobAccess, ErrorClass, HandlerRegistry, SandboxOptions, TaskError, TaskInfo, TaskLimits, TaskSink,
 };
-use run::Run;
+use run::RunningAttempt;
+
+// The names of earlier releases.
+pub use self::{
+    AttemptAssignment as Assignment, AttemptListener as Listener, AttemptStopReason as StopReason,
+    ExecutionOutcome as Outcome, TaskExecutor as Executor,
+};
 
 /// Limits of an executor.
 #[derive(Debug, Clone)]
@@ -61,7 +67,7 @@ impl Default for ExecutorLimits {
 
 /// One attempt to run a task.
 #[derive(Debug, Clone)]
-pub struct Assignment {
+pub struct AttemptAssignment {
     /// The task's id.
     pub task: Arc<str>,
     /// The lease's epoch; also the fencing token.
@@ -76,22 +82,22 @@ pub struct Assignment {
     pub timeout: Duration,
     /// W3C `traceparent` of the attempt's span; processes see it as `RC_TRACEPARENT`.
     pub traceparent: Option<String>,
-    /// The task's wishes for its sandbox.
-    pub sandbox: SandboxAsk,
+    /// The task's sandbox options.
+    pub sandbox: SandboxOptions,
     /// More environment variables for the task's processes, besides `RC_TASK_ID`, `RC_TASK_EPOCH`, `RC_TASK_ATTEMPT`
     /// and `RC_TRACEPARENT`.
     pub env: Vec<(String, String)>,
     /// Receives progress, output and usage directly, without a queue.
-    pub listener: Listener,
+    pub listener: AttemptListener,
 }
 
 /// Optionally follows an attempt while it runs.
 #[derive(Clone, Default)]
-pub struct Listener(pub Option<Arc<dyn TaskSink>>);
+pub struct AttemptListener(pub Option<Arc<dyn TaskSink>>);
 
-impl std::fmt::Debug for Listener {
+impl std::fmt::Debug for AttemptListener {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Listener").field(&self.0.is_some()).finish()
+        f.debug_tuple("AttemptListener").field(&self.0.is_some()).finish()
     }
 }
 
@@ -123,31 +129,31 @@ pub enum ExecutorEvent {
         /// The assignment's epoch.
         epoch: u64,
         /// How it ended.
-        outcome: Outcome,
+        outcome: ExecutionOutcome,
     },
 }
 
 /// Running attempts by task and epoch.
-type Running = HashMap<(Arc<str>, u64), Arc<Run>>;
+type RunningAttempts = HashMap<(Arc<str>, u64), Arc<RunningAttempt>>;
 
-struct Inner {
-    registry: Registry,
+struct ExecutorInner {
+    registry: HandlerRegistry,
     limits: ExecutorLimits,
     events: mpsc::Sender<ExecutorEvent>,
     blobs: Option<Arc<dyn BlobAccess>>,
-    running: Mutex<Running>,
+    running: Mutex<RunningAttempts>,
     /// Notified when the first attempt starts after a time with none.
     wake: Arc<Notify>,
 }
 
-impl Inner {
+impl ExecutorInner {
     /// No code that can panic runs under the lock, so a poisoned one is still valid.
-    fn running(&self) -> MutexGuard<'_, Running> {
+    fn running(&self) -> MutexGuard<'_, RunningAttempts> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Removes an attempt from the table. A refused attempt is not in it, but a later one with the same key may be.
-    fn unlist(&self, run: &Run) {
+    fn unlist(&self, run: &RunningAttempt) {
         let mut running = self.running();
         if running.get(&run.key()).is_some_and(|listed| std::ptr::eq(Arc::as_ptr(listed), run)) {
             running.remove(&run.key());
@@ -155,14 +161,14 @@ impl Inner {
     }
 
     /// Attempts that should have ended long ago; `None` if nothing runs.
-    fn overdue(&self, now: Instant) -> Option<Vec<Arc<Run>>> {
+    fn overdue(&self, now: Instant) -> Option<Vec<Arc<RunningAttempt>>> {
         let running = self.running();
         let overdue = || running.values().filter(|run| run.is_overdue(now)).cloned().collect();
         (!running.is_empty()).then(overdue)
     }
 
     /// Reports the end of an attempt once. Both the attempt itself and the watchdog may call this.
-    async fn finish(&self, run: &Run, outcome: Outcome) {
+    async fn finish(&self, run: &RunningAttempt, outcome: ExecutionOutcome) {
         if !run.close() {
             return;
         }
@@ -173,7 +179,7 @@ impl Inner {
     }
 }
 
-impl Drop for Inner {
+impl Drop for ExecutorInner {
     /// Wakes the watchdog, which only holds a weak reference, so that it can end.
     fn drop(&mut self) {
         self.wake.notify_one();
@@ -181,37 +187,37 @@ impl Drop for Inner {
 }
 
 /// Runs tasks. Dropping it stops none of them; call [`stop_all`](Self::stop_all) first.
-pub struct Executor {
-    inner: Arc<Inner>,
+pub struct TaskExecutor {
+    inner: Arc<ExecutorInner>,
     runtime: Handle,
 }
 
-impl Executor {
+impl TaskExecutor {
     /// Creates an executor on the current runtime. Panics outside of one (in tokio).
-    pub fn new(registry: Registry, limits: ExecutorLimits, events: mpsc::Sender<ExecutorEvent>) -> Self {
+    pub fn new(registry: HandlerRegistry, limits: ExecutorLimits, events: mpsc::Sender<ExecutorEvent>) -> Self {
         Self::with_blobs(registry, limits, events, None)
     }
 
     /// Creates an executor whose handlers can read and store blobs.
     pub fn with_blobs(
-        registry: Registry,
+        registry: HandlerRegistry,
         limits: ExecutorLimits,
         events: mpsc::Sender<ExecutorEvent>,
         blobs: Option<Arc<dyn BlobAccess>>,
     ) -> Self {
         let runtime = Handle::current();
         let wake = Arc::new(Notify::new());
-        let inner = Arc::new(Inner { registry, limits, events, blobs, running: Mutex::default(), wake });
+        let inner = Arc::new(ExecutorInner { registry, limits, events, blobs, running: Mutex::default(), wake });
         boxed::spawn_on(&runtime, watchdog::watch(Arc::downgrade(&inner), Arc::clone(&inner.wake)));
         Self { inner, runtime }
     }
 
     /// Starts an attempt and returns at once. Exactly one `Finished` follows, even if the task type is unknown or there
     /// is no room. Returns `false` and does nothing if this task already runs here in this epoch.
-    pub fn start(&self, assignment: Assignment) -> bool {
+    pub fn start(&self, assignment: AttemptAssignment) -> bool {
         let inner = &self.inner;
         let handler = inner.registry.get(&assignment.task_type).cloned();
-        let run = Arc::new(Run::new(inner, &assignment));
+        let run = Arc::new(RunningAttempt::new(inner, &assignment));
         let mut running = inner.running();
         if running.contains_key(&run.key()) {
             return false;
@@ -231,7 +237,10 @@ impl Executor {
             (_, refusal) => {
                 drop(running);
                 let error = refusal.unwrap_or_else(TaskError::stopped);
-                boxed::spawn_on(&self.runtime, async move { inner.finish(&run, Outcome::unable(error)).await });
+                boxed::spawn_on(
+                    &self.runtime,
+                    async move { inner.finish(&run, ExecutionOutcome::unable(error)).await },
+                );
                 return true;
             }
         };
@@ -262,7 +271,7 @@ impl Executor {
 
     /// Asks an attempt to stop, and ends it by force after `grace`. `Finished` reports when it is over. If it is
     /// stopped several times, the first reason counts. Returns `false` if the attempt does not run here.
-    pub fn stop(&self, task: &str, epoch: u64, why: StopReason, grace: Duration) -> bool {
+    pub fn stop(&self, task: &str, epoch: u64, why: AttemptStopReason, grace: Duration) -> bool {
         let run = self.inner.running().get(&(task.into(), epoch)).cloned();
         run.is_some_and(|run| {
             run.stop(why, grace);
@@ -278,7 +287,7 @@ impl Executor {
     }
 
     /// Stops all running attempts.
-    pub fn stop_all(&self, why: StopReason, grace: Duration) {
+    pub fn stop_all(&self, why: AttemptStopReason, grace: Duration) {
         let runs: Vec<_> = self.inner.running().values().cloned().collect();
         for run in runs {
             run.stop(why, grace);
@@ -291,13 +300,13 @@ impl Executor {
     }
 
     /// The handlers, by task type.
-    pub fn registry(&self) -> &Registry {
+    pub fn registry(&self) -> &HandlerRegistry {
         &self.inner.registry
     }
 }
 
 /// Environment variables for all processes of a task.
-fn task_env(assignment: &Assignment) -> Vec<(String, String)> {
+fn task_env(assignment: &AttemptAssignment) -> Vec<(String, String)> {
     let own = [
         ("RC_TASK_ID", Some(assignment.task.to_string())),
         ("RC_TASK_EPOCH", Some(assignment.epoch.to_string())),
@@ -308,7 +317,7 @@ fn task_env(assignment: &Assignment) -> Vec<(String, String)> {
     own.chain(assignment.env.iter().cloned()).collect()
 }
 
-fn task_info(assignment: &Assignment) -> TaskInfo {
+fn task_info(assignment: &AttemptAssignment) -> TaskInfo {
     TaskInfo {
         task: assignment.task.clone(),
         attempt: assignment.attempt,

@@ -1,4 +1,4 @@
-//! Runs tasks by type: one [`TaskHandler`] per task type, kept in a [`Registry`].
+//! Runs tasks by type: one [`TaskHandler`] per task type, kept in a [`HandlerRegistry`].
 //!
 //! A handler takes one payload and a [`TaskContext`] and returns one value or one [`TaskError`]. Leases, retries,
 //! queues and the network are unknown to it. The executor enforces time limits, stops tasks and catches panics.
@@ -27,20 +27,29 @@ pub mod wasm;
 #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
 pub mod workers;
 
+// The names of earlier releases.
+pub use self::{
+    CapturedOutput as Captured, HandlerRegistry as Registry, OutputStream as Stream, PayloadFields as Fields,
+    SandboxOptions as SandboxAsk, TaskPermission as Permission,
+};
+
 /// The restrictions that a task can ask of its sandbox.
 pub mod ask {
-    pub use crate::model::task_limits::{CPU, FILE_SIZE, FILESYSTEM, MEMORY, NETWORK, SandboxAsk};
+    pub use crate::model::task_limits::{CPU, FILE_SIZE, FILESYSTEM, MEMORY, NETWORK, SandboxOptions};
+
+    // The names of earlier releases.
+    pub use self::SandboxOptions as SandboxAsk;
 }
 
 pub use crate::base::usage::ResourceUsage;
 pub use crate::model::handler::{
-    BlobAccess, Captured, Permission, Stream, TaskContext, TaskHandler, TaskInfo, TaskSink,
+    BlobAccess, CapturedOutput, OutputStream, TaskContext, TaskHandler, TaskInfo, TaskPermission, TaskSink,
 };
-pub use crate::model::payload_fields::{Fields, PassedOn};
+pub use crate::model::payload_fields::{PassedOn, PayloadFields};
 pub use crate::model::task_error::{ErrorClass, TaskError};
-pub use crate::model::task_limits::{SandboxAsk, TaskLimits};
+pub use crate::model::task_limits::{SandboxOptions, TaskLimits};
 pub use rc_scheduler::DeviceFault;
-pub use registry::{Registry, RegistryError};
+pub use registry::{HandlerRegistry, RegistryError};
 pub(crate) use setup::{HandlerSetup, SetupError};
 
 use std::sync::Arc;
@@ -52,7 +61,7 @@ use std::sync::Arc;
 pub(crate) fn built_in_handlers(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHandler>>, SetupError> {
     let system_info = system_info::SystemInfo::new(Arc::clone(&setup.describe_device));
     let mut handlers: Vec<Arc<dyn TaskHandler>> =
-        vec![Arc::new(echo::Echo), Arc::new(sleep::Sleep), Arc::new(system_info)];
+        vec![Arc::new(echo::EchoHandler), Arc::new(sleep::SleepHandler), Arc::new(system_info)];
     handlers.extend(setup.command.clone());
     #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
     handlers.extend(setup::processes(setup)?);
@@ -67,8 +76,8 @@ pub(crate) fn built_in_handlers(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::running::handlers::echo::Echo;
-    use crate::running::handlers::sleep::Sleep;
+    use crate::running::handlers::echo::EchoHandler;
+    use crate::running::handlers::sleep::SleepHandler;
     use crate::running::handlers::system_info::SystemInfo;
     use serde_json::Value;
 
@@ -87,7 +96,7 @@ mod tests {
     #[test]
     fn a_handler_finds_its_descriptor_by_name() {
         let system_info = SystemInfo::new(Arc::new(|| Value::Null));
-        let pure: [&dyn TaskHandler; 3] = [&Echo, &Sleep, &system_info];
+        let pure: [&dyn TaskHandler; 3] = [&EchoHandler, &SleepHandler, &system_info];
         for handler in pure {
             assert!(!handler.side_effects(), "{}", handler.task_type());
         }

@@ -3,14 +3,15 @@
 //! that accepted the task, so that whatever they received survives the loss of the first device. Anyone in the cluster
 //! can follow it.
 //!
-//! [`journal`] keeps the output of one attempt, [`readers`] knows who reads it, [`book`] keeps all journals within their
-//! limits, [`wire`] is the protocol between devices, [`serve`] answers requests, and [`copy`] sends copies. The driver,
-//! which knows where a task runs, finds the device to read from. Nothing here wakes up while nothing is written.
+//! [`journal`] keeps the output of one attempt, [`readers`] knows who reads it, [`log_store`] keeps all journals within
+//! their limits, [`wire`] is the protocol between devices, [`serve`] answers requests, and [`copy`] sends copies. The
+//! driver, which knows where a task runs, finds the device to read from. Nothing here wakes up while nothing is
+//! written.
 
-mod book;
 mod copy;
 mod journal;
 mod log_event;
+mod log_store;
 mod readers;
 mod serve;
 mod wire;
@@ -18,17 +19,17 @@ mod wire;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use journal::Piece;
-pub use log_event::{LiveState, LogEvent};
-pub(crate) use wire::{Frame, Request, hear};
+pub(crate) use journal::OutputChunk;
+pub use log_event::{AttemptProgress, LogEvent};
+pub(crate) use wire::{LiveFrame, LiveRequest, fuzz_decode};
 
 use crate::base::boxed;
-use crate::base::network::{Network, Stream as NetworkStream};
+use crate::base::network::{PeerNetwork, PeerStream};
 use crate::base::side_protocol::StreamKind;
 use crate::base::usage::ResourceUsage;
-use crate::running::handlers::{Stream, TaskSink};
+use crate::running::handlers::{OutputStream, TaskSink};
 use async_trait::async_trait;
-use book::{Book, Key, Reading};
+use log_store::{AttemptKey, LiveLogSlice, LiveLogStore};
 use rc_scheduler::{DeviceId, Epoch, TaskId};
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -38,6 +39,9 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::{Notify, Semaphore, watch};
+
+// The names of earlier releases.
+pub use self::{AttemptProgress as LiveState, LiveService as Live};
 
 /// Longest wait for a follower that does not read.
 pub(crate) const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -50,7 +54,7 @@ const NEAR_BYTES: usize = 64 * 1024;
 
 /// The parts of a task's record that decide who may send copies of its output and who gets them.
 #[async_trait]
-pub(crate) trait Leases: Send + Sync {
+pub(crate) trait LeaseLookup: Send + Sync {
     /// The device that received a lease, if this device has the task's record with that lease.
     async fn holder(&self, task: TaskId, epoch: Epoch) -> Option<DeviceId>;
     /// The devices that get a copy of an attempt's output; empty if the node is stopping.
@@ -58,31 +62,31 @@ pub(crate) trait Leases: Send + Sync {
 }
 
 /// Wakes the task that sends copies, and names the attempts with new data.
-type Due = (Arc<Notify>, HashSet<Key>);
+type PendingCopies = (Arc<Notify>, HashSet<AttemptKey>);
 
-struct Inner {
+struct LiveServiceInner {
     me: DeviceId,
     runtime: Runtime,
-    network: Arc<dyn Network>,
-    book: Mutex<Book>,
+    network: Arc<dyn PeerNetwork>,
+    book: Mutex<LiveLogStore>,
     /// Notified when an attempt begins on this device.
     begun: Notify,
     /// For each device, the attempts with data it has not received, and the signal for the task that sends it.
-    due: Mutex<HashMap<DeviceId, Due>>,
+    due: Mutex<HashMap<DeviceId, PendingCopies>>,
     followers: Semaphore,
     copying: Semaphore,
     /// Number of readers so far; gives each one its id.
     readers: AtomicU64,
-    leases: OnceLock<Arc<dyn Leases>>,
+    leases: OnceLock<Arc<dyn LeaseLookup>>,
 }
 
 /// The live data of a node; a cheap clone.
 #[derive(Clone)]
-pub struct Live(Arc<Inner>);
+pub struct LiveService(Arc<LiveServiceInner>);
 
-impl std::fmt::Debug for Live {
+impl std::fmt::Debug for LiveService {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Live").field(&self.0.me).finish()
+        f.debug_tuple("LiveService").field(&self.0.me).finish()
     }
 }
 
@@ -91,10 +95,10 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Live {
+impl LiveService {
     /// For the device `me`, within a tokio runtime.
-    pub(crate) fn new(me: DeviceId, network: Arc<dyn Network>) -> Self {
-        Self(Arc::new(Inner {
+    pub(crate) fn new(me: DeviceId, network: Arc<dyn PeerNetwork>) -> Self {
+        Self(Arc::new(LiveServiceInner {
             me,
             runtime: Runtime::current(),
             network,
@@ -114,7 +118,7 @@ impl Live {
     }
 
     /// Sets who knows the leases; until then no copies are accepted.
-    pub(crate) fn ask(&self, leases: Arc<dyn Leases>) {
+    pub(crate) fn ask(&self, leases: Arc<dyn LeaseLookup>) {
         // Set once, when the node starts.
         let _ = self.0.leases.set(leases);
     }
@@ -125,7 +129,7 @@ impl Live {
         let key = (task, epoch);
         locked(&self.0.book).begin(key, patience);
         self.0.begun.notify_waiters();
-        Arc::new(Writer { live: self.clone(), key })
+        Arc::new(LiveWriter { live: self.clone(), key })
     }
 
     /// An attempt on this device goes on under a later lease, with the output so far.
@@ -145,7 +149,7 @@ impl Live {
     }
 
     /// Finds out which devices get a copy of an attempt that has started writing.
-    fn find_out(&self, key: Key) {
+    fn find_out(&self, key: AttemptKey) {
         let Some(leases) = self.0.leases.get().cloned() else { return };
         let live = self.clone();
         boxed::spawn_on(&self.0.runtime, async move {
@@ -155,23 +159,23 @@ impl Live {
         });
     }
 
-    fn read(&self, key: Key, from: u64, bytes_max: usize) -> Option<Reading> {
+    fn read(&self, key: AttemptKey, from: u64, bytes_max: usize) -> Option<LiveLogSlice> {
         locked(&self.0.book).read(key, from, bytes_max)
     }
 
-    fn signal(&self, key: Key) -> Option<watch::Receiver<()>> {
+    fn signal(&self, key: AttemptKey) -> Option<watch::Receiver<()>> {
         locked(&self.0.book).signal(key)
     }
 
     /// Serves a stream that a peer opened for live data.
-    pub(crate) fn serve_stream(&self, peer: DeviceId, stream: Box<dyn NetworkStream>) {
+    pub(crate) fn serve_stream(&self, peer: DeviceId, stream: Box<dyn PeerStream>) {
         boxed::spawn_on(&self.0.runtime, serve::serve(self.clone(), peer, stream));
     }
 
     /// Opens a stream to a device, which may be this one, and sends a request.
-    pub(crate) async fn open(&self, device: DeviceId, request: wire::Request) -> io::Result<Box<dyn NetworkStream>> {
+    pub(crate) async fn open(&self, device: DeviceId, request: wire::LiveRequest) -> io::Result<Box<dyn PeerStream>> {
         let mut first = Vec::new();
-        let mut stream: Box<dyn NetworkStream> = if device == self.0.me {
+        let mut stream: Box<dyn PeerStream> = if device == self.0.me {
             let (near, far) = tokio::io::duplex(NEAR_BYTES);
             self.serve_stream(device, Box::new(far));
             Box::new(near)
@@ -187,15 +191,15 @@ impl Live {
 }
 
 /// Receives the live data of one attempt.
-struct Writer {
-    live: Live,
+struct LiveWriter {
+    live: LiveService,
     /// As it started: it may have another name by now.
-    key: Key,
+    key: AttemptKey,
 }
 
-impl TaskSink for Writer {
+impl TaskSink for LiveWriter {
     fn progress(&self, percent: u8, text: &str) {
-        let change = |state: &mut LiveState| {
+        let change = |state: &mut AttemptProgress| {
             state.percent = Some(percent);
             text.clone_into(&mut state.text);
         };
@@ -204,7 +208,7 @@ impl TaskSink for Writer {
         book.update_state(key, change, true);
     }
 
-    fn output(&self, stream: Stream, chunk: &[u8]) {
+    fn output(&self, stream: OutputStream, chunk: &[u8]) {
         let mut book = locked(&self.live.0.book);
         let key = book.name(self.key);
         let (copies, ask) = book.write(key, stream, chunk);

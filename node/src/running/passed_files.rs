@@ -1,8 +1,8 @@
 //! Passes the files that one command left on to the next: all of them, with their modes and dates. The list `files` of
 //! a result has neither these nor the files in its archive.
 
-use super::fill::{FillError, references};
-use super::placeholder::{Part, Reference, Step, parts};
+use super::interpolate::{InterpolationError, references};
+use super::placeholder::{PathStep, ResultReference, StringPart, parts};
 use crate::base::file_details::{DETAILS_VARIABLE, FileDetails};
 use crate::model::command_payload::CommandPayload;
 use crate::model::command_result::ResultFiles;
@@ -13,10 +13,10 @@ use std::collections::BTreeMap;
 /// The files in the stored output of a task.
 fn files_of(body: &str) -> ResultFiles {
     #[derive(Deserialize)]
-    struct Body {
+    struct ProducedFilesBody {
         result: ResultFiles,
     }
-    serde_json::from_str::<Body>(body).map(|body| body.result).unwrap_or_default()
+    serde_json::from_str::<ProducedFilesBody>(body).map(|body| body.result).unwrap_or_default()
 }
 
 /// Why the list and the archive lack files that the command left.
@@ -25,15 +25,16 @@ fn gap(left: &ResultFiles) -> Option<String> {
     left.limit.clone().or_else(|| left.skipped.first().cloned()).or(old)
 }
 
-fn is_whole_list(reference: &Reference) -> bool {
-    matches!(&reference.path[..], [Step::Field(root), Step::Field(field)] if root == "result" && field == "files")
+fn is_whole_list(reference: &ResultReference) -> bool {
+    matches!(&reference.path[..], [PathStep::Field(root), PathStep::Field(field)]
+        if root == "result" && field == "files")
 }
 
 /// The placeholder that is all of a command's `in`.
-fn whole_input(payload: &str) -> Option<Reference> {
+fn whole_input(payload: &str) -> Option<ResultReference> {
     let text: String = CommandPayload::decode(payload.as_bytes()).files.read_as()?;
     match &parts(&text).ok()?[..] {
-        [Part::Result(reference)] => Some(reference.clone()).filter(is_whole_list),
+        [StringPart::Result(reference)] => Some(reference.clone()).filter(is_whole_list),
         _ => None,
     }
 }
@@ -48,7 +49,7 @@ pub(crate) fn with_passed_files(
     payload: &str,
     filled: String,
     bodies: &BTreeMap<String, String>,
-) -> Result<String, FillError> {
+) -> Result<String, InterpolationError> {
     if !payload.contains("files") {
         return Ok(filled);
     }
@@ -61,7 +62,7 @@ pub(crate) fn with_passed_files(
             (left.archive.is_some() && whole.as_ref() != Some(&reference)).then_some(why)
         };
         if let Some(why) = gap(left).or_else(packed) {
-            return Err(FillError::Missing {
+            return Err(InterpolationError::Missing {
                 why: format!("lacks files of task `{}`: {why}", reference.task),
                 reference,
             });
@@ -102,7 +103,7 @@ fn with_details(filled: &str, whole: Option<&ResultFiles>, all: &BTreeMap<&Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::running::fill::fill;
+    use crate::running::interpolate::fill;
     use serde_json::json;
 
     fn passed(task_type: &str, payload: &Value, more: &Value) -> Result<Value, String> {

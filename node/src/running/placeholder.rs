@@ -5,6 +5,9 @@ use crate::base::names;
 use data_encoding::BASE64URL_NOPAD;
 use std::fmt;
 
+// The names of earlier releases.
+pub use self::{MalformedPlaceholder as Malformed, PathStep as Step, ResultReference as Reference, StringPart as Part};
+
 /// Longest name of a variable or task, characters.
 pub const NAME_CHARS_MAX: usize = names::NAME_CHARS_MAX;
 /// Signs in the name of a variable. Braces around other text are more likely meant for another program.
@@ -18,22 +21,22 @@ const STEPS_MAX: usize = 32;
 
 /// A part of a string.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum StringPart {
     /// Literal text.
     Text(String),
     /// A placeholder for a variable.
     Variable(String),
     /// A placeholder for the result of a task.
-    Result(Reference),
+    Result(ResultReference),
 }
 
 /// A reference to the result of a task: `tasks.NAME.result.files[0].blob`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reference {
+pub struct ResultReference {
     /// The task's name.
     pub task: String,
     /// The path to the value within the task's output. It starts with one of [`ROOTS`].
-    pub path: Vec<Step>,
+    pub path: Vec<PathStep>,
 }
 
 /// The parts of a task's output: the handler's result, the two output streams, and the blobs it stored.
@@ -41,19 +44,19 @@ pub const ROOTS: [&str; 4] = ["result", "stdout", "stderr", "blobs"];
 
 /// One step into a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum PathStep {
     /// A field of an object. If the name consists of digits, it can also be an index in a list.
     Field(String),
     /// An index in a list, starting at 0.
     Place(usize),
 }
 
-impl fmt::Display for Reference {
+impl fmt::Display for ResultReference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "tasks.{}", self.task)?;
         self.path.iter().try_for_each(|step| match step {
-            Step::Field(name) => write!(f, ".{name}"),
-            Step::Place(place) => write!(f, "[{place}]"),
+            PathStep::Field(name) => write!(f, ".{name}"),
+            PathStep::Place(place) => write!(f, "[{place}]"),
         })
     }
 }
@@ -61,16 +64,16 @@ impl fmt::Display for Reference {
 /// A string with an invalid placeholder.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Malformed(String);
+pub struct MalformedPlaceholder(String);
 
 const OPEN: &str = "{{";
 const CLOSE: &str = "}}";
 
-/// Splits a string into its parts. Without placeholders, the result is a single [`Part::Text`].
+/// Splits a string into its parts. Without placeholders, the result is a single [`StringPart::Text`].
 ///
 /// # Errors
 /// A placeholder is not closed or not valid.
-pub fn parts(text: &str) -> Result<Vec<Part>, Malformed> {
+pub fn parts(text: &str) -> Result<Vec<StringPart>, MalformedPlaceholder> {
     let (mut parts, mut plain, mut rest) = (Vec::new(), String::new(), text);
     while let Some(at) = rest.find(OPEN) {
         plain.push_str(&rest[..at]);
@@ -82,17 +85,19 @@ pub fn parts(text: &str) -> Result<Vec<Part>, Malformed> {
         }
         let end = rest.find(CLOSE).ok_or_else(|| {
             let shown: String = rest.chars().take(24).collect();
-            Malformed(format!("`{{{{{shown}` has no closing `}}}}` (write `{{{{{{{{` for two literal braces)"))
+            MalformedPlaceholder(format!(
+                "`{{{{{shown}` has no closing `}}}}` (write `{{{{{{{{` for two literal braces)"
+            ))
         })?;
         if !plain.is_empty() {
-            parts.push(Part::Text(std::mem::take(&mut plain)));
+            parts.push(StringPart::Text(std::mem::take(&mut plain)));
         }
         parts.push(placeholder(rest[..end].trim())?);
         rest = &rest[end + CLOSE.len()..];
     }
     plain.push_str(rest);
     if !plain.is_empty() || parts.is_empty() {
-        parts.push(Part::Text(plain));
+        parts.push(StringPart::Text(plain));
     }
     Ok(parts)
 }
@@ -126,11 +131,11 @@ pub(crate) fn original(name: &str) -> String {
     decoded().filter(is_original).unwrap_or_else(|| name.to_owned())
 }
 
-fn placeholder(inside: &str) -> Result<Part, Malformed> {
-    let bad = |why: &str| Malformed(format!("`{{{{{inside}}}}}`: {why}"));
+fn placeholder(inside: &str) -> Result<StringPart, MalformedPlaceholder> {
+    let bad = |why: &str| MalformedPlaceholder(format!("`{{{{{inside}}}}}`: {why}"));
     let Some(rest) = inside.strip_prefix("tasks.") else {
         if let Ok(name) = names::checked(inside, VARIABLE_SIGNS) {
-            return Ok(Part::Variable(name));
+            return Ok(StringPart::Variable(name));
         }
         return Err(bad("is neither a variable nor `tasks.NAME.result` (write `{{{{` for two literal braces)"));
     };
@@ -139,28 +144,28 @@ fn placeholder(inside: &str) -> Result<Part, Malformed> {
         .ok_or_else(|| bad("add `.result`, `.stdout`, `.stderr` or `.blobs` after the task's name"))?;
     let task = names::checked(task, TASK_SIGNS).map_err(|why| bad(&format!("the task's name {why}")))?;
     let path = steps(path).ok_or_else(|| bad("write the path as `.field` and `[0]`"))?;
-    let root = matches!(path.first(), Some(Step::Field(root)) if ROOTS.contains(&root.as_str()));
+    let root = matches!(path.first(), Some(PathStep::Field(root)) if ROOTS.contains(&root.as_str()));
     if !root {
         return Err(bad(&format!("a task's output has {}", ROOTS.join(", "))));
     }
     if path.len() > STEPS_MAX {
         return Err(bad(&format!("the path has more than {STEPS_MAX} steps")));
     }
-    Ok(Part::Result(Reference { task: original(&task), path }))
+    Ok(StringPart::Result(ResultReference { task: original(&task), path }))
 }
 
 /// Parses a path such as `result.files[0].blob`.
-fn steps(path: &str) -> Option<Vec<Step>> {
+fn steps(path: &str) -> Option<Vec<PathStep>> {
     let mut steps = Vec::new();
     for part in path.split('.') {
         let (field, mut places) = part.split_at(part.find('[').unwrap_or(part.len()));
         if field.is_empty() || field.contains(']') {
             return None;
         }
-        steps.push(Step::Field(field.to_owned()));
+        steps.push(PathStep::Field(field.to_owned()));
         while !places.is_empty() {
             let (place, rest) = places.strip_prefix('[')?.split_once(']')?;
-            steps.push(Step::Place(place.parse().ok()?));
+            steps.push(PathStep::Place(place.parse().ok()?));
             places = rest;
         }
     }
@@ -175,9 +180,9 @@ mod tests {
         match parts(text) {
             Ok(parts) => {
                 let shown = parts.into_iter().map(|part| match part {
-                    Part::Text(text) => format!("{text:?}"),
-                    Part::Variable(name) => format!("${name}"),
-                    Part::Result(reference) => format!("<{reference}>"),
+                    StringPart::Text(text) => format!("{text:?}"),
+                    StringPart::Variable(name) => format!("${name}"),
+                    StringPart::Result(reference) => format!("<{reference}>"),
                 });
                 shown.collect::<Vec<_>>().join(" ")
             }
@@ -237,7 +242,7 @@ mod tests {
     fn escaped_text_is_read_back() {
         for text in ["", "{{a}}", "{{{{", "{", "{{{", "x{{y}} {{{{z", "}}"] {
             let back = parts(&escaped(text)).unwrap();
-            assert_eq!(back, [Part::Text(text.to_owned())], "{text}");
+            assert_eq!(back, [StringPart::Text(text.to_owned())], "{text}");
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Starts and stops the processes of tasks, isolated as well as this device can.
 //!
-//! A [`Shelter`] starts commands and other programs that the node does not trust; [`Tier`] says how they are isolated.
-//! [`PlainLauncher`] starts the node's own worker processes, which get a process group, limits, a clean environment and
-//! die with the node. A worker first calls [`restrict_worker`], after which it can only compute and use its pipes.
+//! A [`Sandbox`] starts commands and other programs that the node does not trust; [`SandboxTier`] says how they are
+//! isolated. [`PlainLauncher`] starts the node's own worker processes, which get a process group, limits, a clean
+//! environment and die with the node. A worker first calls [`restrict_worker`], after which it can only compute and use
+//! its pipes.
 //!
 //! Only this module uses `unsafe`: the steps between fork and exec, `wait4`, [`give_back_memory`] and a look at ignored
 //! signals have no safe form.
@@ -11,6 +12,8 @@
 
 #[cfg(unix)]
 mod groups;
+#[cfg(unix)]
+mod launcher;
 #[cfg(unix)]
 mod limits;
 #[cfg(all(
@@ -31,8 +34,6 @@ mod plain;
 #[cfg(unix)]
 mod process;
 mod report;
-#[cfg(unix)]
-mod shelter;
 #[cfg(unix)]
 mod survivors;
 #[cfg(unix)]
@@ -89,7 +90,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 #[cfg(unix)]
-pub use groups::{Group, GroupLimits, Groups, MemoryKills};
+pub use groups::{CgroupFactory, GroupLimits, MemoryKills, TaskCgroup};
+#[cfg(unix)]
+pub use launcher::{Sandbox, SandboxConfig};
 #[cfg(unix)]
 pub use memory::give_back as give_back_memory;
 #[cfg(target_os = "linux")]
@@ -99,10 +102,8 @@ pub use plain::PlainLauncher;
 #[cfg(unix)]
 pub use platform::restrict_worker;
 #[cfg(unix)]
-pub use process::{Exit, Process};
+pub use process::{ProcessExit, SandboxedProcess};
 pub use report::SandboxReport;
-#[cfg(unix)]
-pub use shelter::{Shelter, ShelterConfig};
 #[cfg(unix)]
 pub(crate) use sys::ignores;
 #[cfg(unix)]
@@ -112,7 +113,16 @@ pub use tree::TreeUsage;
 #[cfg(unix)]
 pub use user::{TaskUser, task_user};
 #[cfg(unix)]
-pub use worker::{Restricted, WorkerGrants};
+pub use worker::{WorkerGrants, WorkerRestrictions};
+
+// The names of earlier releases.
+#[cfg(unix)]
+pub use self::{
+    AccessPolicy as Hold, CgroupFactory as Groups, ProcessExit as Exit, ProcessLauncher as Launcher,
+    Sandbox as Shelter, SandboxConfig as ShelterConfig, SandboxedProcess as Process, TaskCgroup as Group,
+    WorkerRestrictions as Restricted,
+};
+pub use self::{ProgramSpec as Program, SandboxTier as Tier};
 
 /// Path of the work directory, as a program with its own file system sees it. `/tmp` is a link to it.
 #[cfg(unix)]
@@ -123,7 +133,7 @@ pub const SPAWNER_KIND: &str = "spawner";
 
 /// How programs are isolated on this device. The number is the device record's `sandbox_level`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub enum Tier {
+pub enum SandboxTier {
     /// Limits, a clean environment and a process group. A program can reach everything its user can.
     #[default]
     Limits = 0,
@@ -134,7 +144,7 @@ pub enum Tier {
     Namespaces = 2,
 }
 
-impl Tier {
+impl SandboxTier {
     /// The name to show to people.
     pub fn text(self) -> &'static str {
         match self {
@@ -145,10 +155,10 @@ impl Tier {
     }
 }
 
-/// The files and networks that a program may reach. Enforced from [`Tier::Filters`] up.
+/// The files and networks that a program may reach. Enforced from [`SandboxTier::Filters`] up.
 #[cfg(unix)]
 #[derive(Debug)]
-pub struct Hold {
+pub struct AccessPolicy {
     /// The program's work directory: an absolute path to an existing directory that belongs to the program's user.
     pub work: PathBuf,
     /// Whether it may open IPv4 and IPv6 sockets.
@@ -179,14 +189,14 @@ pub struct ProcessLimits {
 
 /// A program to run. Its environment is exactly `env`: nothing is inherited.
 #[derive(Debug, Clone)]
-pub struct Program {
+pub struct ProgramSpec {
     /// The program, looked up in the `PATH` of `env` if it has no slash.
     pub program: OsString,
     /// Its arguments, without the program name.
     pub args: Vec<OsString>,
     /// Its environment.
     pub env: Vec<(OsString, OsString)>,
-    /// Its working directory. With a [`Hold`], a relative path is below the work directory.
+    /// Its working directory. With an [`AccessPolicy`], a relative path is below the work directory.
     pub cwd: PathBuf,
     /// Whether stdin is a pipe; otherwise it is `/dev/null`.
     pub stdin: bool,
@@ -226,12 +236,12 @@ pub const PIPE_GRACE: Duration = Duration::from_millis(500);
 /// Starts processes.
 #[cfg(unix)]
 #[async_trait::async_trait]
-pub trait Launcher: Send + Sync {
+pub trait ProcessLauncher: Send + Sync {
     /// Starts a program as the leader of its own process group.
     ///
     /// # Errors
     /// The program could not be started.
-    async fn launch(&self, program: Program) -> Result<Process, LaunchError>;
+    async fn launch(&self, program: ProgramSpec) -> Result<SandboxedProcess, LaunchError>;
 }
 
 /// Path of the running program. Still works after an update has replaced its file.

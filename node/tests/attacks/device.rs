@@ -2,7 +2,7 @@
 
 use rc_node::blobs::BodyBlobs;
 use rc_node::node::{Node, NodeConfig};
-use rc_scheduler::{ErrorClass, NewTask, RetryPolicy, Span, Status, TaskSpec};
+use rc_scheduler::{ErrorClass, NewTask, RetryPolicy, Status, TaskSpec, TimeSpan};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,7 +52,7 @@ impl Device {
     /// Runs a task once, with a time limit of `seconds`.
     pub(crate) async fn run_for(&self, seconds: u64, task_type: &str, payload: &[u8]) -> End {
         let retry = RetryPolicy { max_retries: 0, ..RetryPolicy::default() };
-        let timeout = Span::from_secs(seconds);
+        let timeout = TimeSpan::from_secs(seconds);
         let spec = TaskSpec { task_type: task_type.to_owned(), retry, timeout, ..TaskSpec::default() };
         let handle = self.node.handle();
         let task = NewTask::new(spec, payload.into());

@@ -3,7 +3,7 @@
 use super::support::{config, eventually, result, task, wait};
 use async_trait::async_trait;
 use rc_node::handlers::{TaskContext, TaskError, TaskHandler};
-use rc_node::node::{Hooks, Node};
+use rc_node::node::{Node, TaskHooks};
 use rc_scheduler::{DeviceId, Status, TaskId};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
@@ -11,12 +11,12 @@ use tokio::sync::Notify;
 
 /// The calls of the hooks with their tasks, in order.
 #[derive(Default)]
-struct Heard {
+struct RecordedHooks {
     rows: Mutex<Vec<(TaskId, String)>>,
     progress: Notify,
 }
 
-impl Heard {
+impl RecordedHooks {
     fn note(&self, task: TaskId, what: String) {
         self.rows.lock().unwrap().push((task, what));
     }
@@ -26,7 +26,7 @@ impl Heard {
     }
 }
 
-impl Hooks for Heard {
+impl TaskHooks for RecordedHooks {
     fn on_submit(&self, task: TaskId) {
         self.note(task, "submit".to_owned());
     }
@@ -49,10 +49,10 @@ impl Hooks for Heard {
 }
 
 /// Reports progress, and ends once the hook was called with it.
-struct Half(Arc<Heard>);
+struct HalfwayHandler(Arc<RecordedHooks>);
 
 #[async_trait]
-impl TaskHandler for Half {
+impl TaskHandler for HalfwayHandler {
     fn task_type(&self) -> &str {
         "half"
     }
@@ -71,10 +71,10 @@ impl TaskHandler for Half {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_type_in_rust_is_offered_and_all_six_hooks_are_called_in_order() {
     let dir = tempfile::tempdir().unwrap();
-    let heard = Arc::new(Heard::default());
+    let heard = Arc::new(RecordedHooks::default());
     let mut own = config(dir.path(), "own", &[]);
-    own.handlers = vec![Arc::new(Half(Arc::clone(&heard)))];
-    own.hooks = Some(Arc::<Heard>::clone(&heard));
+    own.handlers = vec![Arc::new(HalfwayHandler(Arc::clone(&heard)))];
+    own.hooks = Some(Arc::<RecordedHooks>::clone(&heard));
     let node = Node::start(own).await.unwrap();
     let (handle, here) = (node.handle(), node.id());
     let peers = handle.peers().await.unwrap();

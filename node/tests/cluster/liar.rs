@@ -7,10 +7,10 @@ use async_trait::async_trait;
 use member::{Liar, told};
 use rc_node::handlers::{TaskContext, TaskError, TaskHandler};
 use rc_node::identity;
-use rc_node::node::{Hooks, Node};
+use rc_node::node::{Node, TaskHooks};
 use rc_scheduler::{
-    Capacity, Close, Closed, DeviceId, DeviceRecord, Fact, Grounds, Message, Released, Requirements, Status, Submitted,
-    TaskId, TaskSpec, wire,
+    Capacity, ClosedFact, DeviceId, DeviceRecord, Fact, LeaseEnd, PeerMessage, RefusalGrounds, ReleaseReason,
+    Requirements, Status, SubmittedFact, TaskId, TaskSpec, wire,
 };
 use serde_json::{Value, json};
 use std::path::Path;
@@ -19,10 +19,10 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// A task type that writes the device's name to the file that the payload names.
-struct Mark(&'static str);
+struct MarkerHandler(&'static str);
 
 #[async_trait]
-impl TaskHandler for Mark {
+impl TaskHandler for MarkerHandler {
     fn task_type(&self) -> &str {
         "mark"
     }
@@ -35,9 +35,9 @@ impl TaskHandler for Mark {
 
 /// The tasks that were started on a device.
 #[derive(Default)]
-struct Starts(Mutex<Vec<TaskId>>);
+struct StartedTasks(Mutex<Vec<TaskId>>);
 
-impl Hooks for Starts {
+impl TaskHooks for StartedTasks {
     fn on_start(&self, task: TaskId) {
         self.0.lock().unwrap().push(task);
     }
@@ -45,25 +45,25 @@ impl Hooks for Starts {
 
 /// Two honest devices and the malicious member. The first device offers `echo` and `mark` and grants nothing; the
 /// second one also grants to read files.
-struct Street {
+struct LiarCluster {
     dirs: Vec<TempDir>,
     victim: Node,
     friend: Node,
-    starts: Arc<Starts>,
+    starts: Arc<StartedTasks>,
     liar: Liar,
 }
 
-impl Street {
+impl LiarCluster {
     async fn new() -> Self {
         let dirs: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
-        let starts = Arc::new(Starts::default());
+        let starts = Arc::new(StartedTasks::default());
         let mut first = config(dirs[0].path(), "victim", &[]);
-        first.handlers = vec![Arc::new(Mark("victim"))];
-        first.hooks = Some(Arc::<Starts>::clone(&starts));
+        first.handlers = vec![Arc::new(MarkerHandler("victim"))];
+        first.hooks = Some(Arc::<StartedTasks>::clone(&starts));
         let victim = Node::start(first).await.unwrap();
         identity::join(dirs[1].path(), &victim.handle().invite().await.unwrap().parse().unwrap()).unwrap();
         let mut second = config(dirs[1].path(), "friend", &[]);
-        second.handlers = vec![Arc::new(Mark("friend"))];
+        second.handlers = vec![Arc::new(MarkerHandler("friend"))];
         second.allow.insert("read_files".to_owned());
         let friend = Node::start(second).await.unwrap();
         for node in [&victim, &friend] {
@@ -106,29 +106,29 @@ fn at(file: &Path) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_device_runs_nothing_that_it_does_not_offer_even_if_a_peer_leases_it() {
-    let street = Street::new().await;
+    let street = LiarCluster::new().await;
     let (victim, friend) = street.ids();
     let liar = street.liar.id;
     let limits = Requirements { enforced: one("cpu"), ..Requirements::default() };
     for (n, (spec, by, grounds, text)) in [
-        (spec("command"), liar, Grounds::TaskType, "refused: task type not allowed there"),
-        (spec("file_operation"), liar, Grounds::TaskType, "refused: task type not allowed there"),
-        (spec("../../mark"), liar, Grounds::TaskType, "refused: task type not allowed there"),
+        (spec("command"), liar, RefusalGrounds::TaskType, "refused: task type not allowed there"),
+        (spec("file_operation"), liar, RefusalGrounds::TaskType, "refused: task type not allowed there"),
+        (spec("../../mark"), liar, RefusalGrounds::TaskType, "refused: task type not allowed there"),
         (
             TaskSpec { required_permissions: one("system_commands"), ..spec("mark") },
             liar,
-            Grounds::Permissions,
+            RefusalGrounds::Permissions,
             "refused: permission not granted there",
         ),
         (
             TaskSpec { requirements: limits, ..spec("mark") },
             liar,
-            Grounds::Sandbox,
+            RefusalGrounds::Sandbox,
             "refused: limit not enforceable there",
         ),
         // Leases in the name of an honest device, and of the target itself.
-        (spec("command"), friend, Grounds::TaskType, "refused: task type not allowed there"),
-        (spec("command"), victim, Grounds::TaskType, "refused: task type not allowed there"),
+        (spec("command"), friend, RefusalGrounds::TaskType, "refused: task type not allowed there"),
+        (spec("command"), victim, RefusalGrounds::TaskType, "refused: task type not allowed there"),
     ]
     .into_iter()
     .enumerate()
@@ -137,7 +137,7 @@ async fn a_device_runs_nothing_that_it_does_not_offer_even_if_a_peer_leases_it()
         let mut payload: Value = serde_json::from_slice(&at(&file)).unwrap();
         payload["argv"] = json!(["touch", file]);
         let task = street.liar.leases_to(victim, by, &spec, payload.to_string().as_bytes());
-        let Released::Refused { grounds: said, .. } = street.liar.refusal(task, victim).await else {
+        let ReleaseReason::Refused { grounds: said, .. } = street.liar.refusal(task, victim).await else {
             panic!("{n}: let go for another reason");
         };
         assert_eq!(said, grounds, "{n}");
@@ -154,7 +154,7 @@ async fn a_device_runs_nothing_that_it_does_not_offer_even_if_a_peer_leases_it()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_task_refused_by_one_device_goes_to_another() {
-    let street = Street::new().await;
+    let street = LiarCluster::new().await;
     let (victim, _) = street.ids();
     let file = street.file("elsewhere");
     let needs = TaskSpec { required_permissions: one("read_files"), ..spec("mark") };
@@ -180,14 +180,14 @@ async fn local_only_types_are_withdrawn_when_another_member_joins() {
     let liar = Liar::join(&[&node]).await;
     let task = liar.leases_to(node.id(), liar.id, &spec("command"), br#"{"argv":["true"]}"#);
     let released = liar.refusal(task, node.id()).await;
-    assert!(matches!(released, Released::Refused { grounds: Grounds::TaskType, .. }), "{released:?}");
+    assert!(matches!(released, ReleaseReason::Refused { grounds: RefusalGrounds::TaskType, .. }), "{released:?}");
     liar.leave().await;
     stop(vec![node]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_forged_device_record_makes_nobody_run_anything_and_is_forgotten() {
-    let street = Street::new().await;
+    let street = LiarCluster::new().await;
     let (victim, friend) = (street.victim.handle(), street.friend.handle());
     let ids = street.ids();
     let honest = friend.peers().await.unwrap().into_iter().find(|peer| peer.id == ids.0).unwrap().record.unwrap();
@@ -198,9 +198,9 @@ async fn a_forged_device_record_makes_nobody_run_anything_and_is_forgotten() {
     let later = rc_scheduler::Incarnation { boots: 900, wakes: 0 };
     for forged in [record(u64::MAX), DeviceRecord { incarnation: later, ..record(1) }] {
         street.liar.gossips(wire::encode_record(&forged));
-        street.liar.says(ids.1, &Message::Record(Box::new(forged)));
+        street.liar.says(ids.1, &PeerMessage::Record(Box::new(forged)));
     }
-    street.liar.says(ids.1, &Message::Record(Box::new(record(honest.sequence + 50))));
+    street.liar.says(ids.1, &PeerMessage::Record(Box::new(record(honest.sequence + 50))));
     // A record that looks like the device's own. The device contradicts it within about a second, so it is sent again
     // until a device has acted on it.
     let lies = async {
@@ -231,7 +231,7 @@ async fn a_forged_device_record_makes_nobody_run_anything_and_is_forgotten() {
     street.end().await;
 }
 
-async fn submit(handle: &rc_node::driver::Handle, task: rc_scheduler::NewTask) -> TaskId {
+async fn submit(handle: &rc_node::driver::NodeHandle, task: rc_scheduler::NewTask) -> TaskId {
     handle.submit(vec![task], None).await.unwrap().tasks[0]
 }
 
@@ -246,7 +246,7 @@ async fn invalid_messages_are_dropped_and_use_no_memory() {
     if crate::own_process::ran() {
         return;
     }
-    let street = Street::new().await;
+    let street = LiarCluster::new().await;
     let (victim, _) = street.ids();
     let (liar, handle) = (&street.liar, street.victim.handle());
     let file = street.file("nonsense");
@@ -256,10 +256,10 @@ async fn invalid_messages_are_dropped_and_use_no_memory() {
     let (task_id, honest) = liar.submitted(&spec("mark"), &at(&file));
     let Fact::Submitted(honest) = honest else { unreachable!("it was just made") };
     let forged = [
-        Submitted { spec: wire::encode_spec(&spec("echo")), ..honest.clone() },
-        Submitted { payload: b"{}".as_slice().into(), ..honest.clone() },
-        Submitted { by: victim, ..honest.clone() },
-        Submitted { spec: b"\xff\xff".as_slice().into(), ..honest },
+        SubmittedFact { spec: wire::encode_spec(&spec("echo")), ..honest.clone() },
+        SubmittedFact { payload: b"{}".as_slice().into(), ..honest.clone() },
+        SubmittedFact { by: victim, ..honest.clone() },
+        SubmittedFact { spec: b"\xff\xff".as_slice().into(), ..honest },
     ];
     for forged in forged {
         liar.says_facts(victim, vec![(task_id, Fact::Submitted(forged)), (task_id, liar.lease(victim, liar.id))]);
@@ -269,9 +269,9 @@ async fn invalid_messages_are_dropped_and_use_no_memory() {
         let mut id = [0xee; 16];
         id[..4].copy_from_slice(&n.to_be_bytes());
         let epoch = rc_scheduler::Epoch::new(1, n, 1);
-        let close = Close::Released(Released::Stale);
+        let close = LeaseEnd::Released(ReleaseReason::Stale);
         let by_inc = liar.life_of(victim);
-        (TaskId(id), Fact::Closed(Closed { epoch, by: victim, by_inc, close }))
+        (TaskId(id), Fact::Closed(ClosedFact { epoch, by: victim, by_inc, close }))
     });
     liar.says_facts(victim, strangers.collect());
     // Invalid bytes, and messages of unknown kinds.
@@ -286,7 +286,7 @@ async fn invalid_messages_are_dropped_and_use_no_memory() {
     for _ in 0..60 {
         let lease = liar.lease(victim, liar.id);
         let (id, submitted) = liar.submitted(&large, b"{}");
-        let facts = Message::Facts(rc_scheduler::Facts {
+        let facts = PeerMessage::Facts(rc_scheduler::FactsFrame {
             frame: u64::MAX,
             first: 0,
             facts: vec![(id, submitted), (id, lease)],

@@ -1,7 +1,7 @@
 //! A node in a program runs schedules by itself, and still stops when the program drops it.
 
 use super::support::{PATIENCE, config, eventually, result, wait};
-use rc_node::api::App;
+use rc_node::api::AppState;
 use rc_node::api::model::ScheduleRequest;
 use rc_node::node::Node;
 use serde_json::json;
@@ -45,7 +45,7 @@ async fn dropping_a_node_stops_it_with_or_without_a_schedule() {
 async fn a_program_that_runs_the_schedules_itself_goes_on_until_the_node_stops() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(config(dir.path(), "own", &[])).await.unwrap();
-    let (app, _) = App::new(node.handle());
+    let (app, _) = AppState::new(node.handle());
     let runner = tokio::spawn(app.clone().run_schedules());
     app.add_schedule(request("@yearly")).await.unwrap();
     assert!(!runner.is_finished());

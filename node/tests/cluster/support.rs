@@ -1,7 +1,7 @@
 //! Clusters of nodes with their own directories, and functions that wait for conditions, each with a deadline.
 
 pub(crate) use crate::eventually::{PATIENCE, eventually};
-use rc_node::driver::{Handle, NodeStatus, PeerReport, TaskReport};
+use rc_node::driver::{NodeHandle, NodeStatus, PeerReport, TaskReport};
 use rc_node::identity;
 use rc_node::node::{Node, NodeConfig};
 use rc_scheduler::{NewTask, TaskId, TaskSpec};
@@ -45,7 +45,7 @@ impl Cluster {
     }
 }
 
-pub(crate) async fn until(handle: &Handle, what: &str, enough: impl Fn(&[PeerReport]) -> bool) {
+pub(crate) async fn until(handle: &NodeHandle, what: &str, enough: impl Fn(&[PeerReport]) -> bool) {
     let look = async || {
         let peers = handle.peers().await.unwrap();
         if enough(&peers) { Ok(()) } else { Err(peers) }
@@ -53,7 +53,7 @@ pub(crate) async fn until(handle: &Handle, what: &str, enough: impl Fn(&[PeerRep
     eventually(what, look).await;
 }
 
-pub(crate) async fn until_status(handle: &Handle, what: &str, enough: impl Fn(&NodeStatus) -> bool) {
+pub(crate) async fn until_status(handle: &NodeHandle, what: &str, enough: impl Fn(&NodeStatus) -> bool) {
     let look = async || {
         let status = handle.status().await.unwrap();
         if enough(&status) { Ok(()) } else { Err(Box::new(status)) }
@@ -66,7 +66,7 @@ pub(crate) fn task(task_type: &str, payload: &str) -> NewTask {
     NewTask::new(spec, payload.as_bytes().into())
 }
 
-pub(crate) async fn wait(handle: &Handle, id: TaskId) -> TaskReport {
+pub(crate) async fn wait(handle: &NodeHandle, id: TaskId) -> TaskReport {
     let waited = tokio::time::timeout(PATIENCE, handle.wait(id)).await;
     match waited {
         Ok(report) => report.unwrap(),

@@ -2,7 +2,7 @@
 
 use super::cell::{alive_with, attack, cells, eventually, quick, timed_out, token};
 use rc_node::handlers::{ErrorClass, TaskHandler, TaskLimits};
-use rc_node::sandbox::Tier;
+use rc_node::sandbox::SandboxTier;
 use serde_json::json;
 
 #[tokio::test]
@@ -40,7 +40,7 @@ time.sleep(1000)
         let bomb = format!("f() {{ sh -c 'exec sleep {token}' & f | f & }}; f; sleep {token}");
         let payload = json!({"command": bomb, "shell": true, "timeout": 1.0});
         let (_, done) = cell.run_with(limits, payload).await;
-        assert!(done.is_err() || cell.tier == Tier::Filters);
+        assert!(done.is_err() || cell.tier == SandboxTier::Filters);
         eventually("all of them are gone", async || alive_with(&token).is_empty()).await;
         assert_eq!(cell.shell("echo fine").await, "fine\n", "the device is as it was");
     }
@@ -98,7 +98,7 @@ for directory in range(100000):
             assert_eq!(error.class, ErrorClass::ResourceExhausted, "{}: {error}", cell.tier.text());
             assert!(error.message.contains("files"), "{error}");
         }
-        if cell.tier == Tier::Namespaces {
+        if cell.tier == SandboxTier::Namespaces {
             let seen = cell
                 .attack(
                     r#"

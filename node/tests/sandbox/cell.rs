@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use crate::eventually::eventually;
-use rc_node::handlers::command::{Command, CommandGrants};
+use rc_node::handlers::command::{CommandGrants, CommandHandler};
 use rc_node::handlers::{ErrorClass, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits};
-use rc_node::sandbox::{Groups, Shelter, ShelterConfig, Tier, task_user};
+use rc_node::sandbox::{CgroupFactory, Sandbox, SandboxConfig, SandboxTier, task_user};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -38,10 +38,10 @@ def attempt(name, act):
         print(f"{name}: {type(e).__name__}", flush=True)
 "#;
 
-pub(crate) struct Cell {
-    pub(crate) handler: Command,
-    pub(crate) shelter: Arc<Shelter>,
-    pub(crate) tier: Tier,
+pub(crate) struct SandboxRig {
+    pub(crate) handler: CommandHandler,
+    pub(crate) shelter: Arc<Sandbox>,
+    pub(crate) tier: SandboxTier,
     /// A directory outside of the sandbox that every user may read.
     pub(crate) outside: PathBuf,
     /// Part of the name of its control groups.
@@ -54,9 +54,9 @@ pub(crate) fn program() -> PathBuf {
     std::env::var_os("RC_NODE_TEST_PROGRAM").map_or_else(|| env!("CARGO_BIN_EXE_rc-node").into(), PathBuf::from)
 }
 
-impl Cell {
+impl SandboxRig {
     /// A sandbox with exactly this tier. `None`, after a message, if this system does not have it.
-    pub(crate) async fn new(tier: Tier, grants: CommandGrants) -> Option<Self> {
+    pub(crate) async fn new(tier: SandboxTier, grants: CommandGrants) -> Option<Self> {
         let dir = tempfile::tempdir().expect("as the test set it up");
         open(dir.path(), 0o755);
         let (work_root, outside) = (dir.path().join("work"), dir.path().join("outside"));
@@ -66,10 +66,10 @@ impl Cell {
         open(&outside, 0o777);
         std::fs::write(outside.join("secret"), "secret").expect("as the test set it up");
         open(&outside.join("secret"), 0o666);
-        let config = ShelterConfig { program: program(), work_root: work_root.clone(), tier_max: tier };
-        let mut shelter = Shelter::new(config).await.expect("as the test set it up");
+        let config = SandboxConfig { program: program(), work_root: work_root.clone(), tier_max: tier };
+        let mut shelter = Sandbox::new(config).await.expect("as the test set it up");
         let key = dir.path().file_name().and_then(|name| name.to_str()).expect("a name").replace('.', "");
-        shelter.use_groups(Groups::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key)).await;
+        shelter.use_groups(CgroupFactory::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key)).await;
         let shelter = Arc::new(shelter);
         if shelter.tier() != tier {
             eprintln!("SKIPPED for {}: {:?}", tier.text(), shelter.shortfalls());
@@ -78,7 +78,7 @@ impl Cell {
         if work_owner_differs(&work_root) {
             std::os::unix::fs::chown(&work_root, Some(task_user().uid), None).expect("as the test set it up");
         }
-        let handler = Command::new(Arc::clone(&shelter), work_root, grants);
+        let handler = CommandHandler::new(Arc::clone(&shelter), work_root, grants);
         Some(Self { handler, shelter, tier, outside, key, _dir: dir })
     }
 
@@ -116,10 +116,10 @@ impl Cell {
 }
 
 /// Every tier that restricts programs and works on this system. If there is none, a message says so.
-pub(crate) async fn cells() -> Vec<Cell> {
+pub(crate) async fn cells() -> Vec<SandboxRig> {
     let mut cells = Vec::new();
-    for tier in [Tier::Namespaces, Tier::Filters] {
-        cells.extend(Cell::new(tier, CommandGrants::default()).await);
+    for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
+        cells.extend(SandboxRig::new(tier, CommandGrants::default()).await);
     }
     if cells.is_empty() {
         eprintln!("SKIPPED: this system holds nothing, neither by namespaces nor by filters");
@@ -203,7 +203,7 @@ pub(crate) fn token() -> String {
 /// Runs a command that never ends until its time limit stops it. The limit must be long enough for what `enough`
 /// checks, so it is ten times as long if the machine was too busy.
 pub(crate) async fn timed_out(
-    cell: &Cell,
+    cell: &SandboxRig,
     payload: impl Fn(f64) -> Value,
     enough: impl Fn(&TaskContext) -> bool,
 ) -> TaskContext {
@@ -218,7 +218,7 @@ pub(crate) async fn timed_out(
 }
 
 /// Checks that every attempt was refused, and their number.
-pub(crate) fn all_refused(tier: Tier, seen: &BTreeMap<String, String>, attempts: usize) {
+pub(crate) fn all_refused(tier: SandboxTier, seen: &BTreeMap<String, String>, attempts: usize) {
     assert_eq!(seen.len(), attempts, "{} {seen:?}", tier.text());
     let done: Vec<_> = seen.iter().filter(|(_, what)| *what == "done").collect();
     assert!(done.is_empty(), "{}: {done:?}", tier.text());

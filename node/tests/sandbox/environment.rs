@@ -1,7 +1,7 @@
 //! The user that a program runs as, and what it inherits: an unprivileged user, and nothing.
 
 use super::cell::cells;
-use rc_node::sandbox::{Tier, task_user};
+use rc_node::sandbox::{SandboxTier, task_user};
 use serde_json::json;
 
 #[tokio::test]
@@ -48,7 +48,7 @@ say("leads", os.getpgid(0) == os.getpid())
         );
         assert_eq!((seen["nice"].as_str(), seen["leads"].as_str()), ("True", "True"));
         assert_eq!(seen["files"], "0,1,2", "nothing but standard input, output and error is open");
-        if cell.tier == Tier::Namespaces {
+        if cell.tier == SandboxTier::Namespaces {
             let text = cell.shell("cat /proc/self/status; ls /proc | grep -c '^[0-9]'; cat /etc/passwd").await;
             for line in ["CapEff:\t0000000000000000", "CapPrm:\t0000000000000000", "NoNewPrivs:\t1", "Seccomp:\t2"] {
                 assert!(text.contains(line), "{line} {text}");

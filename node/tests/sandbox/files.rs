@@ -1,7 +1,7 @@
 //! No access to files that were not granted: by name, by link, through `/proc`, or by file descriptor.
 
 use super::cell::{Victim, all_refused, cells};
-use rc_node::sandbox::Tier;
+use rc_node::sandbox::SandboxTier;
 
 #[tokio::test]
 async fn nothing_outside_is_read_or_written() {
@@ -110,7 +110,7 @@ attempt("signals to its own", signals)
             )
             .await;
         assert!(seen.values().all(|what| what == "done"), "{} {seen:?}", cell.tier.text());
-        if cell.tier == Tier::Namespaces {
+        if cell.tier == SandboxTier::Namespaces {
             let text = cell.shell("pwd; echo $HOME; echo x >/tmp/y; cat /task/y; hostname 2>/dev/null || cat /proc/sys/kernel/hostname; ls /").await;
             assert!(text.starts_with("/task\n/task\nx\nrc-node\n"), "{text}");
             assert!(!text.contains("home") && !text.contains("root") && !text.contains("sys\n"), "{text}");

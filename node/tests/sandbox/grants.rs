@@ -3,19 +3,19 @@
 
 use std::path::PathBuf;
 
-use super::cell::{Cell, attack, open, quick};
+use super::cell::{SandboxRig, attack, open, quick};
 use rc_node::handlers::command::CommandGrants;
-use rc_node::handlers::{ErrorClass, SandboxAsk, TaskLimits};
-use rc_node::sandbox::Tier;
+use rc_node::handlers::{ErrorClass, SandboxOptions, TaskLimits};
+use rc_node::sandbox::SandboxTier;
 use serde_json::Value;
 
-async fn ask(cell: &Cell, sandbox: SandboxAsk, script: &str) -> Result<Value, rc_node::handlers::TaskError> {
+async fn ask(cell: &SandboxRig, sandbox: SandboxOptions, script: &str) -> Result<Value, rc_node::handlers::TaskError> {
     cell.run_with(TaskLimits { sandbox, ..quick() }, attack(script)).await.1
 }
 
 #[tokio::test]
 async fn a_granted_path_opens_and_nothing_beside_it() {
-    for tier in [Tier::Namespaces, Tier::Filters] {
+    for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
         let dir = tempfile::tempdir().unwrap();
         let (granted, beside) = (dir.path().join("granted"), dir.path().join("beside"));
         for place in [dir.path(), &granted, &beside] {
@@ -29,7 +29,7 @@ async fn a_granted_path_opens_and_nothing_beside_it() {
         std::os::unix::fs::symlink(&beside, granted.join("out")).unwrap();
         let grants =
             CommandGrants { read: true, write: true, paths: vec![granted.clone()], ..CommandGrants::default() };
-        let Some(cell) = Cell::new(tier, grants.clone()).await else { continue };
+        let Some(cell) = SandboxRig::new(tier, grants.clone()).await else { continue };
         let (g, b) = (granted.display(), beside.display());
         let script = format!(
             r#"
@@ -45,33 +45,38 @@ attempt("by dots", lambda: open("{g}/../beside/file").read())
             done["stdout"].as_str().unwrap().lines().map(|line| line.ends_with(": done")).collect()
         };
         let paths = vec![granted.clone()];
-        let done = ask(&cell, SandboxAsk { allowed_paths: paths.clone(), ..SandboxAsk::default() }, &script).await;
-        assert_eq!(lines(done.unwrap()), [true, false, false, false, false, false], "{}", tier.text());
         let done =
-            ask(&cell, SandboxAsk { allowed_paths: paths.clone(), writes: true, ..SandboxAsk::default() }, &script)
-                .await;
-        assert_eq!(lines(done.unwrap()), [true, true, true, false, false, false], "{}", tier.text());
-        let done = ask(&cell, SandboxAsk { allow_filesystem: Some(true), ..SandboxAsk::default() }, &script).await;
+            ask(&cell, SandboxOptions { allowed_paths: paths.clone(), ..SandboxOptions::default() }, &script).await;
         assert_eq!(lines(done.unwrap()), [true, false, false, false, false, false], "{}", tier.text());
-        let done = ask(&cell, SandboxAsk::default(), &script).await;
+        let done = ask(
+            &cell,
+            SandboxOptions { allowed_paths: paths.clone(), writes: true, ..SandboxOptions::default() },
+            &script,
+        )
+        .await;
+        assert_eq!(lines(done.unwrap()), [true, true, true, false, false, false], "{}", tier.text());
+        let done =
+            ask(&cell, SandboxOptions { allow_filesystem: Some(true), ..SandboxOptions::default() }, &script).await;
+        assert_eq!(lines(done.unwrap()), [true, false, false, false, false, false], "{}", tier.text());
+        let done = ask(&cell, SandboxOptions::default(), &script).await;
         assert_eq!(lines(done.unwrap()), [false; 6], "{}", tier.text());
 
         for path in
             [beside.clone(), granted.join("out"), granted.join("../beside"), PathBuf::from("/"), "/etc/shadow".into()]
         {
-            let asks = SandboxAsk { allowed_paths: vec![path.clone()], ..SandboxAsk::default() };
+            let asks = SandboxOptions { allowed_paths: vec![path.clone()], ..SandboxOptions::default() };
             let error = ask(&cell, asks, &script).await.unwrap_err();
             assert_eq!(error.class, ErrorClass::PermissionDenied, "{}", path.display());
         }
-        let reader = Cell::new(tier, CommandGrants { write: false, ..grants }).await.unwrap();
-        let asks = SandboxAsk { allowed_paths: paths, writes: true, ..SandboxAsk::default() };
+        let reader = SandboxRig::new(tier, CommandGrants { write: false, ..grants }).await.unwrap();
+        let asks = SandboxOptions { allowed_paths: paths, writes: true, ..SandboxOptions::default() };
         assert_eq!(ask(&reader, asks, &script).await.unwrap_err().class, ErrorClass::PermissionDenied);
     }
 }
 
 #[tokio::test]
 async fn software_can_be_read_and_run_without_asking_but_not_changed() {
-    for tier in [Tier::Namespaces, Tier::Filters] {
+    for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
         let dir = tempfile::tempdir().unwrap();
         let software = dir.path().join("software");
         std::fs::create_dir_all(software.join("bin")).unwrap();
@@ -89,7 +94,7 @@ async fn software_can_be_read_and_run_without_asking_but_not_changed() {
             paths: vec![software.clone(), module.clone()],
             ..CommandGrants::default()
         };
-        let Some(mut cell) = Cell::new(tier, grants).await else { continue };
+        let Some(mut cell) = SandboxRig::new(tier, grants).await else { continue };
         cell.handler = cell.handler.with_software(std::slice::from_ref(&software));
         let script = format!(
             r#"
@@ -105,11 +110,11 @@ attempt("create", lambda: open("{software}/new", "w"))
             let lines = done["stdout"].as_str().unwrap().lines().filter(|line| line.contains(": "));
             lines.map(|line| line.ends_with(": done")).collect()
         };
-        let done = ask(&cell, SandboxAsk::default(), &script).await.unwrap();
+        let done = ask(&cell, SandboxOptions::default(), &script).await.unwrap();
         assert_eq!(lines(done), [true, true, false, false], "{}", tier.text());
         // A file that is granted by itself, too, keeps its content.
         let paths = vec![software.clone(), module.clone()];
-        let asks = SandboxAsk { allowed_paths: paths, ..SandboxAsk::default() };
+        let asks = SandboxOptions { allowed_paths: paths, ..SandboxOptions::default() };
         assert_eq!(lines(ask(&cell, asks, &script).await.unwrap()), [true, true, false, false], "{}", tier.text());
         assert_eq!(std::fs::read_to_string(&module).unwrap(), "answer = 42", "{}", tier.text());
     }
@@ -117,19 +122,19 @@ attempt("create", lambda: open("{software}/new", "w"))
 
 #[tokio::test]
 async fn what_this_device_cannot_enforce_is_refused_and_not_ignored() {
-    let plain = Cell::new(Tier::Limits, CommandGrants::default()).await.unwrap();
+    let plain = SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await.unwrap();
     assert_eq!(plain.handler.enforces(), ["file_size", "memory"]);
-    let offline = SandboxAsk { allow_network: Some(false), ..SandboxAsk::default() };
-    let alone = SandboxAsk { allow_filesystem: Some(false), ..SandboxAsk::default() };
+    let offline = SandboxOptions { allow_network: Some(false), ..SandboxOptions::default() };
+    let alone = SandboxOptions { allow_filesystem: Some(false), ..SandboxOptions::default() };
     for asks in [offline.clone(), alone] {
         let error = ask(&plain, asks, "").await.unwrap_err();
         assert_eq!(error.class, ErrorClass::UnsupportedOperation);
     }
-    for tier in [Tier::Namespaces, Tier::Filters] {
-        let Some(cell) = Cell::new(tier, CommandGrants::default()).await else { continue };
+    for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
+        let Some(cell) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
         assert!(ask(&cell, offline.clone(), "").await.is_ok());
         if !cell.handler.enforces().contains(&"cpu") {
-            let half = SandboxAsk { cpu_percent: Some(50.0), ..SandboxAsk::default() };
+            let half = SandboxOptions { cpu_percent: Some(50.0), ..SandboxOptions::default() };
             let error = ask(&cell, half, "").await.unwrap_err();
             assert_eq!(error.class, ErrorClass::UnsupportedOperation);
             assert!(error.message.contains("cpu"), "{error}");

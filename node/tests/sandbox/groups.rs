@@ -1,14 +1,14 @@
-//! Limits by control groups: processor time and memory of all processes of a task together.
+//! Limits by control groups: CPU time and memory of all processes of a task together.
 
-use super::cell::{Cell, attack, cells, quick};
-use rc_node::handlers::{ErrorClass, SandboxAsk, TaskLimits};
+use super::cell::{SandboxRig, attack, cells, quick};
+use rc_node::handlers::{ErrorClass, SandboxOptions, TaskLimits};
 use serde_json::json;
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// The control groups of this sandbox that still exist.
-fn left(cell: &Cell) -> Vec<String> {
+fn left(cell: &SandboxRig) -> Vec<String> {
     let own = format!("rc-node-{}-{}", std::process::id(), cell.key);
     let dirs = ["cpu", "memory", "pids"].map(|name| Path::new("/sys/fs/cgroup").join(name));
     let entries = dirs.iter().flat_map(|dir| fs::read_dir(dir).into_iter().flatten().flatten());
@@ -27,7 +27,7 @@ async fn processor_time_is_that_of_all_processes_together() {
             eprintln!("SKIPPED for {}: {:?}", cell.tier.text(), cell.shelter.shortfalls());
             continue;
         }
-        let sandbox = SandboxAsk { cpu_percent: Some(20.0), ..SandboxAsk::default() };
+        let sandbox = SandboxOptions { cpu_percent: Some(20.0), ..SandboxOptions::default() };
         let limits = TaskLimits { sandbox, timeout: Duration::from_secs(60), ..quick() };
         // Three busy loops.
         let script = "for n in 1 2 3; do (while :; do :; done) & done; sleep 1.5; kill $(jobs -p); exit 0";
@@ -45,7 +45,7 @@ async fn processor_time_is_that_of_all_processes_together() {
 #[tokio::test]
 async fn memory_beyond_the_limit_ends_the_task_and_says_so() {
     for cell in cells().await {
-        let sandbox = SandboxAsk { memory_bytes: Some(64 << 20), ..SandboxAsk::default() };
+        let sandbox = SandboxOptions { memory_bytes: Some(64 << 20), ..SandboxOptions::default() };
         let limits = TaskLimits { sandbox, memory_bytes_max: Some(64 << 20), ..quick() };
         // Shared memory, which limits on single processes do not count.
         let grab = "m = mmap.mmap(-1, 400 << 20)\nfor at in range(0, 400 << 20, 4096):\n    m[at] = 1\nprint('got it', flush=True)";

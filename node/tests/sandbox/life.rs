@@ -4,10 +4,12 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::cell::{Cell, alive_with, cells, eventually, open, program as program_of_tests, quick, timed_out, token};
+use super::cell::{
+    SandboxRig, alive_with, cells, eventually, open, program as program_of_tests, quick, timed_out, token,
+};
 use rc_node::handlers::command::CommandGrants;
 use rc_node::handlers::{ErrorClass, TaskContext, TaskLimits};
-use rc_node::sandbox::{Hold, ProcessLimits, Program, Shelter, ShelterConfig, Tier};
+use rc_node::sandbox::{AccessPolicy, ProcessLimits, ProgramSpec, Sandbox, SandboxConfig, SandboxTier};
 use serde_json::json;
 
 /// Starts a child, one in its own session, a daemon, and one that ignores all signals that it can.
@@ -55,7 +57,7 @@ fn hiding_without_a_name(token: &str) -> String {
 
 #[tokio::test]
 async fn nobody_outlives_a_task_without_a_sandbox() {
-    let Some(cell) = Cell::new(Tier::Limits, CommandGrants::default()).await else { return };
+    let Some(cell) = SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await else { return };
     let rounds: [fn(&str) -> String; 2] = [|token| hiding(token), |token| hiding_without_a_name(token)];
     for hide in rounds {
         let token = token();
@@ -84,13 +86,13 @@ async fn nobody_outlives_a_task_without_a_sandbox() {
 
 #[tokio::test]
 async fn processes_of_a_killed_node_die_at_its_next_start() {
-    let Some(cell) = Cell::new(Tier::Limits, CommandGrants::default()).await else { return };
+    let Some(cell) = SandboxRig::new(SandboxTier::Limits, CommandGrants::default()).await else { return };
     let work = cell.shelter.work_root().join("left");
     std::fs::create_dir(&work).unwrap();
     open(&work, 0o777);
     let token = token();
     let argv = ["-c".to_owned(), format!("{}; exec sleep {token}", hiding_without_a_name(&token))];
-    let program = Program {
+    let program = ProgramSpec {
         program: "/bin/sh".into(),
         args: argv.map(Into::into).into(),
         env: vec![("PATH".into(), "/usr/bin:/bin".into())],
@@ -99,7 +101,7 @@ async fn processes_of_a_killed_node_die_at_its_next_start() {
         limits: ProcessLimits::default(),
     };
     let groups = Vec::new();
-    let hold = Hold { work, network: false, read: Vec::new(), write: Vec::new(), processes_max: 64, groups };
+    let hold = AccessPolicy { work, network: false, read: Vec::new(), write: Vec::new(), processes_max: 64, groups };
     let process = cell.shelter.launch(program, &hold).await.unwrap();
     eventually("they run", async || alive_with(&token).len() >= 3).await;
     // As after `kill -9`: nothing is cleaned up.
@@ -107,7 +109,7 @@ async fn processes_of_a_killed_node_die_at_its_next_start() {
     let elsewhere = tempfile::tempdir().unwrap();
     let shelter = |root: &Path| {
         let work_root = root.to_owned();
-        Shelter::new(ShelterConfig { program: program_of_tests(), work_root, tier_max: Tier::Limits })
+        Sandbox::new(SandboxConfig { program: program_of_tests(), work_root, tier_max: SandboxTier::Limits })
     };
     shelter(elsewhere.path()).await.unwrap();
     assert!(alive_with(&token).len() >= 3, "another node's programs are its own affair");

@@ -4,10 +4,10 @@ use std::net::TcpListener;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-use super::cell::{Cell, all_refused, cells, open, token};
+use super::cell::{SandboxRig, all_refused, cells, open, token};
 use rc_node::handlers::command::CommandGrants;
-use rc_node::handlers::{ErrorClass, SandboxAsk, TaskLimits};
-use rc_node::sandbox::Tier;
+use rc_node::handlers::{ErrorClass, SandboxOptions, TaskLimits};
+use rc_node::sandbox::SandboxTier;
 
 #[tokio::test]
 async fn no_socket_reaches_anybody() {
@@ -51,7 +51,7 @@ attempt("high half", lambda: call(libc.syscall, ctypes.c_long(41), ctypes.c_long
         assert!(path_listener.accept().is_err(), "somebody connected");
         assert_eq!(seen["io_uring"], "EPERM");
         assert_eq!(seen["tcp"], "EACCES");
-        if cell.tier == Tier::Namespaces && !cell.shelter.own_network() {
+        if cell.tier == SandboxTier::Namespaces && !cell.shelter.own_network() {
             eprintln!("note: no network of its own here; the filter alone refused");
         }
     }
@@ -78,18 +78,18 @@ attempt("pair", pair)
 #[tokio::test]
 async fn a_task_that_asks_and_is_granted_reaches_the_network() {
     let grants = CommandGrants { network: true, ..CommandGrants::default() };
-    for tier in [Tier::Namespaces, Tier::Filters] {
-        let Some(cell) = Cell::new(tier, grants.clone()).await else { continue };
+    for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
+        let Some(cell) = SandboxRig::new(tier, grants.clone()).await else { continue };
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let connect = format!(r#"attempt("tcp", lambda: socket.create_connection(("127.0.0.1", {port}), 2))"#);
-        let asks = SandboxAsk { allow_network: Some(true), ..SandboxAsk::default() };
+        let asks = SandboxOptions { allow_network: Some(true), ..SandboxOptions::default() };
         let limits = TaskLimits { sandbox: asks.clone(), ..TaskLimits::default() };
         let (_, done) = cell.run_with(limits.clone(), super::cell::attack(&connect)).await;
         assert_eq!(done.unwrap()["stdout"], "tcp: done\n");
         assert_eq!(cell.attack(&connect).await["tcp"], "EACCES", "one that does not ask, beside it");
 
-        let Some(strict) = Cell::new(tier, CommandGrants::default()).await else { continue };
+        let Some(strict) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
         let (_, done) = strict.run_with(limits, super::cell::attack(&connect)).await;
         assert_eq!(done.unwrap_err().class, ErrorClass::PermissionDenied);
     }

@@ -1,13 +1,13 @@
 //! The HTTP API as a program uses it: requests and answers.
 
-use crate::fake::{Fake, PATIENCE, eventually, serve};
+use crate::fake::{FakeNode, PATIENCE, eventually, serve};
 use hyper::Method;
 use rc_node::api::NodeApi;
-use rc_node::client::{Client, ClientError};
+use rc_node::client::{ApiClient, ClientError};
 use rc_scheduler::{DeviceId, NewTask, TaskSpec};
 use serde_json::{Value, json};
 
-async fn post(client: &mut Client, path: &str, body: &str) -> Result<Value, ClientError> {
+async fn post(client: &mut ApiClient, path: &str, body: &str) -> Result<Value, ClientError> {
     client.request(Method::POST, path, Some(body.as_bytes().to_vec())).await?.json()
 }
 
@@ -22,7 +22,7 @@ fn code(error: ClientError) -> (u16, String) {
 async fn a_log_is_told_in_lines_or_as_server_sent_events() {
     let served = serve().await;
     let socket = served.dir.path().join("node.sock");
-    let mut client = Client::new(&socket);
+    let mut client = ApiClient::new(&socket);
     let body = r#"{"task_type":"command","payload":{"argv":["exit","0"]}}"#;
     post(&mut client, "/v1/tasks", body).await.expect("accepted");
     let answer = client.request(Method::GET, "/v1/tasks/last/logs?follow=true", None).await.expect("a log");
@@ -68,7 +68,7 @@ async fn a_log_is_told_in_lines_or_as_server_sent_events() {
 #[tokio::test]
 async fn a_task_goes_in_and_its_result_comes_out_as_it_is() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     // The number has more digits than a float can hold. They must survive.
     let payload = r#"{"n":1234567890123456789,"x":1.50}"#;
     let body = format!(r#"{{"task_type":"echo","payload":{payload}}}"#);
@@ -106,12 +106,13 @@ async fn a_task_goes_in_and_its_result_comes_out_as_it_is() {
 #[tokio::test]
 async fn a_trace_context_comes_in_and_goes_out_as_a_header() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let context = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00";
     client.set_trace(context.parse().ok());
     let echo = || Some(br#"{"task_type":"echo"}"#.to_vec());
     let answer = client.request(Method::POST, "/v1/tasks", echo()).await.expect("accepted");
-    let header = |answer: &rc_node::client::Answer| answer.headers["traceresponse"].to_str().expect("text").to_owned();
+    let header =
+        |answer: &rc_node::client::ApiResponse| answer.headers["traceresponse"].to_str().expect("text").to_owned();
     let told = header(&answer);
     assert!(told.starts_with("00-4bf92f3577b34da6a3ce929d0e0e4736-") && told.ends_with("-00"), "{told}");
     assert!(!told.contains("00f067aa0ba902b7"), "{told}");
@@ -144,7 +145,7 @@ async fn a_trace_context_comes_in_and_goes_out_as_a_header() {
 #[tokio::test]
 async fn a_list_is_accepted_whole_or_not_at_all() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let bad = r#"[{"task_type":"echo"},{"task_type":"echo","requirements":{"min_cpu_cores":-1}}]"#;
     let error = post(&mut client, "/v1/tasks", bad).await.expect_err("refused");
     assert!(error.to_string().contains("[1].requirements.min_cpu_cores"), "{error}");
@@ -157,7 +158,7 @@ async fn a_list_is_accepted_whole_or_not_at_all() {
 #[tokio::test]
 async fn devices_are_named_as_people_name_them() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let body_for_cellar = r#"{"task_type":"echo","requirements":{"only_devices":["cellar"]}}"#;
     post(&mut client, "/v1/tasks", body_for_cellar).await.expect("accepted");
     let shown: Value = client.get("/v1/tasks/last").await.expect("shown");
@@ -179,7 +180,7 @@ async fn devices_are_named_as_people_name_them() {
 #[tokio::test]
 async fn only_a_device_that_is_gone_is_removed() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     for (device, expected) in
         [("attic", (409, "device_online")), ("cellar", (409, "device_online")), ("barn", (404, "device_not_found"))]
     {
@@ -191,7 +192,7 @@ async fn only_a_device_that_is_gone_is_removed() {
 #[tokio::test]
 async fn ids_that_match_nothing_or_several_are_told_apart() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     for _ in 0..2 {
         post(&mut client, "/v1/tasks", r#"{"task_type":"echo"}"#).await.expect("accepted");
     }
@@ -210,7 +211,7 @@ async fn ids_that_match_nothing_or_several_are_told_apart() {
 #[tokio::test]
 async fn results_of_thousands_stream_as_they_settle() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let sleeping =
         post(&mut client, "/v1/tasks", r#"{"task_type":"sleep","payload":{"duration":9}}"#).await.expect("accepted");
     let sleeping = sleeping["task_id"].as_str().expect("an id").to_owned();
@@ -218,7 +219,7 @@ async fn results_of_thousands_stream_as_they_settle() {
     let views = post(&mut client, "/v1/tasks", &body).await.expect("accepted");
     let mut ids: Vec<_> = views.as_array().expect("a list").iter().map(|view| view["task_id"].clone()).collect();
     ids.insert(0, json!(sleeping));
-    let (fake, id): (Fake, _) = (served.fake.clone(), sleeping.parse().expect("an id"));
+    let (fake, id): (FakeNode, _) = (served.fake.clone(), sleeping.parse().expect("an id"));
     let mut done = Vec::new();
     let body = json!({ "ids": ids }).to_string().into_bytes();
     let wait = client.post_lines("/v1/wait", body, |line| {
@@ -239,7 +240,7 @@ async fn results_of_thousands_stream_as_they_settle() {
 #[tokio::test]
 async fn waiting_for_many_tasks_does_not_block() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     // Submitted without HTTP, so that the devices' names, which every line needs, are first requested during the wait.
     let echo = TaskSpec { task_type: "echo".into(), ..TaskSpec::default() };
     let tasks = vec![NewTask::new(echo, b"1".to_vec().into()); 200];
@@ -258,7 +259,7 @@ async fn waiting_for_many_tasks_does_not_block() {
 #[tokio::test]
 async fn a_wait_that_times_out_returns_the_current_state() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     post(&mut client, "/v1/tasks", r#"{"task_type":"sleep","payload":{"duration":9}}"#).await.expect("accepted");
     let result: Value = client.get("/v1/tasks/last/result?wait=0.05").await.expect("an answer");
     assert_eq!((&result["status"], &result["progress"]), (&json!("running"), &json!(10)));
@@ -269,7 +270,7 @@ async fn a_wait_that_times_out_returns_the_current_state() {
 #[tokio::test]
 async fn one_request_takes_a_task_and_brings_its_result() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let echo = br#"{"task_type":"echo","payload":{"n":1}}"#;
     let ran = client.request(Method::POST, "/v1/tasks?wait=5", Some(echo.to_vec())).await.expect("a result");
     let asked = client.request(Method::GET, "/v1/tasks/last/result?wait=5", None).await.expect("a result");
@@ -303,8 +304,8 @@ async fn one_request_takes_a_task_and_brings_its_result() {
 async fn a_task_survives_a_client_that_hangs_up() {
     let served = serve().await;
     let socket = served.dir.path().join("node.sock");
-    let mut client = Client::new(&socket);
-    let mut hasty = Client::new(&socket);
+    let mut client = ApiClient::new(&socket);
+    let mut hasty = ApiClient::new(&socket);
     let sleeps = post(&mut hasty, "/v1/tasks?wait=60", r#"{"task_type":"sleep","payload":{"duration":9}}"#);
     tokio::select! {
         ended = sleeps => panic!("it sleeps for ever: {ended:?}"),
@@ -324,7 +325,7 @@ async fn a_task_survives_a_client_that_hangs_up() {
 #[tokio::test]
 async fn a_name_means_its_module_until_it_is_taken_back() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let module = "0".repeat(64);
     let keeper = json!({"task_type": "wasm_type", "name": "fib", "requirements": {"required_tags": ["none"]},
         "metadata": {"module": module, "function": "fib", "params": ["n"]}});
@@ -342,7 +343,7 @@ async fn a_name_means_its_module_until_it_is_taken_back() {
 #[tokio::test]
 async fn the_owner_can_stop_the_node() {
     let mut served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     post(&mut client, "/v1/shutdown", "").await.expect("an answer");
     served.stopped.wait_for(|stopped| *stopped).await.expect("told");
 }

@@ -1,11 +1,11 @@
 //! Batches, flows and dependencies through the HTTP API: accepted or refused as a whole.
 
-use crate::fake::{Served, serve};
+use crate::fake::{ServedFakeNode, serve};
 use hyper::Method;
-use rc_node::client::{Client, ClientError};
+use rc_node::client::{ApiClient, ClientError};
 use serde_json::{Value, json};
 
-async fn post(client: &mut Client, path: &str, body: &Value) -> Result<Value, ClientError> {
+async fn post(client: &mut ApiClient, path: &str, body: &Value) -> Result<Value, ClientError> {
     client.request(Method::POST, path, Some(body.to_string().into_bytes())).await?.json()
 }
 
@@ -16,8 +16,8 @@ fn problem(error: ClientError) -> String {
     }
 }
 
-fn client(served: &Served) -> Client {
-    Client::new(&served.dir.path().join("node.sock"))
+fn client(served: &ServedFakeNode) -> ApiClient {
+    ApiClient::new(&served.dir.path().join("node.sock"))
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! The command line as people and scripts use it: the real binary with a fake node.
 
-use crate::fake::{PATIENCE, Served, serve};
+use crate::fake::{PATIENCE, ServedFakeNode, serve};
 use insta::assert_snapshot;
 use serde_json::Value;
 use std::path::Path;
@@ -8,13 +8,13 @@ use std::process::Stdio;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-pub struct Said {
+pub struct CliOutput {
     pub code: i32,
     pub out: String,
     pub err: String,
 }
 
-impl Said {
+impl CliOutput {
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("{error}: {}", self.out))
     }
@@ -33,17 +33,17 @@ pub fn command(dir: &Path, args: &[&str]) -> Command {
     command
 }
 
-pub async fn finish(mut command: Command) -> Said {
+pub async fn finish(mut command: Command) -> CliOutput {
     let output = tokio::time::timeout(PATIENCE, command.output()).await.expect("in time").expect("runs");
-    Said {
+    CliOutput {
         code: output.status.code().unwrap_or(-1),
         out: String::from_utf8(output.stdout).expect("text"),
         err: String::from_utf8(output.stderr).expect("text"),
     }
 }
 
-impl Served {
-    pub async fn say(&self, args: &[&str]) -> Said {
+impl ServedFakeNode {
+    pub async fn say(&self, args: &[&str]) -> CliOutput {
         finish(command(self.dir.path(), args)).await
     }
 
@@ -295,7 +295,7 @@ async fn without_a_node_there_are_three_lines_and_code_5() {
 #[tokio::test]
 async fn a_ticket_is_checked_and_a_cluster_of_one_can_be_left() {
     let dir = tempfile::tempdir().expect("a directory");
-    let other = |byte: u8| rc_p2p::Ticket::new(rc_p2p::Secret::from([byte; 32]), []).to_string();
+    let other = |byte: u8| rc_p2p::JoinTicket::new(rc_p2p::ClusterSecret::from([byte; 32]), []).to_string();
     let join = async |ticket: &str| finish(command(dir.path(), &["join", ticket])).await;
     assert_eq!(join("rc1typo").await.code, 2);
     assert_eq!(join(&other(1)).await.code, 0);

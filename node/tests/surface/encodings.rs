@@ -1,10 +1,10 @@
 //! Text files as Windows and older programs save them, read by the command line and in HTTP bodies: the same result as
 //! for the clean file, or a message that names the encoding and the line.
 
-use crate::fake::{Served, serve};
+use crate::fake::{ServedFakeNode, serve};
 use hyper::Method;
 use insta::assert_snapshot;
-use rc_node::client::{Client, ClientError};
+use rc_node::client::{ApiClient, ClientError};
 use serde_json::Value;
 use std::path::PathBuf;
 
@@ -18,7 +18,7 @@ fn saved(text: &str) -> [Vec<u8>; 4] {
     [text.as_bytes().to_vec(), crlf.clone().into_bytes(), format!("\u{feff}{crlf}").into_bytes(), utf16(&crlf)]
 }
 
-fn write(served: &Served, name: &str, bytes: &[u8]) -> String {
+fn write(served: &ServedFakeNode, name: &str, bytes: &[u8]) -> String {
     let path: PathBuf = served.dir.path().join(name);
     std::fs::write(&path, bytes).expect("a file");
     path.to_str().expect("UTF-8").to_owned()
@@ -80,7 +80,7 @@ async fn another_encoding_is_named_with_its_line() {
 #[tokio::test]
 async fn bodies_of_requests_are_read_in_the_same_way() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let mut post = async |path: &str, body: Vec<u8>| client.request(Method::POST, path, Some(body)).await;
     for (path, text) in [
         ("/v1/tasks", r#"{"task_type": "echo"}"#),

@@ -55,7 +55,7 @@ async fn after_nohup_a_closed_terminal_ends_nothing() {
 #[tokio::test]
 async fn a_ticket_may_come_by_pipe_with_line_breaks() {
     let dir = tempfile::tempdir().expect("a directory");
-    let ticket = rc_p2p::Ticket::new(rc_p2p::Secret::from([5; 32]), []).to_string();
+    let ticket = rc_p2p::JoinTicket::new(rc_p2p::ClusterSecret::from([5; 32]), []).to_string();
     let mut join = command(dir.path(), &["join", "-"]);
     let mut child = join.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("runs");
     let mut stdin = child.stdin.take().expect("a pipe");

@@ -1,31 +1,31 @@
 //! The event stream as a program reads it: filters, and continuing after an interruption.
 
-use crate::fake::{ATTIC, CELLAR, Served, serve};
+use crate::fake::{ATTIC, CELLAR, ServedFakeNode, serve};
 use hyper::Method;
-use rc_node::client::{Client, ClientError};
+use rc_node::client::{ApiClient, ClientError};
 use rc_node::events::{EventKind, EventRow};
-use rc_scheduler::{DeviceId, Mono, TaskId};
+use rc_scheduler::{DeviceId, MonoTime, TaskId};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::UnixStream;
 
 const TASK: TaskId = TaskId([5; 16]);
 
-fn say(served: &Served, kind: EventKind, task: Option<TaskId>, task_type: &str, device: DeviceId) {
+fn say(served: &ServedFakeNode, kind: EventKind, task: Option<TaskId>, task_type: &str, device: DeviceId) {
     let row = EventRow {
         task,
         task_type: task.map(|_| task_type.to_owned()),
         device: Some(device),
         ..EventRow::new(kind, 1_700_000_000_000)
     };
-    served.fake.log.offer(Mono(1), || Some(row));
+    served.fake.log.offer(MonoTime(1), || Some(row));
 }
 
 /// A stream of server-sent events.
-struct Heard(Lines<BufReader<UnixStream>>);
+struct EventStream(Lines<BufReader<UnixStream>>);
 
-impl Heard {
-    async fn open(served: &Served, query: &str, header: &str) -> Self {
+impl EventStream {
+    async fn open(served: &ServedFakeNode, query: &str, header: &str) -> Self {
         let mut raw = UnixStream::connect(served.dir.path().join("node.sock")).await.expect("a connection");
         let ask = format!("GET /v1/events{query} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{header}\r\n");
         raw.write_all(ask.as_bytes()).await.expect("sent");
@@ -59,7 +59,7 @@ impl Heard {
 #[tokio::test]
 async fn events_are_told_as_they_come_and_go_on_after_a_break() {
     let served = serve().await;
-    let mut heard = Heard::open(&served, "", "").await;
+    let mut heard = EventStream::open(&served, "", "").await;
     say(&served, EventKind::Submit, Some(TASK), "echo", ATTIC);
     say(&served, EventKind::Schedule, Some(TASK), "echo", CELLAR);
     let first = heard.next().await;
@@ -70,21 +70,21 @@ async fn events_are_told_as_they_come_and_go_on_after_a_break() {
     assert_eq!(heard.words(1).await, ["on_schedule"]);
     drop(heard);
     say(&served, EventKind::Complete, Some(TASK), "echo", CELLAR);
-    let mut back = Heard::open(&served, "", "Last-Event-ID: 3.2\r\n").await;
+    let mut back = EventStream::open(&served, "", "Last-Event-ID: 3.2\r\n").await;
     assert_eq!(back.words(1).await, ["on_complete"]);
-    let mut back = Heard::open(&served, "?last_event_id=3.1", "").await;
+    let mut back = EventStream::open(&served, "?last_event_id=3.1", "").await;
     assert_eq!(back.words(2).await, ["on_schedule", "on_complete"]);
     // A browser that reconnects repeats its URL and adds the header.
-    let mut back = Heard::open(&served, "?last_event_id=3.1", "Last-Event-ID: 3.2\r\n").await;
+    let mut back = EventStream::open(&served, "?last_event_id=3.1", "Last-Event-ID: 3.2\r\n").await;
     assert_eq!(back.words(1).await, ["on_complete"]);
     // The id is from before a restart: a `gap` event comes first, and then all stored events.
-    let mut back = Heard::open(&served, "?last_event_id=2.9", "").await;
+    let mut back = EventStream::open(&served, "?last_event_id=2.9", "").await;
     let gap = back.next().await;
     assert_eq!(gap["event"], "gap");
     assert!(gap.get("missed").is_none(), "nobody knows: {gap:#}");
     assert_eq!(back.words(3).await, ["on_submit", "on_schedule", "on_complete"]);
     (0..5_000).for_each(|_| say(&served, EventKind::Start, Some(TASK), "echo", CELLAR));
-    let mut late = Heard::open(&served, "?last_event_id=3.3", "").await;
+    let mut late = EventStream::open(&served, "?last_event_id=3.3", "").await;
     assert_eq!(late.next().await["missed"], 5_000 - 4_096);
     assert_eq!(late.next().await["id"], format!("3.{}", 3 + 5_000 - 4_096 + 1));
     served.fake.log.close();
@@ -94,7 +94,7 @@ async fn events_are_told_as_they_come_and_go_on_after_a_break() {
 #[tokio::test]
 async fn events_are_filtered() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     drop(served.fake.log.listen());
     say(&served, EventKind::Submit, Some(TASK), "echo", ATTIC);
     say(&served, EventKind::Start, Some(TaskId([6; 16])), "sleep", CELLAR);

@@ -5,18 +5,20 @@ mod member;
 
 pub use crate::eventually::{PATIENCE, eventually};
 use member::peer;
-use rc_node::api::{App, NodeApi, SocketServer, door_socket, serve_socket};
+use rc_node::api::{AppState, NodeApi, SocketServer, door_socket, serve_socket};
 use rc_node::driver::{
-    Accepted, AttemptReport, DriverError, Explanation, HistoryRow, Leaving, NodeStatus, PeerReport, TaskReport,
+    AcceptedTasks, AttemptReport, DriverError, HistoryRow, LeaveProgress, NodeStatus, PeerReport, TaskExplanation,
+    TaskReport,
 };
 use rc_node::events::EventLog;
-use rc_node::handlers::Stream;
-use rc_node::live::{LiveState, LogEvent};
+use rc_node::handlers::OutputStream;
+use rc_node::live::{AttemptProgress, LogEvent};
 use rc_node::metrics::{MetricCounts, MetricsReport};
-use rc_node::stats::{By, Counts, Histogram, StatsAsk, StatsReport, Tally};
+use rc_node::stats::{GroupBy, PeriodCounts, SparseHistogram, StatsAsk, StatsReport, TaskTally};
 use rc_scheduler::{
-    BatchFound, BatchId, Candidate, Capacity, DeviceId, DeviceRecord, Epoch, ErrorClass, Incarnation, NewTask, Outcome,
-    Priority, Reason, Refusal, Span, Status, TaskId, TaskSpec, Terms, Unmet, Waiting,
+    AttemptOutcome, BatchFound, BatchId, Capacity, CommandRefusal, DeviceId, DeviceRecord, Epoch, ErrorClass,
+    Incarnation, NewTask, PlacementCandidate, Priority, Reason, ScoreTerms, Status, TaskId, TaskSpec, TimeSpan,
+    UnmetRequirement, WaitingTasks,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -26,7 +28,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, watch};
 
 /// The fake node.
 #[derive(Clone)]
-pub struct Fake {
+pub struct FakeNode {
     tasks: Arc<Mutex<Vec<TaskReport>>>,
     changed: Arc<Notify>,
     /// Stands for the driver's bounded queue: requests pass one at a time, and one that is not polled blocks the rest.
@@ -37,7 +39,7 @@ pub struct Fake {
     pub cellar: Arc<Mutex<DeviceId>>,
 }
 
-impl Default for Fake {
+impl Default for FakeNode {
     fn default() -> Self {
         Self {
             tasks: Arc::default(),
@@ -53,24 +55,24 @@ pub const ATTIC: DeviceId = DeviceId([1; 16]);
 pub const CELLAR: DeviceId = DeviceId([2; 16]);
 
 /// A fake node with a socket in a data directory.
-pub struct Served {
-    pub fake: Fake,
-    pub app: App<Fake>,
+pub struct ServedFakeNode {
+    pub fake: FakeNode,
+    pub app: AppState<FakeNode>,
     pub dir: TempDir,
     pub stopped: watch::Receiver<bool>,
     _server: SocketServer,
 }
 
-pub async fn serve() -> Served {
-    let fake = Fake::default();
+pub async fn serve() -> ServedFakeNode {
+    let fake = FakeNode::default();
     let dir = tempfile::tempdir().expect("a directory");
-    let (app, stopped) = App::new(fake.clone());
+    let (app, stopped) = AppState::new(fake.clone());
     let socket = dir.path().join("node.sock");
     let server = serve_socket(&socket, door_socket(app.clone()), stopped.clone()).await.expect("a socket");
-    Served { fake, app, dir, stopped, _server: server }
+    ServedFakeNode { fake, app, dir, stopped, _server: server }
 }
 
-impl Fake {
+impl FakeNode {
     fn tasks(&self) -> MutexGuard<'_, Vec<TaskReport>> {
         self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -165,12 +167,12 @@ fn end(report: &mut TaskReport, task_type: &str, payload: &Value) {
         Some(_) => Status::Failed,
     };
     let body = format!(r#"{{"result":{result},"resource_usage":{{"cpu_seconds":0.25,"max_memory_mb":12.5}}}}"#);
-    report.outcome = Some(Outcome {
+    report.outcome = Some(AttemptOutcome {
         error: error.clone(),
         body: body.into_bytes().into(),
         started_wall_ms: 1_700_000_000_100,
         finished_wall_ms: 1_700_000_000_200,
-        run: Span::from_ms(100),
+        run: TimeSpan::from_ms(100),
     });
     report.error = error;
     report.disks = 2;
@@ -181,10 +183,10 @@ fn end(report: &mut TaskReport, task_type: &str, payload: &Value) {
     }
 }
 
-impl NodeApi for Fake {
-    async fn submit(&self, tasks: Vec<NewTask>, _: Option<usize>) -> Result<Accepted, DriverError> {
+impl NodeApi for FakeNode {
+    async fn submit(&self, tasks: Vec<NewTask>, _: Option<usize>) -> Result<AcceptedTasks, DriverError> {
         let tasks = tasks.into_iter().map(|task| self.run(task)).collect();
-        Ok(Accepted { tasks, disks: vec![ATTIC, CELLAR], least: 2 })
+        Ok(AcceptedTasks { tasks, disks: vec![ATTIC, CELLAR], least: 2 })
     }
     async fn cancel(&self, task: TaskId) -> Result<Status, DriverError> {
         self.get(task)?;
@@ -201,7 +203,7 @@ impl NodeApi for Fake {
     async fn reopen(&self, task: TaskId) -> Result<Status, DriverError> {
         let status = self.get(task)?.status;
         let failed = status.is_terminal() && status != Status::Completed;
-        if failed { Ok(Status::Pending) } else { Err(DriverError::Refused(Refusal::NotFailed { status })) }
+        if failed { Ok(Status::Pending) } else { Err(DriverError::Refused(CommandRefusal::NotFailed { status })) }
     }
     async fn task(&self, task: TaskId) -> Result<TaskReport, DriverError> {
         self.get(task)
@@ -236,12 +238,13 @@ impl NodeApi for Fake {
         let (out, events) = mpsc::channel(16);
         let fake = self.clone();
         tokio::spawn(async move {
-            let state = LiveState { percent: report.progress, text: "working".into(), ..LiveState::default() };
+            let state =
+                AttemptProgress { percent: report.progress, text: "working".into(), ..AttemptProgress::default() };
             drop(out.send(LogEvent::State(state)).await);
             let report = if stay { fake.wait(task).await.expect("it is kept") } else { report };
             let body: Value =
                 report.outcome.map(|outcome| serde_json::from_slice(&outcome.body).expect("JSON")).unwrap_or_default();
-            for (stream, name) in [(Stream::Stdout, "stdout"), (Stream::Stderr, "stderr")] {
+            for (stream, name) in [(OutputStream::Stdout, "stdout"), (OutputStream::Stderr, "stderr")] {
                 let bytes = body["result"][name].as_str().unwrap_or_default().as_bytes().to_vec();
                 drop(out.send(LogEvent::Output { stream, offset: 0, bytes }).await);
             }
@@ -249,9 +252,9 @@ impl NodeApi for Fake {
         });
         Ok(events)
     }
-    async fn live_state(&self, task: TaskId) -> Result<Option<LiveState>, DriverError> {
+    async fn live_state(&self, task: TaskId) -> Result<Option<AttemptProgress>, DriverError> {
         self.get(task)?;
-        Ok(Some(LiveState { percent: Some(12), cpu_micros: Some(1_500_000), ..LiveState::default() }))
+        Ok(Some(AttemptProgress { percent: Some(12), cpu_micros: Some(1_500_000), ..AttemptProgress::default() }))
     }
     async fn history(&self, task: TaskId) -> Result<Vec<HistoryRow>, DriverError> {
         self.get(task)?;
@@ -309,22 +312,22 @@ impl NodeApi for Fake {
     async fn forget(&self, _: DeviceId) -> Result<(), DriverError> {
         Ok(())
     }
-    async fn leave(&self, force: bool) -> Result<Leaving, DriverError> {
-        Ok(Leaving { has_begun: force, ..Leaving::default() })
+    async fn leave(&self, force: bool) -> Result<LeaveProgress, DriverError> {
+        Ok(LeaveProgress { has_begun: force, ..LeaveProgress::default() })
     }
     async fn peers(&self) -> Result<Vec<PeerReport>, DriverError> {
         self.pass().await;
         Ok(vec![peer(ATTIC, "attic", true), peer(*self.cellar.lock().expect("whole"), "cellar", false)])
     }
-    async fn explain(&self, task: TaskId) -> Result<Explanation, DriverError> {
+    async fn explain(&self, task: TaskId) -> Result<TaskExplanation, DriverError> {
         let report = self.get(task)?;
-        Ok(Explanation { task: Some(task), status: report.status, ..explanation("echo") })
+        Ok(TaskExplanation { task: Some(task), status: report.status, ..explanation("echo") })
     }
-    async fn plan(&self, tasks: Vec<NewTask>) -> Result<Vec<Explanation>, DriverError> {
+    async fn plan(&self, tasks: Vec<NewTask>) -> Result<Vec<TaskExplanation>, DriverError> {
         Ok(tasks.iter().map(|task| explanation(&task.spec.task_type)).collect())
     }
     async fn status(&self) -> Result<NodeStatus, DriverError> {
-        let waiting = Waiting { tasks: 3, total: Span::from_secs(6), longest: Span::from_ms(3_500) };
+        let waiting = WaitingTasks { tasks: 3, total: TimeSpan::from_secs(6), longest: TimeSpan::from_ms(3_500) };
         Ok(NodeStatus {
             id: ATTIC,
             name: "attic".into(),
@@ -350,19 +353,19 @@ impl NodeApi for Fake {
         })
     }
     async fn stats(&self, ask: StatsAsk) -> Result<StatsReport, DriverError> {
-        let mut run = Histogram::default();
+        let mut run = SparseHistogram::default();
         (0..10).for_each(|_| run.add(50_000));
-        let tally = Tally {
+        let tally = TaskTally {
             completed: 9,
             failed: 1,
             cancelled: 2,
             run,
             sums: [0, 500_000, 0],
             busy_ms: 500,
-            ..Tally::default()
+            ..TaskTally::default()
         };
-        let key = if ask.by == By::Type { "echo".to_owned() } else { CELLAR.to_string() };
-        let counts = Counts { all: tally.clone(), by: [(key, tally)].into() };
+        let key = if ask.by == GroupBy::Type { "echo".to_owned() } else { CELLAR.to_string() };
+        let counts = PeriodCounts { all: tally.clone(), by: [(key, tally)].into() };
         let to_wall_ms = 1_700_000_000_000;
         let from_wall_ms = to_wall_ms - ask.period.as_millis() as u64;
         let slot_ms = [ATTIC, CELLAR].map(|device| (device, 5 * ask.period.as_millis() as u64)).into();
@@ -379,7 +382,7 @@ impl NodeApi for Fake {
             status: self.status().await?,
             peers: [("idle", 2)].into(),
             slots: 5,
-            dropped: rc_scheduler::Counters::default(),
+            dropped: rc_scheduler::DropCounters::default(),
             bad_messages: 3,
             spans_dropped: 0,
             alerts_unsent: 0,
@@ -397,7 +400,7 @@ impl NodeApi for Fake {
 }
 
 /// `cellar` fits; `attic` lacks a tag.
-fn explanation(task_type: &str) -> Explanation {
+fn explanation(task_type: &str) -> TaskExplanation {
     let spec = TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::default() };
     let record = |device, name: &str| DeviceRecord {
         device,
@@ -406,16 +409,20 @@ fn explanation(task_type: &str) -> Explanation {
     };
     let records = [record(CELLAR, "cellar"), record(ATTIC, "attic")];
     let mut rows =
-        rc_scheduler::explain(TaskId::default(), &spec, records.iter().map(Candidate::new), &BTreeSet::new());
+        rc_scheduler::explain(TaskId::default(), &spec, records.iter().map(PlacementCandidate::new), &BTreeSet::new());
     for row in &mut rows {
         row.chosen = row.device == CELLAR;
-        row.terms = Terms { cpu: 900_000, memory: 800_000, load: 1_000_000, network: 0, affinity: 0 };
+        row.terms = ScoreTerms { cpu: 900_000, memory: 800_000, load: 1_000_000, network: 0, affinity: 0 };
         (row.total, row.max_concurrent_tasks) = (800_000, 5);
-        row.unmet = if row.chosen { Vec::new() } else { vec![Unmet::RequiredTags { missing: vec!["gpu".to_owned()] }] };
+        row.unmet = if row.chosen {
+            Vec::new()
+        } else {
+            vec![UnmetRequirement::RequiredTags { missing: vec!["gpu".to_owned()] }]
+        };
         row.remedies = row.unmet.iter().map(|unmet| unmet.remedy(&records[1])).collect();
     }
     rows.sort_by_key(|row| !row.chosen);
-    Explanation {
+    TaskExplanation {
         task: None,
         task_type: task_type.to_owned(),
         submitter: None,

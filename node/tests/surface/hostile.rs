@@ -1,7 +1,7 @@
 //! The HTTP port against strangers, browsers and invalid requests.
 
-use crate::fake::{PATIENCE, Served, serve};
-use rc_node::api::{HttpServer, TOKEN_FILE, Token, door_http, serve_http};
+use crate::fake::{PATIENCE, ServedFakeNode, serve};
+use rc_node::api::{ApiToken, HttpServer, TOKEN_FILE, door_http, serve_http};
 use serde_json::Value;
 use std::fs;
 use std::process::Command;
@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 struct Port {
-    served: Served,
+    served: ServedFakeNode,
     server: HttpServer,
     token: String,
 }
@@ -21,7 +21,7 @@ async fn open() -> Port {
 
 async fn open_with(tasks_without_token: bool) -> Port {
     let served = serve().await;
-    let token = Token::load_or_create(served.dir.path()).expect("a token").open_tasks(tasks_without_token);
+    let token = ApiToken::load_or_create(served.dir.path()).expect("a token").open_tasks(tasks_without_token);
     let routes = door_http(served.app.clone(), token);
     let address = "127.0.0.1:0".parse().expect("an address");
     let server = serve_http(address, routes, served.stopped.clone()).await.expect("a port");
@@ -330,12 +330,12 @@ async fn unfinished_requests_do_not_block_others() {
 fn a_token_that_others_can_read_is_not_used() {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().expect("a directory");
-    Token::load_or_create(dir.path()).expect("made");
+    ApiToken::load_or_create(dir.path()).expect("made");
     let path = dir.path().join(TOKEN_FILE);
     assert_eq!(fs::metadata(&path).expect("there").permissions().mode() & 0o777, 0o600);
     let text = fs::read_to_string(&path).expect("text");
-    let again = Token::load_or_create(dir.path()).expect("read");
+    let again = ApiToken::load_or_create(dir.path()).expect("read");
     assert!(again.matches(text.trim()) && !again.matches("x"));
     fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).expect("changed");
-    assert!(Token::load_or_create(dir.path()).is_err());
+    assert!(ApiToken::load_or_create(dir.path()).is_err());
 }

@@ -21,4 +21,4 @@ mod stats;
 mod texts;
 mod wrong_types;
 
-use cli::Said;
+use cli::CliOutput;

@@ -3,7 +3,7 @@
 
 use crate::fake::serve;
 use hyper::Method;
-use rc_node::client::Client;
+use rc_node::client::ApiClient;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -68,7 +68,7 @@ fn sample(line: &str) -> Sample {
 
 async fn page() -> String {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let answer = client.request(Method::GET, "/metrics", None).await.expect("figures");
     assert_eq!(answer.headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
     String::from_utf8(answer.body.to_vec()).expect("text")

@@ -1,21 +1,21 @@
 //! The web page over raw HTTP: who gets in, and what a signed-in browser may do.
 
-use crate::fake::{PATIENCE, Served, serve};
-use rc_node::api::{HttpServer, Token, door_http, serve_http};
-use rc_node::client::Client;
+use crate::fake::{PATIENCE, ServedFakeNode, serve};
+use rc_node::api::{ApiToken, HttpServer, door_http, serve_http};
+use rc_node::client::ApiClient;
 use rc_node::config::PageReach;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 struct Page {
-    served: Served,
+    served: ServedFakeNode,
     server: HttpServer,
 }
 
 async fn open(reach: PageReach) -> Page {
     let served = serve().await;
-    let token = Token::load_or_create(served.dir.path()).expect("a token");
+    let token = ApiToken::load_or_create(served.dir.path()).expect("a token");
     let address = "127.0.0.1:0".parse().expect("an address");
     let server =
         serve_http(address, door_http(served.app.clone(), token), served.stopped.clone()).await.expect("a port");
@@ -43,7 +43,7 @@ impl Page {
 
     /// A code, as `rc-node open` gets it over the socket.
     async fn code(&self, wanted: Value) -> String {
-        let mut client = Client::new(&self.served.dir.path().join("node.sock"));
+        let mut client = ApiClient::new(&self.served.dir.path().join("node.sock"));
         let answer = client.request(hyper::Method::POST, "/v1/page/codes", Some(wanted.to_string().into_bytes())).await;
         let answer: Value = answer.expect("a code").json().expect("JSON");
         let url = answer["url"].as_str().expect("an address");
@@ -129,7 +129,7 @@ async fn files_come_with_a_strict_policy_and_once() {
 async fn an_owner_can_close_the_page() {
     let page = open(PageReach::Off).await;
     assert_eq!(page.ask("GET /", "", "").await.0, 404);
-    let refused = Client::new(&page.served.dir.path().join("node.sock"))
+    let refused = ApiClient::new(&page.served.dir.path().join("node.sock"))
         .request(hyper::Method::POST, "/v1/page/codes", None)
         .await;
     assert!(refused.expect_err("no page").to_string().contains("serves no page"));

@@ -1,4 +1,4 @@
-//! JSON has coded reasons beside its texts, and the command line prints their words.
+//! JSON has coded reasons beside its strings, and the command line prints their words.
 
 use crate::fake::serve;
 use serde_json::json;

@@ -2,13 +2,13 @@
 
 use crate::fake::serve;
 use hyper::Method;
-use rc_node::client::{Client, ClientError};
+use rc_node::client::{ApiClient, ClientError};
 use serde_json::{Value, json};
 
 #[tokio::test]
 async fn figures_have_the_units_that_their_names_say() {
     let served = serve().await;
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let told: Value = client.get("/v1/stats?period=10s").await.expect("figures");
     assert_eq!((&told["period_seconds"], &told["by"]), (&json!(10.0), &json!("device")));
     assert_eq!((&told["from"], &told["to"]), (&json!("2023-11-14T22:13:10.000Z"), &json!("2023-11-14T22:13:20.000Z")));

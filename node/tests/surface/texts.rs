@@ -1,10 +1,10 @@
 //! The tables and reports of the command line as whole texts. The fake node has fixed devices, times and readings.
 
-use crate::fake::{ATTIC, CELLAR, Served, serve};
+use crate::fake::{ATTIC, CELLAR, ServedFakeNode, serve};
 use insta::assert_snapshot;
 
 /// Runs the commands in order, and returns them with their output.
-async fn session(node: &Served, lines: &[&str]) -> String {
+async fn session(node: &ServedFakeNode, lines: &[&str]) -> String {
     let mut text = String::new();
     for line in lines {
         let args = Vec::from_iter(line.split(' '));

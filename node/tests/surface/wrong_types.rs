@@ -3,7 +3,7 @@
 use crate::fake::serve;
 use hyper::Method;
 use insta::assert_snapshot;
-use rc_node::client::{Client, ClientError};
+use rc_node::client::{ApiClient, ClientError};
 use serde_json::{Value, json};
 
 const API: &str = include_str!("../../src/model/openapi.json");
@@ -40,7 +40,7 @@ fn bodies(api: &Value, schema: &Value) -> Vec<Value> {
 #[tokio::test]
 async fn in_bodies_and_queries() {
     let (served, api) = (serve().await, serde_json::from_str::<Value>(API).expect("JSON"));
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let mut requests = Vec::new();
     for (path, route) in api["paths"].as_object().expect("routes") {
         let path = path.replace("{order}", "pause").replace("{device}", "attic").replace("{id}", "last");
@@ -115,7 +115,7 @@ async fn fields_are_not_filled_from_a_list_and_quantities_may_be_text() {
     error: the file is not JSON: a trailing comma before the closing bracket is not allowed at line 1 column 22
       try: write e.g. {"task_type": "echo", "payload": {"message": "hi"}}
     "#);
-    let mut client = Client::new(&served.dir.path().join("node.sock"));
+    let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     let listed = br#"{"task_type": "echo", "retry": [5]}"#.to_vec();
     let refused = client.request(Method::POST, "/v1/tasks", Some(listed)).await.expect_err("a list");
     assert!(format!("{refused:?}").contains("`retry` must be an object, not a list"), "{refused:?}");

@@ -48,7 +48,7 @@ enum Link {
 
 /// The properties of a file in the tree.
 #[derive(Clone, Copy, Debug)]
-struct Planted {
+struct PlantedFile {
     mode: u32,
     link: Link,
 }
@@ -57,16 +57,16 @@ struct Planted {
 #[derive(Clone, Debug)]
 struct Input {
     name: &'static [u8],
-    file: Planted,
+    file: PlantedFile,
     /// `out/NAME`, and beside the file `STEM.log`, `NAME.bak` and `NAME.gz`.
-    results: [Option<Planted>; 4],
+    results: [Option<PlantedFile>; 4],
 }
 
 /// A tree and a command.
 #[derive(Clone, Debug)]
 pub struct Case {
     inputs: Vec<Input>,
-    all: Option<Planted>,
+    all: Option<PlantedFile>,
     steps: Vec<(&'static str, &'static str)>,
     /// With `--delete`.
     pub deletes: bool,
@@ -74,9 +74,9 @@ pub struct Case {
     pub kills: bool,
 }
 
-fn planted() -> impl Strategy<Value = Planted> {
+fn planted() -> impl Strategy<Value = PlantedFile> {
     let link = prop_oneof![8 => Just(Link::Plain), 1 => Just(Link::Symbolic), 1 => Just(Link::Hard)];
-    (select(&[0o644, 0o600, 0o640, 0o755][..]), link).prop_map(|(mode, link)| Planted { mode, link })
+    (select(&[0o644, 0o600, 0o640, 0o755][..]), link).prop_map(|(mode, link)| PlantedFile { mode, link })
 }
 
 /// Cases with at most so many files. With `beside`, results may exist beside them.
@@ -121,7 +121,7 @@ impl Case {
         }
         ["in", "out", "store"].iter().for_each(|dir| fs::create_dir(root.join(dir)).expect("room"));
         for (number, (path, planted)) in (0..).zip(all) {
-            let Some(Planted { mode, link }) = planted else { continue };
+            let Some(PlantedFile { mode, link }) = planted else { continue };
             // The other name of a link has the tag of the file, if that has one.
             let tag = path.file_name().expect("a name").to_string_lossy()[..2].to_owned();
             let (other, path) = (format!("store/{tag}-{number}"), root.join(path));

@@ -4,9 +4,11 @@
 use super::Target;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderValue, Request, header};
-use rc_node::api::{App, NodeApi, door_socket};
-use rc_node::driver::{Accepted, DriverError, Explanation, HistoryRow, Leaving, NodeStatus, PeerReport, TaskReport};
-use rc_node::live::{LiveState, LogEvent};
+use rc_node::api::{AppState, NodeApi, door_socket};
+use rc_node::driver::{
+    AcceptedTasks, DriverError, HistoryRow, LeaveProgress, NodeStatus, PeerReport, TaskExplanation, TaskReport,
+};
+use rc_node::live::{AttemptProgress, LogEvent};
 use rc_node::metrics::MetricsReport;
 use rc_node::stats::{StatsAsk, StatsReport};
 use rc_scheduler::{BatchFound, BatchId, DeviceId, NewTask, Status, TaskId};
@@ -21,15 +23,15 @@ pub fn all() -> Vec<Target> {
 
 /// A node that accepts every task and has no data.
 #[derive(Clone)]
-struct Nobody;
+struct EmptyNode;
 
 type Answer<T> = Result<T, DriverError>;
 type Ends = mpsc::Receiver<(TaskId, Answer<TaskReport>)>;
 
-impl NodeApi for Nobody {
-    async fn submit(&self, tasks: Vec<NewTask>, _: Option<usize>) -> Answer<Accepted> {
+impl NodeApi for EmptyNode {
+    async fn submit(&self, tasks: Vec<NewTask>, _: Option<usize>) -> Answer<AcceptedTasks> {
         let tasks = (0..tasks.len()).map(|n| TaskId([n as u8; 16])).collect();
-        Ok(Accepted { tasks, disks: vec![DeviceId([1; 16])], least: 1 })
+        Ok(AcceptedTasks { tasks, disks: vec![DeviceId([1; 16])], least: 1 })
     }
     async fn cancel(&self, _: TaskId) -> Answer<Status> {
         Ok(Status::Cancelling)
@@ -67,10 +69,10 @@ impl NodeApi for Nobody {
     async fn peers(&self) -> Answer<Vec<PeerReport>> {
         Ok(Vec::new())
     }
-    async fn explain(&self, _: TaskId) -> Answer<Explanation> {
+    async fn explain(&self, _: TaskId) -> Answer<TaskExplanation> {
         Err(DriverError::NotFound)
     }
-    async fn plan(&self, _: Vec<NewTask>) -> Answer<Vec<Explanation>> {
+    async fn plan(&self, _: Vec<NewTask>) -> Answer<Vec<TaskExplanation>> {
         Ok(Vec::new())
     }
     async fn status(&self) -> Answer<NodeStatus> {
@@ -88,13 +90,13 @@ impl NodeApi for Nobody {
     async fn forget(&self, _: DeviceId) -> Answer<()> {
         Err(DriverError::Busy)
     }
-    async fn leave(&self, _: bool) -> Answer<Leaving> {
+    async fn leave(&self, _: bool) -> Answer<LeaveProgress> {
         Err(DriverError::Busy)
     }
     async fn logs(&self, _: TaskId, _: bool) -> Answer<mpsc::Receiver<LogEvent>> {
         Ok(mpsc::channel(1).1)
     }
-    async fn live_state(&self, _: TaskId) -> Answer<Option<LiveState>> {
+    async fn live_state(&self, _: TaskId) -> Answer<Option<AttemptProgress>> {
         Ok(None)
     }
     async fn shutdown(&self) {}
@@ -126,7 +128,7 @@ fn request(bytes: &[u8]) {
     }
     // An invalid request is refused before it reaches a route.
     let Ok(request) = built.body(Body::from(Bytes::copy_from_slice(body))) else { return };
-    let door = door_socket(App::new(Nobody).0);
+    let door = door_socket(AppState::new(EmptyNode).0);
     let answered = runtime.block_on(async {
         tokio::time::timeout(ANSWER_TIME_MAX, async {
             let answer = door.answer(request).await;

@@ -1,8 +1,8 @@
 //! Input that a node gets from peers, workers, tasks, clients and files.
 
 use super::Target;
-use rc_node::handlers::script::Script;
-use rc_node::handlers::{Stream, TaskContext, TaskError, TaskHandler};
+use rc_node::handlers::script::ScriptHandler;
+use rc_node::handlers::{OutputStream, TaskContext, TaskError, TaskHandler};
 use serde_json::{Value, json};
 use std::sync::{Arc, OnceLock};
 
@@ -20,10 +20,10 @@ pub fn all() -> Vec<Target> {
 }
 
 /// The output of a program: the bytes before the first line of three dashes go to stdout, the others to stderr.
-struct Prints(Vec<u8>);
+struct ProgramOutput(Vec<u8>);
 
 #[async_trait::async_trait]
-impl TaskHandler for Prints {
+impl TaskHandler for ProgramOutput {
     fn task_type(&self) -> &str {
         "command"
     }
@@ -32,15 +32,15 @@ impl TaskHandler for Prints {
         let cut = self.0.windows(3).position(|window| window == b"---").unwrap_or(self.0.len());
         let (stdout, stderr) = self.0.split_at(cut);
         // In pieces, as they arrive from a pipe.
-        stdout.chunks(7).for_each(|piece| ctx.output(Stream::Stdout, piece));
-        stderr.chunks(5).for_each(|piece| ctx.output(Stream::Stderr, piece));
+        stdout.chunks(7).for_each(|piece| ctx.output(OutputStream::Stdout, piece));
+        stderr.chunks(5).for_each(|piece| ctx.output(OutputStream::Stderr, piece));
         if stderr.len() % 2 == 0 { Ok(json!({})) } else { Err(TaskError::task("it failed")) }
     }
 }
 
 fn script_output(bytes: &[u8]) {
     use futures_util::FutureExt;
-    let script = Script::new("t", &["x".to_owned()], Vec::new(), Arc::new(Prints(bytes.to_vec())));
+    let script = ScriptHandler::new("t", &["x".to_owned()], Vec::new(), Arc::new(ProgramOutput(bytes.to_vec())));
     let ctx = TaskContext::detached("t");
     let done = script.execute(ctx.clone(), Value::Null).now_or_never().expect("nothing waits");
     if let Err(error) = done {
@@ -132,7 +132,7 @@ const PHRASE: &str = "legal winner thank year wave sausage worth useful legal wi
 
 /// The statements of a certified cluster.
 fn told_statements() -> Vec<u8> {
-    rc_p2p::statements::Statements::encode(rc_p2p::parsers::statements().iter())
+    rc_p2p::statements::StatementSet::encode(rc_p2p::parsers::statements().iter())
 }
 
 fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
@@ -162,8 +162,10 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             vec![vec![1, 1], [&[2][..], &id, &[1]].concat(), [&[0, 2][..], &id, &id].concat()]
         },
         "ticket" => || {
-            let ticket =
-                rc_p2p::Ticket::new(rc_p2p::Secret::from([5; 32]), ["/ip4/192.0.2.1/tcp/1".parse().expect("one")]);
+            let ticket = rc_p2p::JoinTicket::new(
+                rc_p2p::ClusterSecret::from([5; 32]),
+                ["/ip4/192.0.2.1/tcp/1".parse().expect("one")],
+            );
             let inviter = rc_p2p::parsers::peer(1);
             let words = rc_p2p::WordsTicket::new("canal ozone lizard", inviter, ticket.addresses().to_vec());
             vec![ticket.to_string().into_bytes(), b"rc1".to_vec(), words.expect("one").to_string().into_bytes()]

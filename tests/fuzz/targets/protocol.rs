@@ -2,8 +2,8 @@
 
 use super::Target;
 use rc_scheduler::{
-    Beat, Capacity, Config, DeviceId, Durable, Hello, Incarnation, Input, Message, Mono, Now, Output, Record,
-    Scheduler, Span, wire,
+    Capacity, ClockTimes, DeviceId, DurableState, FactRecord, Heartbeat, Incarnation, MonoTime, PeerMessage,
+    PollOutput, Scheduler, SchedulerConfig, SchedulerInput, SessionHello, TimeSpan, wire,
 };
 
 pub fn all() -> Vec<Target> {
@@ -49,7 +49,7 @@ fn fact(bytes: &[u8]) {
     if let Ok(fact) = wire::decode_fact(*kind, body) {
         let (kind, again) = wire::encode_fact(&fact);
         assert_eq!(wire::decode_fact(kind, &again).as_ref(), Ok(&fact), "a fact is what it was");
-        let mut record = Record::from_facts([fact.clone(), fact]);
+        let mut record = FactRecord::from_facts([fact.clone(), fact]);
         record.normalise();
         let _ = record.resolve();
     }
@@ -79,27 +79,36 @@ fn conversations() -> Vec<Vec<u8>> {
 
 /// A whole core in session with a peer that sends these messages. Between two messages time passes and the disk writes.
 fn core(bytes: &[u8]) {
-    let mut now = Now { mono: Mono(1_000_000), wall_ms: 1_700_000_000_000 };
-    let durable = Durable { incarnation: INC, ..Durable::default() };
-    let Ok(mut core) = Scheduler::restore(ME, Config::default(), [7; 32], durable, now) else { return };
-    let mut give = |input: Input, after: Span| {
+    let mut now = ClockTimes { mono: MonoTime(1_000_000), wall_ms: 1_700_000_000_000 };
+    let durable = DurableState { incarnation: INC, ..DurableState::default() };
+    let Ok(mut core) = Scheduler::restore(ME, SchedulerConfig::default(), [7; 32], durable, now) else { return };
+    let mut give = |input: SchedulerInput, after: TimeSpan| {
         now.mono = now.mono + after;
         core.handle(now, input);
         let mut effects = 0;
-        while let Output::Effect(_) = core.poll() {
+        while let PollOutput::Effect(_) = core.poll() {
             effects += 1;
             assert!(effects < EFFECTS_MAX, "it does not come to rest");
         }
         assert!(core.check_invariants().is_ok(), "{:?}", core.check_invariants());
     };
-    let soon = Span::from_ms(1);
+    let soon = TimeSpan::from_ms(1);
     let task_types = ["echo".to_owned()].into();
-    give(Input::Capacity(Box::new(Capacity { max_concurrent_tasks: 2, task_types, ..Capacity::default() })), soon);
-    give(Input::PeerUp(PEER), soon);
-    let hello =
-        Hello { incarnation: INC, protocol: 1, members_hash: 0, declared_dead: None, known: Some(INC), reply: false };
-    give(Input::Message { from: PEER, message: Message::Hello(hello) }, soon);
-    let beat = |number| Beat {
+    give(
+        SchedulerInput::Capacity(Box::new(Capacity { max_concurrent_tasks: 2, task_types, ..Capacity::default() })),
+        soon,
+    );
+    give(SchedulerInput::PeerUp(PEER), soon);
+    let hello = SessionHello {
+        incarnation: INC,
+        protocol: 1,
+        members_hash: 0,
+        declared_dead: None,
+        known: Some(INC),
+        reply: false,
+    };
+    give(SchedulerInput::Message { from: PEER, message: PeerMessage::Hello(hello) }, soon);
+    let beat = |number| Heartbeat {
         incarnation: INC,
         number,
         echo: number,
@@ -110,23 +119,23 @@ fn core(bytes: &[u8]) {
         held: 0,
         held_hash: 0,
     };
-    give(Input::Persisted { upto: u64::MAX }, soon);
-    give(Input::Message { from: PEER, message: Message::Beat(beat(1)) }, soon);
+    give(SchedulerInput::Persisted { upto: u64::MAX }, soon);
+    give(SchedulerInput::Message { from: PEER, message: PeerMessage::Beat(beat(1)) }, soon);
     let mut rest = bytes;
     while let Some((length, after)) = rest.split_first_chunk::<2>() {
         let length = usize::from(u16::from_be_bytes(*length)).min(after.len());
         let (said, after) = after.split_at(length);
         rest = after;
         match wire::decode(said) {
-            Ok(message) => give(Input::Message { from: PEER, message }, soon),
+            Ok(message) => give(SchedulerInput::Message { from: PEER, message }, soon),
             Err(_) => match wire::decode_record(said) {
-                Ok(record) => give(Input::Device(Box::new(record)), soon),
-                Err(_) => give(Input::Tick, Span::from_ms(600)),
+                Ok(record) => give(SchedulerInput::Device(Box::new(record)), soon),
+                Err(_) => give(SchedulerInput::Tick, TimeSpan::from_ms(600)),
             },
         }
-        give(Input::Persisted { upto: u64::MAX }, soon);
+        give(SchedulerInput::Persisted { upto: u64::MAX }, soon);
     }
-    give(Input::Tick, Span::from_secs(2));
-    give(Input::PeerDown(PEER), soon);
-    give(Input::Tick, Span::from_secs(60));
+    give(SchedulerInput::Tick, TimeSpan::from_secs(2));
+    give(SchedulerInput::PeerDown(PEER), soon);
+    give(SchedulerInput::Tick, TimeSpan::from_secs(60));
 }

@@ -17,7 +17,7 @@ const TRIES: usize = 8;
 
 /// A task that a device has acknowledged.
 #[derive(Clone, Debug)]
-pub struct Accepted {
+pub struct AcceptedTask {
     /// The expected result.
     pub expected: Value,
     /// Its attempts write to a file that they run.
@@ -26,7 +26,7 @@ pub struct Accepted {
 
 /// A reported end of a task.
 #[derive(Clone, Debug)]
-pub struct Told {
+pub struct ReportedEnd {
     pub id: String,
     /// The host that reported it.
     pub host: usize,
@@ -36,9 +36,9 @@ pub struct Told {
 /// The clients' records.
 #[derive(Debug, Default)]
 pub struct Ledger {
-    pub accepted: BTreeMap<String, Accepted>,
+    pub accepted: BTreeMap<String, AcceptedTask>,
     /// One entry for each different end of each task; normally one per task.
-    pub told: Vec<Told>,
+    pub told: Vec<ReportedEnd>,
     told_before: BTreeSet<(String, String)>,
     /// Answers that reported an end.
     pub answers: u64,
@@ -108,19 +108,19 @@ impl Clients {
         let (task_type, payload, accepted) = match random.below(10) {
             0..4 => {
                 let payload = json!({ "n": number });
-                ("echo", payload.clone(), Accepted { expected: payload, side_effects: false })
+                ("echo", payload.clone(), AcceptedTask { expected: payload, side_effects: false })
             }
             4..7 => {
                 let duration = json!(f64::from(u32::try_from(random.below(30)).expect("small")) / 10.0);
                 let expected = json!({ "slept_for": duration });
-                ("sleep", json!({ "duration": duration }), Accepted { expected, side_effects: false })
+                ("sleep", json!({ "duration": duration }), AcceptedTask { expected, side_effects: false })
             }
             // Writes its id and epoch to a file ten times.
             _ => {
                 let say = format!("echo $RC_TASK_ID $RC_TASK_EPOCH >> {}", self.starts);
                 let script = format!("for i in 1 2 3 4 5 6 7 8 9 10; do {say}; sleep 0.1; done; echo {number}");
                 let expected = json!({ "return_code": 0, "stdout": format!("{number}\n"), "stderr": "" });
-                ("command", json!({ "command": script, "shell": true }), Accepted { expected, side_effects: true })
+                ("command", json!({ "command": script, "shell": true }), AcceptedTask { expected, side_effects: true })
             }
         };
         let keyed = random.below(3) == 0;
@@ -197,7 +197,7 @@ impl Clients {
         let mut ledger = self.ledger();
         ledger.answers += 1;
         if ledger.told_before.insert((id.to_owned(), json!(told(&result)).to_string())) {
-            ledger.told.push(Told { id: id.to_owned(), host, result });
+            ledger.told.push(ReportedEnd { id: id.to_owned(), host, result });
         }
     }
 }

@@ -10,7 +10,7 @@ use std::time::Instant;
 const LOSS: u32 = 5;
 
 /// `[a][b]` is true if `a` receives what `b` sends.
-type Hears = [[bool; HOSTS]; HOSTS];
+type ReachabilityMatrix = [[bool; HOSTS]; HOSTS];
 
 /// The LAN and its current faults. Each `Instant` is the end of a fault.
 pub struct World {
@@ -23,14 +23,14 @@ pub struct World {
     deaf: Vec<(usize, usize, Instant)>,
     lossy: Option<Instant>,
     /// The record of past connectivity.
-    pub past: Past,
+    pub past: ConnectivityHistory,
 }
 
 /// Which hosts received from which, and since when, in milliseconds since 1970. All hosts share a clock.
 #[derive(Clone, Debug, Default)]
-pub struct Past(Vec<(u64, Hears)>);
+pub struct ConnectivityHistory(Vec<(u64, ReachabilityMatrix)>);
 
-impl Past {
+impl ConnectivityHistory {
     /// The largest number of devices that `host` could not reach at the same time between two moments, including itself
     /// if it was down. A device counts for `after_ms` longer, because it has to be found and asked again.
     pub fn out_of_reach_max(&self, host: usize, from_ms: u64, to_ms: u64, after_ms: u64) -> usize {
@@ -62,7 +62,7 @@ impl World {
             unplugged: [None; HOSTS],
             deaf: Vec::new(),
             lossy: None,
-            past: Past::default(),
+            past: ConnectivityHistory::default(),
         };
         world.remember();
         world
@@ -206,7 +206,7 @@ fn past_connectivity_is_recorded() {
     let all = [[true; HOSTS]; HOSTS];
     let mut split = all;
     (split[0][1], split[2][0]) = (false, false);
-    let past = Past(vec![(100, all), (200, split), (300, all)]);
+    let past = ConnectivityHistory(vec![(100, all), (200, split), (300, all)]);
     assert_eq!(past.out_of_reach_max(0, 100, 199, 50), 0);
     assert_eq!(past.out_of_reach_max(0, 100, 200, 50), 2);
     assert_eq!(past.out_of_reach_max(1, 210, 220, 50), 1);

@@ -4,8 +4,8 @@
 use crate::api::Api;
 use crate::clock::parse;
 use crate::lan::NAMES;
-use crate::soak::clients::{Ledger, Told, has_ended, told};
-use crate::soak::faults::Past;
+use crate::soak::clients::{Ledger, ReportedEnd, has_ended, told};
+use crate::soak::faults::ConnectivityHistory;
 use crate::soak::plan::HOSTS;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ pub struct View {
 }
 
 /// The answers that all devices agree on, by task id.
-pub type Agreed = BTreeMap<String, View>;
+pub type AgreedAnswers = BTreeMap<String, View>;
 
 fn ask(api: &Api, path: &str) -> Result<Value, String> {
     api.get(path, ANSWER).map_err(|error| error.to_string())?.ok()
@@ -65,9 +65,9 @@ pub fn listed(apis: &[Api]) -> BTreeSet<String> {
 
 /// Waits until all devices give the same answers about these tasks. The second value describes the tasks on which they
 /// do not agree in the end.
-pub fn agree(apis: &[Api], ids: &BTreeSet<String>) -> (Agreed, Vec<String>) {
+pub fn agree(apis: &[Api], ids: &BTreeSet<String>) -> (AgreedAnswers, Vec<String>) {
     let began = Instant::now();
-    let mut agreed = Agreed::new();
+    let mut agreed = AgreedAnswers::new();
     let mut open: Vec<&String> = ids.iter().collect();
     loop {
         let last = began.elapsed() >= PATIENCE;
@@ -120,7 +120,7 @@ fn tell(view: &Result<View, String>) -> String {
 
 /// Compares what the clients recorded with what all devices agree on. Returns the problems and the number of ends that
 /// changed because of a split.
-pub fn check(ledger: &Ledger, agreed: &Agreed, past: &Past) -> (Vec<String>, usize) {
+pub fn check(ledger: &Ledger, agreed: &AgreedAnswers, past: &ConnectivityHistory) -> (Vec<String>, usize) {
     let mut wrong = ledger.wrong.clone();
     for (id, accepted) in &ledger.accepted {
         let Some(view) = agreed.get(id) else {
@@ -164,7 +164,7 @@ pub fn check(ledger: &Ledger, agreed: &Agreed, past: &Past) -> (Vec<String>, usi
 /// out of reach: down, frozen or cut off. So at some moment around one of the two outcomes, that coordinator must have
 /// been unable to reach at least as many devices as had the reported settlement on disk. The history must show both
 /// settlements.
-fn excuse(told_end: &Told, view: &View, past: &Past) -> Result<(), String> {
+fn excuse(told_end: &ReportedEnd, view: &View, past: &ConnectivityHistory) -> Result<(), String> {
     let rows = || view.history.as_array().into_iter().flatten();
     let settled = |epoch: &Value| {
         let row = rows().find(|row| row["fact"] == "settled" && row["epoch"] == *epoch);
@@ -206,7 +206,7 @@ pub struct Runs {
 }
 
 /// Counts repeated runs, from the devices' answers and from what the commands wrote.
-pub fn runs(agreed: &Agreed, starts: &str) -> Runs {
+pub fn runs(agreed: &AgreedAnswers, starts: &str) -> Runs {
     let mut runs = Runs::default();
     for view in agreed.values() {
         let attempts = || view.attempts.as_array().into_iter().flatten();

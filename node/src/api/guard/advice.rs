@@ -1,7 +1,7 @@
 //! Turns a request without the token into a command that has it. Only for programs on this device, because the command
 //! names the token's file.
 
-use crate::api::token::Token;
+use crate::api::token::ApiToken;
 use axum::extract::Request;
 use axum::http::{Method, header};
 use rc_scheduler::shell_word;
@@ -13,7 +13,7 @@ const BODY_BYTES_MAX: usize = 1_024;
 const BODY_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The command that sends the same request with the token.
-pub(super) async fn with_token(token: &Token, request: Request) -> String {
+pub(super) async fn with_token(token: &ApiToken, request: Request) -> String {
     let (head, body) = request.into_parts();
     let host = head.headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or("localhost");
     let length =

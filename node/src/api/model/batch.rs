@@ -6,7 +6,7 @@ use crate::model::reasons::CodedReason;
 use crate::observe::states::BatchCount;
 use crate::plan::request::TaskRequest;
 use crate::plan::request::head::BatchHead;
-use crate::plan::request::number::Invalid;
+use crate::plan::request::number::InvalidRequest;
 use rc_scheduler::{BatchFound, BatchId, BatchPlace, DeviceId, NewTask, Status, TaskId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -290,11 +290,11 @@ pub fn batch_tasks(
     head: BatchHead,
     mut requests: Vec<TaskRequest>,
     device: &dyn Fn(&str) -> Result<DeviceId, String>,
-) -> Result<Vec<NewTask>, Invalid> {
+) -> Result<Vec<NewTask>, InvalidRequest> {
     let of = u32::try_from(requests.len()).unwrap_or(u32::MAX);
     match requests.first_mut() {
         Some(first) => first.set_head(head),
-        None => return Err(Invalid::new("tasks", "is empty; a batch has at least one task")),
+        None => return Err(InvalidRequest::new("tasks", "is empty; a batch has at least one task")),
     }
     let placed = (0..of).zip(requests).map(|(index, request)| {
         let mut task = request.into_task(device).map_err(|error| error.of_tasks(index as usize))?;

@@ -4,7 +4,7 @@ use super::batch::BatchRequest;
 use crate::base::parse_error::{json_cause, json_fault};
 use crate::plan::request::TaskRequest;
 use crate::plan::request::links::{DEPENDENCIES_MAX, TaskLinker, dependencies};
-use crate::plan::request::number::Invalid;
+use crate::plan::request::number::InvalidRequest;
 use crate::plan::request::quantities::with_numbers;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
@@ -27,23 +27,23 @@ pub enum TaskRequests {
 ///
 /// # Errors
 /// Names the field, and says what is accepted.
-pub fn parse_tasks(bytes: &[u8]) -> Result<TaskRequests, Invalid> {
+pub fn parse_tasks(bytes: &[u8]) -> Result<TaskRequests, InvalidRequest> {
     if bytes.iter().all(u8::is_ascii_whitespace) {
-        return Err(Invalid::new("body", "is empty; a task is a JSON object"));
+        return Err(InvalidRequest::new("body", "is empty; a task is a JSON object"));
     }
     let objects = check_payloads(bytes, 2)?;
     if bytes.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'[') {
         check_count("body", objects)?;
         let mut tasks: Vec<TaskRequest> = parse_json(bytes)?;
         if tasks.is_empty() {
-            return Err(Invalid::new("body", "is an array without tasks"));
+            return Err(InvalidRequest::new("body", "is an array without tasks"));
         }
-        TaskLinker::default().link(&mut tasks, &Invalid::at)?;
+        TaskLinker::default().link(&mut tasks, &InvalidRequest::at)?;
         let count = dependencies(&tasks);
         if count > DEPENDENCIES_MAX {
             let why =
                 format!("has {count} dependencies; the limit is {DEPENDENCIES_MAX}, but a batch or flow has none");
-            return Err(Invalid::new("body", why));
+            return Err(InvalidRequest::new("body", why));
         }
         return Ok(TaskRequests::Many(tasks));
     }
@@ -56,40 +56,41 @@ pub fn parse_tasks(bytes: &[u8]) -> Result<TaskRequests, Invalid> {
 ///
 /// # Errors
 /// Names the field, and says what is accepted.
-pub fn parse_batch(bytes: &[u8]) -> Result<BatchRequest, Invalid> {
+pub fn parse_batch(bytes: &[u8]) -> Result<BatchRequest, InvalidRequest> {
     if bytes.iter().all(u8::is_ascii_whitespace) {
-        return Err(Invalid::new("body", "is empty; a batch is a JSON object with `tasks`"));
+        return Err(InvalidRequest::new("body", "is empty; a batch is a JSON object with `tasks`"));
     }
     check_count("tasks", check_payloads(bytes, 3)?)?;
     let mut batch: BatchRequest = parse_json(bytes)?;
     if batch.tasks.is_empty() {
-        return Err(Invalid::new("tasks", "has no tasks"));
+        return Err(InvalidRequest::new("tasks", "has no tasks"));
     }
-    TaskLinker::default().link(&mut batch.tasks, &Invalid::of_tasks)?;
+    TaskLinker::default().link(&mut batch.tasks, &InvalidRequest::of_tasks)?;
     Ok(batch)
 }
 
 /// Parses one line of a batch that comes as JSON lines.
-pub(crate) fn parse_line<T: DeserializeOwned>(line: &[u8]) -> Result<T, Invalid> {
+pub(crate) fn parse_line<T: DeserializeOwned>(line: &[u8]) -> Result<T, InvalidRequest> {
     check_payloads(line, 1)?;
     parse_json(line)
 }
 
-fn check_count(field: &str, tasks: usize) -> Result<(), Invalid> {
+fn check_count(field: &str, tasks: usize) -> Result<(), InvalidRequest> {
     let why = || format!("has {tasks} entries; the limit is {TASKS_PER_REQUEST_MAX}, except for a batch as JSON lines");
-    (tasks <= TASKS_PER_REQUEST_MAX).then_some(()).ok_or_else(|| Invalid::new(field, why()))
+    (tasks <= TASKS_PER_REQUEST_MAX).then_some(()).ok_or_else(|| InvalidRequest::new(field, why()))
 }
 
 /// Parses the body of any request. Quantities may be text, such as `"1h30m"`.
 ///
 /// # Errors
 /// Names the field, and says what is accepted.
-pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Invalid> {
+pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, InvalidRequest> {
     if let Ok(value) = serde_json::from_slice(bytes) {
         return Ok(value);
     }
     let text = String::from_utf8_lossy(bytes);
-    serde_json::from_str::<IgnoredAny>(&text).map_err(|error| Invalid::new("body", json_fault(&error, &text)))?;
+    serde_json::from_str::<IgnoredAny>(&text)
+        .map_err(|error| InvalidRequest::new("body", json_fault(&error, &text)))?;
     let rewritten = with_numbers(&text)?;
     let bytes = rewritten.as_ref().map_or(bytes, String::as_bytes);
     // Parse again with a slower reader that tells the path of the error.
@@ -97,13 +98,13 @@ pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Invalid
     serde_path_to_error::deserialize(&mut reader).map_err(|error| {
         let path = error.path().to_string();
         let field = if path != "." && !path.contains('?') { path } else { "body".into() };
-        Invalid::new(field, json_cause(error.inner(), &text))
+        InvalidRequest::new(field, json_cause(error.inner(), &text))
     })
 }
 
 /// Counts brackets outside strings and looks for halves of characters in them, because the payload is passed on without
 /// being parsed here. Returns the number of objects and lists at the depth of the tasks.
-fn check_payloads(bytes: &[u8], tasks_depth: usize) -> Result<usize, Invalid> {
+fn check_payloads(bytes: &[u8], tasks_depth: usize) -> Result<usize, InvalidRequest> {
     let mut tasks = 0;
     let (mut depth, mut in_string, mut escaped) = (0usize, false, false);
     // The second half of a character that was written as two escapes.
@@ -119,7 +120,7 @@ fn check_payloads(bytes: &[u8], tasks_depth: usize) -> Result<usize, Invalid> {
                         }
                         Some(unit @ 0xd800..=0xdfff) if at != second_half => {
                             let why = format!("has half a character, \\u{unit:04x}, which stands for no text");
-                            return Err(Invalid::new("body", why));
+                            return Err(InvalidRequest::new("body", why));
                         }
                         _ => {}
                     }
@@ -141,7 +142,7 @@ fn check_payloads(bytes: &[u8], tasks_depth: usize) -> Result<usize, Invalid> {
             _ => {}
         }
         if depth > JSON_DEPTH_MAX {
-            return Err(Invalid::new("body", format!("nests deeper than {JSON_DEPTH_MAX} brackets")));
+            return Err(InvalidRequest::new("body", format!("nests deeper than {JSON_DEPTH_MAX} brackets")));
         }
     }
     Ok(tasks)

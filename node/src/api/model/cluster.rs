@@ -5,7 +5,7 @@ use crate::model::reasons::CodedReason;
 use crate::observe::reports::{NodeStatus, PeerReport};
 use crate::plan::request::requirements::GB_BYTES;
 use crate::running::sandbox::SandboxReport;
-use rc_scheduler::{Blocked, Priority, Span, Waiting};
+use rc_scheduler::{Blocked, Priority, TimeSpan, WaitingTasks};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -138,10 +138,10 @@ pub struct QueueView {
     pub longest_wait_seconds: f64,
 }
 
-impl From<Waiting> for QueueView {
-    fn from(Waiting { tasks, total, longest }: Waiting) -> Self {
-        let seconds = |span: Span| span.as_ms() as f64 / 1_000.0;
-        let mean = Span(total.0 / (tasks as u64).max(1));
+impl From<WaitingTasks> for QueueView {
+    fn from(WaitingTasks { tasks, total, longest }: WaitingTasks) -> Self {
+        let seconds = |span: TimeSpan| span.as_ms() as f64 / 1_000.0;
+        let mean = TimeSpan(total.0 / (tasks as u64).max(1));
         Self { tasks, mean_wait_seconds: seconds(mean), longest_wait_seconds: seconds(longest) }
     }
 }

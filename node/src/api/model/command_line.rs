@@ -1,6 +1,6 @@
 //! A text by which people recognise a task: its command line, or the beginning of its payload.
 
-use crate::base::pairs::Pairs;
+use crate::base::pairs::OrderedFields;
 use crate::model::task_types::built_in;
 use rc_scheduler::{TaskSpec, shell_word};
 use serde_json::Value;
@@ -13,7 +13,7 @@ const BEGINNING_CHARS: usize = 60;
 /// Characters around the one in which a text begins to differ from others.
 const BEFORE_CHARS: usize = 30;
 const AFTER_CHARS: usize = 40;
-/// Most memory for texts that are compared with each other, in bytes.
+/// Most memory for strings that are compared with each other, in bytes.
 const COMPARED_BYTES_MAX: usize = 16 << 20;
 
 /// The command line or expression that a task runs. `None` for other types, and if the payload is not known here.
@@ -23,7 +23,7 @@ pub(super) fn command_line(spec: &TaskSpec, payload: &[u8]) -> Option<String> {
 
 fn whole_line(spec: &TaskSpec, payload: &[u8]) -> Option<String> {
     let fields = built_in(&spec.task_type).map(|known| known.line).filter(|fields| !fields.is_empty())?;
-    let Pairs(payload) = serde_json::from_slice(payload).ok()?;
+    let OrderedFields(payload) = serde_json::from_slice(payload).ok()?;
     let value = |field: &&str| payload.iter().rfind(|(name, _)| name == field).map(|(_, value)| value.get());
     match serde_json::from_str(fields.iter().filter_map(value).find(|value| *value != "null")?).ok()? {
         Value::String(line) => Some(line),
@@ -48,8 +48,8 @@ pub(crate) fn is_long(text: &str) -> bool {
     text.chars().nth(CHARS_MAX).is_some()
 }
 
-/// Shortens the texts of a list so that each still has the part in which it differs from the most similar one. `others`
-/// are not in the list, but are compared, too.
+/// Shortens the strings of a list so that each still has the part in which it differs from the most similar one.
+/// `others` are not in the list, but are compared, too.
 pub(crate) fn shorten<'a>(texts: impl Iterator<Item = &'a mut String>, others: &[String]) {
     let mut texts: Vec<_> = texts.collect();
     let mut sorted: Vec<Cow<'_, str>> = texts.iter().map(|text| Cow::Owned((**text).clone())).collect();
@@ -65,7 +65,7 @@ pub(crate) fn shorten<'a>(texts: impl Iterator<Item = &'a mut String>, others: &
     }
 }
 
-/// The number of characters with which both texts begin.
+/// The number of characters with which both strings begin.
 fn common_chars(one: &str, other: &str) -> usize {
     one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count()
 }

@@ -5,10 +5,10 @@ use super::{BatchView, ErrorView, TaskRequests, parse_tasks, unseen_device};
 use crate::base::parse_error::without_place;
 use crate::model::reasons::CodedReason;
 use crate::plan::flow::plan::{set_of_table, without};
-use crate::plan::flow::{Definition, Format, Node, Plan, Planned, Refused};
+use crate::plan::flow::{DocumentNode, FlowDefinition, FlowFileError, FlowFormat, FlowPlan, PlannedTask};
 use crate::plan::request::TaskRequest;
-use crate::plan::request::links::Links;
-use crate::plan::request::number::Invalid;
+use crate::plan::request::links::TaskLinks;
+use crate::plan::request::number::InvalidRequest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -53,37 +53,37 @@ pub struct FlowTaskView {
 ///
 /// # Errors
 /// Says what is wrong, and where in the body.
-pub fn parse_flow(bytes: &[u8]) -> Result<Plan, Invalid> {
-    let invalid = |refused: Refused| Invalid::new(format!("body:{}", refused.place), refused.message);
-    let text = std::str::from_utf8(bytes).map_err(|error| Invalid::new("body", error.to_string()))?;
-    let root = Node::read(Format::Json, text).map_err(invalid)?;
+pub fn parse_flow(bytes: &[u8]) -> Result<FlowPlan, InvalidRequest> {
+    let invalid = |refused: FlowFileError| InvalidRequest::new(format!("body:{}", refused.place), refused.message);
+    let text = std::str::from_utf8(bytes).map_err(|error| InvalidRequest::new("body", error.to_string()))?;
+    let root = DocumentNode::read(FlowFormat::Json, text).map_err(invalid)?;
     let (root, set) = without(root, "set");
     let set = set.map_or(Ok(BTreeMap::new()), |set| set_of_table(&set)).map_err(invalid)?;
-    let definition = Definition::new(&root).map_err(invalid)?;
-    Plan::new(&definition, &set).map_err(invalid)
+    let definition = FlowDefinition::new(&root).map_err(invalid)?;
+    FlowPlan::new(&definition, &set).map_err(invalid)
 }
 
 /// Creates the requests for a flow's tasks, in the flow's order. Validates everything except device names.
 ///
 /// # Errors
 /// Says what is wrong with a task, and where in the file.
-pub fn flow_tasks(plan: &Plan) -> Result<Vec<TaskRequest>, Refused> {
+pub fn flow_tasks(plan: &FlowPlan) -> Result<Vec<TaskRequest>, FlowFileError> {
     plan.tasks.iter().map(|task| request(plan, task).map_err(|(_, refused)| refused)).collect()
 }
 
 /// Creates the request for a task. An error comes with the field that it is about.
-pub(super) fn request(plan: &Plan, task: &Planned) -> Result<TaskRequest, (String, Refused)> {
+pub(super) fn request(plan: &FlowPlan, task: &PlannedTask) -> Result<TaskRequest, (String, FlowFileError)> {
     // Positions in the generated request mean nothing to the author of the file.
     let said = |message: &str| without_place(message).to_owned();
-    let refused = |error: Invalid| {
+    let refused = |error: InvalidRequest| {
         let refused = task.refused(&error.field, &said(&error.message));
         (error.field, refused)
     };
     let parse = || {
-        let bytes = task.request_json().map_err(|error| Invalid::new("task", error.to_string()))?;
+        let bytes = task.request_json().map_err(|error| InvalidRequest::new("task", error.to_string()))?;
         match parse_tasks(&bytes)? {
             TaskRequests::One(request) => Ok(*request),
-            TaskRequests::Many(_) => Err(Invalid::new("task", "is a list")),
+            TaskRequests::Many(_) => Err(InvalidRequest::new("task", "is a list")),
         }
     };
     parse().and_then(|request: TaskRequest| request.into_task(&unseen_device)).map_err(refused)?;
@@ -91,7 +91,7 @@ pub(super) fn request(plan: &Plan, task: &Planned) -> Result<TaskRequest, (Strin
     let place = |at: usize| u32::try_from(at).unwrap_or(u32::MAX);
     let of_new = |at: &usize| task.after.iter().position(|dep| dep == at).map(|dep| place(task.ids.len() + dep));
     request.marks.barrier = task.is_barrier().then_some(0);
-    request.set_links(Links {
+    request.set_links(TaskLinks {
         ids: task.ids.clone(),
         new: task.after.iter().copied().map(place).collect(),
         uses: task.uses.iter().filter_map(of_new).collect(),

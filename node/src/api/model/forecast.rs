@@ -3,8 +3,8 @@
 use super::DeviceNames;
 use crate::model::reasons::{CodedReason, ReasonKind};
 use crate::model::task_types::offered;
-use crate::plan::forecast::{Asked, Basis, Extra, Forecast};
-use crate::plan::request::number::{Invalid, scaled, scaled_u32, seconds, text, texts, word};
+use crate::plan::forecast::{AddedDevice, ClusterForecast, EstimateBasis, ForecastChanges};
+use crate::plan::request::number::{InvalidRequest, scaled, scaled_u32, seconds, text, texts, word};
 use crate::plan::request::requirements::{GB_BYTES, MBPS_MAX, arch, platform};
 use crate::plan::request::{WORD_BYTES_MAX, or_default};
 use rc_scheduler::{Capacity, DeviceId, Role};
@@ -63,23 +63,23 @@ impl SimulateRequest {
         self,
         device: &dyn Fn(&str) -> Result<DeviceId, String>,
         capacity: &dyn Fn(DeviceId) -> Option<Capacity>,
-    ) -> Result<Asked, Invalid> {
+    ) -> Result<ForecastChanges, InvalidRequest> {
         if self.without.len() > CHANGES_MAX || self.add.len() > CHANGES_MAX {
-            return Err(Invalid::new("add", format!("at most {CHANGES_MAX} devices can be added or removed")));
+            return Err(InvalidRequest::new("add", format!("at most {CHANGES_MAX} devices can be added or removed")));
         }
-        let find = |field: &str, name: &str| device(name.trim()).map_err(|why| Invalid::new(field, why));
+        let find = |field: &str, name: &str| device(name.trim()).map_err(|why| InvalidRequest::new(field, why));
         let without = self.without.iter().map(|name| find("without", name)).collect::<Result<_, _>>()?;
         let add = self.add.into_iter().map(|extra| extra.resolve(&find, capacity)).collect::<Result<_, _>>()?;
-        Ok(Asked { without, add, replay: seconds("replay", self.replay, false)? })
+        Ok(ForecastChanges { without, add, replay: seconds("replay", self.replay, false)? })
     }
 }
 
 impl ExtraRequest {
     fn resolve(
         self,
-        find: &dyn Fn(&str, &str) -> Result<DeviceId, Invalid>,
+        find: &dyn Fn(&str, &str) -> Result<DeviceId, InvalidRequest>,
         capacity: &dyn Fn(DeviceId) -> Option<Capacity>,
-    ) -> Result<Extra, Invalid> {
+    ) -> Result<AddedDevice, InvalidRequest> {
         let like = self.like.as_deref().map(|name| find("add.like", name)).transpose()?;
         let mut has = like.and_then(capacity).unwrap_or_else(|| Capacity {
             platform: "linux".to_owned(),
@@ -108,7 +108,7 @@ impl ExtraRequest {
         }
         if let Some(slots) = self.max_concurrent_tasks {
             if !(1..=SLOTS_MAX).contains(&slots) {
-                return Err(Invalid::new("add.max_concurrent_tasks", format!("must be 1 to {SLOTS_MAX}")));
+                return Err(InvalidRequest::new("add.max_concurrent_tasks", format!("must be 1 to {SLOTS_MAX}")));
             }
             has.max_concurrent_tasks = slots;
         }
@@ -138,7 +138,7 @@ impl ExtraRequest {
         if let Some(permissions) = self.permissions {
             has.permissions = words("add.permissions", permissions)?;
         }
-        Ok(Extra { capacity: has, like })
+        Ok(AddedDevice { capacity: has, like })
     }
 }
 
@@ -201,7 +201,7 @@ pub struct TaskForecastView {
 impl ForecastView {
     /// Converts a forecast, with the devices' names.
     #[must_use]
-    pub fn new(forecast: &Forecast, names: &dyn DeviceNames) -> Self {
+    pub fn new(forecast: &ClusterForecast, names: &dyn DeviceNames) -> Self {
         let seconds = |ms: u64| ms as f64 / 1_000.0;
         let tasks: Vec<_> = forecast
             .tasks
@@ -218,10 +218,10 @@ impl ForecastView {
                 run_time_basis: task.runs.map(|_| run_time_basis(task.basis).into()),
                 run_time_from: match task.basis {
                     _ if task.runs.is_none() => String::new(),
-                    Basis::Own => "its own run".to_owned(),
-                    Basis::There(runs) => format!("{runs} run{} there", plural(runs)),
-                    Basis::Elsewhere(runs) => format!("{runs} run{} elsewhere", plural(runs)),
-                    Basis::Timeout => "no record: its timeout".to_owned(),
+                    EstimateBasis::Own => "its own run".to_owned(),
+                    EstimateBasis::There(runs) => format!("{runs} run{} there", plural(runs)),
+                    EstimateBasis::Elsewhere(runs) => format!("{runs} run{} elsewhere", plural(runs)),
+                    EstimateBasis::Timeout => "no record: its timeout".to_owned(),
                 },
             })
             .collect();
@@ -231,12 +231,12 @@ impl ForecastView {
     }
 }
 
-const fn run_time_basis(basis: Basis) -> ReasonKind {
+const fn run_time_basis(basis: EstimateBasis) -> ReasonKind {
     match basis {
-        Basis::Own => ReasonKind::OwnRun,
-        Basis::There(runs) => ReasonKind::RunsThere { runs },
-        Basis::Elsewhere(runs) => ReasonKind::RunsElsewhere { runs },
-        Basis::Timeout => ReasonKind::NoRuns,
+        EstimateBasis::Own => ReasonKind::OwnRun,
+        EstimateBasis::There(runs) => ReasonKind::RunsThere { runs },
+        EstimateBasis::Elsewhere(runs) => ReasonKind::RunsElsewhere { runs },
+        EstimateBasis::Timeout => ReasonKind::NoRuns,
     }
 }
 

@@ -1,8 +1,8 @@
 //! A task's log as lines of JSON. Text is given as text and other bytes as base64; a character that is split between
 //! two chunks goes into the second line.
 
-use super::{DeviceNames, Usage};
-use crate::model::handler::Stream;
+use super::{DeviceNames, UsageView};
+use crate::model::handler::OutputStream;
 use crate::running::live::LogEvent;
 use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};
@@ -37,7 +37,7 @@ pub enum LogView {
         #[serde(default)]
         text: String,
         #[serde(default)]
-        resource_usage: Option<Usage>,
+        resource_usage: Option<UsageView>,
     },
     /// The attempt is over, and another follows.
     Over { attempt: u32, device: String, outcome: String },
@@ -74,10 +74,10 @@ impl LogView {
     }
 }
 
-const fn word(stream: Stream) -> &'static str {
+const fn word(stream: OutputStream) -> &'static str {
     match stream {
-        Stream::Stdout => "stdout",
-        Stream::Stderr => "stderr",
+        OutputStream::Stdout => "stdout",
+        OutputStream::Stderr => "stderr",
     }
 }
 
@@ -95,7 +95,7 @@ impl LogLines {
         match event {
             LogEvent::Output { stream, offset, bytes } => return self.output(stream, offset, bytes),
             LogEvent::State(state) => {
-                let resource_usage = Usage::of(&state);
+                let resource_usage = UsageView::of(&state);
                 return vec![LogView::Progress { percent: state.percent, text: state.text, resource_usage }];
             }
             _ => lines.extend(self.flush()),
@@ -119,7 +119,7 @@ impl LogLines {
 
     /// Returns the incomplete characters at the end of the log.
     pub fn flush(&mut self) -> Vec<LogView> {
-        [Stream::Stdout, Stream::Stderr]
+        [OutputStream::Stdout, OutputStream::Stderr]
             .into_iter()
             .filter_map(|stream| {
                 let (offset, half) = std::mem::take(&mut self.halves[stream as usize]);
@@ -128,7 +128,7 @@ impl LogLines {
             .collect()
     }
 
-    fn output(&mut self, stream: Stream, offset: u64, bytes: Vec<u8>) -> Vec<LogView> {
+    fn output(&mut self, stream: OutputStream, offset: u64, bytes: Vec<u8>) -> Vec<LogView> {
         let (half_at, mut whole) = std::mem::take(&mut self.halves[stream as usize]);
         let start = if whole.is_empty() { offset } else { half_at };
         whole.extend(bytes);
@@ -142,7 +142,7 @@ impl LogLines {
     }
 }
 
-fn line(stream: Stream, offset: u64, bytes: Vec<u8>) -> LogView {
+fn line(stream: OutputStream, offset: u64, bytes: Vec<u8>) -> LogView {
     let (text, base64) = match String::from_utf8(bytes) {
         Ok(text) => (Some(text), None),
         Err(error) => (None, Some(BASE64.encode(error.as_bytes()))),
@@ -166,7 +166,7 @@ mod tests {
         let mut all = Vec::new();
         let mut offset = 0;
         for part in [&b"a\xc3"[..], b"\xbc\xe2\x82", b"\xac", b"\xff\x00", b"z\xc3"] {
-            let event = LogEvent::Output { stream: Stream::Stdout, offset, bytes: part.to_vec() };
+            let event = LogEvent::Output { stream: OutputStream::Stdout, offset, bytes: part.to_vec() };
             offset += part.len() as u64;
             all.extend(lines.lines(event, &None));
         }

@@ -13,7 +13,7 @@ pub fn distinct<'a>(devices: impl IntoIterator<Item = (DeviceId, &'a str)>) -> H
     named.into_iter().map(|(device, name)| (device, name.to_owned())).chain(shared).collect()
 }
 
-type Matches<'a> = &'a dyn Fn(&DeviceId, &str) -> bool;
+type DeviceMatcher<'a> = &'a dyn Fn(&DeviceId, &str) -> bool;
 
 /// The devices that a text may mean: an id, a name, a name from [`distinct`], or the first characters of an id.
 #[must_use]
@@ -23,11 +23,11 @@ pub fn matching(devices: &[(DeviceId, &str)], text: &str) -> Vec<DeviceId> {
     }
     let lower = text.to_ascii_lowercase();
     let starts = |id: &DeviceId, start: &str| !start.is_empty() && id.to_string().starts_with(start);
-    let by = |matches: Matches<'_>| -> Vec<DeviceId> {
+    let by = |matches: DeviceMatcher<'_>| -> Vec<DeviceId> {
         devices.iter().filter(|(id, name)| matches(id, name)).map(|(id, _)| *id).collect()
     };
     let alike = composed(text).to_lowercase();
-    let ways: [Matches<'_>; 4] = [
+    let ways: [DeviceMatcher<'_>; 4] = [
         &|_, name| !name.is_empty() && is_same(name, text),
         &|id, name| {
             let start = text.rsplit_once('-').filter(|(typed, _)| is_same(name, typed));

@@ -6,8 +6,8 @@ use crate::base::timestamp::known;
 use crate::data::blobs::BodyBlobs;
 use crate::model::reasons::CodedReason;
 use crate::observe::reports::TaskReport;
-use crate::running::live::LiveState;
-use rc_scheduler::{BlobRef, Outcome};
+use crate::running::live::AttemptProgress;
+use rc_scheduler::{AttemptOutcome, BlobRef};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -41,7 +41,7 @@ pub struct ResultView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress_text: Option<String>,
     #[serde(default)]
-    pub resource_usage: Option<Usage>,
+    pub resource_usage: Option<UsageView>,
     #[serde(default)]
     pub submitted_at: Option<String>,
     #[serde(default)]
@@ -90,7 +90,8 @@ pub struct ErrorView {
 /// Resources that an attempt used.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Usage {
+#[cfg_attr(test, schemars(rename = "Usage"))]
+pub struct UsageView {
     /// CPU time in user and system mode.
     #[serde(default)]
     pub cpu_seconds: Option<f64>,
@@ -99,19 +100,19 @@ pub struct Usage {
     pub max_memory_mb: Option<f64>,
 }
 
-impl Usage {
+impl UsageView {
     /// The usage of a running attempt; `None` if nothing is known.
-    pub(super) fn of(state: &LiveState) -> Option<Self> {
+    pub(super) fn of(state: &AttemptProgress) -> Option<Self> {
         let cpu_seconds = state.cpu_micros.map(|us| us as f64 / 1e6);
         let max_memory_mb = state.memory_bytes_max.map(|bytes| (bytes / 10_000) as f64 / 100.0);
         (cpu_seconds.is_some() || max_memory_mb.is_some()).then_some(Self { cpu_seconds, max_memory_mb })
     }
 }
 
-/// The fields that the device that ran the task writes into [`Outcome::body`].
+/// The fields that the device that ran the task writes into [`AttemptOutcome::body`].
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Body {
+struct OutcomeBody {
     result: Option<Box<RawValue>>,
     stdout: Option<String>,
     stderr: Option<String>,
@@ -119,7 +120,7 @@ struct Body {
     stderr_base64: Option<String>,
     truncated: bool,
     cut: Vec<String>,
-    resource_usage: Option<Usage>,
+    resource_usage: Option<UsageView>,
 }
 
 impl ResultView {
@@ -164,9 +165,9 @@ impl ResultView {
     }
 }
 
-fn body(outcome: &Outcome) -> Body {
+fn body(outcome: &AttemptOutcome) -> OutcomeBody {
     if outcome.body.is_empty() {
-        return Body::default();
+        return OutcomeBody::default();
     }
     serde_json::from_slice(&outcome.body).unwrap_or_default()
 }

@@ -3,10 +3,10 @@
 use super::body::parse_json;
 use crate::base::timestamp::rfc3339;
 use crate::base::units::parse_duration;
-use crate::device::policy::{Key, PolicyReport, Power};
+use crate::device::policy::{LimitKey, PolicyReport, PowerSource};
 use crate::observe::states::DeviceState;
-use crate::plan::request::number::Invalid;
-use rc_scheduler::Span;
+use crate::plan::request::number::InvalidRequest;
+use rc_scheduler::TimeSpan;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -84,8 +84,8 @@ impl From<PolicyReport> for PolicyView {
         let percent = |permille: u32| f64::from(permille) / 10.0;
         let readings = report.readings;
         let battery = match readings.power {
-            Power::Battery(battery) => Some(battery),
-            Power::Mains => None,
+            PowerSource::Battery(battery) => Some(battery),
+            PowerSource::Mains => None,
         };
         let limits = report.limits.iter().map(|limit| LimitView {
             name: limit.key.word().to_owned(),
@@ -120,22 +120,22 @@ impl From<PolicyReport> for PolicyView {
 ///
 /// # Errors
 /// Names the limit, and says what is accepted.
-pub fn parse_limits(body: &[u8]) -> Result<BTreeMap<Key, Option<String>>, Invalid> {
+pub fn parse_limits(body: &[u8]) -> Result<BTreeMap<LimitKey, Option<String>>, InvalidRequest> {
     let object: BTreeMap<String, Value> = parse_json(body)?;
     if object.is_empty() {
-        return Err(Invalid::new("body", "name at least one limit, e.g. {\"battery.min\": 30}"));
+        return Err(InvalidRequest::new("body", "name at least one limit, e.g. {\"battery.min\": 30}"));
     }
     let limit = |(name, value): (String, Value)| {
         let short = || name.chars().take(64).collect::<String>();
-        let key = Key::from_word(&name)
-            .map_err(|_| Invalid::new(short(), format!("is not a limit; {}", Key::like(&short()))))?;
+        let key = LimitKey::from_word(&name)
+            .map_err(|_| InvalidRequest::new(short(), format!("is not a limit; {}", LimitKey::like(&short()))))?;
         let text = match value {
             Value::Null => None,
             Value::Bool(on) => Some(if on { "on" } else { "off" }.to_owned()),
             Value::Number(number) => Some(number.to_string()),
             Value::String(text) => Some(text),
             Value::Array(_) | Value::Object(_) => {
-                return Err(Invalid::new("body", format!("{name}: write a word, a number or null")));
+                return Err(InvalidRequest::new("body", format!("{name}: write a word, a number or null")));
             }
         };
         Ok((key, text))
@@ -156,7 +156,7 @@ pub struct PauseRequest {
 ///
 /// # Errors
 /// The duration is invalid or zero.
-pub fn parse_pause(body: &[u8]) -> Result<Option<Span>, Invalid> {
+pub fn parse_pause(body: &[u8]) -> Result<Option<TimeSpan>, InvalidRequest> {
     let body = match body.trim_ascii() {
         b"" => PauseRequest::default(),
         text => parse_json(text)?,
@@ -166,11 +166,11 @@ pub fn parse_pause(body: &[u8]) -> Result<Option<Span>, Invalid> {
         Some(Value::String(text)) => text,
         Some(value) => value.to_string(),
     };
-    let duration = parse_duration(&text).map_err(|error| Invalid::new("duration", error.to_string()))?;
+    let duration = parse_duration(&text).map_err(|error| InvalidRequest::new("duration", error.to_string()))?;
     if duration.is_zero() {
-        return Err(Invalid::new("duration", "must be longer than zero"));
+        return Err(InvalidRequest::new("duration", "must be longer than zero"));
     }
-    Ok(Some(Span::from_ms(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))))
+    Ok(Some(TimeSpan::from_ms(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))))
 }
 
 #[cfg(test)]
@@ -182,10 +182,10 @@ mod tests {
         let read = parse_limits(br#"{"battery.min": 30, "charge_only": true, "windows": "off", "cpu.max": null}"#);
         let text = |text: &str| Some(text.to_owned());
         let expected = [
-            (Key::BatteryMin, text("30")),
-            (Key::ChargeOnly, text("on")),
-            (Key::Windows, text("off")),
-            (Key::CpuMax, None),
+            (LimitKey::BatteryMin, text("30")),
+            (LimitKey::ChargeOnly, text("on")),
+            (LimitKey::Windows, text("off")),
+            (LimitKey::CpuMax, None),
         ];
         assert_eq!(read.unwrap(), expected.into());
         for (bad, names) in [
@@ -204,8 +204,8 @@ mod tests {
         let span = |text: &[u8]| parse_pause(text).map_err(|error| error.to_string());
         assert_eq!(span(b""), Ok(None));
         assert_eq!(span(b"{}"), Ok(None));
-        assert_eq!(span(br#"{"duration": "30m"}"#), Ok(Some(Span::from_secs(1800))));
-        assert_eq!(span(br#"{"duration": 90}"#), Ok(Some(Span::from_secs(90))));
+        assert_eq!(span(br#"{"duration": "30m"}"#), Ok(Some(TimeSpan::from_secs(1800))));
+        assert_eq!(span(br#"{"duration": 90}"#), Ok(Some(TimeSpan::from_secs(90))));
         for bad in [&br#"{"duration": "soon"}"#[..], br#"{"duration": 0}"#, br#"{"time": 1}"#, b"x"] {
             assert!(span(bad).is_err(), "{}", String::from_utf8_lossy(bad));
         }

@@ -1,4 +1,4 @@
-//! Recent values of this device's figures, for charts.
+//! Recent values of this device's metrics, for charts.
 
 use serde::{Deserialize, Serialize};
 

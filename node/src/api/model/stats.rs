@@ -1,7 +1,7 @@
 //! Task statistics of a period. A value without measurements is `null`, never a number.
 
 use super::{DeviceNames, rfc3339};
-use crate::observe::stats::{By, Histogram, StatsReport, Tally};
+use crate::observe::stats::{GroupBy, SparseHistogram, StatsReport, TaskTally};
 use rc_scheduler::DeviceId;
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +58,7 @@ pub struct StatsView {
     pub period_seconds: f64,
     pub from: String,
     pub to: String,
-    pub by: By,
+    pub by: GroupBy,
     pub total: StatsRowView,
     /// The groups, largest first.
     pub rows: Vec<StatsRowView>,
@@ -68,7 +68,7 @@ pub struct StatsView {
     pub partial: Vec<String>,
 }
 
-fn percentiles(histogram: &Histogram) -> Option<PercentilesView> {
+fn percentiles(histogram: &SparseHistogram) -> Option<PercentilesView> {
     let at = |percent| histogram.percentile(percent).map(|us| us as f64 / 1e6);
     Some(PercentilesView { p50: at(50)?, p90: at(90)?, p99: at(99)? })
 }
@@ -79,8 +79,8 @@ fn share(part: f64, whole: f64) -> Option<f64> {
 }
 
 impl StatsRowView {
-    fn new(tally: &Tally, slot_ms: f64) -> Self {
-        let mean = |histogram: &Histogram, sum: u64| share(sum as f64 / 1e6, histogram.count() as f64);
+    fn new(tally: &TaskTally, slot_ms: f64) -> Self {
+        let mean = |histogram: &SparseHistogram, sum: u64| share(sum as f64 / 1e6, histogram.count() as f64);
         let [delay, run, response] = tally.sums;
         let tried = tally.ended().saturating_sub(tally.cancelled);
         Self {
@@ -109,9 +109,9 @@ impl StatsView {
     pub fn new(report: &StatsReport, names: &dyn DeviceNames) -> Self {
         let period_ms = report.to_wall_ms.saturating_sub(report.from_wall_ms) as f64;
         let all_ms = report.slot_ms.values().sum::<u64>() as f64;
-        let row = |(key, tally): (&String, &Tally)| match report.by {
-            By::Type => StatsRowView { task_type: Some(key.clone()), ..StatsRowView::new(tally, all_ms) },
-            By::Device => {
+        let row = |(key, tally): (&String, &TaskTally)| match report.by {
+            GroupBy::Type => StatsRowView { task_type: Some(key.clone()), ..StatsRowView::new(tally, all_ms) },
+            GroupBy::Device => {
                 let id = key.parse::<DeviceId>().ok();
                 let slot_ms = id.and_then(|id| report.slot_ms.get(&id)).copied().unwrap_or(0);
                 StatsRowView {

@@ -1,21 +1,21 @@
 //! Tasks in answers: accepted, in a list, in detail, and with their history.
 
 use super::command_line::command_line;
-use super::{DeviceNames, ErrorView, Usage, rfc3339};
+use super::{DeviceNames, ErrorView, UsageView, rfc3339};
 use crate::base::timestamp::known;
 use crate::model::reasons::CodedReason;
 use crate::model::task_metadata::TaskMetadata;
 use crate::observe::reports::{AttemptReport, HistoryRow, TaskReport};
-use crate::observe::trace::{self, Trace};
+use crate::observe::trace::{self, TaskTrace};
 use crate::plan::request::requirements::RequirementsRequest;
-use crate::running::live::LiveState;
+use crate::running::live::AttemptProgress;
 use rc_scheduler::Status;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, value::RawValue};
 
 /// A task's W3C trace id in hexadecimal.
 fn trace_id(report: &TaskReport) -> String {
-    Trace::of(report.id, report.spec.as_ref()).id.to_string()
+    TaskTrace::of(report.id, report.spec.as_ref()).id.to_string()
 }
 
 /// The status for a filter word; `success` is an older name for `completed`.
@@ -123,7 +123,7 @@ pub struct TaskDetail {
     pub progress_text: Option<String>,
     /// Resources that the running attempt uses, as reported by its device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub resource_usage: Option<Usage>,
+    pub resource_usage: Option<UsageView>,
     pub disks: u32,
     pub submitted_at: Option<String>,
     pub trace_id: String,
@@ -337,19 +337,19 @@ impl TaskDetail {
 impl TaskDetail {
     /// Adds the live state that the device running the task reported.
     #[must_use]
-    pub fn with_live(mut self, state: Option<LiveState>) -> Self {
+    pub fn with_live(mut self, state: Option<AttemptProgress>) -> Self {
         let Some(state) = state else { return self };
         // A device without a record of the task may not know yet that it runs.
         Status::Running.word().clone_into(&mut self.status);
         self.progress = state.percent.or(self.progress);
         self.progress_text = Some(state.text.clone()).filter(|text| !text.is_empty()).or(self.progress_text);
-        self.resource_usage = Usage::of(&state);
+        self.resource_usage = UsageView::of(&state);
         self
     }
 }
 
 fn retry(policy: &rc_scheduler::RetryPolicy) -> Value {
-    let seconds = |span: rc_scheduler::Span| Value::from(span.0 as f64 / 1_000_000.0);
+    let seconds = |span: rc_scheduler::TimeSpan| Value::from(span.0 as f64 / 1_000_000.0);
     let mut map = Map::new();
     map.insert("max_retries".into(), policy.max_retries.into());
     map.insert("backoff_strategy".into(), policy.backoff.word().into());

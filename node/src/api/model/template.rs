@@ -1,7 +1,7 @@
 //! Checks a flow that is stored as a template: everything that does not depend on variables without a value.
 
 use super::flow::request;
-use crate::plan::flow::{Definition, Plan, Planned, Refused};
+use crate::plan::flow::{FlowDefinition, FlowFileError, FlowPlan, PlannedTask};
 use crate::plan::request::registered::check_type;
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 ///
 /// # Errors
 /// Says what is wrong, and where in the file.
-pub fn check_template(definition: &Definition) -> Result<Vec<Planned>, Refused> {
-    let plan = match Plan::with_gaps(definition) {
+pub fn check_template(definition: &FlowDefinition) -> Result<Vec<PlannedTask>, FlowFileError> {
+    let plan = match FlowPlan::with_gaps(definition) {
         Err(error) if error.is_open => return Ok(Vec::new()),
         plan => plan?,
     };
@@ -21,7 +21,7 @@ pub fn check_template(definition: &Definition) -> Result<Vec<Planned>, Refused> 
 
 /// Checks a task without the fields that depend on open variables. In a payload, only what no value could make valid is
 /// an error.
-fn check(plan: &Plan, mut task: Planned) -> Result<(), Refused> {
+fn check(plan: &FlowPlan, mut task: PlannedTask) -> Result<(), FlowFileError> {
     let is_open = task.gaps().any(|field| field != "payload");
     while let Err((field, refused)) = request(plan, &task) {
         let field = field.split(['.', '[']).next().unwrap_or_default();
@@ -42,7 +42,7 @@ fn check(plan: &Plan, mut task: Planned) -> Result<(), Refused> {
 ///
 /// # Errors
 /// Names the type that was probably meant, and the place in the file.
-pub fn check_types(tasks: &[Planned], offered: &BTreeSet<String>) -> Result<(), Refused> {
+pub fn check_types(tasks: &[PlannedTask], offered: &BTreeSet<String>) -> Result<(), FlowFileError> {
     tasks.iter().try_for_each(|task| {
         let checked = check_type(task.task_type(), offered.iter().map(String::as_str));
         checked.map_err(|error| task.refused(&error.field, &error.message))
@@ -52,12 +52,12 @@ pub fn check_types(tasks: &[Planned], offered: &BTreeSet<String>) -> Result<(), 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::flow::{Format, Node};
+    use crate::plan::flow::{DocumentNode, FlowFormat};
 
     fn checked(tasks: &str) -> Result<usize, String> {
         let text = format!("variables: {{size: null}}\ntasks:\n{tasks}");
-        let root = Node::read(Format::Yaml, &text).unwrap_or_else(|error| panic!("{error}: {text}"));
-        let tasks = Definition::new(&root).and_then(|definition| check_template(&definition));
+        let root = DocumentNode::read(FlowFormat::Yaml, &text).unwrap_or_else(|error| panic!("{error}: {text}"));
+        let tasks = FlowDefinition::new(&root).and_then(|definition| check_template(&definition));
         let types = tasks.and_then(|tasks| check_types(&tasks, &["render".to_owned()].into()).map(|()| tasks.len()));
         types.map_err(|error| error.message)
     }

@@ -1,9 +1,9 @@
 //! Tests of requests, valid and invalid, and of the messages about them.
 
 use super::*;
-use rc_scheduler::{NewTask, Priority, Span};
+use rc_scheduler::{NewTask, Priority, TimeSpan};
 
-fn one(json: &str) -> Result<NewTask, Invalid> {
+fn one(json: &str) -> Result<NewTask, InvalidRequest> {
     match parse_tasks(json.as_bytes())? {
         TaskRequests::One(task) => task.into_task(&|name| Err(format!("no device {name:?}"))),
         TaskRequests::Many(tasks) => panic!("{} tasks", tasks.len()),
@@ -127,7 +127,7 @@ fn fractions_and_aliases_become_exact_integers() {
     assert_eq!(wants.required_arch.as_deref(), Some("aarch64"));
     assert_eq!(wants.bandwidth_kbps, Some(2_500));
     assert!(wants.requires_gpu && wants.requires_internet);
-    assert_eq!(task.spec.timeout, Span(250_000));
+    assert_eq!(task.spec.timeout, TimeSpan(250_000));
     assert_eq!(task.spec.priority, Priority::Urgent);
     assert_eq!(task.spec.retry.max_retries, 0);
     assert!(task.spec.side_effects);
@@ -151,7 +151,7 @@ const OF_RETIRE_CLUSTER: &str = r#"{
 fn the_json_of_retire_cluster_is_understood() {
     let task = one(OF_RETIRE_CLUSTER).expect("valid");
     let spec = &task.spec;
-    assert_eq!((spec.priority, spec.retry.max_retries, spec.timeout), (Priority::High, 5, Span::from_secs(300)));
+    assert_eq!((spec.priority, spec.retry.max_retries, spec.timeout), (Priority::High, 5, TimeSpan::from_secs(300)));
     assert_eq!(spec.retry.retry_on.as_ref().map(std::collections::BTreeSet::len), Some(2));
     assert!(spec.extra.as_slice().windows(14).any(|part| part == b"\"allow_network"), "{:?}", spec.extra);
     assert_eq!(noted_batch(spec).as_deref(), Some("5f3c"));
@@ -246,7 +246,7 @@ fn device(name: &str) -> rc_scheduler::DeviceRecord {
 
 #[test]
 fn each_requirement_is_compared_with_the_device() {
-    use rc_scheduler::{Candidate, DeviceId, unmet};
+    use rc_scheduler::{DeviceId, PlacementCandidate, unmet};
     let table = r#"
         "min_cpu_cores": 2.5                     | pi    |
         "min_cpu_cores": 4.001                   | pi    | min_cpu_cores 4.001 > 4
@@ -299,7 +299,8 @@ fn each_requirement_is_compared_with_the_device() {
         let json = format!(r#"{{"task_type":"echo","requirements":{{{needs}}}}}"#);
         let TaskRequests::One(request) = parse_tasks(json.as_bytes()).expect(line) else { panic!("{line}") };
         let task = request.into_task(&|name| Ok(DeviceId([name.len() as u8; 16]))).expect(line);
-        let said: Vec<_> = unmet(&task.spec, &Candidate::new(&device(name))).iter().map(ToString::to_string).collect();
+        let said: Vec<_> =
+            unmet(&task.spec, &PlacementCandidate::new(&device(name))).iter().map(ToString::to_string).collect();
         assert_eq!(said.join("; "), expected, "{line}");
         lines += 1;
     }

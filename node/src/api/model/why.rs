@@ -2,9 +2,9 @@
 
 use super::cluster::{TermsView, unit};
 use super::{DeviceNames, ErrorView, rfc3339};
-use crate::model::explanation::Explanation;
+use crate::model::explanation::TaskExplanation;
 use crate::model::reasons::CodedReason;
-use rc_scheduler::{Blocked, Contention, DeviceId, Remedy, Row, Unmet, shell_word};
+use rc_scheduler::{Blocked, ContentionTerms, DeviceId, ExplanationRow, PlacementRemedy, UnmetRequirement, shell_word};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
@@ -124,7 +124,7 @@ pub struct ContentionView {
 }
 
 impl ContentionView {
-    fn new(terms: Contention) -> Self {
+    fn new(terms: ContentionTerms) -> Self {
         Self { cpu: unit(terms.cpu), io: unit(terms.io), total: unit(terms.total()) }
     }
 }
@@ -157,16 +157,16 @@ pub struct WouldRunView {
 }
 
 impl WouldRunView {
-    fn new(remedies: &[Remedy]) -> Option<Self> {
+    fn new(remedies: &[PlacementRemedy]) -> Option<Self> {
         let mut view = Self::default();
         let mut at = None;
         for remedy in remedies {
             match remedy {
-                Remedy::Ask(flag) => view.flags.push(flag.clone()),
-                Remedy::At(wall_ms) => at = at.max(Some(*wall_ms)),
-                Remedy::When(what) => view.when.push((*what).to_owned()),
-                Remedy::Owner(what) => view.owner.push(what.clone()),
-                Remedy::Never => view.never = true,
+                PlacementRemedy::Ask(flag) => view.flags.push(flag.clone()),
+                PlacementRemedy::At(wall_ms) => at = at.max(Some(*wall_ms)),
+                PlacementRemedy::When(what) => view.when.push((*what).to_owned()),
+                PlacementRemedy::Owner(what) => view.owner.push(what.clone()),
+                PlacementRemedy::Never => view.never = true,
             }
         }
         view.at = at.map(rfc3339);
@@ -186,11 +186,11 @@ impl ExplainRowView {
         self.unmet.is_empty() && !self.is_full()
     }
 
-    fn new(row: &Row, name: String) -> Self {
+    fn new(row: &ExplanationRow, name: String) -> Self {
         let t = row.terms;
         let mut would_run = WouldRunView::new(&row.remedies);
-        let timed = row.remedies.iter().zip(&row.unmet).filter(|(remedy, _)| matches!(remedy, Remedy::At(_)));
-        if let [(_, Unmet::Blocked { by: Blocked::Paused, .. })] = timed.collect::<Vec<_>>()[..] {
+        let timed = row.remedies.iter().zip(&row.unmet).filter(|(remedy, _)| matches!(remedy, PlacementRemedy::At(_)));
+        if let [(_, UnmetRequirement::Blocked { by: Blocked::Paused, .. })] = timed.collect::<Vec<_>>()[..] {
             would_run.get_or_insert_default().sooner = Some(format!("rc-node peers resume {}", shell_word(&name)));
         }
         let mut view = Self {
@@ -223,7 +223,7 @@ impl ExplainView {
     /// Converts an explanation. Device names come from the explanation itself, so that they are the same on every
     /// device.
     #[must_use]
-    pub fn new(explanation: &Explanation) -> Self {
+    pub fn new(explanation: &TaskExplanation) -> Self {
         let rows = &explanation.rows;
         let named = rows.iter().filter(|row| !row.name.is_empty());
         let names = RowNames(named.map(|row| (row.device, row.name.clone())).collect());
@@ -235,7 +235,7 @@ impl ExplainView {
             row.device.clone()
         });
         let runner_up = open.next().map(|row| row.device.clone());
-        let placed = |placed: &crate::node::driver::Placed| DecidedView {
+        let placed = |placed: &crate::node::driver::DecidedPlacement| DecidedView {
             device: names.name(placed.device),
             device_id: placed.device.to_string(),
             guardian: names.name(placed.guardian),
@@ -297,9 +297,9 @@ mod tests {
         };
         let view = |records: &[rc_scheduler::DeviceRecord]| {
             let spec = rc_scheduler::TaskSpec { task_type: "echo".to_owned(), ..rc_scheduler::TaskSpec::default() };
-            let candidates = records.iter().map(rc_scheduler::Candidate::new);
+            let candidates = records.iter().map(rc_scheduler::PlacementCandidate::new);
             let rows = rc_scheduler::explain(rc_scheduler::TaskId::default(), &spec, candidates, &[].into());
-            ExplainView::new(&Explanation {
+            ExplainView::new(&TaskExplanation {
                 task: None,
                 task_type: spec.task_type,
                 submitter: None,
@@ -332,7 +332,7 @@ mod tests {
             record.capacity.blocked.insert(by);
             record.capacity.blocked_until_wall_ms.insert(by, until);
             let spec = rc_scheduler::TaskSpec { task_type: "echo".to_owned(), ..rc_scheduler::TaskSpec::default() };
-            let candidates = [rc_scheduler::Candidate::new(&record)];
+            let candidates = [rc_scheduler::PlacementCandidate::new(&record)];
             let rows = rc_scheduler::explain(rc_scheduler::TaskId::default(), &spec, candidates, &[].into());
             ExplainRowView::new(&rows[0], rows[0].name.clone()).would_run.unwrap()
         };
@@ -346,10 +346,10 @@ mod tests {
     #[test]
     fn remedies_are_combined() {
         let all = [
-            Remedy::Ask("--min-memory-gb 3".to_owned()),
-            Remedy::At(951_782_400_000),
-            Remedy::At(1),
-            Remedy::Owner("--allow command there".to_owned()),
+            PlacementRemedy::Ask("--min-memory-gb 3".to_owned()),
+            PlacementRemedy::At(951_782_400_000),
+            PlacementRemedy::At(1),
+            PlacementRemedy::Owner("--allow command there".to_owned()),
         ];
         let view = WouldRunView::new(&all).unwrap();
         assert_eq!(view.flags, ["--min-memory-gb 3"]);

@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob: data:; \
                       connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-struct Asset {
+struct PageAsset {
     name: &'static str,
     kind: &'static str,
     text: &'static str,
@@ -18,7 +18,8 @@ struct Asset {
 
 macro_rules! assets {
     ($($name:literal $kind:literal,)+) => {
-        const ASSETS: &[Asset] = &[$(Asset { name: $name, kind: $kind, text: include_str!(concat!("files/", $name)) },)+];
+        const ASSETS: &[PageAsset] =
+            &[$(PageAsset { name: $name, kind: $kind, text: include_str!(concat!("files/", $name)) },)+];
     };
 }
 
@@ -59,7 +60,7 @@ static APP: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// A module as a block that takes its imports from `modules` and leaves its exports there.
-fn as_block(module: &Asset) -> String {
+fn as_block(module: &PageAsset) -> String {
     let (mut block, mut exports) = (String::from("{\n"), Vec::new());
     for line in module.text.lines() {
         // The formatter spreads a long import over several lines.
@@ -117,12 +118,12 @@ mod tests {
     fn a_module_becomes_a_block() {
         let text = "import { a, b } from \"./x.js\"\nexport async function f() {}\nconst own = 1\nexport const c = a";
         assert_eq!(
-            as_block(&Asset { name: "y.js", kind: "", text }),
+            as_block(&PageAsset { name: "y.js", kind: "", text }),
             "{\nconst { a, b } = modules[\"./x.js\"]\nasync function f() {}\nconst own = 1\nconst c = a\n\
              modules[\"./y.js\"] = { f, c }\n}\n"
         );
         assert_eq!(
-            as_block(&Asset { name: "y.js", kind: "", text: "import {\n  a,\n} from \"./x.js\"" }),
+            as_block(&PageAsset { name: "y.js", kind: "", text: "import {\n  a,\n} from \"./x.js\"" }),
             "{\nconst {\n  a,\n} = modules[\"./x.js\"]\nmodules[\"./y.js\"] = {  }\n}\n"
         );
         assert!(!APP.lines().any(|line| line.starts_with("import")), "the first view needs a single script");

@@ -23,7 +23,7 @@ pub(in crate::api) const SESSION_TTL: Duration = Duration::from_secs(90 * 24 * 3
 
 /// A signed-in browser.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(in crate::api) struct Session {
+pub(in crate::api) struct BrowserSession {
     /// The first characters of the hash, by which people name it.
     pub(in crate::api) id: String,
     hash: String,
@@ -41,13 +41,13 @@ struct OneTimeCode {
 }
 
 /// The codes and sessions of a node.
-pub(in crate::api) struct Sessions {
+pub(in crate::api) struct BrowserSessions {
     path: PathBuf,
     codes: Vec<OneTimeCode>,
-    known: Vec<Session>,
+    known: Vec<BrowserSession>,
 }
 
-impl Sessions {
+impl BrowserSessions {
     /// Reads the sessions of a data directory. A damaged file signs everybody out.
     pub(super) fn load(data_dir: &Path) -> Self {
         let path = data_dir.join(FILE);
@@ -81,19 +81,19 @@ impl Sessions {
         &mut self,
         code: &str,
         browser: &str,
-    ) -> Option<Result<(String, Session), SignInError>> {
+    ) -> Option<Result<(String, BrowserSession), SignInError>> {
         let hash = hash(code);
         let place = self.codes.iter().position(|code| code.hash == hash && code.made.elapsed() < CODE_TTL)?;
         let code = self.codes.remove(place);
         Some(self.start(code.read_only, browser))
     }
 
-    fn start(&mut self, read_only: bool, browser: &str) -> Result<(String, Session), SignInError> {
+    fn start(&mut self, read_only: bool, browser: &str) -> Result<(String, BrowserSession), SignInError> {
         let (text, hash) = secret()?;
         let hash = hash.to_hex().to_string();
         let id = hash[..8].to_owned();
         let since_ms = clock::now().wall_ms;
-        let session = Session { id, hash, browser: browser.to_owned(), read_only, since_ms };
+        let session = BrowserSession { id, hash, browser: browser.to_owned(), read_only, since_ms };
         if self.known.len() >= SESSIONS_MAX {
             self.known.remove(0);
         }
@@ -103,14 +103,14 @@ impl Sessions {
     }
 
     /// The session of a cookie.
-    pub(super) fn find(&self, text: &str) -> Option<Session> {
+    pub(super) fn find(&self, text: &str) -> Option<BrowserSession> {
         let hash = hash(text);
-        let is_own = |session: &&Session| blake3::Hash::from_hex(&session.hash).is_ok_and(|own| own == hash);
+        let is_own = |session: &&BrowserSession| blake3::Hash::from_hex(&session.hash).is_ok_and(|own| own == hash);
         self.known.iter().find(is_own).filter(|session| !is_over(session)).cloned()
     }
 
     /// The browsers that are signed in, the oldest first.
-    pub(in crate::api) fn all(&self) -> Vec<Session> {
+    pub(in crate::api) fn all(&self) -> Vec<BrowserSession> {
         self.known.iter().filter(|session| !is_over(session)).cloned().collect()
     }
 
@@ -130,7 +130,7 @@ impl Sessions {
     }
 }
 
-fn is_over(session: &Session) -> bool {
+fn is_over(session: &BrowserSession) -> bool {
     let now_ms = clock::now().wall_ms;
     clock::are_comparable(now_ms, session.since_ms) && now_ms > session.since_ms + SESSION_TTL.as_millis() as u64
 }
@@ -153,7 +153,7 @@ fn secret() -> Result<(String, blake3::Hash), getrandom::Error> {
     Ok((text, hash))
 }
 
-/// Comparing two of them takes the same time for all texts.
+/// Comparing two of them takes the same time for all strings.
 fn hash(text: &str) -> blake3::Hash {
     blake3::hash(text.trim().to_ascii_uppercase().as_bytes())
 }
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn a_code_signs_one_browser_in() {
         let dir = tempfile::tempdir().unwrap();
-        let mut sessions = Sessions::load(dir.path());
+        let mut sessions = BrowserSessions::load(dir.path());
         let code = sessions.code(true).unwrap();
         assert!(sessions.sign_in("AAAA", "x").is_none());
         let (secret, session) = sessions.sign_in(&code.to_lowercase(), "Firefox").expect("a valid code").unwrap();
@@ -174,16 +174,16 @@ mod tests {
 
         let file = std::fs::read_to_string(dir.path().join(FILE)).unwrap();
         assert!(!file.contains(&secret), "the file must not sign anybody in");
-        let mut again = Sessions::load(dir.path());
+        let mut again = BrowserSessions::load(dir.path());
         assert!(again.find(&secret).is_some(), "a restart signs nobody out");
         assert_eq!(again.end(&session.id).unwrap(), 1);
-        assert!(again.find(&secret).is_none() && Sessions::load(dir.path()).all().is_empty());
+        assert!(again.find(&secret).is_none() && BrowserSessions::load(dir.path()).all().is_empty());
     }
 
     #[test]
     fn the_oldest_codes_and_sessions_make_room() {
         let dir = tempfile::tempdir().unwrap();
-        let mut sessions = Sessions::load(dir.path());
+        let mut sessions = BrowserSessions::load(dir.path());
         let first = sessions.code(false).unwrap();
         for _ in 0..CODES_MAX {
             sessions.code(false).unwrap();

@@ -4,9 +4,9 @@ use super::submit;
 use super::tasks::TRACERESPONSE;
 use crate::api::body;
 use crate::api::model::{BatchAccepted, BatchDone, BatchView, JSON_LINES, parse_batch};
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::base::blocking::compute;
 use crate::model::routes::{self, BatchListQuery, BatchQuery, RetryQuery, SubmitQuery};
 use crate::node::api::NodeApi;
@@ -27,11 +27,11 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn submit<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     query: Result<Query<SubmitQuery>, QueryRejection>,
     headers: HeaderMap,
     body: Body,
-) -> Result<AcceptedReply, Problem> {
+) -> Result<AcceptedReply, ApiProblem> {
     let options = submit::options(&headers, query?.0.of_many()?)?;
     if headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(JSON_LINES.as_bytes())) {
         let mut data = body.into_data_stream().map(|data| data.map_err(|error| body::ends_early(&error)));
@@ -54,31 +54,31 @@ pub(super) fn accepted_reply(accepted: BatchAccepted) -> AcceptedReply {
 }
 
 pub(super) async fn list<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     query: Result<Query<BatchListQuery>, QueryRejection>,
-) -> Result<Json<Vec<BatchView>>, Problem> {
+) -> Result<Json<Vec<BatchView>>, ApiProblem> {
     Ok(Json(app.list_batches(query?.0).await?))
 }
 
 pub(super) async fn show<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
     query: Result<Query<BatchQuery>, QueryRejection>,
-) -> Result<Json<BatchView>, Problem> {
+) -> Result<Json<BatchView>, ApiProblem> {
     Ok(Json(app.show_batch(&id, query?.0).await?))
 }
 
 pub(super) async fn cancel<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
-) -> Result<Json<BatchDone>, Problem> {
+) -> Result<Json<BatchDone>, ApiProblem> {
     Ok(Json(app.cancel_batch(&id).await?))
 }
 
 pub(super) async fn retry_failed<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
     query: Result<Query<RetryQuery>, QueryRejection>,
-) -> Result<Json<BatchDone>, Problem> {
+) -> Result<Json<BatchDone>, ApiProblem> {
     Ok(Json(app.retry_batch(&id, query?.0).await?))
 }

@@ -4,10 +4,10 @@
 use crate::api::body::{discard, ends_early};
 use crate::api::large::chunks;
 use crate::api::model::{BlobView, BlobsView};
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
-use crate::data::blobs::Blobs;
+use crate::api::state::AppState;
+use crate::data::blobs::BlobService;
 use crate::model::routes::{self, BLOBS_LISTED_MAX};
 use crate::node::api::NodeApi;
 use axum::Json;
@@ -30,15 +30,15 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 /// The node's blob storage, or an error if it has none.
-pub(super) fn of<N: NodeApi>(app: &App<N>) -> Result<&Blobs, Problem> {
-    app.node().blobs().ok_or_else(|| Problem::new(Code::NoRoute, "this node does not store blobs"))
+pub(super) fn of<N: NodeApi>(app: &AppState<N>) -> Result<&BlobService, ApiProblem> {
+    app.node().blobs().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node does not store blobs"))
 }
 
 pub(super) async fn put<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     headers: HeaderMap,
     body: Body,
-) -> Result<(StatusCode, Json<BlobView>), Problem> {
+) -> Result<(StatusCode, Json<BlobView>), ApiProblem> {
     let blobs = of(&app)?;
     let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     let mut rest = body.into_data_stream();
@@ -54,28 +54,28 @@ pub(super) async fn put<N: NodeApi>(
     }
 }
 
-pub(super) async fn list<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<BlobsView>, Problem> {
+pub(super) async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<BlobsView>, ApiProblem> {
     let blobs = of(&app)?;
     let view = BlobsView::new(&blobs.list(BLOBS_LISTED_MAX), blobs.stats());
     Ok(Json(BlobsView { payload_max_bytes: Some(blobs.payload_bytes_max()), ..view }))
 }
 
 pub(super) async fn get<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(hash): Path<String>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiProblem> {
     let hash = read_hash(&hash)?;
     let reader = of(&app)?.open_blob(hash, None).await?;
     let whole = reader.blob().bytes;
     let asked = headers.get(header::RANGE).and_then(|range| range.to_str().ok());
     let range = match asked.map(|text| part(text, whole)) {
         // Invalid and multiple ranges may be ignored (RFC 9110).
-        None | Some(Part::Whole) => 0..whole,
-        Some(Part::Range(range)) => range,
-        Some(Part::Beyond) => {
+        None | Some(RequestedRange::Whole) => 0..whole,
+        Some(RequestedRange::Range(range)) => range,
+        Some(RequestedRange::Beyond) => {
             let text = format!("bytes */{whole}");
-            let problem = Problem::new(Code::Range, format!("the blob has {whole} bytes"));
+            let problem = ApiProblem::new(ErrorCode::Range, format!("the blob has {whole} bytes"));
             return Ok(([(header::CONTENT_RANGE, text)], problem).into_response());
         }
     };
@@ -104,44 +104,44 @@ pub(super) async fn get<N: NodeApi>(
 
 /// Releases a blob on this device. A task that names it keeps it.
 pub(super) async fn release<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(hash): Path<String>,
-) -> Result<StatusCode, Problem> {
+) -> Result<StatusCode, ApiProblem> {
     if of(&app)?.release(&read_hash(&hash)?) {
         return Ok(StatusCode::NO_CONTENT);
     }
-    Err(Problem::new(Code::BlobMissing, format!("blob {hash} is not on this device")))
+    Err(ApiProblem::new(ErrorCode::BlobMissing, format!("blob {hash} is not on this device")))
 }
 
-fn read_hash(text: &str) -> Result<BlobHash, Problem> {
-    text.parse().map_err(|error| Problem::new(Code::InvalidRequest, format!("{error}")))
+fn read_hash(text: &str) -> Result<BlobHash, ApiProblem> {
+    text.parse().map_err(|error| ApiProblem::new(ErrorCode::InvalidRequest, format!("{error}")))
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Part {
+enum RequestedRange {
     Whole,
     Range(Range<u64>),
     Beyond,
 }
 
 /// Parses a `Range` header: `bytes=0-9`, `bytes=10-` or `bytes=-5`.
-fn part(text: &str, whole: u64) -> Part {
+fn part(text: &str, whole: u64) -> RequestedRange {
     let Some((from, to)) = text.trim().strip_prefix("bytes=").and_then(|text| text.split_once('-')) else {
-        return Part::Whole;
+        return RequestedRange::Whole;
     };
     let number = |text: &str| if text.is_empty() { Some(None) } else { text.trim().parse::<u64>().ok().map(Some) };
     match (number(from), number(to)) {
         (Some(Some(from)), Some(to)) => {
             let end = to.map_or(whole, |to| to.saturating_add(1).min(whole));
             match from {
-                from if from >= whole => Part::Beyond,
-                from if from < end => Part::Range(from..end),
-                _ => Part::Whole,
+                from if from >= whole => RequestedRange::Beyond,
+                from if from < end => RequestedRange::Range(from..end),
+                _ => RequestedRange::Whole,
             }
         }
-        (Some(None), Some(Some(0))) => Part::Beyond,
-        (Some(None), Some(Some(last))) => Part::Range(whole.saturating_sub(last)..whole),
-        _ => Part::Whole,
+        (Some(None), Some(Some(0))) => RequestedRange::Beyond,
+        (Some(None), Some(Some(last))) => RequestedRange::Range(whole.saturating_sub(last)..whole),
+        _ => RequestedRange::Whole,
     }
 }
 
@@ -152,18 +152,18 @@ mod tests {
     #[test]
     fn ranges_are_read_as_the_standard_says() {
         for (text, part_of_100) in [
-            ("bytes=0-9", Part::Range(0..10)),
-            ("bytes=90-", Part::Range(90..100)),
-            ("bytes=90-1000", Part::Range(90..100)),
-            ("bytes=-5", Part::Range(95..100)),
-            ("bytes=-500", Part::Range(0..100)),
-            ("bytes=100-", Part::Beyond),
-            ("bytes=-0", Part::Beyond),
-            ("bytes=9-3", Part::Whole),
-            ("bytes=a-3", Part::Whole),
-            ("bytes=0-3,5-7", Part::Whole),
-            ("lines=0-3", Part::Whole),
-            ("bytes=-", Part::Whole),
+            ("bytes=0-9", RequestedRange::Range(0..10)),
+            ("bytes=90-", RequestedRange::Range(90..100)),
+            ("bytes=90-1000", RequestedRange::Range(90..100)),
+            ("bytes=-5", RequestedRange::Range(95..100)),
+            ("bytes=-500", RequestedRange::Range(0..100)),
+            ("bytes=100-", RequestedRange::Beyond),
+            ("bytes=-0", RequestedRange::Beyond),
+            ("bytes=9-3", RequestedRange::Whole),
+            ("bytes=a-3", RequestedRange::Whole),
+            ("bytes=0-3,5-7", RequestedRange::Whole),
+            ("lines=0-3", RequestedRange::Whole),
+            ("bytes=-", RequestedRange::Whole),
         ] {
             assert_eq!(part(text, 100), part_of_100, "{text}");
         }

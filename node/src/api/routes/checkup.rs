@@ -1,12 +1,12 @@
 //! `GET /v1/checkup`: how the other devices see this one, for `rc-node doctor`.
 
 use crate::api::model::DeviceNames;
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::model::routes::{self, CheckedView, CheckupView, HeardView};
 use crate::node::api::NodeApi;
-use crate::node::checkup::{Checked, Report};
+use crate::node::checkup::{CheckupReport, PeerCheckup};
 use axum::Json;
 use axum::extract::State;
 use rc_scheduler::DeviceId;
@@ -15,9 +15,11 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::CHECKUP, show::<N>);
 }
 
-pub(super) async fn show<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<CheckupView>, Problem> {
-    let checkup = app.node().checkup().ok_or_else(|| Problem::new(Code::NoRoute, "this node has no network"))?;
-    let Report { multicast, multicast_problem, heard, rejected_by, relayed, silent, checked } = checkup.run().await;
+pub(super) async fn show<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<CheckupView>, ApiProblem> {
+    let checkup =
+        app.node().checkup().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no network"))?;
+    let CheckupReport { multicast, multicast_problem, heard, rejected_by, relayed, silent, checked } =
+        checkup.run().await;
     let names = app.names().await;
     let device = |device: DeviceId| CheckedView {
         device: names.name(device),
@@ -25,14 +27,15 @@ pub(super) async fn show<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<C
         relayed: relayed.contains(&device),
         ..CheckedView::default()
     };
-    let answered = |Checked { device: id, version, clock_ahead_ms, hears, ports, twins }: Checked| CheckedView {
-        version: Some(version),
-        clock_ahead_seconds: clock_ahead_ms.map(|ms| ms as f64 / 1_000.0),
-        hears,
-        ports,
-        twins,
-        ..device(id)
-    };
+    let answered =
+        |PeerCheckup { device: id, version, clock_ahead_ms, hears, ports, twins }: PeerCheckup| CheckedView {
+            version: Some(version),
+            clock_ahead_seconds: clock_ahead_ms.map(|ms| ms as f64 / 1_000.0),
+            hears,
+            ports,
+            twins,
+            ..device(id)
+        };
     let heard = heard.into_iter().map(|(id, addresses)| HeardView { device_id: id.to_string(), addresses });
     Ok(Json(CheckupView {
         multicast,

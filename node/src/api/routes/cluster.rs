@@ -1,12 +1,12 @@
 //! The cluster and this node: members, status, health, invitation and shutdown.
 
 use crate::api::model::{ClusterView, PeerView, distinct};
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::model::routes::{self, TicketView};
 use crate::node::api::NodeApi;
-use crate::node::membership::{Membership, Registrar};
+use crate::node::membership::{MembershipRegistrar, MembershipRole};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -21,20 +21,20 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::READINESS, readyz::<N>);
 }
 
-pub(super) async fn peers<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<Vec<PeerView>>, Problem> {
+pub(super) async fn peers<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Vec<PeerView>>, ApiProblem> {
     app.node().look().await;
     let peers = app.node().peers().await?;
     let mut views = PeerView::all(&peers);
-    let roles = app.node().registrar().map(Registrar::roles).unwrap_or_default();
+    let roles = app.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
     for (peer, view) in peers.iter().zip(&mut views) {
         let Some((role, by)) = roles.get(&peer.id) else { continue };
-        view.membership = Some(role.map_or("waiting", Membership::word).to_owned());
+        view.membership = Some(role.map_or("waiting", MembershipRole::word).to_owned());
         view.let_in_by = by.map(|by| by.to_string());
     }
     Ok(Json(views))
 }
 
-pub(super) async fn status<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<ClusterView>, Problem> {
+pub(super) async fn status<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<ClusterView>, ApiProblem> {
     let status = app.node().status().await?;
     // Not from the remembered names: whoever asks for the state may be waiting for a device to appear.
     let peers = app.node().peers().await?;
@@ -47,29 +47,31 @@ pub(super) async fn status<N: NodeApi>(State(app): State<App<N>>) -> Result<Json
     }))
 }
 
-pub(super) async fn invite<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<TicketView>, Problem> {
+pub(super) async fn invite<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<TicketView>, ApiProblem> {
     if let Some(invitations) = app.node().invitations()
-        && app.node().registrar().is_some_and(Registrar::is_certified)
+        && app.node().registrar().is_some_and(MembershipRegistrar::is_certified)
     {
         // The secret alone lets nobody in, but an invitation does.
-        let invited = invitations.invite(1, super::invitations::TIME_DEFAULT, Membership::default(), None)?;
+        let invited = invitations.invite(1, super::invitations::TIME_DEFAULT, MembershipRole::default(), None)?;
         return Ok(Json(TicketView { ticket: invited.ticket }));
     }
     Ok(Json(TicketView { ticket: app.node().invite().await? }))
 }
 
-pub(super) async fn shutdown<N: NodeApi>(State(app): State<App<N>>) -> (StatusCode, Json<Value>) {
+pub(super) async fn shutdown<N: NodeApi>(State(app): State<AppState<N>>) -> (StatusCode, Json<Value>) {
     app.stop();
     (StatusCode::ACCEPTED, Json(json!({ "status": "stopping" })))
 }
 
 /// Reports that the process answers.
-pub(super) async fn healthz<N: NodeApi>(_: State<App<N>>) -> Json<Value> {
+pub(super) async fn healthz<N: NodeApi>(_: State<AppState<N>>) -> Json<Value> {
     Json(json!({ "status": "ok" }))
 }
 
 /// Reports whether the node accepts tasks: its disk works and its driver answers.
-pub(super) async fn readyz<N: NodeApi>(State(app): State<App<N>>) -> Result<(StatusCode, Json<Value>), Problem> {
+pub(super) async fn readyz<N: NodeApi>(
+    State(app): State<AppState<N>>,
+) -> Result<(StatusCode, Json<Value>), ApiProblem> {
     let status = app.node().status().await?;
     let code = if status.storage_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let body = json!({ "ready": status.storage_healthy, "synced": status.synced });

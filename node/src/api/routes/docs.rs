@@ -1,9 +1,9 @@
 //! `/openapi.json` describes the API, and `/v1/manual` has the manual. `/docs` shows both in a browser.
 
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
-use crate::base::near::suggestion;
+use crate::api::state::AppState;
+use crate::base::suggest::suggestion;
 use crate::manual::{ManualPage, PAGES};
 use crate::model::openapi::DOCUMENT;
 use crate::model::routes::{self, TopicView};
@@ -19,23 +19,23 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::MANUAL_PAGE, page::<N>);
 }
 
-pub(super) async fn openapi<N: NodeApi>(_: State<App<N>>) -> impl IntoResponse {
+pub(super) async fn openapi<N: NodeApi>(_: State<AppState<N>>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "application/json")], DOCUMENT)
 }
 
-pub(super) async fn topics<N: NodeApi>(_: State<App<N>>) -> Json<Vec<TopicView>> {
+pub(super) async fn topics<N: NodeApi>(_: State<AppState<N>>) -> Json<Vec<TopicView>> {
     let view = |page: &ManualPage| TopicView { topic: page.topic.into(), title: page.title().into() };
     Json(PAGES.iter().map(view).collect())
 }
 
 pub(super) async fn page<N: NodeApi>(
-    _: State<App<N>>,
+    _: State<AppState<N>>,
     Path(topic): Path<String>,
     headers: HeaderMap,
-) -> Result<impl IntoResponse, Problem> {
+) -> Result<impl IntoResponse, ApiProblem> {
     let page = ManualPage::find(&topic).ok_or_else(|| {
         let like = suggestion(&topic, PAGES.iter().map(|page| page.topic));
-        Problem::new(Code::NoRoute, format!("the manual has no page {topic:?}{like}"))
+        ApiProblem::new(ErrorCode::NoRoute, format!("the manual has no page {topic:?}{like}"))
     })?;
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     // The HTML is only a fragment, so a browser that opens the address and accepts anything gets Markdown.

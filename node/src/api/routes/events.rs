@@ -1,14 +1,14 @@
 //! `GET /v1/events`: streams events as server-sent events, or as JSON lines if the client accepts those. With
 //! `follow=false`, returns the recorded events and ends.
 
-use crate::api::model::{EventView, Invalid};
-use crate::api::problem::{Code, Problem};
+use crate::api::model::{EventView, InvalidRequest};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
-use crate::base::near::instead;
+use crate::api::state::AppState;
+use crate::base::suggest::did_you_mean;
 use crate::model::routes::{self, EventsQuery};
 use crate::node::api::NodeApi;
-use crate::observe::events::{Batch, EventId, EventKind, EventReader, EventRow};
+use crate::observe::events::{EventBatch, EventId, EventKind, EventReader, EventRow};
 use axum::body::Body;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, header};
@@ -24,7 +24,7 @@ const QUIET_MAX: Duration = Duration::from_secs(30);
 
 /// The requested events.
 #[derive(Debug, Default)]
-struct Filter {
+struct EventFilter {
     task: Option<TaskId>,
     task_type: Option<String>,
     device: Option<DeviceId>,
@@ -32,7 +32,7 @@ struct Filter {
     kinds: Option<Vec<EventKind>>,
 }
 
-impl Filter {
+impl EventFilter {
     fn wants(&self, row: &EventRow) -> bool {
         self.task.is_none_or(|task| row.task == Some(task))
             && self.task_type.as_ref().is_none_or(|task_type| row.task_type.as_ref() == Some(task_type))
@@ -48,30 +48,30 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::EVENTS, events::<N>);
 }
 
-fn kinds(text: &str) -> Result<Vec<EventKind>, Invalid> {
+fn kinds(text: &str) -> Result<Vec<EventKind>, InvalidRequest> {
     let kind = |word: &str| {
         EventKind::from_word(word).ok_or_else(|| {
             let words: Vec<_> = EventKind::ALL.iter().map(|kind| kind.word()).chain([GAP]).collect();
-            Invalid::new("kind", format!("{word:?} is unknown; {}", instead(word, &words)))
+            InvalidRequest::new("kind", format!("{word:?} is unknown; {}", did_you_mean(word, &words)))
         })
     };
     text.split(',').map(str::trim).filter(|word| *word != GAP).map(kind).collect()
 }
 
 pub(super) async fn events<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     query: Result<Query<EventsQuery>, QueryRejection>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiProblem> {
     let Query(query) = query?;
-    let log = app.node().events().ok_or_else(|| Problem::new(Code::NoRoute, "this node records no events"))?;
+    let log = app.node().events().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node records no events"))?;
     let header = headers.get("last-event-id").map(|id| id.to_str().unwrap_or_default());
     // After a lost connection, a browser repeats the URL and adds the header, which is then the newer one.
     let last = header.filter(|id| !id.is_empty()).or(query.last_event_id.as_deref()).filter(|id| !id.is_empty());
     let last = last.map(str::parse::<EventId>).transpose();
-    let last = last.map_err(|error| Invalid::new("Last-Event-ID", error))?;
+    let last = last.map_err(|error| InvalidRequest::new("Last-Event-ID", error))?;
     let device = match &query.device {
-        Some(text) => Some(app.names_now().await.find(text).map_err(|error| Invalid::new("device", error))?),
+        Some(text) => Some(app.names_now().await.find(text).map_err(|error| InvalidRequest::new("device", error))?),
         None => None,
     };
     let task = match &query.task {
@@ -79,7 +79,7 @@ pub(super) async fn events<N: NodeApi>(
         None => None,
     };
     let kinds = query.kind.as_deref().map(kinds).transpose()?;
-    let filter = Filter { task, task_type: query.task_type, device, kinds };
+    let filter = EventFilter { task, task_type: query.task_type, device, kinds };
     let follow = query.follow != Some(false);
     let reader = match last {
         Some(last) => log.listen_after(last),
@@ -113,11 +113,11 @@ pub(super) async fn events<N: NodeApi>(
 }
 
 /// The next events, if there are any before the time limit.
-async fn patient(reader: &mut EventReader) -> Option<Batch> {
+async fn patient(reader: &mut EventReader) -> Option<EventBatch> {
     tokio::time::timeout(QUIET_MAX, reader.next()).await.ok().flatten()
 }
 
-async fn write<N: NodeApi>(chunk: &mut String, app: &App<N>, batch: &Batch, filter: &Filter, sse: bool) {
+async fn write<N: NodeApi>(chunk: &mut String, app: &AppState<N>, batch: &EventBatch, filter: &EventFilter, sse: bool) {
     if let Some(missed) = batch.missed {
         put(chunk, &EventView::gap(missed), sse);
     }

@@ -4,9 +4,9 @@ use super::batches::{AcceptedReply, accepted_reply};
 use super::submit;
 use crate::api::body;
 use crate::api::model::{BatchView, FlowView};
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::model::routes::{self, BatchListQuery, SubmitQuery};
 use crate::node::api::NodeApi;
 use axum::Json;
@@ -21,26 +21,26 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn run<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     query: Result<Query<SubmitQuery>, QueryRejection>,
     headers: HeaderMap,
     body: Body,
-) -> Result<AcceptedReply, Problem> {
+) -> Result<AcceptedReply, ApiProblem> {
     let options = submit::options(&headers, query?.0.of_many()?)?;
     let body = body::read_many(&headers, body, app.payload_bytes_max()).await?;
     Ok(accepted_reply(app.submit_flow(body, &options).await?))
 }
 
 pub(super) async fn list<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     query: Result<Query<BatchListQuery>, QueryRejection>,
-) -> Result<Json<Vec<BatchView>>, Problem> {
+) -> Result<Json<Vec<BatchView>>, ApiProblem> {
     Ok(Json(app.list_flows(query?.0).await?))
 }
 
 pub(super) async fn show<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
-) -> Result<Json<FlowView>, Problem> {
+) -> Result<Json<FlowView>, ApiProblem> {
     Ok(Json(app.show_flow(&id).await?))
 }

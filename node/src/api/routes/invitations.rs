@@ -1,20 +1,20 @@
 //! `/v1/invitations`: three words that let other devices join the cluster.
 
 use super::policy::body;
-use crate::api::model::{Invalid, parse_json};
-use crate::api::problem::{Code, Problem};
+use crate::api::model::{InvalidRequest, parse_json};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::base::names::spaced;
 use crate::base::units::parse_duration;
 use crate::model::routes::{self, InviteRequest};
 use crate::node::api::NodeApi;
-use crate::node::invitations::{InvitationReport, Invitations};
-use crate::node::membership::{Membership, MembershipError};
+use crate::node::invitations::{InvitationReport, InvitationService};
+use crate::node::membership::{MembershipError, MembershipRole};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use rc_p2p::{Phrase, PhraseError};
+use rc_p2p::{PhraseError, RecoveryPhrase};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -29,59 +29,68 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 /// The role that a request names, or the default.
-pub(super) fn role(word: Option<&str>) -> Result<Membership, Invalid> {
-    let Some(word) = word else { return Ok(Membership::default()) };
-    Membership::from_word(word)
-        .ok_or_else(|| Invalid::new("role", format!("must be {}", Membership::ALL.map(Membership::word).join(", "))))
+pub(super) fn role(word: Option<&str>) -> Result<MembershipRole, InvalidRequest> {
+    let Some(word) = word else { return Ok(MembershipRole::default()) };
+    MembershipRole::from_word(word).ok_or_else(|| {
+        InvalidRequest::new("role", format!("must be {}", MembershipRole::ALL.map(MembershipRole::word).join(", ")))
+    })
 }
 
 /// The recovery phrase in a request.
-pub(super) fn phrase(text: Option<&str>) -> Result<Option<Phrase>, Invalid> {
+pub(super) fn phrase(text: Option<&str>) -> Result<Option<RecoveryPhrase>, InvalidRequest> {
     text.map(|text| spaced(text).parse())
         .transpose()
-        .map_err(|error: PhraseError| Invalid::new("phrase", error.to_string()))
+        .map_err(|error: PhraseError| InvalidRequest::new("phrase", error.to_string()))
 }
 
-fn invitations<N: NodeApi>(app: &App<N>) -> Result<&Invitations, Problem> {
-    app.node().invitations().ok_or_else(|| Problem::new(Code::NoRoute, "this node invites nobody"))
+fn invitations<N: NodeApi>(app: &AppState<N>) -> Result<&InvitationService, ApiProblem> {
+    app.node().invitations().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node invites nobody"))
 }
 
 pub(super) async fn invite<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     from: Body,
-) -> Result<Json<InvitationReport>, Problem> {
+) -> Result<Json<InvitationReport>, ApiProblem> {
     let invite = match body(from).await?.trim_ascii() {
         b"" => InviteRequest::default(),
         text => parse_json(text)?,
     };
     let devices = invite.devices.unwrap_or(1);
     if !(1..=DEVICES_MAX).contains(&devices) {
-        return Err(Invalid::new("devices", format!("must be from 1 to {DEVICES_MAX}")).into());
+        return Err(InvalidRequest::new("devices", format!("must be from 1 to {DEVICES_MAX}")).into());
     }
     let time = match invite.time {
         None | Some(Value::Null) => TIME_DEFAULT,
-        Some(Value::String(text)) => parse_duration(&text).map_err(|error| Invalid::new("for", error.to_string()))?,
-        Some(value) => parse_duration(&value.to_string()).map_err(|error| Invalid::new("for", error.to_string()))?,
+        Some(Value::String(text)) => {
+            parse_duration(&text).map_err(|error| InvalidRequest::new("for", error.to_string()))?
+        }
+        Some(value) => {
+            parse_duration(&value.to_string()).map_err(|error| InvalidRequest::new("for", error.to_string()))?
+        }
     };
     if time.is_zero() || time > TIME_MAX {
-        return Err(Invalid::new("for", "must be longer than zero and at most 7d").into());
+        return Err(InvalidRequest::new("for", "must be longer than zero and at most 7d").into());
     }
     let (role, phrase) = (role(invite.role.as_deref())?, phrase(invite.phrase.as_deref())?);
     let invited = invitations(&app)?.invite(devices, time, role, phrase.as_ref());
     Ok(Json(invited.map_err(|error| match error {
         MembershipError::NotCertified => {
             let why = "works only after `rc-node peers certify`: leave it out, or read `rc-node help security`";
-            Invalid::new("role", why).into()
+            InvalidRequest::new("role", why).into()
         }
-        error => Problem::from(error),
+        error => ApiProblem::from(error),
     })?))
 }
 
 /// The open invitation, or `null`.
-pub(super) async fn show<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<Option<InvitationReport>>, Problem> {
+pub(super) async fn show<N: NodeApi>(
+    State(app): State<AppState<N>>,
+) -> Result<Json<Option<InvitationReport>>, ApiProblem> {
     Ok(Json(invitations(&app)?.current()))
 }
 
-pub(super) async fn end<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<Option<InvitationReport>>, Problem> {
+pub(super) async fn end<N: NodeApi>(
+    State(app): State<AppState<N>>,
+) -> Result<Json<Option<InvitationReport>>, ApiProblem> {
     Ok(Json(invitations(&app)?.end()))
 }

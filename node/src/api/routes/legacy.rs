@@ -2,10 +2,10 @@
 
 use super::submit::context;
 use super::tasks::whole_id;
-use crate::api::model::{Invalid, ResultView, TaskRequests, parse_tasks};
-use crate::api::problem::Problem;
+use crate::api::model::{InvalidRequest, ResultView, TaskRequests, parse_tasks};
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::api::{body, large};
 use crate::model::routes::{self, LegacyCancelled, LegacySubmitted, LegacyTask};
 use crate::node::api::NodeApi;
@@ -23,12 +23,12 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn submit<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<LegacySubmitted>, Problem> {
+) -> Result<Json<LegacySubmitted>, ApiProblem> {
     let TaskRequests::One(request) = parse_tasks(&body::read(&headers, body, app.payload_bytes_max()).await?)? else {
-        return Err(Invalid::new("body", "must be a JSON object with one task; send lists to /v1/tasks").into());
+        return Err(InvalidRequest::new("body", "must be a JSON object with one task; send lists to /v1/tasks").into());
     };
     let options = SubmitOptions { trace: context(&headers), ..SubmitOptions::default() };
     let accepted = app.submit_tasks(TaskRequests::One(request), &options).await?.pop();
@@ -37,9 +37,9 @@ pub(super) async fn submit<N: NodeApi>(
 }
 
 pub(super) async fn show<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
-) -> Result<Json<LegacyTask>, Problem> {
+) -> Result<Json<LegacyTask>, ApiProblem> {
     let mut report = app.node().task(whole_id(&id)?).await?;
     large::whole(app.node(), &mut report).await?;
     let view = ResultView::new(&report, &app.names().await);
@@ -48,9 +48,9 @@ pub(super) async fn show<N: NodeApi>(
 }
 
 pub(super) async fn cancel<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
-) -> Result<Json<LegacyCancelled>, Problem> {
+) -> Result<Json<LegacyCancelled>, ApiProblem> {
     let id = whole_id(&id)?;
     let status = app.node().cancel(id).await?;
     Ok(Json(LegacyCancelled {

@@ -2,10 +2,10 @@
 //! JSON lines, or server-sent events if the client accepts those. After a lost connection, events continue from the
 //! header `Last-Event-ID`.
 
-use crate::api::model::{Invalid, LogLines, LogPlace, LogView};
-use crate::api::problem::Problem;
+use crate::api::model::{InvalidRequest, LogLines, LogPlace, LogView};
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::model::routes::{self, LogsQuery};
 use crate::node::api::NodeApi;
 use axum::body::Body;
@@ -24,23 +24,24 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn logs<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
     query: Result<Query<LogsQuery>, QueryRejection>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiProblem> {
     let Query(query) = query?;
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let sse = accepted.contains("text/event-stream");
     let from =
         headers.get("last-event-id").map(|id| id.to_str().unwrap_or_default()).filter(|id| sse && !id.is_empty());
-    let from = from.map(str::parse::<LogPlace>).transpose().map_err(|error| Invalid::new("Last-Event-ID", error))?;
+    let from =
+        from.map(str::parse::<LogPlace>).transpose().map_err(|error| InvalidRequest::new("Last-Event-ID", error))?;
     if from.is_some_and(|from| from.ended) {
         // Browsers connect again whenever a stream ends; this status tells them to stop.
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let events = app.node().logs(app.resolve(&id).await?, query.follow).await?;
-    let state = (app, events, LogLines::default(), Writer { sse, from, place: LogPlace::default() }, false);
+    let state = (app, events, LogLines::default(), LogLineEncoder { sse, from, place: LogPlace::default() }, false);
     let chunks = stream::unfold(state, move |(app, mut events, mut lines, mut writer, done)| async move {
         if done {
             return None;
@@ -68,14 +69,14 @@ pub(super) async fn logs<N: NodeApi>(
 }
 
 /// Writes lines in the format that the client accepts.
-struct Writer {
+struct LogLineEncoder {
     sse: bool,
     /// The place at which the client's connection was lost.
     from: Option<LogPlace>,
     place: LogPlace,
 }
 
-impl Writer {
+impl LogLineEncoder {
     fn put(&mut self, chunk: &mut Vec<u8>, line: LogView) {
         let before = self.place;
         if self.sse {

@@ -2,16 +2,16 @@
 //! `approve` and `role`.
 
 use super::policy::{body, named};
-use crate::api::model::{DeviceNames, Invalid, distinct, parse_json};
-use crate::api::problem::{Code, Problem};
+use crate::api::model::{DeviceNames, InvalidRequest, distinct, parse_json};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::model::routes::{
     self, CertifiedView, CertifyRequest, ForgottenDevice, LeaveQuery, MemberChangeRequest, MembershipUpdate,
 };
 use crate::node::api::NodeApi;
-use crate::node::membership::{Heard, MembershipError, Registrar};
-use crate::observe::reports::{Leaving, PeerReport};
+use crate::node::membership::{MembershipError, MembershipRegistrar, PropagationStatus};
+use crate::observe::reports::{LeaveProgress, PeerReport};
 use crate::observe::states::DeviceState;
 use axum::Json;
 use axum::body::Body;
@@ -31,17 +31,17 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn forget<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(device): Path<String>,
-) -> Result<Json<ForgottenDevice>, Problem> {
+) -> Result<Json<ForgottenDevice>, ApiProblem> {
     let (id, name, me) = named(&app, &device).await?;
     if me {
-        let problem = Problem::new(Code::DeviceOnline, "it is this device");
+        let problem = ApiProblem::new(ErrorCode::DeviceOnline, "it is this device");
         return Err(problem.hint("to take this device out of the cluster, run `rc-node leave`"));
     }
     let peers = app.node().peers().await?;
     if peers.iter().any(|peer| peer.id == id && DeviceState::answers(peer.state)) {
-        let problem = Problem::new(Code::DeviceOnline, format!("{} is online", shell_word(&name)));
+        let problem = ApiProblem::new(ErrorCode::DeviceOnline, format!("{} is online", shell_word(&name)));
         return Err(problem.hint("run `rc-node leave` on that device: it hands its tasks over first"));
     }
     match app.node().registrar().filter(|registrar| registrar.is_certified()) {
@@ -57,25 +57,25 @@ pub(super) async fn forget<N: NodeApi>(
 /// Begins to leave, and reports what is still missing. The client repeats this until nothing is, and then stops the
 /// node.
 pub(super) async fn leave<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     query: Result<Query<LeaveQuery>, QueryRejection>,
-) -> Result<Json<Leaving>, Problem> {
+) -> Result<Json<LeaveProgress>, ApiProblem> {
     let Query(LeaveQuery { force }) = query?;
     Ok(Json(app.node().leave(force).await?))
 }
 
-fn registrar<N: NodeApi>(app: &App<N>) -> Result<&Registrar, Problem> {
-    app.node().registrar().ok_or_else(|| Problem::new(Code::NoRoute, "this node cannot change the membership"))
+fn registrar<N: NodeApi>(app: &AppState<N>) -> Result<&MembershipRegistrar, ApiProblem> {
+    app.node().registrar().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node cannot change the membership"))
 }
 
-async fn read<T: DeserializeOwned + Default>(from: Body) -> Result<T, Problem> {
+async fn read<T: DeserializeOwned + Default>(from: Body) -> Result<T, ApiProblem> {
     match body(from).await?.trim_ascii() {
         b"" => Ok(T::default()),
         text => Ok(parse_json(text)?),
     }
 }
 
-async fn ids<N: NodeApi>(app: &App<N>, names: &[String]) -> Result<BTreeSet<DeviceId>, Problem> {
+async fn ids<N: NodeApi>(app: &AppState<N>, names: &[String]) -> Result<BTreeSet<DeviceId>, ApiProblem> {
     let mut ids = BTreeSet::new();
     for name in names {
         ids.insert(named(app, name).await?.0);
@@ -84,20 +84,23 @@ async fn ids<N: NodeApi>(app: &App<N>, names: &[String]) -> Result<BTreeSet<Devi
 }
 
 /// The devices by name, as `rc-node peers` shows them.
-struct Names(HashMap<DeviceId, String>);
+struct DeviceLabels(HashMap<DeviceId, String>);
 
-impl DeviceNames for Names {
+impl DeviceNames for DeviceLabels {
     fn name(&self, device: DeviceId) -> String {
         self.0.get(&device).cloned().unwrap_or_else(|| device.to_string())
     }
 }
 
-async fn names<N: NodeApi>(app: &App<N>) -> Result<Names, Problem> {
+async fn names<N: NodeApi>(app: &AppState<N>) -> Result<DeviceLabels, ApiProblem> {
     let peers = app.node().peers().await?;
-    Ok(Names(distinct(peers.iter().map(|peer| (peer.id, peer.name())))))
+    Ok(DeviceLabels(distinct(peers.iter().map(|peer| (peer.id, peer.name())))))
 }
 
-pub(super) async fn certify<N: NodeApi>(State(app): State<App<N>>, from: Body) -> Result<Json<CertifiedView>, Problem> {
+pub(super) async fn certify<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    from: Body,
+) -> Result<Json<CertifiedView>, ApiProblem> {
     let CertifyRequest { workers, without } = read(from).await?;
     let (mut workers, without) = (ids(&app, &workers).await?, ids(&app, &without).await?);
     let peers = app.node().peers().await?;
@@ -113,11 +116,11 @@ pub(super) async fn certify<N: NodeApi>(State(app): State<App<N>>, from: Body) -
 
 /// `POST /v1/peers/{device}/{change}`, where the change is `revoke`, `approve` or `role`.
 async fn change<N: NodeApi>(
-    app: &App<N>,
+    app: &AppState<N>,
     device: &str,
     from: Body,
     what: &str,
-) -> Result<Json<MembershipUpdate>, Problem> {
+) -> Result<Json<MembershipUpdate>, ApiProblem> {
     let MemberChangeRequest { keep, role, phrase } = read(from).await?;
     let names = names(app).await?;
     // A device that was revoked is not listed any more, but has an id.
@@ -131,45 +134,45 @@ async fn change<N: NodeApi>(
         "revoke" => registrar.revoke(id, &ids(app, &keep).await?, phrase.as_ref()).await,
         "approve" => registrar.approve(id, phrase.as_ref()).await,
         _ => {
-            let role = role.ok_or_else(|| Invalid::new("role", "must be given"))?;
+            let role = role.ok_or_else(|| InvalidRequest::new("role", "must be given"))?;
             registrar.set_role(id, super::invitations::role(Some(&role))?, phrase.as_ref()).await
         }
     };
-    let Heard { heard, not_yet } = told.map_err(|error| explain(error, &names))?;
+    let PropagationStatus { heard, not_yet } = told.map_err(|error| explain(error, &names))?;
     let list = |devices: BTreeSet<DeviceId>| devices.into_iter().map(|device| names.name(device)).collect();
     Ok(Json(MembershipUpdate { id: id.to_string(), name: names.name(id), heard: list(heard), not_yet: list(not_yet) }))
 }
 
 pub(super) async fn revoke<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(device): Path<String>,
     from: Body,
-) -> Result<Json<MembershipUpdate>, Problem> {
+) -> Result<Json<MembershipUpdate>, ApiProblem> {
     change(&app, &device, from, "revoke").await
 }
 
 pub(super) async fn approve<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(device): Path<String>,
     from: Body,
-) -> Result<Json<MembershipUpdate>, Problem> {
+) -> Result<Json<MembershipUpdate>, ApiProblem> {
     change(&app, &device, from, "approve").await
 }
 
 pub(super) async fn role<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(device): Path<String>,
     from: Body,
-) -> Result<Json<MembershipUpdate>, Problem> {
+) -> Result<Json<MembershipUpdate>, ApiProblem> {
     change(&app, &device, from, "role").await
 }
 
 /// The same error with the name of the device that it is about.
-fn explain(error: MembershipError, names: &Names) -> Problem {
+fn explain(error: MembershipError, names: &DeviceLabels) -> ApiProblem {
     let (MembershipError::Away(device) | MembershipError::Silent(device) | MembershipError::Busy(device)) = error
     else {
         return error.into();
     };
     let text = error.to_string().replace(&device.to_string(), &names.name(device));
-    Problem { detail: text.into(), ..Problem::from(error) }
+    ApiProblem { detail: text.into(), ..ApiProblem::from(error) }
 }

@@ -1,10 +1,10 @@
 //! `POST /v1/name`: renames this device.
 
 use super::policy::body;
-use crate::api::model::{Invalid, parse_json};
-use crate::api::problem::{Code, Problem};
+use crate::api::model::{InvalidRequest, parse_json};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::device::name::read_name;
 use crate::model::routes::{self, DeviceNameView, RenameRequest};
 use crate::node::api::NodeApi;
@@ -21,14 +21,17 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::RENAME, rename::<N>);
 }
 
-pub(super) async fn rename<N: NodeApi>(State(app): State<App<N>>, from: Body) -> Result<Json<DeviceNameView>, Problem> {
-    let own = app.node().name().ok_or_else(|| Problem::new(Code::NoRoute, "this node cannot be renamed"))?;
+pub(super) async fn rename<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    from: Body,
+) -> Result<Json<DeviceNameView>, ApiProblem> {
+    let own = app.node().name().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node cannot be renamed"))?;
     let RenameRequest { name } = parse_json(&body(from).await?)?;
-    let name = read_name(&name).map_err(|error| Invalid::new("name", error.to_string()))?;
+    let name = read_name(&name).map_err(|error| InvalidRequest::new("name", error.to_string()))?;
     let (saved, new) = (own.clone(), name.clone());
     let saved = tokio::task::spawn_blocking(move || saved.change(&new)).await.map_err(std::io::Error::other);
     saved.and_then(|saved| saved).map_err(|error| {
-        let problem = Problem::new(Code::Storage, format!("cannot save the name: {error}"));
+        let problem = ApiProblem::new(ErrorCode::Storage, format!("cannot save the name: {error}"));
         problem.hint("free some space on this device, and check that the node may write to its data directory")
     })?;
     // So that the next command here does not find the old name.

@@ -1,12 +1,12 @@
 //! The page's files, signing in, and the list of signed-in browsers.
 
 use crate::api::guard;
-use crate::api::model::{Invalid, parse_json};
-use crate::api::page::{CODE_TTL, SESSION_TTL, Session, answer};
-use crate::api::problem::{Code, Problem};
+use crate::api::model::{InvalidRequest, parse_json};
+use crate::api::page::{BrowserSession, CODE_TTL, SESSION_TTL, answer};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::serve::Near;
-use crate::api::state::App;
+use crate::api::serve::FromLoopback;
+use crate::api::state::AppState;
 use crate::base::timestamp::rfc3339;
 use crate::model::routes::{self, CodeRequest, SessionView, SignInLink, SignInRequest};
 use crate::node::api::NodeApi;
@@ -28,31 +28,34 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::SIGN_IN, sign_in::<N>);
 }
 
-pub(super) async fn index<N: NodeApi>(state: State<App<N>>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn index<N: NodeApi>(state: State<AppState<N>>, request: Request) -> Result<Response, ApiProblem> {
     file(state, Path("index.html".to_owned()), request).await
 }
 
-pub(super) async fn docs<N: NodeApi>(state: State<App<N>>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn docs<N: NodeApi>(state: State<AppState<N>>, request: Request) -> Result<Response, ApiProblem> {
     file(state, Path("docs.html".to_owned()), request).await
 }
 
 pub(super) async fn file<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(name): Path<String>,
     request: Request,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiProblem> {
     app.page().reached(guard::is_near(&request))?;
     answer(&name, request.headers())
-        .ok_or_else(|| Problem::new(Code::NoRoute, format!("the page has no file {name:?}")))
+        .ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, format!("the page has no file {name:?}")))
 }
 
 /// `POST /v1/page/codes`, for the owner: an address with a code that signs one browser in.
-pub(super) async fn codes<N: NodeApi>(State(app): State<App<N>>, body: String) -> Result<Json<SignInLink>, Problem> {
+pub(super) async fn codes<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    body: String,
+) -> Result<Json<SignInLink>, ApiProblem> {
     let wanted: CodeRequest = if body.trim().is_empty() { CodeRequest::default() } else { read(&body)? };
     let open = app.page().reached(true)?;
     let host = if wanted.phone { open.in_network(&app.node().status().await?.listening)? } else { open.on_device() };
     let code = open.sessions().code(wanted.read_only);
-    let code = code.map_err(|error| Problem::new(Code::Busy, format!("cannot get random numbers: {error}")))?;
+    let code = code.map_err(|error| ApiProblem::new(ErrorCode::Busy, format!("cannot get random numbers: {error}")))?;
     let scheme = if open.is_encrypted { "https" } else { "http" };
     // After `#`, the code appears in no log, and in no request before the page sends it.
     let url = format!("{scheme}://{host}/#{code}");
@@ -60,20 +63,23 @@ pub(super) async fn codes<N: NodeApi>(State(app): State<App<N>>, body: String) -
 }
 
 /// `POST /v1/session`: signs a browser in with a code.
-pub(super) async fn sign_in<N: NodeApi>(State(app): State<App<N>>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn sign_in<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    request: Request,
+) -> Result<Response, ApiProblem> {
     guard::from_here(&request)?;
     let open = app.page().reached(guard::is_near(&request))?;
     let is_encrypted = request.headers().get(header::ORIGIN).is_some_and(|from| from.as_bytes().starts_with(b"https:"));
     let browser = browser(request.headers());
     let body = axum::body::to_bytes(request.into_body(), BODY_BYTES_MAX).await;
     let body =
-        body.map_err(|_| Problem::new(Code::TooLarge, format!("a code has less than {BODY_BYTES_MAX} bytes")))?;
+        body.map_err(|_| ApiProblem::new(ErrorCode::TooLarge, format!("a code has less than {BODY_BYTES_MAX} bytes")))?;
     let shown: SignInRequest = read(&String::from_utf8_lossy(&body))?;
     let signed_in = open.sessions().sign_in(&shown.code, &browser).ok_or_else(|| {
-        Problem::new(Code::Unauthorized, "the code is wrong, was used before, or is too old")
+        ApiProblem::new(ErrorCode::Unauthorized, "the code is wrong, was used before, or is too old")
             .hint("`rc-node open` makes a new one")
     })?;
-    let (secret, session) = signed_in.map_err(|error| Problem::new(Code::Storage, error.to_string()))?;
+    let (secret, session) = signed_in.map_err(|error| ApiProblem::new(ErrorCode::Storage, error.to_string()))?;
     let cookie = format!(
         "{}={secret}; Path=/; HttpOnly; SameSite=Strict; Max-Age={}{}",
         open.cookie(),
@@ -89,10 +95,10 @@ pub(super) async fn sign_in<N: NodeApi>(State(app): State<App<N>>, request: Requ
 
 /// `GET /v1/sessions`.
 pub(super) async fn list<N: NodeApi>(
-    State(app): State<App<N>>,
-    near: Option<Extension<Near>>,
+    State(app): State<AppState<N>>,
+    near: Option<Extension<FromLoopback>>,
     headers: HeaderMap,
-) -> Result<Json<Vec<SessionView>>, Problem> {
+) -> Result<Json<Vec<SessionView>>, ApiProblem> {
     let own = app.page().session(&headers, near.is_some());
     // The guard has let the request in; over the unix socket, it comes from this device.
     let all = app.page().reached(true)?.sessions().all();
@@ -101,18 +107,18 @@ pub(super) async fn list<N: NodeApi>(
 
 /// `DELETE /v1/sessions/{id}`: signs a browser out, or `all`.
 pub(super) async fn end<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
-) -> Result<Json<Vec<SessionView>>, Problem> {
+) -> Result<Json<Vec<SessionView>>, ApiProblem> {
     let open = app.page().reached(true)?;
-    let ended = open.sessions().end(&id).map_err(|error| Problem::new(Code::Storage, error.to_string()))?;
+    let ended = open.sessions().end(&id).map_err(|error| ApiProblem::new(ErrorCode::Storage, error.to_string()))?;
     if ended == 0 && id != "all" {
-        return Err(Invalid::new("id", format!("no signed-in browser has the id {id:?}")).into());
+        return Err(InvalidRequest::new("id", format!("no signed-in browser has the id {id:?}")).into());
     }
     Ok(Json(open.sessions().all().iter().map(|session| session_view(session, None)).collect()))
 }
 
-fn session_view(session: &Session, own: Option<&Session>) -> SessionView {
+fn session_view(session: &BrowserSession, own: Option<&BrowserSession>) -> SessionView {
     SessionView {
         id: session.id.clone(),
         browser: session.browser.clone(),
@@ -122,7 +128,7 @@ fn session_view(session: &Session, own: Option<&Session>) -> SessionView {
     }
 }
 
-fn read<T: serde::de::DeserializeOwned>(body: &str) -> Result<T, Problem> {
+fn read<T: serde::de::DeserializeOwned>(body: &str) -> Result<T, ApiProblem> {
     Ok(parse_json(body.as_bytes())?)
 }
 

@@ -2,9 +2,9 @@
 
 use crate::api::body;
 use crate::api::model::{TaskRequests, parse_tasks};
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::model::routes;
 use crate::node::api::NodeApi;
 use axum::Json;
@@ -18,10 +18,10 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn plan<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiProblem> {
     let requests = parse_tasks(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
     let many = matches!(requests, TaskRequests::Many(_));
     let views = app.plan_tasks(requests).await?;

@@ -3,18 +3,18 @@
 
 use crate::api::body::decoded;
 use crate::api::model::{PolicyView, ReasonView, distinct, matching, parse_limits, parse_pause};
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
-use crate::base::near::instead;
-use crate::device::policy::{DeviceOrder, OrderError, Orders, PolicyHandle};
+use crate::api::state::AppState;
+use crate::base::suggest::did_you_mean;
+use crate::device::policy::{DeviceOrder, OrderError, OrderSender, PolicyHandle};
 use crate::model::routes::{self, OrderOutcome};
 use crate::node::api::NodeApi;
 use crate::observe::reports::PeerReport;
 use axum::Json;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Path, State};
-use rc_scheduler::{Blocked, DeviceId, Span};
+use rc_scheduler::{Blocked, DeviceId, TimeSpan};
 use std::time::Duration;
 
 /// Longest body in bytes; it holds a few words.
@@ -32,49 +32,55 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::RESUME, resume::<N>);
 }
 
-fn policy<N: NodeApi>(app: &App<N>) -> Result<(&PolicyHandle, &Orders), Problem> {
-    app.node().policy().ok_or_else(|| Problem::new(Code::NoRoute, "this node has no policy"))
+fn policy<N: NodeApi>(app: &AppState<N>) -> Result<(&PolicyHandle, &OrderSender), ApiProblem> {
+    app.node().policy().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no policy"))
 }
 
-pub(super) async fn body(body: Body) -> Result<Vec<u8>, Problem> {
+pub(super) async fn body(body: Body) -> Result<Vec<u8>, ApiProblem> {
     let read = to_bytes(body, BODY_BYTES_MAX).await;
     let why = |error: axum::Error| format!("cannot read the body, which may have {BODY_BYTES_MAX} bytes: {error}");
-    decoded(read.map_err(|error| Problem::new(Code::InvalidRequest, why(error)))?.into())
+    decoded(read.map_err(|error| ApiProblem::new(ErrorCode::InvalidRequest, why(error)))?.into())
 }
 
-pub(super) async fn show<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<PolicyView>, Problem> {
+pub(super) async fn show<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<PolicyView>, ApiProblem> {
     Ok(Json(policy(&app)?.0.show().await?.into()))
 }
 
-pub(super) async fn set<N: NodeApi>(State(app): State<App<N>>, from: Body) -> Result<Json<PolicyView>, Problem> {
+pub(super) async fn set<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    from: Body,
+) -> Result<Json<PolicyView>, ApiProblem> {
     let limits = parse_limits(&body(from).await?)?;
     Ok(Json(policy(&app)?.0.set(limits).await?.into()))
 }
 
-pub(super) async fn pause<N: NodeApi>(State(app): State<App<N>>, from: Body) -> Result<Json<PolicyView>, Problem> {
+pub(super) async fn pause<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    from: Body,
+) -> Result<Json<PolicyView>, ApiProblem> {
     let span = parse_pause(&body(from).await?)?;
     Ok(Json(policy(&app)?.0.pause(span).await?.into()))
 }
 
-pub(super) async fn resume<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<PolicyView>, Problem> {
+pub(super) async fn resume<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<PolicyView>, ApiProblem> {
     Ok(Json(policy(&app)?.0.resume().await?.into()))
 }
 
 /// `POST /v1/peers/{device}/{order}`, where the order is `pause`, `resume`, `drain` or `undrain`.
 pub(super) async fn order<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path((device, order)): Path<(String, String)>,
     from: Body,
-) -> Result<Json<OrderOutcome>, Problem> {
+) -> Result<Json<OrderOutcome>, ApiProblem> {
     let bytes = body(from).await?;
     let order = match order.as_str() {
-        "pause" => DeviceOrder::Pause { ms: parse_pause(&bytes)?.map(Span::as_ms) },
+        "pause" => DeviceOrder::Pause { ms: parse_pause(&bytes)?.map(TimeSpan::as_ms) },
         "resume" => DeviceOrder::Resume,
         "drain" => DeviceOrder::Drain,
         "undrain" => DeviceOrder::Undrain,
         other => {
-            let allowed = instead(other, &["pause", "resume", "drain", "undrain"]);
-            return Err(Problem::new(Code::NoRoute, format!("unknown order {other:?}; {allowed}")));
+            let allowed = did_you_mean(other, &["pause", "resume", "drain", "undrain"]);
+            return Err(ApiProblem::new(ErrorCode::NoRoute, format!("unknown order {other:?}; {allowed}")));
         }
     };
     let (here, orders) = policy(&app)?;
@@ -90,7 +96,7 @@ pub(super) async fn order<N: NodeApi>(
                 }
                 _ => "check the device with `rc-node peers`",
             };
-            Problem::new(Code::NoAnswer, format!("{name}: {error}")).hint(hint)
+            ApiProblem::new(ErrorCode::NoAnswer, format!("{name}: {error}")).hint(hint)
         })?;
         blocked.into_iter().map(|(by, text)| ReasonView { by, text }).collect()
     };
@@ -99,7 +105,7 @@ pub(super) async fn order<N: NodeApi>(
 }
 
 /// Waits until this device has heard of an order's effect, so that the next command here does not find the old state.
-async fn heard<N: NodeApi>(app: &App<N>, device: DeviceId, reasons: &[ReasonView]) {
+async fn heard<N: NodeApi>(app: &AppState<N>, device: DeviceId, reasons: &[ReasonView]) {
     let is_current = |peer: &PeerReport| {
         let blocked = peer.record.as_ref().map(|record| &record.capacity.blocked);
         let agrees = |by: Blocked| {
@@ -117,7 +123,7 @@ async fn heard<N: NodeApi>(app: &App<N>, device: DeviceId, reasons: &[ReasonView
 
 /// Finds a device by its name, its id or the first characters of its id. Returns its id, its name, and whether it is
 /// this device.
-pub(super) async fn named<N: NodeApi>(app: &App<N>, text: &str) -> Result<(DeviceId, String, bool), Problem> {
+pub(super) async fn named<N: NodeApi>(app: &AppState<N>, text: &str) -> Result<(DeviceId, String, bool), ApiProblem> {
     let peers = app.node().peers().await?;
     let given: Vec<_> = peers.iter().map(|peer| (peer.id, peer.name())).collect();
     let names = distinct(given.iter().copied());
@@ -126,14 +132,14 @@ pub(super) async fn named<N: NodeApi>(app: &App<N>, text: &str) -> Result<(Devic
     found.retain(|device| peers.iter().any(|peer| peer.id == *device));
     match found[..] {
         [device] => Ok((device, name(&device), peers.iter().any(|peer| peer.me && peer.id == device))),
-        [] => Err(Problem::new(
-            Code::NoDevice,
+        [] => Err(ApiProblem::new(
+            ErrorCode::NoDevice,
             format!("no device's name is {text:?}, and no device's id starts with it"),
         )
         .hint("`rc-node peers` lists the devices")),
-        _ => Err(Problem {
+        _ => Err(ApiProblem {
             matches: found.iter().map(|device| format!("{device}  {}", name(device))).collect(),
-            ..Problem::new(Code::Ambiguous, format!("several devices match {text:?}"))
+            ..ApiProblem::new(ErrorCode::Ambiguous, format!("several devices match {text:?}"))
                 .hint("use the device's id, or the name that `rc-node peers` shows")
         }),
     }

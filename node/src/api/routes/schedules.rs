@@ -2,9 +2,9 @@
 
 use crate::api::body;
 use crate::api::model::{ScheduleRunView, ScheduleView, parse_json};
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::model::routes;
 use crate::node::api::NodeApi;
 use axum::Json;
@@ -24,56 +24,56 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn add<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     headers: HeaderMap,
     body: Body,
-) -> Result<(StatusCode, Json<ScheduleView>), Problem> {
+) -> Result<(StatusCode, Json<ScheduleView>), ApiProblem> {
     let request = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
     Ok((StatusCode::CREATED, Json(app.add_schedule(request).await?)))
 }
 
-pub(super) async fn list<N: NodeApi>(State(app): State<App<N>>) -> Result<Json<Vec<ScheduleView>>, Problem> {
+pub(super) async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Vec<ScheduleView>>, ApiProblem> {
     Ok(Json(app.list_schedules().await?))
 }
 
 pub(super) async fn show<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(name): Path<String>,
-) -> Result<Json<ScheduleView>, Problem> {
+) -> Result<Json<ScheduleView>, ApiProblem> {
     Ok(Json(app.show_schedule(&name).await?))
 }
 
 pub(super) async fn history<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(name): Path<String>,
-) -> Result<Json<Vec<ScheduleRunView>>, Problem> {
+) -> Result<Json<Vec<ScheduleRunView>>, ApiProblem> {
     Ok(Json(app.schedule_history(&name).await?))
 }
 
 pub(super) async fn pause<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(name): Path<String>,
-) -> Result<Json<ScheduleView>, Problem> {
+) -> Result<Json<ScheduleView>, ApiProblem> {
     Ok(Json(app.set_schedule_paused(&name, true).await?))
 }
 
 pub(super) async fn resume<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(name): Path<String>,
-) -> Result<Json<ScheduleView>, Problem> {
+) -> Result<Json<ScheduleView>, ApiProblem> {
     Ok(Json(app.set_schedule_paused(&name, false).await?))
 }
 
 pub(super) async fn remove<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(name): Path<String>,
-) -> Result<Json<ScheduleView>, Problem> {
+) -> Result<Json<ScheduleView>, ApiProblem> {
     Ok(Json(app.remove_schedule(&name).await?))
 }
 
 pub(super) async fn run<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(name): Path<String>,
-) -> Result<(StatusCode, Json<ScheduleRunView>), Problem> {
+) -> Result<(StatusCode, Json<ScheduleRunView>), ApiProblem> {
     Ok((StatusCode::ACCEPTED, Json(app.run_schedule(&name).await?)))
 }

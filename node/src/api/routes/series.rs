@@ -1,9 +1,9 @@
-//! `GET /v1/series`: recent values of this device's figures.
+//! `GET /v1/series`: recent values of this device's metrics.
 
-use crate::api::model::{Invalid, SeriesView};
-use crate::api::problem::Problem;
+use crate::api::model::{InvalidRequest, SeriesView};
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::model::routes::{self, SeriesQuery};
 use crate::node::api::NodeApi;
 use axum::Json;
@@ -14,13 +14,13 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn series<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     query: Result<Query<SeriesQuery>, QueryRejection>,
-) -> Result<Json<SeriesView>, Problem> {
+) -> Result<Json<SeriesView>, ApiProblem> {
     let Query(query) = query?;
     match query.period.as_deref() {
         None | Some("1h") => Ok(Json(app.series().hour())),
         Some("24h") => Ok(Json(app.series().day())),
-        Some(_) => Err(Invalid::new("period", "must be 1h or 24h").into()),
+        Some(_) => Err(InvalidRequest::new("period", "must be 1h or 24h").into()),
     }
 }

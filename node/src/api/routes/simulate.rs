@@ -2,9 +2,9 @@
 
 use crate::api::body;
 use crate::api::model::{SimulateView, parse_json};
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::model::routes;
 use crate::node::api::NodeApi;
 use axum::Json;
@@ -20,10 +20,10 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn simulate<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<SimulateView>, Problem> {
+) -> Result<Json<SimulateView>, ApiProblem> {
     let bytes = body::read(&headers, body, BYTES_MAX).await?;
     Ok(Json(app.simulate(parse_json(&bytes)?).await?))
 }

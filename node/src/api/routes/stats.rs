@@ -1,9 +1,9 @@
 //! `GET /v1/stats`: task statistics of a period.
 
-use crate::api::model::{Invalid, StatsView};
-use crate::api::problem::Problem;
+use crate::api::model::{InvalidRequest, StatsView};
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::base::units::parse_duration;
 use crate::model::routes::{self, StatsQuery};
 use crate::node::api::NodeApi;
@@ -19,14 +19,14 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn stats<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     query: Result<Query<StatsQuery>, QueryRejection>,
-) -> Result<Json<StatsView>, Problem> {
+) -> Result<Json<StatsView>, ApiProblem> {
     let Query(query) = query?;
     let period = query.period.as_deref().map_or(Ok(PERIOD_DEFAULT), parse_duration);
-    let period = period.map_err(|error| Invalid::new("period", error.to_string()))?;
+    let period = period.map_err(|error| InvalidRequest::new("period", error.to_string()))?;
     if period.is_zero() {
-        return Err(Invalid::new("period", "must be 1ms to 365d").into());
+        return Err(InvalidRequest::new("period", "must be 1ms to 365d").into());
     }
     let report = app.node().stats(StatsAsk { period, by: query.by.unwrap_or_default() }).await?;
     Ok(Json(StatsView::new(&report, &app.names().await)))

@@ -4,14 +4,14 @@ use super::tasks::{TRACERESPONSE, patience, result_within};
 use super::{BODY_PAUSE_MAX, within};
 use crate::api::body;
 use crate::api::model::{TaskRequests, parse_tasks};
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::base::blocking::compute;
 use crate::model::routes::{self, SubmitQuery, UnreportedTask};
 use crate::node::api::NodeApi;
 use crate::node::service::submit::SubmitOptions;
-use crate::observe::trace::Traceparent;
+use crate::observe::trace::TraceContext;
 use axum::Json;
 use axum::extract::{Query, Request, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, StatusCode, request::Parts};
@@ -22,10 +22,10 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn tasks<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     query: Result<Query<SubmitQuery>, QueryRejection>,
     request: Request,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiProblem> {
     let Query(query) = query?;
     let (disks, wait) = (query.checked()?, query.wait.map(patience).transpose()?);
     let (Parts { headers, .. }, body) = request.into_parts();
@@ -55,13 +55,13 @@ pub(super) async fn tasks<N: NodeApi>(
 }
 
 /// The options that the headers of a request set.
-pub(super) fn options(headers: &HeaderMap, disks: Option<usize>) -> Result<SubmitOptions<'_>, Problem> {
+pub(super) fn options(headers: &HeaderMap, disks: Option<usize>) -> Result<SubmitOptions<'_>, ApiProblem> {
     let (key, trace, follows) = (key(headers)?, context(headers), follows(headers));
     Ok(SubmitOptions { key, disks, trace, follows, is_scheduled: false })
 }
 
 /// The trace of the request. An invalid header is ignored, as the standard demands.
-pub(super) fn context(headers: &HeaderMap) -> Option<Traceparent> {
+pub(super) fn context(headers: &HeaderMap) -> Option<TraceContext> {
     let mut values = headers.get_all("traceparent").iter();
     let value = values.next()?.to_str().ok()?.trim().parse().ok()?;
     values.next().is_none().then_some(value)
@@ -73,11 +73,14 @@ fn follows(headers: &HeaderMap) -> bool {
     values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case("follow"))
 }
 
-fn key(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
+fn key(headers: &HeaderMap) -> Result<Option<&str>, ApiProblem> {
     let Some(value) = headers.get("idempotency-key") else {
         return Ok(None);
     };
     value.to_str().map(|key| Some(key.trim())).map_err(|_| {
-        Problem::new(Code::InvalidRequest, "the Idempotency-Key header has characters other than printable ASCII")
+        ApiProblem::new(
+            ErrorCode::InvalidRequest,
+            "the Idempotency-Key header has characters other than printable ASCII",
+        )
     })
 }

@@ -2,15 +2,15 @@
 
 use crate::api::large;
 use crate::api::model::{
-    CancelledView, DeviceNames, ExplainView, HistoryView, Invalid, ResultView, SECONDS_MAX, TaskDetail, TaskView,
+    CancelledView, DeviceNames, ExplainView, HistoryView, InvalidRequest, ResultView, SECONDS_MAX, TaskDetail, TaskView,
 };
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::model::routes::{self, ResultQuery, TaskListQuery, TaskQuery};
 use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
-use crate::observe::trace::Trace;
+use crate::observe::trace::TaskTrace;
 use axum::Json;
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, HeaderValue};
@@ -32,9 +32,9 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 /// `rc-searched` says how many of the newest tasks were compared, if older ones may match as well. Tasks that only store
 /// names are left out.
 pub(super) async fn list<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     query: Result<Query<TaskListQuery>, QueryRejection>,
-) -> Result<(HeaderMap, Json<Vec<TaskView>>), Problem> {
+) -> Result<(HeaderMap, Json<Vec<TaskView>>), ApiProblem> {
     let listing = app.list_tasks(query?.0).await?;
     let mut headers = HeaderMap::new();
     if let Some(searched) = listing.searched {
@@ -57,10 +57,10 @@ pub(super) async fn list<N: NodeApi>(
 
 /// Shows a task. With `live=false`, the device that runs the task is not asked for its progress.
 pub(super) async fn show<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
     query: Result<Query<TaskQuery>, QueryRejection>,
-) -> Result<([(&'static str, String); 1], Json<TaskDetail>), Problem> {
+) -> Result<([(&'static str, String); 1], Json<TaskDetail>), ApiProblem> {
     let Query(query) = query?;
     let id = app.resolve(&id).await?;
     let report = app.node().task(id).await?;
@@ -71,25 +71,29 @@ pub(super) async fn show<N: NodeApi>(
 
 /// Returns a task's result. With `wait`, waits up to this many seconds for the end; then returns the current state.
 pub(super) async fn result<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
     query: Result<Query<ResultQuery>, QueryRejection>,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiProblem> {
     let wait = patience(query?.0.wait.unwrap_or_default())?;
     let id = app.resolve(&id).await?;
     result_within(&app, id, wait).await
 }
 
 /// Converts the `wait` parameter, in seconds.
-pub(super) fn patience(seconds: f64) -> Result<Duration, Invalid> {
+pub(super) fn patience(seconds: f64) -> Result<Duration, InvalidRequest> {
     if (0.0..=SECONDS_MAX).contains(&seconds) {
         return Ok(Duration::from_secs_f64(seconds));
     }
-    Err(Invalid::new("wait", format!("must be 0 to {SECONDS_MAX} seconds")))
+    Err(InvalidRequest::new("wait", format!("must be 0 to {SECONDS_MAX} seconds")))
 }
 
 /// Waits for a task's end, and returns its result or its current state.
-pub(super) async fn result_within<N: NodeApi>(app: &App<N>, id: TaskId, wait: Duration) -> Result<Response, Problem> {
+pub(super) async fn result_within<N: NodeApi>(
+    app: &AppState<N>,
+    id: TaskId,
+    wait: Duration,
+) -> Result<Response, ApiProblem> {
     let waited = if wait.is_zero() { None } else { tokio::time::timeout(wait, app.node().wait(id)).await.ok() };
     let report = match waited {
         Some(report) => report?,
@@ -100,14 +104,14 @@ pub(super) async fn result_within<N: NodeApi>(app: &App<N>, id: TaskId, wait: Du
 }
 
 fn traceresponse(report: &TaskReport) -> (&'static str, String) {
-    let trace = Trace::of(report.id, report.spec.as_ref());
+    let trace = TaskTrace::of(report.id, report.spec.as_ref());
     (TRACERESPONSE, trace.response(report.id).to_string())
 }
 
 pub(super) async fn cancel<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
-) -> Result<Json<CancelledView>, Problem> {
+) -> Result<Json<CancelledView>, ApiProblem> {
     let id = app.resolve_open(&id).await?;
     let status = app.node().cancel(id).await?;
     Ok(Json(CancelledView { task_id: id.to_string(), status: status.word().to_owned() }))
@@ -115,18 +119,18 @@ pub(super) async fn cancel<N: NodeApi>(
 
 /// Retries a task that ended without a result.
 pub(super) async fn retry<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
-) -> Result<Json<CancelledView>, Problem> {
+) -> Result<Json<CancelledView>, ApiProblem> {
     let id = app.resolve_own(&id).await?;
     let status = app.retry_task(id).await?;
     Ok(Json(CancelledView { task_id: id.to_string(), status: status.word().to_owned() }))
 }
 
 pub(super) async fn history<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
-) -> Result<Json<Vec<HistoryView>>, Problem> {
+) -> Result<Json<Vec<HistoryView>>, ApiProblem> {
     let rows = app.node().history(app.resolve(&id).await?).await?;
     let names = app.names().await;
     let names: &dyn DeviceNames = &names;
@@ -134,16 +138,16 @@ pub(super) async fn history<N: NodeApi>(
 }
 
 pub(super) async fn explain<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     Path(id): Path<String>,
-) -> Result<Json<ExplainView>, Problem> {
+) -> Result<Json<ExplainView>, ApiProblem> {
     let explanation = app.node().explain(app.resolve(&id).await?).await?;
     Ok(Json(ExplainView::new(&explanation)))
 }
 
 /// Parses a complete task id, for the older API.
-pub(super) fn whole_id(id: &str) -> Result<TaskId, Problem> {
-    id.parse().map_err(|error: rc_scheduler::ParseIdError| Problem::new(Code::NotFound, error.to_string()))
+pub(super) fn whole_id(id: &str) -> Result<TaskId, ApiProblem> {
+    id.parse().map_err(|error: rc_scheduler::ParseIdError| ApiProblem::new(ErrorCode::NotFound, error.to_string()))
 }
 
 /// Response header with the task's trace.

@@ -1,9 +1,9 @@
 //! `POST /v1/wait`: streams the results of many tasks as they end, one JSON line each.
 
-use crate::api::model::{Invalid, ResultView, parse_json};
-use crate::api::problem::Problem;
+use crate::api::model::{InvalidRequest, ResultView, parse_json};
+use crate::api::problem::ApiProblem;
 use crate::api::route_table::RouteTable;
-use crate::api::state::App;
+use crate::api::state::AppState;
 use crate::api::{body, large};
 use crate::model::routes::{self, UnreportedTask, WaitRequest};
 use crate::node::api::NodeApi;
@@ -25,15 +25,15 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn wait<N: NodeApi>(
-    State(app): State<App<N>>,
+    State(app): State<AppState<N>>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiProblem> {
     let bytes = body::read(&headers, body, app.payload_bytes_max()).await?;
     let request: WaitRequest = parse_json(&bytes)?;
     if request.ids.len() > IDS_MAX {
         let message = format!("has {} entries; the limit is {IDS_MAX}", request.ids.len());
-        return Err(Invalid::new("ids", message).into());
+        return Err(InvalidRequest::new("ids", message).into());
     }
     let mut ids = Vec::with_capacity(request.ids.len());
     for id in &request.ids {

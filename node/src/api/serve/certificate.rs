@@ -10,13 +10,13 @@ pub(super) type TlsStream = TcpStream;
 
 /// A certificate with its key.
 #[derive(Clone)]
-pub struct Certificate {
+pub struct TlsCertificate {
     #[cfg(feature = "http")]
     acceptor: tokio_rustls::TlsAcceptor,
 }
 
 #[cfg(feature = "http")]
-impl Certificate {
+impl TlsCertificate {
     /// Reads a certificate and its key from one or two PEM files.
     ///
     /// # Errors
@@ -47,7 +47,7 @@ impl Certificate {
 }
 
 #[cfg(not(feature = "http"))]
-impl Certificate {
+impl TlsCertificate {
     /// Refuses: this build has no TLS.
     ///
     /// # Errors
@@ -61,8 +61,8 @@ impl Certificate {
     }
 }
 
-impl std::fmt::Debug for Certificate {
+impl std::fmt::Debug for TlsCertificate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Certificate")
+        f.write_str("TlsCertificate")
     }
 }

@@ -1,8 +1,8 @@
 //! Serves one HTTP/1.1 connection.
 
-use super::slots::{Slot, Slots};
-use crate::api::door::Door;
-use crate::base::boxed::Duplex;
+use super::slots::{ConnectionSlot, ConnectionSlots};
+use crate::api::middleware::ApiService;
+use crate::base::boxed::DuplexIo;
 use crate::base::clock;
 use crate::model::headers::TIME_HEADER;
 use crate::node::api::NodeApi;
@@ -26,21 +26,21 @@ pub(super) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The state that a listener's connections share.
 #[derive(Clone)]
-pub(super) struct Connections<N> {
-    door: Arc<Door<N>>,
-    slots: Slots,
+pub(super) struct ListenerContext<N> {
+    api: Arc<ApiService<N>>,
+    slots: ConnectionSlots,
     stopped: watch::Receiver<bool>,
     is_near: bool,
 }
 
 /// Marks requests over TCP from programs on this device.
 #[derive(Clone, Copy)]
-pub(in crate::api) struct Near;
+pub(in crate::api) struct FromLoopback;
 
-impl<N: NodeApi> Connections<N> {
+impl<N: NodeApi> ListenerContext<N> {
     /// Allows at most `most` connections at once.
-    pub(super) fn new(door: Door<N>, stopped: watch::Receiver<bool>, most: usize) -> Self {
-        Self { door: Arc::new(door), slots: Slots::new(most), stopped, is_near: false }
+    pub(super) fn new(api: ApiService<N>, stopped: watch::Receiver<bool>, most: usize) -> Self {
+        Self { api: Arc::new(api), slots: ConnectionSlots::new(most), stopped, is_near: false }
     }
 
     /// The same, for a connection from this device or another one.
@@ -49,23 +49,23 @@ impl<N: NodeApi> Connections<N> {
     }
 
     /// Acquires a slot for a new connection; waits until there is one.
-    pub(super) async fn enter(&self) -> Option<Slot> {
+    pub(super) async fn enter(&self) -> Option<ConnectionSlot> {
         self.slots.enter().await
     }
 
     /// Serves until the client leaves, until an idle connection is evicted for a new one, or, when the node stops,
     /// until the current answer is sent.
-    pub(super) async fn serve(mut self, stream: Box<dyn Duplex>, slot: Slot) {
-        let (door, slot, is_near) = (self.door, Arc::new(slot), self.is_near);
+    pub(super) async fn serve(mut self, stream: Box<dyn DuplexIo>, slot: ConnectionSlot) {
+        let (api, slot, is_near) = (self.api, Arc::new(slot), self.is_near);
         let owner = Arc::clone(&slot);
         let service = service_fn(move |request: Request<Incoming>| {
-            let (busy, door) = (Slot::begin(&owner), Arc::clone(&door));
+            let (busy, api) = (ConnectionSlot::begin(&owner), Arc::clone(&api));
             async move {
                 let mut request = request.map(Body::new);
                 if is_near {
-                    request.extensions_mut().insert(Near);
+                    request.extensions_mut().insert(FromLoopback);
                 }
-                let mut answer = door.answer(request).await;
+                let mut answer = api.answer(request).await;
                 if let Some(wall_ms) = clock::corrected_ms() {
                     answer.headers_mut().insert(TIME_HEADER, wall_ms.into());
                 }

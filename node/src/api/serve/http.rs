@@ -1,10 +1,10 @@
 //! The TCP port. A client that does not speak HTTP gets an explanation, where hyper would just close the connection.
 
-use super::certificate::Certificate;
-use super::connection::{ACCEPT_PAUSE, Connections};
-use crate::api::door::Door;
-use crate::api::problem::{Code, Problem};
-use crate::base::boxed::{self, Duplex};
+use super::certificate::TlsCertificate;
+use super::connection::{ACCEPT_PAUSE, ListenerContext};
+use crate::api::middleware::ApiService;
+use crate::api::problem::{ApiProblem, ErrorCode};
+use crate::base::boxed::{self, DuplexIo};
 use crate::node::api::NodeApi;
 use std::io;
 use std::net::SocketAddr;
@@ -50,10 +50,10 @@ impl Drop for HttpServer {
 /// The address is in use or does not belong to this machine.
 pub async fn serve_http<N: NodeApi>(
     address: SocketAddr,
-    door: Door<N>,
+    api: ApiService<N>,
     stopped: watch::Receiver<bool>,
 ) -> io::Result<HttpServer> {
-    serve_https(address, door, stopped, None).await
+    serve_https(address, api, stopped, None).await
 }
 
 /// Like [`serve_http`]. With a certificate, clients on other devices must use HTTPS; those on this device may.
@@ -62,13 +62,13 @@ pub async fn serve_http<N: NodeApi>(
 /// As [`serve_http`].
 pub async fn serve_https<N: NodeApi>(
     address: SocketAddr,
-    door: Door<N>,
+    api: ApiService<N>,
     stopped: watch::Receiver<bool>,
-    certificate: Option<Certificate>,
+    certificate: Option<TlsCertificate>,
 ) -> io::Result<HttpServer> {
     let listener = TcpListener::bind(address).await?;
     let address = listener.local_addr()?;
-    let connections = Connections::new(door, stopped, CONNECTIONS_MAX);
+    let connections = ListenerContext::new(api, stopped, CONNECTIONS_MAX);
     let task = boxed::spawn(async move {
         loop {
             match listener.accept().await {
@@ -97,7 +97,7 @@ pub async fn serve_https<N: NodeApi>(
 }
 
 /// Returns the stream if it starts like HTTP or HTTPS; otherwise answers with an error and closes it.
-async fn open(mut stream: TcpStream, is_near: bool, certificate: Option<&Certificate>) -> Option<Box<dyn Duplex>> {
+async fn open(mut stream: TcpStream, is_near: bool, certificate: Option<&TlsCertificate>) -> Option<Box<dyn DuplexIo>> {
     // Sends small answers at once; if it fails, they are only slower.
     let _ = stream.set_nodelay(true);
     let mut head = [0u8; METHOD_BYTES_MAX];
@@ -113,7 +113,7 @@ async fn open(mut stream: TcpStream, is_near: bool, certificate: Option<&Certifi
         _ if is_http => return Some(Box::new(stream)),
         _ => "this port expects HTTP/1.1",
     };
-    let problem = Problem::new(Code::InvalidRequest, why);
+    let problem = ApiProblem::new(ErrorCode::InvalidRequest, why);
     let body = serde_json::to_string(&problem).unwrap_or_default();
     let answer = format!(
         "HTTP/1.1 400 Bad Request\r\ncontent-type: application/problem+json\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",

@@ -13,26 +13,26 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 /// The connection slots of a listener.
 #[derive(Clone)]
-pub(super) struct Slots(Arc<Inner>);
+pub(super) struct ConnectionSlots(Arc<ConnectionSlotsInner>);
 
-struct Inner {
+struct ConnectionSlotsInner {
     permits: Arc<Semaphore>,
-    idle: Mutex<Idle>,
+    idle: Mutex<IdleConnections>,
     /// Notified when a connection becomes idle.
     became_idle: Notify,
 }
 
 /// Idle connections, ordered by when they became idle.
 #[derive(Default)]
-struct Idle {
+struct IdleConnections {
     /// The last number used; 0 means none.
     last: u64,
     waiting: BTreeMap<u64, Arc<Notify>>,
 }
 
-impl Inner {
+impl ConnectionSlotsInner {
     /// No code that can panic runs under this lock.
-    fn idle(&self) -> MutexGuard<'_, Idle> {
+    fn idle(&self) -> MutexGuard<'_, IdleConnections> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -53,14 +53,14 @@ impl Inner {
     }
 }
 
-impl Slots {
+impl ConnectionSlots {
     pub(super) fn new(most: usize) -> Self {
         let permits = Arc::new(Semaphore::new(most));
-        Self(Arc::new(Inner { permits, idle: Mutex::default(), became_idle: Notify::new() }))
+        Self(Arc::new(ConnectionSlotsInner { permits, idle: Mutex::default(), became_idle: Notify::new() }))
     }
 
     /// Acquires a slot; waits while every connection is being answered.
-    pub(super) async fn enter(&self) -> Option<Slot> {
+    pub(super) async fn enter(&self) -> Option<ConnectionSlot> {
         let inner = &self.0;
         let permit = loop {
             if let Ok(permit) = Arc::clone(&inner.permits).try_acquire_owned() {
@@ -78,20 +78,20 @@ impl Slots {
         };
         let evict = Arc::new(Notify::new());
         let since = AtomicU64::new(inner.mark_idle(&evict));
-        Some(Slot { slots: self.clone(), evict, since, _permit: permit })
+        Some(ConnectionSlot { slots: self.clone(), evict, since, _permit: permit })
     }
 }
 
 /// One connection's slot, held until it is dropped.
-pub(super) struct Slot {
-    slots: Slots,
+pub(super) struct ConnectionSlot {
+    slots: ConnectionSlots,
     evict: Arc<Notify>,
     /// Its number among the idle connections; 0 while it is being answered.
     since: AtomicU64,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Slot {
+impl ConnectionSlot {
     /// Returns when the connection has to make room.
     pub(super) async fn evicted(&self) {
         self.evict.notified().await;
@@ -110,19 +110,19 @@ impl Slot {
     }
 }
 
-impl Drop for Slot {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.slots.0.idle().waiting.remove(self.since.get_mut());
     }
 }
 
 /// A request that is being answered, until the whole answer is sent.
-pub(super) struct ActiveRequest(Arc<Slot>);
+pub(super) struct ActiveRequest(Arc<ConnectionSlot>);
 
 impl ActiveRequest {
     /// Attaches this to the answer's body, which then ends the busy state.
-    pub(super) const fn until_sent(self, body: Body) -> Answer {
-        Answer { body, _busy: self }
+    pub(super) const fn until_sent(self, body: Body) -> TrackedBody {
+        TrackedBody { body, _busy: self }
     }
 }
 
@@ -134,12 +134,12 @@ impl Drop for ActiveRequest {
 }
 
 /// A body that is being sent.
-pub(super) struct Answer {
+pub(super) struct TrackedBody {
     body: Body,
     _busy: ActiveRequest,
 }
 
-impl HttpBody for Answer {
+impl HttpBody for TrackedBody {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -166,11 +166,11 @@ mod tests {
 
     #[tokio::test]
     async fn the_longest_idle_connection_is_evicted_and_none_that_is_being_answered() {
-        let slots = Slots::new(3);
+        let slots = ConnectionSlots::new(3);
         let first = Arc::new(slots.enter().await.unwrap());
         let second = slots.enter().await.unwrap();
         let third = Arc::new(slots.enter().await.unwrap());
-        let answered = Slot::begin(&first);
+        let answered = ConnectionSlot::begin(&first);
         let waits = slots.enter();
         tokio::pin!(waits);
         assert!(waits.as_mut().now_or_never().is_none(), "the second was evicted, but has not left yet");
@@ -181,10 +181,10 @@ mod tests {
         drop(answered);
         assert!(!first.is_busy() && slots.enter().now_or_never().is_none());
         assert!(third.evicted().now_or_never().is_some() && first.evicted().now_or_never().is_none());
-        let (answered, again) = (Slot::begin(&first), Slot::begin(&third));
+        let (answered, again) = (ConnectionSlot::begin(&first), ConnectionSlot::begin(&third));
         drop(fourth);
         let fifth = Arc::new(slots.enter().await.unwrap());
-        let busy = Slot::begin(&fifth);
+        let busy = ConnectionSlot::begin(&fifth);
         let waits = slots.enter();
         tokio::pin!(waits);
         assert!(waits.as_mut().now_or_never().is_none(), "all connections are being answered");

@@ -1,9 +1,9 @@
 //! Serves this device's own programs: the command line and others of the same user.
 
-use super::connection::{ACCEPT_PAUSE, Connections};
-use crate::api::door::Door;
+use super::connection::{ACCEPT_PAUSE, ListenerContext};
+use crate::api::middleware::ApiService;
 use crate::base::boxed;
-use crate::base::local::Listener;
+use crate::base::local::LocalListener;
 use crate::node::api::NodeApi;
 use std::fs;
 use std::io;
@@ -41,11 +41,11 @@ impl Drop for SocketServer {
 /// Another process answers there, the path is not a socket, or the system refuses.
 pub async fn serve_socket<N: NodeApi>(
     path: &Path,
-    door: Door<N>,
+    api: ApiService<N>,
     stopped: watch::Receiver<bool>,
 ) -> io::Result<SocketServer> {
-    let mut listener = Listener::bind(path).await?;
-    let connections = Connections::new(door, stopped, Listener::connections_max());
+    let mut listener = LocalListener::bind(path).await?;
+    let connections = ListenerContext::new(api, stopped, LocalListener::connections_max());
     let task = boxed::spawn(async move {
         loop {
             match listener.accept().await {

@@ -3,7 +3,7 @@
 //! A request is one byte ([`StreamKind::Clock`]). The answer is the time in milliseconds since 1970, eight bytes, big-endian; 0 if
 //! the asked device does not know it either. Older versions close the stream.
 
-use crate::base::network::{Network, Stream};
+use crate::base::network::{PeerNetwork, PeerStream};
 use crate::base::side_protocol::{StreamKind, within};
 use futures_util::future::join_all;
 use std::sync::Weak;
@@ -23,7 +23,7 @@ const AGAIN: [Duration; 4] =
 const ASKED_MAX: usize = 8;
 
 /// Answers a request.
-pub(crate) async fn serve(mut stream: Box<dyn Stream>) {
+pub(crate) async fn serve(mut stream: Box<dyn PeerStream>) {
     let answer = async {
         stream.write_u64(super::known_ms().unwrap_or_default()).await?;
         stream.shutdown().await
@@ -35,14 +35,14 @@ pub(crate) async fn serve(mut stream: Box<dyn Stream>) {
 
 /// Asks the connected members a few times, and until one tells the time if this device's clock is not set.
 /// `has_members`: the cluster has other members, so [`confirmed`](super::confirmed) waits for them from now on.
-pub(crate) fn learn(network: Weak<dyn Network>, has_members: bool) -> impl Future<Output = ()> + Send {
+pub(crate) fn learn(network: Weak<dyn PeerNetwork>, has_members: bool) -> impl Future<Output = ()> + Send {
     if has_members {
         super::CONFIRMATION.expect(super::reading().mono_ms);
     }
     ask_repeatedly(network)
 }
 
-async fn ask_repeatedly(network: Weak<dyn Network>) {
+async fn ask_repeatedly(network: Weak<dyn PeerNetwork>) {
     let (mut pause, mut again) = (PAUSE_FIRST, AGAIN.into_iter());
     loop {
         let Some(network) = network.upgrade() else { return };
@@ -63,7 +63,7 @@ async fn ask_repeatedly(network: Weak<dyn Network>) {
 }
 
 /// The time now, from each member that knows it.
-async fn ask(network: &dyn Network) -> Vec<u64> {
+async fn ask(network: &dyn PeerNetwork) -> Vec<u64> {
     let exchange = |device| async move {
         let exchange = async {
             let mut stream = network.open(device).await?;
@@ -92,12 +92,12 @@ mod tests {
     struct Three;
 
     #[async_trait]
-    impl Network for Three {
+    impl PeerNetwork for Three {
         fn linked(&self) -> Vec<DeviceId> {
             [1, 2, 3].map(|n| DeviceId([n; 16])).into()
         }
 
-        async fn open(&self, device: DeviceId) -> io::Result<Box<dyn Stream>> {
+        async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
             let (near, mut far) = tokio::io::duplex(64);
             tokio::spawn(async move {
                 assert_eq!(far.read_u8().await.unwrap(), StreamKind::Clock.byte());

@@ -9,9 +9,9 @@ const WAIT_MS_MAX: u64 = 2_000;
 
 /// The end of the wait, in milliseconds of the monotonic clock; 0 if there is nothing to wait for.
 #[derive(Debug)]
-pub(super) struct Confirmation(AtomicU64);
+pub(super) struct ClockConfirmation(AtomicU64);
 
-impl Confirmation {
+impl ClockConfirmation {
     pub(super) const fn new() -> Self {
         Self(AtomicU64::new(0))
     }
@@ -49,7 +49,7 @@ mod tests {
             (None, &[now], true),
             (None, &[], false),
         ] {
-            let confirmation = Confirmation::new();
+            let confirmation = ClockConfirmation::new();
             assert!(!confirmation.is_awaited(5), "no other members");
             confirmation.expect(5);
             confirmation.compare(own, told);

@@ -13,14 +13,14 @@ pub(super) const OFF_MS_MAX: u64 = 3_600_000;
 
 /// The system's clocks at one moment, in milliseconds.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Reading {
+pub(super) struct ClockReading {
     /// Since 1970.
     pub(super) wall_ms: u64,
     /// Since the device was started; nobody sets this clock.
     pub(super) mono_ms: u64,
 }
 
-impl Reading {
+impl ClockReading {
     const fn is_set(self) -> bool {
         self.wall_ms >= SET_MS
     }
@@ -32,53 +32,53 @@ impl Reading {
 }
 
 #[derive(Debug, Default, Clone, Copy)]
-struct State {
+struct CorrectionState {
     /// The real time minus the system's, milliseconds.
     ahead_ms: i64,
     /// Others have told the time, so the difference is exact, not just a lower bound.
     is_told: bool,
-    /// [`Reading::began_ms`] at that moment.
+    /// [`ClockReading::began_ms`] at that moment.
     began_ms: u64,
 }
 
 /// The difference between the system's clock and the real time, as far as it is known.
 #[derive(Debug)]
-pub(super) struct Correction(Mutex<State>);
+pub(super) struct ClockCorrection(Mutex<CorrectionState>);
 
-impl Correction {
+impl ClockCorrection {
     pub(super) const fn new() -> Self {
-        Self(Mutex::new(State { ahead_ms: 0, is_told: false, began_ms: 0 }))
+        Self(Mutex::new(CorrectionState { ahead_ms: 0, is_told: false, began_ms: 0 }))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, CorrectionState> {
         // Nothing panics while it is locked.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the system's clock is wrong now. One that was set since the others told the time is right.
-    pub(super) fn is_needed(&self, at: Reading) -> bool {
+    pub(super) fn is_needed(&self, at: ClockReading) -> bool {
         let state = *self.state();
         !at.is_set() || (state.is_told && at.began_ms().abs_diff(state.began_ms) < OFF_MS_MAX)
     }
 
     /// The best estimate of the real time.
-    pub(super) fn apply(&self, at: Reading) -> u64 {
+    pub(super) fn apply(&self, at: ClockReading) -> u64 {
         if self.is_needed(at) { at.wall_ms.saturating_add_signed(self.state().ahead_ms) } else { at.wall_ms }
     }
 
     /// The time by this device's own clock, or, if that is not set, by those of the others; `None` if there is only an
     /// estimate.
-    pub(super) fn known(&self, at: Reading) -> Option<u64> {
+    pub(super) fn known(&self, at: ClockReading) -> Option<u64> {
         if at.is_set() {
             return Some(at.wall_ms);
         }
         // A copy, because `apply` locks the state, too.
-        let State { is_told, .. } = *self.state();
+        let CorrectionState { is_told, .. } = *self.state();
         is_told.then(|| self.apply(at))
     }
 
     /// The real time is not before `wall_ms`.
-    pub(super) fn at_least(&self, at: Reading, wall_ms: u64) {
+    pub(super) fn at_least(&self, at: ClockReading, wall_ms: u64) {
         let mut state = self.state();
         if !state.is_told {
             state.ahead_ms = state.ahead_ms.max(difference(wall_ms, at.wall_ms));
@@ -86,14 +86,14 @@ impl Correction {
     }
 
     /// The real time is `wall_ms`.
-    pub(super) fn tell(&self, at: Reading, wall_ms: u64) {
+    pub(super) fn tell(&self, at: ClockReading, wall_ms: u64) {
         let ahead_ms = difference(wall_ms, at.wall_ms);
-        *self.state() = State { ahead_ms, is_told: true, began_ms: at.began_ms() };
+        *self.state() = CorrectionState { ahead_ms, is_told: true, began_ms: at.began_ms() };
     }
 
     /// The system's clock is right.
     pub(super) fn trust(&self) {
-        *self.state() = State::default();
+        *self.state() = CorrectionState::default();
     }
 }
 
@@ -118,13 +118,13 @@ mod tests {
     const NOW_MS: u64 = SET_MS + 100_000_000_000;
     const MONTH_MS: u64 = 30 * 24 * 3_600_000;
 
-    fn at(wall_ms: u64, mono_ms: u64) -> Reading {
-        Reading { wall_ms, mono_ms }
+    fn at(wall_ms: u64, mono_ms: u64) -> ClockReading {
+        ClockReading { wall_ms, mono_ms }
     }
 
     #[test]
     fn a_clock_that_is_not_set_continues_from_the_disk_until_a_member_tells_the_time() {
-        let clock = Correction::new();
+        let clock = ClockCorrection::new();
         assert_eq!((clock.apply(at(5_000, 0)), clock.known(at(5_000, 0))), (5_000, None));
         clock.at_least(at(5_000, 0), NOW_MS);
         clock.at_least(at(5_000, 0), NOW_MS - 1);
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn a_clock_that_is_months_off_is_corrected_until_it_is_set() {
         for own_ms in [NOW_MS - 5 * MONTH_MS, NOW_MS + 5 * MONTH_MS] {
-            let clock = Correction::new();
+            let clock = ClockCorrection::new();
             assert_eq!(clock.apply(at(own_ms, 9_000)), own_ms);
             clock.tell(at(own_ms, 9_000), NOW_MS);
             assert_eq!(clock.apply(at(own_ms + 1_000, 10_000)), NOW_MS + 1_000);

@@ -1,18 +1,18 @@
 //! The local time of day at a moment.
 
-use super::{Moment, SET_MS};
+use super::{PolicyTime, SET_MS};
 use crate::base::time_of_day::{DAYS, clock};
 
 /// A local time of day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Local {
+pub struct LocalTime {
     /// Days since 1970.
     pub day: i64,
     /// Minutes since midnight.
     pub minute: u16,
 }
 
-impl Local {
+impl LocalTime {
     /// The day of the week; 0 is Monday.
     #[must_use]
     pub const fn weekday(self) -> u8 {
@@ -21,15 +21,15 @@ impl Local {
     }
 }
 
-impl Moment {
+impl PolicyTime {
     /// The local time; `None` if the clock has not been set.
-    pub(crate) fn local(&self) -> Option<Local> {
+    pub(crate) fn local(&self) -> Option<LocalTime> {
         (self.wall_ms >= SET_MS).then(|| self.at(self.wall_ms))
     }
 
-    fn at(&self, wall_ms: u64) -> Local {
+    fn at(&self, wall_ms: u64) -> LocalTime {
         let minutes = (i64::try_from(wall_ms / 1000).unwrap_or(i64::MAX / 2) + i64::from(self.ahead_s)).div_euclid(60);
-        Local { day: minutes.div_euclid(24 * 60), minute: minutes.rem_euclid(24 * 60) as u16 }
+        LocalTime { day: minutes.div_euclid(24 * 60), minute: minutes.rem_euclid(24 * 60) as u16 }
     }
 
     /// The start of the minute that is `minutes` after the current one, in milliseconds since 1970.

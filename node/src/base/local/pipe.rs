@@ -11,17 +11,17 @@ const PIPE_BUSY: i32 = 231;
 const CONNECTIONS_MAX: usize = 4_096;
 
 /// The client's end of a connection.
-pub(crate) type Client = NamedPipeClient;
+pub(crate) type LocalStream = NamedPipeClient;
 
 /// The node's pipe.
 #[derive(Debug)]
-pub(crate) struct Listener {
+pub(crate) struct LocalListener {
     path: PathBuf,
     /// The end that the next client connects to.
     next: NamedPipeServer,
 }
 
-impl Listener {
+impl LocalListener {
     /// Fails if another process has made the pipe.
     pub(crate) async fn bind(path: &Path) -> io::Result<Self> {
         let next = ServerOptions::new().first_pipe_instance(true).create(path)?;
@@ -41,7 +41,7 @@ impl Listener {
 }
 
 /// Connects to the node. Fails with [`io::ErrorKind::WouldBlock`] while too many other clients do the same.
-pub(crate) async fn connect(path: &Path) -> io::Result<Client> {
+pub(crate) async fn connect(path: &Path) -> io::Result<LocalStream> {
     ClientOptions::new().open(path).map_err(|error| match error.raw_os_error() {
         Some(PIPE_BUSY) => io::ErrorKind::WouldBlock.into(),
         _ => error,

@@ -10,13 +10,13 @@ use tokio::net::{UnixListener, UnixStream};
 const CONNECTIONS_MAX: usize = 4_096;
 
 /// The client's end of a connection.
-pub(crate) type Client = UnixStream;
+pub(crate) type LocalStream = UnixStream;
 
 /// The node's socket.
 #[derive(Debug)]
-pub(crate) struct Listener(UnixListener);
+pub(crate) struct LocalListener(UnixListener);
 
-impl Listener {
+impl LocalListener {
     /// Replaces a socket that a dead node left. Call it only while holding the data directory's lock.
     pub(crate) async fn bind(path: &Path) -> io::Result<Self> {
         clear(path).await?;
@@ -39,7 +39,7 @@ impl Listener {
 }
 
 /// Connects to the node. Fails with [`io::ErrorKind::WouldBlock`] while too many other clients do the same.
-pub(crate) async fn connect(path: &Path) -> io::Result<Client> {
+pub(crate) async fn connect(path: &Path) -> io::Result<LocalStream> {
     UnixStream::connect(path).await
 }
 

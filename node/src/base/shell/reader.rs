@@ -1,6 +1,6 @@
 //! Splits a line for the shell into words, in one pass.
 
-use super::{Placeholder, Quoting, ShellLine, ShellWord, WordPiece, WordRole};
+use super::{ShellLine, ShellPlaceholder, ShellQuoting, ShellWord, WordPiece, WordRole};
 use std::collections::BTreeSet;
 
 /// A longer operator stands before those that it begins with.
@@ -16,7 +16,7 @@ const BASH_VARIABLES: [&str; 8] = ["RANDOM", "SECONDS", "PIPESTATUS", "BASHPID",
 
 /// The kind of a text that has commands of its own.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Nesting {
+enum ShellNesting {
     Line,
     Parentheses,
     Backticks,
@@ -26,7 +26,7 @@ enum Nesting {
 
 /// The operator whose word comes next.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Redirection {
+enum ShellRedirection {
     File(WordRole),
     /// `>&` and `<&`.
     Descriptor,
@@ -36,26 +36,26 @@ enum Redirection {
 }
 
 /// The state within one level of nesting.
-struct Frame<T> {
-    nesting: Nesting,
-    quoting: Quoting,
+struct NestingFrame<T> {
+    nesting: ShellNesting,
+    quoting: ShellQuoting,
     pieces: Vec<WordPiece<T>>,
     is_pattern: bool,
     /// The word has `[` outside of quotes.
     has_bracket: bool,
     /// The word has `{` outside of quotes, and whether `,` or `..` has followed.
     brace: Option<bool>,
-    redirection: Option<Redirection>,
+    redirection: Option<ShellRedirection>,
     /// The current command's program, once it is read; empty if it is not literal.
     program: Option<String>,
     command: usize,
 }
 
-impl<T> Frame<T> {
-    const fn new(nesting: Nesting, command: usize) -> Self {
+impl<T> NestingFrame<T> {
+    const fn new(nesting: ShellNesting, command: usize) -> Self {
         Self {
             nesting,
-            quoting: Quoting::Bare,
+            quoting: ShellQuoting::Bare,
             pieces: Vec::new(),
             is_pattern: false,
             has_bracket: false,
@@ -74,10 +74,10 @@ impl<T> Frame<T> {
     }
 }
 
-struct Reader<T> {
+struct ShellParser<T> {
     line: ShellLine<T>,
-    frame: Frame<T>,
-    outer: Vec<Frame<T>>,
+    frame: NestingFrame<T>,
+    outer: Vec<NestingFrame<T>>,
     commands: usize,
     /// The words that end the here-documents which begin on the next line.
     delimiters: Vec<String>,
@@ -89,27 +89,30 @@ fn name_at(text: &str) -> &str {
     &text[..end]
 }
 
-pub(super) fn read<T: Copy>(text: &str, mut find: impl FnMut(usize, Quoting) -> Option<(T, usize)>) -> ShellLine<T> {
+pub(super) fn read<T: Copy>(
+    text: &str,
+    mut find: impl FnMut(usize, ShellQuoting) -> Option<(T, usize)>,
+) -> ShellLine<T> {
     let (variables, operators) = (BTreeSet::new(), BTreeSet::new());
     let line = ShellLine { words: Vec::new(), placeholders: Vec::new(), variables, operators, needs_bash: false };
-    let frame = Frame::new(Nesting::Line, 0);
-    let mut reader = Reader { line, frame, outer: Vec::new(), commands: 0, delimiters: Vec::new() };
+    let frame = NestingFrame::new(ShellNesting::Line, 0);
+    let mut reader = ShellParser { line, frame, outer: Vec::new(), commands: 0, delimiters: Vec::new() };
     // The here-documents end at `documents_end`.
     let (mut at, mut documents_end) = (0, 0);
     while let Some(c) = text[at..].chars().next() {
-        let quoting = if at < documents_end { Quoting::Document } else { reader.frame.quoting };
+        let quoting = if at < documents_end { ShellQuoting::Document } else { reader.frame.quoting };
         if let Some((value, length)) = find(at, quoting) {
             let begins_word = reader.frame.pieces.is_empty();
-            reader.line.placeholders.push(Placeholder { value, range: at..at + length, quoting, begins_word });
-            if quoting != Quoting::Document {
+            reader.line.placeholders.push(ShellPlaceholder { value, range: at..at + length, quoting, begins_word });
+            if quoting != ShellQuoting::Document {
                 reader.frame.pieces.push(WordPiece::Placeholder(value));
             }
             at += length;
-        } else if quoting == Quoting::Document {
+        } else if quoting == ShellQuoting::Document {
             at += c.len_utf8();
         } else {
             at += reader.step(c, &text[at..]);
-            if c == '\n' && quoting == Quoting::Bare {
+            if c == '\n' && quoting == ShellQuoting::Bare {
                 documents_end = at + documents_length(&text[at..], std::mem::take(&mut reader.delimiters));
             }
         }
@@ -136,16 +139,16 @@ fn documents_length(text: &str, delimiters: Vec<String>) -> usize {
     length
 }
 
-impl<T: Copy> Reader<T> {
+impl<T: Copy> ShellParser<T> {
     /// Reads what begins with `c`, the first character of `rest`. Returns its length.
     fn step(&mut self, c: char, rest: &str) -> usize {
         let after = &rest[c.len_utf8()..];
         match (self.frame.quoting, c) {
-            (Quoting::Single, '\'') | (Quoting::Double, '"') => self.frame.quoting = Quoting::Bare,
-            (Quoting::Single, _) => self.frame.push(c),
+            (ShellQuoting::Single, '\'') | (ShellQuoting::Double, '"') => self.frame.quoting = ShellQuoting::Bare,
+            (ShellQuoting::Single, _) => self.frame.push(c),
             (quoting, '\\') => {
                 let Some(next) = after.chars().next() else { return 1 };
-                if quoting == Quoting::Double && !"$`\"\\\n".contains(next) {
+                if quoting == ShellQuoting::Double && !"$`\"\\\n".contains(next) {
                     self.frame.push(c);
                 }
                 if next != '\n' {
@@ -153,15 +156,17 @@ impl<T: Copy> Reader<T> {
                 }
                 return 1 + next.len_utf8();
             }
-            (_, '`') if self.frame.nesting == Nesting::Backticks => self.leave(),
-            (_, '`') => self.substitute(Nesting::Backticks),
+            (_, '`') if self.frame.nesting == ShellNesting::Backticks => self.leave(),
+            (_, '`') => self.substitute(ShellNesting::Backticks),
             (_, '$') => return 1 + self.dollar(after),
-            (Quoting::Double, _) => self.frame.push(c),
-            (_, '"') => self.frame.quoting = Quoting::Double,
-            (_, '\'') => self.frame.quoting = Quoting::Single,
-            (_, '(') if self.frame.nesting == Nesting::Arithmetic => self.enter(Nesting::Arithmetic),
-            (_, ')') if matches!(self.frame.nesting, Nesting::Parentheses | Nesting::Arithmetic) => self.leave(),
-            _ if self.frame.nesting == Nesting::Arithmetic => {}
+            (ShellQuoting::Double, _) => self.frame.push(c),
+            (_, '"') => self.frame.quoting = ShellQuoting::Double,
+            (_, '\'') => self.frame.quoting = ShellQuoting::Single,
+            (_, '(') if self.frame.nesting == ShellNesting::Arithmetic => self.enter(ShellNesting::Arithmetic),
+            (_, ')') if matches!(self.frame.nesting, ShellNesting::Parentheses | ShellNesting::Arithmetic) => {
+                self.leave()
+            }
+            _ if self.frame.nesting == ShellNesting::Arithmetic => {}
             _ => return self.bare(c, rest),
         }
         c.len_utf8()
@@ -171,7 +176,7 @@ impl<T: Copy> Reader<T> {
     fn bare(&mut self, c: char, rest: &str) -> usize {
         if rest.starts_with("<(") || rest.starts_with(">(") {
             self.line.needs_bash = true;
-            self.substitute(Nesting::Parentheses);
+            self.substitute(ShellNesting::Parentheses);
             return 2;
         }
         if let Some(operator) = OPERATORS.into_iter().find(|operator| rest.starts_with(operator)) {
@@ -188,7 +193,7 @@ impl<T: Copy> Reader<T> {
                 let is_array = matches!(frame.pieces.last(), Some(WordPiece::Text(text)) if text.ends_with('='));
                 self.line.needs_bash |= is_array || rest.starts_with("((");
                 self.end_command();
-                self.enter(Nesting::Parentheses);
+                self.enter(ShellNesting::Parentheses);
             }
             // It ends a pattern of `case`.
             ')' => self.end_command(),
@@ -210,7 +215,7 @@ impl<T: Copy> Reader<T> {
     /// Reads what follows a `$`. Returns its length.
     fn dollar(&mut self, rest: &str) -> usize {
         if rest.starts_with('(') {
-            self.substitute(if rest.starts_with("((") { Nesting::Arithmetic } else { Nesting::Parentheses });
+            self.substitute(if rest.starts_with("((") { ShellNesting::Arithmetic } else { ShellNesting::Parentheses });
             return 1;
         }
         if let Some(inner) = rest.strip_prefix('{').filter(|inner| !inner.starts_with(['}', '.', '/'])) {
@@ -227,7 +232,7 @@ impl<T: Copy> Reader<T> {
                 1
             }
             "" => {
-                self.line.needs_bash |= self.frame.quoting == Quoting::Bare && rest.starts_with('\'');
+                self.line.needs_bash |= self.frame.quoting == ShellQuoting::Bare && rest.starts_with('\'');
                 self.frame.push('$');
                 0
             }
@@ -253,12 +258,12 @@ impl<T: Copy> Reader<T> {
         self.line.operators.insert(operator);
         self.line.needs_bash |= BASH_OPERATORS.contains(&operator);
         let redirection = match operator {
-            ">" | ">|" | "&>" => Redirection::File(WordRole::Truncated),
-            ">>" | "&>>" => Redirection::File(WordRole::Appended),
-            "<" | "<>" => Redirection::File(WordRole::Input),
-            ">&" | "<&" => Redirection::Descriptor,
-            "<<" | "<<-" => Redirection::Document,
-            "<<<" => Redirection::Text,
+            ">" | ">|" | "&>" => ShellRedirection::File(WordRole::Truncated),
+            ">>" | "&>>" => ShellRedirection::File(WordRole::Appended),
+            "<" | "<>" => ShellRedirection::File(WordRole::Input),
+            ">&" | "<&" => ShellRedirection::Descriptor,
+            "<<" | "<<-" => ShellRedirection::Document,
+            "<<<" => ShellRedirection::Text,
             _ => return self.end_command(),
         };
         // The 2 of `2>` is no word.
@@ -271,14 +276,14 @@ impl<T: Copy> Reader<T> {
     }
 
     /// Begins a nested text whose output is part of the current word.
-    fn substitute(&mut self, nesting: Nesting) {
+    fn substitute(&mut self, nesting: ShellNesting) {
         self.frame.pieces.push(WordPiece::Computed);
         self.enter(nesting);
     }
 
-    fn enter(&mut self, nesting: Nesting) {
+    fn enter(&mut self, nesting: ShellNesting) {
         self.commands += 1;
-        self.outer.push(std::mem::replace(&mut self.frame, Frame::new(nesting, self.commands)));
+        self.outer.push(std::mem::replace(&mut self.frame, NestingFrame::new(nesting, self.commands)));
     }
 
     fn leave(&mut self) {
@@ -291,14 +296,14 @@ impl<T: Copy> Reader<T> {
     fn end_command(&mut self) {
         self.end_word();
         self.commands += 1;
-        self.frame = Frame::new(self.frame.nesting, self.commands);
+        self.frame = NestingFrame::new(self.frame.nesting, self.commands);
     }
 
     fn end_word(&mut self) {
         let frame = &mut self.frame;
         let (pieces, is_pattern) = (std::mem::take(&mut frame.pieces), std::mem::take(&mut frame.is_pattern));
         (frame.has_bracket, frame.brace) = (false, None);
-        if pieces.is_empty() || frame.nesting == Nesting::Arithmetic {
+        if pieces.is_empty() || frame.nesting == ShellNesting::Arithmetic {
             return;
         }
         let word = ShellWord { pieces, role: WordRole::Argument, command: frame.command, is_pattern };
@@ -311,18 +316,18 @@ impl<T: Copy> Reader<T> {
     fn role_of(&mut self, word: &ShellWord<T>) -> Option<WordRole> {
         let text = word.text().unwrap_or_default();
         match self.frame.redirection.take() {
-            Some(Redirection::File(role)) => return Some(role),
-            Some(Redirection::Descriptor) => {
+            Some(ShellRedirection::File(role)) => return Some(role),
+            Some(ShellRedirection::Descriptor) => {
                 // In bash, `>& FILE` is `&> FILE`.
                 let is_number = text.parse::<u32>().is_ok() || text == "-" || word.pieces[0].is_computed();
                 self.line.needs_bash |= !is_number;
                 return (!is_number).then_some(WordRole::Truncated);
             }
-            Some(Redirection::Document) => {
+            Some(ShellRedirection::Document) => {
                 self.delimiters.push(text.to_owned());
                 return None;
             }
-            Some(Redirection::Text) => return None,
+            Some(ShellRedirection::Text) => return None,
             None => {}
         }
         if let Some(program) = &self.frame.program {

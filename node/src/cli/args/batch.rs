@@ -58,8 +58,8 @@ With a shell, write {} after the script; inside it, the shell could run parts of
         #[arg(value_name = "BATCH", value_parser = id)]
         id: String,
         /// The tasks to list
-        #[arg(long, value_enum, ignore_case = true, default_value_t = Listed::Failed, value_name = "WHICH")]
-        tasks: Listed,
+        #[arg(long, value_enum, ignore_case = true, default_value_t = TaskSelection::Failed, value_name = "WHICH")]
+        tasks: TaskSelection,
         /// Show at most N
         #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
         limit: u32,
@@ -109,7 +109,7 @@ With a shell, write {} after the script; inside it, the shell could run parts of
 
 /// Selects the tasks of a batch to list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(in crate::cli) enum Listed {
+pub(in crate::cli) enum TaskSelection {
     /// Failed and timed-out tasks
     Failed,
     /// Cancelled tasks
@@ -122,7 +122,7 @@ pub(in crate::cli) enum Listed {
     None,
 }
 
-impl Listed {
+impl TaskSelection {
     /// The value of the API's `tasks` parameter.
     pub(in crate::cli) const fn word(self) -> &'static str {
         match self {

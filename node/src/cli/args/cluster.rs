@@ -2,7 +2,7 @@
 
 use super::PeersVerb;
 use super::verbs::{OutputArgs, duration};
-use crate::node::membership::Membership;
+use crate::node::membership::MembershipRole;
 use clap::Args;
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ pub(in crate::cli) struct InviteArgs {
     #[arg(long)]
     pub(in crate::cli) words: bool,
     /// The role of the new devices in a certified cluster [default: worker]
-    #[arg(long, value_name = "ROLE", value_parser = Membership::ALL.map(Membership::word))]
+    #[arg(long, value_name = "ROLE", value_parser = MembershipRole::ALL.map(MembershipRole::word))]
     pub(in crate::cli) role: Option<String>,
     /// Use the recovery phrase, the twelve words that `peers certify` printed; they are read from standard input
     #[arg(long)]

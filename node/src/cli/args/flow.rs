@@ -2,8 +2,8 @@
 
 use super::batch::{SubmissionFlags, WaitFlag};
 use super::verbs::{OutputArgs, id};
-use crate::observe::trace::Traceparent;
-use crate::plan::flow::graph::Picture;
+use crate::observe::trace::TraceContext;
+use crate::plan::flow::graph::DiagramFormat;
 use clap::{Args, Subcommand, ValueEnum};
 
 #[derive(Args, Debug)]
@@ -162,7 +162,7 @@ pub(in crate::cli) struct RunFlags {
     pub(in crate::cli) idempotency_key: Option<String>,
     /// Make the flow part of this trace, given as W3C trace context [env: RC_TRACEPARENT]
     #[arg(long, value_name = "00-TRACE-SPAN-FLAGS")]
-    pub(in crate::cli) traceparent: Option<Traceparent>,
+    pub(in crate::cli) traceparent: Option<TraceContext>,
     #[command(flatten)]
     pub(in crate::cli) submission: SubmissionFlags,
 }
@@ -178,7 +178,7 @@ pub(in crate::cli) enum GraphFormat {
     Mermaid,
 }
 
-impl From<GraphFormat> for Picture {
+impl From<GraphFormat> for DiagramFormat {
     fn from(format: GraphFormat) -> Self {
         match format {
             GraphFormat::Text => Self::Text,

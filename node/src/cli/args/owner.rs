@@ -1,7 +1,7 @@
 //! The flags of `policy` and of the `peers` verbs that are about one device.
 
 use super::verbs::OutputArgs;
-use crate::node::membership::Membership;
+use crate::node::membership::MembershipRole;
 use clap::{Args, Subcommand};
 
 /// Names a device of the cluster.
@@ -87,7 +87,7 @@ A new role can only add rights; to take some away, revoke the device and invite 
         #[command(flatten)]
         change: ChangeArgs,
         /// The new role
-        #[arg(value_name = "ROLE", value_parser = Membership::ALL.map(Membership::word))]
+        #[arg(value_name = "ROLE", value_parser = MembershipRole::ALL.map(MembershipRole::word))]
         role: String,
     },
     /// Remove a device that is gone for good, so that nobody waits for it and its name is free

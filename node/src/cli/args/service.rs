@@ -1,7 +1,7 @@
 //! The flags of `service`. Does not know the options of a node: it repeats those that were typed.
 
 use super::verbs::OutputArgs;
-use crate::config::Layer;
+use crate::config::SettingsLayer;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches, Subcommand};
 
@@ -30,7 +30,7 @@ To restart the node or change its options, install again with all options. If yo
     #[command(after_help = "Examples:\n  rc-node service status\n  rc-node service status -o json")]
     Status {
         #[command(flatten)]
-        whose: Whose,
+        whose: ServiceScope,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -38,7 +38,7 @@ To restart the node or change its options, install again with all options. If yo
     #[command(after_help = "Examples:\n  rc-node service logs\n  rc-node service logs -f")]
     Logs {
         #[command(flatten)]
-        whose: Whose,
+        whose: ServiceScope,
         /// Print new lines as they come, until Ctrl-C
         #[arg(short, long)]
         follow: bool,
@@ -50,7 +50,7 @@ To restart the node or change its options, install again with all options. If yo
     #[command(after_help = "Example:\n  rc-node service remove")]
     Remove {
         #[command(flatten)]
-        whose: Whose,
+        whose: ServiceScope,
         /// Remove the service's file even if it was edited
         #[arg(long)]
         force: bool,
@@ -59,7 +59,7 @@ To restart the node or change its options, install again with all options. If yo
 
 /// Selects the system's services or this user's.
 #[derive(Args, Clone, Copy, Debug, Default)]
-pub(in crate::cli) struct Whose {
+pub(in crate::cli) struct ServiceScope {
     /// Use the system's service, which runs without a login [default for root]
     #[arg(long, conflicts_with = "user")]
     pub(in crate::cli) system: bool,
@@ -71,7 +71,7 @@ pub(in crate::cli) struct Whose {
 #[derive(Args, Debug)]
 pub(in crate::cli) struct InstallArgs {
     #[command(flatten)]
-    pub(in crate::cli) whose: Whose,
+    pub(in crate::cli) whose: ServiceScope,
     /// Replace the service's file even if it was edited
     #[arg(long)]
     pub(in crate::cli) force: bool,
@@ -82,23 +82,23 @@ pub(in crate::cli) struct InstallArgs {
 /// The options of `rc-node run`, and the words that repeat them.
 #[derive(Clone, Debug, Default)]
 pub(in crate::cli) struct RunArgs {
-    pub(in crate::cli) layer: Layer,
+    pub(in crate::cli) layer: SettingsLayer,
     pub(in crate::cli) words: Vec<String>,
 }
 
 impl Args for RunArgs {
     fn augment_args(command: Command) -> Command {
-        Layer::augment_args(command)
+        SettingsLayer::augment_args(command)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
-        Layer::augment_args_for_update(command)
+        SettingsLayer::augment_args_for_update(command)
     }
 }
 
 impl FromArgMatches for RunArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        Ok(Self { layer: Layer::from_arg_matches(matches)?, words: typed(matches) })
+        Ok(Self { layer: SettingsLayer::from_arg_matches(matches)?, words: typed(matches) })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
@@ -110,7 +110,7 @@ impl FromArgMatches for RunArgs {
 /// The options that were typed, each as one word.
 fn typed(matches: &ArgMatches) -> Vec<String> {
     let mut words = Vec::new();
-    for option in Layer::augment_args(Command::new("run")).get_arguments() {
+    for option in SettingsLayer::augment_args(Command::new("run")).get_arguments() {
         let (id, Some(name)) = (option.get_id().as_str(), option.get_long()) else { continue };
         if matches.value_source(id) != Some(ValueSource::CommandLine) {
             continue;
@@ -127,23 +127,23 @@ fn typed(matches: &ArgMatches) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::cli::command::{Cli, Verb};
+    use crate::cli::command::{CliArgs, CliVerb};
     use clap::{CommandFactory, Parser};
 
     use super::*;
 
     fn install(words: &[&str]) -> RunArgs {
         let words = ["rc-node", "service", "install"].iter().chain(words);
-        match Cli::try_parse_from(words).expect("it is accepted").verb {
-            Some(Verb::Service(ServiceArgs { verb: ServiceVerb::Install(args) })) => args.run,
+        match CliArgs::try_parse_from(words).expect("it is accepted").verb {
+            Some(CliVerb::Service(ServiceArgs { verb: ServiceVerb::Install(args) })) => args.run,
             other => panic!("{other:?}"),
         }
     }
 
-    fn run(words: &[String]) -> Layer {
+    fn run(words: &[String]) -> SettingsLayer {
         let words = ["rc-node", "run"].into_iter().chain(words.iter().map(String::as_str));
-        match Cli::try_parse_from(words).expect("it is accepted").verb {
-            Some(Verb::Run(layer)) => *layer,
+        match CliArgs::try_parse_from(words).expect("it is accepted").verb {
+            Some(CliVerb::Run(layer)) => *layer,
             other => panic!("{other:?}"),
         }
     }
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn every_option_of_a_node_is_repeated() {
-        let command = Cli::command();
+        let command = CliArgs::command();
         let options = command.find_subcommand("run").expect("a verb").get_arguments();
         let mut seen = 0;
         for option in options.filter(|option| !option.is_global_set()) {

@@ -3,7 +3,7 @@
 use crate::api::model::GB_BYTES;
 use crate::base::switch::parse_switch;
 use crate::base::units;
-use crate::observe::trace::Traceparent;
+use crate::observe::trace::TraceContext;
 use clap::Args;
 use serde::Serialize;
 use std::ffi::OsString;
@@ -150,7 +150,7 @@ pub(in crate::cli) struct TaskFlags {
     pub(in crate::cli) idempotency_key: Option<String>,
     /// Make the task part of this trace, given as W3C trace context [env: RC_TRACEPARENT]
     #[arg(long, value_name = "00-TRACE-SPAN-FLAGS")]
-    pub(in crate::cli) traceparent: Option<Traceparent>,
+    pub(in crate::cli) traceparent: Option<TraceContext>,
     /// Stop each attempt after this long, e.g. 90s [default: never, or 1h for some task types]
     #[arg(long, visible_alias = "timeout-seconds", value_name = "DURATION", value_parser = duration)]
     pub(in crate::cli) timeout: Option<Duration>,

@@ -2,7 +2,7 @@
 
 use super::{BackupFlag, CommandFlags, TaskFlags};
 use crate::base::units;
-use crate::cli::output::Format;
+use crate::cli::output::OutputFormat;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,8 +19,8 @@ pub(super) fn id(text: &str) -> Result<String, &'static str> {
 #[derive(Args, Debug, Clone, Default)]
 pub(in crate::cli) struct OutputArgs {
     /// Output format
-    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Format::Table, value_name = "FORMAT")]
-    pub(in crate::cli) output: Format,
+    #[arg(short, long, value_enum, ignore_case = true, default_value_t = OutputFormat::Table, value_name = "FORMAT")]
+    pub(in crate::cli) output: OutputFormat,
 }
 
 #[derive(Args, Debug)]

@@ -7,7 +7,7 @@ use crate::cli::error::CliError;
 use crate::cli::files::{NO_HASH, SentFile, is_below, patterns, set_files, variable};
 use crate::cli::key_values::texts;
 use crate::cli::replacement::replaced;
-use crate::cli::session::Place;
+use crate::cli::session::NodePaths;
 use crate::cli::stored::store;
 use crate::cli::system::{path_bytes, split_name};
 use crate::client::upload;
@@ -110,7 +110,7 @@ impl BatchFiles {
     }
 
     /// Stores all files, each once.
-    pub(in crate::cli) async fn upload(&mut self, place: &Place) -> Result<(), CliError> {
+    pub(in crate::cli) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
         let store = self.blobs.iter_mut().map(|(path, blob)| async move {
             let unread = |error: &io::Error| CliError::file("read", path.display(), error);
             let view = if path == Path::new(STDIN) {

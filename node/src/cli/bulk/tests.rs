@@ -2,12 +2,13 @@
 
 use super::*;
 use crate::cli::args::BatchVerb;
-use crate::cli::command::{Cli, Verb};
+use crate::cli::command::{CliArgs, CliVerb};
 use clap::Parser;
 use serde_json::{Value, json};
 
 fn args(words: &[&str]) -> BatchSubmitArgs {
-    let Some(Verb::Batch(batch)) = Cli::parse_from(["rc-node", "batch", "submit"].iter().chain(words)).verb else {
+    let Some(CliVerb::Batch(batch)) = CliArgs::parse_from(["rc-node", "batch", "submit"].iter().chain(words)).verb
+    else {
         panic!("another command")
     };
     let BatchVerb::Submit(args) = batch.verb else { panic!("another command") };
@@ -71,7 +72,7 @@ fn an_invalid_task_is_named_by_its_line() {
 fn an_error_of_the_node_names_the_line_too() {
     let args = args(&["f"]);
     let input = BatchInput::new(&args, "{}\n\n{}").unwrap();
-    let said = |why: &str| input.placed(CliError::new(Exit::Usage, "", why, "")).why;
+    let said = |why: &str| input.placed(CliError::new(ExitKind::Usage, "", why, "")).why;
     assert_eq!(said("`tasks[1].task_type`: no device knows \"x\""), "f:3: `task_type`: no device knows \"x\"");
     for other in ["`tasks[2].after`: no", "`tasks`: too many", ""] {
         assert_eq!(said(other), other);

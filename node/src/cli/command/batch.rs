@@ -1,27 +1,29 @@
 //! `batch`: submits many tasks at once, shows their progress, and cancels or retries them.
 
+mod stall;
+
 use super::submit::{stored, warn_no_fit, warn_of_old_timeout};
-use crate::api::model::{BatchAccepted, BatchDone, BatchView, JSON_LINES, WAITING};
-use crate::cli::args::{BackupFlag, BatchArgs, BatchSubmitArgs, BatchVerb, Listed, SubmissionFlags};
+use crate::api::model::{BatchAccepted, BatchDone, BatchView, JSON_LINES};
+use crate::cli::args::{BackupFlag, BatchArgs, BatchSubmitArgs, BatchVerb, SubmissionFlags, TaskSelection};
 use crate::cli::bulk::{self, BatchFiles, BatchInput};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::files::Saver;
-use crate::cli::interrupt::{Interrupt, fetched};
-use crate::cli::output::{Done, Format, Output, bar};
-use crate::cli::progress::Progress;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::files::FileSaver;
+use crate::cli::interrupt::{InterruptListener, fetched};
+use crate::cli::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
+use crate::cli::progress::ProgressReporter;
 use crate::cli::request;
-use crate::cli::session::{Place, Session};
-use crate::cli::watch::{NO_FIT_AFTER, NoFitReason};
+use crate::cli::session::{NodePaths, NodeSession};
+use crate::cli::watch::NoFitReason;
 use crate::client::post_pieces;
-use crate::model::endpoint::{Call, Endpoint};
-use crate::model::reasons::optional_words;
+use crate::model::endpoint::{ApiCall, ApiEndpoint};
 use crate::model::routes::{
-    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, CANCEL_BATCH, NOT_LIVE, RESULT, RETRY_BATCH,
-    RetryQuery, SUBMIT_BATCH, SubmitQuery, TASK,
+    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, CANCEL_BATCH, RESULT, RETRY_BATCH, RetryQuery,
+    SUBMIT_BATCH, SubmitQuery,
 };
-use crate::observe::trace::Traceparent;
+use crate::observe::trace::TraceContext;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use rc_scheduler::{Reason, Status};
+use rc_scheduler::Status;
+use stall::BatchStallDetector;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -40,33 +42,33 @@ const BATCHES_MAX: u32 = 200;
 /// Number of tasks whose files are fetched at the same time.
 const AT_ONCE: usize = 8;
 
-pub(super) async fn batch(place: &Place, args: BatchArgs) -> Result<u8, CliError> {
+pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliError> {
     match args.verb {
         BatchVerb::Submit(args) => submit(place, *args).await,
         BatchVerb::Ls { limit, output } => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             list(&mut session, BATCHES, limit, output.output).await
         }
         BatchVerb::Show { id, tasks, limit, wait, output } => {
-            let mut session = Session::daemon(place).await?;
-            let mut output = Output::stdout(output.output);
+            let mut session = NodeSession::daemon(place).await?;
+            let mut output = FormatPrinter::stdout(output.output);
             match wait.wait {
                 Some(timeout) => wait_for(&mut session, &id, timeout, (tasks, limit), &mut output).await,
                 None => {
                     let view = look(&mut session, &id, tasks, limit).await?;
                     print(&mut output, &view)?;
-                    Ok(Exit::Ok.code())
+                    Ok(ExitKind::Ok.code())
                 }
             }
         }
         BatchVerb::RetryFailed { id, cancelled, wait, output } => {
-            let mut session = Session::daemon(place).await?;
-            let mut output = Output::stdout(output.output);
+            let mut session = NodeSession::daemon(place).await?;
+            let mut output = FormatPrinter::stdout(output.output);
             let done = session.client.call(RETRY_BATCH.of(&id).query(&RetryQuery { cancelled })).await?;
             match wait.wait {
                 Some(timeout) if done.refused == 0 => {
-                    Progress::stderr().notice(&format!("tasks retried: {}", done.tasks));
-                    wait_for(&mut session, &done.batch_id, timeout, (Listed::Failed, LISTED), &mut output).await
+                    ProgressReporter::stderr().notice(&format!("tasks retried: {}", done.tasks));
+                    wait_for(&mut session, &done.batch_id, timeout, (TaskSelection::Failed, LISTED), &mut output).await
                 }
                 _ => {
                     if (done.tasks, done.refused) == (0, 0) {
@@ -74,31 +76,31 @@ pub(super) async fn batch(place: &Place, args: BatchArgs) -> Result<u8, CliError
                             true => "no failed or cancelled tasks to retry",
                             false => "no failed tasks to retry; add --cancelled to retry cancelled ones",
                         };
-                        Progress::stderr().notice(hint);
+                        ProgressReporter::stderr().notice(hint);
                     }
                     print_done(&mut output, &done, "retried")
                 }
             }
         }
         BatchVerb::Files { id, dir, backup } => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             fetched(fetch(place, &mut session, &id, &dir, backup)).await?;
-            Ok(Exit::Ok.code())
+            Ok(ExitKind::Ok.code())
         }
         BatchVerb::Cancel { id, output } => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             let done = session.client.call(CANCEL_BATCH.of(&id)).await?;
-            print_done(&mut Output::stdout(output.output), &done, "cancelled")
+            print_done(&mut FormatPrinter::stdout(output.output), &done, "cancelled")
         }
     }
 }
 
 /// Lists batches or flows.
 pub(super) async fn list(
-    session: &mut Session,
-    route: Endpoint<Vec<BatchView>, BatchListQuery>,
+    session: &mut NodeSession,
+    route: ApiEndpoint<Vec<BatchView>, BatchListQuery>,
     limit: u32,
-    format: Format,
+    format: OutputFormat,
 ) -> Result<u8, CliError> {
     // One more tells whether there are more.
     let mut batches =
@@ -109,20 +111,20 @@ pub(super) async fn list(
         _ => String::new(),
     };
     batches.truncate(limit as usize);
-    Output::stdout(format).list(&batches)?;
+    FormatPrinter::stdout(format).list(&batches)?;
     if !more.is_empty() {
-        Progress::stderr().notice(&more);
+        ProgressReporter::stderr().notice(&more);
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
-async fn submit(place: &Place, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
+async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
     let (text, mut files) = (bulk::read(&args)?, BatchFiles::new(key.is_some()));
     let input = BatchInput::new(&args, &text)?;
     let mut body = input.json(&mut files)?;
-    let mut session = Session::daemon(place).await?;
+    let mut session = NodeSession::daemon(place).await?;
     if !files.is_empty() {
         files.upload(place).await?;
         body = input.json(&mut files)?;
@@ -137,18 +139,18 @@ async fn submit(place: &Place, mut args: BatchSubmitArgs) -> Result<u8, CliError
         }
     };
     let accepted = accepted.map_err(|error| input.placed(error))?;
-    let mut output = Output::stdout(args.submission.output.output);
+    let mut output = FormatPrinter::stdout(args.submission.output.output);
     match report_accepted(&accepted, &args.submission, "batch", &mut output)? {
         Some(timeout) => {
             let id = &accepted.batch_id;
             let ended = match output.format() {
-                Format::Id => wait_silently(&mut session, id, timeout, "batch").await,
-                _ => wait_for(&mut session, id, timeout, (Listed::Failed, LISTED), &mut output).await,
+                OutputFormat::Id => wait_silently(&mut session, id, timeout, "batch").await,
+                _ => wait_for(&mut session, id, timeout, (TaskSelection::Failed, LISTED), &mut output).await,
             };
             let code = ended.map_err(|error| {
                 error.while_waiting(&format!("batch {id}"), &format!("rc-node batch show {id} --wait"))
             })?;
-            let is_over = [Exit::Ok, Exit::Failed, Exit::SomeFailed].iter().any(|exit| exit.code() == code);
+            let is_over = [ExitKind::Ok, ExitKind::Failed, ExitKind::SomeFailed].iter().any(|exit| exit.code() == code);
             if is_over && !args.files.outs.is_empty() {
                 fetched(fetch(place, &mut session, id, Path::new("."), args.backup)).await?;
             }
@@ -160,10 +162,10 @@ async fn submit(place: &Place, mut args: BatchSubmitArgs) -> Result<u8, CliError
 
 /// Submits a batch or a flow, as part of the given trace or of the one that this process runs in.
 pub(super) async fn send_batch(
-    session: &mut Session,
-    call: Call<BatchAccepted, SubmitQuery>,
+    session: &mut NodeSession,
+    call: ApiCall<BatchAccepted, SubmitQuery>,
     key: Option<&str>,
-    trace: Option<Traceparent>,
+    trace: Option<TraceContext>,
 ) -> Result<BatchAccepted, CliError> {
     check_key(key)?;
     if let Some(body) = key.and(call.body.as_ref()) {
@@ -182,7 +184,7 @@ fn check_key(key: Option<&str>) -> Result<(), CliError> {
 
 /// The exit code after a submission without --wait.
 pub(super) const fn accepted_code(accepted: &BatchAccepted) -> u8 {
-    if accepted.unfit.is_empty() { Exit::Ok.code() } else { Exit::NoFit.code() }
+    if accepted.unfit.is_empty() { ExitKind::Ok.code() } else { ExitKind::NoFit.code() }
 }
 
 /// Prints what was accepted, and returns how long to wait for its end, if at all. With `-o id` it prints the batch's id
@@ -191,10 +193,10 @@ pub(super) fn report_accepted<W: std::io::Write>(
     accepted: &BatchAccepted,
     flags: &SubmissionFlags,
     what: &str,
-    output: &mut Output<W>,
+    output: &mut FormatPrinter<W>,
 ) -> Result<Option<Option<Duration>>, CliError> {
     let wait = flags.wait.wait;
-    let mut progress = Progress::stderr();
+    let mut progress = ProgressReporter::stderr();
     let tasks = if accepted.total == 1 { "task" } else { "tasks" };
     let stored = stored(accepted.acks, &accepted.ack_devices, accepted.devices_up, flags.ack);
     progress.notice(&format!("{} {tasks}, {stored}", accepted.total));
@@ -206,16 +208,16 @@ pub(super) fn report_accepted<W: std::io::Write>(
         warn_no_fit(&unfit.task_id, &why, &mut progress);
     }
     match output.format() {
-        Format::Id => output.text(&format!("{}\n", accepted.batch_id))?,
+        OutputFormat::Id => output.text(&format!("{}\n", accepted.batch_id))?,
         _ if wait.is_some() => progress.notice(&format!("{what} {}", accepted.batch_id)),
-        Format::Json | Format::Jsonl => output.json(accepted)?,
-        Format::Table | Format::Wide => output.text(&format!("{}\n", accepted.batch_id))?,
+        OutputFormat::Json | OutputFormat::Jsonl => output.json(accepted)?,
+        OutputFormat::Table | OutputFormat::Wide => output.text(&format!("{}\n", accepted.batch_id))?,
     }
     Ok(wait)
 }
 
 /// The batch with some of its tasks, which may take several requests.
-async fn look(session: &mut Session, id: &str, tasks: Listed, limit: u32) -> Result<BatchView, CliError> {
+async fn look(session: &mut NodeSession, id: &str, tasks: TaskSelection, limit: u32) -> Result<BatchView, CliError> {
     let query = |listed: usize, from| BatchQuery {
         tasks: Some(tasks.word().to_owned()),
         limit: Some(BATCH_TASKS_SHOWN_MAX.min(limit as usize - listed)),
@@ -232,19 +234,19 @@ async fn look(session: &mut Session, id: &str, tasks: Listed, limit: u32) -> Res
 }
 
 /// Prints the batch and the requested tasks.
-fn print<W: std::io::Write>(output: &mut Output<W>, view: &BatchView) -> Result<(), CliError> {
+fn print<W: std::io::Write>(output: &mut FormatPrinter<W>, view: &BatchView) -> Result<(), CliError> {
     if view.more {
-        Progress::stderr().notice("there are more tasks; use --limit to show them");
+        ProgressReporter::stderr().notice("there are more tasks; use --limit to show them");
     } else if view.total > BATCH_TASKS_SHOWN_MAX && !view.tasks.is_empty() && view.completed + view.failed < view.total
     {
-        Progress::stderr().notice("the tasks of parts that were not submitted have no ids, and are not listed");
+        ProgressReporter::stderr().notice("the tasks of parts that were not submitted have no ids, and are not listed");
     }
-    if output.format() == Format::Id {
+    if output.format() == OutputFormat::Id {
         let ids: String = view.tasks.iter().map(|task| format!("{}\n", task.task_id)).collect();
         return output.text(&ids);
     }
     output.one(view)?;
-    if matches!(output.format(), Format::Table | Format::Wide) && !view.tasks.is_empty() {
+    if matches!(output.format(), OutputFormat::Table | OutputFormat::Wide) && !view.tasks.is_empty() {
         output.text("\n")?;
         output.list(&view.tasks)?;
     }
@@ -253,22 +255,22 @@ fn print<W: std::io::Write>(output: &mut Output<W>, view: &BatchView) -> Result<
 
 /// Waits until all tasks have ended, then prints the batch and the requested tasks.
 async fn wait_for<W: std::io::Write>(
-    session: &mut Session,
+    session: &mut NodeSession,
     id: &str,
     timeout: Option<Duration>,
-    (tasks, limit): (Listed, u32),
-    output: &mut Output<W>,
+    (tasks, limit): (TaskSelection, u32),
+    output: &mut FormatPrinter<W>,
 ) -> Result<u8, CliError> {
     match wait_over(session, id, timeout, "batch").await? {
-        Waited::Code(code) => Ok(code),
-        Waited::Over(view) => {
+        BatchWaitOutcome::Code(code) => Ok(code),
+        BatchWaitOutcome::Over(view) => {
             let view = look(session, &view.batch_id, tasks, limit).await?;
             output.look_at_the_clock();
             print(output, &view)?;
-            if output.format() == Format::Table {
+            if output.format() == OutputFormat::Table {
                 let id = &view.batch_id;
                 let hint = format!("a task's output: rc-node result ID; the ids: rc-node batch show {id} --tasks all");
-                Progress::stderr().notice(&hint);
+                ProgressReporter::stderr().notice(&hint);
             }
             Ok(over_code(&view))
         }
@@ -277,19 +279,19 @@ async fn wait_for<W: std::io::Write>(
 
 /// Waits until all tasks have ended and reports the outcome by exit code only.
 pub(super) async fn wait_silently(
-    session: &mut Session,
+    session: &mut NodeSession,
     id: &str,
     timeout: Option<Duration>,
     what: &str,
 ) -> Result<u8, CliError> {
     Ok(match wait_over(session, id, timeout, what).await? {
-        Waited::Code(code) => code,
-        Waited::Over(view) => over_code(&view),
+        BatchWaitOutcome::Code(code) => code,
+        BatchWaitOutcome::Over(view) => over_code(&view),
     })
 }
 
 /// How a wait ended.
-pub(super) enum Waited {
+pub(super) enum BatchWaitOutcome {
     /// All tasks have ended.
     Over(Box<BatchView>),
     /// The wait ended early; holds the exit code.
@@ -299,73 +301,26 @@ pub(super) enum Waited {
 /// The exit code for a batch whose tasks have all ended.
 pub(super) const fn over_code(view: &BatchView) -> u8 {
     match (view.completed, view.failed + view.cancelled) {
-        (_, 0) => Exit::Ok.code(),
-        (0, _) => Exit::Failed.code(),
-        _ => Exit::SomeFailed.code(),
-    }
-}
-
-/// Notices when no device can run the remaining tasks, because the wait would then be silent and without an end.
-#[derive(Default)]
-struct Stuck {
-    since: Option<Instant>,
-    said: bool,
-}
-
-impl Stuck {
-    /// Tasks that are examined; if the others could run, some of them would.
-    const EXAMINED: u32 = 20;
-
-    async fn look(&mut self, session: &mut Session, view: &BatchView, progress: &mut Progress) {
-        let open = view.total - view.completed - view.failed - view.cancelled - view.forgotten;
-        let waiting = view.by_status.get(WAITING).copied().unwrap_or(0);
-        if waiting < open {
-            *self = Self::default();
-            return;
-        }
-        let since = *self.since.get_or_insert_with(Instant::now);
-        if self.said || since.elapsed() < NO_FIT_AFTER {
-            return;
-        }
-        self.said = true;
-        // Without an answer the wait goes on; it reports errors itself.
-        let Ok(tasks) = look(session, &view.batch_id, Listed::Open, Self::EXAMINED).await else { return };
-        let mut why = None;
-        for task in &tasks.tasks {
-            let Ok(task) = session.client.call(TASK.of(&task.task_id).query(&NOT_LIVE)).await else { return };
-            match task.reason() {
-                Some(Reason::NoEligibleDevice | Reason::NotEnoughReplicas) => {
-                    let words = optional_words(task.cause.as_ref(), task.detail.as_ref());
-                    why = why.or(words.map(|words| (task.task_id, words.to_owned())));
-                }
-                Some(Reason::WaitingDependency) => {}
-                _ => return,
-            }
-        }
-        if let Some((task, why)) = why {
-            let rest = if open == 1 { "the remaining task".to_owned() } else { format!("the {open} remaining tasks") };
-            progress.notice(&format!(
-                "no device can run {rest} now: {why}\n\
-                 waiting for one; Ctrl-C stops waiting; see: rc-node explain {task}"
-            ));
-        }
+        (_, 0) => ExitKind::Ok.code(),
+        (0, _) => ExitKind::Failed.code(),
+        _ => ExitKind::SomeFailed.code(),
     }
 }
 
 /// Waits until all tasks of a batch have ended; shows a progress bar on a terminal.
 pub(super) async fn wait_over(
-    session: &mut Session,
+    session: &mut NodeSession,
     id: &str,
     timeout: Option<Duration>,
     what: &str,
-) -> Result<Waited, CliError> {
-    let mut interrupt = Interrupt::arm()?;
-    let mut progress = Progress::stderr();
+) -> Result<BatchWaitOutcome, CliError> {
+    let mut interrupt = InterruptListener::arm()?;
+    let mut progress = ProgressReporter::stderr();
     let began = Instant::now();
     let mut pause = LOOK_MIN;
-    let mut stuck = Stuck::default();
+    let mut stuck = BatchStallDetector::default();
     // Keep the id: `last` may name another batch in the meantime.
-    let mut view = look(session, id, Listed::None, 1).await?;
+    let mut view = look(session, id, TaskSelection::None, 1).await?;
     let id = view.batch_id.clone();
     let later = format!("rc-node {what} show {id} --wait (the {what} continues)");
     while !view.is_over() {
@@ -375,40 +330,46 @@ pub(super) async fn wait_over(
         if timeout.is_some_and(|timeout| began.elapsed() >= timeout) {
             progress.clear();
             return Err(CliError::new(
-                Exit::WaitTimedOut,
+                ExitKind::WaitTimedOut,
                 format!("{what} {id} was still running when the wait ended"),
                 format!("{} of {} tasks completed, {} failed", view.completed, view.total, view.failed),
                 later,
             ));
         }
-        stuck.look(session, &view, &mut progress).await;
+        stuck.check(session, &view, &mut progress).await;
         let left = timeout.map_or(pause, |timeout| timeout.saturating_sub(began.elapsed()).min(pause));
         tokio::select! {
             () = tokio::time::sleep(left) => {}
             () = interrupt.hit() => {
                 progress.notice(&later);
-                return Ok(Waited::Code(interrupt.code()));
+                return Ok(BatchWaitOutcome::Code(interrupt.code()));
             }
         }
         pause = (pause + pause / 4).min(LOOK_MAX);
         let asked = Instant::now();
-        view = look(session, &id, Listed::None, 1).await?;
+        view = look(session, &id, TaskSelection::None, 1).await?;
         // Counting a million tasks is work for every device.
         if view.total > BATCH_TASKS_SHOWN_MAX {
             pause = pause.max(asked.elapsed() * LOOK_PAUSE_FACTOR);
         }
     }
     progress.clear();
-    Ok(Waited::Over(Box::new(view)))
+    Ok(BatchWaitOutcome::Over(Box::new(view)))
 }
 
 /// Writes the files of all tasks that have ended to a directory. It is an error if several left different ones with
 /// the same name.
-async fn fetch(place: &Place, session: &mut Session, id: &str, dir: &Path, backup: BackupFlag) -> Result<(), CliError> {
-    let view = look(session, id, Listed::All, u32::MAX).await?;
+async fn fetch(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    id: &str,
+    dir: &Path,
+    backup: BackupFlag,
+) -> Result<(), CliError> {
+    let view = look(session, id, TaskSelection::All, u32::MAX).await?;
     let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
     let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
-    let saver = Saver::new(place, !backup.no_backup);
+    let saver = FileSaver::new(place, !backup.no_backup);
     let fetch = async |task: &str| {
         let mut client = session.client.another();
         let view = client.call(RESULT.of(task)).await?;
@@ -417,26 +378,30 @@ async fn fetch(place: &Place, session: &mut Session, id: &str, dir: &Path, backu
     stream::iter(over.map(|task| fetch(&task.task_id))).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
     let files = saver.end()?;
     let what = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
-    Progress::stderr().notice(&format!("{what} written to {}", dir.display()));
+    ProgressReporter::stderr().notice(&format!("{what} written to {}", dir.display()));
     if let failed @ 1.. = view.failed + view.cancelled {
-        Progress::stderr().notice(&format!(
+        ProgressReporter::stderr().notice(&format!(
             "tasks that failed or were cancelled: {failed}; their files may be missing or incomplete"
         ));
     }
     let open = view.total - view.completed - view.failed - view.cancelled - view.forgotten;
     if open > 0 {
-        Progress::stderr()
+        ProgressReporter::stderr()
             .notice(&format!("tasks that have not ended yet: {open}; for their files, run this again later"));
     }
     Ok(())
 }
 
-fn print_done<W: std::io::Write>(output: &mut Output<W>, done: &BatchDone, word: &'static str) -> Result<u8, CliError> {
-    output.one(&Done { done, word })?;
+fn print_done<W: std::io::Write>(
+    output: &mut FormatPrinter<W>,
+    done: &BatchDone,
+    word: &'static str,
+) -> Result<u8, CliError> {
+    output.one(&BatchActionResult { done, word })?;
     Ok(match (done.tasks, done.refused) {
-        (_, 0) => Exit::Ok,
-        (0, _) => Exit::Failed,
-        _ => Exit::SomeFailed,
+        (_, 0) => ExitKind::Ok,
+        (0, _) => ExitKind::Failed,
+        _ => ExitKind::SomeFailed,
     }
     .code())
 }

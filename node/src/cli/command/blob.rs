@@ -3,12 +3,12 @@
 use crate::api::model::{BlobView, BlobsView};
 use crate::base::units::show_size;
 use crate::cli::args::{BlobArgs, BlobVerb};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::files::{Attributes, Draft, WriteMethod, is_stream};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::files::{FileAttributes, TempDownload, WriteMethod, is_stream};
 use crate::cli::interrupt::fetched;
-use crate::cli::output::{Format, Output};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
+use crate::cli::output::{FormatPrinter, OutputFormat};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::cli::stored::store;
 use crate::client::{download, upload};
 use crate::model::routes::{BLOBS, BLOBS_LISTED_MAX};
@@ -16,35 +16,35 @@ use std::io;
 use std::path::{Path, PathBuf};
 use tokio::fs::File;
 
-pub(super) async fn blob(place: &Place, args: BlobArgs) -> Result<u8, CliError> {
+pub(super) async fn blob(place: &NodePaths, args: BlobArgs) -> Result<u8, CliError> {
     match args.verb {
         BlobVerb::Put { file, output } => {
             let view = put(place, &file).await?;
-            let mut out = Output::stdout(output.output);
+            let mut out = FormatPrinter::stdout(output.output);
             match out.format() {
-                Format::Json | Format::Jsonl => out.json(&view)?,
-                Format::Table | Format::Wide | Format::Id => out.text(&format!("{}\n", view.blob))?,
+                OutputFormat::Json | OutputFormat::Jsonl => out.json(&view)?,
+                OutputFormat::Table | OutputFormat::Wide | OutputFormat::Id => out.text(&format!("{}\n", view.blob))?,
             }
         }
         BlobVerb::Get { hash, file } => get(place, &hash, file).await?,
         BlobVerb::Ls { output } => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             let view = session.client.call(BLOBS.call()).await?;
-            let mut out = Output::stdout(output.output);
+            let mut out = FormatPrinter::stdout(output.output);
             match out.format() {
-                Format::Json | Format::Jsonl => out.json(&view)?,
-                Format::Id => {
+                OutputFormat::Json | OutputFormat::Jsonl => out.json(&view)?,
+                OutputFormat::Id => {
                     out.text(&view.blobs.iter().map(|blob| format!("{}\n", blob.blob)).collect::<String>())?
                 }
-                Format::Table | Format::Wide => out.text(&table(&view))?,
+                OutputFormat::Table | OutputFormat::Wide => out.text(&table(&view))?,
             }
             if view.blobs.len() == BLOBS_LISTED_MAX {
-                Progress::stderr()
+                ProgressReporter::stderr()
                     .notice(&format!("a list has at most {BLOBS_LISTED_MAX} blobs; the size is that of all"));
             }
         }
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 fn table(view: &BlobsView) -> String {
@@ -67,7 +67,7 @@ fn table(view: &BlobsView) -> String {
     text
 }
 
-pub(super) async fn put(place: &Place, path: &Path) -> Result<BlobView, CliError> {
+pub(super) async fn put(place: &NodePaths, path: &Path) -> Result<BlobView, CliError> {
     let unread = |error: &io::Error| CliError::file("read", path.display(), error);
     if path.as_os_str() == "-" {
         let unread = |error: &io::Error| CliError::file("read", "standard input", error);
@@ -90,7 +90,7 @@ pub(super) async fn put(place: &Place, path: &Path) -> Result<BlobView, CliError
     stored.map_err(|error| CliError::transfer(error, unread))
 }
 
-async fn get(place: &Place, hash: &str, file: Option<PathBuf>) -> Result<(), CliError> {
+async fn get(place: &NodePaths, hash: &str, file: Option<PathBuf>) -> Result<(), CliError> {
     let Some(path) = file else {
         let unwritten = |error: &io::Error| CliError::output("standard output", error);
         let done = download(&place.socket, hash, &mut tokio::io::stdout()).await;
@@ -113,8 +113,8 @@ async fn get(place: &Place, hash: &str, file: Option<PathBuf>) -> Result<(), Cli
         if path.parent().is_some_and(|dir| !dir.as_os_str().is_empty() && !dir.exists()) {
             return Err(unwritten(&io::ErrorKind::NotFound.into()));
         }
-        let draft = Draft::fetch(&path, async |sink| download(&place.socket, hash, sink).await).await?;
-        draft.place(&path, WriteMethod::Overwrite, Attributes::default()).map_err(|error| unwritten(&error))
+        let draft = TempDownload::fetch(&path, async |sink| download(&place.socket, hash, sink).await).await?;
+        draft.place(&path, WriteMethod::Overwrite, FileAttributes::default()).map_err(|error| unwritten(&error))
     })
     .await
 }

@@ -2,10 +2,10 @@
 
 use crate::api::model::CancelledView;
 use crate::cli::args::CancelArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::Output;
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::FormatPrinter;
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::cli::watch::is_end;
 use crate::model::routes::{CANCEL, RESULT, ResultQuery};
 use rc_scheduler::Status;
@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 /// take longer.
 const CONFIRM: Duration = Duration::from_secs(1);
 
-pub(super) async fn cancel(place: &Place, args: CancelArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn cancel(place: &NodePaths, args: CancelArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     let mut done = Vec::new();
     let mut failed = Vec::new();
     for id in &args.ids {
@@ -28,9 +28,9 @@ pub(super) async fn cancel(place: &Place, args: CancelArgs) -> Result<u8, CliErr
     confirm(&mut session, &mut done).await;
     let ended = |view: &&CancelledView| is_end(view.status()) && view.status() != Some(Status::Cancelled);
     for view in done.iter().filter(ended) {
-        Progress::stderr().notice(&format!("task {} had ended before; nothing was cancelled", view.task_id));
+        ProgressReporter::stderr().notice(&format!("task {} had ended before; nothing was cancelled", view.task_id));
     }
-    let mut output = Output::stdout(args.output.output);
+    let mut output = FormatPrinter::stdout(args.output.output);
     if args.ids.len() == 1 {
         if let Some(error) = failed.pop() {
             return Err(error);
@@ -38,19 +38,19 @@ pub(super) async fn cancel(place: &Place, args: CancelArgs) -> Result<u8, CliErr
         for view in &done {
             output.one(view)?;
         }
-        return Ok(Exit::Ok.code());
+        return Ok(ExitKind::Ok.code());
     }
     output.list(&done)?;
     failed.iter().for_each(CliError::print);
     Ok(match (done.is_empty(), failed.first()) {
-        (_, None) => Exit::Ok.code(),
+        (_, None) => ExitKind::Ok.code(),
         (true, Some(error)) => error.exit.code(),
-        (false, Some(_)) => Exit::SomeFailed.code(),
+        (false, Some(_)) => ExitKind::SomeFailed.code(),
     })
 }
 
 /// Replaces `cancelling` with the final status of tasks that end within the time limit, and explains the rest.
-async fn confirm(session: &mut Session, done: &mut [CancelledView]) {
+async fn confirm(session: &mut NodeSession, done: &mut [CancelledView]) {
     let began = Instant::now();
     for view in done.iter_mut().filter(|view| view.status() == Some(Status::Cancelling)) {
         let left = CONFIRM.saturating_sub(began.elapsed()).as_secs_f64();
@@ -66,6 +66,6 @@ async fn confirm(session: &mut Session, done: &mut [CancelledView]) {
             1 => "the task ends as soon as its device has stopped it".to_owned(),
             _ => format!("{open} tasks end as soon as their devices have stopped them"),
         };
-        Progress::stderr().notice(&notice);
+        ProgressReporter::stderr().notice(&notice);
     }
 }

@@ -3,9 +3,9 @@
 
 use crate::api::model::AcceptedView;
 use crate::base::names::is_same;
-use crate::cli::error::{CliError, Exit};
+use crate::cli::error::{CliError, ExitKind};
 use crate::cli::request;
-use crate::cli::session::Session;
+use crate::cli::session::NodeSession;
 use crate::cli::watch::waits_for_device;
 use crate::model::catalog::{CatalogKind, NewEntry};
 use crate::model::routes::{CANCEL, SUBMIT, TASKS, TaskListQuery};
@@ -18,7 +18,7 @@ pub(super) struct ListedEntry {
 }
 
 /// The entries of a kind, newest first.
-pub(super) async fn list<K: CatalogKind>(session: &mut Session) -> Result<Vec<ListedEntry>, CliError> {
+pub(super) async fn list<K: CatalogKind>(session: &mut NodeSession) -> Result<Vec<ListedEntry>, CliError> {
     let query =
         TaskListQuery { open_of: Some(K::TASK_TYPE.to_owned()), limit: Some(1_000), ..TaskListQuery::default() };
     let open = session.client.call(TASKS.call().query(&query)).await?;
@@ -33,7 +33,7 @@ pub(super) async fn list<K: CatalogKind>(session: &mut Session) -> Result<Vec<Li
 
 /// The entries of a name, newest first. If there is none, `missing` is the message of the error.
 pub(super) async fn versions<K: CatalogKind>(
-    session: &mut Session,
+    session: &mut NodeSession,
     name: &str,
     missing: String,
 ) -> Result<Vec<ListedEntry>, CliError> {
@@ -41,14 +41,14 @@ pub(super) async fn versions<K: CatalogKind>(
         list::<K>(session).await?.into_iter().partition(|entry| is_same(&entry.name, name));
     if named.is_empty() {
         let hint = K::unknown_name_hint(name, others.iter().map(|entry| entry.name.as_str()));
-        return Err(CliError::new(Exit::NotFound, missing, String::new(), hint));
+        return Err(CliError::new(ExitKind::NotFound, missing, String::new(), hint));
     }
     Ok(named)
 }
 
 /// Stores an entry, and then removes the older ones of its name.
 pub(super) async fn put<K: CatalogKind>(
-    session: &mut Session,
+    session: &mut NodeSession,
     entry: &NewEntry<'_, K>,
 ) -> Result<AcceptedView, CliError> {
     let mut older = list::<K>(session).await?;
@@ -60,7 +60,7 @@ pub(super) async fn put<K: CatalogKind>(
 }
 
 /// Removes entries.
-pub(super) async fn remove(session: &mut Session, entries: Vec<ListedEntry>) -> Result<(), CliError> {
+pub(super) async fn remove(session: &mut NodeSession, entries: Vec<ListedEntry>) -> Result<(), CliError> {
     for entry in entries {
         session.client.call(CANCEL.of(&entry.task_id)).await?;
     }

@@ -1,12 +1,12 @@
 //! `completions`: prints a shell completion script.
 
-use crate::cli::error::{CliError, Exit};
+use crate::cli::error::{CliError, ExitKind};
 use crate::cli::grammar;
-use crate::cli::output::{Format, Output};
+use crate::cli::output::{FormatPrinter, OutputFormat};
 
 pub(super) fn completions(shell: clap_complete::Shell) -> Result<u8, CliError> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut grammar(), "rc-node", &mut script);
-    Output::stdout(Format::Table).text(&String::from_utf8_lossy(&script))?;
-    Ok(Exit::Ok.code())
+    FormatPrinter::stdout(OutputFormat::Table).text(&String::from_utf8_lossy(&script))?;
+    Ok(ExitKind::Ok.code())
 }

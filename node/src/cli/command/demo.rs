@@ -4,13 +4,13 @@ mod nodes;
 
 use crate::api::model::{AcceptedView, DeviceState, PeerView};
 use crate::cli::args::DemoArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::interrupt::Interrupt;
-use crate::cli::output::{Format, Output};
-use crate::client::Client;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::interrupt::InterruptListener;
+use crate::cli::output::{FormatPrinter, OutputFormat};
+use crate::client::ApiClient;
 use crate::model::routes::{PEERS, RESULT, ResultQuery, SUBMIT};
 use crate::plan::request::TaskRequest;
-use nodes::{NAMES, Nodes};
+use nodes::{DemoCluster, NAMES};
 use rc_scheduler::Status;
 use serde_json::json;
 use std::io::Stdout;
@@ -21,18 +21,18 @@ const MEET_TIME_MAX: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(200);
 
 pub(super) async fn demo(args: DemoArgs) -> Result<u8, CliError> {
-    let mut interrupt = Interrupt::arm()?;
-    let mut nodes = Nodes::new()?;
+    let mut interrupt = InterruptListener::arm()?;
+    let mut nodes = DemoCluster::new()?;
     let answer = tokio::select! {
         answer = story(&mut nodes, args.keep) => answer,
-        () = interrupt.hit() => Ok(Exit::Interrupted.code()),
+        () = interrupt.hit() => Ok(ExitKind::Interrupted.code()),
     };
     nodes.stop().await;
     answer
 }
 
-async fn story(nodes: &mut Nodes, keep: bool) -> Result<u8, CliError> {
-    let mut out = Output::stdout(Format::Table);
+async fn story(nodes: &mut DemoCluster, keep: bool) -> Result<u8, CliError> {
+    let mut out = FormatPrinter::stdout(OutputFormat::Table);
     out.text("Starting three nodes on this device, each with its own data directory …\n")?;
     nodes.start(0, None).await?;
     let ticket = nodes.ticket().await?;
@@ -68,10 +68,10 @@ async fn story(nodes: &mut Nodes, keep: bool) -> Result<u8, CliError> {
         std::future::pending::<()>().await;
     }
     out.text("\nDone; the demo has removed its files. On your own devices:\n  rc-node            start a node\n  rc-node invite     show three words that let the next device join\n")?;
-    Ok(if failed { Exit::Failed.code() } else { Exit::Ok.code() })
+    Ok(if failed { ExitKind::Failed.code() } else { ExitKind::Ok.code() })
 }
 
-async fn results(client: &mut Client, ids: &[String], out: &mut Output<Stdout>) -> Result<bool, CliError> {
+async fn results(client: &mut ApiClient, ids: &[String], out: &mut FormatPrinter<Stdout>) -> Result<bool, CliError> {
     let mut views = Vec::new();
     for id in ids {
         views.push(client.call(RESULT.of(id).query(&ResultQuery { wait: Some(60.0) })).await?);
@@ -80,13 +80,13 @@ async fn results(client: &mut Client, ids: &[String], out: &mut Output<Stdout>) 
     Ok(views.iter().any(|view| view.status() != Some(Status::Completed)))
 }
 
-async fn submit(client: &mut Client, task_type: &str, payload: serde_json::Value) -> Result<AcceptedView, CliError> {
+async fn submit(client: &mut ApiClient, task_type: &str, payload: serde_json::Value) -> Result<AcceptedView, CliError> {
     let body = json!(TaskRequest::new(task_type, &payload)).to_string();
     Ok(client.call(SUBMIT.call().body(body.into_bytes())).await?)
 }
 
 /// Waits until every node sees all others as idle and knows their capabilities.
-async fn meet(nodes: &mut Nodes) -> Result<Vec<PeerView>, CliError> {
+async fn meet(nodes: &mut DemoCluster) -> Result<Vec<PeerView>, CliError> {
     let everyone = async {
         loop {
             let mut seen = Vec::new();

@@ -13,16 +13,16 @@ mod work;
 
 use crate::api::model::{ClusterView, PeerView};
 use crate::cli::args::DoctorArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Format, Output, Style};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
-use crate::config::Layer;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat, OutputStyle};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
+use crate::config::SettingsLayer;
 use crate::device::identity;
 use crate::model::routes::{CHECKUP, CLUSTER, PEERS};
 pub(super) use devices::{DUPLICATE, ONE_EACH};
-use facts::{Facts, Firewall};
-use finding::Finding;
+use facts::{DoctorInputs, FirewallKind};
+use finding::DoctorFinding;
 use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -30,26 +30,26 @@ use tokio::time::timeout;
 /// Time for the node to answer; the other devices take some seconds if they cannot connect to this one.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(20);
 
-pub(super) async fn doctor(place: &Place, args: DoctorArgs) -> Result<u8, CliError> {
-    let mut progress = Progress::terminal_only();
+pub(super) async fn doctor(place: &NodePaths, args: DoctorArgs) -> Result<u8, CliError> {
+    let mut progress = ProgressReporter::terminal_only();
     progress.tell("asking the other devices", "");
     let (written, free) = (here::write(&place.data_dir), here::free_bytes(&place.data_dir));
     let mut found: Vec<_> = here::disk(&place.data_dir, written, free).into_iter().collect();
     let facts = match timeout(ANSWER_TIME_MAX, ask(place)).await {
         Ok(Ok(facts)) => Some(facts),
-        Ok(Err(error)) if error.exit == Exit::NoDaemon => {
+        Ok(Err(error)) if error.exit == ExitKind::NoDaemon => {
             found.insert(0, stopped(place));
             found.extend(alone(place));
             None
         }
         Ok(Err(error)) => {
             let cause = format!("the node on this device does not work: {}: {}", error.what, error.why);
-            found.insert(0, Finding::problem("node", cause, "stop it and start it again; its log says more"));
+            found.insert(0, DoctorFinding::problem("node", cause, "stop it and start it again; its log says more"));
             None
         }
         Err(_) => {
             let cause = format!("the node on this device does not answer within {} s", ANSWER_TIME_MAX.as_secs());
-            found.insert(0, Finding::problem("node", cause, "stop it and start it again; its log says more"));
+            found.insert(0, DoctorFinding::problem("node", cause, "stop it and start it again; its log says more"));
             None
         }
     };
@@ -61,11 +61,11 @@ pub(super) async fn doctor(place: &Place, args: DoctorArgs) -> Result<u8, CliErr
     progress.clear();
     print(&found, facts.as_ref(), args.output.output)?;
     let is_well = !found.iter().any(|finding| finding.problem);
-    Ok(if is_well { Exit::Ok } else { Exit::Failed }.code())
+    Ok(if is_well { ExitKind::Ok } else { ExitKind::Failed }.code())
 }
 
 /// The findings about a running node, from it and from the other devices.
-fn findings(facts: &Facts) -> Vec<Finding> {
+fn findings(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     match devices::membership(facts) {
         // Everything else follows from that.
         Some(out) => vec![out],
@@ -73,36 +73,40 @@ fn findings(facts: &Facts) -> Vec<Finding> {
     }
 }
 
-async fn ask(place: &Place) -> Result<Facts, CliError> {
-    let mut session = Session::daemon(place).await?;
+async fn ask(place: &NodePaths) -> Result<DoctorInputs, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     let checkup = session.client.call(CHECKUP.call()).await?;
     let status = session.client.call(CLUSTER.call()).await?;
     let peers = session.client.call(PEERS.call()).await?;
-    Ok(Facts { status, peers, checkup, firewall: Firewall::find() })
+    Ok(DoctorInputs { status, peers, checkup, firewall: FirewallKind::find() })
 }
 
-fn stopped(place: &Place) -> Finding {
+fn stopped(place: &NodePaths) -> DoctorFinding {
     let start = place.start();
     let advice = format!("start it with `{start}`, or at every boot with `rc-node service install`");
-    Finding::problem("node", "no node runs on this device, so the others do not see it and it gets no work", advice)
+    DoctorFinding::problem(
+        "node",
+        "no node runs on this device, so the others do not see it and it gets no work",
+        advice,
+    )
 }
 
 /// Findings that need no node.
-fn alone(place: &Place) -> Vec<Finding> {
+fn alone(place: &NodePaths) -> Vec<DoctorFinding> {
     let mut found = Vec::new();
     if !identity::has_cluster(&place.data_dir) {
         let cause = "this device has not joined a cluster yet, and would start one of its own";
         let advice = "to join one, run `rc-node invite` on one of its devices, and `rc-node join` here";
-        found.push(Finding::note("membership", cause, advice));
+        found.push(DoctorFinding::note("membership", cause, advice));
     }
-    match place.settings(Layer::default()) {
+    match place.settings(SettingsLayer::default()) {
         Ok(settings) => {
             let port =
                 settings.node.listen.iter().find_map(|address| address.to_string().rsplit('/').next()?.parse().ok());
-            found.extend(network::firewall_hint(Firewall::find(), port.filter(|port| *port > 0)));
+            found.extend(network::firewall_hint(FirewallKind::find(), port.filter(|port| *port > 0)));
         }
         Err(error) => {
-            found.push(Finding::problem(
+            found.push(DoctorFinding::problem(
                 "settings",
                 format!("a node cannot start here: {}: {}", error.what, error.why),
                 error.hint,
@@ -112,17 +116,17 @@ fn alone(place: &Place) -> Vec<Finding> {
     found
 }
 
-fn print(found: &[Finding], facts: Option<&Facts>, format: Format) -> Result<(), CliError> {
-    let mut output = Output::stdout(format);
+fn print(found: &[DoctorFinding], facts: Option<&DoctorInputs>, format: OutputFormat) -> Result<(), CliError> {
+    let mut output = FormatPrinter::stdout(format);
     match format {
-        Format::Json => return output.json(&found),
-        Format::Jsonl => return found.iter().try_for_each(|finding| output.json(finding)),
-        Format::Id => {
+        OutputFormat::Json => return output.json(&found),
+        OutputFormat::Jsonl => return found.iter().try_for_each(|finding| output.json(finding)),
+        OutputFormat::Id => {
             return output.text(&found.iter().map(|finding| format!("{}\n", finding.check)).collect::<String>());
         }
-        Format::Table | Format::Wide => {}
+        OutputFormat::Table | OutputFormat::Wide => {}
     }
-    let style = Style::of_stdout();
+    let style = OutputStyle::of_stdout();
     let mut text: String = found.iter().map(|finding| finding.text(&style)).collect();
     if let Some(facts) = facts.filter(|_| !found.iter().any(|finding| finding.problem)) {
         let online = facts.others().filter(|peer| peer.answers()).count();
@@ -138,9 +142,9 @@ fn print(found: &[Finding], facts: Option<&Facts>, format: Format) -> Result<(),
 }
 
 /// Points to `doctor` below a table on a terminal.
-pub(super) fn point(format: Format, is_wrong: bool) {
-    if is_wrong && matches!(format, Format::Table | Format::Wide) && std::io::stdout().is_terminal() {
-        Progress::terminal_only().notice("not all is well: `rc-node doctor` says why, and what to do");
+pub(super) fn point(format: OutputFormat, is_wrong: bool) {
+    if is_wrong && matches!(format, OutputFormat::Table | OutputFormat::Wide) && std::io::stdout().is_terminal() {
+        ProgressReporter::terminal_only().notice("not all is well: `rc-node doctor` says why, and what to do");
     }
 }
 

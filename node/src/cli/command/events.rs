@@ -3,10 +3,10 @@
 use super::register::notice_mistyped;
 use crate::api::model::EventView;
 use crate::cli::args::EventsArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Cell, Format, Output, Paint, Row, Style};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::client::ClientError;
 use crate::model::reasons::words_or;
 use crate::model::routes::{EVENTS, EventsQuery};
@@ -18,10 +18,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 const NONE: &str = "no events to show: a node records events while somebody follows them, and for ten \
                     minutes after that\nto follow them: rc-node events -f";
 
-pub(super) async fn events(place: &Place, args: EventsArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn events(place: &NodePaths, args: EventsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     notice_mistyped(&mut session, args.task_type.as_deref()).await?;
-    let mut output = Output::stdout(args.output.output);
+    let mut output = FormatPrinter::stdout(args.output.output);
     let (mut last, mut away, mut received) = (None, false, false);
     loop {
         let mut broken = None;
@@ -36,7 +36,7 @@ pub(super) async fn events(place: &Place, args: EventsArgs) -> Result<u8, CliErr
             let printed = match serde_json::from_slice::<EventView>(json) {
                 Ok(view) => print(&mut output, &view),
                 Err(error) => {
-                    Err(CliError::new(Exit::Failed, "cannot understand the node's answer", error.to_string(), ""))
+                    Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", error.to_string(), ""))
                 }
             };
             broken = printed.err();
@@ -51,14 +51,14 @@ pub(super) async fn events(place: &Place, args: EventsArgs) -> Result<u8, CliErr
             answer if !args.follow => {
                 answer?;
                 if !received {
-                    Progress::stderr().notice(NONE);
+                    ProgressReporter::stderr().notice(NONE);
                 }
-                return Ok(Exit::Ok.code());
+                return Ok(ExitKind::Ok.code());
             }
             _ => {}
         }
         if !std::mem::replace(&mut away, true) {
-            Progress::stderr().notice("lost the connection to the node; waiting for it to come back");
+            ProgressReporter::stderr().notice("lost the connection to the node; waiting for it to come back");
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -75,35 +75,35 @@ fn query(args: &EventsArgs, last_event_id: Option<String>) -> EventsQuery {
     }
 }
 
-fn print<W: std::io::Write>(output: &mut Output<W>, view: &EventView) -> Result<(), CliError> {
+fn print<W: std::io::Write>(output: &mut FormatPrinter<W>, view: &EventView) -> Result<(), CliError> {
     match output.format() {
-        Format::Id if view.task_id.is_none() => Ok(()),
+        OutputFormat::Id if view.task_id.is_none() => Ok(()),
         _ => output.lines(&[view]),
     }
 }
 
-impl Row for EventView {
+impl TableRow for EventView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["AT", "EVENT", "TASK", "TYPE", "DEVICE", "NOTE"], &[]);
     fn id(&self) -> String {
         self.task_id.clone().unwrap_or_default()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let paint = match self.event.as_str() {
-            "on_complete" | "peer.up" => Paint::Good,
-            "on_start" | "on_progress" => Paint::Busy,
-            "on_error" | "alert" | "peer.lost" | "gap" => Paint::Bad,
-            _ => Paint::Plain,
+            "on_complete" | "peer.up" => ColourRole::Good,
+            "on_start" | "on_progress" => ColourRole::Busy,
+            "on_error" | "alert" | "peer.lost" | "gap" => ColourRole::Bad,
+            _ => ColourRole::Plain,
         };
         // Show the time only; these events are recent.
         let time = self.at.as_deref().and_then(|at| at.split_once('T')).map(|(_, time)| time);
         vec![
-            Cell::some(time),
-            Cell { text: format!("{:<12}", self.event), paint },
-            Cell::some(self.task_id.as_ref()),
-            Cell::some(self.task_type.as_ref()),
-            Cell::some(self.device.as_ref().map(|device| format!("on {device}"))),
-            Cell::new(note(self)),
+            StyledCell::some(time),
+            StyledCell { text: format!("{:<12}", self.event), paint },
+            StyledCell::some(self.task_id.as_ref()),
+            StyledCell::some(self.task_type.as_ref()),
+            StyledCell::some(self.device.as_ref().map(|device| format!("on {device}"))),
+            StyledCell::new(note(self)),
         ]
     }
 }

@@ -9,21 +9,21 @@ use super::result::{command_output, failure, print_streams};
 use super::submit::{send, warn_no_fit};
 use crate::api::model::{AcceptedView, ResultView};
 use crate::cli::args::ExecArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::files::{Files, OutputFiles, Saver, patterns};
-use crate::cli::interrupt::Interrupt;
-use crate::cli::logs::{self, Seen};
-use crate::cli::output::{Format, Output};
-use crate::cli::progress::Progress;
-use crate::cli::request::{self, Body, Object};
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::files::{CommandFiles, FileSaver, OutputFiles, patterns};
+use crate::cli::interrupt::InterruptListener;
+use crate::cli::logs::{self, PrintedLog};
+use crate::cli::output::{FormatPrinter, OutputFormat};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::request::{self, RawObject, RequestBody};
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::cli::system;
-use crate::cli::watch::{self, Ended, Limits, NO_FIT_AFTER, NoFitReason, WatchedState, fits_nowhere};
-use crate::client::Client;
+use crate::cli::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome, WatchedState, fits_nowhere};
+use crate::client::ApiClient;
 use crate::model::command_payload::CommandPayload;
 use crate::model::routes::CANCEL;
 use crate::plan::request::TaskRequest;
-use choice::{Choice, ask};
+use choice::{InterruptChoice, ask};
 use rc_scheduler::{ErrorClass, Status};
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -38,19 +38,19 @@ pub(super) fn awaited_command(payload: &CommandPayload<'_>) -> TaskRequest {
     task
 }
 
-pub(super) async fn exec(place: &Place, args: ExecArgs) -> Result<u8, CliError> {
+pub(super) async fn exec(place: &NodePaths, args: ExecArgs) -> Result<u8, CliError> {
     if args.terminal {
         let hint = "leave out -t; -i passes standard input to the command";
         return Err(CliError::usage("a command runs without a terminal, possibly on another device", hint));
     }
     let began = SystemTime::now();
-    let mut files = Files::open(&args.files, args.input)?;
+    let mut files = CommandFiles::open(&args.files, args.input)?;
     // Check the request before starting or uploading anything.
     request::of_object(&task(&args, &files)?)?;
     let session = match args.detach {
         // The task goes on without this process, so the node has to, too.
-        true => Session::daemon(place).await,
-        false => Session::daemon_or_embedded(place, true).await,
+        true => NodeSession::daemon(place).await,
+        false => NodeSession::daemon_or_embedded(place, true).await,
     };
     let mut session = session.map_err(ours)?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
@@ -69,7 +69,7 @@ pub(super) async fn exec(place: &Place, args: ExecArgs) -> Result<u8, CliError> 
         let is_unchanged = |path: &&PathBuf| path.metadata().is_ok_and(|about| system::changed_at(&about) < began);
         for path in unsent.iter().filter(is_unchanged).filter(|_| code == 0) {
             let notice = format!("rc-node: the command names {}, which does not go along without --in", path.display());
-            Progress::stderr().notice(&notice);
+            ProgressReporter::stderr().notice(&notice);
         }
         Ok(code)
     };
@@ -81,8 +81,8 @@ pub(super) async fn exec(place: &Place, args: ExecArgs) -> Result<u8, CliError> 
 /// Invalid arguments keep their own exit code; everything else is rc-node's failure, not the command's.
 pub(super) fn ours(error: CliError) -> CliError {
     match error.exit {
-        Exit::Usage => error,
-        _ => error.with_exit(Exit::ExecOurs),
+        ExitKind::Usage => error,
+        _ => error.with_exit(ExitKind::ExecOurs),
     }
 }
 
@@ -91,7 +91,7 @@ fn command(args: &ExecArgs) -> CommandPayload<'static> {
     CommandPayload { cwd: args.cwd.clone().into(), ..CommandPayload::of_argv(args.argv.clone()) }
 }
 
-fn task(args: &ExecArgs, files: &Files) -> Result<Object, CliError> {
+fn task(args: &ExecArgs, files: &CommandFiles) -> Result<RawObject, CliError> {
     let mut payload = command(args);
     files.apply(&mut payload, args.task.idempotency_key.is_some())?;
     let mut task = awaited_command(&payload);
@@ -107,22 +107,22 @@ fn task(args: &ExecArgs, files: &Files) -> Result<Object, CliError> {
 }
 
 async fn run(
-    place: &Place,
-    session: &mut Session,
-    body: Body,
+    place: &NodePaths,
+    session: &mut NodeSession,
+    body: RequestBody,
     args: &ExecArgs,
     began: SystemTime,
 ) -> Result<u8, CliError> {
-    let interrupt = Interrupt::arm()?;
+    let interrupt = InterruptListener::arm()?;
     let accepted = send(session, body, None).await?;
     let Some(accepted) = accepted.first() else {
-        return Ok(Exit::ExecOurs.code());
+        return Ok(ExitKind::ExecOurs.code());
     };
     if args.detach {
         return detached(accepted);
     }
     let reads_terminal = args.input || args.files.stdin.as_ref().is_some_and(|file| file == "-");
-    let watched = Watched {
+    let watched = WatchedCommand {
         id: &accepted.task_id,
         own: Some((args, began)),
         // A node in this process ends with it.
@@ -139,16 +139,20 @@ async fn run(
 /// Prints the id of a command that nobody watches.
 fn detached(accepted: &AcceptedView) -> Result<u8, CliError> {
     let id = &accepted.task_id;
-    Output::stdout(Format::Table).text(&format!("{id}\n"))?;
+    FormatPrinter::stdout(OutputFormat::Table).text(&format!("{id}\n"))?;
     if !fits_nowhere(accepted.status(), accepted.reason.as_deref()) {
-        return Ok(Exit::Ok.code());
+        return Ok(ExitKind::Ok.code());
     }
-    warn_no_fit(id, &NoFitReason::new(accepted.cause.as_ref(), accepted.detail.as_ref()), &mut Progress::stderr());
-    Ok(Exit::NoFit.code())
+    warn_no_fit(
+        id,
+        &NoFitReason::new(accepted.cause.as_ref(), accepted.detail.as_ref()),
+        &mut ProgressReporter::stderr(),
+    );
+    Ok(ExitKind::NoFit.code())
 }
 
 /// A command that is watched.
-pub(super) struct Watched<'a> {
+pub(super) struct WatchedCommand<'a> {
     pub(super) id: &'a str,
     /// How and when it was started, if this process did that. Then it also ends with this process.
     pub(super) own: Option<(&'a ExecArgs, SystemTime)>,
@@ -157,8 +161,8 @@ pub(super) struct Watched<'a> {
 }
 
 /// How watching a command ended.
-enum Left {
-    Ended(Ended),
+enum ExecOutcome {
+    Ended(WaitOutcome),
     /// The user left it running.
     Detached,
     /// The reader of its output is gone.
@@ -167,30 +171,30 @@ enum Left {
 
 /// Prints a command's output from the beginning, waits for its end, and returns its exit code.
 pub(super) async fn see_through(
-    place: &Place,
-    session: &mut Session,
-    watched: &Watched<'_>,
-    mut interrupt: Interrupt,
+    place: &NodePaths,
+    session: &mut NodeSession,
+    watched: &WatchedCommand<'_>,
+    mut interrupt: InterruptListener,
 ) -> Result<u8, CliError> {
     let (id, args) = (watched.id, watched.own.map(|(args, _)| args));
-    let mut progress = Progress::terminal_only();
+    let mut progress = ProgressReporter::terminal_only();
     let mut client = session.client.another();
     let (left, seen) = attend(session, &mut client, watched, &mut interrupt, &mut progress).await?;
     let broken = seen.broken.clone();
     let own = args.is_some();
     match left {
-        Left::Unread => {
+        ExecOutcome::Unread => {
             if own {
                 cancel(session, id).await;
             }
             match broken {
                 // A full disk, for example: the command's output would be lost.
-                Some(error) if error.exit != Exit::Ok => Err(error),
+                Some(error) if error.exit != ExitKind::Ok => Err(error),
                 // The reader of the output is gone; end as a program does on a closed pipe.
-                _ => Ok(Exit::BrokenPipe.code()),
+                _ => Ok(ExitKind::BrokenPipe.code()),
             }
         }
-        Left::Ended(Ended::Settled(view)) => {
+        ExecOutcome::Ended(WaitOutcome::Settled(view)) => {
             let finished = finish(&session.client, &view, &seen).await;
             if let Some(args) = args.filter(|_| view.status() != Some(Status::Completed)) {
                 let code = finished.as_ref().ok().copied();
@@ -201,12 +205,12 @@ pub(super) async fn see_through(
             let code = finished?;
             if let Some((args, began)) = watched.own {
                 let outs = patterns(&args.files.outs);
-                let saver = Saver::new(place, !args.backup.no_backup).of_own(&outs, began);
+                let saver = FileSaver::new(place, !args.backup.no_backup).of_own(&outs, began);
                 // An error of ours must not look like the command's own exit code.
                 let hint = format!("to fetch the files again: rc-node result {id} --out DIR");
                 let ours = |error: CliError| {
                     let why = [error.why, error.hint].join("; ").trim_matches([';', ' ']).to_owned();
-                    CliError::new(Exit::ExecOurs, error.what, why, hint.clone())
+                    CliError::new(ExitKind::ExecOurs, error.what, why, hint.clone())
                 };
                 tokio::select! {
                     saved = saver.save(session.client.another(), &view, Path::new(".")) => saved.map_err(ours)?,
@@ -218,32 +222,32 @@ pub(super) async fn see_through(
                 saver.end().map_err(ours)?;
             } else if OutputFiles::of(view.result.as_deref()).blobs().next().is_some() {
                 let notice = format!("rc-node: the command left files; to fetch them: rc-node result {id} --out DIR");
-                Progress::stderr().notice(&notice);
+                ProgressReporter::stderr().notice(&notice);
             }
             match broken {
-                Some(error) if error.exit != Exit::Ok => Err(error),
+                Some(error) if error.exit != ExitKind::Ok => Err(error),
                 _ => Ok(code),
             }
         }
-        Left::Ended(
-            Ended::NoFit(NoFitReason { words: why, .. }) | Ended::TimedOut(WatchedState { words: why, .. }),
+        ExecOutcome::Ended(
+            WaitOutcome::NoFit(NoFitReason { words: why, .. }) | WaitOutcome::TimedOut(WatchedState { words: why, .. }),
         ) => {
             let hint = advice(session, id).await;
             cancel(session, id).await;
-            Err(CliError::new(Exit::ExecOurs, "no device can run this command; it was cancelled", why, hint))
+            Err(CliError::new(ExitKind::ExecOurs, "no device can run this command; it was cancelled", why, hint))
         }
-        Left::Ended(Ended::Interrupted) if own || (watched.asks && is_asked(&interrupt)) => {
+        ExecOutcome::Ended(WaitOutcome::Interrupted) if own || (watched.asks && is_asked(&interrupt)) => {
             progress.notice("rc-node: cancelling the command");
             cancel(session, id).await;
             Ok(interrupt.code())
         }
-        Left::Ended(Ended::Interrupted) => {
+        ExecOutcome::Ended(WaitOutcome::Interrupted) => {
             progress.notice(&still_running(id));
             Ok(interrupt.code())
         }
-        Left::Detached => {
+        ExecOutcome::Detached => {
             progress.notice(&still_running(id));
-            Ok(Exit::Ok.code())
+            Ok(ExitKind::Ok.code())
         }
     }
 }
@@ -253,41 +257,41 @@ fn still_running(id: &str) -> String {
 }
 
 /// Whether a signal came from a person who can answer a question.
-fn is_asked(interrupt: &Interrupt) -> bool {
+fn is_asked(interrupt: &InterruptListener) -> bool {
     let is_terminal = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
-    is_terminal && interrupt.code() == Exit::Interrupted.code()
+    is_terminal && interrupt.code() == ExitKind::Interrupted.code()
 }
 
 /// Waits for the command's end, or until the user has had enough of it.
 async fn until_end(
-    client: &mut Client,
-    watched: &Watched<'_>,
-    interrupt: &mut Interrupt,
-    progress: &mut Progress,
-) -> Result<Left, CliError> {
-    let limits = Limits { timeout: None, no_fit_after: watched.own.map(|_| NO_FIT_AFTER) };
+    client: &mut ApiClient,
+    watched: &WatchedCommand<'_>,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> Result<ExecOutcome, CliError> {
+    let limits = WaitLimits { timeout: None, no_fit_after: watched.own.map(|_| NO_FIT_AFTER) };
     loop {
         let ended = watch::one(client, watched.id, limits, interrupt, progress).await?;
-        if !matches!(ended, Ended::Interrupted) || !watched.asks || !is_asked(interrupt) {
-            return Ok(Left::Ended(ended));
+        if !matches!(ended, WaitOutcome::Interrupted) || !watched.asks || !is_asked(interrupt) {
+            return Ok(ExecOutcome::Ended(ended));
         }
         match ask(interrupt, progress).await {
-            Choice::Cancel => return Ok(Left::Ended(ended)),
-            Choice::Detach => return Ok(Left::Detached),
-            Choice::GoOn => {}
+            InterruptChoice::Cancel => return Ok(ExecOutcome::Ended(ended)),
+            InterruptChoice::Detach => return Ok(ExecOutcome::Detached),
+            InterruptChoice::GoOn => {}
         }
     }
 }
 
 /// Waits for the command's end and prints its output meanwhile.
 async fn attend(
-    session: &mut Session,
-    client: &mut Client,
-    watched: &Watched<'_>,
-    interrupt: &mut Interrupt,
-    progress: &mut Progress,
-) -> Result<(Left, Seen), CliError> {
-    let mut seen = Seen::for_command();
+    session: &mut NodeSession,
+    client: &mut ApiClient,
+    watched: &WatchedCommand<'_>,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> Result<(ExecOutcome, PrintedLog), CliError> {
+    let mut seen = PrintedLog::for_command();
     let left = {
         let logged = logs::print(client, watched.id, true, false, &mut seen, progress.share());
         tokio::pin!(logged);
@@ -298,18 +302,18 @@ async fn attend(
         };
         match left {
             // The rest of the output takes as long as the network and its reader need.
-            Some(Left::Ended(Ended::Settled(_))) => tokio::select! {
+            Some(ExecOutcome::Ended(WaitOutcome::Settled(_))) => tokio::select! {
                 _ = logged => left,
-                () = interrupt.hit() => Some(Left::Ended(Ended::Interrupted)),
+                () = interrupt.hit() => Some(ExecOutcome::Ended(WaitOutcome::Interrupted)),
             },
             left => left,
         }
     };
-    if !matches!(left, Some(Left::Ended(Ended::Interrupted) | Left::Detached)) {
+    if !matches!(left, Some(ExecOutcome::Ended(WaitOutcome::Interrupted) | ExecOutcome::Detached)) {
         seen.written().await;
     }
     let left = match left {
-        None if seen.broken.is_some() => Left::Unread,
+        None if seen.broken.is_some() => ExecOutcome::Unread,
         None => until_end(&mut session.client, watched, interrupt, progress).await?,
         Some(left) => left,
     };
@@ -317,28 +321,28 @@ async fn attend(
 }
 
 /// Cancels the task, because nothing waits for it any more.
-async fn cancel(session: &Session, id: &str) {
+async fn cancel(session: &NodeSession, id: &str) {
     if let Err(error) = session.client.another().call(CANCEL.of(id)).await {
         CliError::from(error).print();
     }
 }
 
 /// Prints output that was not printed yet, and returns the exit code.
-async fn finish(client: &Client, view: &ResultView, seen: &Seen) -> Result<u8, CliError> {
+async fn finish(client: &ApiClient, view: &ResultView, seen: &PrintedLog) -> Result<u8, CliError> {
     let left = command_output(view);
     let code = left.as_ref().and_then(|left| left.return_code);
     let is_broken_off = seen.status.is_none() && seen.broken.is_none();
     let missing = match left {
         Some(left) if is_broken_off && !seen.output => {
             let left = left.complete(client).await;
-            print_streams(&mut Output::stdout(Format::Table), &left)?;
+            print_streams(&mut FormatPrinter::stdout(OutputFormat::Table), &left)?;
             left.missing(&view.task_id)
         }
         _ if seen.truncated || (is_broken_off && seen.output) => {
             let why = "a running command keeps only its latest output for readers that come later or pause for long, or \
                        the connection to its device was lost";
             let hint = format!("rc-node result {} prints all that is stored", view.task_id);
-            Some(CliError::new(Exit::ExecOurs, "part of the output is missing", why, hint))
+            Some(CliError::new(ExitKind::ExecOurs, "part of the output is missing", why, hint))
         }
         _ => None,
     };
@@ -348,12 +352,12 @@ async fn finish(client: &Client, view: &ResultView, seen: &Seen) -> Result<u8, C
     let failed_with = |class: ErrorClass| view.error.as_ref().is_some_and(|error| error.class() == Some(class));
     if view.status() == Some(Status::Timeout) || failed_with(ErrorClass::Timeout) {
         failure(view).print();
-        return Ok(Exit::ExecTimeout.code());
+        return Ok(ExitKind::ExecTimeout.code());
     }
     let own_end = view.status() == Some(Status::Completed) || failed_with(ErrorClass::Task);
     match code {
         // Success would hide that output is missing.
-        Some(0) if own_end && missing.is_some() => Ok(Exit::ExecOurs.code()),
+        Some(0) if own_end && missing.is_some() => Ok(ExitKind::ExecOurs.code()),
         Some(code) if own_end => Ok(exit_code(code)),
         _ => Err(failure(view)),
     }
@@ -362,5 +366,5 @@ async fn finish(client: &Client, view: &ResultView, seen: &Seen) -> Result<u8, C
 /// Maps a negative code, which is a signal's number, to 128 + n, as shells do.
 fn exit_code(code: i64) -> u8 {
     let code = if code < 0 { 128 - code } else { code };
-    u8::try_from(code).unwrap_or(Exit::Failed.code())
+    u8::try_from(code).unwrap_or(ExitKind::Failed.code())
 }

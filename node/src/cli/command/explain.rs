@@ -2,35 +2,35 @@
 
 use crate::api::model::{ExplainRowView, ExplainView, OpenAttempt, WouldRunView};
 use crate::cli::args::IdArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Format, Output, Style, columns, shown_lines};
-use crate::cli::session::{Place, Session, next};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat, OutputStyle, columns, shown_lines};
+use crate::cli::session::{NodePaths, NodeSession, next};
 use crate::cli::watch::{is_end, waits_for_device};
 use crate::model::reasons::{ReasonKind, optional_words, words_or};
 use crate::model::routes::EXPLAIN;
 use rc_scheduler::{Reason, Status};
 use std::io::Write;
 
-pub(super) async fn explain(place: &Place, args: IdArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn explain(place: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     let view = session.client.call(EXPLAIN.of(&args.id)).await?;
-    let mut output = Output::stdout(args.output.output);
+    let mut output = FormatPrinter::stdout(args.output.output);
     match output.format() {
-        Format::Json | Format::Jsonl => output.json(&view)?,
-        Format::Id => output.list(&view.rows)?,
-        Format::Table | Format::Wide => print(&mut output, &view)?,
+        OutputFormat::Json | OutputFormat::Jsonl => output.json(&view)?,
+        OutputFormat::Id => output.list(&view.rows)?,
+        OutputFormat::Table | OutputFormat::Wide => print(&mut output, &view)?,
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// Advice for a task that no device can run now: what would make it run, for each device.
-pub(super) async fn advice(session: &mut Session, id: &str) -> String {
+pub(super) async fn advice(session: &mut NodeSession, id: &str) -> String {
     /// Most devices that are listed.
     const SHOWN: usize = 5;
     let other = next("rc-node peers -o wide", "shows what the devices offer");
     // Without an explanation, only the advice is less precise.
     let Ok(view) = session.client.call(EXPLAIN.of(id)).await else { return other };
-    let style = Style::of_stdout();
+    let style = OutputStyle::of_stdout();
     let ways = view
         .rows
         .iter()
@@ -40,14 +40,14 @@ pub(super) async fn advice(session: &mut Session, id: &str) -> String {
 }
 
 /// Prints an explanation as text and a table.
-pub(super) fn print<W: Write>(output: &mut Output<W>, view: &ExplainView) -> Result<(), CliError> {
+pub(super) fn print<W: Write>(output: &mut FormatPrinter<W>, view: &ExplainView) -> Result<(), CliError> {
     output.prose(&shown_lines(&head(view)), 2)?;
     if view.rows.is_empty() {
         return Ok(());
     }
     output.list(&view.rows)?;
-    let wide = output.format() == Format::Wide;
-    let style = Style::of_stdout();
+    let wide = output.format() == OutputFormat::Wide;
+    let style = OutputStyle::of_stdout();
     if !has_ended(view) && (wide || view.chosen.is_none() || waits(view)) {
         let what = if view.chosen.is_some() { "What would let it run elsewhere" } else { "What would make it run" };
         output.prose(&would_run(what, &view.rows, &style), 4)?;
@@ -147,7 +147,7 @@ fn head(view: &ExplainView) -> String {
 }
 
 /// Lists what would make the task run on each device that is not suitable now.
-fn would_run(what: &str, rows: &[ExplainRowView], style: &Style) -> String {
+fn would_run(what: &str, rows: &[ExplainRowView], style: &OutputStyle) -> String {
     let lines: Vec<_> =
         rows.iter().filter_map(|row| Some((&row.device, how(row.would_run.as_ref()?, style)?))).collect();
     if lines.is_empty() {
@@ -160,7 +160,7 @@ fn would_run(what: &str, rows: &[ExplainRowView], style: &Style) -> String {
 }
 
 /// Describes one remedy, e.g. `now, with --min-memory-gb 3`; `None` if nothing helps.
-fn how(would: &WouldRunView, style: &Style) -> Option<String> {
+fn how(would: &WouldRunView, style: &OutputStyle) -> Option<String> {
     if would.never {
         return None;
     }
@@ -177,7 +177,7 @@ fn how(would: &WouldRunView, style: &Style) -> Option<String> {
         }
     }
     if would.remedies.is_empty() {
-        // A node of an older release sends only texts.
+        // A node of an older release sends only strings.
         parts.extend(would.when.iter().map(|what| format!("when {what}")).chain(would.owner.iter().cloned()));
         without.clone_from(&would.flags);
     }
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn remedies_are_short_sentences() {
-        let style = Style::of_stdout();
+        let style = OutputStyle::of_stdout();
         let say = |remedies: &[ReasonKind]| {
             let remedies = remedies.iter().cloned().map(Into::into).collect();
             how(&WouldRunView { remedies, ..WouldRunView::default() }, &style).unwrap()
@@ -227,7 +227,7 @@ mod tests {
         let would =
             r#"{"flags": ["--min-cpu-cores 2"], "when": ["it is heard again"], "owner": ["--allow wasm there"]}"#;
         assert_eq!(
-            how(&serde_json::from_str(would).unwrap(), &Style::of_stdout()).unwrap(),
+            how(&serde_json::from_str(would).unwrap(), &OutputStyle::of_stdout()).unwrap(),
             "--min-cpu-cores 2, when it is heard again and --allow wasm there"
         );
     }

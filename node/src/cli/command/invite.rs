@@ -1,33 +1,33 @@
 //! `invite`: shows three words, a ticket and its QR code. On a terminal all of them, elsewhere only the ticket.
 
 use super::{members, qr};
-use crate::api::Code;
+use crate::api::ErrorCode;
 use crate::cli::args::InviteArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Format, Output, prose_for_stderr};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat, prose_for_stderr};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::client::ClientError;
 use crate::model::routes::{END_INVITATION, INVITATION, INVITE, InviteRequest, OPEN_INVITATION};
 use crate::node::invitations::InvitationReport;
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
 
-pub(super) async fn invite(place: &Place, args: InviteArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn invite(place: &NodePaths, args: InviteArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     if args.end {
         let ended = session.client.call(END_INVITATION.call()).await?;
         let notice = if ended.is_some() { "the invitation has ended" } else { "no invitation was open" };
-        Progress::stderr().notice(notice);
-        return Ok(Exit::Ok.code());
+        ProgressReporter::stderr().notice(notice);
+        return Ok(ExitKind::Ok.code());
     }
     let invited = open(&mut session, &args).await?;
     // The ticket of a cluster that is not certified is valid for ever and for any number of devices.
     let is_limited = args.devices.is_some() || args.time.is_some();
     let only_words = args.words || is_limited && !std::io::stderr().is_terminal();
     if let (true, Some(invited)) = (only_words, &invited) {
-        Output::stdout(Format::Table).text(&format!("{}\n", invited.words))?;
-        return Ok(Exit::Ok.code());
+        FormatPrinter::stdout(OutputFormat::Table).text(&format!("{}\n", invited.words))?;
+        return Ok(ExitKind::Ok.code());
     }
     let ticket = match &invited {
         Some(invited) => invited.ticket.clone(),
@@ -54,9 +54,9 @@ pub(super) async fn invite(place: &Place, args: InviteArgs) -> Result<u8, CliErr
         // The ticket itself follows on stdout, so a failure here does not matter.
         let _ = std::io::stderr().lock().write_all(text.as_bytes());
     }
-    Output::stdout(Format::Table).text(&format!("{ticket}\n"))?;
+    FormatPrinter::stdout(OutputFormat::Table).text(&format!("{ticket}\n"))?;
     members::warn_of_one_member(&mut session).await;
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// The words, with who can use them and how.
@@ -74,11 +74,13 @@ fn describe(invited: &InvitationReport) -> String {
 }
 
 /// Opens an invitation, or finds the one that is open. `None` if the node runs an older version, which only has tickets.
-async fn open(session: &mut Session, args: &InviteArgs) -> Result<Option<InvitationReport>, CliError> {
+async fn open(session: &mut NodeSession, args: &InviteArgs) -> Result<Option<InvitationReport>, CliError> {
     let is_plain = args.devices.is_none() && args.time.is_none() && args.role.is_none() && !args.phrase;
     let needs_new = args.words || !is_plain;
     let before = match session.client.call(INVITATION.call()).await {
-        Err(ClientError::Problem(problem)) if !needs_new && *problem.code == *Code::NoRoute.word() => return Ok(None),
+        Err(ClientError::Problem(problem)) if !needs_new && *problem.code == *ErrorCode::NoRoute.word() => {
+            return Ok(None);
+        }
         before => before?.filter(|before| before.joined < before.devices),
     };
     if is_plain && before.is_some() {
@@ -94,7 +96,7 @@ async fn open(session: &mut Session, args: &InviteArgs) -> Result<Option<Invitat
     let body = serde_json::to_vec(&invite).unwrap_or_default();
     let invited = session.client.call(OPEN_INVITATION.call().body(body)).await?;
     if let Some(InvitationReport { words, .. }) = before {
-        Progress::stderr().notice(&format!("the earlier words \"{words}\" are no longer valid"));
+        ProgressReporter::stderr().notice(&format!("the earlier words \"{words}\" are no longer valid"));
     }
     Ok(Some(invited))
 }

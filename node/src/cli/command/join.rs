@@ -1,17 +1,17 @@
 //! `join`: makes this device a member of another cluster; its node must be stopped.
 
 use crate::base::names::spaced;
-use crate::base::text::{decode, without_number};
+use crate::base::text::{decode, strip_os_error_code};
 use crate::cli::args::JoinArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::progress::Progress;
-use crate::cli::session::Place;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::NodePaths;
 use crate::config;
 use crate::device::identity::{self, JoinError};
-use rc_p2p::statements::{Key, Rights, Standing, Statements};
+use rc_p2p::statements::{CertifiedRights, DeviceStanding, StatementSet, VerificationKey};
 use rc_p2p::{
-    Multiaddr, PeerId, Search, SearchError, Ticket, TicketError, Welcome, WordsTicket, is_word, key_of, read_words,
-    search,
+    InviterSearch, JoinCredentials, JoinTicket, Multiaddr, PeerId, SearchError, TicketError, WordsTicket, is_word,
+    key_of, read_words, search,
 };
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::path::Path;
@@ -20,32 +20,32 @@ use std::time::Duration;
 /// Longest search for the device that shows the words.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(30);
 
-pub(super) async fn join(place: &Place, args: &JoinArgs) -> Result<u8, CliError> {
+pub(super) async fn join(place: &NodePaths, args: &JoinArgs) -> Result<u8, CliError> {
     let text = match &args.ticket[..] {
         [] => from_stdin()?,
         [dash] if dash == "-" => from_stdin()?,
         words => words.join(" "),
     };
     let way = parse(&text).map_err(|error| unreadable(&text, error))?;
-    let is_ticket = matches!(way, Way::Ticket(_));
+    let is_ticket = matches!(way, JoinMethod::Ticket(_));
     let mut runs_tasks = true;
     let joined = match way {
-        Way::Words(invitation) => {
-            let Welcome { ticket, statements } = by_words(place, args, invitation).await?;
+        JoinMethod::Words(invitation) => {
+            let JoinCredentials { ticket, statements } = by_words(place, args, invitation).await?;
             let certified = match statements.split_first_chunk::<32>() {
-                Some((root, all)) => Some(read_statements(Key(*root), all)?),
+                Some((root, all)) => Some(read_statements(VerificationKey(*root), all)?),
                 None => None,
             };
             identity::join_certified(&place.data_dir, &ticket, certified.as_ref()).map_err(refused)?;
             if let Some(certified) = certified {
                 runs_tasks = may_run(&place.data_dir, &certified)?;
             }
-            Joined::Now
+            JoinOutcome::Now
         }
-        Way::Ticket(ticket) => store(&place.data_dir, &ticket)?,
+        JoinMethod::Ticket(ticket) => store(&place.data_dir, &ticket)?,
     };
     let notice = match joined {
-        Joined::Now => {
+        JoinOutcome::Now => {
             let what = if is_ticket {
                 "the ticket is saved; the device joins when you start its node"
             } else {
@@ -60,42 +60,46 @@ pub(super) async fn join(place: &Place, args: &JoinArgs) -> Result<u8, CliError>
                 format!("{what}: {}\nit may submit tasks, but runs none", place.start())
             }
         }
-        Joined::Before => "this device is a member of that cluster already, and its node is running".to_owned(),
+        JoinOutcome::Before => "this device is a member of that cluster already, and its node is running".to_owned(),
     };
-    Progress::stderr().notice(&notice);
-    Ok(Exit::Ok.code())
+    ProgressReporter::stderr().notice(&notice);
+    Ok(ExitKind::Ok.code())
 }
 
 /// Whether the certificate of this device lets it run tasks.
-fn may_run(data_dir: &Path, certified: &Statements) -> Result<bool, CliError> {
+fn may_run(data_dir: &Path, certified: &StatementSet) -> Result<bool, CliError> {
     let keypair = identity::load_or_create(data_dir).map_err(|error| refused(error.into()))?;
     let standing = key_of(&keypair.public().to_peer_id()).map(|key| certified.view().standing(key));
-    Ok(!matches!(standing, Some(Standing::In(rights)) if !rights.has(Rights::RUN)))
+    Ok(!matches!(standing, Some(DeviceStanding::In(rights)) if !rights.has(CertifiedRights::RUN)))
 }
 
 /// Reads the statements of a certified cluster.
-fn read_statements(root: Key, bytes: &[u8]) -> Result<Statements, CliError> {
-    let read = Statements::decode(root, bytes).map_err(|error| {
+fn read_statements(root: VerificationKey, bytes: &[u8]) -> Result<StatementSet, CliError> {
+    let read = StatementSet::decode(root, bytes).map_err(|error| {
         let hint = "install the same rc-node on both devices";
-        CliError::new(Exit::Failed, "cannot understand the other device", error.to_string(), hint)
+        CliError::new(ExitKind::Failed, "cannot understand the other device", error.to_string(), hint)
     })?;
-    let mut all = Statements::new(root);
+    let mut all = StatementSet::new(root);
     all.merge(read);
     Ok(all)
 }
 
 /// Looks for the device that gives the invitation, and asks it to let this one in.
-async fn by_words(place: &Place, args: &JoinArgs, invitation: Invitation) -> Result<Welcome, CliError> {
-    let Invitation { words, inviter, addresses } = invitation;
+async fn by_words(
+    place: &NodePaths,
+    args: &JoinArgs,
+    invitation: DiscoveredInvitation,
+) -> Result<JoinCredentials, CliError> {
+    let DiscoveredInvitation { words, inviter, addresses } = invitation;
     let peers = config::addresses("peer", &args.peers)
         .map_err(|error| CliError::usage(error.to_string(), "write e.g. --peer 192.168.1.7:4001"))?;
     // The invitation is for one device, so everything else is checked first.
     identity::may_join(&place.data_dir).map_err(refused)?;
     let keypair = identity::load_or_create(&place.data_dir).map_err(|error| refused(error.into()))?;
-    let mut progress = Progress::stderr();
+    let mut progress = ProgressReporter::stderr();
     progress.tell("looking for the device that gives this invitation", "");
     let peers = peers.iter().filter_map(|address| address.parse().ok()).chain(addresses).collect();
-    let found = search(Search { keypair, words, inviter, peers, mdns: true, time_max: SEARCH_TIME_MAX }).await;
+    let found = search(InviterSearch { keypair, words, inviter, peers, mdns: true, time_max: SEARCH_TIME_MAX }).await;
     progress.clear();
     found.map_err(|error| {
         let hint = match error {
@@ -109,7 +113,7 @@ async fn by_words(place: &Place, args: &JoinArgs, invitation: Invitation) -> Res
                 "check that both devices are in the same network, or name the other one's address, which `rc-node status` shows there, with --peer"
             }
         };
-        CliError::new(Exit::Failed, "found no device that gives this invitation", error.to_string(), hint)
+        CliError::new(ExitKind::Failed, "found no device that gives this invitation", error.to_string(), hint)
     })
 }
 
@@ -120,7 +124,7 @@ fn from_stdin() -> Result<String, CliError> {
     let stdin = std::io::stdin();
     let terminal = stdin.is_terminal();
     if terminal {
-        Progress::stderr().notice("type the three words or paste the ticket, then press Enter:");
+        ProgressReporter::stderr().notice("type the three words or paste the ticket, then press Enter:");
     }
     let unread = |error: io::Error| CliError::file("read", "standard input", &error);
     let mut input = stdin.lock().take(BYTES_MAX);
@@ -140,7 +144,7 @@ fn from_stdin() -> Result<String, CliError> {
 
 /// An open invitation of another device.
 #[derive(Debug, PartialEq)]
-struct Invitation {
+struct DiscoveredInvitation {
     words: String,
     /// The device and its addresses, if a ticket names them.
     inviter: Option<PeerId>,
@@ -149,16 +153,16 @@ struct Invitation {
 
 /// How to get into the cluster.
 #[derive(Debug, PartialEq)]
-enum Way {
-    Words(Invitation),
-    Ticket(Ticket),
+enum JoinMethod {
+    Words(DiscoveredInvitation),
+    Ticket(JoinTicket),
 }
 
 /// Finds words or a ticket in what was typed or pasted; a ticket may have line breaks and spaces, or `rc-node join` before
 /// it.
-fn parse(text: &str) -> Result<Way, TicketError> {
+fn parse(text: &str) -> Result<JoinMethod, TicketError> {
     if let Some(words) = read_words(&spaced(text)) {
-        return Ok(Way::Words(Invitation { words, inviter: None, addresses: Vec::new() }));
+        return Ok(JoinMethod::Words(DiscoveredInvitation { words, inviter: None, addresses: Vec::new() }));
     }
     let text: String = text.split_whitespace().collect();
     let lower = text.to_ascii_lowercase();
@@ -169,9 +173,9 @@ fn parse(text: &str) -> Result<Way, TicketError> {
         Err(TicketError::OtherVersion('2')) => {
             let ticket: WordsTicket = text.parse()?;
             let (inviter, addresses) = (Some(ticket.inviter()), ticket.addresses().to_vec());
-            Ok(Way::Words(Invitation { words: ticket.words().to_owned(), inviter, addresses }))
+            Ok(JoinMethod::Words(DiscoveredInvitation { words: ticket.words().to_owned(), inviter, addresses }))
         }
-        ticket => Ok(Way::Ticket(ticket?)),
+        ticket => Ok(JoinMethod::Ticket(ticket?)),
     }
 }
 
@@ -190,16 +194,16 @@ fn unreadable(text: &str, error: TicketError) -> CliError {
         count => format!("an invitation has three words, not {count}"),
     };
     let hint = "type the words that `rc-node invite` shows; the first four letters of each are enough";
-    CliError::new(Exit::Usage, "these are not the words of an invitation", why, hint)
+    CliError::new(ExitKind::Usage, "these are not the words of an invitation", why, hint)
 }
 
 pub(super) fn invalid(error: TicketError) -> CliError {
     let hint = "copy the whole line that `rc-node invite` prints on the other device";
-    CliError::new(Exit::Usage, "the ticket is not valid", error.to_string(), hint)
+    CliError::new(ExitKind::Usage, "the ticket is not valid", error.to_string(), hint)
 }
 
 /// How a device became a member.
-pub(super) enum Joined {
+pub(super) enum JoinOutcome {
     /// The membership was saved for the next start.
     Now,
     /// It was one, and its node is running.
@@ -207,12 +211,12 @@ pub(super) enum Joined {
 }
 
 /// Saves the membership.
-pub(super) fn store(data_dir: &Path, ticket: &Ticket) -> Result<Joined, CliError> {
-    let joined = identity::join(data_dir, ticket).map(|()| Joined::Now);
+pub(super) fn store(data_dir: &Path, ticket: &JoinTicket) -> Result<JoinOutcome, CliError> {
+    let joined = identity::join(data_dir, ticket).map(|()| JoinOutcome::Now);
     let is_own = || identity::cluster(data_dir).is_ok_and(|secret| secret.as_ref() == Some(ticket.secret()));
     joined
         .or_else(|error| match error {
-            JoinError::InUse { .. } if is_own() => Ok(Joined::Before),
+            JoinError::InUse { .. } if is_own() => Ok(JoinOutcome::Before),
             error => Err(error),
         })
         .map_err(refused)
@@ -221,14 +225,14 @@ pub(super) fn store(data_dir: &Path, ticket: &Ticket) -> Result<Joined, CliError
 fn refused(error: JoinError) -> CliError {
     match error {
         JoinError::InUse { data_dir, holder } => CliError::new(
-            Exit::Failed,
+            ExitKind::Failed,
             "a node is running on this device, so it cannot join now",
             format!("{} is in use by {holder}", data_dir.display()),
             "stop the node (Ctrl-C where it runs; if it is a service, `rc-node service remove`), join, and start it again\n\
              to be in both clusters, join with another --data-dir",
         ),
         JoinError::AlreadyMember { .. } => CliError::new(
-            Exit::Failed,
+            ExitKind::Failed,
             "this device already belongs to another cluster",
             "it has met other devices there",
             "leave that cluster with `rc-node leave`, or join with another --data-dir\n\
@@ -236,24 +240,27 @@ fn refused(error: JoinError) -> CliError {
         ),
         error => {
             let hint = "check the directory, or choose another with --data-dir";
-            CliError::new(Exit::Failed, "cannot save the membership", without_number(&error), hint)
+            CliError::new(ExitKind::Failed, "cannot save the membership", strip_os_error_code(&error), hint)
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Invitation, Way, parse};
-    use rc_p2p::{Secret, Ticket, WordsTicket, peer_of, statements::Key};
+    use super::{DiscoveredInvitation, JoinMethod, parse};
+    use rc_p2p::{ClusterSecret, JoinTicket, WordsTicket, peer_of, statements::VerificationKey};
 
     #[test]
     fn a_ticket_is_found_however_it_was_pasted() {
-        let ticket = Ticket::new(Secret::from([7; 32]), []);
+        let ticket = JoinTicket::new(ClusterSecret::from([7; 32]), []);
         let words = "canal ozone lizard";
-        let inviter = peer_of(&Key([5; 32])).expect("a peer id");
+        let inviter = peer_of(&VerificationKey([5; 32])).expect("a peer id");
         let short = WordsTicket::new(words, inviter, []).expect("words of the list");
-        let invitation = Invitation { words: words.to_owned(), inviter: Some(inviter), addresses: Vec::new() };
-        for (text, way) in [(ticket.to_string(), Way::Ticket(ticket)), (short.to_string(), Way::Words(invitation))] {
+        let invitation =
+            DiscoveredInvitation { words: words.to_owned(), inviter: Some(inviter), addresses: Vec::new() };
+        for (text, way) in
+            [(ticket.to_string(), JoinMethod::Ticket(ticket)), (short.to_string(), JoinMethod::Words(invitation))]
+        {
             let (head, tail) = text.split_at(20);
             for pasted in [
                 format!("  {text}\n"),
@@ -266,7 +273,7 @@ mod tests {
             }
         }
         for typed in [" Canal ozon\tlizard\n", "canal-ozone-lizard", "canal, ozone, lizard."] {
-            assert!(matches!(parse(typed), Ok(Way::Words(found)) if found.words == words), "{typed}");
+            assert!(matches!(parse(typed), Ok(JoinMethod::Words(found)) if found.words == words), "{typed}");
         }
         assert!(parse("").is_err() && parse("rc1typo").is_err() && parse("hello").is_err());
     }

@@ -1,14 +1,14 @@
 //! `leave`: takes this device out of its cluster, after the other devices have everything that it stores.
 
 use super::members::is_out;
-use crate::base::text::without_number;
+use crate::base::text::strip_os_error_code;
 use crate::cli::args::LeaveArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::device::identity::{self, LeaveError};
 use crate::model::routes::{LEAVE, LeaveQuery, PEERS, SHUTDOWN};
-use crate::observe::reports::Leaving;
+use crate::observe::reports::LeaveProgress;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -18,13 +18,18 @@ const FIND_TIME_MAX: Duration = Duration::from_secs(10);
 /// Time for the node to stop.
 const STOP_TIME_MAX: Duration = Duration::from_secs(30);
 
-pub(super) async fn leave(place: &Place, args: LeaveArgs) -> Result<u8, CliError> {
+pub(super) async fn leave(place: &NodePaths, args: LeaveArgs) -> Result<u8, CliError> {
     if !identity::has_cluster(&place.data_dir) {
         let why = format!("{} contains no cluster secret", place.data_dir.display());
-        return Err(CliError::new(Exit::Failed, "this device is in no cluster", why, "join one: rc-node join WORDS"));
+        return Err(CliError::new(
+            ExitKind::Failed,
+            "this device is in no cluster",
+            why,
+            "join one: rc-node join WORDS",
+        ));
     }
-    let mut session = Session::daemon_or_embedded(place, false).await?;
-    let mut progress = Progress::stderr();
+    let mut session = NodeSession::daemon_or_embedded(place, false).await?;
+    let mut progress = ProgressReporter::stderr();
     let ready = prepare(&mut session, &args, &mut progress).await;
     if ready.is_ok() && !session.is_embedded() {
         session.client.call(SHUTDOWN.call()).await?;
@@ -38,21 +43,25 @@ pub(super) async fn leave(place: &Place, args: LeaveArgs) -> Result<u8, CliError
         progress
             .notice("no other device was online to be told; if they still list this one, run `rc-node peers forget` on one of them");
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// Waits until the other devices have everything.
-async fn prepare(session: &mut Session, args: &LeaveArgs, progress: &mut Progress) -> Result<Leaving, CliError> {
+async fn prepare(
+    session: &mut NodeSession,
+    args: &LeaveArgs,
+    progress: &mut ProgressReporter,
+) -> Result<LeaveProgress, CliError> {
     let began = Instant::now();
     loop {
         let told = session.client.call(LEAVE.call().query(&LeaveQuery { force: args.force })).await?;
-        let Leaving { running, tasks_only_here, blobs_only_here, .. } = told;
+        let LeaveProgress { running, tasks_only_here, blobs_only_here, .. } = told;
         if told.is_ready() || told.has_begun && args.force {
             return Ok(told);
         }
         if let Some(why) = told.refused {
             let hint = "make another device a full member: rc-node peers role DEVICE member --phrase";
-            return Err(CliError::new(Exit::Failed, "this device cannot leave now", why, hint));
+            return Err(CliError::new(ExitKind::Failed, "this device cannot leave now", why, hint));
         }
         let is_stuck = began.elapsed() > FIND_TIME_MAX && told.online == 0;
         if told.has_begun && !is_stuck {
@@ -67,14 +76,14 @@ async fn prepare(session: &mut Session, args: &LeaveArgs, progress: &mut Progres
             if is_out(&session.client.call(PEERS.call()).await?) {
                 let what = "this device does not belong to the cluster any more";
                 let why = "it was revoked, so no other device takes over what it stores";
-                return Err(CliError::new(Exit::Failed, what, why, "to delete it: rc-node leave --force"));
+                return Err(CliError::new(ExitKind::Failed, what, why, "to delete it: rc-node leave --force"));
             }
             let who = match told.others {
                 0 => "this device is the only one",
                 _ => "no other device that stores tasks is online",
             };
             return Err(CliError::new(
-                Exit::Failed,
+                ExitKind::Failed,
                 "no device can take over what this one stores",
                 format!(
                     "{who}, and the records of {}, ended ones included, may be only here",
@@ -103,7 +112,12 @@ async fn remove(data_dir: &Path) -> Result<(), CliError> {
             Err(error) => {
                 let hint =
                     "the other devices have everything: run `rc-node leave --force` again, or delete the directory";
-                return Err(CliError::new(Exit::Failed, "cannot remove the membership", without_number(&error), hint));
+                return Err(CliError::new(
+                    ExitKind::Failed,
+                    "cannot remove the membership",
+                    strip_os_error_code(&error),
+                    hint,
+                ));
             }
         }
     }

@@ -2,23 +2,23 @@
 
 use super::result::{ALL_OF_IT, command_output};
 use crate::cli::args::LogsArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::logs::{self, Seen};
-use crate::cli::output::Format;
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::logs::{self, PrintedLog};
+use crate::cli::output::OutputFormat;
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::model::routes::RESULT;
 use rc_scheduler::Status;
 
-pub(super) async fn logs(place: &Place, args: LogsArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
-    let raw = matches!(args.task.output.output, Format::Json | Format::Jsonl);
-    let mut seen = Seen::default();
-    let mut progress = Progress::terminal_only();
+pub(super) async fn logs(place: &NodePaths, args: LogsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
+    let raw = matches!(args.task.output.output, OutputFormat::Json | OutputFormat::Jsonl);
+    let mut seen = PrintedLog::default();
+    let mut progress = ProgressReporter::terminal_only();
     logs::print(&mut session.client, &args.task.id, args.follow, raw, &mut seen, progress.share()).await?;
     seen.written().await;
     if let Some(error) = seen.broken {
-        return if error.exit == Exit::Ok { Ok(Exit::Ok.code()) } else { Err(error) };
+        return if error.exit == ExitKind::Ok { Ok(ExitKind::Ok.code()) } else { Err(error) };
     }
     if seen.truncated && !raw {
         let (why, hint) = if args.follow {
@@ -33,7 +33,7 @@ pub(super) async fn logs(place: &Place, args: LogsArgs) -> Result<u8, CliError> 
             };
             (why, ALL_OF_IT.to_owned())
         };
-        return Err(CliError::new(Exit::Failed, "part of the output is missing", why, hint));
+        return Err(CliError::new(ExitKind::Failed, "part of the output is missing", why, hint));
     }
     if !seen.output && !raw {
         let id = &args.task.id;
@@ -44,10 +44,10 @@ pub(super) async fn logs(place: &Place, args: LogsArgs) -> Result<u8, CliError> 
         progress.notice(&format!("rc-node: {hint}"));
     }
     if !args.follow {
-        return Ok(Exit::Ok.code());
+        return Ok(ExitKind::Ok.code());
     }
     match seen.status.as_deref() {
-        Some(status) if Status::from_word(status) == Some(Status::Completed) => Ok(Exit::Ok.code()),
+        Some(status) if Status::from_word(status) == Some(Status::Completed) => Ok(ExitKind::Ok.code()),
         Some(status) => {
             if !raw {
                 progress.notice(&format!(
@@ -55,10 +55,10 @@ pub(super) async fn logs(place: &Place, args: LogsArgs) -> Result<u8, CliError> 
                     args.task.id
                 ));
             }
-            Ok(Exit::Failed.code())
+            Ok(ExitKind::Failed.code())
         }
         None => Err(CliError::new(
-            Exit::NoDaemon,
+            ExitKind::NoDaemon,
             "the log was interrupted",
             "lost the connection to the node, or the node cannot follow the task",
             format!("rc-node logs -f {}", args.task.id),

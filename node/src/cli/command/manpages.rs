@@ -1,6 +1,6 @@
 //! `manpages`: writes a manual page for each command. Packages are made with it.
 
-use crate::cli::error::{CliError, Exit};
+use crate::cli::error::{CliError, ExitKind};
 use crate::cli::{grammar, manual};
 use clap::Command;
 use clap_mangen::Man;
@@ -14,7 +14,7 @@ pub(super) fn manpages(dir: &Path) -> Result<u8, CliError> {
     command.build();
     let written = fs::create_dir_all(dir).and_then(|()| write(&command, dir));
     written.map_err(|error| CliError::file("write manual pages to", dir.display(), &error))?;
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// Writes the page of a command and those of its subcommands.

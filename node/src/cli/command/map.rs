@@ -18,27 +18,27 @@ mod work;
 use super::explain::advice;
 use crate::api::model::PeerView;
 use crate::cli::args::MapArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::interrupt::Interrupt;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::interrupt::InterruptListener;
 use crate::cli::notices::NoticeKind;
 use crate::cli::request;
-use crate::cli::session::{Place, Session};
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::cli::watch::{NO_FIT_AFTER, NoFitReason};
-use crate::client::Client;
+use crate::client::ApiClient;
 use crate::model::routes::{BLOBS, CANCEL, NOT_LIVE, PEERS, TASK};
 use crate::observe::states::DeviceState;
-use crate::observe::trace::Traceparent;
+use crate::observe::trace::TraceContext;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use journal::Journal;
-use names::Names;
+use journal::MapJournal;
+use names::NameSource;
 use rc_scheduler::Reason;
-use report::Report;
+use report::MapReport;
 use resume::FilePlan;
 use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
 pub(super) use watch::watch;
-use work::{FileCommand, Work, delete_setting};
+use work::{FileCommand, MapContext, delete_setting};
 
 /// Pause between two looks at the devices.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -52,21 +52,21 @@ const ROOM_SHARE: u64 = 4;
 /// Errors of rc-node must not look like a number of failed files.
 fn ours(error: CliError) -> CliError {
     match error.exit {
-        Exit::Usage | Exit::Ok => error,
-        _ => error.with_exit(Exit::ExecOurs),
+        ExitKind::Usage | ExitKind::Ok => error,
+        _ => error.with_exit(ExitKind::ExecOurs),
     }
 }
 
-pub(super) async fn map(place: &Place, args: MapArgs) -> Result<u8, CliError> {
+pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError> {
     let mut command = FileCommand::new(&args.command, args.each, false)?;
-    let names = Names::open(args.names, args.null)?;
-    let mut session = Session::daemon_or_embedded(place, true).await.map_err(ours)?;
+    let names = NameSource::open(args.names, args.null)?;
+    let mut session = NodeSession::daemon_or_embedded(place, true).await.map_err(ours)?;
     let done = async {
         command.input.upload(place).await?;
         let mut settings = command.settings();
         settings.extend([delete_setting(command.deletes)]);
-        let mut journal = Journal::of_map(&place.data_dir, &command.identity, &command.here, settings)?;
-        let mut report = Report::new(args.keep_order);
+        let mut journal = MapJournal::of_map(&place.data_dir, &command.identity, &command.here, settings)?;
+        let mut report = MapReport::new(args.keep_order);
         command.differences.drain(..).for_each(|notice| report.notice(notice));
         if !args.resume {
             if let earlier @ 1.. = journal.earlier() {
@@ -81,8 +81,8 @@ pub(super) async fn map(place: &Place, args: MapArgs) -> Result<u8, CliError> {
                 .notice((NoticeKind::Resumed, "no earlier run of this command in this directory is known".to_owned()));
         }
         let trace = request::trace_of(command.task_flags.traceparent);
-        let (work, jobs) = (Work::new(place, command, journal), args.jobs.map(usize::from));
-        Run { work, names, report, trace, jobs, resumes: args.resume }.all(&mut session).await
+        let (work, jobs) = (MapContext::new(place, command, journal), args.jobs.map(usize::from));
+        MapRun { work, names, report, trace, jobs, resumes: args.resume }.all(&mut session).await
     };
     let done = done.await.map_err(ours);
     session.close();
@@ -90,24 +90,24 @@ pub(super) async fn map(place: &Place, args: MapArgs) -> Result<u8, CliError> {
 }
 
 /// One run over all files.
-struct Run {
-    work: Work,
-    names: Names,
-    report: Report,
-    trace: Option<Traceparent>,
+struct MapRun {
+    work: MapContext,
+    names: NameSource,
+    report: MapReport,
+    trace: Option<TraceContext>,
     /// Most files under way, if the user has set it.
     jobs: Option<usize>,
     resumes: bool,
 }
 
 /// The limits on files under way.
-struct Room {
+struct InFlightLimits {
     jobs: usize,
     bytes: u64,
     bytes_max: u64,
 }
 
-impl Room {
+impl InFlightLimits {
     /// Whether one more file may go. A single one always may.
     const fn has(&self, under_way: usize, bytes: u64) -> bool {
         under_way == 0 || (under_way < self.jobs && self.bytes.saturating_add(bytes) <= self.bytes_max)
@@ -115,14 +115,14 @@ impl Room {
 }
 
 /// Notices when no device runs the command, because the wait would be silent and without an end.
-struct Stuck {
+struct MapStallDetector {
     since: Instant,
     said: bool,
 }
 
-impl Run {
-    async fn all(&mut self, session: &mut Session) -> Result<u8, CliError> {
-        let mut interrupt = Interrupt::arm()?;
+impl MapRun {
+    async fn all(&mut self, session: &mut NodeSession) -> Result<u8, CliError> {
+        let mut interrupt = InterruptListener::arm()?;
         let ended = self.run(session, &mut interrupt).await;
         match ended {
             Ok(true) => Ok(self.report.end()),
@@ -133,9 +133,9 @@ impl Run {
                 Ok(interrupt.code())
             }
             // The reader of the output is gone; end as a program does on a closed pipe.
-            Err(error) if error.exit == Exit::Ok => {
+            Err(error) if error.exit == ExitKind::Ok => {
                 self.cancel(session).await;
-                Ok(Exit::BrokenPipe.code())
+                Ok(ExitKind::BrokenPipe.code())
             }
             Err(error) => {
                 self.cancel(session).await;
@@ -148,15 +148,16 @@ impl Run {
     }
 
     /// Works on all files. Returns `false` if a signal ended that.
-    async fn run(&mut self, session: &mut Session, interrupt: &mut Interrupt) -> Result<bool, CliError> {
+    async fn run(&mut self, session: &mut NodeSession, interrupt: &mut InterruptListener) -> Result<bool, CliError> {
         // The jobs share this, while the rest changes.
         let Self { work, names, report, trace, jobs, resumes } = self;
         let work = &*work;
-        let mut room = Room { jobs: jobs.unwrap_or(JOBS_MIN), bytes: 0, bytes_max: room_for_files(session).await? };
+        let mut room =
+            InFlightLimits { jobs: jobs.unwrap_or(JOBS_MIN), bytes: 0, bytes_max: room_for_files(session).await? };
         let mut running = FuturesUnordered::new();
-        let mut clients: Vec<Client> = Vec::new();
+        let mut clients: Vec<ApiClient> = Vec::new();
         let (mut next, mut has_more, mut number) = (None::<(OsString, u64)>, true, 0);
-        let mut stuck = Stuck { since: Instant::now(), said: false };
+        let mut stuck = MapStallDetector { since: Instant::now(), said: false };
         let mut tick = tokio::time::interval(LOOK_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while has_more || next.is_some() || !running.is_empty() {
@@ -179,7 +180,7 @@ impl Run {
                 Some((number, name, bytes, finished, client)) = running.next(), if !running.is_empty() => {
                     room.bytes -= bytes;
                     clients.push(client);
-                    stuck = Stuck { since: Instant::now(), said: false };
+                    stuck = MapStallDetector { since: Instant::now(), said: false };
                     printed = report.add(&mut session.client, number, &shown(&name), finished?).await?;
                     report.tell(names.total());
                 }
@@ -204,7 +205,7 @@ impl Run {
                     let task = work.tasks.borrow().values().next().cloned();
                     match task {
                         Some(task) => match stuck.look(session, &task, report).await {
-                            Err(error) if error.exit == Exit::NoDaemon => {}
+                            Err(error) if error.exit == ExitKind::NoDaemon => {}
                             looked => looked?,
                         },
                         None => stuck.since = Instant::now(),
@@ -218,7 +219,7 @@ impl Run {
     }
 
     /// Cancels the tasks under way, because nothing waits for them any more.
-    async fn cancel(&mut self, session: &mut Session) {
+    async fn cancel(&mut self, session: &mut NodeSession) {
         let tasks = std::mem::take(&mut *self.work.tasks.borrow_mut());
         for task in tasks.into_values() {
             // It may have ended, or the node may be gone.
@@ -232,12 +233,12 @@ fn shown(name: &OsStr) -> String {
 }
 
 /// The bytes of files under way that this device's node has room for.
-async fn room_for_files(session: &mut Session) -> Result<u64, CliError> {
+async fn room_for_files(session: &mut NodeSession) -> Result<u64, CliError> {
     Ok(session.client.call(BLOBS.call()).await?.max_bytes / ROOM_SHARE)
 }
 
 /// The number of files under way that keeps all devices busy.
-async fn slots(session: &mut Session) -> Result<usize, CliError> {
+async fn slots(session: &mut NodeSession) -> Result<usize, CliError> {
     let peers = session.client.call(PEERS.call()).await?;
     let works = |peer: &&PeerView| {
         let accepts = matches!(peer.state(), Some(DeviceState::Idle | DeviceState::Working));
@@ -247,9 +248,9 @@ async fn slots(session: &mut Session) -> Result<usize, CliError> {
     Ok((slots as usize * AHEAD).clamp(JOBS_MIN, JOBS_MAX))
 }
 
-impl Stuck {
+impl MapStallDetector {
     /// Looks at the oldest task under way.
-    async fn look(&mut self, session: &mut Session, task: &str, report: &mut Report) -> Result<(), CliError> {
+    async fn look(&mut self, session: &mut NodeSession, task: &str, report: &mut MapReport) -> Result<(), CliError> {
         if self.said || self.since.elapsed() < NO_FIT_AFTER {
             return Ok(());
         }
@@ -260,7 +261,7 @@ impl Stuck {
         let why = NoFitReason::new(task.cause.as_ref(), task.detail.as_ref()).words;
         if report.ended() == 0 {
             let hint = advice(session, &task.task_id).await;
-            return Err(CliError::new(Exit::ExecOurs, "no device can run this command", why, hint));
+            return Err(CliError::new(ExitKind::ExecOurs, "no device can run this command", why, hint));
         }
         self.said = true;
         report.progress.notice(&format!("rc-node: waiting for a device: {why}"));

@@ -5,19 +5,19 @@
 
 mod cluster;
 mod folders;
-mod look;
 mod part;
+mod read_tools;
 mod run;
 mod tools;
 
 use crate::api::model::parse_json;
-use crate::base::near::suggestion;
+use crate::base::suggest::suggestion;
 use crate::cli::args::McpArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::progress::Progress;
-use crate::cli::session::Place;
-use cluster::{Cluster, Ending};
-use folders::Folders;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::NodePaths;
+use cluster::{EofNotifier, ToolContext};
+use folders::AllowedFolders;
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock, ErrorData, Implementation, JsonObject,
     ListToolsResult, PaginatedRequestParams, ServerCapabilities, ServerConfig, Tool,
@@ -36,12 +36,12 @@ const INSTRUCTIONS: &str = "Runs commands and Python on the user's own devices: 
     A task whose wait ends goes on; its id leads to the result. The devices' owners decide what may run there.";
 
 /// The text that a tool answers with.
-struct Reply {
+struct ToolReply {
     text: String,
     is_error: bool,
 }
 
-impl Reply {
+impl ToolReply {
     fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), is_error: false }
     }
@@ -49,21 +49,21 @@ impl Reply {
 
 /// The server; cheap to clone.
 #[derive(Clone)]
-struct Server {
-    cluster: Arc<Cluster>,
+struct McpServer {
+    cluster: Arc<ToolContext>,
     tools: Arc<Vec<Tool>>,
 }
 
-pub(super) async fn mcp(place: &Place, args: McpArgs) -> Result<u8, CliError> {
-    let folders = Folders::open(&args.files)?;
+pub(super) async fn mcp(place: &NodePaths, args: McpArgs) -> Result<u8, CliError> {
+    let folders = AllowedFolders::open(&args.files)?;
     if std::io::stdin().is_terminal() {
-        Progress::stderr()
+        ProgressReporter::stderr()
             .notice("rc-node: an assistant starts this command and talks to it; see `rc-node help assistants`");
     }
-    let cluster = Arc::new(Cluster::new(place.clone(), folders, args.read_only));
-    let server = Server { cluster: Arc::clone(&cluster), tools: Arc::new(tools::all(args.read_only)) };
+    let cluster = Arc::new(ToolContext::new(place.clone(), folders, args.read_only));
+    let server = McpServer { cluster: Arc::clone(&cluster), tools: Arc::new(tools::all(args.read_only)) };
     let (input, output) = stdio_pipes();
-    let ended = match serve_server(server, (Ending::new(input, cluster.ended()), output)).await {
+    let ended = match serve_server(server, (EofNotifier::new(input, cluster.ended()), output)).await {
         Ok(running) => running.waiting().await.map(drop).map_err(|error| error.to_string()),
         // It left without a request.
         Err(ServerInitializeError::ConnectionClosed(_)) => Ok(()),
@@ -71,8 +71,8 @@ pub(super) async fn mcp(place: &Place, args: McpArgs) -> Result<u8, CliError> {
     };
     cluster.close().await;
     let hint = "`rc-node help assistants` shows how they are set up";
-    ended.map_err(|why| CliError::new(Exit::Failed, "the assistant does not speak the protocol", why, hint))?;
-    Ok(Exit::Ok.code())
+    ended.map_err(|why| CliError::new(ExitKind::Failed, "the assistant does not speak the protocol", why, hint))?;
+    Ok(ExitKind::Ok.code())
 }
 
 /// Reads a tool's arguments.
@@ -81,15 +81,15 @@ fn arguments<T: DeserializeOwned>(given: JsonObject) -> Result<T, CliError> {
         .map_err(|error| CliError::usage(format!("the arguments are not valid: {error}"), "see the tool's schema"))
 }
 
-impl Server {
-    async fn answer(&self, name: &str, given: JsonObject, call: &CancellationToken) -> Result<Reply, CliError> {
+impl McpServer {
+    async fn answer(&self, name: &str, given: JsonObject, call: &CancellationToken) -> Result<ToolReply, CliError> {
         let cluster = &self.cluster;
         match name {
-            "list_devices" => look::devices(cluster, arguments(given)?).await,
-            "list_tasks" => look::tasks(cluster, arguments(given)?).await,
-            "explain_task" => look::explain(cluster, arguments(given)?).await,
-            "read_output" => look::output(cluster, arguments(given)?).await,
-            "read_file" => look::file(cluster, arguments(given)?).await,
+            "list_devices" => read_tools::devices(cluster, arguments(given)?).await,
+            "list_tasks" => read_tools::tasks(cluster, arguments(given)?).await,
+            "explain_task" => read_tools::explain(cluster, arguments(given)?).await,
+            "read_output" => read_tools::output(cluster, arguments(given)?).await,
+            "read_file" => read_tools::file(cluster, arguments(given)?).await,
             "run_command" => run::command(cluster, arguments(given)?, call).await,
             "run_python" => run::python(cluster, arguments(given)?, call).await,
             "wait_for_task" => run::wait_for(cluster, arguments(given)?, call).await,
@@ -98,7 +98,7 @@ impl Server {
     }
 }
 
-impl ServerHandler for Server {
+impl ServerHandler for McpServer {
     fn get_info(&self) -> ServerConfig {
         ServerConfig::new(ServerCapabilities::builder().enable_tools().build())
             .with_server_info(Implementation::new("rc-node", env!("CARGO_PKG_VERSION")))
@@ -124,7 +124,7 @@ impl ServerHandler for Server {
             return Err(ErrorData::invalid_params(format!("there is no tool {:?}{hint}", request.name), None));
         }
         let reply = self.answer(&request.name, request.arguments.unwrap_or_default(), &context.ct).await;
-        let reply = reply.unwrap_or_else(|error| Reply { text: error.lines(), is_error: true });
+        let reply = reply.unwrap_or_else(|error| ToolReply { text: error.lines(), is_error: true });
         let content = vec![ContentBlock::text(reply.text)];
         let result = if reply.is_error { CallToolResult::error(content) } else { CallToolResult::success(content) };
         Ok(result.into())

@@ -2,55 +2,55 @@
 
 use crate::api::model::PeerView;
 use crate::cli::args::ChangeArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Format, Output};
-use crate::cli::progress::Progress;
-use crate::cli::session::Session;
-use crate::model::endpoint::Endpoint;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::NodeSession;
+use crate::model::endpoint::ApiEndpoint;
 use crate::model::routes::{
     APPROVE, CERTIFY, CertifyRequest, MemberChangeRequest, MembershipUpdate, PEERS, REVOKE, SCHEDULES, SET_ROLE,
 };
 use std::io::{BufRead, IsTerminal, Write};
 
-pub(super) async fn certify(session: &mut Session, certify: &CertifyRequest) -> Result<u8, CliError> {
+pub(super) async fn certify(session: &mut NodeSession, certify: &CertifyRequest) -> Result<u8, CliError> {
     if std::io::stdin().is_terminal() {
         let except = if certify.workers.is_empty() { "" } else { " and the workers that you name" };
         let what = format!(
             "All devices but phones{except} become full members, which may invite and revoke others. This cannot be undone."
         );
         if !is_yes(&format!("{what} CertifyRequest the cluster?"))? {
-            return Err(CliError::new(Exit::Failed, "nothing was changed", "", ""));
+            return Err(CliError::new(ExitKind::Failed, "nothing was changed", "", ""));
         }
     }
     let body = serde_json::to_vec(certify).unwrap_or_default();
     let phrase = session.client.call(CERTIFY.call().body(body)).await?.phrase;
-    let mut notices = Progress::stderr();
+    let mut notices = ProgressReporter::stderr();
     notices
         .notice("The cluster is certified. Old tickets no longer work; `rc-node invite` gives new ones, which expire.");
     notices.notice("Write these twelve words down and keep them safe. They are shown only now. Whoever has them can do everything. You need them to make another device a full member, which may invite and revoke others:");
-    Output::stdout(Format::Table).text(&format!("{phrase}\n"))?;
+    FormatPrinter::stdout(OutputFormat::Table).text(&format!("{phrase}\n"))?;
     warn_of_one_member(session).await;
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// Says so while the loss of one device would leave nobody who invites and revokes others.
-pub(super) async fn warn_of_one_member(session: &mut Session) {
+pub(super) async fn warn_of_one_member(session: &mut NodeSession) {
     // The command has already done its work, so an error here must not change its exit code.
     let peers = session.client.call(PEERS.call()).await.unwrap_or_default();
     let members: Vec<_> = peers.iter().filter(|peer| peer.membership.as_deref() == Some("member")).collect();
     if let [only] = members[..] {
         let name = only.shown_name();
-        Progress::stderr().notice(&format!("{name} is the only full member: if it is lost, nobody can invite or revoke devices without the recovery phrase. To make another device a full member, run `rc-node peers role DEVICE member --phrase`."));
+        ProgressReporter::stderr().notice(&format!("{name} is the only full member: if it is lost, nobody can invite or revoke devices without the recovery phrase. To make another device a full member, run `rc-node peers role DEVICE member --phrase`."));
     }
 }
 
-pub(super) async fn revoke(session: &mut Session, args: &ChangeArgs, keep: Vec<String>) -> Result<u8, CliError> {
+pub(super) async fn revoke(session: &mut NodeSession, args: &ChangeArgs, keep: Vec<String>) -> Result<u8, CliError> {
     let peers = session.client.call(PEERS.call()).await?;
     let name = &args.device.device;
     let target = peers.iter().find(|peer| peer.shown_name() == name || peer.id.starts_with(name.as_str()));
     if target.is_some_and(|target| target.me) {
         let hint = "to take it out of the cluster, run `rc-node leave`; if it was stolen, revoke it on another device";
-        return Err(CliError::new(Exit::Usage, "this is the device that you are typing on", "", hint));
+        return Err(CliError::new(ExitKind::Usage, "this is the device that you are typing on", "", hint));
     }
     let let_in: Vec<&PeerView> = target
         .map_or(Vec::new(), |target| peers.iter().filter(|peer| peer.let_in_by.as_ref() == Some(&target.id)).collect());
@@ -65,7 +65,7 @@ pub(super) async fn revoke(session: &mut Session, args: &ChangeArgs, keep: Vec<S
     // The device is revoked already, so an error here must not change the exit code.
     if !session.client.call(SCHEDULES.call()).await.unwrap_or_default().is_empty() {
         let notice = "schedules go on, also those that were added on that device; to see them: rc-node schedule ls";
-        Progress::stderr().notice(notice);
+        ProgressReporter::stderr().notice(notice);
     }
     Ok(code)
 }
@@ -81,7 +81,7 @@ fn ask_whom_to_keep(name: &str, let_in: &[&PeerView]) -> Result<Vec<String>, Cli
     if !std::io::stdin().is_terminal() {
         let why = format!("it had let in: {}", names.join(", "));
         let hint = "name the ones that are yours and should stay: --keep DEVICE,DEVICE, or --keep none";
-        return Err(CliError::new(Exit::Usage, format!("{name} had let other devices in"), why, hint));
+        return Err(CliError::new(ExitKind::Usage, format!("{name} had let other devices in"), why, hint));
     }
     let mut keep = Vec::new();
     for peer in let_in {
@@ -99,24 +99,24 @@ fn is_yes(question: &str) -> Result<bool, CliError> {
     let _ = write!(std::io::stderr(), "{question} [y/N] ");
     let line = read_line()?;
     if line.is_empty() {
-        return Err(CliError::new(Exit::Failed, "nothing was changed", "the question was not answered", ""));
+        return Err(CliError::new(ExitKind::Failed, "nothing was changed", "the question was not answered", ""));
     }
     Ok(matches!(line.trim().to_ascii_lowercase().as_str(), "y" | "yes"))
 }
 
-pub(super) async fn approve(session: &mut Session, args: &ChangeArgs) -> Result<u8, CliError> {
+pub(super) async fn approve(session: &mut NodeSession, args: &ChangeArgs) -> Result<u8, CliError> {
     change(session, &APPROVE, args, MemberChangeRequest::default(), "belongs to the cluster").await
 }
 
-pub(super) async fn role(session: &mut Session, args: &ChangeArgs, role: String) -> Result<u8, CliError> {
+pub(super) async fn role(session: &mut NodeSession, args: &ChangeArgs, role: String) -> Result<u8, CliError> {
     let done = format!("is a {role}");
     change(session, &SET_ROLE, args, MemberChangeRequest { role: Some(role), ..MemberChangeRequest::default() }, &done)
         .await
 }
 
 async fn change(
-    session: &mut Session,
-    to: &Endpoint<MembershipUpdate>,
+    session: &mut NodeSession,
+    to: &ApiEndpoint<MembershipUpdate>,
     args: &ChangeArgs,
     change: MemberChangeRequest,
     done: &str,
@@ -125,7 +125,7 @@ async fn change(
     let body = serde_json::to_vec(&MemberChangeRequest { phrase, ..change }).unwrap_or_default();
     let told = session.client.call(to.of(&args.device.device).body(body)).await?;
     match args.device.output.output {
-        Format::Table | Format::Wide => {
+        OutputFormat::Table | OutputFormat::Wide => {
             let mut text = format!("{} {done}", told.name);
             if !told.heard.is_empty() {
                 text.push_str(&format!("; informed: {}", told.heard.join(", ")));
@@ -133,17 +133,17 @@ async fn change(
             if !told.not_yet.is_empty() {
                 text.push_str(&format!("; not informed yet, because offline: {}", told.not_yet.join(", ")));
             }
-            Progress::stderr().notice(&text);
+            ProgressReporter::stderr().notice(&text);
         }
-        Format::Id => Output::stdout(Format::Id).text(&format!("{}\n", told.id))?,
-        format => Output::stdout(format).json(&told)?,
+        OutputFormat::Id => FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", told.id))?,
+        format => FormatPrinter::stdout(format).json(&told)?,
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 pub(super) fn read_phrase() -> Result<String, CliError> {
     if std::io::stdin().is_terminal() {
-        Progress::stderr().notice("type the twelve words of the recovery phrase, then press Enter:");
+        ProgressReporter::stderr().notice("type the twelve words of the recovery phrase, then press Enter:");
     }
     read_line()
 }

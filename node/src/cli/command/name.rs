@@ -1,23 +1,23 @@
 //! `name`: renames this device, or prints its name. Works with and without a running node.
 
-use crate::base::text::without_number;
+use crate::base::text::strip_os_error_code;
 use crate::cli::args::NameArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Format, Output};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
-use crate::config::{Layer, paths};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
+use crate::config::{SettingsLayer, paths};
 use crate::device::name::{read_name, save_name};
 use crate::model::routes::{CLUSTER, DeviceNameView, RENAME, RenameRequest};
 
-pub(super) async fn name(place: &Place, args: NameArgs) -> Result<u8, CliError> {
+pub(super) async fn name(place: &NodePaths, args: NameArgs) -> Result<u8, CliError> {
     // A name of several words needs no quotes.
     let new = (!args.name.is_empty()).then(|| read_name(&args.name.join(" ")));
     let new = new.transpose().map_err(|error| {
-        CliError::new(Exit::Usage, "this cannot be a device's name", error.to_string(), "choose another name")
+        CliError::new(ExitKind::Usage, "this cannot be a device's name", error.to_string(), "choose another name")
     })?;
-    let node = match Session::daemon(place).await {
-        Err(error) if error.exit == Exit::NoDaemon => None,
+    let node = match NodeSession::daemon(place).await {
+        Err(error) if error.exit == ExitKind::NoDaemon => None,
         session => Some(session?.client),
     };
     let unchanged = |name| DeviceNameView { name, name_at_next_start: None, decided_by: None };
@@ -27,28 +27,28 @@ pub(super) async fn name(place: &Place, args: NameArgs) -> Result<u8, CliError> 
         }
         (Some(mut node), None) => unchanged(node.call(CLUSTER.call()).await?.name),
         (None, Some(name)) => save(place, name)?,
-        (None, None) => unchanged(place.settings(Layer::default())?.node.name),
+        (None, None) => unchanged(place.settings(SettingsLayer::default())?.node.name),
     };
     match args.output.output {
-        Format::Table | Format::Wide | Format::Id => {
-            Output::stdout(Format::Id).text(&format!("{}\n", named.name.escape_debug()))?;
+        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Id => {
+            FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", named.name.escape_debug()))?;
         }
-        format => Output::stdout(format).json(&named)?,
+        format => FormatPrinter::stdout(format).json(&named)?,
     }
     if let (Some(next), Some(by)) = (&named.name_at_next_start, &named.decided_by) {
         let what = format!("from the next start on, the name is {next:?} again, because {by} says so");
-        Progress::stderr().notice(&format!("{what}; remove it there to keep the new name"));
+        ProgressReporter::stderr().notice(&format!("{what}; remove it there to keep the new name"));
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// Renames the device for the next start.
-fn save(place: &Place, name: String) -> Result<DeviceNameView, CliError> {
-    let settings = place.settings(Layer::default())?.node;
+fn save(place: &NodePaths, name: String) -> Result<DeviceNameView, CliError> {
+    let settings = place.settings(SettingsLayer::default())?.node;
     let saved = paths::make_private_dir(&place.data_dir).and_then(|()| save_name(&place.data_dir, &name));
     saved.map_err(|error| {
         let hint = "free some space, or check who may write to the data directory";
-        CliError::new(Exit::Failed, "cannot save the name", without_number(&error), hint)
+        CliError::new(ExitKind::Failed, "cannot save the name", strip_os_error_code(&error), hint)
     })?;
     let fixed = settings.name_from.filter(|_| settings.name != name).map(|by| (settings.name, by));
     let (name_at_next_start, decided_by) = fixed.unzip();

@@ -1,31 +1,31 @@
 //! Flags take lists of devices, tags and sensors with commas between them, and a name may have a comma, too. This module
 //! asks the node for the cluster's names and joins the parts of such a name again.
 
-use super::Verb;
+use super::CliVerb;
 use crate::base::names::rejoined;
 use crate::cli::args::{BatchVerb, PeersVerb, SchedVerb, ScheduleVerb};
-use crate::cli::session::{Place, Session};
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::model::routes::PEERS;
 
 /// The lists of names in a verb's flags that have several parts.
-pub(super) fn of(verb: &mut Verb) -> Vec<&mut Vec<String>> {
+pub(super) fn of(verb: &mut CliVerb) -> Vec<&mut Vec<String>> {
     let mut lists = match verb {
-        Verb::Submit(args) | Verb::Plan(args) => args.task.name_lists(),
-        Verb::Exec(args) => args.task.name_lists(),
-        Verb::Map(args) => args.each.task.name_lists(),
-        Verb::Watch(args) => args.each.task.name_lists(),
-        Verb::Batch(args) => match &mut args.verb {
+        CliVerb::Submit(args) | CliVerb::Plan(args) => args.task.name_lists(),
+        CliVerb::Exec(args) => args.task.name_lists(),
+        CliVerb::Map(args) => args.each.task.name_lists(),
+        CliVerb::Watch(args) => args.each.task.name_lists(),
+        CliVerb::Batch(args) => match &mut args.verb {
             BatchVerb::Submit(args) => args.task.name_lists(),
             _ => Vec::new(),
         },
-        Verb::Schedule(args) => match &mut args.verb {
+        CliVerb::Schedule(args) => match &mut args.verb {
             ScheduleVerb::Add(args) => args.task.name_lists(),
             _ => Vec::new(),
         },
-        Verb::Sched(args) => match &mut args.verb {
+        CliVerb::Sched(args) => match &mut args.verb {
             SchedVerb::Simulate(args) => vec![&mut args.without],
         },
-        Verb::Peers(args) => match &mut args.verb {
+        CliVerb::Peers(args) => match &mut args.verb {
             Some(PeersVerb::Certify { workers, without }) => vec![workers, without],
             Some(PeersVerb::Revoke { keep, .. }) => vec![keep],
             _ => Vec::new(),
@@ -37,15 +37,15 @@ pub(super) fn of(verb: &mut Verb) -> Vec<&mut Vec<String>> {
 }
 
 /// Joins the parts of known names. Without a node, only the names in this device's settings are known.
-pub(super) async fn rejoin(place: &Place, lists: Vec<&mut Vec<String>>) {
+pub(super) async fn rejoin(place: &NodePaths, lists: Vec<&mut Vec<String>>) {
     let mut known = Vec::new();
-    if let Ok(mut session) = Session::daemon(place).await {
+    if let Ok(mut session) = NodeSession::daemon(place).await {
         // The verb reports a node that does not answer.
         for peer in session.client.call(PEERS.call()).await.unwrap_or_default() {
             let others = [peer.distinct_name.into_iter().collect(), peer.tags, peer.sensors.unwrap_or_default()];
             known.extend(others.into_iter().flatten().chain([peer.name]));
         }
-    } else if let Ok(own) = place.settings(crate::config::Layer::default()).map(|settings| settings.node) {
+    } else if let Ok(own) = place.settings(crate::config::SettingsLayer::default()).map(|settings| settings.node) {
         known.extend(own.tags.into_iter().chain(own.sensors).chain([own.name]));
     }
     let known: Vec<_> = known.iter().map(String::as_str).filter(|name| name.contains(',')).collect();

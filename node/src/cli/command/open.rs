@@ -2,10 +2,10 @@
 
 use super::qr;
 use crate::cli::args::OpenArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Cell, Format, Output, Row, Style, prose_for_stderr};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow, prose_for_stderr};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::model::routes::{END_SESSION, OPEN_PAGE, SESSIONS};
 use serde::Serialize;
 use serde_json::json;
@@ -19,22 +19,22 @@ struct BrowserRow {
     read_only: bool,
 }
 
-pub(super) async fn open(place: &Place, args: OpenArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn open(place: &NodePaths, args: OpenArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     if let Some(id) = &args.end {
         session.client.call(END_SESSION.of(id)).await?;
-        return Ok(Exit::Ok.code());
+        return Ok(ExitKind::Ok.code());
     }
     if args.list {
         let browsers = session.client.call(SESSIONS.call()).await?;
         let rows: Vec<_> = browsers.into_iter().map(BrowserRow::from).collect();
-        Output::stdout(args.output.output).list(&rows)?;
-        return Ok(Exit::Ok.code());
+        FormatPrinter::stdout(args.output.output).list(&rows)?;
+        return Ok(ExitKind::Ok.code());
     }
     let wanted = json!({ "phone": args.phone, "read_only": args.read_only });
     let started = session.client.call(OPEN_PAGE.call().body(wanted.to_string().into_bytes())).await;
     let started = started.map_err(|error| match CliError::from(error) {
-        closed if args.phone && closed.exit == Exit::NotAllowed => {
+        closed if args.phone && closed.exit == ExitKind::NotAllowed => {
             CliError { what: "other devices cannot open the web page of this node".to_owned(), ..closed }
         }
         error => error,
@@ -51,13 +51,13 @@ pub(super) async fn open(place: &Place, args: OpenArgs) -> Result<u8, CliError> 
     let shows = args.phone || args.print;
     if !shows {
         if launch(&started.url) {
-            return Ok(Exit::Ok.code());
+            return Ok(ExitKind::Ok.code());
         }
-        Progress::stderr()
+        ProgressReporter::stderr()
             .notice(&format!("found no browser; open this address on this device within {minutes} minutes:"));
     }
-    Output::stdout(Format::Table).text(&format!("{}\n", started.url))?;
-    Ok(Exit::Ok.code())
+    FormatPrinter::stdout(OutputFormat::Table).text(&format!("{}\n", started.url))?;
+    Ok(ExitKind::Ok.code())
 }
 
 /// Opens the address in the user's browser. Returns `false` if there is none.
@@ -77,13 +77,18 @@ impl From<crate::model::routes::SessionView> for BrowserRow {
     }
 }
 
-impl Row for BrowserRow {
+impl TableRow for BrowserRow {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = (&["ID", "BROWSER", "SIGNED IN", "ACCESS"], &[]);
     fn id(&self) -> String {
         self.id.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let access = if self.read_only { "read-only" } else { "full" };
-        vec![Cell::new(&self.id), Cell::new(&self.browser), Cell::new(&self.signed_in_at), Cell::new(access)]
+        vec![
+            StyledCell::new(&self.id),
+            StyledCell::new(&self.browser),
+            StyledCell::new(&self.signed_in_at),
+            StyledCell::new(access),
+        ]
     }
 }

@@ -5,12 +5,12 @@ use super::{doctor, members};
 use crate::api::model::{PeerView, ReasonView};
 use crate::base::units::parse_duration;
 use crate::cli::args::{DeviceArgs, PeersArgs, PeersVerb};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Card, Cell, Format, Output, Style};
-use crate::cli::progress::Progress;
-use crate::cli::screen::{self, Watched};
-use crate::cli::session::{Place, Session};
-use crate::client::Client;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::screen::{self, RefreshPlan};
+use crate::cli::session::{NodePaths, NodeSession};
+use crate::client::ApiClient;
 use crate::model::routes::{CertifyRequest, EventsQuery, FORGET, ForgottenDevice, ORDER, OrderOutcome, PEERS};
 use rc_scheduler::{Blocked, shell_word};
 use serde_json::json;
@@ -20,31 +20,31 @@ use std::time::Duration;
 const CHANGES: &str = "peer.up,peer.lost,device.woke,member.joined,member.revoked,member.waits";
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
-pub(super) async fn peers(place: &Place, args: PeersArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     match args.verb {
         None if args.watch => {
             let events = EventsQuery { kind: Some(CHANGES.to_owned()), ..EventsQuery::default() };
-            let watched = Watched { events, every: LOOK_EVERY, changes: &changes };
-            let ask = async |client: &mut Client| Ok((client.call(PEERS.call()).await?, None));
+            let watched = RefreshPlan { events, every: LOOK_EVERY, changes: &changes };
+            let ask = async |client: &mut ApiClient| Ok((client.call(PEERS.call()).await?, None));
             screen::watch(&mut session.client, args.output.output, watched, ask).await?;
-            Ok(Exit::Ok.code())
+            Ok(ExitKind::Ok.code())
         }
         None => {
             let peers = session.client.call(PEERS.call()).await?;
-            Output::stdout(args.output.output).list(&peers)?;
+            FormatPrinter::stdout(args.output.output).list(&peers)?;
             for peer in peers.iter().filter(|peer| peer.membership.as_deref() == Some("waiting")) {
                 let (name, id) = (peer.shown_name(), &peer.id);
                 let why = "the device that had let it in was revoked";
                 let what = "if it is yours, run `rc-node peers approve` for it";
-                Progress::stderr().notice(&format!("{name} ({id}) waits for approval: {why}; {what}"));
+                ProgressReporter::stderr().notice(&format!("{name} ({id}) waits for approval: {why}; {what}"));
             }
             for peer in peers.iter().filter(|peer| peer.twins) {
                 let (name, id) = (peer.shown_name(), &peer.id);
-                Progress::stderr().notice(&format!("{name} ({id}) has {DUPLICATE}; {ONE_EACH}"));
+                ProgressReporter::stderr().notice(&format!("{name} ({id}) has {DUPLICATE}; {ONE_EACH}"));
             }
             doctor::point(args.output.output, doctor::is_wrong_in(&peers));
-            Ok(Exit::Ok.code())
+            Ok(ExitKind::Ok.code())
         }
         Some(PeersVerb::Pause { device, duration }) => {
             order(&mut session, &device, "pause", pause_body(duration.as_deref())?).await
@@ -60,16 +60,16 @@ pub(super) async fn peers(place: &Place, args: PeersArgs) -> Result<u8, CliError
         Some(PeersVerb::Forget(args)) => {
             let forgotten = session.client.call(FORGET.of(&args.device)).await?;
             match args.output.output {
-                Format::Table | Format::Wide => {
+                OutputFormat::Table | OutputFormat::Wide => {
                     let ForgottenDevice { id, name } = &forgotten;
-                    Progress::stderr().notice(&format!(
+                    ProgressReporter::stderr().notice(&format!(
                         "{name} ({id}) was removed; to use the device again, run `rc-node leave --force` on it, and let it join again"
                     ));
                 }
-                Format::Id => Output::stdout(Format::Id).text(&format!("{}\n", forgotten.id))?,
-                format => Output::stdout(format).json(&forgotten)?,
+                OutputFormat::Id => FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", forgotten.id))?,
+                format => FormatPrinter::stdout(format).json(&forgotten)?,
             }
-            Ok(Exit::Ok.code())
+            Ok(ExitKind::Ok.code())
         }
         Some(PeersVerb::Undrain(device)) => order(&mut session, &device, "undrain", Vec::new()).await,
     }
@@ -80,14 +80,16 @@ fn changes(peer: &PeerView) -> String {
     format!("{name} {state} {active_tasks:?} {queued_tasks:?} {max_concurrent_tasks:?} {}", peer.why_blocked())
 }
 
-impl Card for OrderOutcome {
+impl DetailCard for OrderOutcome {
     fn id(&self) -> String {
         self.id.clone()
     }
-    fn lines(&self, _: bool, _: &Style) -> Vec<(&'static str, Cell)> {
-        let mut lines =
-            vec![("device", Cell::new(&self.name)), ("status", Cell::new(say_whether_it_works(&self.reasons)))];
-        lines.extend(self.reasons.iter().map(|reason| ("reason", Cell::new(say(reason)))));
+    fn lines(&self, _: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
+        let mut lines = vec![
+            ("device", StyledCell::new(&self.name)),
+            ("status", StyledCell::new(say_whether_it_works(&self.reasons))),
+        ];
+        lines.extend(self.reasons.iter().map(|reason| ("reason", StyledCell::new(say(reason)))));
         lines
     }
 }
@@ -115,7 +117,7 @@ pub(super) fn say_what_ends(reasons: &[ReasonView], device: &str) {
             Some(Blocked::Draining) => "undrain",
             _ => continue,
         };
-        Progress::stderr().notice(&format!(
+        ProgressReporter::stderr().notice(&format!(
             "{}; to end this: rc-node peers {order} {}",
             say(reason),
             shell_word(device)
@@ -123,13 +125,13 @@ pub(super) fn say_what_ends(reasons: &[ReasonView], device: &str) {
     }
 }
 
-async fn order(session: &mut Session, args: &DeviceArgs, order: &str, body: Vec<u8>) -> Result<u8, CliError> {
+async fn order(session: &mut NodeSession, args: &DeviceArgs, order: &str, body: Vec<u8>) -> Result<u8, CliError> {
     let ordered = session.client.call(ORDER.of(&args.device).of(order).body(body)).await?;
-    Output::stdout(args.output.output).one(&ordered)?;
+    FormatPrinter::stdout(args.output.output).one(&ordered)?;
     if matches!(order, "resume" | "undrain") {
         say_what_ends(&ordered.reasons, &ordered.name);
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// The request body for a pause of this length.

@@ -3,20 +3,20 @@
 use super::{explain, wait};
 use crate::api::model::ExplainView;
 use crate::cli::args::SubmitArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::files::Files;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::files::CommandFiles;
 use crate::cli::input::SubmitInput;
-use crate::cli::output::{Format, Output};
+use crate::cli::output::{FormatPrinter, OutputFormat};
 use crate::cli::request;
-use crate::cli::session::{Place, Session};
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::cli::watch::fits_nowhere;
 use crate::model::routes::PLAN;
 
-pub(super) async fn plan(place: &Place, args: SubmitArgs) -> Result<u8, CliError> {
-    let files = Files::open(&args.files, false)?;
+pub(super) async fn plan(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliError> {
+    let files = CommandFiles::open(&args.files, false)?;
     let input = SubmitInput::read(place, &args).await?;
     let body = request::of_submit(&args, &input, &files)?;
-    let mut session = Session::daemon_or_embedded(place, body.needs_command).await?;
+    let mut session = NodeSession::daemon_or_embedded(place, body.needs_command).await?;
     let done = async {
         let after = wait::ids(&mut session, &args.after).await?;
         let body = request::with_after(body, &after)?;
@@ -24,17 +24,17 @@ pub(super) async fn plan(place: &Place, args: SubmitArgs) -> Result<u8, CliError
         let call = PLAN.call().body(body.bytes);
         let answer = session.client.request(call.method, &call.uri, call.body).await?;
         let views: Vec<ExplainView> = if many { answer.json()? } else { vec![answer.json()?] };
-        let mut output = Output::stdout(args.output.output);
+        let mut output = FormatPrinter::stdout(args.output.output);
         match (output.format(), &views[..]) {
-            (Format::Json, [one]) if !many => output.json(one)?,
-            (Format::Json, _) => output.json(&views)?,
-            (Format::Jsonl, _) => views.iter().try_for_each(|view| output.json(view))?,
-            (Format::Id, _) => {
+            (OutputFormat::Json, [one]) if !many => output.json(one)?,
+            (OutputFormat::Json, _) => output.json(&views)?,
+            (OutputFormat::Jsonl, _) => views.iter().try_for_each(|view| output.json(view))?,
+            (OutputFormat::Id, _) => {
                 let chosen: String =
                     views.iter().flat_map(|view| &view.chosen).map(|name| format!("{name}\n")).collect();
                 output.text(&chosen)?;
             }
-            (Format::Table | Format::Wide, _) => {
+            (OutputFormat::Table | OutputFormat::Wide, _) => {
                 for (place, view) in views.iter().enumerate() {
                     output.text(if place == 0 { "" } else { "\n" })?;
                     explain::print(&mut output, view)?;
@@ -49,12 +49,12 @@ pub(super) async fn plan(place: &Place, args: SubmitArgs) -> Result<u8, CliError
 }
 
 /// The exit code of `submit` for these tasks, or 1 if one of them is certain to fail.
-fn exit(views: &[ExplainView]) -> Exit {
+fn exit(views: &[ExplainView]) -> ExitKind {
     if views.iter().any(|view| view.task.error.is_some()) {
-        Exit::Failed
+        ExitKind::Failed
     } else if views.iter().any(|view| fits_nowhere(view.task.status(), view.task.reason.as_deref())) {
-        Exit::NoFit
+        ExitKind::NoFit
     } else {
-        Exit::Ok
+        ExitKind::Ok
     }
 }

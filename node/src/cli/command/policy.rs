@@ -3,15 +3,15 @@
 use super::peers::{pause_body, say, say_what_ends, say_whether_it_works};
 use crate::api::model::{LimitView, PeerView, PolicyView};
 use crate::cli::args::{PolicyArgs, PolicyVerb};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Card, Cell, Format, Output, Paint, Row, Style};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
-use crate::device::policy::{Key, Rules};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{ColourRole, DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
+use crate::device::policy::{LimitKey, PolicyRules};
 use crate::model::routes::{PAUSE, PEERS, POLICY, RESUME, SET_POLICY};
 use serde_json::{Map, Value};
 
-pub(super) async fn policy(place: &Place, args: PolicyArgs) -> Result<u8, CliError> {
+pub(super) async fn policy(place: &NodePaths, args: PolicyArgs) -> Result<u8, CliError> {
     // Check the arguments before connecting to the node.
     let pauses = matches!(args.verb, PolicyVerb::Pause { .. });
     let (call, with_limits, output) = match args.verb {
@@ -20,12 +20,12 @@ pub(super) async fn policy(place: &Place, args: PolicyArgs) -> Result<u8, CliErr
         PolicyVerb::Pause { duration, output } => (PAUSE.call().body(pause_body(duration.as_deref())?), false, output),
         PolicyVerb::Resume { output } => (RESUME.call(), false, output),
     };
-    let mut session = Session::daemon(place).await?;
+    let mut session = NodeSession::daemon(place).await?;
     let mut view = session.client.call(call).await?;
-    let mut output = Output::stdout(output.output);
+    let mut output = FormatPrinter::stdout(output.output);
     match output.format() {
-        Format::Json | Format::Jsonl | Format::Id => output.one(&view)?,
-        Format::Table | Format::Wide => {
+        OutputFormat::Json | OutputFormat::Jsonl | OutputFormat::Id => output.one(&view)?,
+        OutputFormat::Table | OutputFormat::Wide => {
             output.one(&view)?;
             if with_limits {
                 output.text("\n")?;
@@ -39,10 +39,11 @@ pub(super) async fn policy(place: &Place, args: PolicyArgs) -> Result<u8, CliErr
         let me = peers.iter().find(|peer| peer.me);
         say_what_ends(&view.reasons, me.map(PeerView::shown_name).unwrap_or_default());
         if me.is_some_and(PeerView::only_submits) {
-            Progress::stderr().notice("it gets no work, because it may only submit tasks: `rc-node doctor` says more");
+            ProgressReporter::stderr()
+                .notice("it gets no work, because it may only submit tasks: `rc-node doctor` says more");
         }
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 fn limits_body(limits: &[String]) -> Result<Vec<u8>, CliError> {
@@ -68,13 +69,13 @@ fn limits_body(limits: &[String]) -> Result<Vec<u8>, CliError> {
     Ok(Value::Object(body).to_string().into_bytes())
 }
 
-impl Card for PolicyView {
+impl DetailCard for PolicyView {
     fn id(&self) -> String {
         self.state.clone()
     }
-    fn lines(&self, _: bool, _: &Style) -> Vec<(&'static str, Cell)> {
-        let mut lines = vec![("status", Cell::new(say_whether_it_works(&self.reasons)))];
-        lines.extend(self.reasons.iter().map(|reason| ("reason", Cell::new(say(reason)))));
+    fn lines(&self, _: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
+        let mut lines = vec![("status", StyledCell::new(say_whether_it_works(&self.reasons)))];
+        lines.extend(self.reasons.iter().map(|reason| ("reason", StyledCell::new(say(reason)))));
         let readings = &self.readings;
         let number = |value: Option<f64>, unit: &str| match value {
             Some(value) => format!("{value:.0} {unit}"),
@@ -89,22 +90,22 @@ impl Card for PolicyView {
             };
             let level = readings.battery_level.map_or_else(|| "unknown".to_owned(), |level| format!("{level} %"));
             let warm = readings.battery_temperature_c.map_or_else(String::new, |degrees| format!(", {degrees:.0} °C"));
-            lines.push(("battery", Cell::new(format!("{level}, {charging}{warm}"))));
+            lines.push(("battery", StyledCell::new(format!("{level}, {charging}{warm}"))));
         }
-        lines.push(("temperature", Cell::new(number(readings.temperature_c, "°C"))));
-        lines.push(("CPU", Cell::new(number(readings.cpu_usage, "%"))));
-        lines.push(("memory", Cell::new(number(readings.memory_usage, "%"))));
+        lines.push(("temperature", StyledCell::new(number(readings.temperature_c, "°C"))));
+        lines.push(("CPU", StyledCell::new(number(readings.cpu_usage, "%"))));
+        lines.push(("memory", StyledCell::new(number(readings.memory_usage, "%"))));
         lines
     }
 }
 
 /// Names the source of limits that were only adjusted because a later setting contradicted them: that other limit.
 fn name_sources(limits: &mut [LimitView]) {
-    const PAIRS: [(Key, Key); 4] = [
-        (Key::BatteryMin, Key::BatteryResume),
-        (Key::BatteryResume, Key::BatteryMin),
-        (Key::TempMax, Key::TempResume),
-        (Key::TempResume, Key::TempMax),
+    const PAIRS: [(LimitKey, LimitKey); 4] = [
+        (LimitKey::BatteryMin, LimitKey::BatteryResume),
+        (LimitKey::BatteryResume, LimitKey::BatteryMin),
+        (LimitKey::TempMax, LimitKey::TempResume),
+        (LimitKey::TempResume, LimitKey::TempMax),
     ];
     let rank = |source: &str| ["default", "config file", "policy set", "flag"].iter().position(|word| *word == source);
     let all = limits.to_vec();
@@ -112,7 +113,7 @@ fn name_sources(limits: &mut [LimitView]) {
         let Some(limit) = limits.iter_mut().find(|limit| limit.name == own.word()) else { continue };
         let Some(leader) = all.iter().find(|limit| limit.name == other.word()) else { continue };
         let is_adjusted = match limit.source.as_str() {
-            "default" => limit.value != Rules::new(false).get(own),
+            "default" => limit.value != PolicyRules::new(false).get(own),
             _ => limit.value == leader.value,
         };
         if is_adjusted && rank(&limit.source) < rank(&leader.source) {
@@ -121,16 +122,20 @@ fn name_sources(limits: &mut [LimitView]) {
     }
 }
 
-impl Row for LimitView {
+impl TableRow for LimitView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = (&["LIMIT", "VALUE", "FROM"], &[]);
     fn id(&self) -> String {
         self.name.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
-        let unit = Key::from_word(&self.name).map_or("", Key::unit);
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
+        let unit = LimitKey::from_word(&self.name).map_or("", LimitKey::unit);
         let off = self.value.parse::<u32>().is_err();
         let value = format!("{}{}", self.value, if off { "" } else { unit });
-        vec![Cell::new(&self.name), Cell::new(value), Cell { text: self.source.clone(), paint: Paint::Dim }]
+        vec![
+            StyledCell::new(&self.name),
+            StyledCell::new(value),
+            StyledCell { text: self.source.clone(), paint: ColourRole::Dim },
+        ]
     }
 }
 

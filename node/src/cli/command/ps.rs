@@ -3,20 +3,20 @@
 use super::register::notice_mistyped;
 use crate::api::model::TaskView;
 use crate::cli::args::PsArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::Output;
-use crate::cli::progress::Progress;
-use crate::cli::screen::{self, Shown, Watched};
-use crate::cli::session::{Place, Session};
-use crate::client::{Client, ClientError};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::FormatPrinter;
+use crate::cli::progress::ProgressReporter;
+use crate::cli::screen::{self, RefreshPlan, ScreenRows};
+use crate::cli::session::{NodePaths, NodeSession};
+use crate::client::{ApiClient, ClientError};
 use crate::model::routes::{EventsQuery, TASKS, TaskListQuery};
 use std::time::Duration;
 
 /// Refresh interval for tasks that this device has no record of, and therefore gets no events for.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-pub(super) async fn ps(place: &Place, args: PsArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn ps(place: &NodePaths, args: PsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     let query = TaskListQuery {
         limit: Some(args.limit),
         status: args.status,
@@ -27,23 +27,23 @@ pub(super) async fn ps(place: &Place, args: PsArgs) -> Result<u8, CliError> {
         trace: args.trace,
     };
     if args.watch {
-        let watched = Watched { events: EventsQuery::default(), every: LOOK_EVERY, changes: &changes };
+        let watched = RefreshPlan { events: EventsQuery::default(), every: LOOK_EVERY, changes: &changes };
         screen::watch(&mut session.client, args.output.output, watched, async |client| list(client, &query).await)
             .await?;
-        return Ok(Exit::Ok.code());
+        return Ok(ExitKind::Ok.code());
     }
     let (tasks, note) = list(&mut session.client, &query).await?;
-    Output::stdout(args.output.output).list(&tasks)?;
+    FormatPrinter::stdout(args.output.output).list(&tasks)?;
     if tasks.is_empty() {
         notice_mistyped(&mut session, query.task_type.as_deref()).await?;
     }
     if let Some(note) = note {
-        Progress::stderr().notice(&note);
+        ProgressReporter::stderr().notice(&note);
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
-async fn list(client: &mut Client, query: &TaskListQuery) -> Result<Shown<TaskView>, ClientError> {
+async fn list(client: &mut ApiClient, query: &TaskListQuery) -> Result<ScreenRows<TaskView>, ClientError> {
     let call = TASKS.call().query(query);
     let answer = client.request(call.method, &call.uri, None).await?;
     let header = |name| answer.headers.get(name).and_then(|value| value.to_str().ok());

@@ -2,10 +2,10 @@
 //! it into a `wasm` task.
 
 use super::{blob, catalog};
-use crate::api::model::{BUILT_IN_TYPES, PeerView, Registered, check_type};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
+use crate::api::model::{BUILT_IN_TYPES, PeerView, RegisteredModule, check_type};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::model::catalog::{CatalogKind, ModuleKind, NewEntry};
 use crate::model::routes::PEERS;
 use crate::model::task_types::is_type_name;
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 pub(super) async fn register(
-    place: &Place,
+    place: &NodePaths,
     name: String,
     file: &Path,
     function: Option<String>,
@@ -24,7 +24,7 @@ pub(super) async fn register(
         return Err(CliError::usage(format!("{name:?} is not a valid name for a task type"), hint));
     }
     let params: Vec<_> = params.iter().map(|name| name.trim().to_owned()).collect();
-    let mut session = Session::daemon(place).await?;
+    let mut session = NodeSession::daemon(place).await?;
     let peers = session.client.call(PEERS.call()).await?;
     let taken = |peer: &PeerView| peer.task_types.contains(&name);
     if BUILT_IN_TYPES.contains(&name.as_str()) || name == ModuleKind::TASK_TYPE || peers.iter().any(taken) {
@@ -40,40 +40,40 @@ pub(super) async fn register(
     place.launcher.check_module(&mut whole, function.as_deref(), params.len()).map_err(|why| {
         let hint =
             "name a function of the module with --function, and a field for each of its parameters with --params";
-        CliError::new(Exit::Usage, format!("{} cannot be registered like this", file.display()), why, hint)
+        CliError::new(ExitKind::Usage, format!("{} cannot be registered like this", file.display()), why, hint)
     })?;
     let module = blob::put(place, file).await?.blob;
-    let metadata = &Registered { module: module.clone(), function, params };
+    let metadata = &RegisteredModule { module: module.clone(), function, params };
     let entry = NewEntry::<ModuleKind> { name: &name, metadata, payload: &(), blobs: std::slice::from_ref(&module) };
     let kept = catalog::put(&mut session, &entry).await?;
-    let mut progress = Progress::stderr();
+    let mut progress = ProgressReporter::stderr();
     progress.notice(&format!("registered {name} (module {module}), stored on {}", kept.ack_devices.join(", ")));
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
-pub(super) async fn unregister(place: &Place, name: &str) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn unregister(place: &NodePaths, name: &str) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     let all =
         catalog::versions::<ModuleKind>(&mut session, name, format!("no module is registered as {name:?}")).await?;
     catalog::remove(&mut session, all).await?;
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// The task types that devices offer, and the registered ones.
-pub(super) async fn known_types(session: &mut Session) -> Result<BTreeSet<String>, CliError> {
+pub(super) async fn known_types(session: &mut NodeSession) -> Result<BTreeSet<String>, CliError> {
     let peers = session.client.call(PEERS.call()).await?;
     let registered = catalog::list::<ModuleKind>(session).await?.into_iter().map(|entry| entry.name);
     Ok(peers.into_iter().flat_map(|peer| peer.task_types).chain(registered).collect())
 }
 
 /// Says so if nothing can be found because the type in a filter is mistyped.
-pub(super) async fn notice_mistyped(session: &mut Session, task_type: Option<&str>) -> Result<(), CliError> {
+pub(super) async fn notice_mistyped(session: &mut NodeSession, task_type: Option<&str>) -> Result<(), CliError> {
     let Some(typed) = task_type.filter(|typed| !BUILT_IN_TYPES.contains(typed)) else { return Ok(()) };
     let known = known_types(session).await?;
     if !known.contains(typed)
         && let Err(error) = check_type(typed, known.iter().map(String::as_str))
     {
-        Progress::stderr().notice(&error.message);
+        ProgressReporter::stderr().notice(&error.message);
     }
     Ok(())
 }

@@ -2,14 +2,14 @@
 
 use crate::api::model::ResultView;
 use crate::cli::args::ResultArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::files::{OutputFiles, Saver, why_none};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::files::{FileSaver, OutputFiles, why_none};
 use crate::cli::interrupt::fetched;
-use crate::cli::output::{Format, Output, result_card};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session, next};
+use crate::cli::output::{FormatPrinter, OutputFormat, result_card};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession, next};
 use crate::cli::watch::is_end;
-use crate::client::{Client, download};
+use crate::client::{ApiClient, download};
 use crate::model::command_payload::CommandPayload;
 use crate::model::command_result::ResultOutput;
 use crate::model::handler::STREAM_BYTES_MAX;
@@ -19,27 +19,27 @@ use data_encoding::BASE64;
 use rc_scheduler::Status;
 use std::io::Write;
 
-pub(super) async fn result(place: &Place, args: ResultArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     let view = session.client.call(RESULT.of(&args.task.id)).await?;
-    let mut output = Output::stdout(args.task.output.output);
+    let mut output = FormatPrinter::stdout(args.task.output.output);
     let code = print(&session.client, &mut output, &view).await?;
     if let Some(dir) = &args.out {
-        let saver = Saver::new(place, !args.backup.no_backup);
+        let saver = FileSaver::new(place, !args.backup.no_backup);
         fetched(saver.save(session.client.another(), &view, dir)).await?;
         let notice = match saver.end()? {
             0 => why_none(&OutputFiles::of(view.result.as_deref())).to_owned(),
             1 => format!("wrote 1 file to {}", dir.display()),
             count => format!("wrote {count} files to {}", dir.display()),
         };
-        Progress::stderr().notice(&format!("rc-node: {notice}"));
+        ProgressReporter::stderr().notice(&format!("rc-node: {notice}"));
     }
     Ok(code)
 }
 
 /// One stream of a command's output.
 #[derive(Debug, Default)]
-struct Kept {
+struct ResultStream {
     bytes: Vec<u8>,
     /// There is more than `bytes`.
     is_cut: bool,
@@ -51,8 +51,8 @@ struct Kept {
 #[derive(Debug, Default)]
 pub(super) struct CommandOutput {
     pub(super) return_code: Option<i64>,
-    stdout: Kept,
-    stderr: Kept,
+    stdout: ResultStream,
+    stderr: ResultStream,
     /// Why a long stream could not be fetched.
     unfetched: Option<CliError>,
     /// Why the rest of a stream was not stored, should there be one.
@@ -91,12 +91,12 @@ pub(super) fn command_output(view: &ResultView) -> Option<CommandOutput> {
     Some(CommandOutput {
         why_unstored,
         return_code: returned.return_code,
-        stdout: Kept {
+        stdout: ResultStream {
             bytes: bytes(&view.stdout_base64, &view.stdout, returned.stdout),
             is_cut: is_cut("stdout"),
             blob: returned.stdout_blob,
         },
-        stderr: Kept {
+        stderr: ResultStream {
             bytes: bytes(&view.stderr_base64, &view.stderr, returned.stderr),
             is_cut: is_cut("stderr"),
             blob: returned.stderr_blob,
@@ -124,7 +124,7 @@ impl CommandOutput {
     }
 
     /// Fetches all of each stream of which the result has only the beginning.
-    pub(super) async fn complete(mut self, client: &Client) -> Self {
+    pub(super) async fn complete(mut self, client: &ApiClient) -> Self {
         for kept in [&mut self.stdout, &mut self.stderr] {
             let Some(blob) = kept.blob.take().filter(|_| kept.is_cut) else { continue };
             let mut whole = Vec::new();
@@ -145,9 +145,9 @@ impl CommandOutput {
         match &self.unfetched {
             Some(error) => {
                 let again = format!("rc-node result {task}, when more devices are online");
-                Some(CliError::new(Exit::Failed, what, format!("{}: {}", error.what, error.why), again))
+                Some(CliError::new(ExitKind::Failed, what, format!("{}: {}", error.what, error.why), again))
             }
-            None => self.unstored().map(|why| CliError::new(Exit::Failed, what, why, ALL_OF_IT)),
+            None => self.unstored().map(|why| CliError::new(ExitKind::Failed, what, why, ALL_OF_IT)),
         }
     }
 
@@ -159,12 +159,12 @@ impl CommandOutput {
 }
 
 /// Prints a command's output, stdout to stdout and stderr to stderr.
-pub(super) fn print_streams<W: Write>(output: &mut Output<W>, left: &CommandOutput) -> Result<(), CliError> {
+pub(super) fn print_streams<W: Write>(output: &mut FormatPrinter<W>, left: &CommandOutput) -> Result<(), CliError> {
     output.bytes(&left.stdout.bytes)?;
     let written = std::io::stderr().write_all(&left.stderr.bytes);
     // If stderr is closed, there is no other place to report to.
     written.or_else(|error| match CliError::output("standard error", &error) {
-        CliError { exit: Exit::Ok, .. } => Ok(()),
+        CliError { exit: ExitKind::Ok, .. } => Ok(()),
         error => Err(error),
     })
 }
@@ -174,17 +174,17 @@ pub(super) const ALL_OF_IT: &str = "use `rc-node exec`, or let the command write
 
 /// Prints a result in the chosen format and returns the exit code for how the task ended.
 pub(super) async fn print<W: Write>(
-    client: &Client,
-    output: &mut Output<W>,
+    client: &ApiClient,
+    output: &mut FormatPrinter<W>,
     view: &ResultView,
 ) -> Result<u8, CliError> {
     let ended = is_end(view.status());
     let mut missing = None;
     match output.format() {
-        Format::Json | Format::Jsonl => output.json(view)?,
-        Format::Id | Format::Wide => output.one(&result_card(view))?,
-        Format::Table if !ended => {}
-        Format::Table => match (command_output(view), &view.result) {
+        OutputFormat::Json | OutputFormat::Jsonl => output.json(view)?,
+        OutputFormat::Id | OutputFormat::Wide => output.one(&result_card(view))?,
+        OutputFormat::Table if !ended => {}
+        OutputFormat::Table => match (command_output(view), &view.result) {
             (Some(left), _) => {
                 let left = left.complete(client).await;
                 print_streams(output, &left)?;
@@ -193,26 +193,26 @@ pub(super) async fn print<W: Write>(
                     && left.stdout.bytes.is_empty()
                     && left.stderr.bytes.is_empty()
                 {
-                    Progress::stderr().notice("rc-node: the command completed and printed nothing");
+                    ProgressReporter::stderr().notice("rc-node: the command completed and printed nothing");
                 }
             }
             (None, Some(result)) => {
                 output.text(&format!("{}\n", result.get()))?;
                 let printed = view.stdout.as_ref().is_some_and(|stdout| !stdout.is_empty());
                 if view.stdout_base64.is_some() || view.stderr_base64.is_some() {
-                    Progress::stderr().notice(&format!(
+                    ProgressReporter::stderr().notice(&format!(
                         "rc-node: the output is not UTF-8 text; its bytes: rc-node logs {}",
                         view.task_id
                     ));
                 } else if printed {
                     let notice =
                         format!("rc-node: this is the result; the task also printed: rc-node logs {}", view.task_id);
-                    Progress::stderr().notice(&notice);
+                    ProgressReporter::stderr().notice(&notice);
                 }
             }
             (None, None) if view.truncated => {
                 let hint = "let the task return less, or leave large data in a file or a blob";
-                missing = Some(CliError::new(Exit::Failed, "the result was too long to be stored", "", hint));
+                missing = Some(CliError::new(ExitKind::Failed, "the result was too long to be stored", "", hint));
             }
             (None, None) => {}
         },
@@ -222,17 +222,18 @@ pub(super) async fn print<W: Write>(
     }
     if !ended {
         not_ended(view).print();
-        return Ok(Exit::WaitTimedOut.code());
+        return Ok(ExitKind::WaitTimedOut.code());
     }
     if view.status() != Some(Status::Completed) {
         failure(view).print();
-        return Ok(Exit::Failed.code());
+        return Ok(ExitKind::Failed.code());
     }
-    if view.truncated && !matches!(output.format(), Format::Table | Format::Id) {
+    if view.truncated && !matches!(output.format(), OutputFormat::Table | OutputFormat::Id) {
         let id = &view.task_id;
-        Progress::stderr().notice(&format!("rc-node: long output is cut here; for all of it: rc-node logs {id}"));
+        ProgressReporter::stderr()
+            .notice(&format!("rc-node: long output is cut here; for all of it: rc-node logs {id}"));
     }
-    Ok(missing.map_or(Exit::Ok, |error| error.exit).code())
+    Ok(missing.map_or(ExitKind::Ok, |error| error.exit).code())
 }
 
 fn not_ended(view: &ResultView) -> CliError {
@@ -241,7 +242,7 @@ fn not_ended(view: &ResultView) -> CliError {
         None => format!("it is {}", view.status),
     };
     CliError::new(
-        Exit::WaitTimedOut,
+        ExitKind::WaitTimedOut,
         format!("task {} has not ended", view.task_id),
         why,
         format!("rc-node wait {}", view.task_id),
@@ -257,5 +258,5 @@ pub(super) fn failure(view: &ResultView) -> CliError {
         Some(Status::Cancelled) => format!("task {} was cancelled", view.task_id),
         _ => format!("task {} {}{on}", view.task_id, view.status),
     };
-    CliError::new(Exit::Failed, what, why, next(&format!("rc-node show {}", view.task_id), ""))
+    CliError::new(ExitKind::Failed, what, why, next(&format!("rc-node show {}", view.task_id), ""))
 }

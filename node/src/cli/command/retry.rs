@@ -1,13 +1,13 @@
 //! `retry`: retries tasks that ended without a result; they keep their ids.
 
 use crate::cli::args::CancelArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::Output;
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::FormatPrinter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::model::routes::RETRY;
 
-pub(super) async fn retry(place: &Place, args: CancelArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn retry(place: &NodePaths, args: CancelArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     let (mut done, mut failed) = (Vec::new(), Vec::new());
     for id in &args.ids {
         match session.client.call(RETRY.of(id)).await {
@@ -15,7 +15,7 @@ pub(super) async fn retry(place: &Place, args: CancelArgs) -> Result<u8, CliErro
             Err(error) => failed.push(CliError::from(error)),
         }
     }
-    let mut output = Output::stdout(args.output.output);
+    let mut output = FormatPrinter::stdout(args.output.output);
     match (&done[..], failed.pop()) {
         ([one], None) => output.one(one)?,
         ([], Some(error)) if failed.is_empty() => return Err(error),
@@ -23,11 +23,11 @@ pub(super) async fn retry(place: &Place, args: CancelArgs) -> Result<u8, CliErro
             output.list(&done)?;
             failed.iter().chain(&last).for_each(CliError::print);
             return Ok(match (done.is_empty(), last) {
-                (_, None) => Exit::Ok.code(),
+                (_, None) => ExitKind::Ok.code(),
                 (true, Some(error)) => error.exit.code(),
-                (false, Some(_)) => Exit::SomeFailed.code(),
+                (false, Some(_)) => ExitKind::SomeFailed.code(),
             });
         }
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }

@@ -1,13 +1,13 @@
 //! `run`: runs a node until it is stopped.
 
-use crate::cli::error::{CliError, Exit};
-use crate::cli::interrupt::Interrupt;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::interrupt::InterruptListener;
 use crate::cli::launcher::{RunningNode, no_runtime};
-use crate::cli::output::{Format, Output, address as shown};
-use crate::cli::session::{Place, Session};
-use crate::config::{DaemonConfig, Layer, LogFormat, paths, unknown_variables};
+use crate::cli::output::{FormatPrinter, OutputFormat, address as shown};
+use crate::cli::session::{NodePaths, NodeSession};
+use crate::config::{DaemonConfig, LogFormat, SettingsLayer, paths, unknown_variables};
 
-pub(super) fn run(place: &Place, flags: Layer) -> Result<u8, CliError> {
+pub(super) fn run(place: &NodePaths, flags: SettingsLayer) -> Result<u8, CliError> {
     let settings = place.settings(flags)?;
     place.launcher.start_logging(settings.log_format);
     for unknown in unknown_variables(std::env::vars_os().map(|(name, _)| name)) {
@@ -45,17 +45,17 @@ fn raise_open_files() {
     let _ = setrlimit(Resource::Nofile, files);
 }
 
-async fn serve(place: &Place, settings: &DaemonConfig) -> Result<u8, CliError> {
-    if Session::daemon(place).await.is_ok() {
+async fn serve(place: &NodePaths, settings: &DaemonConfig) -> Result<u8, CliError> {
+    if NodeSession::daemon(place).await.is_ok() {
         return Err(CliError::new(
-            Exit::Failed,
+            ExitKind::Failed,
             "a node is already running on this device",
             format!("it answers at {}", place.socket.display()),
             "use the running node, or start this one with another --data-dir",
         ));
     }
     // Handle signals before anything starts, so that none can interrupt the start half-way.
-    let mut interrupt = Interrupt::arm()?;
+    let mut interrupt = InterruptListener::arm()?;
     let started = place.launcher.start(settings, &place.socket).await;
     let mut daemon = started.map_err(|error| error.explain(&place.data_dir))?;
     #[cfg(target_os = "linux")]
@@ -78,8 +78,8 @@ async fn serve(place: &Place, settings: &DaemonConfig) -> Result<u8, CliError> {
     }
     tracing::info!("stopping: notifying the other devices, then closing the storage");
     tokio::select! {
-        () = daemon.stop() => Ok(Exit::Ok.code()),
-        () = interrupt.hit() => Ok(Exit::Interrupted.code()),
+        () = daemon.stop() => Ok(ExitKind::Ok.code()),
+        () = interrupt.hit() => Ok(ExitKind::Interrupted.code()),
     }
 }
 
@@ -124,5 +124,5 @@ async fn greet(daemon: &dyn RunningNode, settings: &DaemonConfig) -> Result<(), 
         text.push_str(&format!("to add a device, run this on it (the ticket is a secret):\n  rc-node join {ticket}\n"));
     }
     text.push_str("Ctrl-C stops the node\n");
-    Output::stdout(Format::Table).text(&text)
+    FormatPrinter::stdout(OutputFormat::Table).text(&text)
 }

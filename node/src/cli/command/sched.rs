@@ -4,33 +4,33 @@ use crate::api::model::{ForecastView, SimulateRequest, SimulateView, TaskForecas
 use crate::base::names::padded;
 use crate::base::units::show_duration;
 use crate::cli::args::{SchedArgs, SchedVerb, SimulateArgs};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Cell, Format, Output, Paint, Row, Style};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
 use crate::cli::request;
-use crate::cli::session::{Place, Session};
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::model::reasons::{ReasonKind, optional_words, words_or};
 use crate::model::routes::SIMULATE;
 use std::time::Duration;
 use unicode_width::UnicodeWidthStr;
 
-pub(super) async fn sched(place: &Place, args: SchedArgs) -> Result<u8, CliError> {
+pub(super) async fn sched(place: &NodePaths, args: SchedArgs) -> Result<u8, CliError> {
     let SchedVerb::Simulate(args) = args.verb;
     simulate(place, args).await
 }
 
-async fn simulate(place: &Place, args: SimulateArgs) -> Result<u8, CliError> {
+async fn simulate(place: &NodePaths, args: SimulateArgs) -> Result<u8, CliError> {
     let add = args.add.iter().map(|text| request::extra(text)).collect::<Result<_, _>>()?;
     let asked =
         SimulateRequest { without: args.without.clone(), add, replay: args.replay.map(|replay| replay.as_secs_f64()) };
     let body = serde_json::to_vec(&asked).map_err(|error| CliError::usage(error.to_string(), ""))?;
-    let mut session = Session::daemon(place).await?;
+    let mut session = NodeSession::daemon(place).await?;
     let view = session.client.call(SIMULATE.call().body(body)).await?;
-    let mut output = Output::stdout(args.output.output);
+    let mut output = FormatPrinter::stdout(args.output.output);
     let shown = view.changed.as_ref().unwrap_or(&view.as_it_is);
     match output.format() {
-        Format::Json | Format::Jsonl => output.json(&view)?,
-        Format::Id => output.list(&rows(&view))?,
-        Format::Table | Format::Wide => {
+        OutputFormat::Json | OutputFormat::Jsonl => output.json(&view)?,
+        OutputFormat::Id => output.list(&rows(&view))?,
+        OutputFormat::Table | OutputFormat::Wide => {
             if shown.tasks.is_empty() {
                 let none = match asked.replay {
                     Some(_) => "no task that ended was submitted within this time: nothing to replay\n",
@@ -44,7 +44,7 @@ async fn simulate(place: &Place, args: SimulateArgs) -> Result<u8, CliError> {
         }
     }
     let fit = shown.fit == shown.tasks.len();
-    Ok(if fit { Exit::Ok.code() } else { Exit::NoFit.code() })
+    Ok(if fit { ExitKind::Ok.code() } else { ExitKind::NoFit.code() })
 }
 
 fn summary(view: &SimulateView, asked: &SimulateRequest) -> String {
@@ -87,36 +87,36 @@ fn summary(view: &SimulateView, asked: &SimulateRequest) -> String {
 
 /// A task's forecast with the changes, and without them if there are any.
 #[derive(serde::Serialize)]
-struct Both<'a> {
+struct ForecastComparison<'a> {
     now: &'a TaskForecastView,
     before: Option<&'a TaskForecastView>,
 }
 
-fn rows(view: &SimulateView) -> Vec<Both<'_>> {
+fn rows(view: &SimulateView) -> Vec<ForecastComparison<'_>> {
     match &view.changed {
         Some(changed) => changed
             .tasks
             .iter()
             .zip(&view.as_it_is.tasks)
-            .map(|(now, before)| Both { now, before: Some(before) })
+            .map(|(now, before)| ForecastComparison { now, before: Some(before) })
             .collect(),
-        None => view.as_it_is.tasks.iter().map(|now| Both { now, before: None }).collect(),
+        None => view.as_it_is.tasks.iter().map(|now| ForecastComparison { now, before: None }).collect(),
     }
 }
 
-impl Row for Both<'_> {
+impl TableRow for ForecastComparison<'_> {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["ID", "TYPE", "DEVICE", "STARTS IN", "ENDS IN", "WITHOUT CHANGE", "RUN TIME FROM"], &[]);
     fn id(&self) -> String {
         self.now.task_id.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let task = self.now;
         let device = match (&task.device, &task.misfit) {
-            (Some(device), _) => Cell::new(device),
-            (None, why) => Cell {
+            (Some(device), _) => StyledCell::new(device),
+            (None, why) => StyledCell {
                 text: format!("none: {}", optional_words(task.cause.as_ref(), why.as_ref()).unwrap_or("?")),
-                paint: Paint::Bad,
+                paint: ColourRole::Bad,
             },
         };
         let before = self.before.map(|before| match (&before.device, before.ends) {
@@ -124,13 +124,13 @@ impl Row for Both<'_> {
             _ => "no device".to_owned(),
         });
         vec![
-            Cell::new(&task.task_id),
-            Cell::new(&task.task_type),
+            StyledCell::new(&task.task_id),
+            StyledCell::new(&task.task_type),
             device,
-            Cell::some(task.starts.map(span)),
-            Cell::some(task.ends.map(span)),
-            Cell::some(before),
-            Cell::new(words_or(task.run_time_basis.as_ref(), &task.run_time_from)),
+            StyledCell::some(task.starts.map(span)),
+            StyledCell::some(task.ends.map(span)),
+            StyledCell::some(before),
+            StyledCell::new(words_or(task.run_time_basis.as_ref(), &task.run_time_from)),
         ]
     }
 }

@@ -1,16 +1,16 @@
 //! `schedule`: stores what runs at certain times, and shows what has run.
 
 use super::{flow, submit, template};
-use crate::api::model::{Invalid, ScheduleRequest, ScheduleRunView, ScheduleView, parse_rfc3339};
+use crate::api::model::{InvalidRequest, ScheduleRequest, ScheduleRunView, ScheduleView, parse_rfc3339};
 use crate::base::clock;
 use crate::cli::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::files::Files;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::files::CommandFiles;
 use crate::cli::input::SubmitInput;
-use crate::cli::output::{Card, Cell, Format, Output, Row, Style};
-use crate::cli::progress::Progress;
-use crate::cli::request::{self, Object};
-use crate::cli::session::{Place, Session};
+use crate::cli::output::{DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::request::{self, RawObject};
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::cli::watch::{NoFitReason, fits_nowhere};
 use crate::model::command_payload::CommandPayload;
 use crate::model::reasons::optional_words;
@@ -24,44 +24,49 @@ use serde_json::value::RawValue;
 /// Runs that are shown before a schedule is accepted.
 const SHOWN: usize = 5;
 
-pub(super) async fn schedule(place: &Place, args: ScheduleArgs) -> Result<u8, CliError> {
+pub(super) async fn schedule(place: &NodePaths, args: ScheduleArgs) -> Result<u8, CliError> {
     let done = match args.verb {
         ScheduleVerb::Add(args) => return add(place, *args).await,
         ScheduleVerb::Ls { output } => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             let all = session.client.call(SCHEDULES.call()).await?;
-            return shown(Output::stdout(output.output).list(&all));
+            return shown(FormatPrinter::stdout(output.output).list(&all));
         }
         ScheduleVerb::Show(named) => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             let one = session.client.call(SCHEDULE.of(&named.schedule)).await?;
-            return shown(Output::stdout(named.output.output).one(&one));
+            return shown(FormatPrinter::stdout(named.output.output).one(&one));
         }
         ScheduleVerb::History(named) => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             let runs = session.client.call(SCHEDULE_HISTORY.of(&named.schedule)).await?;
-            return shown(Output::stdout(named.output.output).list(&runs));
+            return shown(FormatPrinter::stdout(named.output.output).list(&runs));
         }
         ScheduleVerb::Run { schedule } => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             let run = session.client.call(RUN_SCHEDULE.of(&schedule)).await?;
-            return shown(Output::stdout(Format::Table).text(&format!("{}\n", Row::id(&run))));
+            return shown(FormatPrinter::stdout(OutputFormat::Table).text(&format!("{}\n", TableRow::id(&run))));
         }
         ScheduleVerb::Pause { schedule } => PAUSE_SCHEDULE.of(&schedule),
         ScheduleVerb::Resume { schedule } => RESUME_SCHEDULE.of(&schedule),
         ScheduleVerb::Rm { schedule } => REMOVE_SCHEDULE.of(&schedule),
     };
-    Session::daemon(place).await?.client.call(done).await?;
-    Ok(Exit::Ok.code())
+    NodeSession::daemon(place).await?.client.call(done).await?;
+    Ok(ExitKind::Ok.code())
 }
 
 fn shown(printed: Result<(), CliError>) -> Result<u8, CliError> {
-    printed.map(|()| Exit::Ok.code())
+    printed.map(|()| ExitKind::Ok.code())
 }
 
-async fn add(place: &Place, args: ScheduleAddArgs) -> Result<u8, CliError> {
-    let invalid = |error: Invalid| {
-        CliError::new(Exit::Usage, "the schedule is not valid", error.to_string(), "see `rc-node schedule add --help`")
+async fn add(place: &NodePaths, args: ScheduleAddArgs) -> Result<u8, CliError> {
+    let invalid = |error: InvalidRequest| {
+        CliError::new(
+            ExitKind::Usage,
+            "the schedule is not valid",
+            error.to_string(),
+            "see `rc-node schedule add --help`",
+        )
     };
     if args.task.idempotency_key.is_some() {
         return Err(CliError::usage(
@@ -79,37 +84,41 @@ async fn add(place: &Place, args: ScheduleAddArgs) -> Result<u8, CliError> {
         return Err(CliError::usage(format!("{:?} has no due time in the future", args.when), hint));
     }
     if args.dry_run {
-        return shown(Output::stdout(Format::Table).text(&next));
+        return shown(FormatPrinter::stdout(OutputFormat::Table).text(&next));
     }
-    let mut session = Session::daemon(place).await?;
+    let mut session = NodeSession::daemon(place).await?;
     let (task, flow) = work(place, &mut session, &args).await?;
-    Output::stdout(Format::Table).text(&next)?;
+    FormatPrinter::stdout(OutputFormat::Table).text(&next)?;
     let (name, missed, overlap) = (args.schedule, Some(args.missed), Some(args.overlap));
     let zone = Some(zone);
     let request = ScheduleRequest { name, when, zone, missed, overlap, task: task.clone(), flow };
     let body = serde_json::to_vec(&request).map_err(|error| CliError::usage(error.to_string(), ""))?;
     let stored = session.client.call(ADD_SCHEDULE.call().body(body)).await?;
-    Progress::stderr().notice(&format!("stored {} on {}", stored.name, stored.ack_devices.join(", ")));
+    ProgressReporter::stderr().notice(&format!("stored {} on {}", stored.name, stored.ack_devices.join(", ")));
     if let Some(task) = task {
         warn_if_no_device_fits(&mut session, &task).await;
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// Says so if the task of each run would have to wait now. The schedule is stored in any case.
-async fn warn_if_no_device_fits(session: &mut Session, task: &RawValue) {
+async fn warn_if_no_device_fits(session: &mut NodeSession, task: &RawValue) {
     let call = PLAN.call().body(task.get().as_bytes().to_vec());
     let Ok(view) = session.client.call(call).await else { return };
     if fits_nowhere(view.task.status(), view.task.reason.as_deref()) {
         let why = NoFitReason::new(view.task.cause.as_ref(), view.task.detail.as_ref());
-        Progress::stderr().notice(&submit::no_fit_now(&why));
+        ProgressReporter::stderr().notice(&submit::no_fit_now(&why));
     }
 }
 
-type Raw = Option<Box<RawValue>>;
+type OptionalJson = Option<Box<RawValue>>;
 
 /// The task or the flow of each run.
-async fn work(place: &Place, session: &mut Session, args: &ScheduleAddArgs) -> Result<(Raw, Raw), CliError> {
+async fn work(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    args: &ScheduleAddArgs,
+) -> Result<(OptionalJson, OptionalJson), CliError> {
     let submitter = args.task.submitter.as_ref();
     let flow = match (&args.flow, &args.template) {
         (Some(file), _) => Some(flow::read(file, &args.set)?.0),
@@ -121,11 +130,11 @@ async fn work(place: &Place, session: &mut Session, args: &ScheduleAddArgs) -> R
         _ => None,
     };
     if let Some(flow) = flow {
-        let mut flags = Object::default();
+        let mut flags = RawObject::default();
         flags.apply(&args.task)?;
         flags.unset("submitter");
         let has_input = args.payload.is_some() || !args.param.is_empty();
-        if has_input || !flags.is_empty() || !Files::open(&args.files, false)?.is_empty() {
+        if has_input || !flags.is_empty() || !CommandFiles::open(&args.files, false)?.is_empty() {
             let hint = "write them into the flow; only --submitter applies to all of its tasks";
             return Err(CliError::usage("--flow and --template take no flags for tasks", hint));
         }
@@ -143,7 +152,7 @@ async fn work(place: &Place, session: &mut Session, args: &ScheduleAddArgs) -> R
         let hint = "give a command after --, or --type, --file, --flow or --template";
         return Err(CliError::usage("the schedule has nothing to run", hint));
     }
-    let mut files = Files::open(&args.files, false)?;
+    let mut files = CommandFiles::open(&args.files, false)?;
     let submit = as_submit(args);
     let input = SubmitInput::read(place, &submit).await?;
     request::of_submit(&submit, &input, &files)?;
@@ -152,7 +161,7 @@ async fn work(place: &Place, session: &mut Session, args: &ScheduleAddArgs) -> R
     if body.many {
         return Err(CliError::usage("the file has several tasks", "put them into a flow: --flow FILE"));
     }
-    let mut task: Object =
+    let mut task: RawObject =
         serde_json::from_slice(&body.bytes).map_err(|error| CliError::usage(error.to_string(), ""))?;
     if args.all {
         task.set("each_device", true)?;
@@ -187,35 +196,35 @@ fn due(view: &ScheduleView, at: &str) -> String {
     times.and_then(|times| Some(times.show(parse_rfc3339(at)?))).unwrap_or_else(|| at.to_owned())
 }
 
-impl Row for ScheduleView {
+impl TableRow for ScheduleView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["SCHEDULE", "WHEN", "NEXT", "LAST", "RUNS"], &["ZONE", "MISSED", "OVERLAP"]);
     fn id(&self) -> String {
         self.name.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let next = match self.next.first() {
             _ if self.paused => "paused".to_owned(),
             next => next.map_or_else(String::new, |next| due(self, next)),
         };
         vec![
-            Cell::new(&self.name),
-            Cell::new(&self.when),
-            Cell::new(next),
-            self.last.as_ref().map_or_else(|| Cell::new(""), |last| Cell::state(&last.status)),
-            Cell::new(&self.runs),
-            Cell::new(&self.zone),
-            Cell::new(&self.missed),
-            Cell::new(&self.overlap),
+            StyledCell::new(&self.name),
+            StyledCell::new(&self.when),
+            StyledCell::new(next),
+            self.last.as_ref().map_or_else(|| StyledCell::new(""), |last| StyledCell::state(&last.status)),
+            StyledCell::new(&self.runs),
+            StyledCell::new(&self.zone),
+            StyledCell::new(&self.missed),
+            StyledCell::new(&self.overlap),
         ]
     }
 }
 
-impl Card for ScheduleView {
+impl DetailCard for ScheduleView {
     fn id(&self) -> String {
         self.name.clone()
     }
-    fn lines(&self, _: bool, _: &Style) -> Vec<(&'static str, Cell)> {
+    fn lines(&self, _: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
         let show = |at: &String| due(self, at);
         let next =
             if self.paused { "paused".to_owned() } else { self.next.iter().map(show).collect::<Vec<_>>().join(", ") };
@@ -224,34 +233,34 @@ impl Card for ScheduleView {
             format!("{at}: {}", last.status)
         });
         vec![
-            ("schedule", Cell::new(&self.name)),
-            ("when", Cell::new(&self.when)),
-            ("zone", Cell::new(&self.zone)),
-            ("runs", Cell::new(&self.runs)),
-            ("next", Cell::new(next)),
-            ("last", Cell::some(last)),
-            ("missed", Cell::new(&self.missed)),
-            ("overlap", Cell::new(&self.overlap)),
+            ("schedule", StyledCell::new(&self.name)),
+            ("when", StyledCell::new(&self.when)),
+            ("zone", StyledCell::new(&self.zone)),
+            ("runs", StyledCell::new(&self.runs)),
+            ("next", StyledCell::new(next)),
+            ("last", StyledCell::some(last)),
+            ("missed", StyledCell::new(&self.missed)),
+            ("overlap", StyledCell::new(&self.overlap)),
         ]
     }
 }
 
-impl Row for ScheduleRunView {
+impl TableRow for ScheduleRunView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["ID", "DUE", "STATUS", "DEVICE", "DETAILS"], &["SUBMITTED"]);
     fn id(&self) -> String {
         self.task_id.clone().or_else(|| self.batch_id.clone()).unwrap_or_default()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let show = |at: &String| parse_rfc3339(at).map_or_else(|| at.clone(), show_here);
         let due = self.due_at.as_ref().map_or_else(|| "started by hand".to_owned(), show);
         vec![
-            Cell::new(self.id()),
-            Cell::new(due),
-            Cell::state(&self.status),
-            Cell::some(self.device.as_ref()),
-            Cell::some(optional_words(self.cause.as_ref(), self.detail.as_ref())),
-            Cell::some(self.at.as_ref()),
+            StyledCell::new(self.id()),
+            StyledCell::new(due),
+            StyledCell::state(&self.status),
+            StyledCell::some(self.device.as_ref()),
+            StyledCell::some(optional_words(self.cause.as_ref(), self.detail.as_ref())),
+            StyledCell::some(self.at.as_ref()),
         ]
     }
 }

@@ -2,30 +2,30 @@
 
 use crate::api::model::{AttemptView, OpenAttempt, TaskDetail};
 use crate::cli::args::IdArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Cell, Format, Output, Row, Style};
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::cli::watch::waits_for_device;
 use crate::model::routes::TASK;
 use rc_scheduler::Status;
 use serde::Serialize;
 
-pub(super) async fn show(place: &Place, args: IdArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn show(place: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     let task = session.client.call(TASK.of(&args.id)).await?;
-    let mut output = Output::stdout(args.output.output);
+    let mut output = FormatPrinter::stdout(args.output.output);
     output.one(&task)?;
-    let people = matches!(output.format(), Format::Table | Format::Wide);
+    let people = matches!(output.format(), OutputFormat::Table | OutputFormat::Wide);
     if people && !task.attempts.is_empty() {
         output.text("\n")?;
         output.list(&started(&task))?;
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// An attempt, with what its record alone does not tell.
 #[derive(Serialize)]
-struct Started<'a> {
+struct AttemptDetails<'a> {
     #[serde(skip)]
     again: bool,
     #[serde(skip)]
@@ -34,7 +34,7 @@ struct Started<'a> {
     attempt: &'a AttemptView,
 }
 
-fn started(task: &TaskDetail) -> Vec<Started<'_>> {
+fn started(task: &TaskDetail) -> Vec<AttemptDetails<'_>> {
     let mut last = 0;
     let rows = task.attempts.iter().map(|attempt| {
         let AttemptView { attempt: number, beside, outcome, .. } = attempt;
@@ -48,23 +48,23 @@ fn started(task: &TaskDetail) -> Vec<Started<'_>> {
             Some(OpenAttempt::Assigned | OpenAttempt::Running) if waits_for_device(task.status()) => "device offline",
             _ => outcome,
         };
-        Started { again, outcome, attempt }
+        AttemptDetails { again, outcome, attempt }
     });
     rows.collect()
 }
 
-impl Row for Started<'_> {
+impl TableRow for AttemptDetails<'_> {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = AttemptView::HEAD;
     fn id(&self) -> String {
         self.attempt.id()
     }
-    fn cells(&self, style: &Style) -> Vec<Cell> {
+    fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         let mut cells = self.attempt.cells(style);
         if self.again {
             cells[0].text.push_str(" again");
         }
         if self.outcome != self.attempt.outcome {
-            cells[2] = Cell::state(self.outcome);
+            cells[2] = StyledCell::state(self.outcome);
         }
         cells
     }
@@ -89,14 +89,14 @@ mod tests {
             late: false,
             beside,
         };
-        let style = Style::of_stdout();
+        let style = OutputStyle::of_stdout();
         let shown = |status: &str, attempts: Vec<AttemptView>| {
             let task = serde_json::json!({
                 "task_id": "t", "status": status, "attempts": attempts, "disks": 0, "trace_id": "",
                 "requirements": null, "retry": null, "required_permissions": [],
             });
             let task: TaskDetail = serde_json::from_str(&task.to_string()).unwrap();
-            let cells = |row: &Started<'_>| row.cells(&style).into_iter().map(|cell| cell.text);
+            let cells = |row: &AttemptDetails<'_>| row.cells(&style).into_iter().map(|cell| cell.text);
             started(&task).iter().map(|row| cells(row).take(3).collect::<Vec<_>>().join(" ")).collect::<Vec<_>>()
         };
         let all = vec![

@@ -3,12 +3,12 @@
 use crate::api::model::{PercentilesView, StatsRowView};
 use crate::base::units::show_duration;
 use crate::cli::args::OutputArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Cell, Format, Output, Row, Style};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::model::routes::{STATS, StatsQuery};
-use crate::observe::stats::By;
+use crate::observe::stats::GroupBy;
 use clap::Args;
 use std::time::Duration;
 
@@ -31,22 +31,22 @@ pub(in crate::cli) struct StatsArgs {
     output: OutputArgs,
 }
 
-pub(super) async fn stats(place: &Place, args: StatsArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
-    let by = if args.by == "type" { By::Type } else { By::Device };
+pub(super) async fn stats(place: &NodePaths, args: StatsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
+    let by = if args.by == "type" { GroupBy::Type } else { GroupBy::Device };
     let query = StatsQuery { period: Some(args.period.clone()), by: Some(by) };
     let view = session.client.call(STATS.call().query(&query)).await?;
-    let mut output = Output::stdout(args.output.output);
+    let mut output = FormatPrinter::stdout(args.output.output);
     match output.format() {
-        Format::Json => output.json(&view)?,
-        Format::Jsonl | Format::Id => output.list(&view.rows)?,
-        Format::Table | Format::Wide => {
+        OutputFormat::Json => output.json(&view)?,
+        OutputFormat::Jsonl | OutputFormat::Id => output.list(&view.rows)?,
+        OutputFormat::Table | OutputFormat::Wide => {
             // A number without a unit is in seconds.
             let unit = if args.period.ends_with(|last: char| last.is_ascii_digit()) { "s" } else { "" };
             output.text(&format!("tasks that ended in the last {}{unit}\n", args.period))?;
             let mut rows = view.rows.clone();
             let name = Some("all".to_owned());
-            let all = if by == By::Type {
+            let all = if by == GroupBy::Type {
                 StatsRowView { task_type: name, ..view.total.clone() }
             } else {
                 StatsRowView { device: name, ..view.total.clone() }
@@ -55,7 +55,7 @@ pub(super) async fn stats(place: &Place, args: StatsArgs) -> Result<u8, CliError
             output.list(&rows)?;
         }
     }
-    let mut progress = Progress::stderr();
+    let mut progress = ProgressReporter::stderr();
     if !view.silent.is_empty() {
         let names = view.silent.join(", ");
         progress.notice(&format!("not responding: {names}; tasks that only they have a record of are not counted"));
@@ -63,7 +63,7 @@ pub(super) async fn stats(place: &Place, args: StatsArgs) -> Result<u8, CliError
     if !view.partial.is_empty() {
         progress.notice(&format!("too many tasks on {}: only the newest are counted", view.partial.join(", ")));
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 /// Formats seconds in a suitable unit.
@@ -76,16 +76,16 @@ fn time(seconds: f64) -> String {
     }
 }
 
-fn spread(view: Option<PercentilesView>) -> Cell {
-    Cell::some(view.map(|view| format!("{} / {} / {}", time(view.p50), time(view.p90), time(view.p99))))
+fn spread(view: Option<PercentilesView>) -> StyledCell {
+    StyledCell::some(view.map(|view| format!("{} / {} / {}", time(view.p50), time(view.p90), time(view.p99))))
 }
 
-fn percent(share: Option<f64>) -> Cell {
+fn percent(share: Option<f64>) -> StyledCell {
     // Round down, so that 100 % means all of them.
-    Cell::some(share.map(|share| format!("{:.1} %", (share * 1e3).floor() / 10.0)))
+    StyledCell::some(share.map(|share| format!("{:.1} %", (share * 1e3).floor() / 10.0)))
 }
 
-impl Row for StatsRowView {
+impl TableRow for StatsRowView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = (
         &[
             "DEVICE",
@@ -106,24 +106,24 @@ impl Row for StatsRowView {
     fn id(&self) -> String {
         self.device_id.clone().or_else(|| self.task_type.clone()).unwrap_or_default()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         vec![
-            Cell::some(self.device.as_ref()),
-            Cell::some(self.task_type.as_ref()),
-            Cell::new(self.total.to_string()),
-            Cell::new(self.completed.to_string()),
-            Cell::new(self.failed.to_string()),
-            Cell::new(self.timeout.to_string()),
-            Cell::new(self.cancelled.to_string()),
+            StyledCell::some(self.device.as_ref()),
+            StyledCell::some(self.task_type.as_ref()),
+            StyledCell::new(self.total.to_string()),
+            StyledCell::new(self.completed.to_string()),
+            StyledCell::new(self.failed.to_string()),
+            StyledCell::new(self.timeout.to_string()),
+            StyledCell::new(self.cancelled.to_string()),
             percent(self.success_rate),
-            Cell::some(self.mean_execution_seconds.map(time)),
-            Cell::some(self.mean_response_seconds.map(time)),
+            StyledCell::some(self.mean_execution_seconds.map(time)),
+            StyledCell::some(self.mean_response_seconds.map(time)),
             percent(self.utilisation),
             spread(self.delay_seconds),
             spread(self.execution_seconds),
             spread(self.response_seconds),
-            Cell::some(self.mean_delay_seconds.map(time)),
-            Cell::some(self.device_id.as_ref()),
+            StyledCell::some(self.mean_delay_seconds.map(time)),
+            StyledCell::some(self.device_id.as_ref()),
         ]
     }
 }

@@ -2,18 +2,18 @@
 
 use super::{doctor, members};
 use crate::cli::args::StatusArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Format, Output};
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat};
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::model::routes::CLUSTER;
 
-pub(super) async fn status(place: &Place, args: StatusArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
+pub(super) async fn status(place: &NodePaths, args: StatusArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
     let status = session.client.call(CLUSTER.call()).await?;
-    Output::stdout(args.output.output).one(&status)?;
-    if matches!(args.output.output, Format::Table | Format::Wide) {
+    FormatPrinter::stdout(args.output.output).one(&status)?;
+    if matches!(args.output.output, OutputFormat::Table | OutputFormat::Wide) {
         members::warn_of_one_member(&mut session).await;
     }
     doctor::point(args.output.output, doctor::is_wrong(&status));
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }

@@ -4,24 +4,24 @@ use super::{result, wait};
 use crate::api::model::AcceptedView;
 use crate::base::text::mentions;
 use crate::cli::args::SubmitArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::files::Files;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::files::CommandFiles;
 use crate::cli::input::SubmitInput;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::output::{Format, Output};
-use crate::cli::progress::Progress;
-use crate::cli::request::{self, Body};
-use crate::cli::session::{Place, Session, next};
-use crate::cli::watch::{self, Ended, Limits, NO_FIT_AFTER, NoFitReason};
+use crate::cli::interrupt::InterruptListener;
+use crate::cli::output::{FormatPrinter, OutputFormat};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::request::{self, RequestBody};
+use crate::cli::session::{NodePaths, NodeSession, next};
+use crate::cli::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome};
 use crate::model::routes::FIRST_RELEASE;
 use crate::model::routes::{PEERS, SUBMIT, SubmitQuery};
 use std::time::Duration;
 
-pub(super) async fn submit(place: &Place, args: SubmitArgs) -> Result<u8, CliError> {
-    let mut files = Files::open(&args.files, false)?;
+pub(super) async fn submit(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliError> {
+    let mut files = CommandFiles::open(&args.files, false)?;
     let input = SubmitInput::read(place, &args).await?;
     let body = request::of_submit(&args, &input, &files)?;
-    let mut session = Session::daemon_or_embedded(place, body.needs_command).await?;
+    let mut session = NodeSession::daemon_or_embedded(place, body.needs_command).await?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
     let done = async {
         let body = if files.is_empty() {
@@ -39,14 +39,19 @@ pub(super) async fn submit(place: &Place, args: SubmitArgs) -> Result<u8, CliErr
     done
 }
 
-async fn submit_with(place: &Place, session: &mut Session, args: &SubmitArgs, body: Body) -> Result<u8, CliError> {
+async fn submit_with(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    args: &SubmitArgs,
+    body: RequestBody,
+) -> Result<u8, CliError> {
     let many = body.many;
     let stays = args.wait.is_some() || session.is_embedded();
-    let mut interrupt = stays.then(Interrupt::arm).transpose()?;
+    let mut interrupt = stays.then(InterruptListener::arm).transpose()?;
     let accepted = send(session, body, args.ack).await?;
-    let mut progress = Progress::stderr();
+    let mut progress = ProgressReporter::stderr();
     notices(session, args, &accepted, &mut progress);
-    let mut output = Output::stdout(args.output.output);
+    let mut output = FormatPrinter::stdout(args.output.output);
     if args.wait.is_none() {
         print_accepted(&mut output, &accepted, many)?;
     } else if let [one] = &accepted[..] {
@@ -67,7 +72,11 @@ async fn submit_with(place: &Place, session: &mut Session, args: &SubmitArgs, bo
 }
 
 /// Sends the request, which is accepted as a whole or not at all.
-pub(super) async fn send(session: &mut Session, body: Body, ack: Option<u16>) -> Result<Vec<AcceptedView>, CliError> {
+pub(super) async fn send(
+    session: &mut NodeSession,
+    body: RequestBody,
+    ack: Option<u16>,
+) -> Result<Vec<AcceptedView>, CliError> {
     if mentions(&body.bytes, b"\"idempotency_key\":") {
         warn_of_old_timeout(session, &body.bytes).await;
     }
@@ -77,12 +86,12 @@ pub(super) async fn send(session: &mut Session, body: Body, ack: Option<u16>) ->
 }
 
 /// Says so if this request, which has an idempotency key, gets the default timeout of the first release.
-pub(super) async fn warn_of_old_timeout(session: &mut Session, request: &[u8]) {
+pub(super) async fn warn_of_old_timeout(session: &mut NodeSession, request: &[u8]) {
     if !mentions(request, b"\"timeout_seconds\":")
         && let Ok(peers) = session.client.call(PEERS.call()).await
         && let Some(old) = peers.iter().find(|peer| peer.version.as_deref() == Some(FIRST_RELEASE))
     {
-        Progress::stderr().notice(&format!(
+        ProgressReporter::stderr().notice(&format!(
             "rc-node: {} runs version {FIRST_RELEASE}, so a task with a key is stopped after 5 min; set --timeout for more",
             old.name
         ));
@@ -90,21 +99,21 @@ pub(super) async fn warn_of_old_timeout(session: &mut Session, request: &[u8]) {
 }
 
 fn print_accepted<W: std::io::Write>(
-    output: &mut Output<W>,
+    output: &mut FormatPrinter<W>,
     accepted: &[AcceptedView],
     many: bool,
 ) -> Result<(), CliError> {
     match (output.format(), accepted) {
-        (Format::Table | Format::Id, _) => {
+        (OutputFormat::Table | OutputFormat::Id, _) => {
             let ids: String = accepted.iter().map(|view| format!("{}\n", view.task_id)).collect();
             output.text(&ids)
         }
-        (Format::Json, [one]) if !many => output.json(one),
+        (OutputFormat::Json, [one]) if !many => output.json(one),
         _ => output.list(accepted),
     }
 }
 
-fn notices(session: &Session, args: &SubmitArgs, accepted: &[AcceptedView], progress: &mut Progress) {
+fn notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], progress: &mut ProgressReporter) {
     let Some(first) = accepted.first() else {
         return;
     };
@@ -147,7 +156,7 @@ fn stored_on(acks: usize, disks: &[String], up: Option<usize>) -> String {
 }
 
 /// Says that a task is accepted and that no device can run it now.
-pub(super) fn warn_no_fit(task: &str, why: &NoFitReason, progress: &mut Progress) {
+pub(super) fn warn_no_fit(task: &str, why: &NoFitReason, progress: &mut ProgressReporter) {
     let now = no_fit_now(why);
     progress.notice(&format!("{now}\nthe task starts when a device becomes available; see: rc-node explain {task}"));
     if let Some(hint) = misspelt(task, why) {
@@ -170,44 +179,44 @@ fn no_fit(view: &AcceptedView) -> bool {
 }
 
 fn no_fit_code(accepted: &[AcceptedView]) -> u8 {
-    if accepted.iter().any(no_fit) { Exit::NoFit.code() } else { Exit::Ok.code() }
+    if accepted.iter().any(no_fit) { ExitKind::NoFit.code() } else { ExitKind::Ok.code() }
 }
 
 async fn wait_for<W: std::io::Write>(
-    session: &mut Session,
+    session: &mut NodeSession,
     accepted: &[AcceptedView],
     timeout: Option<Duration>,
-    interrupt: &mut Interrupt,
-    output: &mut Output<W>,
-    progress: &mut Progress,
+    interrupt: &mut InterruptListener,
+    output: &mut FormatPrinter<W>,
+    progress: &mut ProgressReporter,
 ) -> Result<u8, CliError> {
     let [one] = accepted else {
         let ids: Vec<_> = accepted.iter().map(|view| view.task_id.clone()).collect();
         return wait::many(session, &ids, timeout, interrupt, output, progress).await;
     };
     let id = &one.task_id;
-    let limits = Limits {
+    let limits = WaitLimits {
         timeout,
         // With an explicit time limit, wait that long for a suitable device, too.
         no_fit_after: timeout.is_none().then_some(NO_FIT_AFTER),
     };
     match watch::one(&mut session.client, id, limits, interrupt, progress).await? {
-        Ended::Settled(view) => result::print(&session.client, output, &view).await,
-        Ended::TimedOut(state) => {
+        WaitOutcome::Settled(view) => result::print(&session.client, output, &view).await,
+        WaitOutcome::TimedOut(state) => {
             Err(watch::timed_out(&state, next(&format!("rc-node wait {id}"), "the task continues")))
         }
-        Ended::NoFit(why) => {
+        WaitOutcome::NoFit(why) => {
             let explain = next(&format!("rc-node explain {id}"), "the task starts when a device becomes available");
             let misspelt = misspelt(id, &why).filter(|_| !session.is_embedded());
             let hint = [Some(explain), misspelt].into_iter().flatten().collect::<Vec<_>>().join("\n");
             let what = format!("task {id} is accepted, but no device is suitable now");
-            Err(CliError::new(Exit::NoFit, what, why.words, hint))
+            Err(CliError::new(ExitKind::NoFit, what, why.words, hint))
         }
-        Ended::Interrupted if session.is_embedded() => {
+        WaitOutcome::Interrupted if session.is_embedded() => {
             progress.notice(STORED_HERE);
             Ok(interrupt.code())
         }
-        Ended::Interrupted => {
+        WaitOutcome::Interrupted => {
             progress.notice(&format!("the task continues; to wait again: rc-node wait {id}"));
             Ok(interrupt.code())
         }
@@ -219,18 +228,18 @@ const STORED_HERE: &str = "the task has not ended; it is stored on this device a
 
 /// Keeps the node of this process running until the tasks have ended, because no other node is here to run them.
 async fn stay(
-    place: &Place,
-    session: &mut Session,
+    place: &NodePaths,
+    session: &mut NodeSession,
     accepted: &[AcceptedView],
-    interrupt: &mut Interrupt,
-    progress: &mut Progress,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
 ) -> Result<u8, CliError> {
     progress.notice("no node is running on this device; rc-node keeps running until the task has ended");
     for view in accepted {
-        let limits = Limits { timeout: None, no_fit_after: Some(NO_FIT_AFTER) };
+        let limits = WaitLimits { timeout: None, no_fit_after: Some(NO_FIT_AFTER) };
         let ended = watch::one(&mut session.client, &view.task_id, limits, interrupt, progress).await?;
         match ended {
-            Ended::Settled(ended) if accepted.len() == 1 => {
+            WaitOutcome::Settled(ended) if accepted.len() == 1 => {
                 let (start, id) = (place.start(), &view.task_id);
                 progress.notice(&format!(
                     "the task has ended ({}); to see its result, start a node with `{start}`, then: \
@@ -238,15 +247,15 @@ async fn stay(
                     ended.status
                 ));
             }
-            Ended::Settled(_) => {}
-            Ended::NoFit(_) | Ended::TimedOut(_) | Ended::Interrupted => {
+            WaitOutcome::Settled(_) => {}
+            WaitOutcome::NoFit(_) | WaitOutcome::TimedOut(_) | WaitOutcome::Interrupted => {
                 progress.notice(STORED_HERE);
-                let interrupted = matches!(ended, Ended::Interrupted);
-                return Ok(if interrupted { interrupt.code() } else { Exit::NoFit.code() });
+                let interrupted = matches!(ended, WaitOutcome::Interrupted);
+                return Ok(if interrupted { interrupt.code() } else { ExitKind::NoFit.code() });
             }
         }
     }
-    Ok(Exit::Ok.code())
+    Ok(ExitKind::Ok.code())
 }
 
 #[cfg(test)]

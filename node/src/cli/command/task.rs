@@ -3,9 +3,9 @@
 use super::{catalog, register};
 use crate::api::model::PeerView;
 use crate::cli::args::{TaskArgs, TaskVerb};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Cell, Output, Paint, Row, Style};
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{ColourRole, FormatPrinter, OutputStyle, StyledCell, TableRow};
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::model::catalog::ModuleKind;
 use crate::model::routes::PEERS;
 use crate::model::task_types::{BUILT_IN, built_in};
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 /// A device that does not offer a task type, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-struct Without {
+struct UnsupportedDevice {
     device: String,
     why: UnavailableReason,
 }
@@ -79,10 +79,10 @@ fn with_allow(why: &str, allow: Option<&String>) -> String {
 struct TypeRow {
     task_type: String,
     devices: Vec<String>,
-    without: Vec<Without>,
+    without: Vec<UnsupportedDevice>,
 }
 
-pub(super) async fn task(place: &Place, args: TaskArgs) -> Result<u8, CliError> {
+pub(super) async fn task(place: &NodePaths, args: TaskArgs) -> Result<u8, CliError> {
     let output = match args.verb {
         TaskVerb::Types { output } => output,
         TaskVerb::Register { name, file, function, params } => {
@@ -90,7 +90,7 @@ pub(super) async fn task(place: &Place, args: TaskArgs) -> Result<u8, CliError> 
         }
         TaskVerb::Unregister { name } => return register::unregister(place, &name).await,
     };
-    let mut session = Session::daemon(place).await?;
+    let mut session = NodeSession::daemon(place).await?;
     let peers = session.client.call(PEERS.call()).await?;
     let mut rows = rows(&peers);
     let modules: BTreeSet<String> =
@@ -102,8 +102,8 @@ pub(super) async fn task(place: &Place, args: TaskArgs) -> Result<u8, CliError> 
             wasm.map_or_else(Default::default, |at| (rows[at].devices.clone(), rows[at].without.clone()));
         rows.push(TypeRow { task_type: name, devices, without });
     }
-    Output::stdout(output.output).list(&rows)?;
-    Ok(Exit::Ok.code())
+    FormatPrinter::stdout(output.output).list(&rows)?;
+    Ok(ExitKind::Ok.code())
 }
 
 fn rows(peers: &[PeerView]) -> Vec<TypeRow> {
@@ -115,7 +115,7 @@ fn rows(peers: &[PeerView]) -> Vec<TypeRow> {
         for peer in peers {
             match why_not(peer, &row.task_type) {
                 None => row.devices.push(peer.shown_name().to_owned()),
-                Some(why) => row.without.push(Without { device: peer.shown_name().to_owned(), why }),
+                Some(why) => row.without.push(UnsupportedDevice { device: peer.shown_name().to_owned(), why }),
             }
         }
         row
@@ -147,24 +147,24 @@ fn why_not(peer: &PeerView, task_type: &str) -> Option<UnavailableReason> {
     (!peer.blocked.is_empty()).then(|| UnavailableReason::Blocked(peer.why_blocked()))
 }
 
-impl Row for TypeRow {
+impl TableRow for TypeRow {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = (&["TYPE", "DEVICES", "NOT AVAILABLE ON"], &[]);
     fn id(&self) -> String {
         self.task_type.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         vec![
-            Cell::new(&self.task_type),
-            Cell::new(self.devices.join(", ")),
-            Cell { text: by_reason(&self.without), paint: Paint::Dim },
+            StyledCell::new(&self.task_type),
+            StyledCell::new(self.devices.join(", ")),
+            StyledCell { text: by_reason(&self.without), paint: ColourRole::Dim },
         ]
     }
 }
 
 /// Names each reason once, after all devices that it holds for.
-fn by_reason(without: &[Without]) -> String {
+fn by_reason(without: &[UnsupportedDevice]) -> String {
     let mut reasons: Vec<(&UnavailableReason, Vec<&str>)> = Vec::new();
-    for Without { device, why } in without {
+    for UnsupportedDevice { device, why } in without {
         match reasons.iter_mut().find(|(known, _)| *known == why) {
             Some((_, devices)) => devices.push(device),
             None => reasons.push((why, vec![device.as_str()])),
@@ -183,7 +183,8 @@ mod tests {
 
     #[test]
     fn devices_with_the_same_reason_share_it() {
-        let without = |device: &str, why: &UnavailableReason| Without { device: device.to_owned(), why: why.clone() };
+        let without =
+            |device: &str, why: &UnavailableReason| UnsupportedDevice { device: device.to_owned(), why: why.clone() };
         let owner = &UnavailableReason::NotOffered(WhyNot::NotAllowed.word().to_owned(), Some("command".to_owned()));
         let gone = &UnavailableReason::NotResponding;
         let table = [

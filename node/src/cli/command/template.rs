@@ -4,10 +4,10 @@ use super::catalog::{self, ListedEntry};
 use super::flow;
 use crate::base::names::checked;
 use crate::cli::args::{TemplateArgs, TemplateVerb};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Cell, Format, Output, Row, Style};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::model::catalog::{NewEntry, TemplateKind};
 use crate::model::routes::{NOT_LIVE, TASK};
 use crate::plan::request::quantities::with_numbers;
@@ -37,25 +37,25 @@ fn becomes(entries: &[&Value]) -> String {
     format!("{}{}", known.sum::<usize>(), if is_open { " or more" } else { "" })
 }
 
-pub(super) async fn template(place: &Place, args: TemplateArgs) -> Result<u8, CliError> {
+pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8, CliError> {
     match args.verb {
         TemplateVerb::Add { name, file } => add(place, &name, &file).await,
         TemplateVerb::Run { name, set, run } => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             let task = find(&mut session, &name).await?;
             let flow = definition(&mut session, &task).await?;
             let flow = flow::of_template(&name, flow.get(), &set)?;
             flow::run(&mut session, flow, &set, &run).await
         }
         TemplateVerb::Show { name } => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             let task = find(&mut session, &name).await?;
             let flow = definition(&mut session, &task).await?;
-            Output::stdout(Format::Json).json(&value(&flow))?;
-            Ok(Exit::Ok.code())
+            FormatPrinter::stdout(OutputFormat::Json).json(&value(&flow))?;
+            Ok(ExitKind::Ok.code())
         }
         TemplateVerb::Ls { output } => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             let mut rows = Vec::new();
             for ListedEntry { name, task_id } in catalog::list::<TemplateKind>(&mut session).await? {
                 let flow = definition(&mut session, &task_id).await?;
@@ -69,19 +69,19 @@ pub(super) async fn template(place: &Place, args: TemplateArgs) -> Result<u8, Cl
                 rows.push(TemplateRow { name, task_id, description, tasks, becomes });
             }
             rows.sort_by(|a, b| a.name.cmp(&b.name));
-            Output::stdout(output.output).list(&rows)?;
-            Ok(Exit::Ok.code())
+            FormatPrinter::stdout(output.output).list(&rows)?;
+            Ok(ExitKind::Ok.code())
         }
         TemplateVerb::Rm { name } => {
-            let mut session = Session::daemon(place).await?;
+            let mut session = NodeSession::daemon(place).await?;
             let all = versions(&mut session, &name).await?;
             catalog::remove(&mut session, all).await?;
-            Ok(Exit::Ok.code())
+            Ok(ExitKind::Ok.code())
         }
     }
 }
 
-async fn add(place: &Place, name: &str, file: &str) -> Result<u8, CliError> {
+async fn add(place: &NodePaths, name: &str, file: &str) -> Result<u8, CliError> {
     let refused = |why| CliError::usage(format!("{name:?} is not a valid name for a template: it {why}"), "");
     let name = &checked(name, "_-., ").map_err(refused)?;
     let flow = flow::read_template(place, file).await?;
@@ -93,28 +93,28 @@ async fn add(place: &Place, name: &str, file: &str) -> Result<u8, CliError> {
     if bytes > TEMPLATE_BYTES_MAX {
         return Err(flow::not_valid(&format!("it has {bytes} bytes; the limit is {TEMPLATE_BYTES_MAX}")));
     }
-    let mut session = Session::daemon(place).await?;
+    let mut session = NodeSession::daemon(place).await?;
     let entry = NewEntry::<TemplateKind> { name, metadata: &(), payload: &flow, blobs: &[] };
     let kept = catalog::put(&mut session, &entry).await?;
-    Progress::stderr().notice(&format!("stored {name} on {}", kept.ack_devices.join(", ")));
-    Ok(Exit::Ok.code())
+    ProgressReporter::stderr().notice(&format!("stored {name} on {}", kept.ack_devices.join(", ")));
+    Ok(ExitKind::Ok.code())
 }
 
 /// The task that holds the newest template of this name.
-pub(super) async fn find(session: &mut Session, name: &str) -> Result<String, CliError> {
+pub(super) async fn find(session: &mut NodeSession, name: &str) -> Result<String, CliError> {
     Ok(versions(session, name).await?.remove(0).task_id)
 }
 
 /// The templates of this name, newest first; at least one.
-async fn versions(session: &mut Session, name: &str) -> Result<Vec<ListedEntry>, CliError> {
+async fn versions(session: &mut NodeSession, name: &str) -> Result<Vec<ListedEntry>, CliError> {
     catalog::versions::<TemplateKind>(session, name, format!("there is no template {name:?}")).await
 }
 
 /// Fetches a template's flow.
-pub(super) async fn definition(session: &mut Session, task: &str) -> Result<Box<RawValue>, CliError> {
+pub(super) async fn definition(session: &mut NodeSession, task: &str) -> Result<Box<RawValue>, CliError> {
     let kept = session.client.call(TASK.of(task).query(&NOT_LIVE)).await?;
     kept.payload.ok_or_else(|| {
-        CliError::new(Exit::Failed, "cannot read the template", "it is empty", "add it again: rc-node template add")
+        CliError::new(ExitKind::Failed, "cannot read the template", "it is empty", "add it again: rc-node template add")
     })
 }
 
@@ -123,18 +123,18 @@ fn value(flow: &RawValue) -> Value {
     serde_json::from_str(flow.get()).unwrap_or_default()
 }
 
-impl Row for TemplateRow {
+impl TableRow for TemplateRow {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["NAME", "TASKS", "DESCRIPTION"], &["STORED AS"]);
     fn id(&self) -> String {
         self.name.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         vec![
-            Cell::new(&self.name),
-            Cell::new(&self.becomes),
-            Cell::some(self.description.as_ref()),
-            Cell::new(&self.task_id),
+            StyledCell::new(&self.name),
+            StyledCell::new(&self.becomes),
+            StyledCell::some(self.description.as_ref()),
+            StyledCell::new(&self.task_id),
         ]
     }
 }

@@ -2,44 +2,44 @@
 
 use super::result;
 use crate::cli::args::WaitArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::interrupt::Interrupt;
-use crate::cli::output::{Format, Output};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Place, Session};
-use crate::cli::watch::{self, Ended, Limits, ManyEnded, WatchedState};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::interrupt::InterruptListener;
+use crate::cli::output::{FormatPrinter, OutputFormat};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::{NodePaths, NodeSession};
+use crate::cli::watch::{self, ManyEnded, WaitLimits, WaitOutcome, WatchedState};
 use crate::model::routes::{NOT_LIVE, TASK};
 use rc_scheduler::{Status, TaskId};
 use std::collections::HashMap;
 
-pub(super) async fn wait(place: &Place, args: WaitArgs) -> Result<u8, CliError> {
-    let mut session = Session::daemon(place).await?;
-    let mut output = Output::stdout(args.output.output);
-    let mut progress = Progress::stderr();
-    let mut interrupt = Interrupt::arm()?;
+pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
+    let mut output = FormatPrinter::stdout(args.output.output);
+    let mut progress = ProgressReporter::stderr();
+    let mut interrupt = InterruptListener::arm()?;
     if let [typed] = &args.ids[..] {
         // A name may mean a newer task in the meantime.
         let whole = if typed.parse::<TaskId>().is_ok() { None } else { ids(&mut session, &args.ids).await?.pop() };
         let id = whole.as_ref().unwrap_or(typed);
-        let limits = Limits { timeout: args.timeout, no_fit_after: None };
+        let limits = WaitLimits { timeout: args.timeout, no_fit_after: None };
         let ended = watch::one(&mut session.client, id, limits, &mut interrupt, &mut progress).await?;
         return match ended {
-            Ended::Settled(view) => result::print(&session.client, &mut output, &view).await,
-            Ended::TimedOut(state) => {
+            WaitOutcome::Settled(view) => result::print(&session.client, &mut output, &view).await,
+            WaitOutcome::TimedOut(state) => {
                 Err(watch::timed_out(&state, format!("rc-node explain {id} (the task continues)")))
             }
-            Ended::NoFit(why) => Err(watch::timed_out(
+            WaitOutcome::NoFit(why) => Err(watch::timed_out(
                 &WatchedState::pending(&why),
                 format!("rc-node explain {id} (the task continues)"),
             )),
-            Ended::Interrupted => Ok(interrupt.code()),
+            WaitOutcome::Interrupted => Ok(interrupt.code()),
         };
     }
     many(&mut session, &args.ids, args.timeout, &mut interrupt, &mut output, &mut progress).await
 }
 
 /// Resolves what the user typed (prefixes, names, keys, `last`) to whole ids.
-pub(super) async fn ids(session: &mut Session, typed: &[String]) -> Result<Vec<String>, CliError> {
+pub(super) async fn ids(session: &mut NodeSession, typed: &[String]) -> Result<Vec<String>, CliError> {
     let mut ids = Vec::with_capacity(typed.len());
     for text in typed {
         let task = session.client.call(TASK.of(text).query(&NOT_LIVE)).await?;
@@ -51,14 +51,14 @@ pub(super) async fn ids(session: &mut Session, typed: &[String]) -> Result<Vec<S
 /// Waits for several tasks and prints each result: as they come with `jsonl` and `id`, otherwise all at the end, in
 /// the order of their ids.
 pub(super) async fn many<W: std::io::Write>(
-    session: &mut Session,
+    session: &mut NodeSession,
     ids: &[String],
     timeout: Option<std::time::Duration>,
-    interrupt: &mut Interrupt,
-    output: &mut Output<W>,
-    progress: &mut Progress,
+    interrupt: &mut InterruptListener,
+    output: &mut FormatPrinter<W>,
+    progress: &mut ProgressReporter,
 ) -> Result<u8, CliError> {
-    let streams = matches!(output.format(), Format::Jsonl | Format::Id);
+    let streams = matches!(output.format(), OutputFormat::Jsonl | OutputFormat::Id);
     let mut views = Vec::new();
     let mut broken = None;
     let (mut good, mut bad, mut is_partial) = (0usize, 0usize, false);
@@ -93,7 +93,7 @@ pub(super) async fn many<W: std::io::Write>(
         views.sort_by_key(|view| places.get(&view.task_id).copied().unwrap_or(usize::MAX));
         output.list(&views)?;
     }
-    if is_partial && output.format() != Format::Id {
+    if is_partial && output.format() != OutputFormat::Id {
         progress.notice(
             "some output is longer than what is shown, or not text; for all of it, one by one: rc-node result ID",
         );
@@ -102,12 +102,12 @@ pub(super) async fn many<W: std::io::Write>(
         (ManyEnded::Interrupted, ..) => return Ok(interrupt.code()),
         (ManyEnded::TimedOut, ..) => {
             let what = format!("{} of {} tasks had not ended when the wait ended", ids.len() - good - bad, ids.len());
-            CliError::new(Exit::WaitTimedOut, what, "", "wait again; the tasks continue").print();
-            Exit::WaitTimedOut
+            CliError::new(ExitKind::WaitTimedOut, what, "", "wait again; the tasks continue").print();
+            ExitKind::WaitTimedOut
         }
-        (ManyEnded::All, _, 0) => Exit::Ok,
-        (ManyEnded::All, 0, _) => Exit::Failed,
-        (ManyEnded::All, ..) => Exit::SomeFailed,
+        (ManyEnded::All, _, 0) => ExitKind::Ok,
+        (ManyEnded::All, 0, _) => ExitKind::Failed,
+        (ManyEnded::All, ..) => ExitKind::SomeFailed,
     };
     Ok(exit.code())
 }

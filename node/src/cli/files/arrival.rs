@@ -2,7 +2,7 @@
 //! thrown away with `>`. Callers keep other content as a backup.
 
 use super::SentFile;
-use super::writer::{Attributes, Draft, WriteMethod, hash_of};
+use super::writer::{FileAttributes, TempDownload, WriteMethod, hash_of};
 use crate::base::file_details::{BytePath, MODE_BITS};
 use crate::cli::error::CliError;
 use crate::cli::system;
@@ -11,14 +11,14 @@ use std::{fs, io};
 
 /// The content of a fetched file.
 #[derive(Debug)]
-pub(in crate::cli) struct Content {
+pub(in crate::cli) struct FetchedContent {
     /// Its hash.
     pub(in crate::cli) blob: String,
     /// `None` if the file here has it already.
-    pub(super) draft: Option<Draft>,
+    pub(super) draft: Option<TempDownload>,
 }
 
-impl Content {
+impl FetchedContent {
     /// Its length, if it was fetched.
     pub(in crate::cli) fn bytes(&self) -> Option<u64> {
         self.draft.as_ref()?.bytes()
@@ -27,15 +27,15 @@ impl Content {
 
 /// A fetched file that has not taken its place yet.
 #[derive(Debug)]
-pub(in crate::cli) struct Arrival {
+pub(in crate::cli) struct FetchedFile {
     /// Its path on the device.
     pub(in crate::cli) name: BytePath,
     /// Its path here.
     pub(in crate::cli) path: PathBuf,
-    pub(in crate::cli) content: Content,
+    pub(in crate::cli) content: FetchedContent,
     pub(super) device_mode: Option<u32>,
     /// For a new file.
-    pub(in crate::cli) attributes: Attributes,
+    pub(in crate::cli) attributes: FileAttributes,
     /// It went with the command, which has not touched it.
     pub(in crate::cli) is_unchanged: bool,
     /// It went with the command, which has put another file in its place.
@@ -44,7 +44,7 @@ pub(in crate::cli) struct Arrival {
 
 /// The command's knowledge of the file that its result takes the place of.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::cli) enum Basis<'a> {
+pub(in crate::cli) enum OverwriteBasis<'a> {
     /// The file went along, and has not changed here since.
     Seen(&'a SentFile),
     /// The command line names it only after `>`.
@@ -55,7 +55,7 @@ pub(in crate::cli) enum Basis<'a> {
     Unseen,
 }
 
-impl Arrival {
+impl FetchedFile {
     /// Whether the command has left the file as it was sent.
     pub(in crate::cli) fn is_as_sent(&self, sent: &SentFile) -> bool {
         // An older device tells only the content, and whether it is a program.
@@ -65,8 +65,8 @@ impl Arrival {
     }
 
     /// The mode for a file that has the mode `old` now.
-    fn mode_over(&self, old: u32, basis: Basis<'_>) -> u32 {
-        if let (Basis::Seen(SentFile { details, .. }), Some(now)) = (basis, self.device_mode)
+    fn mode_over(&self, old: u32, basis: OverwriteBasis<'_>) -> u32 {
+        if let (OverwriteBasis::Seen(SentFile { details, .. }), Some(now)) = (basis, self.device_mode)
             && let Some(given) = details.mode
         {
             // The device makes every file readable.
@@ -80,21 +80,21 @@ impl Arrival {
     }
 
     /// Writes the file. With `backs_up`, other content that it replaces is kept; returns where.
-    pub(in crate::cli) fn write(self, basis: Basis<'_>, backs_up: bool) -> Result<Option<PathBuf>, CliError> {
+    pub(in crate::cli) fn write(self, basis: OverwriteBasis<'_>, backs_up: bool) -> Result<Option<PathBuf>, CliError> {
         let path = self.path.clone();
         self.try_write(basis, backs_up).map_err(|error| CliError::file("write", path.display(), &error))
     }
 
-    fn try_write(self, basis: Basis<'_>, backs_up: bool) -> io::Result<Option<PathBuf>> {
+    fn try_write(self, basis: OverwriteBasis<'_>, backs_up: bool) -> io::Result<Option<PathBuf>> {
         let existing = fs::metadata(&self.path).ok().filter(fs::Metadata::is_file);
         let mut attributes = self.attributes;
         if let Some(existing) = &existing {
             attributes.mode = system::mode(existing).map(|old| self.mode_over(old, basis));
         }
         let method = match basis {
-            Basis::Seen(sent) if self.is_as_sent(sent) => return Ok(None),
-            Basis::Seen(_) if self.is_replaced => WriteMethod::Rename,
-            Basis::Appended => WriteMethod::Append,
+            OverwriteBasis::Seen(sent) if self.is_as_sent(sent) => return Ok(None),
+            OverwriteBasis::Seen(_) if self.is_replaced => WriteMethod::Rename,
+            OverwriteBasis::Appended => WriteMethod::Append,
             _ => WriteMethod::Overwrite,
         };
         let Some(draft) = self.content.draft else {
@@ -111,7 +111,7 @@ impl Arrival {
 
     /// Leaves the file here as it is, and keeps the result as a backup. Returns its path, if there is anything to keep.
     pub(in crate::cli) fn set_aside(self) -> Result<Option<PathBuf>, CliError> {
-        let Content { blob, draft } = self.content;
+        let FetchedContent { blob, draft } = self.content;
         let kept = draft.map(|draft| draft.set_aside(&self.path, &blob, self.attributes)).transpose();
         kept.map_err(|error| CliError::file("keep the result for", self.path.display(), &error))
     }

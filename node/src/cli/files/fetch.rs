@@ -1,14 +1,14 @@
 //! Reads from a command's result which files it left, and fetches them. Nothing here changes a file of the user.
 
-use super::arrival::{Arrival, Content};
+use super::arrival::{FetchedContent, FetchedFile};
 use super::is_below;
-use super::writer::{Attributes, Draft, Sink};
-use crate::base::archive::{self, Entry};
+use super::writer::{DownloadWriter, FileAttributes, TempDownload};
+use crate::base::archive::{self, ArchiveEntry};
 use crate::base::file_details::{BytePath, FileDetails, MODE_BITS, from_nanoseconds};
-use crate::base::text::without_number;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::notices::{Notice, NoticeKind};
-use crate::cli::session::Place;
+use crate::base::text::strip_os_error_code;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::notices::{NoticeKind, PendingNotice};
+use crate::cli::session::NodePaths;
 use crate::cli::system;
 use crate::client::{TransferError, download};
 use crate::model::command_payload::CommandFile;
@@ -34,7 +34,7 @@ impl std::ops::Deref for OutputFiles {
 }
 
 /// The decision about a file that a device returned.
-pub(in crate::cli) enum Destination {
+pub(in crate::cli) enum FileDestination {
     Nowhere,
     /// It goes to this path.
     At(PathBuf),
@@ -43,12 +43,13 @@ pub(in crate::cli) enum Destination {
 }
 
 /// Decides about a file by its path on the device; its blob is known unless it is in an archive.
-pub(in crate::cli) type Router<'a> = dyn FnMut(&Path, Option<&str>) -> Result<Destination, CliError> + 'a;
+pub(in crate::cli) type DestinationChooser<'a> =
+    dyn FnMut(&Path, Option<&str>) -> Result<FileDestination, CliError> + 'a;
 
 /// The error for a file that a faulty or malicious device returns, which must not choose what is written here.
 pub(in crate::cli) fn not_requested(name: &Path) -> CliError {
     let why = format!("the device returned {name:?}, which was not requested");
-    CliError::new(Exit::Failed, "refused to save a file", why, "")
+    CliError::new(ExitKind::Failed, "refused to save a file", why, "")
 }
 
 /// A path of the other device, which must be below its work directory.
@@ -58,7 +59,7 @@ pub(in crate::cli) fn device_path(path: &BytePath) -> Result<PathBuf, CliError> 
 }
 
 fn damaged(error: io::Error) -> CliError {
-    CliError::new(Exit::Failed, "cannot fetch the files", without_number(&error), "")
+    CliError::new(ExitKind::Failed, "cannot fetch the files", strip_os_error_code(&error), "")
 }
 
 impl OutputFiles {
@@ -79,7 +80,7 @@ impl OutputFiles {
     }
 
     /// Says so if the device that ran the command has sent no details.
-    pub(in crate::cli) fn older_device(&self, device: Option<&str>) -> Option<Notice> {
+    pub(in crate::cli) fn older_device(&self, device: Option<&str>) -> Option<PendingNotice> {
         let device = device.filter(|_| self.are_listed() && self.details.is_none())?;
         let text =
             format!("{device} runs an older version: modes, dates, empty directories and removals do not travel");
@@ -87,15 +88,20 @@ impl OutputFiles {
     }
 
     /// Fetches the files that `router` asks for.
-    pub(in crate::cli) async fn fetch(&self, place: &Place, router: &mut Router<'_>) -> Result<Vec<Arrival>, CliError> {
+    pub(in crate::cli) async fn fetch(
+        &self,
+        place: &NodePaths,
+        router: &mut DestinationChooser<'_>,
+    ) -> Result<Vec<FetchedFile>, CliError> {
         let mut all = Vec::new();
         for (at, CommandFile { path: name, blob, executable, .. }) in self.single().iter().enumerate() {
             let name = BytePath(name.clone().into_bytes());
             let (path, draft) = match router(&device_path(&name)?, Some(blob))? {
-                Destination::Nowhere => continue,
-                Destination::Known(path) => (path, None),
-                Destination::At(path) => {
-                    let draft = Draft::fetch(&path, async |sink| download(&place.socket, blob, sink).await).await?;
+                FileDestination::Nowhere => continue,
+                FileDestination::Known(path) => (path, None),
+                FileDestination::At(path) => {
+                    let draft =
+                        TempDownload::fetch(&path, async |sink| download(&place.socket, blob, sink).await).await?;
                     (path, Some(draft))
                 }
             };
@@ -103,7 +109,7 @@ impl OutputFiles {
             all.push(self.arrival(
                 name,
                 path,
-                Content { blob: blob.clone(), draft },
+                FetchedContent { blob: blob.clone(), draft },
                 *executable == Some(true),
                 &details,
             ));
@@ -122,19 +128,20 @@ impl OutputFiles {
     async fn unpack(
         &self,
         mut source: impl AsyncRead + Unpin,
-        router: &mut Router<'_>,
-        all: &mut Vec<Arrival>,
+        router: &mut DestinationChooser<'_>,
+        all: &mut Vec<FetchedFile>,
     ) -> Result<(), CliError> {
-        while let Some(Entry { path: name, bytes, mode, modified_ns }) =
-            Entry::read(&mut source).await.map_err(damaged)?
+        while let Some(ArchiveEntry { path: name, bytes, mode, modified_ns }) =
+            ArchiveEntry::read(&mut source).await.map_err(damaged)?
         {
             let (name, mut content) = (BytePath(name), (&mut source).take(bytes));
-            if let Destination::At(path) | Destination::Known(path) = router(&device_path(&name)?, None)? {
+            if let FileDestination::At(path) | FileDestination::Known(path) = router(&device_path(&name)?, None)? {
                 let mut hasher = blake3::Hasher::new();
-                let fill =
-                    async |sink: &mut Sink| copy(&mut content, sink, &mut hasher).await.map_err(TransferError::Local);
-                let draft = Some(Draft::fetch(&path, fill).await?);
-                let content = Content { blob: hasher.finalize().to_hex().to_string(), draft };
+                let fill = async |sink: &mut DownloadWriter| {
+                    copy(&mut content, sink, &mut hasher).await.map_err(TransferError::Local)
+                };
+                let draft = Some(TempDownload::fetch(&path, fill).await?);
+                let content = FetchedContent { blob: hasher.finalize().to_hex().to_string(), draft };
                 let details =
                     FileDetails { mode: Some(mode), modified_ns: Some(modified_ns), ..FileDetails::default() };
                 all.push(self.arrival(name, path, content, mode & 0o100 != 0, &details));
@@ -151,13 +158,13 @@ impl OutputFiles {
         &self,
         name: BytePath,
         path: PathBuf,
-        content: Content,
+        content: FetchedContent,
         executable: bool,
         file: &FileDetails,
-    ) -> Arrival {
+    ) -> FetchedFile {
         let usual = if executable { 0o777 } else { 0o666 };
         let details = self.details.as_ref();
-        Arrival {
+        FetchedFile {
             path,
             content,
             device_mode: details.and(file.mode).map(|mode| mode & MODE_BITS),
@@ -169,20 +176,20 @@ impl OutputFiles {
     }
 
     /// The mode and the date that a new file would have got here. `usual` is the mode that programs ask for.
-    fn attributes(&self, file: &FileDetails, usual: u32) -> Attributes {
+    fn attributes(&self, file: &FileDetails, usual: u32) -> FileAttributes {
         let umask = system::umask();
-        let Some(details) = &self.details else { return Attributes { mode: Some(usual & !umask), modified: None } };
+        let Some(details) = &self.details else { return FileAttributes { mode: Some(usual & !umask), modified: None } };
         let mode = match file.mode.map(|mode| mode & MODE_BITS) {
             Some(mode) if details.umask == umask => mode,
             Some(mode) if mode != usual & !details.umask => mode & !umask,
             _ => usual & !umask,
         };
         let modified = file.modified_ns.and_then(|date| details.chosen_date(date)).map(from_nanoseconds);
-        Attributes { mode: Some(mode), modified }
+        FileAttributes { mode: Some(mode), modified }
     }
 
     /// The directories that the command has made or changed, the deepest first, by their paths on the device.
-    pub(in crate::cli) fn directories(&self) -> Result<Vec<(PathBuf, Attributes)>, CliError> {
+    pub(in crate::cli) fn directories(&self) -> Result<Vec<(PathBuf, FileAttributes)>, CliError> {
         let listed = self.details.iter().flat_map(|details| &details.directories);
         let one =
             |dir: &FileDetails| Ok((device_path(&dir.path.clone().unwrap_or_default())?, self.attributes(dir, 0o777)));
@@ -194,12 +201,12 @@ impl OutputFiles {
 pub(in crate::cli) struct ArrivedDirectory {
     pub(in crate::cli) path: PathBuf,
     /// `None` if it was here before, and the command has not seen it.
-    attributes: Option<Attributes>,
+    attributes: Option<FileAttributes>,
 }
 
 impl ArrivedDirectory {
     /// Call it before the files are written.
-    pub(in crate::cli) fn new(path: PathBuf, attributes: Attributes, is_seen: bool) -> Self {
+    pub(in crate::cli) fn new(path: PathBuf, attributes: FileAttributes, is_seen: bool) -> Self {
         Self { attributes: Some(attributes).filter(|_| is_seen || !path.exists()), path }
     }
 
@@ -214,7 +221,7 @@ impl ArrivedDirectory {
 /// Copies all of a file in an archive.
 async fn copy(
     content: &mut tokio::io::Take<impl AsyncRead + Unpin>,
-    sink: &mut Sink,
+    sink: &mut DownloadWriter,
     hasher: &mut blake3::Hasher,
 ) -> io::Result<()> {
     let mut part = vec![0; usize::try_from(content.limit()).unwrap_or(usize::MAX).min(PIPE_BYTES)];

@@ -1,18 +1,18 @@
 //! Saves the files of tasks in a directory, for `exec`, `result` and `batch`.
 
-use super::arrival::{Arrival, Basis};
-use super::fetch::{ArrivedDirectory, Destination, OutputFiles, not_requested};
+use super::arrival::{FetchedFile, OverwriteBasis};
+use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested};
 use super::writer::hash_of;
 use super::{SentFile, sent_files};
 use crate::api::model::ResultView;
 use crate::base::file_details::out_matches;
 use crate::base::timestamp::parse_rfc3339;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::notices::{NoticeKind, Notices};
-use crate::cli::progress::Progress;
-use crate::cli::session::Place;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::notices::{NoticeKind, NoticeLog};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::session::NodePaths;
 use crate::cli::system::{self, path_bytes};
-use crate::client::Client;
+use crate::client::ApiClient;
 use crate::model::routes::{NOT_LIVE, TASK};
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -24,26 +24,26 @@ use std::time::{Duration, SystemTime};
 const NAMED_MAX: usize = 5;
 
 /// Saves the files of one or more tasks.
-pub(in crate::cli) struct Saver<'a> {
-    place: &'a Place,
+pub(in crate::cli) struct FileSaver<'a> {
+    place: &'a NodePaths,
     backup: bool,
     /// If this process has submitted the tasks: their patterns, and the time before it read their files.
     own: Option<(&'a [String], SystemTime)>,
-    state: RefCell<Saved>,
+    state: RefCell<SaveReport>,
 }
 
 #[derive(Default)]
-struct Saved {
+struct SaveReport {
     /// The paths here, with the hashes of their contents.
     files: HashMap<PathBuf, String>,
     /// Results that have not taken their place, and the reasons.
     missing: Vec<String>,
-    notices: Notices,
+    notices: NoticeLog,
 }
 
-impl<'a> Saver<'a> {
+impl<'a> FileSaver<'a> {
     /// With `backup`, no content is lost that a command has not seen.
-    pub(in crate::cli) fn new(place: &'a Place, backup: bool) -> Self {
+    pub(in crate::cli) fn new(place: &'a NodePaths, backup: bool) -> Self {
         Self { place, backup, own: None, state: RefCell::default() }
     }
 
@@ -54,17 +54,22 @@ impl<'a> Saver<'a> {
     }
 
     fn tell(&self, kind: NoticeKind, text: String) {
-        self.state.borrow_mut().notices.tell(&mut Progress::stderr(), (kind, text));
+        self.state.borrow_mut().notices.tell(&mut ProgressReporter::stderr(), (kind, text));
     }
 
     /// Writes the files of a task below `dir`.
-    pub(in crate::cli) async fn save(&self, mut client: Client, view: &ResultView, dir: &Path) -> Result<(), CliError> {
+    pub(in crate::cli) async fn save(
+        &self,
+        mut client: ApiClient,
+        view: &ResultView,
+        dir: &Path,
+    ) -> Result<(), CliError> {
         let left = OutputFiles::of(view.result.as_deref());
         let here = |name: &Path| if dir == Path::new(".") { name.to_owned() } else { dir.join(name) };
         let mut router = |name: &Path, _: Option<&str>| {
             let is_asked = |outs: &[String]| outs.iter().any(|out| out_matches(out.as_bytes(), &path_bytes(name)));
             let is_asked = self.own.is_none_or(|(outs, _)| is_asked(outs));
-            if is_asked { Ok(Destination::At(here(name))) } else { Err(not_requested(name)) }
+            if is_asked { Ok(FileDestination::At(here(name))) } else { Err(not_requested(name)) }
         };
         let arrivals = left.fetch(self.place, &mut router).await?;
         let (mut sent, mut began) = (Vec::new(), SystemTime::UNIX_EPOCH);
@@ -76,7 +81,7 @@ impl<'a> Saver<'a> {
         let directories = left.directories()?.into_iter();
         let directories: Vec<_> =
             directories.map(|(name, with)| ArrivedDirectory::new(here(&name), with, false)).collect();
-        let sent = |arrival: &Arrival| sent.iter().find(|sent| sent.name == arrival.name);
+        let sent = |arrival: &FetchedFile| sent.iter().find(|sent| sent.name == arrival.name);
         // Here the command might have stopped at an existing result, and left its other files alone.
         let has_unseen = arrivals.iter().any(|arrival| sent(arrival).is_none() && arrival.path.is_file());
         for arrival in arrivals {
@@ -94,13 +99,13 @@ impl<'a> Saver<'a> {
     /// Writes a file, unless a better one is there. `sent` went with the command under the same name, after `began`.
     fn write(
         &self,
-        arrival: Arrival,
+        arrival: FetchedFile,
         sent: Option<&SentFile>,
         began: SystemTime,
         has_unseen: bool,
     ) -> Result<(), String> {
         let (path, blob) = (arrival.path.clone(), arrival.content.blob.clone());
-        let set_aside = |arrival: Arrival, why: &str| {
+        let set_aside = |arrival: FetchedFile, why: &str| {
             let kept = arrival.set_aside().map_err(|error| error.in_one_line())?.unwrap_or_default();
             Err(format!("{} {why}, so the result is in {}", path.display(), kept.display()))
         };
@@ -109,13 +114,13 @@ impl<'a> Saver<'a> {
             Some(_) => return set_aside(arrival, "is already the result of another task"),
             None => {}
         }
-        let mut basis = Basis::Unseen;
+        let mut basis = OverwriteBasis::Unseen;
         if let Some(sent) = sent
             && let Some(about) = fs::metadata(&path).ok().filter(fs::Metadata::is_file)
             && let Ok(here) = hash_of(&path)
         {
             if here == sent.blob {
-                basis = Basis::Seen(sent);
+                basis = OverwriteBasis::Seen(sent);
             } else if blob == sent.blob {
                 let text = format!(
                     "{} stays: it differs from what was sent, which the command has not changed",
@@ -127,7 +132,7 @@ impl<'a> Saver<'a> {
                 return set_aside(arrival, "was changed here after it was sent");
             }
         }
-        let backs_up = self.backup && (has_unseen || matches!(basis, Basis::Unseen));
+        let backs_up = self.backup && (has_unseen || matches!(basis, OverwriteBasis::Unseen));
         if let Some(backup) = arrival.write(basis, backs_up).map_err(|error| error.in_one_line())? {
             self.tell(NoticeKind::BackedUp, backup_notice(&path, &backup, basis));
         }
@@ -169,8 +174,8 @@ impl<'a> Saver<'a> {
 
     /// Returns the number of files, unless some are missing.
     pub(in crate::cli) fn end(self) -> Result<usize, CliError> {
-        let Saved { files, mut missing, mut notices } = self.state.into_inner();
-        notices.end(&mut Progress::stderr());
+        let SaveReport { files, mut missing, mut notices } = self.state.into_inner();
+        notices.end(&mut ProgressReporter::stderr());
         if missing.len() > NAMED_MAX {
             let more = missing.split_off(NAMED_MAX).len();
             missing.push(format!("and {more} more"));
@@ -179,14 +184,14 @@ impl<'a> Saver<'a> {
         if missing.is_empty() {
             Ok(files.len())
         } else {
-            Err(CliError::new(Exit::Failed, what, missing.join("\n"), ""))
+            Err(CliError::new(ExitKind::Failed, what, missing.join("\n"), ""))
         }
     }
 }
 
 /// The notice for a backup.
-pub(in crate::cli) fn backup_notice(path: &Path, backup: &Path, basis: Basis<'_>) -> String {
-    let why = if matches!(basis, Basis::Unseen) { ", which the command has not seen" } else { "" };
+pub(in crate::cli) fn backup_notice(path: &Path, backup: &Path, basis: OverwriteBasis<'_>) -> String {
+    let why = if matches!(basis, OverwriteBasis::Unseen) { ", which the command has not seen" } else { "" };
     format!("replaced {}{why}; the old one is {}", path.display(), backup.display())
 }
 

@@ -23,7 +23,7 @@ const LINKS_MAX: usize = 40;
 const NAME_BYTES_MAX: usize = 200;
 
 /// A file that is being fetched.
-pub(in crate::cli) type Sink = BufWriter<tokio::fs::File>;
+pub(in crate::cli) type DownloadWriter = BufWriter<tokio::fs::File>;
 
 /// The way in which a file takes the place of an existing one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,14 +38,14 @@ pub(in crate::cli) enum WriteMethod {
 
 /// The mode and the date to give a file.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::cli) struct Attributes {
+pub(in crate::cli) struct FileAttributes {
     /// `None` for that of the existing file, or else the usual one.
     pub(in crate::cli) mode: Option<u32>,
     /// `None` for now.
     pub(in crate::cli) modified: Option<SystemTime>,
 }
 
-impl Attributes {
+impl FileAttributes {
     /// Some file systems, such as FAT, refuse both; the content matters more.
     pub(in crate::cli) fn apply(self, path: &Path) {
         drop(system::set_modified(path, self.modified.unwrap_or_else(SystemTime::now)));
@@ -57,9 +57,9 @@ impl Attributes {
 
 /// A complete file under a temporary name, which only its owner can read. Dropping it removes the file.
 #[derive(Debug)]
-pub(in crate::cli) struct Draft(PathBuf);
+pub(in crate::cli) struct TempDownload(PathBuf);
 
-impl Drop for Draft {
+impl Drop for TempDownload {
     fn drop(&mut self) {
         // It may have its final name.
         drop(fs::remove_file(&self.0));
@@ -122,7 +122,7 @@ fn remove_stale_drafts(dir: &Path, prefix: &str) {
     }
 }
 
-impl Draft {
+impl TempDownload {
     fn create_in(dir: &Path) -> io::Result<(Self, File)> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         static PREFIX: LazyLock<String> = LazyLock::new(|| {
@@ -145,7 +145,7 @@ impl Draft {
     /// Lets `fill` write the content for `path`; if possible on the same file system, so that it need not be copied.
     pub(in crate::cli) async fn fetch(
         path: &Path,
-        fill: impl AsyncFnOnce(&mut Sink) -> Result<(), TransferError>,
+        fill: impl AsyncFnOnce(&mut DownloadWriter) -> Result<(), TransferError>,
     ) -> Result<Self, CliError> {
         let fetched = async {
             let target = resolved(path);
@@ -174,7 +174,7 @@ impl Draft {
     }
 
     /// Makes this the file at `path`.
-    pub(in crate::cli) fn place(self, path: &Path, method: WriteMethod, attributes: Attributes) -> io::Result<()> {
+    pub(in crate::cli) fn place(self, path: &Path, method: WriteMethod, attributes: FileAttributes) -> io::Result<()> {
         self.place_keeping(path, method, attributes, None)
     }
 
@@ -184,7 +184,7 @@ impl Draft {
         path: &Path,
         hash: &str,
         method: WriteMethod,
-        attributes: Attributes,
+        attributes: FileAttributes,
     ) -> io::Result<PathBuf> {
         let backup = backup_path(path, hash)?;
         self.place_keeping(path, method, attributes, Some(&backup))?;
@@ -195,7 +195,7 @@ impl Draft {
         self,
         path: &Path,
         method: WriteMethod,
-        attributes: Attributes,
+        attributes: FileAttributes,
         backup: Option<&Path>,
     ) -> io::Result<()> {
         let target = if method == WriteMethod::Rename { path.to_owned() } else { resolved(path) };
@@ -203,7 +203,7 @@ impl Draft {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 fs::create_dir_all(directory_of(&target))?;
                 let mode = attributes.mode.or(Some(0o666 & !system::umask()));
-                return self.rename(&target, Attributes { mode, ..attributes });
+                return self.rename(&target, FileAttributes { mode, ..attributes });
             }
             existing => existing?,
         };
@@ -220,11 +220,11 @@ impl Draft {
         if let Some(backup) = backup
             && !(renames && method == WriteMethod::Overwrite && fs::hard_link(&target, backup).is_ok())
         {
-            Self::copy(path, backup, Attributes { mode: None, modified: existing.modified().ok() })?;
+            Self::copy(path, backup, FileAttributes { mode: None, modified: existing.modified().ok() })?;
         }
         if renames {
             return self
-                .rename(&target, Attributes { mode: attributes.mode.or(system::mode(&existing)), ..attributes });
+                .rename(&target, FileAttributes { mode: attributes.mode.or(system::mode(&existing)), ..attributes });
         }
         self.copy_into(path, &existing)?;
         attributes.apply(path);
@@ -232,13 +232,13 @@ impl Draft {
     }
 
     /// Keeps this as a version of the file at `path` that has not taken its place. Returns where.
-    pub(in crate::cli) fn set_aside(self, path: &Path, hash: &str, attributes: Attributes) -> io::Result<PathBuf> {
+    pub(in crate::cli) fn set_aside(self, path: &Path, hash: &str, attributes: FileAttributes) -> io::Result<PathBuf> {
         let backup = backup_path(path, hash)?;
         self.place(&backup, WriteMethod::Rename, attributes)?;
         Ok(backup)
     }
 
-    fn rename(self, target: &Path, attributes: Attributes) -> io::Result<()> {
+    fn rename(self, target: &Path, attributes: FileAttributes) -> io::Result<()> {
         attributes.apply(&self.0);
         match fs::rename(&self.0, target) {
             // The link that it replaces leads to another file system.
@@ -248,7 +248,7 @@ impl Draft {
     }
 
     /// Copies a file, with its mode. The copy gets its name once it is complete.
-    fn copy(from: &Path, to: &Path, attributes: Attributes) -> io::Result<()> {
+    fn copy(from: &Path, to: &Path, attributes: FileAttributes) -> io::Result<()> {
         let (draft, _) = Self::create_in(directory_of(to))?;
         fs::copy(from, &draft.0)?;
         attributes.apply(&draft.0);

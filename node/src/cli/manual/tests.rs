@@ -4,8 +4,8 @@ mod defaults;
 mod shell;
 
 use super::*;
-use crate::cli::command::{Cli, Verb};
-use crate::config::Layer;
+use crate::cli::command::{CliArgs, CliVerb};
+use crate::config::SettingsLayer;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
 use std::collections::BTreeSet;
@@ -106,8 +106,8 @@ fn refused(command: &mut Command, words: &[String], is_named: bool) -> Option<St
     if asked_for(words.iter().skip(1).map(OsString::from)).is_some() {
         return None;
     }
-    let typed = command.try_get_matches_from_mut(words).and_then(|matches| Cli::from_arg_matches(&matches));
-    let Cli { run, verb, .. } = match typed {
+    let typed = command.try_get_matches_from_mut(words).and_then(|matches| CliArgs::from_arg_matches(&matches));
+    let CliArgs { run, verb, .. } = match typed {
         Ok(cli) => cli,
         Err(error) => {
             let is_fine = match error.kind() {
@@ -122,8 +122,10 @@ fn refused(command: &mut Command, words: &[String], is_named: bool) -> Option<St
     };
     let layer = match verb {
         None => run,
-        Some(Verb::Run(layer)) => layer.over(run),
-        Some(_) if run != Layer::default() => return Some("a flag of `run` stands before another verb".to_owned()),
+        Some(CliVerb::Run(layer)) => layer.over(run),
+        Some(_) if run != SettingsLayer::default() => {
+            return Some("a flag of `run` stands before another verb".to_owned());
+        }
         Some(_) => return None,
     };
     layer.resolve(PathBuf::new(), None).err().map(|error| error.to_string())
@@ -131,7 +133,7 @@ fn refused(command: &mut Command, words: &[String], is_named: bool) -> Option<St
 
 #[test]
 fn the_command_line_accepts_every_example() {
-    let (mut bad, mut seen, mut command) = (Vec::new(), 0, Cli::command());
+    let (mut bad, mut seen, mut command) = (Vec::new(), 0, CliArgs::command());
     for (path, text) in documents() {
         let (prose, blocks) = parts(&text);
         let blocks = blocks.into_iter().filter_map(|(at, language, block)| match language {
@@ -188,8 +190,8 @@ fn help_prints_pages_and_leaves_the_verbs_to_clap() {
     ] {
         assert!(asked_for(args(other)).is_none(), "{other:?}");
     }
-    let verbs: Vec<_> = Cli::command().get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
-    let help = with_topics(Cli::command()).render_long_help().to_string();
+    let verbs: Vec<_> = CliArgs::command().get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
+    let help = with_topics(CliArgs::command()).render_long_help().to_string();
     for page @ ManualPage { topic, .. } in PAGES {
         assert!(!verbs.iter().any(|verb| verb == topic), "{topic} is a verb, too");
         assert!(help.contains(&format!("  {topic} ")) && help.contains(page.title()), "{topic} is not listed:\n{help}");

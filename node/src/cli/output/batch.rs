@@ -1,6 +1,6 @@
 //! Table columns of batches, flows and their tasks.
 
-use super::{Card, Cell, Paint, Row, Style, error_line};
+use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableRow, error_line};
 use crate::api::model::{BatchDone, BatchTaskView, BatchView, FlowTaskView};
 use crate::base::units::show_duration;
 use crate::model::reasons::optional_words;
@@ -9,7 +9,7 @@ use rc_scheduler::Reason;
 use serde::Serialize;
 use std::time::Duration;
 
-type Head = (&'static [&'static str], &'static [&'static str]);
+type BatchTableHead = (&'static [&'static str], &'static [&'static str]);
 
 /// The number of tasks in each state.
 fn by_status(batch: &BatchView) -> String {
@@ -29,83 +29,84 @@ fn percent(batch: &BatchView) -> String {
     format!("{:.0} %", (batch.progress * 100.0).floor())
 }
 
-fn failed(batch: &BatchView) -> Cell {
-    let paint = if batch.failed > 0 { Paint::Bad } else { Paint::Plain };
-    Cell { text: batch.failed.to_string(), paint }
+fn failed(batch: &BatchView) -> StyledCell {
+    let paint = if batch.failed > 0 { ColourRole::Bad } else { ColourRole::Plain };
+    StyledCell { text: batch.failed.to_string(), paint }
 }
 
-impl Row for BatchView {
-    const HEAD: Head =
+impl TableRow for BatchView {
+    const HEAD: BatchTableHead =
         (&["ID", "NAME", "KIND", "TASKS", "COMPLETED", "FAILED", "TIME LEFT", "AGE"], &["STATUS", "DESCRIPTION"]);
     fn id(&self) -> String {
         self.batch_id.clone()
     }
-    fn cells(&self, style: &Style) -> Vec<Cell> {
+    fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         vec![
-            Cell::new(&self.batch_id),
-            Cell::some(self.name.as_ref()),
-            Cell::new(&self.kind),
-            Cell::new(self.total.to_string()),
-            Cell::new(percent(self)),
+            StyledCell::new(&self.batch_id),
+            StyledCell::some(self.name.as_ref()),
+            StyledCell::new(&self.kind),
+            StyledCell::new(self.total.to_string()),
+            StyledCell::new(percent(self)),
             failed(self),
-            Cell::some(eta(self)),
+            StyledCell::some(eta(self)),
             style.age(self.submitted_at.as_ref()),
-            Cell::new(by_status(self)),
-            Cell::some(self.description.as_ref()),
+            StyledCell::new(by_status(self)),
+            StyledCell::some(self.description.as_ref()),
         ]
     }
 }
 
-impl Card for BatchView {
+impl DetailCard for BatchView {
     fn id(&self) -> String {
         self.batch_id.clone()
     }
-    fn lines(&self, _: bool, style: &Style) -> Vec<(&'static str, Cell)> {
+    fn lines(&self, _: bool, style: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
         let mut lines = vec![
-            (if self.kind == "flow" { "flow" } else { "batch" }, Cell::new(&self.batch_id)),
-            ("name", Cell::some(self.name.as_ref())),
-            ("description", Cell::some(self.description.as_ref())),
-            ("completed", Cell::new(format!("{} of {} ({})", self.completed, self.total, percent(self)))),
+            (if self.kind == "flow" { "flow" } else { "batch" }, StyledCell::new(&self.batch_id)),
+            ("name", StyledCell::some(self.name.as_ref())),
+            ("description", StyledCell::some(self.description.as_ref())),
+            ("completed", StyledCell::new(format!("{} of {} ({})", self.completed, self.total, percent(self)))),
             ("failed", failed(self)),
-            ("cancelled", Cell::some(Some(self.cancelled).filter(|count| *count > 0))),
-            ("status", Cell::new(by_status(self))),
-            ("time left", Cell::some(eta(self))),
-            ("submitted", Cell::some(self.submitted_at.as_ref())),
+            ("cancelled", StyledCell::some(Some(self.cancelled).filter(|count| *count > 0))),
+            ("status", StyledCell::new(by_status(self))),
+            ("time left", StyledCell::some(eta(self))),
+            ("submitted", StyledCell::some(self.submitted_at.as_ref())),
             ("age", style.age(self.submitted_at.as_ref())),
         ];
         if !self.silent.is_empty() {
-            lines.push(("offline", Cell { text: self.silent.join(", "), paint: Paint::Bad }));
+            lines.push(("offline", StyledCell { text: self.silent.join(", "), paint: ColourRole::Bad }));
         }
         lines
     }
 }
 
-impl Row for BatchTaskView {
-    const HEAD: Head = (&["NUMBER", "ID", "STATUS", "DEVICE", "NAME", "NOTE"], &[]);
+impl TableRow for BatchTaskView {
+    const HEAD: BatchTableHead = (&["NUMBER", "ID", "STATUS", "DEVICE", "NAME", "NOTE"], &[]);
     // Commands made from a list often differ only at the end.
     const TOLD_BY_TEXT: bool = true;
     fn id(&self) -> String {
         self.task_id.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let note = self.error.as_ref().map(error_line);
         vec![
-            Cell::new((self.index + 1).to_string()),
-            Cell::new(&self.task_id),
-            Cell::state(&self.status),
-            Cell::some(self.device.as_ref()),
-            Cell::some(self.name.as_ref().or(self.input.as_ref())),
-            Cell::some(note),
+            StyledCell::new((self.index + 1).to_string()),
+            StyledCell::new(&self.task_id),
+            StyledCell::state(&self.status),
+            StyledCell::some(self.device.as_ref()),
+            StyledCell::some(self.name.as_ref().or(self.input.as_ref())),
+            StyledCell::some(note),
         ]
     }
 }
 
-impl Row for FlowTaskView {
-    const HEAD: Head = (&["NAME", "STATUS", "TYPE", "DEVICE", "AFTER", "NOTE"], &["ID", "STARTED", "FINISHED"]);
+impl TableRow for FlowTaskView {
+    const HEAD: BatchTableHead =
+        (&["NAME", "STATUS", "TYPE", "DEVICE", "AFTER", "NOTE"], &["ID", "STARTED", "FINISHED"]);
     fn id(&self) -> String {
         self.task_id.clone().unwrap_or_default()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         const AFTER_SHOWN: usize = 4;
         let error = self.error.as_ref().map(error_line);
         // The column AFTER already shows what the task waits for.
@@ -117,15 +118,15 @@ impl Row for FlowTaskView {
             after.push(format!("{} more", self.after.len() - AFTER_SHOWN));
         }
         vec![
-            Cell::some(self.name.as_ref()),
-            Cell::state(&self.status),
-            Cell::some(self.task_type.as_ref()),
-            Cell::some(self.device.as_ref()),
-            Cell::new(after.join(", ")),
-            Cell::some(error.or(detail)),
-            Cell::some(self.task_id.as_ref()),
-            Cell::some(self.started_at.as_ref()),
-            Cell::some(self.finished_at.as_ref()),
+            StyledCell::some(self.name.as_ref()),
+            StyledCell::state(&self.status),
+            StyledCell::some(self.task_type.as_ref()),
+            StyledCell::some(self.device.as_ref()),
+            StyledCell::new(after.join(", ")),
+            StyledCell::some(error.or(detail)),
+            StyledCell::some(self.task_id.as_ref()),
+            StyledCell::some(self.started_at.as_ref()),
+            StyledCell::some(self.finished_at.as_ref()),
         ]
     }
 }
@@ -133,27 +134,27 @@ impl Row for FlowTaskView {
 /// The outcome of a request for all tasks of a batch, with a word for what was done to them.
 #[derive(Serialize)]
 #[serde(transparent)]
-pub(in crate::cli) struct Done<'a> {
+pub(in crate::cli) struct BatchActionResult<'a> {
     pub(in crate::cli) done: &'a BatchDone,
     #[serde(skip)]
     pub(in crate::cli) word: &'static str,
 }
 
-impl Card for Done<'_> {
+impl DetailCard for BatchActionResult<'_> {
     fn id(&self) -> String {
         self.done.batch_id.clone()
     }
-    fn lines(&self, _: bool, _: &Style) -> Vec<(&'static str, Cell)> {
+    fn lines(&self, _: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
         let BatchDone { batch_id, name, tasks, refused, why } = self.done;
         let plural = if *tasks == 1 { "" } else { "s" };
         let mut lines = vec![
-            ("batch", Cell::new(batch_id)),
-            ("name", Cell::some(name.as_ref())),
-            (self.word, Cell::new(format!("{tasks} task{plural}"))),
+            ("batch", StyledCell::new(batch_id)),
+            ("name", StyledCell::some(name.as_ref())),
+            (self.word, StyledCell::new(format!("{tasks} task{plural}"))),
         ];
         if *refused > 0 {
-            lines.push(("refused", Cell { text: refused.to_string(), paint: Paint::Bad }));
-            lines.push(("why", Cell::some(why.as_ref())));
+            lines.push(("refused", StyledCell { text: refused.to_string(), paint: ColourRole::Bad }));
+            lines.push(("why", StyledCell::some(why.as_ref())));
         }
         lines
     }

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 
 /// A task's name and labels, and its other extra fields as JSON.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Extra {
+pub(super) struct DisplayedExtra {
     pub(super) name: Option<String>,
     /// `key=value`, as `--label` takes them.
     pub(super) labels: String,
     pub(super) rest: String,
 }
 
-impl Extra {
+impl DisplayedExtra {
     pub(super) fn of(extra: Option<&RawValue>) -> Self {
         let fields = extra.and_then(|extra| serde_json::from_str(extra.get()).ok());
         let mut fields: BTreeMap<&str, &RawValue> = fields.unwrap_or_default();
@@ -33,12 +33,12 @@ mod tests {
 
     #[test]
     fn name_and_labels_are_text_and_the_rest_stays_as_it_was() {
-        let given = |json: &str| Extra::of(Some(&RawValue::from_string(json.to_owned()).unwrap()));
+        let given = |json: &str| DisplayedExtra::of(Some(&RawValue::from_string(json.to_owned()).unwrap()));
         let all = given(r#"{"labels":{"b":"2","a":"ä 1"},"metadata":{"n":1.50},"name":"build","sandbox":{}}"#);
         assert_eq!(all.name.as_deref(), Some("build"));
         assert_eq!(all.labels, "a=ä 1, b=2");
         assert_eq!(all.rest, r#"{"metadata":{"n":1.50},"sandbox":{}}"#);
         assert_eq!(given(r#"{"name":"n"}"#).rest, "");
-        assert_eq!(Extra::of(None), Extra::default());
+        assert_eq!(DisplayedExtra::of(None), DisplayedExtra::default());
     }
 }

@@ -1,10 +1,10 @@
 //! Table columns of tasks, devices, results and the node itself.
 
-use super::extra::Extra;
-use super::{Card, Cell, Paint, Row, Style, address, error_line};
+use super::extra::DisplayedExtra;
+use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableRow, address, error_line};
 use crate::api::model::{
     AcceptedView, AttemptView, CancelledView, ClusterView, DeviceState, ExplainRowView, HistoryView, PeerView,
-    QueueView, ResultView, SECONDS_MAX, TaskDetail, TaskView, Usage,
+    QueueView, ResultView, SECONDS_MAX, TaskDetail, TaskView, UsageView,
 };
 use crate::base::units::show_duration;
 use crate::model::reasons::{CodedReason, ReasonKind, listed_words, optional_words, words_or};
@@ -12,7 +12,7 @@ use rc_scheduler::Priority;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-type Head = (&'static [&'static str], &'static [&'static str]);
+type TableHead = (&'static [&'static str], &'static [&'static str]);
 
 /// The most useful detail about a task besides its status.
 fn note(cause: Option<&CodedReason>, text: Option<&String>, error: Option<String>) -> String {
@@ -33,7 +33,7 @@ fn done(percent: Option<u8>, text: Option<&String>) -> Option<String> {
     }
 }
 
-fn uses(usage: &Usage) -> String {
+fn uses(usage: &UsageView) -> String {
     let cpu = usage.cpu_seconds.map(|seconds| format!("{seconds:.2} s CPU time"));
     let memory = usage.max_memory_mb.map(|mb| format!("{mb:.1} MB memory"));
     cpu.into_iter().chain(memory).collect::<Vec<_>>().join(", ")
@@ -51,40 +51,40 @@ fn percent(value: Option<f64>) -> String {
     value.map_or_else(String::new, |value| format!("{value:.0} %"))
 }
 
-impl Row for TaskView {
-    const HEAD: Head = (
+impl TableRow for TaskView {
+    const HEAD: TableHead = (
         &["ID", "TYPE", "STATUS", "DEVICE", "AGE", "NAME", "NOTE"],
         &["PRIORITY", "SUBMITTER", "ATTEMPT", "DONE", "DISKS", "SUBMITTED", "TRACE"],
     );
     fn id(&self) -> String {
         self.task_id.clone()
     }
-    fn cells(&self, style: &Style) -> Vec<Cell> {
+    fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         let error = self.error.as_ref().map(error_line);
         let note = note(self.cause.as_ref(), self.detail.as_ref().or(self.reason.as_ref()), error);
         vec![
-            Cell::new(&self.task_id),
-            Cell::some(self.task_type.as_ref()),
-            Cell::state(&self.status),
-            Cell::some(self.device.as_ref()),
+            StyledCell::new(&self.task_id),
+            StyledCell::some(self.task_type.as_ref()),
+            StyledCell::state(&self.status),
+            StyledCell::some(self.device.as_ref()),
             style.age(self.submitted_at.as_ref()),
             // People recognise a command by its words.
-            Cell::some(self.name.as_ref().or(self.command.as_ref())),
-            Cell::new(note),
-            Cell::some(self.priority.as_ref()),
-            Cell::some(self.submitter.as_ref()),
-            Cell::some(self.attempt),
-            Cell::some(done(self.progress, self.progress_text.as_ref())),
+            StyledCell::some(self.name.as_ref().or(self.command.as_ref())),
+            StyledCell::new(note),
+            StyledCell::some(self.priority.as_ref()),
+            StyledCell::some(self.submitter.as_ref()),
+            StyledCell::some(self.attempt),
+            StyledCell::some(done(self.progress, self.progress_text.as_ref())),
             // Known only once the task has ended.
-            Cell::some(Some(self.disks).filter(|disks| *disks > 0)),
-            Cell::some(self.submitted_at.as_ref()),
-            Cell::new(&self.trace_id),
+            StyledCell::some(Some(self.disks).filter(|disks| *disks > 0)),
+            StyledCell::some(self.submitted_at.as_ref()),
+            StyledCell::new(&self.trace_id),
         ]
     }
 }
 
-impl Row for PeerView {
-    const HEAD: Head = (
+impl TableRow for PeerView {
+    const HEAD: TableHead = (
         &["NAME", "STATE", "ROLE", "CLUSTER ROLE", "PLATFORM", "ARCH", "CORES", "CPU", "RAM", "TASKS", "BATTERY", "ID"],
         &[
             "FREE STORAGE",
@@ -100,7 +100,7 @@ impl Row for PeerView {
     fn id(&self) -> String {
         self.id.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let name = self.shown_name();
         let name = if self.me { format!("{name} (this)") } else { name.to_owned() };
         // The last report of a device that is offline says nothing about now.
@@ -117,36 +117,36 @@ impl Row for PeerView {
             format!("{level:.0} %{charging}")
         });
         vec![
-            Cell::new(name),
-            Cell::state(&self.state),
-            Cell::some(self.role.as_ref()),
-            Cell::some(self.membership.as_ref()),
-            Cell::some(self.platform.as_ref()),
-            Cell::some(self.arch.as_ref()),
-            Cell::some(self.cpu_cores),
-            Cell::new(percent(self.cpu_usage.filter(|_| !is_offline))),
-            Cell::new(gib(self.memory_total_gb)),
-            Cell::some(tasks),
-            Cell::some(battery),
-            Cell { text: self.id.clone(), paint: Paint::Dim },
-            Cell::new(gib(self.storage_available_gb)),
-            Cell::new(self.tags.join(",")),
-            Cell::some(self.latency_ms.filter(|_| !is_offline).map(|ms| format!("{ms:.1} ms"))),
-            Cell::some(self.heard_ms_ago.map(|ms| show_duration(Duration::from_millis(ms)))),
-            Cell::new(self.task_types.join(",")),
-            Cell::new(if is_offline { String::new() } else { self.why_blocked() }),
-            Cell::some(self.address.as_deref().map(address)),
-            Cell::some(self.version.as_ref()),
+            StyledCell::new(name),
+            StyledCell::state(&self.state),
+            StyledCell::some(self.role.as_ref()),
+            StyledCell::some(self.membership.as_ref()),
+            StyledCell::some(self.platform.as_ref()),
+            StyledCell::some(self.arch.as_ref()),
+            StyledCell::some(self.cpu_cores),
+            StyledCell::new(percent(self.cpu_usage.filter(|_| !is_offline))),
+            StyledCell::new(gib(self.memory_total_gb)),
+            StyledCell::some(tasks),
+            StyledCell::some(battery),
+            StyledCell { text: self.id.clone(), paint: ColourRole::Dim },
+            StyledCell::new(gib(self.storage_available_gb)),
+            StyledCell::new(self.tags.join(",")),
+            StyledCell::some(self.latency_ms.filter(|_| !is_offline).map(|ms| format!("{ms:.1} ms"))),
+            StyledCell::some(self.heard_ms_ago.map(|ms| show_duration(Duration::from_millis(ms)))),
+            StyledCell::new(self.task_types.join(",")),
+            StyledCell::new(if is_offline { String::new() } else { self.why_blocked() }),
+            StyledCell::some(self.address.as_deref().map(address)),
+            StyledCell::some(self.version.as_ref()),
         ]
     }
 }
 
-impl Row for HistoryView {
-    const HEAD: Head = (&["STEP", "TIME", "DEVICE", "ATTEMPT", "DETAILS"], &["EPOCH", "ID"]);
+impl TableRow for HistoryView {
+    const HEAD: TableHead = (&["STEP", "TIME", "DEVICE", "ATTEMPT", "DETAILS"], &["EPOCH", "ID"]);
     fn id(&self) -> String {
         self.fact.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let lost = if self.superseded { " (superseded)" } else { "" };
         let details = match (&self.cause, &self.to) {
             _ if self.fact == "reopened" => "attempts are counted from 1 again".to_owned(),
@@ -154,123 +154,127 @@ impl Row for HistoryView {
             (cause, _) => words_or(cause.as_ref(), &self.text).to_owned(),
         };
         vec![
-            Cell::new(super::words::step(&self.fact)),
-            Cell::some(self.at.as_ref()),
-            Cell::some(self.device.as_ref()),
-            Cell::some(self.attempt),
-            Cell::new(format!("{details}{lost}")),
-            Cell::some(self.epoch),
-            Cell::some(self.device_id.as_ref()),
+            StyledCell::new(super::words::step(&self.fact)),
+            StyledCell::some(self.at.as_ref()),
+            StyledCell::some(self.device.as_ref()),
+            StyledCell::some(self.attempt),
+            StyledCell::new(format!("{details}{lost}")),
+            StyledCell::some(self.epoch),
+            StyledCell::some(self.device_id.as_ref()),
         ]
     }
 }
 
-impl Row for ExplainRowView {
-    const HEAD: Head = (
+impl TableRow for ExplainRowView {
+    const HEAD: TableHead = (
         &["DEVICE", "SCORE", "TASKS", "VERDICT"],
         &["QUEUED", "CPU SCORE", "MEMORY SCORE", "LOAD SCORE", "NETWORK SCORE", "AFFINITY SCORE", "TIE-BREAK", "ID"],
     );
     fn id(&self) -> String {
         self.device_id.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let fits = self.unmet.is_empty();
         let number = |value: f64| {
             let text = if fits { format!("{value:.3}") } else { "-".to_owned() };
-            Cell::new(text)
+            StyledCell::new(text)
         };
         let verdict = match (self.chosen, fits) {
-            (true, _) => Cell { text: "chosen".into(), paint: Paint::Good },
-            (_, true) if self.is_full() => Cell::new("suitable, but busy"),
+            (true, _) => StyledCell { text: "chosen".into(), paint: ColourRole::Good },
+            (_, true) if self.is_full() => StyledCell::new("suitable, but busy"),
             (_, true) if self.avoided => {
                 let why = self.avoided_because.as_ref().map_or_else(String::new, |why| format!(": {why}"));
-                Cell::new(format!("only if no other device is suitable{why}"))
+                StyledCell::new(format!("only if no other device is suitable{why}"))
             }
-            (_, true) => Cell::new("suitable"),
-            _ => Cell { text: listed_words(&self.causes, &self.unmet).join("; "), paint: Paint::Bad },
+            (_, true) => StyledCell::new("suitable"),
+            _ => StyledCell { text: listed_words(&self.causes, &self.unmet).join("; "), paint: ColourRole::Bad },
         };
         vec![
-            Cell::new(&self.device),
+            StyledCell::new(&self.device),
             number(self.score),
-            Cell::new(format!("{}/{}", self.active_tasks, self.max_concurrent_tasks)),
+            StyledCell::new(format!("{}/{}", self.active_tasks, self.max_concurrent_tasks)),
             verdict,
-            Cell::new(self.queued_tasks.to_string()),
+            StyledCell::new(self.queued_tasks.to_string()),
             number(self.terms.cpu),
             number(self.terms.memory),
             number(self.terms.load),
             number(self.terms.network),
             number(self.terms.affinity),
             number(self.contention.total),
-            Cell::new(&self.device_id),
+            StyledCell::new(&self.device_id),
         ]
     }
 }
 
-impl Row for AttemptView {
-    const HEAD: Head = (&["ATTEMPT", "DEVICE", "OUTCOME", "STARTED", "FINISHED"], &["EPOCH", "ASSIGNED BY", "LATE"]);
+impl TableRow for AttemptView {
+    const HEAD: TableHead =
+        (&["ATTEMPT", "DEVICE", "OUTCOME", "STARTED", "FINISHED"], &["EPOCH", "ASSIGNED BY", "LATE"]);
     fn id(&self) -> String {
         self.epoch.to_string()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         vec![
-            Cell::new(format!("{}{}", self.attempt, if self.beside.is_some() { " copy" } else { "" })),
-            Cell::new(&self.device),
-            Cell { text: words_or(self.cause.as_ref(), &self.outcome).to_owned(), ..Cell::state(&self.outcome) },
-            Cell::some(self.started_at.as_ref()),
-            Cell::some(self.finished_at.as_ref()),
-            Cell::new(self.epoch.to_string()),
-            Cell::new(&self.guardian),
-            Cell::new(if self.late { "late" } else { "" }),
+            StyledCell::new(format!("{}{}", self.attempt, if self.beside.is_some() { " copy" } else { "" })),
+            StyledCell::new(&self.device),
+            StyledCell {
+                text: words_or(self.cause.as_ref(), &self.outcome).to_owned(),
+                ..StyledCell::state(&self.outcome)
+            },
+            StyledCell::some(self.started_at.as_ref()),
+            StyledCell::some(self.finished_at.as_ref()),
+            StyledCell::new(self.epoch.to_string()),
+            StyledCell::new(&self.guardian),
+            StyledCell::new(if self.late { "late" } else { "" }),
         ]
     }
 }
 
-impl Row for CancelledView {
-    const HEAD: Head = (&["ID", "STATUS"], &[]);
+impl TableRow for CancelledView {
+    const HEAD: TableHead = (&["ID", "STATUS"], &[]);
     fn id(&self) -> String {
         self.task_id.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
-        vec![Cell::new(&self.task_id), Cell::state(&self.status)]
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
+        vec![StyledCell::new(&self.task_id), StyledCell::state(&self.status)]
     }
 }
 
-impl Row for AcceptedView {
-    const HEAD: Head = (&["ID", "STATUS", "DISKS", "DEVICE"], &["STORED ON", "TRACE"]);
+impl TableRow for AcceptedView {
+    const HEAD: TableHead = (&["ID", "STATUS", "DISKS", "DEVICE"], &["STORED ON", "TRACE"]);
     fn id(&self) -> String {
         self.task_id.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         vec![
-            Cell::new(&self.task_id),
-            Cell::state(&self.status),
-            Cell::new(self.acks.to_string()),
-            Cell::some(self.placement.as_ref().map(|place| &place.device)),
-            Cell::new(self.ack_devices.join(",")),
-            Cell::new(&self.trace_id),
+            StyledCell::new(&self.task_id),
+            StyledCell::state(&self.status),
+            StyledCell::new(self.acks.to_string()),
+            StyledCell::some(self.placement.as_ref().map(|place| &place.device)),
+            StyledCell::new(self.ack_devices.join(",")),
+            StyledCell::new(&self.trace_id),
         ]
     }
 }
 
-impl Row for ResultView {
-    const HEAD: Head = (&["ID", "STATUS", "DEVICE", "RESULT"], &["ATTEMPT", "DISKS", "CPU", "MEMORY", "FINISHED"]);
+impl TableRow for ResultView {
+    const HEAD: TableHead = (&["ID", "STATUS", "DEVICE", "RESULT"], &["ATTEMPT", "DISKS", "CPU", "MEMORY", "FINISHED"]);
     fn id(&self) -> String {
         self.task_id.clone()
     }
-    fn cells(&self, _: &Style) -> Vec<Cell> {
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         let usage = self.resource_usage.as_ref();
         let result = self.result.as_ref().map(|result| result.get().to_owned());
         let error = self.error.as_ref().map(error_line);
         vec![
-            Cell::new(&self.task_id),
-            Cell::state(&self.status),
-            Cell::some(self.device.as_ref()),
-            Cell::some(error.or(result)),
-            Cell::some(self.attempt),
-            Cell::new(self.disks.to_string()),
-            Cell::some(usage.and_then(|u| u.cpu_seconds).map(|s| format!("{s:.2} s"))),
-            Cell::some(usage.and_then(|u| u.max_memory_mb).map(|mb| format!("{mb:.1} MB"))),
-            Cell::some(self.finished_at.as_ref()),
+            StyledCell::new(&self.task_id),
+            StyledCell::state(&self.status),
+            StyledCell::some(self.device.as_ref()),
+            StyledCell::some(error.or(result)),
+            StyledCell::some(self.attempt),
+            StyledCell::new(self.disks.to_string()),
+            StyledCell::some(usage.and_then(|u| u.cpu_seconds).map(|s| format!("{s:.2} s"))),
+            StyledCell::some(usage.and_then(|u| u.max_memory_mb).map(|mb| format!("{mb:.1} MB"))),
+            StyledCell::some(self.finished_at.as_ref()),
         ]
     }
 }
@@ -293,98 +297,98 @@ fn sandbox(level: u8) -> String {
     format!("level {level} of 2{reach}")
 }
 
-impl Card for ClusterView {
+impl DetailCard for ClusterView {
     fn id(&self) -> String {
         self.id.clone()
     }
-    fn lines(&self, wide: bool, _: &Style) -> Vec<(&'static str, Cell)> {
+    fn lines(&self, wide: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
         let disk = if self.storage_healthy { "OK" } else { "FAILING: cannot store new records" };
         let current = if self.synced { "yes" } else { "not yet: fetching changes from the other devices" };
         let mut lines = vec![
-            ("name", Cell::new(self.distinct_name.as_ref().unwrap_or(&self.name))),
-            ("id", Cell::new(&self.id)),
-            ("version", Cell::new(&self.version)),
-            ("uptime", Cell::new(show_duration(Duration::from_secs(self.uptime_s)))),
-            ("incarnation", Cell::new(if wide { incarnation(&self.incarnation) } else { String::new() })),
-            ("listening", Cell::new(self.listening.iter().map(|own| address(own)).collect::<Vec<_>>().join(" "))),
-            ("devices", Cell::new(format!("{} of {} online", self.peers_up, self.members))),
+            ("name", StyledCell::new(self.distinct_name.as_ref().unwrap_or(&self.name))),
+            ("id", StyledCell::new(&self.id)),
+            ("version", StyledCell::new(&self.version)),
+            ("uptime", StyledCell::new(show_duration(Duration::from_secs(self.uptime_s)))),
+            ("incarnation", StyledCell::new(if wide { incarnation(&self.incarnation) } else { String::new() })),
+            ("listening", StyledCell::new(self.listening.iter().map(|own| address(own)).collect::<Vec<_>>().join(" "))),
+            ("devices", StyledCell::new(format!("{} of {} online", self.peers_up, self.members))),
             (
                 "tasks",
-                Cell::new(format!(
+                StyledCell::new(format!(
                     "{} stored here, {} of them not ended; {} running here",
                     self.tasks_kept, self.tasks_open, self.running
                 )),
             ),
-            ("waiting", Cell::new(waiting(&self.queue))),
-            ("in sync", Cell::new(current)),
-            ("disk", Cell::new(disk)),
-            ("sandbox", Cell::some(self.sandbox_level.map(sandbox))),
+            ("waiting", StyledCell::new(waiting(&self.queue))),
+            ("in sync", StyledCell::new(current)),
+            ("disk", StyledCell::new(disk)),
+            ("sandbox", StyledCell::some(self.sandbox_level.map(sandbox))),
         ];
-        lines.extend(self.sandbox_lacks.iter().map(|why| ("sandbox lacks", Cell::new(why))));
-        lines.push(("to improve it", Cell::some(self.sandbox_advice.as_ref())));
+        lines.extend(self.sandbox_lacks.iter().map(|why| ("sandbox lacks", StyledCell::new(why))));
+        lines.push(("to improve it", StyledCell::some(self.sandbox_advice.as_ref())));
         let blocked = listed_words(&self.blocked_causes, &self.blocked);
-        lines.extend(blocked.into_iter().map(|why| ("accepts no work", Cell::new(why))));
-        lines.extend(self.storage_found.iter().map(|found| ("found at start", Cell::new(found))));
+        lines.extend(blocked.into_iter().map(|why| ("accepts no work", StyledCell::new(why))));
+        lines.extend(self.storage_found.iter().map(|found| ("found at start", StyledCell::new(found))));
         lines
     }
 }
 
-impl Card for TaskDetail {
+impl DetailCard for TaskDetail {
     fn id(&self) -> String {
         self.task_id.clone()
     }
-    fn lines(&self, wide: bool, style: &Style) -> Vec<(&'static str, Cell)> {
+    fn lines(&self, wide: bool, style: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
         let error = self.error.as_ref().map(|error| format!("{}: {}", error.class, error.message));
         let note = note(self.cause.as_ref(), self.detail.as_ref().or(self.reason.as_ref()), error);
-        let extra = Extra::of(self.extra.as_deref());
+        let extra = DisplayedExtra::of(self.extra.as_deref());
         let mut lines = vec![
-            ("task", Cell::new(&self.task_id)),
-            ("name", Cell::some(extra.name)),
-            ("labels", Cell::new(extra.labels)),
-            ("type", Cell::some(self.task_type.as_ref())),
-            ("status", Cell::state(&self.status)),
-            ("note", Cell::new(note)),
-            ("device", Cell::some(self.device.as_ref())),
-            ("done", Cell::some(done(self.progress, self.progress_text.as_ref()))),
-            ("resources", Cell::some(self.resource_usage.as_ref().map(uses))),
-            ("submitted", Cell::some(self.submitted_at.as_ref())),
+            ("task", StyledCell::new(&self.task_id)),
+            ("name", StyledCell::some(extra.name)),
+            ("labels", StyledCell::new(extra.labels)),
+            ("type", StyledCell::some(self.task_type.as_ref())),
+            ("status", StyledCell::state(&self.status)),
+            ("note", StyledCell::new(note)),
+            ("device", StyledCell::some(self.device.as_ref())),
+            ("done", StyledCell::some(done(self.progress, self.progress_text.as_ref()))),
+            ("resources", StyledCell::some(self.resource_usage.as_ref().map(uses))),
+            ("submitted", StyledCell::some(self.submitted_at.as_ref())),
             ("age", style.age(self.submitted_at.as_ref())),
-            ("accepted by", Cell::some(self.acceptor.as_ref())),
-            ("priority", Cell::some(self.priority.as_ref())),
-            ("submitter", Cell::some(self.submitter.as_ref())),
+            ("accepted by", StyledCell::some(self.acceptor.as_ref())),
+            ("priority", StyledCell::some(self.priority.as_ref())),
+            ("submitter", StyledCell::some(self.submitter.as_ref())),
             // Known only once the task has ended.
-            ("stored", Cell::some((self.disks > 0).then(|| ReasonKind::Stored { disks: self.disks }.words()))),
-            ("after", Cell::new(after(&self.after))),
+            ("stored", StyledCell::some((self.disks > 0).then(|| ReasonKind::Stored { disks: self.disks }.words()))),
+            ("after", StyledCell::new(after(&self.after))),
             (
                 "batch",
-                Cell::some(
+                StyledCell::some(
                     self.batch
                         .as_ref()
                         .map(|place| format!("{}, number {} of {}", place.batch_id, place.index + 1, place.of)),
                 ),
             ),
-            ("requirements", Cell::new(super::flags::flags(&self.requirements))),
-            ("payload", Cell::some(self.payload.as_ref().map(|raw| clip(raw.get(), wide)))),
+            ("requirements", StyledCell::new(super::flags::flags(&self.requirements))),
+            ("payload", StyledCell::some(self.payload.as_ref().map(|raw| clip(raw.get(), wide)))),
         ];
         if wide {
             lines.extend([
-                ("retry", Cell::new(super::flags::flags(&self.retry))),
-                ("permissions", Cell::new(self.required_permissions.join(","))),
-                ("idempotency key", Cell::some(self.idempotency_key.as_ref())),
-                ("extra", Cell::new(extra.rest)),
-                ("trace", Cell::new(&self.trace_id)),
+                ("retry", StyledCell::new(super::flags::flags(&self.retry))),
+                ("permissions", StyledCell::new(self.required_permissions.join(","))),
+                ("idempotency key", StyledCell::some(self.idempotency_key.as_ref())),
+                ("extra", StyledCell::new(extra.rest)),
+                ("trace", StyledCell::new(&self.trace_id)),
             ]);
         }
         lines
     }
 }
 
-impl Card for CancelledView {
+impl DetailCard for CancelledView {
     fn id(&self) -> String {
         self.task_id.clone()
     }
-    fn lines(&self, _: bool, _: &Style) -> Vec<(&'static str, Cell)> {
-        vec![("task", Cell::new(&self.task_id)), ("status", Cell::state(&self.status))]
+    fn lines(&self, _: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
+        vec![("task", StyledCell::new(&self.task_id)), ("status", StyledCell::state(&self.status))]
     }
 }
 
@@ -421,12 +425,12 @@ impl serde::Serialize for ResultCard<'_> {
     }
 }
 
-impl Card for ResultCard<'_> {
+impl DetailCard for ResultCard<'_> {
     fn id(&self) -> String {
         self.0.task_id.clone()
     }
-    fn lines(&self, _: bool, style: &Style) -> Vec<(&'static str, Cell)> {
-        let (head, more) = <ResultView as Row>::HEAD;
+    fn lines(&self, _: bool, style: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
+        let (head, more) = <ResultView as TableRow>::HEAD;
         const LABELS: [&str; 9] =
             ["task", "status", "device", "result", "attempt", "disks", "cpu", "memory", "finished"];
         debug_assert_eq!(head.len() + more.len(), LABELS.len());

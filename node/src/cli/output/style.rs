@@ -11,7 +11,7 @@ use terminal_size::terminal_size_of;
 
 /// The meaning of a colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cli) enum Paint {
+pub(in crate::cli) enum ColourRole {
     /// No colour.
     Plain,
     /// Success.
@@ -26,14 +26,14 @@ pub(in crate::cli) enum Paint {
 
 /// A text with a colour.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::cli) struct Cell {
+pub(in crate::cli) struct StyledCell {
     pub(in crate::cli) text: String,
-    pub(in crate::cli) paint: Paint,
+    pub(in crate::cli) paint: ColourRole,
 }
 
-impl Cell {
+impl StyledCell {
     pub(in crate::cli) fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), paint: Paint::Plain }
+        Self { text: text.into(), paint: ColourRole::Plain }
     }
 
     pub(in crate::cli) fn some(text: Option<impl ToString>) -> Self {
@@ -44,20 +44,20 @@ impl Cell {
     pub(in crate::cli) fn state(word: &str) -> Self {
         if let Some(state) = DeviceState::from_word(word) {
             let (text, paint) = match state {
-                DeviceState::Idle => (word, Paint::Good),
-                DeviceState::Working => (word, Paint::Busy),
-                DeviceState::Paused | DeviceState::Draining => (word, Paint::Dim),
-                DeviceState::NotResponding => ("not responding", Paint::Bad),
-                DeviceState::Offline => ("offline", Paint::Bad),
+                DeviceState::Idle => (word, ColourRole::Good),
+                DeviceState::Working => (word, ColourRole::Busy),
+                DeviceState::Paused | DeviceState::Draining => (word, ColourRole::Dim),
+                DeviceState::NotResponding => ("not responding", ColourRole::Bad),
+                DeviceState::Offline => ("offline", ColourRole::Bad),
             };
             return Self { text: text.to_owned(), paint };
         }
-        let paint = Status::from_word(word).map_or(Paint::Plain, |status| match status {
-            Status::Pending | Status::Queued => Paint::Plain,
-            Status::Assigned | Status::Running | Status::Retrying | Status::Cancelling => Paint::Busy,
-            Status::Completed => Paint::Good,
-            Status::Failed | Status::Timeout => Paint::Bad,
-            Status::Cancelled => Paint::Dim,
+        let paint = Status::from_word(word).map_or(ColourRole::Plain, |status| match status {
+            Status::Pending | Status::Queued => ColourRole::Plain,
+            Status::Assigned | Status::Running | Status::Retrying | Status::Cancelling => ColourRole::Busy,
+            Status::Completed => ColourRole::Good,
+            Status::Failed | Status::Timeout => ColourRole::Bad,
+            Status::Cancelled => ColourRole::Dim,
         });
         Self { text: word.to_owned(), paint }
     }
@@ -65,7 +65,7 @@ impl Cell {
 
 /// Whether to use colours, and the current time.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::cli) struct Style {
+pub(in crate::cli) struct OutputStyle {
     pub(in crate::cli) colour: bool,
     /// Milliseconds since 1970, the reference for ages.
     pub(in crate::cli) now_ms: u64,
@@ -73,7 +73,7 @@ pub(in crate::cli) struct Style {
     pub(in crate::cli) columns: Option<usize>,
 }
 
-impl Style {
+impl OutputStyle {
     /// The style for standard output.
     pub(in crate::cli) fn of_stdout() -> Self {
         let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -82,13 +82,13 @@ impl Style {
         Self { colour: terminal && !no_colour, now_ms: now_ms(), columns }
     }
 
-    pub(in crate::cli) fn paint(&self, text: &str, paint: Paint) -> String {
+    pub(in crate::cli) fn paint(&self, text: &str, paint: ColourRole) -> String {
         let style = match paint {
-            Paint::Good => AnsiColor::Green.on_default(),
-            Paint::Busy => AnsiColor::Cyan.on_default(),
-            Paint::Bad => AnsiColor::Red.on_default(),
-            Paint::Dim => anstyle::Style::new().dimmed(),
-            Paint::Plain => return text.to_owned(),
+            ColourRole::Good => AnsiColor::Green.on_default(),
+            ColourRole::Busy => AnsiColor::Cyan.on_default(),
+            ColourRole::Bad => AnsiColor::Red.on_default(),
+            ColourRole::Dim => anstyle::Style::new().dimmed(),
+            ColourRole::Plain => return text.to_owned(),
         };
         if !self.colour || text.is_empty() {
             return text.to_owned();
@@ -120,9 +120,9 @@ impl Style {
     }
 
     /// The time since something happened. Clocks of devices differ, so a time in the future counts as now.
-    pub(super) fn age(&self, at: Option<&String>) -> Cell {
+    pub(super) fn age(&self, at: Option<&String>) -> StyledCell {
         let ms = at.and_then(|at| parse_rfc3339(at));
-        Cell::some(ms.map(|ms| show_duration(Duration::from_millis(self.now_ms.saturating_sub(ms)))))
+        StyledCell::some(ms.map(|ms| show_duration(Duration::from_millis(self.now_ms.saturating_sub(ms)))))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Formats tables with aligned columns, and labelled lines.
 
-use super::style::{Cell, Paint, Style};
+use super::style::{ColourRole, OutputStyle, StyledCell};
 use crate::cli::width::{clip, columns, fold, narrow, wrap};
 
 /// Replaces control characters, so that a remote name or error cannot control the terminal.
@@ -21,7 +21,7 @@ const GAP: usize = 2;
 const INDENT: usize = 2;
 
 /// Columns that are printed next to each other, with their widths.
-struct Line {
+struct ColumnGroup {
     columns: Vec<usize>,
     widths: Vec<usize>,
     indent: usize,
@@ -31,7 +31,7 @@ struct Line {
 
 /// Formats a table with headings; columns without any value are left out. On a narrow terminal, long texts are
 /// shortened, unless the table is `wide`, and columns that do not fit continue on further lines.
-pub(super) fn table(head: &[&str], rows: &[Vec<Cell>], style: &Style, wide: bool) -> String {
+pub(super) fn table(head: &[&str], rows: &[Vec<StyledCell>], style: &OutputStyle, wide: bool) -> String {
     let texts: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(|cell| shown(&cell.text)).collect()).collect();
     let used =
         |column: &usize| rows.is_empty() || texts.iter().any(|row| row.get(*column).is_some_and(|t| !t.is_empty()));
@@ -42,19 +42,19 @@ pub(super) fn table(head: &[&str], rows: &[Vec<Cell>], style: &Style, wide: bool
     });
     let lines = lines(head, used.clone(), widths.collect(), style.columns, wide);
     let mut out = String::new();
-    put(&mut out, &lines, style, &|column| (head[column].to_owned(), Paint::Dim));
+    put(&mut out, &lines, style, &|column| (head[column].to_owned(), ColourRole::Dim));
     for (row, texts) in rows.iter().zip(&texts) {
         put(&mut out, &lines, style, &|column| {
             let text = texts.get(column).cloned().unwrap_or_default();
-            (text, row.get(column).map_or(Paint::Plain, |cell| cell.paint))
+            (text, row.get(column).map_or(ColourRole::Plain, |cell| cell.paint))
         });
     }
     out
 }
 
 /// Distributes the columns over lines that fit into `room`.
-fn lines(head: &[&str], used: Vec<usize>, widths: Vec<usize>, room: Option<usize>, wide: bool) -> Vec<Line> {
-    let Some(room) = room else { return Vec::from([Line { columns: used, widths, indent: 0, wraps: false }]) };
+fn lines(head: &[&str], used: Vec<usize>, widths: Vec<usize>, room: Option<usize>, wide: bool) -> Vec<ColumnGroup> {
+    let Some(room) = room else { return Vec::from([ColumnGroup { columns: used, widths, indent: 0, wraps: false }]) };
     let least = |(place, width): (usize, &usize)| {
         let name = &head[used[place]];
         // The first column names the row.
@@ -79,14 +79,14 @@ fn lines(head: &[&str], used: Vec<usize>, widths: Vec<usize>, room: Option<usize
         let mut widths = widths[places.clone()].to_vec();
         narrow(&mut widths, &least[places.clone()], GAP, room.saturating_sub(indent));
         let wraps = wide || places.end == used.len() || !TEXTS.contains(&head[used[places.end - 1]]);
-        lines.push(Line { columns: used[places].to_vec(), widths, indent, wraps });
+        lines.push(ColumnGroup { columns: used[places].to_vec(), widths, indent, wraps });
     }
     lines
 }
 
 /// Prints a row or the headings. Further lines without any value are left out.
-fn put(out: &mut String, lines: &[Line], style: &Style, cell: &dyn Fn(usize) -> (String, Paint)) {
-    for (number, Line { columns: places, widths, indent, wraps }) in lines.iter().enumerate() {
+fn put(out: &mut String, lines: &[ColumnGroup], style: &OutputStyle, cell: &dyn Fn(usize) -> (String, ColourRole)) {
+    for (number, ColumnGroup { columns: places, widths, indent, wraps }) in lines.iter().enumerate() {
         if number > 0 && places.iter().all(|column| cell(*column).0.is_empty()) {
             continue;
         }
@@ -116,12 +116,12 @@ fn put(out: &mut String, lines: &[Line], style: &Style, cell: &dyn Fn(usize) -> 
 }
 
 /// Formats labelled lines; lines without a value are left out. On a narrow terminal, values continue on further lines.
-pub(super) fn card(lines: &[(&str, Cell)], style: &Style) -> String {
+pub(super) fn card(lines: &[(&str, StyledCell)], style: &OutputStyle) -> String {
     let lines: Vec<_> = lines.iter().filter(|(_, cell)| !cell.text.is_empty()).collect();
     let beside = lines.iter().map(|(label, _)| columns(label)).max().unwrap_or(0) + GAP;
     let mut out = String::new();
     for (label, cell) in lines {
-        out.push_str(&style.paint(label, Paint::Dim));
+        out.push_str(&style.paint(label, ColourRole::Dim));
         let text = shown(&cell.text);
         let Some(room) = style.columns else {
             out.extend(std::iter::repeat_n(' ', beside - columns(label)));
@@ -166,8 +166,8 @@ mod tests {
     ];
 
     fn with(columns: Option<usize>, wide: bool) -> String {
-        let rows: Vec<_> = ROWS.iter().map(|row| row.map(Cell::new).to_vec()).collect();
-        table(&HEAD, &rows, &Style { colour: false, now_ms: 0, columns }, wide)
+        let rows: Vec<_> = ROWS.iter().map(|row| row.map(StyledCell::new).to_vec()).collect();
+        table(&HEAD, &rows, &OutputStyle { colour: false, now_ms: 0, columns }, wide)
     }
 
     #[test]
@@ -197,8 +197,8 @@ mod tests {
     #[test]
     fn values_beside_labels_fit_into_the_terminal() {
         let lines = [("listening", "/ip4/192.168.178.23/tcp/40287"), ("tasks", "1 open, 0 running, 16 stored here")];
-        let lines = lines.map(|(label, value)| (label, Cell::new(value)));
-        let with = |columns| card(&lines, &Style { colour: false, now_ms: 0, columns });
+        let lines = lines.map(|(label, value)| (label, StyledCell::new(value)));
+        let with = |columns| card(&lines, &OutputStyle { colour: false, now_ms: 0, columns });
         let address = "listening\n  /ip4/192.168.178.23/tcp/40287\n";
         let tasks = "tasks      1 open, 0 running,\n           16 stored here\n";
         assert_eq!(with(Some(31)), format!("{address}{tasks}"));
@@ -208,8 +208,8 @@ mod tests {
 
     #[test]
     fn an_id_beside_a_name_takes_no_line_of_its_own() {
-        let rows = [["attic", "idle", "1a769cadvny4bbngf57mmtew0d"].map(Cell::new).to_vec()];
-        let style = Style { colour: false, now_ms: 0, columns: Some(30) };
+        let rows = [["attic", "idle", "1a769cadvny4bbngf57mmtew0d"].map(StyledCell::new).to_vec()];
+        let style = OutputStyle { colour: false, now_ms: 0, columns: Some(30) };
         assert_eq!(table(&["NAME", "STATE", "ID"], &rows, &style, false), "NAME   STATE\nattic  idle\n");
     }
 }

@@ -1,9 +1,9 @@
 //! Replicates blobs: asks other devices to hold a copy, and counts a copy once that device has it on disk.
 
 use super::copy_time;
-use super::search::{ASK_PAUSE, DROPOUT_MAX, Down};
-use super::service::{Blobs, locked};
-use super::wire::{self, Request, Status};
+use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason};
+use super::service::{BlobService, locked};
+use super::wire::{self, BlobWireRequest, BlobWireStatus};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::BTreeSet;
@@ -19,27 +19,27 @@ pub(super) const ASKING_MAX: usize = 32;
 const STALL_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Blobs for which copies are being made; counted until this is dropped.
-pub(crate) struct Copying<'a> {
+pub(crate) struct CopyGuard<'a> {
     bytes: u64,
     all: &'a AtomicU64,
     /// Time for the copies. It allows for the copies that began earlier, because all share the network.
     pub(crate) time: Duration,
 }
 
-impl Drop for Copying<'_> {
+impl Drop for CopyGuard<'_> {
     fn drop(&mut self) {
         self.all.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
-impl Blobs {
+impl BlobService {
     /// Registers blobs of which copies are about to be made.
     #[must_use]
-    pub(crate) fn copying<'a>(&self, blobs: impl IntoIterator<Item = &'a BlobRef>) -> Copying<'_> {
+    pub(crate) fn copying<'a>(&self, blobs: impl IntoIterator<Item = &'a BlobRef>) -> CopyGuard<'_> {
         let all = &self.inner().copying;
         let bytes = blobs.into_iter().map(|blob| blob.bytes).sum();
         let before = all.fetch_add(bytes, Ordering::Relaxed);
-        Copying { bytes, all, time: copy_time(before.saturating_add(bytes)) }
+        CopyGuard { bytes, all, time: copy_time(before.saturating_add(bytes)) }
     }
 
     /// Copies local blobs to `copies` other devices, those in `prefer` first, and waits for that. Each device
@@ -82,7 +82,7 @@ impl Blobs {
         let began = Instant::now();
         for blob in blobs {
             match self.hold(peer, *blob, began, within).await {
-                Ok(Status::Here) => {}
+                Ok(BlobWireStatus::Here) => {}
                 Ok(status) => {
                     tracing::info!(%peer, blob = %blob.hash, ?status, "a device did not store a copy of a blob");
                     return false;
@@ -97,17 +97,23 @@ impl Blobs {
     }
 
     /// Has a peer hold a blob, and waits as long as the peer makes progress.
-    async fn hold(&self, peer: DeviceId, blob: BlobRef, began: Instant, within: Duration) -> io::Result<Status> {
+    async fn hold(
+        &self,
+        peer: DeviceId,
+        blob: BlobRef,
+        began: Instant,
+        within: Duration,
+    ) -> io::Result<BlobWireStatus> {
         let served = || locked(&self.inner().served).get(&peer).copied().filter(|at| *at >= began);
         let may_return = || match locked(&self.inner().down).get(&peer) {
-            Some(Down::Since(since)) => since.elapsed() < DROPOUT_MAX,
-            Some(Down::Stopped) => false,
+            Some(DisconnectReason::Since(since)) => since.elapsed() < DROPOUT_MAX,
+            Some(DisconnectReason::Stopped) => false,
             None => true,
         };
         let mut held = pin!(async {
             loop {
                 match self.ask_hold(peer, blob).await {
-                    Ok(Status::Busy) => {}
+                    Ok(BlobWireStatus::Busy) => {}
                     Err(_) if served().is_some() && may_return() => {}
                     answer => return answer,
                 }
@@ -125,12 +131,12 @@ impl Blobs {
         }
     }
 
-    async fn ask_hold(&self, peer: DeviceId, blob: BlobRef) -> io::Result<Status> {
+    async fn ask_hold(&self, peer: DeviceId, blob: BlobRef) -> io::Result<BlobWireStatus> {
         // The semaphore is never closed.
         let _turn = self.inner().asking.acquire().await;
         let mut stream = self.inner().network.open(peer).await?;
         // This side decides when to give up, by closing the stream.
-        wire::send_request(&mut stream, Request::Hold { blob, wait: Duration::MAX }).await?;
+        wire::send_request(&mut stream, BlobWireRequest::Hold { blob, wait: Duration::MAX }).await?;
         wire::read_status(&mut stream).await
     }
 }

@@ -5,12 +5,12 @@
 //! two devices queue behind them.
 
 use super::error::BlobError;
-use super::search::{Failure, FetchError, Search};
-use super::service::{Blobs, locked};
-use super::store::Partial;
+use super::search::{BlobSearch, DeliveryFailure, FetchError};
+use super::service::{BlobService, locked};
+use super::store::PartialBlob;
 use super::tree::{self, GROUP_BYTES};
-use super::wire::{self, Request, Status};
-use crate::base::network::{Network, Stream};
+use super::wire::{self, BlobWireRequest, BlobWireStatus};
+use crate::base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::collections::VecDeque;
 use std::io;
@@ -34,14 +34,14 @@ const QUICK_GROUP: Duration = Duration::from_millis(100);
 
 /// A blob that is being fetched, shared by all that need it.
 #[derive(Default)]
-pub(super) struct Flight {
+pub(super) struct SharedFetch {
     /// Stays open between two peers, because opening it reads all that has arrived. Locked while a peer is asked.
-    partial: tokio::sync::Mutex<Option<Partial>>,
+    partial: tokio::sync::Mutex<Option<PartialBlob>>,
     bytes: AtomicU64,
     bytes_done: AtomicU64,
 }
 
-impl Blobs {
+impl BlobService {
     /// Fetches a blob unless it is here, preferably from `first`. Groups that arrived are kept even if the blob stays
     /// incomplete. Waits up to `dropout_max` for a peer whose link has failed.
     pub(super) async fn fetch(
@@ -55,14 +55,14 @@ impl Blobs {
             return Ok(blob);
         }
         let flight = self.flight(hash);
-        let mut search = Search::new(self, hash, first, dropout_max);
+        let mut search = BlobSearch::new(self, hash, first, dropout_max);
         while let Some(peer) = search.next().await {
             let mut partial = flight.partial.lock().await;
             if let Some(blob) = self.here(&hash) {
                 return Ok(blob);
             }
             if self.avoids(hash, peer) {
-                search.failed(peer, Failure::WrongData, 0)?;
+                search.failed(peer, DeliveryFailure::WrongData, 0)?;
                 continue;
             }
             // The semaphore is never closed.
@@ -71,7 +71,7 @@ impl Blobs {
                 Ok(blob) => return Ok(blob),
                 Err(failure) => failure,
             };
-            if matches!(failure, Failure::WrongData) {
+            if matches!(failure, DeliveryFailure::WrongData) {
                 self.inner().counters.refused.fetch_add(1, Ordering::Relaxed);
                 tracing::warn!(%peer, blob = %hash, "a device sent wrong data for a blob; asking another one");
                 self.avoid(hash, peer);
@@ -81,7 +81,7 @@ impl Blobs {
         self.here(&hash).ok_or_else(|| search.missing())
     }
 
-    fn flight(&self, hash: BlobHash) -> Arc<Flight> {
+    fn flight(&self, hash: BlobHash) -> Arc<SharedFetch> {
         let mut flights = locked(&self.inner().flights);
         flights.retain(|_, flight| flight.strong_count() > 0);
         let flight = flights.get(&hash).and_then(Weak::upgrade).unwrap_or_default();
@@ -102,13 +102,13 @@ impl Blobs {
         hash: BlobHash,
         bytes: Option<u64>,
         peer: DeviceId,
-        flight: &Flight,
-        slot: &mut Option<Partial>,
-    ) -> Result<BlobRef, Failure> {
+        flight: &SharedFetch,
+        slot: &mut Option<PartialBlob>,
+    ) -> Result<BlobRef, DeliveryFailure> {
         let mut stream = open(&*self.inner().network, peer, hash).await?;
         let blob = BlobRef { hash, bytes: wire::read_bytes(&mut watched(&mut stream)).await? };
         if bytes.is_some_and(|bytes| bytes != blob.bytes) {
-            return Err(Failure::WrongData);
+            return Err(DeliveryFailure::WrongData);
         }
         let usage = self.inner().store.usage();
         if blob.bytes > usage.bytes_max {
@@ -119,17 +119,17 @@ impl Blobs {
         let list = wire::read_list(&mut watched(&mut stream), blob.bytes).await?;
         if slot.as_ref().is_none_or(|partial| partial.blob() != blob) {
             // The length must be proven before room is reserved for it.
-            tree::Tree::read(blob, &list).ok_or(Failure::WrongData)?;
+            tree::HashTree::read(blob, &list).ok_or(DeliveryFailure::WrongData)?;
             *slot = None;
             let store = self.inner().store.clone();
             *slot = Some(self.blocking(move || store.partial(blob)).await?);
         }
-        let known = slot.as_ref().is_some_and(Partial::has_tree);
+        let known = slot.as_ref().is_some_and(PartialBlob::has_tree);
         if !known && !self.step(slot, move |partial| partial.learn(&list)).await? {
-            return Err(Failure::WrongData);
+            return Err(DeliveryFailure::WrongData);
         }
         let groups = tree::groups(blob.bytes);
-        let mut next = slot.as_ref().map_or(0, Partial::next);
+        let mut next = slot.as_ref().map_or(0, PartialBlob::next);
         let (mut asked, mut window) = (next, 2);
         let mut times = VecDeque::new();
         flight.bytes.store(blob.bytes, Ordering::Relaxed);
@@ -142,7 +142,7 @@ impl Blobs {
             }
             in_time(STALL_TIME_MAX, tokio::io::AsyncWriteExt::flush(&mut stream)).await?;
             let length = tree::group_bytes(blob.bytes, next);
-            let data = wire::read_group(&mut watched(&mut stream), length).await?.ok_or(Failure::Absent)?;
+            let data = wire::read_group(&mut watched(&mut stream), length).await?.ok_or(DeliveryFailure::Absent)?;
             let took = times.pop_front().map_or(Duration::ZERO, |at| at.elapsed());
             window = match took {
                 took if took > SLOW_GROUP => (window - 1).max(1),
@@ -150,7 +150,7 @@ impl Blobs {
                 _ => window,
             };
             if !self.step(slot, move |partial| partial.write(&data)).await? {
-                return Err(Failure::WrongData);
+                return Err(DeliveryFailure::WrongData);
             }
             self.inner().counters.bytes_in.fetch_add(length as u64, Ordering::Relaxed);
             next += 1;
@@ -165,8 +165,8 @@ impl Blobs {
     /// Runs a blocking step on the partial blob in a thread that may block.
     async fn step<T: Send + 'static>(
         &self,
-        slot: &mut Option<Partial>,
-        act: impl FnOnce(&mut Partial) -> Result<T, BlobError> + Send + 'static,
+        slot: &mut Option<PartialBlob>,
+        act: impl FnOnce(&mut PartialBlob) -> Result<T, BlobError> + Send + 'static,
     ) -> Result<T, BlobError> {
         let mut partial = slot.take().ok_or_else(lost_partial)?;
         let (partial, done) = tokio::task::spawn_blocking(move || {
@@ -185,16 +185,16 @@ fn lost_partial() -> BlobError {
 }
 
 /// A reader that fails after [`STALL_TIME_MAX`] without a byte, however slowly the bytes before it came.
-struct Watched<'a, R> {
+struct StallTimeoutReader<'a, R> {
     reader: &'a mut R,
     stall: Pin<Box<Sleep>>,
 }
 
-fn watched<R>(reader: &mut R) -> Watched<'_, R> {
-    Watched { reader, stall: Box::pin(sleep(STALL_TIME_MAX)) }
+fn watched<R>(reader: &mut R) -> StallTimeoutReader<'_, R> {
+    StallTimeoutReader { reader, stall: Box::pin(sleep(STALL_TIME_MAX)) }
 }
 
-impl<R: AsyncRead + Unpin> AsyncRead for Watched<'_, R> {
+impl<R: AsyncRead + Unpin> AsyncRead for StallTimeoutReader<'_, R> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut *self.reader).poll_read(cx, buf);
         if read.is_pending() {
@@ -211,17 +211,21 @@ async fn in_time<T>(limit: Duration, what: impl Future<Output = io::Result<T>>) 
 }
 
 /// Opens a stream to a peer that has the blob.
-async fn open(network: &dyn Network, peer: DeviceId, hash: BlobHash) -> Result<Box<dyn Stream>, Failure> {
+async fn open(
+    network: &dyn PeerNetwork,
+    peer: DeviceId,
+    hash: BlobHash,
+) -> Result<Box<dyn PeerStream>, DeliveryFailure> {
     let ask = async {
         let mut stream = network.open(peer).await?;
-        wire::send_request(&mut stream, Request::Get { hash }).await?;
+        wire::send_request(&mut stream, BlobWireRequest::Get { hash }).await?;
         let status = wire::read_status(&mut stream).await?;
         Ok((stream, status))
     };
     let (stream, status) = in_time(ANSWER_TIME_MAX, ask).await?;
     match status {
-        Status::Here => Ok(stream),
-        Status::Absent | Status::Full => Err(Failure::Absent),
-        Status::Busy => Err(Failure::Busy),
+        BlobWireStatus::Here => Ok(stream),
+        BlobWireStatus::Absent | BlobWireStatus::Full => Err(DeliveryFailure::Absent),
+        BlobWireStatus::Busy => Err(DeliveryFailure::Busy),
     }
 }

@@ -1,7 +1,7 @@
 //! Reads a local blob or part of it, one checked group after the other.
 
 use super::error::BlobError;
-use super::store::Opened;
+use super::store::OpenBlob;
 use super::tree::GROUP_BYTES;
 use bytes::Bytes;
 use rc_scheduler::BlobRef;
@@ -12,13 +12,13 @@ use std::ops::Range;
 #[derive(Debug)]
 pub struct BlobReader {
     /// `None` while a group is being read.
-    opened: Option<Opened>,
+    opened: Option<OpenBlob>,
     blob: BlobRef,
     range: Range<u64>,
 }
 
 impl BlobReader {
-    pub(super) fn new(opened: Opened) -> Self {
+    pub(super) fn new(opened: OpenBlob) -> Self {
         let blob = opened.blob();
         Self { opened: Some(opened), blob, range: 0..blob.bytes }
     }

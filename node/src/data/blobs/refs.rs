@@ -2,7 +2,7 @@
 //! rebuilt at every start.
 
 use crate::base::text::mentions;
-use rc_scheduler::{BlobHash, BlobRef, Close, Fact, TaskId, wire};
+use rc_scheduler::{BlobHash, BlobRef, Fact, LeaseEnd, TaskId, wire};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
@@ -46,8 +46,8 @@ pub(crate) fn named_by(fact: &Fact) -> Vec<BlobRef> {
             spec.map(|spec| spec.all_blobs().collect()).unwrap_or_default()
         }
         Fact::Closed(closed) => match &closed.close {
-            Close::Finished(outcome) => BodyBlobs::of(&outcome.body).all().collect(),
-            Close::Released(_) => Vec::new(),
+            LeaseEnd::Finished(outcome) => BodyBlobs::of(&outcome.body).all().collect(),
+            LeaseEnd::Released(_) => Vec::new(),
         },
         Fact::DepDone(done) => BodyBlobs::of(&done.values).all().collect(),
         Fact::Leased(_) | Fact::CancelAsked(_) | Fact::Reopened(_) | Fact::Settled(_) => Vec::new(),
@@ -58,12 +58,12 @@ pub(crate) fn named_by(fact: &Fact) -> Vec<BlobRef> {
 
 /// The references between tasks and blobs.
 #[derive(Debug, Default)]
-pub(super) struct Refs {
+pub(super) struct BlobReferences {
     tasks: HashMap<TaskId, Vec<BlobRef>>,
     blobs: HashMap<BlobHash, (u64, usize)>,
 }
 
-impl Refs {
+impl BlobReferences {
     /// Records that a task names a blob. Returns true if no task did before.
     pub(super) fn add(&mut self, task: TaskId, blob: BlobRef) -> bool {
         let named = self.tasks.entry(task).or_default();
@@ -105,7 +105,7 @@ impl Refs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rc_scheduler::{Closed, DeviceId, Epoch, Incarnation, Outcome, Span, Submitted, TaskSpec};
+    use rc_scheduler::{AttemptOutcome, ClosedFact, DeviceId, Epoch, Incarnation, SubmittedFact, TaskSpec, TimeSpan};
 
     fn blob(n: u8) -> BlobRef {
         BlobRef { hash: BlobHash([n; 32]), bytes: 100_000 + u64::from(n) }
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn a_blob_is_free_when_the_last_task_that_names_it_is_gone() {
         let [one, two] = [1, 2].map(|n| TaskId([n; 16]));
-        let mut refs = Refs::default();
+        let mut refs = BlobReferences::default();
         assert!(refs.add(one, blob(1)));
         assert!(!refs.add(one, blob(1)), "named twice by the same task counts once");
         assert!(!refs.add(two, blob(1)));
@@ -130,7 +130,7 @@ mod tests {
     fn facts_name_their_blobs() {
         let spec = TaskSpec { payload_blob: Some(blob(1)), blobs: vec![blob(2), blob(3)], ..TaskSpec::default() };
         let submitted = |spec: &TaskSpec| {
-            Fact::Submitted(Submitted {
+            Fact::Submitted(SubmittedFact {
                 by: DeviceId([1; 16]),
                 by_inc: Incarnation::default(),
                 number: 1,
@@ -143,13 +143,18 @@ mod tests {
         assert_eq!(named_by(&submitted(&spec)), [blob(1), blob(2), blob(3)]);
         assert_eq!(named_by(&submitted(&TaskSpec { task_type: "blob".into(), ..TaskSpec::default() })), []);
         let closed = |body: Vec<u8>| {
-            let outcome =
-                Outcome { error: None, body: body.into(), started_wall_ms: 0, finished_wall_ms: 0, run: Span(0) };
-            Fact::Closed(Closed {
+            let outcome = AttemptOutcome {
+                error: None,
+                body: body.into(),
+                started_wall_ms: 0,
+                finished_wall_ms: 0,
+                run: TimeSpan(0),
+            };
+            Fact::Closed(ClosedFact {
                 epoch: Epoch(1),
                 by: DeviceId([1; 16]),
                 by_inc: Incarnation::default(),
-                close: Close::Finished(outcome),
+                close: LeaseEnd::Finished(outcome),
             })
         };
         let body = BodyBlobs { body: Some(blob(4)), disks: Some(2), made: vec![blob(5)] };

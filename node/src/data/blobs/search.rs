@@ -2,7 +2,7 @@
 //! deadline: it goes on as long as the blob grows.
 
 use super::error::BlobError;
-use super::service::{Blobs, locked};
+use super::service::{BlobService, locked};
 use rc_scheduler::{BlobHash, DeviceId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +19,7 @@ const ANSWERS_SHOWN: usize = 8;
 
 /// Why a peer is not connected.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Down {
+pub(super) enum DisconnectReason {
     /// Its link was lost at this time, and may return at any moment.
     Since(Instant),
     /// Its node has stopped.
@@ -27,7 +27,7 @@ pub(super) enum Down {
 }
 
 /// Why a peer did not deliver the whole blob.
-pub(super) enum Failure {
+pub(super) enum DeliveryFailure {
     /// It does not have the blob.
     Absent,
     /// It sent data that does not match the hash.
@@ -40,13 +40,13 @@ pub(super) enum Failure {
     Own(BlobError),
 }
 
-impl From<std::io::Error> for Failure {
+impl From<std::io::Error> for DeliveryFailure {
     fn from(error: std::io::Error) -> Self {
         Self::Broken(error)
     }
 }
 
-impl From<BlobError> for Failure {
+impl From<BlobError> for DeliveryFailure {
     fn from(error: BlobError) -> Self {
         Self::Own(error)
     }
@@ -67,8 +67,8 @@ impl From<BlobError> for FetchError {
 }
 
 /// One caller's search for a blob.
-pub(super) struct Search<'a> {
-    blobs: &'a Blobs,
+pub(super) struct BlobSearch<'a> {
+    blobs: &'a BlobService,
     hash: BlobHash,
     first: Option<DeviceId>,
     dropout_max: Duration,
@@ -82,8 +82,8 @@ pub(super) struct Search<'a> {
     bytes_done: u64,
 }
 
-impl<'a> Search<'a> {
-    pub(super) fn new(blobs: &'a Blobs, hash: BlobHash, first: Option<DeviceId>, dropout_max: Duration) -> Self {
+impl<'a> BlobSearch<'a> {
+    pub(super) fn new(blobs: &'a BlobService, hash: BlobHash, first: Option<DeviceId>, dropout_max: Duration) -> Self {
         let (round, answers, lacking, failing) = Default::default();
         Self { blobs, hash, first, dropout_max, round, answers, lacking, failing, bytes_done: 0 }
     }
@@ -107,9 +107,9 @@ impl<'a> Search<'a> {
     fn is_worth_waiting(&self) -> bool {
         let down = locked(&self.blobs.inner().down);
         let is_recent = |since: &Instant| since.elapsed() < self.dropout_max;
-        self.failing.iter().any(|(peer, since)| is_recent(since) && down.get(peer) != Some(&Down::Stopped))
+        self.failing.iter().any(|(peer, since)| is_recent(since) && down.get(peer) != Some(&DisconnectReason::Stopped))
             || down.iter().any(|(peer, down)| {
-                !self.answers.contains_key(peer) && matches!(down, Down::Since(since) if is_recent(since))
+                !self.answers.contains_key(peer) && matches!(down, DisconnectReason::Since(since) if is_recent(since))
             })
     }
 
@@ -117,7 +117,12 @@ impl<'a> Search<'a> {
     ///
     /// # Errors
     /// The failure is this device's own.
-    pub(super) fn failed(&mut self, peer: DeviceId, failure: Failure, bytes_done: u64) -> Result<(), BlobError> {
+    pub(super) fn failed(
+        &mut self,
+        peer: DeviceId,
+        failure: DeliveryFailure,
+        bytes_done: u64,
+    ) -> Result<(), BlobError> {
         let (now, has_grown) = (Instant::now(), bytes_done > self.bytes_done);
         if has_grown {
             self.bytes_done = bytes_done;
@@ -125,11 +130,11 @@ impl<'a> Search<'a> {
         }
         let before = self.failing.remove(&peer);
         let (answer, since) = match failure {
-            Failure::Own(error) => return Err(error),
-            Failure::Absent => ("it does not have the blob".to_owned(), None),
-            Failure::WrongData => ("it sent wrong data".to_owned(), None),
-            Failure::Busy => ("it is busy".to_owned(), Some(now)),
-            Failure::Broken(error) => {
+            DeliveryFailure::Own(error) => return Err(error),
+            DeliveryFailure::Absent => ("it does not have the blob".to_owned(), None),
+            DeliveryFailure::WrongData => ("it sent wrong data".to_owned(), None),
+            DeliveryFailure::Busy => ("it is busy".to_owned(), Some(now)),
+            DeliveryFailure::Broken(error) => {
                 if has_grown || before.is_none() {
                     // Peers that lacked the blob have had time to fetch it.
                     self.round.retain(|other| !self.lacking.contains(other));

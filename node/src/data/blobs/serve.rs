@@ -2,9 +2,9 @@
 //! wait for their turn.
 
 use super::search::{DROPOUT_MAX, FetchError};
-use super::service::{Blobs, locked};
-use super::wire::{self, Request, Status};
-use crate::base::network::Stream;
+use super::service::{BlobService, locked};
+use super::wire::{self, BlobWireRequest, BlobWireStatus};
+use crate::base::network::PeerStream;
 use rc_scheduler::DeviceId;
 use std::io;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const SEND_TIME_MAX: Duration = Duration::from_secs(64);
 const TURN_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Serves one stream to its end.
-pub(super) async fn serve(blobs: Blobs, peer: DeviceId, mut stream: Box<dyn Stream>) {
+pub(super) async fn serve(blobs: BlobService, peer: DeviceId, mut stream: Box<dyn PeerStream>) {
     if let Err(error) = answer(&blobs, peer, &mut stream).await {
         tracing::debug!(%peer, %error, "a blob exchange failed");
     }
@@ -30,15 +30,15 @@ async fn in_time<T>(limit: Duration, what: impl Future<Output = io::Result<T>>) 
     timeout(limit, what).await.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut)))
 }
 
-async fn answer(blobs: &Blobs, peer: DeviceId, stream: &mut Box<dyn Stream>) -> io::Result<()> {
+async fn answer(blobs: &BlobService, peer: DeviceId, stream: &mut Box<dyn PeerStream>) -> io::Result<()> {
     match in_time(ASK_TIME_MAX, wire::read_request(stream)).await? {
-        Request::Get { hash } => {
+        BlobWireRequest::Get { hash } => {
             let Ok(_turn) = timeout(TURN_TIME_MAX, blobs.inner().serving.acquire()).await else {
-                return wire::send_status(stream, Status::Busy).await;
+                return wire::send_status(stream, BlobWireStatus::Busy).await;
             };
             let store = blobs.inner().store.clone();
             let Ok(mut opened) = blobs.blocking(move || store.read(&hash)).await else {
-                return wire::send_status(stream, Status::Absent).await;
+                return wire::send_status(stream, BlobWireStatus::Absent).await;
             };
             in_time(SEND_TIME_MAX, wire::send_head(stream, opened.blob().bytes, &opened.list())).await?;
             while let Some(group) = in_time(ASK_TIME_MAX, wire::read_ask(stream)).await? {
@@ -62,7 +62,7 @@ async fn answer(blobs: &Blobs, peer: DeviceId, stream: &mut Box<dyn Stream>) -> 
             }
             Ok(())
         }
-        Request::Hold { blob, wait } => {
+        BlobWireRequest::Hold { blob, wait } => {
             let held = timeout(wait, async {
                 // The semaphore is never closed.
                 let _turn = blobs.inner().holding.acquire().await;
@@ -74,13 +74,13 @@ async fn answer(blobs: &Blobs, peer: DeviceId, stream: &mut Box<dyn Stream>) -> 
                 _ = stream.read_u8() => return Ok(()),
             };
             let status = match held {
-                Ok(Ok(_)) => Status::Here,
-                Ok(Err(FetchError { error, .. })) if error.is_full() => Status::Full,
+                Ok(Ok(_)) => BlobWireStatus::Here,
+                Ok(Err(FetchError { error, .. })) if error.is_full() => BlobWireStatus::Full,
                 Ok(Err(FetchError { error, .. })) => {
                     tracing::debug!(%peer, blob = %blob.hash, %error, "cannot store a copy of a blob for a peer");
-                    Status::Absent
+                    BlobWireStatus::Absent
                 }
-                Err(_) => Status::Absent,
+                Err(_) => BlobWireStatus::Absent,
             };
             wire::send_status(stream, status).await
         }

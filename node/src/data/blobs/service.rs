@@ -2,13 +2,13 @@
 //! that local records name, and removes them with the last record that names them.
 
 use super::error::BlobError;
-use super::fetch::Flight;
+use super::fetch::SharedFetch;
 use super::refs::named_by;
-use super::search::{DROPOUT_MAX, Down, FetchError, READER_DROPOUT_MAX};
-use super::store::{BlobRow, Pinned, Store, StoreLimits, StoreUsage};
+use super::search::{DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
+use super::store::{BlobRow, BlobStore, PinGuard, StoreLimits, StoreUsage};
 use super::{copies, reader::BlobReader, serve};
 use crate::base::boxed;
-use crate::base::network::{Network, Stream};
+use crate::base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, Fact, TaskId};
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -43,7 +43,7 @@ const READ_BYTES: usize = 64 * 1024;
 
 /// Counters since the start.
 #[derive(Debug, Default)]
-pub(super) struct Counters {
+pub(super) struct BlobCounters {
     pub(super) fetched: AtomicU64,
     pub(super) bytes_in: AtomicU64,
     pub(super) refused: AtomicU64,
@@ -64,19 +64,19 @@ pub struct BlobStats {
     pub refused: u64,
 }
 
-pub(super) struct Inner {
-    pub(super) store: Arc<Store>,
-    pub(super) network: Arc<dyn Network>,
+pub(super) struct BlobServiceInner {
+    pub(super) store: Arc<BlobStore>,
+    pub(super) network: Arc<dyn PeerNetwork>,
     pub(super) serving: Semaphore,
     pub(super) holding: Semaphore,
     pub(super) asking: Semaphore,
     /// Bytes of the blobs that other devices are asked to store.
     pub(super) copying: AtomicU64,
-    pub(super) counters: Counters,
+    pub(super) counters: BlobCounters,
     pub(super) fetching: Semaphore,
-    pub(super) flights: Mutex<HashMap<BlobHash, Weak<Flight>>>,
+    pub(super) flights: Mutex<HashMap<BlobHash, Weak<SharedFetch>>>,
     /// The peers that were connected and are not any more.
-    pub(super) down: Mutex<HashMap<DeviceId, Down>>,
+    pub(super) down: Mutex<HashMap<DeviceId, DisconnectReason>>,
     /// When each peer last asked for a group.
     pub(super) served: Mutex<HashMap<DeviceId, Instant>>,
     avoided: Mutex<HashMap<(BlobHash, DeviceId), Instant>>,
@@ -90,11 +90,11 @@ pub(super) struct Inner {
 
 /// The blobs of a node; a cheap clone.
 #[derive(Clone)]
-pub struct Blobs(Arc<Inner>);
+pub struct BlobService(Arc<BlobServiceInner>);
 
-impl std::fmt::Debug for Blobs {
+impl std::fmt::Debug for BlobService {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Blobs").field(&self.0.store).finish()
+        f.debug_tuple("BlobService").field(&self.0.store).finish()
     }
 }
 
@@ -103,20 +103,20 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Blobs {
+impl BlobService {
     /// Opens the store below `dir` and starts its background work, within a tokio runtime. Blocks for a moment.
     ///
     /// # Errors
     /// The directory cannot be used.
-    pub fn open(dir: &Path, limits: StoreLimits, network: Arc<dyn Network>) -> io::Result<Self> {
-        let blobs = Self(Arc::new(Inner {
-            store: Store::open(dir, limits)?,
+    pub fn open(dir: &Path, limits: StoreLimits, network: Arc<dyn PeerNetwork>) -> io::Result<Self> {
+        let blobs = Self(Arc::new(BlobServiceInner {
+            store: BlobStore::open(dir, limits)?,
             network,
             serving: Semaphore::new(SERVING_MAX),
             holding: Semaphore::new(HOLDING_MAX),
             asking: Semaphore::new(copies::ASKING_MAX),
             copying: AtomicU64::new(0),
-            counters: Counters::default(),
+            counters: BlobCounters::default(),
             fetching: Semaphore::new(FETCHES_MAX),
             flights: Mutex::default(),
             down: Mutex::default(),
@@ -131,12 +131,12 @@ impl Blobs {
         Ok(blobs)
     }
 
-    pub(super) fn inner(&self) -> &Inner {
+    pub(super) fn inner(&self) -> &BlobServiceInner {
         &self.0
     }
 
     /// Serves one stream in the background.
-    pub fn serve_stream(&self, peer: DeviceId, stream: Box<dyn Stream>) {
+    pub fn serve_stream(&self, peer: DeviceId, stream: Box<dyn PeerStream>) {
         boxed::spawn(serve::serve(self.clone(), peer, stream));
     }
 
@@ -183,7 +183,7 @@ impl Blobs {
 
     /// Protects blobs that no record names yet until the returned value is dropped; after that they stay for the grace
     /// period.
-    pub(crate) fn pin(&self, blobs: impl IntoIterator<Item = BlobHash>) -> Pinned {
+    pub(crate) fn pin(&self, blobs: impl IntoIterator<Item = BlobHash>) -> PinGuard {
         self.0.store.pin(blobs)
     }
 
@@ -310,12 +310,12 @@ impl Blobs {
 
     /// The link to another device is lost.
     pub(crate) fn peer_down(&self, peer: DeviceId) {
-        locked(&self.0.down).insert(peer, Down::Since(Instant::now()));
+        locked(&self.0.down).insert(peer, DisconnectReason::Since(Instant::now()));
     }
 
     /// The node of another device has stopped, so no transfer waits for it.
     pub(crate) fn peer_stopped(&self, peer: DeviceId) {
-        locked(&self.0.down).entry(peer).and_modify(|down| *down = Down::Stopped);
+        locked(&self.0.down).entry(peer).and_modify(|down| *down = DisconnectReason::Stopped);
     }
 
     /// The blobs on this disk, at most `limit`.
@@ -387,11 +387,11 @@ impl Blobs {
 }
 
 /// Fetches missing blobs and removes unneeded ones, until the node stops.
-async fn maintain(inner: Weak<Inner>) {
+async fn maintain(inner: Weak<BlobServiceInner>) {
     let mut collected = Instant::now();
     loop {
         let Some(strong) = inner.upgrade() else { return };
-        let blobs = Blobs(strong);
+        let blobs = BlobService(strong);
         blobs.fetch_missing();
         let period = blobs.0.store.grace().clamp(PERIOD_MIN, PERIOD);
         if collected.elapsed() >= period {

@@ -9,16 +9,16 @@ mod partial;
 mod room;
 mod writer;
 
-pub(super) use opened::Opened;
-pub(super) use partial::Partial;
+pub(super) use opened::OpenBlob;
+pub(super) use partial::PartialBlob;
 pub(super) use writer::BlobWriter;
 
 use super::error::BlobError;
-use super::refs::Refs;
+use super::refs::BlobReferences;
 use super::tree;
 use crate::base::disk_space::BLOB_SPARE_BYTES;
 use rc_scheduler::{BlobHash, BlobRef, TaskId};
-use room::Worth;
+use room::RetentionClass;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -52,26 +52,26 @@ impl Default for StoreLimits {
 
 /// A blob on this disk.
 #[derive(Debug)]
-struct Entry {
+struct BlobEntry {
     bytes: u64,
     /// When it was last stored, requested or released.
     touched: Instant,
     /// Kept at least until then, even if no task names it.
     until: Instant,
-    worth: Worth,
+    worth: RetentionClass,
 }
 
 #[derive(Debug, Default)]
-struct Index {
-    blobs: BTreeMap<BlobHash, Entry>,
+struct BlobIndex {
+    blobs: BTreeMap<BlobHash, BlobEntry>,
     /// Bytes of blobs and reservations.
     used: u64,
-    refs: Refs,
+    refs: BlobReferences,
     /// Blobs in use right now, with the number of users.
     pins: BTreeMap<BlobHash, usize>,
 }
 
-impl Index {
+impl BlobIndex {
     /// Returns whether no task names the blob and nothing uses it.
     fn is_idle(&self, hash: &BlobHash) -> bool {
         self.refs.count(hash) == 0 && !self.pins.contains_key(hash)
@@ -80,12 +80,12 @@ impl Index {
 
 /// Protects blobs that no task names yet. When dropped, they stay for the grace period.
 #[derive(Debug)]
-pub(crate) struct Pinned {
-    store: Arc<Store>,
+pub(crate) struct PinGuard {
+    store: Arc<BlobStore>,
     blobs: Vec<BlobHash>,
 }
 
-impl Drop for Pinned {
+impl Drop for PinGuard {
     fn drop(&mut self) {
         for hash in &self.blobs {
             self.store.touch(hash);
@@ -122,20 +122,20 @@ pub struct StoreUsage {
 
 /// The blobs of one data directory.
 #[derive(Debug)]
-pub(super) struct Store {
+pub(super) struct BlobStore {
     dir: PathBuf,
     limits: StoreLimits,
-    index: Mutex<Index>,
+    index: Mutex<BlobIndex>,
 }
 
 /// Space reserved for arriving bytes. Dropping it releases what was not used.
 #[derive(Debug)]
-struct Reserved {
-    store: Arc<Store>,
+struct SpaceReservation {
+    store: Arc<BlobStore>,
     bytes: u64,
 }
 
-impl Drop for Reserved {
+impl Drop for SpaceReservation {
     fn drop(&mut self) {
         let mut index = self.store.index();
         index.used = index.used.saturating_sub(self.bytes);
@@ -146,7 +146,7 @@ fn weight(bytes: u64) -> u64 {
     bytes.max(BLOB_BYTES_MIN).saturating_add(tree::list_bytes(bytes))
 }
 
-impl Store {
+impl BlobStore {
     /// Opens the store below `dir`, and creates it if necessary. Removes unfinished writes of an earlier run, but keeps
     /// unfinished fetches.
     pub(super) fn open(dir: &Path, limits: StoreLimits) -> io::Result<Arc<Self>> {
@@ -157,7 +157,7 @@ impl Store {
         for left in fs::read_dir(dir.join("new"))?.flatten() {
             fs::remove_file(left.path())?;
         }
-        let mut index = Index::default();
+        let mut index = BlobIndex::default();
         let now = Instant::now();
         for shard in fs::read_dir(dir.join("objects"))?.flatten() {
             for file in fs::read_dir(shard.path())?.flatten() {
@@ -169,7 +169,8 @@ impl Store {
                 let Some(hash) = file.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
                 let bytes = file.metadata()?.len();
                 index.used += weight(bytes);
-                let kept = Entry { bytes, touched: now, until: now + limits.grace, worth: Worth::Original };
+                let kept =
+                    BlobEntry { bytes, touched: now, until: now + limits.grace, worth: RetentionClass::Original };
                 index.blobs.insert(hash, kept);
             }
         }
@@ -178,7 +179,7 @@ impl Store {
     }
 
     /// No code that can panic runs under the lock, so a poisoned lock still guards valid data.
-    fn index(&self) -> MutexGuard<'_, Index> {
+    fn index(&self) -> MutexGuard<'_, BlobIndex> {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -202,8 +203,8 @@ impl Store {
         let now = Instant::now();
         kept.touched = now;
         kept.until = kept.until.max(now + self.limits.grace);
-        if kept.worth == Worth::Released {
-            kept.worth = Worth::Original;
+        if kept.worth == RetentionClass::Released {
+            kept.worth = RetentionClass::Original;
         }
         Some(BlobRef { hash: *hash, bytes: kept.bytes })
     }
@@ -214,12 +215,12 @@ impl Store {
     }
 
     /// Protects blobs, present or still to come, until the returned value is dropped.
-    pub(super) fn pin(self: &Arc<Self>, blobs: impl IntoIterator<Item = BlobHash>) -> Pinned {
+    pub(super) fn pin(self: &Arc<Self>, blobs: impl IntoIterator<Item = BlobHash>) -> PinGuard {
         let blobs: Vec<_> = blobs.into_iter().collect();
         let mut index = self.index();
         blobs.iter().for_each(|hash| *index.pins.entry(*hash).or_default() += 1);
         drop(index);
-        Pinned { store: Arc::clone(self), blobs }
+        PinGuard { store: Arc::clone(self), blobs }
     }
 
     /// The file of a blob on this disk.
@@ -233,17 +234,17 @@ impl Store {
     }
 
     /// Starts or continues fetching a blob. Blocks.
-    pub(super) fn partial(self: &Arc<Self>, blob: BlobRef) -> Result<Partial, BlobError> {
-        Partial::open(self, blob)
+    pub(super) fn partial(self: &Arc<Self>, blob: BlobRef) -> Result<PartialBlob, BlobError> {
+        PartialBlob::open(self, blob)
     }
 
     /// Opens a blob on this disk for reading. Blocks.
-    pub(super) fn read(self: &Arc<Self>, hash: &BlobHash) -> Result<Opened, BlobError> {
+    pub(super) fn read(self: &Arc<Self>, hash: &BlobHash) -> Result<OpenBlob, BlobError> {
         let blob = self.touch(hash).ok_or(BlobError::Missing { hash: *hash, asked: 0, why: String::new() })?;
-        Opened::open(self, blob)
+        OpenBlob::open(self, blob)
     }
 
-    fn reserve(self: &Arc<Self>, bytes: u64) -> Result<Reserved, BlobError> {
+    fn reserve(self: &Arc<Self>, bytes: u64) -> Result<SpaceReservation, BlobError> {
         let free = free_bytes(&self.dir)?;
         let asked = weight(bytes);
         if asked.saturating_add(BLOB_SPARE_BYTES) > free {
@@ -259,14 +260,14 @@ impl Store {
         }
         index.used += asked;
         drop(index);
-        Ok(Reserved { store: Arc::clone(self), bytes: asked })
+        Ok(SpaceReservation { store: Arc::clone(self), bytes: asked })
     }
 
     /// Records a blob that is in place, and replaces its reservation by its real size.
-    fn placed(&self, blob: BlobRef, mut reserved: Reserved, worth: Worth) {
+    fn placed(&self, blob: BlobRef, mut reserved: SpaceReservation, worth: RetentionClass) {
         let now = Instant::now();
         let mut index = self.index();
-        let kept = Entry { bytes: blob.bytes, touched: now, until: now + self.limits.grace, worth };
+        let kept = BlobEntry { bytes: blob.bytes, touched: now, until: now + self.limits.grace, worth };
         if index.blobs.insert(blob.hash, kept).is_none() {
             // From here on the blob itself counts instead of the reservation.
             reserved.bytes = reserved.bytes.saturating_sub(weight(blob.bytes));
@@ -368,7 +369,7 @@ impl Store {
     /// The blobs on this disk, ordered by hash, at most `limit`.
     pub(super) fn rows(&self, limit: usize) -> Vec<BlobRow> {
         let index = self.index();
-        let row = |(hash, kept): (&BlobHash, &Entry)| BlobRow {
+        let row = |(hash, kept): (&BlobHash, &BlobEntry)| BlobRow {
             blob: BlobRef { hash: *hash, bytes: kept.bytes },
             tasks: index.refs.count(hash),
         };
@@ -394,7 +395,7 @@ fn sync_dir(dir: &Path) -> io::Result<()> {
 }
 
 /// Moves a finished file and its list into place: the list first, so that a blob always has one.
-fn put_in_place(store: &Store, tree: &tree::Tree, from: &Path) -> io::Result<()> {
+fn put_in_place(store: &BlobStore, tree: &tree::HashTree, from: &Path) -> io::Result<()> {
     let to = store.path(&tree.blob().hash);
     let shard = to.parent().unwrap_or(&store.dir);
     fs::create_dir_all(shard)?;

@@ -27,15 +27,15 @@ enum Fault {
 
 /// The reachable devices, each with its fault.
 #[derive(Clone, Default)]
-struct Lan(Arc<Mutex<HashMap<DeviceId, (Blobs, Fault)>>>);
+struct Lan(Arc<Mutex<HashMap<DeviceId, (BlobService, Fault)>>>);
 
-struct Port {
+struct FakeNetworkPort {
     me: DeviceId,
     lan: Lan,
 }
 
 #[async_trait]
-impl Network for Port {
+impl PeerNetwork for FakeNetworkPort {
     fn linked(&self) -> Vec<DeviceId> {
         let lan = self.lan.0.lock().unwrap();
         let mut linked: Vec<_> = lan.keys().copied().filter(|id| *id != self.me).collect();
@@ -43,7 +43,7 @@ impl Network for Port {
         linked
     }
 
-    async fn open(&self, device: DeviceId) -> io::Result<Box<dyn Stream>> {
+    async fn open(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
         let peer = self.lan.0.lock().unwrap().get(&device).cloned();
         let (blobs, fault) = peer.ok_or(io::ErrorKind::NotConnected)?;
         let (client, near) = tokio::io::duplex(64 << 10);
@@ -91,10 +91,11 @@ fn data(bytes: usize, seed: usize) -> Vec<u8> {
     (0..bytes).map(|n| (n * 31 + n / 251 + seed) as u8).collect()
 }
 
-fn open(lan: &Lan, n: u8, dir: &Path, bytes_max: u64) -> Blobs {
-    let port = Port { me: device(n), lan: lan.clone() };
+fn open(lan: &Lan, n: u8, dir: &Path, bytes_max: u64) -> BlobService {
+    let port = FakeNetworkPort { me: device(n), lan: lan.clone() };
     let blobs =
-        Blobs::open(dir, StoreLimits { bytes_max, grace: GRACE, ..StoreLimits::default() }, Arc::new(port)).unwrap();
+        BlobService::open(dir, StoreLimits { bytes_max, grace: GRACE, ..StoreLimits::default() }, Arc::new(port))
+            .unwrap();
     lan.0.lock().unwrap().insert(device(n), (blobs.clone(), Fault::None));
     blobs
 }
@@ -110,24 +111,24 @@ impl Lan {
 }
 
 /// Stores on one network.
-fn stores<const N: usize>() -> (Lan, [Blobs; N], TempDir) {
+fn stores<const N: usize>() -> (Lan, [BlobService; N], TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let lan = Lan::default();
     let stores = std::array::from_fn(|n| open(&lan, n as u8, &dir.path().join(n.to_string()), 64 << 20));
     (lan, stores, dir)
 }
 
-async fn put(blobs: &Blobs, data: &[u8]) -> BlobRef {
+async fn put(blobs: &BlobService, data: &[u8]) -> BlobRef {
     blobs.put(data, Some(data.len() as u64), u64::MAX).await.unwrap()
 }
 
-async fn load(blobs: &Blobs, blob: BlobRef) -> Vec<u8> {
+async fn load(blobs: &BlobService, blob: BlobRef) -> Vec<u8> {
     blobs.load(blob, u64::MAX).await.unwrap()
 }
 
 fn submitted(blob: BlobRef) -> rc_scheduler::Fact {
     let spec = rc_scheduler::TaskSpec { payload_blob: Some(blob), ..Default::default() };
-    rc_scheduler::Fact::Submitted(rc_scheduler::Submitted {
+    rc_scheduler::Fact::Submitted(rc_scheduler::SubmittedFact {
         by: device(1),
         by_inc: rc_scheduler::Incarnation::default(),
         number: 1,

@@ -64,13 +64,13 @@ fn left_of(groups: usize) -> usize {
 
 /// The data that a blob's groups are checked against.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Tree {
+pub(super) struct HashTree {
     blob: BlobRef,
     /// Empty for a blob of one group.
     list: Vec<ChainingValue>,
 }
 
-impl Tree {
+impl HashTree {
     /// Reads a list that was received or stored; `None` if it does not belong to this blob.
     pub(super) fn read(blob: BlobRef, list: &[u8]) -> Option<Self> {
         if list.len() as u64 != list_bytes(blob.bytes) {
@@ -110,14 +110,14 @@ impl Tree {
 
 /// Builds the tree of a blob while its bytes arrive.
 #[derive(Debug, Default)]
-pub(super) struct Builder {
+pub(super) struct HashTreeBuilder {
     list: Vec<ChainingValue>,
     bytes: u64,
     /// The hash, in case there is only one group.
     first: Option<BlobHash>,
 }
 
-impl Builder {
+impl HashTreeBuilder {
     /// Adds a group; all but the last must be complete.
     pub(super) fn push(&mut self, data: &[u8]) {
         let hasher = hasher(self.list.len() as u64, data);
@@ -136,14 +136,14 @@ impl Builder {
     }
 
     /// The finished tree.
-    pub(super) fn finish(mut self) -> Tree {
+    pub(super) fn finish(mut self) -> HashTree {
         let hash = if self.list.len() > 1 {
             root(&self.list)
         } else {
             self.list.clear();
             self.first.unwrap_or_else(|| BlobHash(*blake3::hash(&[]).as_bytes()))
         };
-        Tree { blob: BlobRef { hash, bytes: self.bytes }, list: self.list }
+        HashTree { blob: BlobRef { hash, bytes: self.bytes }, list: self.list }
     }
 }
 
@@ -155,8 +155,8 @@ mod tests {
         (0..bytes).map(|n| (n * 31 + n / 251) as u8).collect()
     }
 
-    fn build(data: &[u8]) -> Tree {
-        let mut builder = Builder::default();
+    fn build(data: &[u8]) -> HashTree {
+        let mut builder = HashTreeBuilder::default();
         data.chunks(GROUP_BYTES).for_each(|group| builder.push(group));
         builder.finish()
     }
@@ -169,7 +169,7 @@ mod tests {
             let tree = build(&data);
             assert_eq!(tree.blob().hash.0, *blake3::hash(&data).as_bytes(), "{bytes}");
             assert_eq!(tree.blob().bytes, bytes as u64);
-            assert_eq!(Tree::read(tree.blob(), &tree.to_bytes()), Some(tree.clone()), "{bytes}");
+            assert_eq!(HashTree::read(tree.blob(), &tree.to_bytes()), Some(tree.clone()), "{bytes}");
             let mut at = 0;
             for (n, part) in data.chunks(group).enumerate() {
                 assert!(tree.fits(n as u64, part));
@@ -198,9 +198,9 @@ mod tests {
         for at in 0..list.len() {
             let mut wrong = list.clone();
             wrong[at] ^= 0x80;
-            assert_eq!(Tree::read(tree.blob(), &wrong), None, "{at}");
+            assert_eq!(HashTree::read(tree.blob(), &wrong), None, "{at}");
         }
-        assert_eq!(Tree::read(tree.blob(), &list[32..]), None);
-        assert_eq!(Tree::read(BlobRef { bytes: 1, ..tree.blob() }, &list), None);
+        assert_eq!(HashTree::read(tree.blob(), &list[32..]), None);
+        assert_eq!(HashTree::read(BlobRef { bytes: 1, ..tree.blob() }, &list), None);
     }
 }

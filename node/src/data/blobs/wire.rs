@@ -21,7 +21,7 @@ const GONE: u32 = u32::MAX;
 
 /// A request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Request {
+pub(super) enum BlobWireRequest {
     /// Send the blob, group by group.
     Get {
         /// The blob.
@@ -38,7 +38,7 @@ pub(super) enum Request {
 
 /// The start of every answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Status {
+pub(super) enum BlobWireStatus {
     /// The blob is on this disk.
     Here,
     /// The blob is missing, or could not be fetched in time.
@@ -53,10 +53,10 @@ fn invalid(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request: Request) -> io::Result<()> {
+pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request: BlobWireRequest) -> io::Result<()> {
     let (kind, hash, bytes, wait) = match request {
-        Request::Get { hash } => (GET, hash, 0, 0),
-        Request::Hold { blob, wait } => {
+        BlobWireRequest::Get { hash } => (GET, hash, 0, 0),
+        BlobWireRequest::Hold { blob, wait } => {
             (HOLD, blob.hash, blob.bytes, u32::try_from(wait.as_millis()).unwrap_or(u32::MAX))
         }
     };
@@ -68,7 +68,7 @@ pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request:
     stream.flush().await
 }
 
-pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<Request> {
+pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<BlobWireRequest> {
     if stream.read_u8().await? != VERSION {
         return Err(invalid("unsupported version of the blob protocol"));
     }
@@ -78,30 +78,30 @@ pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Re
     let bytes = stream.read_u64().await?;
     let wait = Duration::from_millis(stream.read_u32().await?.into());
     match kind {
-        GET => Ok(Request::Get { hash }),
-        HOLD => Ok(Request::Hold { blob: BlobRef { hash, bytes }, wait }),
+        GET => Ok(BlobWireRequest::Get { hash }),
+        HOLD => Ok(BlobWireRequest::Hold { blob: BlobRef { hash, bytes }, wait }),
         _ => Err(invalid("unknown kind of request")),
     }
 }
 
-pub(super) async fn send_status<W: AsyncWrite + Unpin>(stream: &mut W, status: Status) -> io::Result<()> {
+pub(super) async fn send_status<W: AsyncWrite + Unpin>(stream: &mut W, status: BlobWireStatus) -> io::Result<()> {
     stream.write_u8(status as u8).await?;
     stream.flush().await
 }
 
-pub(super) async fn read_status<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<Status> {
+pub(super) async fn read_status<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<BlobWireStatus> {
     match stream.read_u8().await? {
-        0 => Ok(Status::Here),
-        1 => Ok(Status::Absent),
-        2 => Ok(Status::Busy),
-        3 => Ok(Status::Full),
+        0 => Ok(BlobWireStatus::Here),
+        1 => Ok(BlobWireStatus::Absent),
+        2 => Ok(BlobWireStatus::Busy),
+        3 => Ok(BlobWireStatus::Full),
         _ => Err(invalid("unknown status")),
     }
 }
 
 /// Sends the start of the answer to `Get` for a blob that is here.
 pub(super) async fn send_head<W: AsyncWrite + Unpin>(stream: &mut W, bytes: u64, list: &[u8]) -> io::Result<()> {
-    stream.write_u8(Status::Here as u8).await?;
+    stream.write_u8(BlobWireStatus::Here as u8).await?;
     stream.write_u64(bytes).await?;
     stream.write_all(list).await?;
     stream.flush().await
@@ -163,21 +163,21 @@ pub(super) async fn read_group<R: AsyncRead + Unpin>(stream: &mut R, bytes: usiz
 
 /// Fuzz target: reads everything that a peer may send on a stream, a request with its groups and the answer to one.
 /// `bytes_max` limits a blob as its store would.
-pub(crate) async fn hear<R: AsyncRead + Unpin>(stream: &mut R, bytes_max: u64) -> io::Result<()> {
-    if let Request::Hold { blob, .. } = read_request(stream).await? {
-        tree::Tree::read(blob, &[]);
+pub(crate) async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R, bytes_max: u64) -> io::Result<()> {
+    if let BlobWireRequest::Hold { blob, .. } = read_request(stream).await? {
+        tree::HashTree::read(blob, &[]);
     }
     while let Some(group) = read_ask(stream).await? {
         if group > u64::from(u16::MAX) {
             break;
         }
     }
-    if read_status(stream).await? != Status::Here {
+    if read_status(stream).await? != BlobWireStatus::Here {
         return Ok(());
     }
     let bytes = read_bytes(stream).await?.min(bytes_max);
     let list = read_list(stream, bytes).await?;
-    let Some(tree) = tree::Tree::read(BlobRef { hash: BlobHash([0; 32]), bytes }, &list) else { return Ok(()) };
+    let Some(tree) = tree::HashTree::read(BlobRef { hash: BlobHash([0; 32]), bytes }, &list) else { return Ok(()) };
     for group in 0..tree.groups() {
         let Some(data) = read_group(stream, tree::group_bytes(bytes, group)).await? else { return Ok(()) };
         tree.fits(group, &data);

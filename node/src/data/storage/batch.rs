@@ -2,7 +2,7 @@
 //!
 //! Knows nothing about files. Every batch that can be built can be written; only the disk can refuse it.
 
-use super::frame::{Content, Kind};
+use super::frame::{FrameContent, FrameKind};
 
 /// A task id; opaque to the store.
 pub type TaskKey = [u8; 16];
@@ -33,8 +33,8 @@ pub enum LimitError {
 
 /// One change. Its key and value are stored one after the other in the batch's data and end at `end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Op {
-    kind: Kind,
+struct WriteOp {
+    kind: FrameKind,
     task: TaskKey,
     key_bytes: usize,
     end: usize,
@@ -42,13 +42,13 @@ struct Op {
 
 /// An ordered list of changes that become durable together or not at all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Batch {
-    ops: Vec<Op>,
+pub struct WriteBatch {
+    ops: Vec<WriteOp>,
     data: Vec<u8>,
     bytes: usize,
 }
 
-impl Batch {
+impl WriteBatch {
     /// An empty batch.
     pub fn new() -> Self {
         Self::default()
@@ -56,44 +56,44 @@ impl Batch {
 
     /// Writes one entry of a task, replacing an older one under the same key.
     pub fn put(&mut self, task: TaskKey, key: &[u8], value: &[u8]) -> Result<(), LimitError> {
-        self.push(Kind::Put, task, key, value)
+        self.push(FrameKind::Put, task, key, value)
     }
 
     /// Removes one entry of a task.
     pub fn delete(&mut self, task: TaskKey, key: &[u8]) -> Result<(), LimitError> {
-        self.push(Kind::Delete, task, key, &[])
+        self.push(FrameKind::Delete, task, key, &[])
     }
 
     /// Removes a task with all its entries.
     pub fn remove_task(&mut self, task: TaskKey) -> Result<(), LimitError> {
-        self.push(Kind::Remove, task, &[], &[])
+        self.push(FrameKind::Remove, task, &[], &[])
     }
 
     /// Writes a named cell. Cells stay in memory, so they should be few and small.
     pub fn put_cell(&mut self, name: &str, value: &[u8]) -> Result<(), LimitError> {
-        self.push(Kind::CellPut, TaskKey::default(), name.as_bytes(), value)
+        self.push(FrameKind::CellPut, TaskKey::default(), name.as_bytes(), value)
     }
 
     /// Removes a named cell.
     pub fn delete_cell(&mut self, name: &str) -> Result<(), LimitError> {
-        self.push(Kind::CellDelete, TaskKey::default(), name.as_bytes(), &[])
+        self.push(FrameKind::CellDelete, TaskKey::default(), name.as_bytes(), &[])
     }
 
     /// Appends the changes of `other`; returns it if both together are too large.
-    pub fn merge(&mut self, other: Batch) -> Result<(), Batch> {
+    pub fn merge(&mut self, other: WriteBatch) -> Result<(), WriteBatch> {
         if self.bytes + other.bytes > BATCH_BYTES_MAX {
             return Err(other);
         }
         self.bytes += other.bytes;
         let start = self.data.len();
         self.data.extend_from_slice(&other.data);
-        self.ops.extend(other.ops.into_iter().map(|op| Op { end: start + op.end, ..op }));
+        self.ops.extend(other.ops.into_iter().map(|op| WriteOp { end: start + op.end, ..op }));
         Ok(())
     }
 
     /// Takes out all entries of some tasks; returns false if there are none. Removals stay.
     pub fn leave_out(&mut self, tasks: impl Fn(&TaskKey) -> bool) -> bool {
-        let is_out = |op: &Op| op.kind == Kind::Put && tasks(&op.task);
+        let is_out = |op: &WriteOp| op.kind == FrameKind::Put && tasks(&op.task);
         if !self.ops.iter().any(is_out) {
             return false;
         }
@@ -117,26 +117,26 @@ impl Batch {
 
     /// True if the batch only removes data. Such a batch may use the reserve of a full disk.
     pub(super) fn only_removes(&self) -> bool {
-        !self.ops.iter().any(|op| matches!(op.kind, Kind::Put | Kind::CellPut))
+        !self.ops.iter().any(|op| matches!(op.kind, FrameKind::Put | FrameKind::CellPut))
     }
 
-    pub(super) fn contents(&self) -> impl Iterator<Item = Content<'_>> {
+    pub(super) fn contents(&self) -> impl Iterator<Item = FrameContent<'_>> {
         let mut start = 0;
         self.ops.iter().map(move |op| {
             let (key, value) = self.data[start..op.end].split_at(op.key_bytes);
             start = op.end;
-            Content { kind: op.kind, task: op.task, key, value }
+            FrameContent { kind: op.kind, task: op.task, key, value }
         })
     }
 
-    fn push(&mut self, kind: Kind, task: TaskKey, key: &[u8], value: &[u8]) -> Result<(), LimitError> {
+    fn push(&mut self, kind: FrameKind, task: TaskKey, key: &[u8], value: &[u8]) -> Result<(), LimitError> {
         if key.len() > KEY_BYTES_MAX {
             return Err(LimitError::Key(key.len()));
         }
         if value.len() > VALUE_BYTES_MAX {
             return Err(LimitError::Value(value.len()));
         }
-        let bytes = self.bytes + Content { kind, task, key, value }.frame_len();
+        let bytes = self.bytes + FrameContent { kind, task, key, value }.frame_len();
         if bytes > BATCH_BYTES_MAX {
             return Err(LimitError::Batch(bytes));
         }
@@ -146,7 +146,7 @@ impl Batch {
         }
         self.data.extend_from_slice(key);
         self.data.extend_from_slice(value);
-        self.ops.push(Op { kind, task, key_bytes: key.len(), end: self.data.len() });
+        self.ops.push(WriteOp { kind, task, key_bytes: key.len(), end: self.data.len() });
         Ok(())
     }
 }

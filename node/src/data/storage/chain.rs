@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, btree_map::Entry as Slot};
 use super::{
     batch::{KEY_BYTES_MAX, TaskKey},
     error::ReadError,
-    frame::{HEAD_LEN, Head, Kind, Pos, decode_head, value_is_intact},
-    index::Index,
-    report::{Damage, Damaged},
-    segment::Files,
-    store::Segments,
+    frame::{FrameHead, FrameKind, FramePosition, HEAD_LEN, decode_head, value_is_intact},
+    index::LogIndex,
+    report::{DamageKind, DamagedRange},
+    segment::SegmentFiles,
+    store::SegmentMap,
 };
 
 /// Bytes read at once: most entries are smaller, so that one call fetches head and value.
@@ -23,12 +23,12 @@ pub struct TaskRecord {
     /// Sub keys and values, by sub key.
     pub entries: Vec<(Vec<u8>, Vec<u8>)>,
     /// Unreadable entries, which are missing above.
-    pub damage: Vec<Damage>,
+    pub damage: Vec<DamagedRange>,
 }
 
 /// A task's record, and the state of its chain.
 #[derive(Debug)]
-pub(super) struct Read {
+pub(super) struct ChainRead {
     pub(super) record: TaskRecord,
     /// The segment of the oldest frame.
     pub(super) oldest: u32,
@@ -37,42 +37,47 @@ pub(super) struct Read {
 }
 
 /// A frame with an intact head, and its value if that is intact too.
-type Frame = (Head, Option<Vec<u8>>);
+type ChainFrame = (FrameHead, Option<Vec<u8>>);
 
 /// Reads frames through the open files.
 #[derive(Debug)]
-pub(super) struct Reader<'a> {
-    pub(super) files: &'a mut Files,
-    pub(super) segments: &'a Segments,
-    pub(super) index: &'a Index,
+pub(super) struct ChainReader<'a> {
+    pub(super) files: &'a mut SegmentFiles,
+    pub(super) segments: &'a SegmentMap,
+    pub(super) index: &'a LogIndex,
 }
 
-impl Reader<'_> {
+impl ChainReader<'_> {
     /// The record of `task`, whose newest frame is at `head`.
-    pub(super) fn read(&mut self, task: TaskKey, head: Pos) -> Result<Read, ReadError> {
+    pub(super) fn read(&mut self, task: TaskKey, head: FramePosition) -> Result<ChainRead, ReadError> {
         let mut newest: BTreeMap<Vec<u8>, Option<Vec<u8>>> = BTreeMap::new();
         let mut damage = Vec::new();
         let (mut pos, mut oldest, mut broken) = (head, head.segment, false);
-        while pos != Pos::NONE {
+        while pos != FramePosition::NONE {
             oldest = pos.segment;
             let frame = self.frame(pos)?.filter(|(head, _)| head.task == task);
             let Some((head, value)) = frame else {
-                damage.push(Damage { segment: pos.segment, offset: pos.offset, bytes: 0, what: Damaged::Unknown });
+                damage.push(DamagedRange {
+                    segment: pos.segment,
+                    offset: pos.offset,
+                    bytes: 0,
+                    what: DamageKind::Unknown,
+                });
                 broken = true;
                 break;
             };
             let prev = self.index.before(pos, head.prev);
             if let Slot::Vacant(slot) = newest.entry(head.key.clone()) {
                 if value.is_none() {
-                    damage.push(Damage {
+                    damage.push(DamagedRange {
                         segment: pos.segment,
                         offset: pos.offset,
                         bytes: head.frame_len() as u64,
-                        what: Damaged::Entry { task, key: head.key.clone() },
+                        what: DamageKind::Entry { task, key: head.key.clone() },
                     });
                 }
                 // A damaged value hides intact older ones, because serving an older value would silently undo a change.
-                slot.insert(value.filter(|_| head.kind == Kind::Put));
+                slot.insert(value.filter(|_| head.kind == FrameKind::Put));
             }
             // Frames only point backwards. A frame that does not is damage that both checksums missed, and must not
             // cause a loop.
@@ -83,11 +88,11 @@ impl Reader<'_> {
             pos = prev;
         }
         let entries = newest.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
-        Ok(Read { record: TaskRecord { task, entries, damage }, oldest, broken })
+        Ok(ChainRead { record: TaskRecord { task, entries, damage }, oldest, broken })
     }
 
     /// The frame at `pos`; `None` if its head is not intact.
-    fn frame(&mut self, pos: Pos) -> Result<Option<Frame>, ReadError> {
+    fn frame(&mut self, pos: FramePosition) -> Result<Option<ChainFrame>, ReadError> {
         let Some(segment) = self.segments.get(&pos.segment) else {
             return Ok(None);
         };

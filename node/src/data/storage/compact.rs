@@ -10,10 +10,10 @@ use std::{fs, fs::File};
 use super::{
     batch::TaskKey,
     error::CommitError,
-    frame::{Content, Kind, Pos},
-    scan::{Found, Scan},
+    frame::{FrameContent, FrameKind, FramePosition},
+    scan::{ScanItem, SegmentScanner},
     segment::{self, RESERVE_BYTES},
-    store::{Chained, Room, Storage},
+    store::{ChainLink, LogStore, SpaceBudget},
 };
 
 /// Most bytes copied in one step, apart from the last record: takes about a millisecond on a slow disk.
@@ -23,13 +23,13 @@ const STEP_READ_BYTES: usize = 1 << 20;
 
 /// Progress in the oldest segment.
 #[derive(Debug, Default)]
-pub(super) struct Compaction {
-    current: Option<(u32, Scan)>,
+pub(super) struct CompactionProgress {
+    current: Option<(u32, SegmentScanner)>,
     /// The oldest segment cannot be read reliably. It stays until the next open, which can read past the damage.
     stuck: bool,
 }
 
-impl Storage {
+impl LogStore {
     /// Does one bounded step of maintenance, with at most one sync. Returns true if there is more to do.
     ///
     /// Call it while no commit is waiting. Errors have the same meaning as for a commit.
@@ -75,22 +75,22 @@ impl Storage {
                 None => return Ok(()),
             },
         };
-        let mut copies = Copies::default();
+        let mut copies = CompactionBatch::default();
         let mut read = 0;
         while copies.bytes < STEP_COPIED_BYTES && read < STEP_READ_BYTES {
             match scan.next() {
-                Ok(Some(Found::Frame { offset, head, .. })) => {
+                Ok(Some(ScanItem::Frame { offset, head, .. })) => {
                     read += head.frame_len();
-                    let pos = Pos { segment: oldest, offset };
+                    let pos = FramePosition { segment: oldest, offset };
                     match head.kind {
-                        Kind::Put | Kind::Delete => self.copy_task(head.task, oldest, &mut copies),
-                        Kind::CellPut => self.copy_cell(&String::from_utf8_lossy(&head.key), pos, &mut copies),
-                        Kind::Remove | Kind::CellDelete => {}
+                        FrameKind::Put | FrameKind::Delete => self.copy_task(head.task, oldest, &mut copies),
+                        FrameKind::CellPut => self.copy_cell(&String::from_utf8_lossy(&head.key), pos, &mut copies),
+                        FrameKind::Remove | FrameKind::CellDelete => {}
                     }
                 }
-                Ok(Some(Found::Gap { bytes, .. })) => read += bytes as usize,
+                Ok(Some(ScanItem::Gap { bytes, .. })) => read += bytes as usize,
                 Ok(None) => {
-                    self.write(&copies.contents(), Room::Reserve, Chained::Anew)?;
+                    self.write(&copies.contents(), SpaceBudget::Reserve, ChainLink::Anew)?;
                     if !self.compaction.stuck {
                         self.remove_segment(oldest);
                     }
@@ -105,21 +105,21 @@ impl Storage {
                 return Ok(());
             }
         }
-        self.write(&copies.contents(), Room::Reserve, Chained::Anew)?;
+        self.write(&copies.contents(), SpaceBudget::Reserve, ChainLink::Anew)?;
         self.compaction.current = Some((oldest, scan));
         Ok(())
     }
 
-    fn scan(&mut self, segment: u32) -> Option<Scan> {
+    fn scan(&mut self, segment: u32) -> Option<SegmentScanner> {
         let salt = self.segments.get(&segment)?.salt;
-        let scan = File::open(segment::path(&self.dir, segment)).and_then(|file| Scan::new(file, salt));
+        let scan = File::open(segment::path(&self.dir, segment)).and_then(|file| SegmentScanner::new(file, salt));
         self.compaction.stuck = scan.is_err();
         scan.ok()
     }
 
     /// Copies a task that still has frames in the oldest segment as a whole, so that its new chain does not refer to
     /// older segments.
-    fn copy_task(&mut self, task: TaskKey, oldest: u32, copies: &mut Copies) {
+    fn copy_task(&mut self, task: TaskKey, oldest: u32, copies: &mut CompactionBatch) {
         let Some(chain) = self.index.chain(&task) else {
             return;
         };
@@ -134,11 +134,11 @@ impl Storage {
         }
     }
 
-    fn copy_cell(&mut self, name: &str, pos: Pos, copies: &mut Copies) {
+    fn copy_cell(&mut self, name: &str, pos: FramePosition, copies: &mut CompactionBatch) {
         if let Some(cell) = self.index.cell(name).filter(|cell| cell.at == pos) {
             copies.bytes += cell.value.len();
-            copies.items.push(Item {
-                kind: Kind::CellPut,
+            copies.items.push(CopiedEntry {
+                kind: FrameKind::CellPut,
                 task: TaskKey::default(),
                 key: name.as_bytes().to_vec(),
                 value: cell.value.clone(),
@@ -170,9 +170,9 @@ impl Storage {
         if read.broken || read.record.entries.len() * 2 > usize::from(chain.frames) {
             return Ok(());
         }
-        let mut copies = Copies::default();
+        let mut copies = CompactionBatch::default();
         copies.add_task(task, read.record.entries);
-        match self.write(&copies.contents(), Room::Reserve, Chained::Anew) {
+        match self.write(&copies.contents(), SpaceBudget::Reserve, ChainLink::Anew) {
             // Shortening is optional, so a full disk is no error.
             Err(CommitError::Full) => Ok(()),
             result => result,
@@ -181,8 +181,8 @@ impl Storage {
 }
 
 #[derive(Debug)]
-struct Item {
-    kind: Kind,
+struct CopiedEntry {
+    kind: FrameKind,
     task: TaskKey,
     key: Vec<u8>,
     value: Vec<u8>,
@@ -190,28 +190,28 @@ struct Item {
 
 /// The records that one step writes.
 #[derive(Debug, Default)]
-struct Copies {
-    items: Vec<Item>,
+struct CompactionBatch {
+    items: Vec<CopiedEntry>,
     tasks: Vec<TaskKey>,
     bytes: usize,
 }
 
-impl Copies {
+impl CompactionBatch {
     fn add_task(&mut self, task: TaskKey, entries: Vec<(Vec<u8>, Vec<u8>)>) {
         self.tasks.push(task);
         if entries.is_empty() {
-            self.items.push(Item { kind: Kind::Remove, task, key: Vec::new(), value: Vec::new() });
+            self.items.push(CopiedEntry { kind: FrameKind::Remove, task, key: Vec::new(), value: Vec::new() });
         }
         for (key, value) in entries {
             self.bytes += key.len() + value.len();
-            self.items.push(Item { kind: Kind::Put, task, key, value });
+            self.items.push(CopiedEntry { kind: FrameKind::Put, task, key, value });
         }
     }
 
-    fn contents(&self) -> Vec<Content<'_>> {
+    fn contents(&self) -> Vec<FrameContent<'_>> {
         self.items
             .iter()
-            .map(|Item { kind, task, key, value }| Content { kind: *kind, task: *task, key, value })
+            .map(|CopiedEntry { kind, task, key, value }| FrameContent { kind: *kind, task: *task, key, value })
             .collect()
     }
 }

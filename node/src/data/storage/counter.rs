@@ -15,7 +15,7 @@ use std::{
 };
 
 use super::{
-    error::{CommitError, OpenError, is_full},
+    error::{CommitError, StorageOpenError, is_full},
     segment::{read_at, sync_dir, write_at},
 };
 
@@ -28,7 +28,7 @@ const BLOCK_LEN: usize = 512;
 
 /// An open counter file.
 #[derive(Debug)]
-pub struct Counter {
+pub struct DurableCounter {
     path: PathBuf,
     file: File,
     slots: [Option<u32>; 2],
@@ -51,16 +51,16 @@ fn decode(slot: &[u8; SLOT_LEN]) -> Option<(u16, u32)> {
     intact.then(|| (u16::from_le_bytes([slot[8], slot[9]]), word(12)))
 }
 
-impl Counter {
+impl DurableCounter {
     /// Opens the counter in the directory of a store whose lock the caller holds, or creates it at 0.
     ///
     /// # Errors
     /// The file system refuses, or the counter is of a later version. The file is unchanged.
-    pub fn open(dir: &Path) -> Result<Self, OpenError> {
+    pub fn open(dir: &Path) -> Result<Self, StorageOpenError> {
         let path = dir.join("counter");
         let error = |what| {
             let path = path.clone();
-            move |source| OpenError::Io { what, path, source }
+            move |source| StorageOpenError::Io { what, path, source }
         };
         if !path.try_exists().map_err(error("open"))? {
             create(dir, &path).map_err(error("create"))?;
@@ -72,7 +72,7 @@ impl Counter {
             read_at(&file, &mut bytes, (at * BLOCK_LEN) as u64).map_err(error("read"))?;
             match decode(&bytes) {
                 Some((VERSION, value)) => *slot = Some(value),
-                Some((found, _)) => return Err(OpenError::Version { path, found, supported: VERSION }),
+                Some((found, _)) => return Err(StorageOpenError::Version { path, found, supported: VERSION }),
                 None => {}
             }
         }

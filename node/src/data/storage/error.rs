@@ -4,7 +4,7 @@ use std::{io, path::PathBuf};
 
 /// The store was not opened, and nothing was changed.
 #[derive(Debug, thiserror::Error)]
-pub enum OpenError {
+pub enum StorageOpenError {
     /// Another process uses it.
     #[error("{dir} is in use by {holder}: stop that process, or choose another data directory", dir = .dir.display())]
     InUse {

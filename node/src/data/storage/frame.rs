@@ -29,19 +29,19 @@ const LAST: u8 = 0x80;
 
 /// The position of a frame. Segment numbers start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Pos {
+pub(super) struct FramePosition {
     pub(super) segment: u32,
     pub(super) offset: u32,
 }
 
-impl Pos {
+impl FramePosition {
     /// The `prev` of a frame that starts a task's chain: older frames of the task are dead.
-    pub(super) const NONE: Pos = Pos { segment: 0, offset: 0 };
+    pub(super) const NONE: FramePosition = FramePosition { segment: 0, offset: 0 };
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(super) enum Kind {
+pub(super) enum FrameKind {
     Put = 1,
     Delete = 2,
     Remove = 3,
@@ -49,14 +49,14 @@ pub(super) enum Kind {
     CellDelete = 5,
 }
 
-impl Kind {
-    fn from_byte(byte: u8) -> Option<Kind> {
+impl FrameKind {
+    fn from_byte(byte: u8) -> Option<FrameKind> {
         Some(match byte {
-            1 => Kind::Put,
-            2 => Kind::Delete,
-            3 => Kind::Remove,
-            4 => Kind::CellPut,
-            5 => Kind::CellDelete,
+            1 => FrameKind::Put,
+            2 => FrameKind::Delete,
+            3 => FrameKind::Remove,
+            4 => FrameKind::CellPut,
+            5 => FrameKind::CellDelete,
             _ => return None,
         })
     }
@@ -64,18 +64,18 @@ impl Kind {
 
 /// The checked head of a frame. [`value_is_intact`] checks the value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Head {
-    pub(super) kind: Kind,
+pub(super) struct FrameHead {
+    pub(super) kind: FrameKind,
     pub(super) last: bool,
     pub(super) task: TaskKey,
-    pub(super) prev: Pos,
+    pub(super) prev: FramePosition,
     /// A sub key, or the name of a cell.
     pub(super) key: Vec<u8>,
     pub(super) value_len: u32,
     value_crc: u32,
 }
 
-impl Head {
+impl FrameHead {
     /// Bytes before the value.
     pub(super) fn head_len(&self) -> usize {
         HEAD_LEN + self.key.len()
@@ -89,14 +89,14 @@ impl Head {
 
 /// The content of a frame, before it has a position.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Content<'a> {
-    pub(super) kind: Kind,
+pub(super) struct FrameContent<'a> {
+    pub(super) kind: FrameKind,
     pub(super) task: TaskKey,
     pub(super) key: &'a [u8],
     pub(super) value: &'a [u8],
 }
 
-impl Content<'_> {
+impl FrameContent<'_> {
     pub(super) fn frame_len(&self) -> usize {
         HEAD_LEN + self.key.len() + self.value.len()
     }
@@ -109,7 +109,7 @@ fn crc(salt: u32, offset: u32, bytes: &[u8]) -> u32 {
 }
 
 /// Appends one frame that will start at `offset`. Lengths were checked when the batch was built.
-pub(super) fn encode(out: &mut Vec<u8>, salt: u32, offset: u32, content: &Content<'_>, prev: Pos) {
+pub(super) fn encode(out: &mut Vec<u8>, salt: u32, offset: u32, content: &FrameContent<'_>, prev: FramePosition) {
     let start = out.len();
     let mut head = [0; HEAD_LEN];
     (head[4], head[5]) = (content.kind as u8, content.key.len() as u8);
@@ -137,9 +137,9 @@ pub(super) fn mark_last(frame: &mut [u8], salt: u32, offset: u32) {
 }
 
 /// Decodes the head at the start of `bytes`; `None` if there is no intact one.
-pub(super) fn decode_head(bytes: &[u8], salt: u32, offset: u32) -> Option<Head> {
+pub(super) fn decode_head(bytes: &[u8], salt: u32, offset: u32) -> Option<FrameHead> {
     let fixed: &[u8; HEAD_LEN] = bytes.first_chunk()?;
-    let kind = Kind::from_byte(fixed[4] & !LAST)?;
+    let kind = FrameKind::from_byte(fixed[4] & !LAST)?;
     let key_len = fixed[5] as usize;
     let value_len = u32_at(fixed, 6);
     if key_len > KEY_BYTES_MAX || value_len as usize > VALUE_BYTES_MAX {
@@ -151,18 +151,18 @@ pub(super) fn decode_head(bytes: &[u8], salt: u32, offset: u32) -> Option<Head> 
     }
     let mut task = TaskKey::default();
     task.copy_from_slice(&fixed[22..]);
-    Some(Head {
+    Some(FrameHead {
         kind,
         last: fixed[4] & LAST != 0,
         task,
-        prev: Pos { segment: u32_at(fixed, 14), offset: u32_at(fixed, 18) },
+        prev: FramePosition { segment: u32_at(fixed, 14), offset: u32_at(fixed, 18) },
         key: head[HEAD_LEN..].to_vec(),
         value_len,
         value_crc: u32_at(fixed, 10),
     })
 }
 
-pub(super) fn value_is_intact(head: &Head, value: &[u8], salt: u32, offset: u32) -> bool {
+pub(super) fn value_is_intact(head: &FrameHead, value: &[u8], salt: u32, offset: u32) -> bool {
     value.len() == head.value_len as usize && crc(salt, offset, value) == head.value_crc
 }
 
@@ -172,7 +172,7 @@ fn u32_at(bytes: &[u8], at: usize) -> u32 {
 
 /// The result of reading a segment's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Header {
+pub(super) enum SegmentHeader {
     /// `copies` of the two headers are intact.
     Intact {
         number: u32,
@@ -197,24 +197,24 @@ pub(super) fn encode_header(number: u32, salt: u32) -> [u8; HEADER_LEN] {
     header
 }
 
-pub(super) fn decode_header(bytes: &[u8]) -> Header {
-    let mut found = Header::Damaged;
+pub(super) fn decode_header(bytes: &[u8]) -> SegmentHeader {
+    let mut found = SegmentHeader::Damaged;
     for copy in bytes.chunks_exact(HEADER_COPY_LEN).take(2) {
         if &copy[..8] != MAGIC || crc(0, 0, &copy[..28]) != u32_at(copy, 28) {
             continue;
         }
         let version = u16::from_le_bytes([copy[8], copy[9]]);
         if version != VERSION {
-            return Header::Version(version);
+            return SegmentHeader::Version(version);
         }
-        let copies = if matches!(found, Header::Intact { .. }) { 2 } else { 1 };
-        found = Header::Intact { number: u32_at(copy, 12), salt: u32_at(copy, 16), copies };
+        let copies = if matches!(found, SegmentHeader::Intact { .. }) { 2 } else { 1 };
+        found = SegmentHeader::Intact { number: u32_at(copy, 12), salt: u32_at(copy, 16), copies };
     }
     found
 }
 
 /// Fuzz target: reads bytes as a header, and as frames one after the other, as far as they are valid.
-pub(crate) fn hear(bytes: &[u8]) {
+pub(crate) fn fuzz_decode(bytes: &[u8]) {
     decode_header(bytes);
     let (mut offset, salt) = (0, 0);
     while let Some(head) = bytes.get(offset..).and_then(|rest| decode_head(rest, salt, offset as u32)) {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::{
     batch::TaskKey,
-    frame::{Kind, Pos},
+    frame::{FrameKind, FramePosition},
 };
 
 /// A chain of this many frames or more is checked each time its length doubles, and rewritten if half of it is dead.
@@ -19,8 +19,8 @@ const SHRUNK_FROM: usize = 8192;
 
 /// The chain of one task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Chain {
-    pub(super) head: Pos,
+pub(super) struct TaskChain {
+    pub(super) head: FramePosition,
     /// Bytes of all its frames (saturating).
     pub(super) bytes: u32,
     /// Number of frames (saturating).
@@ -29,29 +29,29 @@ pub(super) struct Chain {
 
 /// A cell's value and its position in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Cell {
+pub(super) struct IndexedCell {
     pub(super) value: Vec<u8>,
-    pub(super) at: Pos,
+    pub(super) at: FramePosition,
     bytes: u32,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Index {
-    tasks: HashMap<TaskKey, Chain>,
-    cells: BTreeMap<String, Cell>,
+pub(super) struct LogIndex {
+    tasks: HashMap<TaskKey, TaskChain>,
+    cells: BTreeMap<String, IndexedCell>,
     /// Repairs chains around damage: the frame at the key follows the frame at the value.
-    bridges: HashMap<Pos, Pos>,
+    bridges: HashMap<FramePosition, FramePosition>,
     live_bytes: u64,
     /// Chains that may be mostly dead.
     long: Vec<TaskKey>,
 }
 
-impl Index {
-    pub(super) fn chain(&self, task: &TaskKey) -> Option<Chain> {
+impl LogIndex {
+    pub(super) fn chain(&self, task: &TaskKey) -> Option<TaskChain> {
         self.tasks.get(task).copied()
     }
 
-    pub(super) fn tasks(&self) -> impl Iterator<Item = (&TaskKey, &Chain)> {
+    pub(super) fn tasks(&self) -> impl Iterator<Item = (&TaskKey, &TaskChain)> {
         self.tasks.iter()
     }
 
@@ -59,11 +59,11 @@ impl Index {
         self.tasks.len()
     }
 
-    pub(super) fn cells(&self) -> impl Iterator<Item = (&str, &Cell)> {
+    pub(super) fn cells(&self) -> impl Iterator<Item = (&str, &IndexedCell)> {
         self.cells.iter().map(|(name, cell)| (name.as_str(), cell))
     }
 
-    pub(super) fn cell(&self, name: &str) -> Option<&Cell> {
+    pub(super) fn cell(&self, name: &str) -> Option<&IndexedCell> {
         self.cells.get(name)
     }
 
@@ -73,7 +73,7 @@ impl Index {
     }
 
     /// The frame before the one at `pos`, whose stored predecessor is `prev`.
-    pub(super) fn before(&self, pos: Pos, prev: Pos) -> Pos {
+    pub(super) fn before(&self, pos: FramePosition, prev: FramePosition) -> FramePosition {
         self.bridges.get(&pos).copied().unwrap_or(prev)
     }
 
@@ -87,35 +87,43 @@ impl Index {
     }
 
     /// Updates the index for a task's frame at `pos`.
-    pub(super) fn apply(&mut self, kind: Kind, task: TaskKey, pos: Pos, prev: Pos, bytes: usize) {
+    pub(super) fn apply(
+        &mut self,
+        kind: FrameKind,
+        task: TaskKey,
+        pos: FramePosition,
+        prev: FramePosition,
+        bytes: usize,
+    ) {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        if kind == Kind::Remove {
+        if kind == FrameKind::Remove {
             self.forget(&task);
             return;
         }
-        if prev == Pos::NONE {
+        if prev == FramePosition::NONE {
             self.forget(&task);
             self.live_bytes += u64::from(bytes);
-            self.tasks.insert(task, Chain { head: pos, bytes, frames: 1 });
+            self.tasks.insert(task, TaskChain { head: pos, bytes, frames: 1 });
             return;
         }
-        let chain = self.tasks.entry(task).or_insert(Chain { head: Pos::NONE, bytes: 0, frames: 0 });
+        let chain = self.tasks.entry(task).or_insert(TaskChain { head: FramePosition::NONE, bytes: 0, frames: 0 });
         if chain.head != prev {
             self.bridges.insert(pos, chain.head);
         }
         self.live_bytes -= u64::from(chain.bytes);
-        *chain = Chain { head: pos, bytes: chain.bytes.saturating_add(bytes), frames: chain.frames.saturating_add(1) };
+        *chain =
+            TaskChain { head: pos, bytes: chain.bytes.saturating_add(bytes), frames: chain.frames.saturating_add(1) };
         self.live_bytes += u64::from(chain.bytes);
         if chain.frames >= CHAIN_CHECKED_FROM && chain.frames.is_power_of_two() {
             self.long.push(task);
         }
     }
 
-    pub(super) fn put_cell(&mut self, name: String, value: Vec<u8>, at: Pos, bytes: usize) {
+    pub(super) fn put_cell(&mut self, name: String, value: Vec<u8>, at: FramePosition, bytes: usize) {
         self.delete_cell(&name);
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         self.live_bytes += u64::from(bytes);
-        self.cells.insert(name, Cell { value, at, bytes });
+        self.cells.insert(name, IndexedCell { value, at, bytes });
     }
 
     pub(super) fn delete_cell(&mut self, name: &str) {

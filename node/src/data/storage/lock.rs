@@ -6,18 +6,18 @@ use std::{
     path::Path,
 };
 
-use super::error::OpenError;
+use super::error::StorageOpenError;
 
 /// Held for the lifetime of the value. The file is not deleted, because that would race with the next process.
 #[derive(Debug)]
-pub(super) struct Lock {
+pub(super) struct DirectoryLock {
     file: File,
 }
 
-impl Lock {
-    pub(super) fn take(dir: &Path) -> Result<Lock, OpenError> {
+impl DirectoryLock {
+    pub(super) fn take(dir: &Path) -> Result<DirectoryLock, StorageOpenError> {
         let path = dir.join("lock");
-        let io = |source| OpenError::Io { what: "lock", path: path.clone(), source };
+        let io = |source| StorageOpenError::Io { what: "lock", path: path.clone(), source };
         let mut file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path).map_err(io)?;
         match try_lock(&file) {
@@ -30,17 +30,17 @@ impl Lock {
                     }
                     _ => "another process".to_owned(),
                 };
-                return Err(OpenError::InUse { dir: dir.to_owned(), holder });
+                return Err(StorageOpenError::InUse { dir: dir.to_owned(), holder });
             }
             Err(TryLockError::Error(source)) => return Err(io(source)),
         }
         // Existing data must be served even on a full disk, so a missing pid is accepted.
         let _ = file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id()));
-        Ok(Lock { file })
+        Ok(DirectoryLock { file })
     }
 }
 
-impl Drop for Lock {
+impl Drop for DirectoryLock {
     fn drop(&mut self) {
         // Closing the file is not enough: a child between fork and exec shares the descriptor and would keep the lock.
         #[cfg(unix)]

@@ -2,7 +2,7 @@
 
 /// Settings of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Options {
+pub struct StorageOptions {
     /// Bytes after which a new segment starts (4 KiB to 256 MiB). Smaller segments free space sooner, larger ones need
     /// fewer rotations. Default 16 MiB.
     pub segment_bytes: u32,
@@ -10,15 +10,15 @@ pub struct Options {
     pub bytes_max: u64,
 }
 
-impl Default for Options {
+impl Default for StorageOptions {
     fn default() -> Self {
-        Options { segment_bytes: 16 << 20, bytes_max: u64::MAX }
+        StorageOptions { segment_bytes: 16 << 20, bytes_max: u64::MAX }
     }
 }
 
 /// Disk usage of the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Usage {
+pub struct StorageUsage {
     /// Tasks with entries.
     pub tasks: u64,
     /// Bytes of all segments, without preallocated space.

@@ -5,7 +5,7 @@
 use std::{fs::File, io};
 
 use super::{
-    frame::{HEAD_LEN, HEADER_LEN, Head, decode_head, value_is_intact},
+    frame::{FrameHead, HEAD_LEN, HEADER_LEN, decode_head, value_is_intact},
     segment::read_at,
 };
 
@@ -19,16 +19,16 @@ const ZEROS: [u8; 64] = [0; 64];
 
 /// A frame or a gap.
 #[derive(Debug)]
-pub(super) enum Found {
+pub(super) enum ScanItem {
     /// An intact head; `value` is `None` if the value is not intact.
-    Frame { offset: u32, head: Head, value: Option<Vec<u8>> },
+    Frame { offset: u32, head: FrameHead, value: Option<Vec<u8>> },
     /// Bytes that are not a frame, up to the next frame or to the end (not counting trailing zeros).
     Gap { offset: u32, bytes: u64 },
 }
 
 /// Reads one file from front to back.
 #[derive(Debug)]
-pub(super) struct Scan {
+pub(super) struct SegmentScanner {
     file: File,
     salt: u32,
     at: u64,
@@ -37,15 +37,15 @@ pub(super) struct Scan {
     window_at: u64,
 }
 
-impl Scan {
+impl SegmentScanner {
     /// `salt` comes from the segment's header.
-    pub(super) fn new(file: File, salt: u32) -> io::Result<Scan> {
+    pub(super) fn new(file: File, salt: u32) -> io::Result<SegmentScanner> {
         let len = file.metadata()?.len();
-        Ok(Scan { file, salt, at: HEADER_LEN as u64, len, window: Vec::new(), window_at: 0 })
+        Ok(SegmentScanner { file, salt, at: HEADER_LEN as u64, len, window: Vec::new(), window_at: 0 })
     }
 
     /// The next frame or gap; `None` at the end of the log in this file.
-    pub(super) fn next(&mut self) -> io::Result<Option<Found>> {
+    pub(super) fn next(&mut self) -> io::Result<Option<ScanItem>> {
         if self.at >= self.len {
             return Ok(None);
         }
@@ -53,7 +53,7 @@ impl Scan {
         if let Some(head) = self.head_at(offset)? {
             self.at += head.frame_len() as u64;
             let value = self.value_of(&head, offset)?;
-            return Ok(Some(Found::Frame { offset: offset as u32, head, value }));
+            return Ok(Some(ScanItem::Frame { offset: offset as u32, head, value }));
         }
         let mut used = offset;
         let mut candidate = offset;
@@ -66,7 +66,7 @@ impl Scan {
             }
             if candidate > offset && self.head_at(candidate)?.is_some() {
                 self.at = candidate;
-                return Ok(Some(Found::Gap { offset: offset as u32, bytes: candidate - offset }));
+                return Ok(Some(ScanItem::Gap { offset: offset as u32, bytes: candidate - offset }));
             }
             candidate += 1;
             if zeros == 0 {
@@ -74,7 +74,7 @@ impl Scan {
             }
         }
         self.at = self.len;
-        Ok((used > offset).then_some(Found::Gap { offset: offset as u32, bytes: used - offset }))
+        Ok((used > offset).then_some(ScanItem::Gap { offset: offset as u32, bytes: used - offset }))
     }
 
     /// Counts the zeros from `offset` on, as far as they are in the window.
@@ -89,13 +89,13 @@ impl Scan {
         Ok(more.map_or(rest.len(), |at| from + at) as u64)
     }
 
-    fn head_at(&mut self, offset: u64) -> io::Result<Option<Head>> {
+    fn head_at(&mut self, offset: u64) -> io::Result<Option<FrameHead>> {
         let salt = self.salt;
         let longest = HEAD_LEN + super::batch::KEY_BYTES_MAX;
         Ok(decode_head(self.bytes(offset, longest)?, salt, offset as u32))
     }
 
-    fn value_of(&mut self, head: &Head, offset: u64) -> io::Result<Option<Vec<u8>>> {
+    fn value_of(&mut self, head: &FrameHead, offset: u64) -> io::Result<Option<Vec<u8>>> {
         let salt = self.salt;
         let value = self.bytes(offset + head.head_len() as u64, head.value_len as usize)?;
         Ok(value_is_intact(head, value, salt, offset as u32).then(|| value.to_vec()))

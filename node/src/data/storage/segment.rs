@@ -37,7 +37,7 @@ pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
 
 /// The segment that commits are appended to.
 #[derive(Debug)]
-pub(super) struct Active {
+pub(super) struct ActiveSegment {
     pub(super) number: u32,
     pub(super) salt: u32,
     /// Offset of the next frame.
@@ -50,13 +50,13 @@ pub(super) struct Active {
     pub(super) fault: Option<io::ErrorKind>,
 }
 
-impl Active {
+impl ActiveSegment {
     /// Creates a segment. It gets its final name once its header is on disk, so that a crash cannot leave a partial
     /// one.
-    pub(super) fn create(dir: &Path, number: u32) -> io::Result<Active> {
+    pub(super) fn create(dir: &Path, number: u32) -> io::Result<ActiveSegment> {
         let salt = RandomState::new().build_hasher().finish() as u32;
         let temporary = dir.join("new");
-        let created = Active::create_as(&temporary, number, salt)
+        let created = ActiveSegment::create_as(&temporary, number, salt)
             .and_then(|active| fs::rename(&temporary, path(dir, number)).map(|()| active));
         if created.is_err() {
             // On a full disk, an unfinished segment would take space that other data needs.
@@ -67,9 +67,9 @@ impl Active {
         Ok(active)
     }
 
-    fn create_as(path: &Path, number: u32, salt: u32) -> io::Result<Active> {
+    fn create_as(path: &Path, number: u32, salt: u32) -> io::Result<ActiveSegment> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
-        let mut active = Active {
+        let mut active = ActiveSegment {
             number,
             salt,
             end: HEADER_LEN as u64,
@@ -87,7 +87,7 @@ impl Active {
 
     /// Continues a segment after its last complete commit. Overwrites the `cut` bytes after `end`; only preallocated
     /// zeros follow them. The file keeps its length, because that space is the reserve on a full disk.
-    pub(super) fn resume(dir: &Path, number: u32, salt: u32, end: u64, cut: u64) -> io::Result<Active> {
+    pub(super) fn resume(dir: &Path, number: u32, salt: u32, end: u64, cut: u64) -> io::Result<ActiveSegment> {
         let file = OpenOptions::new().read(true).write(true).open(path(dir, number))?;
         if cut > 0 {
             let to = (end + cut).min(file.metadata()?.len());
@@ -97,7 +97,7 @@ impl Active {
         }
         file.sync_all()?;
         let allocated = file.metadata()?.len();
-        Ok(Active {
+        Ok(ActiveSegment {
             number,
             salt,
             end,
@@ -225,15 +225,15 @@ pub(super) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result
 
 /// Reads from any segment, and keeps a few files open.
 #[derive(Debug)]
-pub(super) struct Files {
+pub(super) struct SegmentFiles {
     dir: PathBuf,
     /// Most recently used last.
     open: Vec<(u32, File)>,
 }
 
-impl Files {
-    pub(super) fn new(dir: &Path) -> Files {
-        Files { dir: dir.to_owned(), open: Vec::new() }
+impl SegmentFiles {
+    pub(super) fn new(dir: &Path) -> SegmentFiles {
+        SegmentFiles { dir: dir.to_owned(), open: Vec::new() }
     }
 
     pub(super) fn read(&mut self, number: u32, buffer: &mut [u8], offset: u64) -> io::Result<usize> {

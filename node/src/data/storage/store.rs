@@ -1,6 +1,6 @@
 //! The store: appends commits to the active segment, and reads through the index.
 //!
-//! One thread owns it (see [`Writer`](super::Writer)). Keys and values are opaque.
+//! One thread owns it (see [`StorageWriter`](super::StorageWriter)). Keys and values are opaque.
 
 use foldhash::{HashMap, HashMapExt};
 use std::{
@@ -10,17 +10,17 @@ use std::{
 };
 
 use super::{
-    batch::{Batch, TaskKey},
-    chain::{Reader, TaskRecord},
-    compact::Compaction,
-    error::{CommitError, OpenError, ReadError, is_full},
-    frame::{Content, HEADER_LEN, Kind, Pos, encode, mark_last},
-    index::Index,
-    lock::Lock,
-    options::{Options, Usage},
-    recover::{Recovered, recover},
-    report::Report,
-    segment::{Active, Files, RESERVE_BYTES},
+    batch::{TaskKey, WriteBatch},
+    chain::{ChainReader, TaskRecord},
+    compact::CompactionProgress,
+    error::{CommitError, ReadError, StorageOpenError, is_full},
+    frame::{FrameContent, FrameKind, FramePosition, HEADER_LEN, encode, mark_last},
+    index::LogIndex,
+    lock::DirectoryLock,
+    options::{StorageOptions, StorageUsage},
+    recover::{RecoveredLog, recover},
+    report::RecoveryReport,
+    segment::{ActiveSegment, RESERVE_BYTES, SegmentFiles},
 };
 
 /// Larger buffers are freed after a commit.
@@ -28,17 +28,17 @@ const BUFFER_KEPT_BYTES: usize = 256 << 10;
 
 /// A readable segment.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Segment {
+pub(super) struct SegmentInfo {
     pub(super) salt: u32,
     /// End of its log, in bytes.
     pub(super) bytes: u64,
 }
 
-pub(super) type Segments = BTreeMap<u32, Segment>;
+pub(super) type SegmentMap = BTreeMap<u32, SegmentInfo>;
 
 /// Which part of the disk a write may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Room {
+pub(super) enum SpaceBudget {
     /// New records may not use the reserve.
     Ordinary,
     /// Removals and compaction may, because they free space in the end.
@@ -47,7 +47,7 @@ pub(super) enum Room {
 
 /// The frame that the first frame of a task in a write links to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Chained {
+pub(super) enum ChainLink {
     /// To the task's newest frame.
     Onto,
     /// To nothing: the new frames replace everything written for the task before.
@@ -56,37 +56,41 @@ pub(super) enum Chained {
 
 /// An open store. Dropping it releases the directory.
 #[derive(Debug)]
-pub struct Storage {
+pub struct LogStore {
     pub(super) dir: PathBuf,
-    pub(super) options: Options,
-    pub(super) index: Index,
-    pub(super) segments: Segments,
-    pub(super) files: Files,
-    pub(super) compaction: Compaction,
+    pub(super) options: StorageOptions,
+    pub(super) index: LogIndex,
+    pub(super) segments: SegmentMap,
+    pub(super) files: SegmentFiles,
+    pub(super) compaction: CompactionProgress,
     /// The last commit found the disk full.
     pub(super) pressed: bool,
-    pub(super) active: Active,
+    pub(super) active: ActiveSegment,
     buffer: Vec<u8>,
     failed: Option<String>,
-    _lock: Lock,
+    _lock: DirectoryLock,
 }
 
-impl Storage {
+impl LogStore {
     /// Opens or creates the store in `dir` and reads all of it once.
     ///
     /// The report describes what was found. After damage, treat cells with care: an unreadable place may have held a
     /// newer value of any cell.
-    pub fn open(dir: &Path, options: Options) -> Result<(Storage, Report), OpenError> {
-        fs::create_dir_all(dir).map_err(|source| OpenError::Io { what: "create", path: dir.to_owned(), source })?;
-        let lock = Lock::take(dir)?;
-        let Recovered { index, segments, active, report } = recover(dir)?;
-        let storage = Storage {
+    pub fn open(dir: &Path, options: StorageOptions) -> Result<(LogStore, RecoveryReport), StorageOpenError> {
+        fs::create_dir_all(dir).map_err(|source| StorageOpenError::Io {
+            what: "create",
+            path: dir.to_owned(),
+            source,
+        })?;
+        let lock = DirectoryLock::take(dir)?;
+        let RecoveredLog { index, segments, active, report } = recover(dir)?;
+        let storage = LogStore {
             dir: dir.to_owned(),
-            options: Options { segment_bytes: options.segment_bytes.clamp(4 << 10, 256 << 20), ..options },
+            options: StorageOptions { segment_bytes: options.segment_bytes.clamp(4 << 10, 256 << 20), ..options },
             index,
             segments,
-            files: Files::new(dir),
-            compaction: Compaction::default(),
+            files: SegmentFiles::new(dir),
+            compaction: CompactionProgress::default(),
             pressed: false,
             active,
             buffer: Vec::new(),
@@ -97,22 +101,22 @@ impl Storage {
     }
 
     /// Makes all changes of `batch` durable with one sync, or none of them.
-    pub fn commit(&mut self, batch: &Batch) -> Result<(), CommitError> {
+    pub fn commit(&mut self, batch: &WriteBatch) -> Result<(), CommitError> {
         self.commit_all([batch])
     }
 
     /// Like [`commit`](Self::commit), for several batches in order: all or none, with one sync.
-    pub fn commit_all<'a>(&mut self, batches: impl IntoIterator<Item = &'a Batch>) -> Result<(), CommitError> {
-        let mut contents: Vec<Content<'_>> = Vec::new();
-        let mut room = Room::Reserve;
+    pub fn commit_all<'a>(&mut self, batches: impl IntoIterator<Item = &'a WriteBatch>) -> Result<(), CommitError> {
+        let mut contents: Vec<FrameContent<'_>> = Vec::new();
+        let mut room = SpaceBudget::Reserve;
         for batch in batches {
             contents.extend(batch.contents());
             if !batch.only_removes() {
-                room = Room::Ordinary;
+                room = SpaceBudget::Ordinary;
             }
         }
-        let result = self.write(&contents, room, Chained::Onto);
-        self.pressed = matches!(result, Err(CommitError::Full)) || (self.pressed && room == Room::Reserve);
+        let result = self.write(&contents, room, ChainLink::Onto);
+        self.pressed = matches!(result, Err(CommitError::Full)) || (self.pressed && room == SpaceBudget::Reserve);
         result
     }
 
@@ -127,7 +131,8 @@ impl Storage {
 
     /// Every task with its entries, in the order of their position on disk.
     pub fn for_each_task(&mut self, mut each: impl FnMut(TaskRecord)) -> Result<(), ReadError> {
-        let mut heads: Vec<(Pos, TaskKey)> = self.index.tasks().map(|(task, chain)| (chain.head, *task)).collect();
+        let mut heads: Vec<(FramePosition, TaskKey)> =
+            self.index.tasks().map(|(task, chain)| (chain.head, *task)).collect();
         heads.sort_unstable();
         for (head, task) in heads {
             let record = self.reader().read(task, head)?.record;
@@ -154,8 +159,8 @@ impl Storage {
     }
 
     /// The store's disk usage.
-    pub fn usage(&self) -> Usage {
-        Usage {
+    pub fn usage(&self) -> StorageUsage {
+        StorageUsage {
             tasks: self.index.task_count() as u64,
             bytes: self.segments.values().map(|segment| segment.bytes).sum(),
             live_bytes: self.index.live_bytes(),
@@ -163,8 +168,8 @@ impl Storage {
         }
     }
 
-    pub(super) fn reader(&mut self) -> Reader<'_> {
-        Reader { files: &mut self.files, segments: &self.segments, index: &self.index }
+    pub(super) fn reader(&mut self) -> ChainReader<'_> {
+        ChainReader { files: &mut self.files, segments: &self.segments, index: &self.index }
     }
 
     pub(super) fn has_failed(&self) -> bool {
@@ -172,11 +177,16 @@ impl Storage {
     }
 
     /// Writes with one sync. The index is updated only after that.
-    pub(super) fn write(&mut self, contents: &[Content<'_>], room: Room, chained: Chained) -> Result<(), CommitError> {
+    pub(super) fn write(
+        &mut self,
+        contents: &[FrameContent<'_>],
+        room: SpaceBudget,
+        chained: ChainLink,
+    ) -> Result<(), CommitError> {
         if let Some(why) = &self.failed {
             return Err(CommitError::Failed(why.clone()));
         }
-        let bytes: usize = contents.iter().map(Content::frame_len).sum();
+        let bytes: usize = contents.iter().map(FrameContent::frame_len).sum();
         if bytes == 0 {
             return Ok(());
         }
@@ -203,33 +213,37 @@ impl Storage {
 
     /// Encodes the contents into the buffer. Returns for each its position and predecessor, or `None` if nothing needs
     /// to be written.
-    fn encode(&mut self, contents: &[Content<'_>], chained: Chained) -> Vec<Option<(Pos, Pos)>> {
-        let Active { number: segment, salt, end, .. } = self.active;
-        let mut heads: HashMap<TaskKey, Option<Pos>> = HashMap::with_capacity(contents.len() / 2);
+    fn encode(
+        &mut self,
+        contents: &[FrameContent<'_>],
+        chained: ChainLink,
+    ) -> Vec<Option<(FramePosition, FramePosition)>> {
+        let ActiveSegment { number: segment, salt, end, .. } = self.active;
+        let mut heads: HashMap<TaskKey, Option<FramePosition>> = HashMap::with_capacity(contents.len() / 2);
         let mut last = 0;
         self.buffer.clear();
         let mut places = Vec::with_capacity(contents.len());
         for content in contents {
-            let is_cell = matches!(content.kind, Kind::CellPut | Kind::CellDelete);
+            let is_cell = matches!(content.kind, FrameKind::CellPut | FrameKind::CellDelete);
             let head = if is_cell {
                 None
             } else {
                 *heads.entry(content.task).or_insert_with(|| match chained {
-                    Chained::Onto => self.index.chain(&content.task).map(|chain| chain.head),
-                    Chained::Anew => None,
+                    ChainLink::Onto => self.index.chain(&content.task).map(|chain| chain.head),
+                    ChainLink::Anew => None,
                 })
             };
-            let takes = matches!(content.kind, Kind::Delete | Kind::Remove);
-            if takes && head.is_none() && chained == Chained::Onto {
+            let takes = matches!(content.kind, FrameKind::Delete | FrameKind::Remove);
+            if takes && head.is_none() && chained == ChainLink::Onto {
                 places.push(None);
                 continue;
             }
             last = self.buffer.len();
-            let pos = Pos { segment, offset: (end + last as u64) as u32 };
-            let prev = head.unwrap_or(Pos::NONE);
+            let pos = FramePosition { segment, offset: (end + last as u64) as u32 };
+            let prev = head.unwrap_or(FramePosition::NONE);
             encode(&mut self.buffer, salt, pos.offset, content, prev);
             if !is_cell {
-                heads.insert(content.task, (content.kind != Kind::Remove).then_some(pos));
+                heads.insert(content.task, (content.kind != FrameKind::Remove).then_some(pos));
             }
             places.push(Some((pos, prev)));
         }
@@ -239,14 +253,14 @@ impl Storage {
         places
     }
 
-    fn follow(&mut self, content: &Content<'_>, pos: Pos, prev: Pos) {
+    fn follow(&mut self, content: &FrameContent<'_>, pos: FramePosition, prev: FramePosition) {
         match content.kind {
-            Kind::Put | Kind::Delete | Kind::Remove => {
+            FrameKind::Put | FrameKind::Delete | FrameKind::Remove => {
                 self.index.apply(content.kind, content.task, pos, prev, content.frame_len());
             }
-            Kind::CellPut | Kind::CellDelete => {
+            FrameKind::CellPut | FrameKind::CellDelete => {
                 let name = String::from_utf8_lossy(content.key).into_owned();
-                if content.kind == Kind::CellPut {
+                if content.kind == FrameKind::CellPut {
                     self.index.put_cell(name, content.value.to_vec(), pos, content.frame_len());
                 } else {
                     self.index.delete_cell(&name);
@@ -256,8 +270,8 @@ impl Storage {
     }
 
     /// Makes room for `bytes` in the active segment, or in a new one.
-    fn make_room(&mut self, bytes: u64, room: Room) -> Result<(), CommitError> {
-        let kept = if room == Room::Ordinary { 0 } else { RESERVE_BYTES };
+    fn make_room(&mut self, bytes: u64, room: SpaceBudget) -> Result<(), CommitError> {
+        let kept = if room == SpaceBudget::Ordinary { 0 } else { RESERVE_BYTES };
         if self.usage().bytes.saturating_add(bytes) > self.options.bytes_max.saturating_add(kept) {
             return Err(CommitError::Full);
         }
@@ -266,16 +280,16 @@ impl Storage {
             match self.rotate() {
                 Ok(()) => {}
                 // The reserve is in the old segment, which may then grow beyond the usual size.
-                Err(_) if room == Room::Reserve && self.active.end + bytes <= 2 * limit => {}
+                Err(_) if room == SpaceBudget::Reserve && self.active.end + bytes <= 2 * limit => {}
                 Err(error) if is_full(&error) => return Err(CommitError::Full),
                 Err(error) => return Err(self.fail(&error)),
             }
         }
-        let reserve = if room == Room::Ordinary { RESERVE_BYTES } else { 0 };
+        let reserve = if room == SpaceBudget::Ordinary { RESERVE_BYTES } else { 0 };
         match self.active.allocate(self.active.end + bytes + reserve) {
             Ok(()) => Ok(()),
             // The write itself reports whether there is space.
-            Err(_) if room == Room::Reserve => Ok(()),
+            Err(_) if room == SpaceBudget::Reserve => Ok(()),
             Err(error) if is_full(&error) => Err(CommitError::Full),
             Err(error) => Err(self.fail(&error)),
         }
@@ -283,8 +297,8 @@ impl Storage {
 
     fn rotate(&mut self) -> io::Result<()> {
         let number = self.active.number.checked_add(1).ok_or(io::ErrorKind::FileTooLarge)?;
-        let new = Active::create(&self.dir, number)?;
-        self.segments.insert(number, Segment { salt: new.salt, bytes: new.end });
+        let new = ActiveSegment::create(&self.dir, number)?;
+        self.segments.insert(number, SegmentInfo { salt: new.salt, bytes: new.end });
         // The old segment's commits are on disk. If sealing fails, zeros remain at its end, which the next open skips.
         let _ = std::mem::replace(&mut self.active, new).seal();
         Ok(())

@@ -17,7 +17,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{Batch, Options, Report, Storage, TaskKey};
+use super::{LogStore, RecoveryReport, StorageOptions, TaskKey, WriteBatch};
 use sample::{part, sampled};
 
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
@@ -41,32 +41,32 @@ fn task(n: u64) -> TaskKey {
     key
 }
 
-fn open(dir: &Path) -> (Storage, Report) {
-    open_with(dir, Options::default())
+fn open(dir: &Path) -> (LogStore, RecoveryReport) {
+    open_with(dir, StorageOptions::default())
 }
 
-fn open_with(dir: &Path, options: Options) -> (Storage, Report) {
-    Storage::open(dir, options).expect("open")
+fn open_with(dir: &Path, options: StorageOptions) -> (LogStore, RecoveryReport) {
+    LogStore::open(dir, options).expect("open")
 }
 
-fn open_intact(dir: &Path) -> Storage {
+fn open_intact(dir: &Path) -> LogStore {
     let (storage, report) = open(dir);
     assert!(report.is_intact(), "{report:?}");
     storage
 }
 
-fn put(storage: &mut Storage, n: u64, key: &str, value: &[u8]) {
+fn put(storage: &mut LogStore, n: u64, key: &str, value: &[u8]) {
     storage.commit(&put_batch(n, key, value)).expect("commit");
 }
 
-fn put_batch(n: u64, key: &str, value: &[u8]) -> Batch {
-    let mut batch = Batch::new();
+fn put_batch(n: u64, key: &str, value: &[u8]) -> WriteBatch {
+    let mut batch = WriteBatch::new();
     batch.put(task(n), key.as_bytes(), value).expect("within limits");
     batch
 }
 
-fn remove(storage: &mut Storage, n: u64) {
-    let mut batch = Batch::new();
+fn remove(storage: &mut LogStore, n: u64) {
+    let mut batch = WriteBatch::new();
     batch.remove_task(task(n)).expect("within limits");
     storage.commit(&batch).expect("commit");
 }
@@ -75,7 +75,7 @@ fn entry(key: &str, value: &[u8]) -> (Vec<u8>, Vec<u8>) {
     (key.as_bytes().to_vec(), value.to_vec())
 }
 
-fn all(storage: &mut Storage) -> BTreeMap<TaskKey, Entries> {
+fn all(storage: &mut LogStore) -> BTreeMap<TaskKey, Entries> {
     let mut all = BTreeMap::new();
     storage
         .for_each_task(|record| {
@@ -85,14 +85,14 @@ fn all(storage: &mut Storage) -> BTreeMap<TaskKey, Entries> {
     all
 }
 
-fn get(storage: &mut Storage, n: u64) -> Option<Entries> {
+fn get(storage: &mut LogStore, n: u64) -> Option<Entries> {
     storage.get_task(&task(n)).expect("readable").map(|record| record.entries)
 }
 
-fn cells(storage: &Storage) -> BTreeMap<String, Vec<u8>> {
+fn cells(storage: &LogStore) -> BTreeMap<String, Vec<u8>> {
     storage.cells().map(|(name, value)| (name.to_owned(), value.to_vec())).collect()
 }
 
-fn maintain_fully(storage: &mut Storage) {
+fn maintain_fully(storage: &mut LogStore) {
     while storage.maintain().expect("maintain") {}
 }

@@ -10,15 +10,15 @@ use std::{
 };
 
 use super::{
-    batch::{Batch, TaskKey},
+    batch::{TaskKey, WriteBatch},
     chain::TaskRecord,
     error::{CommitError, ReadError},
-    store::Storage,
+    store::LogStore,
 };
 
 /// Events of the writer, sent from its own thread.
 #[derive(Debug)]
-pub enum Event {
+pub enum WriterEvent {
     /// Every batch up to this number is on disk, except the refused ones.
     Durable {
         /// The highest number on disk.
@@ -29,11 +29,11 @@ pub enum Event {
         /// Its number.
         upto: u64,
         /// The batch.
-        batch: Batch,
+        batch: WriteBatch,
         /// The reason.
         error: CommitError,
     },
-    /// The answer to [`Writer::load`].
+    /// The answer to [`StorageWriter::load`].
     Loaded {
         /// The task.
         task: TaskKey,
@@ -56,46 +56,50 @@ pub enum SubmitError<T> {
 }
 
 /// Receives the records that a read asked for, in the order asked.
-type Told = Box<dyn FnOnce(Vec<Result<Option<TaskRecord>, ReadError>>) + Send>;
+type ReadCallback = Box<dyn FnOnce(Vec<Result<Option<TaskRecord>, ReadError>>) + Send>;
 
 /// Batches, each with its number.
-pub type Numbered = Vec<(u64, Batch)>;
+pub type NumberedBatches = Vec<(u64, WriteBatch)>;
 
-enum Job {
-    Commit(Numbered),
+enum WriterJob {
+    Commit(NumberedBatches),
     Load(TaskKey),
-    Read(Vec<TaskKey>, Told),
+    Read(Vec<TaskKey>, ReadCallback),
 }
 
-/// A handle to the thread. Dropping it writes everything submitted and waits for that, like [`Writer::close`].
+/// A handle to the thread. Dropping it writes everything submitted and waits for that, like [`StorageWriter::close`].
 #[derive(Debug)]
-pub struct Writer {
-    jobs: Option<SyncSender<Job>>,
-    thread: Option<JoinHandle<Storage>>,
+pub struct StorageWriter {
+    jobs: Option<SyncSender<WriterJob>>,
+    thread: Option<JoinHandle<LogStore>>,
 }
 
-impl Writer {
+impl StorageWriter {
     /// Starts the thread. `queue` limits the waiting jobs; `tell` must not block for long, because the disk waits for
     /// it.
-    pub fn start(storage: Storage, queue: usize, tell: impl FnMut(Event) + Send + 'static) -> io::Result<Writer> {
+    pub fn start(
+        storage: LogStore,
+        queue: usize,
+        tell: impl FnMut(WriterEvent) + Send + 'static,
+    ) -> io::Result<StorageWriter> {
         let (jobs, received) = sync_channel(queue);
-        let worker = Worker { storage, received, tell };
+        let worker = WriterThread { storage, received, tell };
         let thread = Builder::new().name("storage".to_owned()).spawn(move || worker.run())?;
-        Ok(Writer { jobs: Some(jobs), thread: Some(thread) })
+        Ok(StorageWriter { jobs: Some(jobs), thread: Some(thread) })
     }
 
     /// Queues all batches or none. They share a sync as far as they fit into one. Numbers must increase.
-    pub fn submit(&self, batches: Numbered) -> Result<(), SubmitError<Numbered>> {
-        self.send(Job::Commit(batches)).map_err(|error| match error {
-            TrySendError::Full(Job::Commit(batches)) => SubmitError::Busy(batches),
-            TrySendError::Disconnected(Job::Commit(batches)) => SubmitError::Stopped(batches),
+    pub fn submit(&self, batches: NumberedBatches) -> Result<(), SubmitError<NumberedBatches>> {
+        self.send(WriterJob::Commit(batches)).map_err(|error| match error {
+            TrySendError::Full(WriterJob::Commit(batches)) => SubmitError::Busy(batches),
+            TrySendError::Disconnected(WriterJob::Commit(batches)) => SubmitError::Stopped(batches),
             TrySendError::Full(_) | TrySendError::Disconnected(_) => SubmitError::Stopped(Vec::new()),
         })
     }
 
-    /// Requests a task's record. The answer is an [`Event::Loaded`] and includes every batch submitted before.
+    /// Requests a task's record. The answer is a [`WriterEvent::Loaded`] and includes every batch submitted before.
     pub fn load(&self, task: TaskKey) -> Result<(), SubmitError<TaskKey>> {
-        self.send(Job::Load(task)).map_err(|error| match error {
+        self.send(WriterJob::Load(task)).map_err(|error| match error {
             TrySendError::Full(_) => SubmitError::Busy(task),
             TrySendError::Disconnected(_) => SubmitError::Stopped(task),
         })
@@ -108,10 +112,10 @@ impl Writer {
         tasks: Vec<TaskKey>,
         told: impl FnOnce(Vec<Result<Option<TaskRecord>, ReadError>>) + Send + 'static,
     ) -> bool {
-        self.send(Job::Read(tasks, Box::new(told))).is_ok()
+        self.send(WriterJob::Read(tasks, Box::new(told))).is_ok()
     }
 
-    fn send(&self, job: Job) -> Result<(), TrySendError<Job>> {
+    fn send(&self, job: WriterJob) -> Result<(), TrySendError<WriterJob>> {
         match &self.jobs {
             Some(jobs) => jobs.try_send(job),
             None => Err(TrySendError::Disconnected(job)),
@@ -119,37 +123,37 @@ impl Writer {
     }
 
     /// Writes everything submitted, stops the thread and returns the store; `None` if the thread panicked.
-    pub fn close(mut self) -> Option<Storage> {
+    pub fn close(mut self) -> Option<LogStore> {
         self.finish()
     }
 
-    fn finish(&mut self) -> Option<Storage> {
+    fn finish(&mut self) -> Option<LogStore> {
         self.jobs = None;
         self.thread.take().and_then(|thread| thread.join().ok())
     }
 }
 
-impl Drop for Writer {
+impl Drop for StorageWriter {
     fn drop(&mut self) {
         self.finish();
     }
 }
 
-struct Worker<F> {
-    storage: Storage,
-    received: Receiver<Job>,
+struct WriterThread<F> {
+    storage: LogStore,
+    received: Receiver<WriterJob>,
     tell: F,
 }
 
 /// Batches that share a sync.
 #[derive(Default)]
-struct Group {
-    batches: Numbered,
+struct CommitGroup {
+    batches: NumberedBatches,
     bytes: usize,
 }
 
-impl<F: FnMut(Event)> Worker<F> {
-    fn run(mut self) -> Storage {
+impl<F: FnMut(WriterEvent)> WriterThread<F> {
+    fn run(mut self) -> LogStore {
         while let Some(job) = self.next() {
             self.handle(job);
         }
@@ -157,7 +161,7 @@ impl<F: FnMut(Event)> Worker<F> {
     }
 
     /// Waits for a job, and does maintenance while there is none.
-    fn next(&mut self) -> Option<Job> {
+    fn next(&mut self) -> Option<WriterJob> {
         loop {
             match self.received.try_recv() {
                 Ok(job) => return Some(job),
@@ -167,17 +171,17 @@ impl<F: FnMut(Event)> Worker<F> {
             match self.storage.maintain() {
                 Ok(true) => {}
                 Ok(false) => return self.received.recv().ok(),
-                Err(error) => (self.tell)(Event::Failed(error)),
+                Err(error) => (self.tell)(WriterEvent::Failed(error)),
             }
         }
     }
 
-    fn handle(&mut self, job: Job) {
-        let mut group = Group::default();
+    fn handle(&mut self, job: WriterJob) {
+        let mut group = CommitGroup::default();
         let mut next = Some(job);
         while let Some(job) = next.take() {
             match job {
-                Job::Commit(batches) => {
+                WriterJob::Commit(batches) => {
                     for (upto, batch) in batches {
                         if group.bytes + batch.bytes() > super::batch::BATCH_BYTES_MAX {
                             self.commit(std::mem::take(&mut group));
@@ -186,12 +190,12 @@ impl<F: FnMut(Event)> Worker<F> {
                         group.batches.push((upto, batch));
                     }
                 }
-                Job::Load(task) => {
+                WriterJob::Load(task) => {
                     self.commit(std::mem::take(&mut group));
                     let record = self.storage.get_task(&task);
-                    (self.tell)(Event::Loaded { task, record });
+                    (self.tell)(WriterEvent::Loaded { task, record });
                 }
-                Job::Read(tasks, told) => {
+                WriterJob::Read(tasks, told) => {
                     self.commit(std::mem::take(&mut group));
                     told(tasks.iter().map(|task| self.storage.get_task(task)).collect());
                 }
@@ -201,19 +205,19 @@ impl<F: FnMut(Event)> Worker<F> {
         self.commit(group);
     }
 
-    fn commit(&mut self, group: Group) {
+    fn commit(&mut self, group: CommitGroup) {
         let Some(upto) = group.batches.last().map(|(upto, _)| *upto) else {
             return;
         };
         match self.storage.commit_all(group.batches.iter().map(|(_, batch)| batch)) {
-            Ok(()) => (self.tell)(Event::Durable { upto }),
+            Ok(()) => (self.tell)(WriterEvent::Durable { upto }),
             // The batches do not fit together, or some do not fit at all, so each is written separately. Slow, but
             // rare.
             Err(_) => {
                 for (upto, batch) in group.batches {
                     let event = match self.storage.commit(&batch) {
-                        Ok(()) => Event::Durable { upto },
-                        Err(error) => Event::Refused { upto, batch, error },
+                        Ok(()) => WriterEvent::Durable { upto },
+                        Err(error) => WriterEvent::Refused { upto, batch, error },
                     };
                     (self.tell)(event);
                 }

@@ -1,6 +1,6 @@
 //! Memory limits of control groups, versions 1 and 2: those of this process's group and of the groups around it.
 
-use super::{Roots, read_number, read_text};
+use super::{SystemDirs, read_number, read_text};
 
 /// Version 1 reports "no limit" as the largest multiple of the page size, which exceeds any real memory.
 const LIMIT_BYTES_MAX: u64 = 1 << 60;
@@ -15,18 +15,22 @@ pub(super) struct MemoryLimit {
     pub(super) available: Option<u64>,
 }
 
-struct Names {
+struct CgroupFileNames {
     limit: &'static str,
     used: &'static str,
     reclaimable: &'static str,
 }
 
-const V2: Names = Names { limit: "memory.max", used: "memory.current", reclaimable: "inactive_file " };
-const V1: Names =
-    Names { limit: "memory.limit_in_bytes", used: "memory.usage_in_bytes", reclaimable: "total_inactive_file " };
+const V2: CgroupFileNames =
+    CgroupFileNames { limit: "memory.max", used: "memory.current", reclaimable: "inactive_file " };
+const V1: CgroupFileNames = CgroupFileNames {
+    limit: "memory.limit_in_bytes",
+    used: "memory.usage_in_bytes",
+    reclaimable: "total_inactive_file ",
+};
 
 /// The lowest limit that applies to this process. `None` if there is none, or none is visible.
-pub(super) fn memory_limit(roots: &Roots) -> Option<MemoryLimit> {
+pub(super) fn memory_limit(roots: &SystemDirs) -> Option<MemoryLimit> {
     let groups = read_text(roots.proc.join("self/cgroup"))?;
     let mounts = roots.sys.join("fs/cgroup");
     let mut tightest: Option<MemoryLimit> = None;
@@ -68,12 +72,12 @@ pub(super) fn memory_limit(roots: &Roots) -> Option<MemoryLimit> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::Fixture;
+    use super::super::fixture::FixtureDir;
     use super::*;
 
     #[test]
     fn version_2_uses_the_lowest_limit_of_all_enclosing_groups() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("proc/self/cgroup", "0::/user.slice/node.service\n"),
             ("sys/fs/cgroup/user.slice/node.service/memory.max", "max\n"),
             ("sys/fs/cgroup/user.slice/memory.max", "1000000\n"),
@@ -89,7 +93,7 @@ mod tests {
 
     #[test]
     fn version_1_works_beside_version_2_and_in_a_container() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("proc/self/cgroup", "5:cpu,cpuacct:/a\n4:memory:/docker/0123\n0::/x\n"),
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n"),
         ]);
@@ -101,8 +105,8 @@ mod tests {
 
     #[test]
     fn missing_and_invalid_values_are_no_limit() {
-        assert_eq!(memory_limit(&Fixture::new(&[]).roots()), None);
-        let fixture = Fixture::new(&[
+        assert_eq!(memory_limit(&FixtureDir::new(&[]).roots()), None);
+        let fixture = FixtureDir::new(&[
             ("proc/self/cgroup", "nonsense\n0::/../../etc\n0::\n"),
             ("sys/fs/cgroup/memory.max", "lots"),
         ]);

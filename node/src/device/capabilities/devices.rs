@@ -2,18 +2,18 @@
 //! expected record. A file has sections: `== PATH` is a kernel file, `== later PATH` its content some seconds later,
 //! `== $ PROGRAM ARGS` the output of a program, and `== means` the expected fields.
 
-use super::fixture::Fixture;
-use super::{Sampler, macos, windows};
+use super::fixture::FixtureDir;
+use super::{DeviceSampler, macos, windows};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-struct Device {
+struct DeviceFixture {
     file: PathBuf,
     sections: Vec<(String, String)>,
 }
 
-fn devices() -> Vec<Device> {
+fn devices() -> Vec<DeviceFixture> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/devices");
     let mut files: Vec<_> = std::fs::read_dir(dir).unwrap().flatten().map(|entry| entry.path()).collect();
     files.sort();
@@ -27,12 +27,12 @@ fn devices() -> Vec<Device> {
                 None => sections.last_mut().into_iter().for_each(|(_, text)| *text += &format!("{line}\n")),
             }
         }
-        Device { file, sections }
+        DeviceFixture { file, sections }
     };
     files.into_iter().map(device).collect()
 }
 
-impl Device {
+impl DeviceFixture {
     fn means(&self) -> Value {
         let text = self.said("means").unwrap_or_else(|| panic!("{} means nothing", self.file.display()));
         serde_json::from_str(text).unwrap_or_else(|error| panic!("{}: {error}", self.file.display()))
@@ -44,8 +44,8 @@ impl Device {
 
     /// The device's kernel files, and helper programs that print the recorded output for their arguments.
     #[cfg(unix)]
-    fn fixture(&self) -> Fixture {
-        let fixture = Fixture::new(&[]);
+    fn fixture(&self) -> FixtureDir {
+        let fixture = FixtureDir::new(&[]);
         let mut programs: BTreeMap<&str, String> = BTreeMap::new();
         for (name, text) in &self.sections {
             if let Some(call) = name.strip_prefix("$ ") {
@@ -75,7 +75,7 @@ fn recorded_devices_are_measured_correctly() {
     let mut seen = 0;
     for device in devices().iter().filter(|device| device.said("proc/sys/kernel/osrelease").is_some()) {
         let fixture = device.fixture();
-        let mut sampler = Sampler::with_roots(fixture.roots(), fixture.path());
+        let mut sampler = DeviceSampler::with_roots(fixture.roots(), fixture.path());
         for (name, text) in &device.sections {
             if let Some(path) = name.strip_prefix("later ") {
                 fixture.write(path, text);

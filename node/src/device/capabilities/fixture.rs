@@ -4,11 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use super::Roots;
+use super::SystemDirs;
 
-pub(super) struct Fixture(PathBuf);
+pub(super) struct FixtureDir(PathBuf);
 
-impl Fixture {
+impl FixtureDir {
     pub(super) fn new(files: &[(&str, &str)]) -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let n = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -41,12 +41,12 @@ impl Fixture {
         &self.0
     }
 
-    pub(super) fn roots(&self) -> Roots {
-        Roots::below(&self.0)
+    pub(super) fn roots(&self) -> SystemDirs {
+        SystemDirs::below(&self.0)
     }
 }
 
-impl Drop for Fixture {
+impl Drop for FixtureDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }

@@ -3,27 +3,27 @@
 
 use sysinfo::{Components, System};
 
-use super::{Capabilities, Roots};
+use super::{DeviceCapabilities, SystemDirs};
 
 /// The state of `sysinfo` between two samples. `None` if it does not support this system.
 #[derive(Debug)]
-pub(super) struct Foreign {
+pub(super) struct SysinfoSampler {
     system: Option<System>,
     /// Number of power samples so far.
     asked: u32,
 }
 
 #[cfg(windows)]
-fn powershell(roots: &Roots, script: &str) -> Option<String> {
+fn powershell(roots: &SystemDirs, script: &str) -> Option<String> {
     super::platform::helper(roots, "powershell", &["-NoProfile", "-NonInteractive", "-Command", script])
 }
 
-pub(super) fn identify(now: &mut Capabilities) {
+pub(super) fn identify(now: &mut DeviceCapabilities) {
     now.name = System::host_name().ok().filter(|name| !name.is_empty());
     now.os_version = System::long_os_version().ok();
 }
 
-impl Foreign {
+impl SysinfoSampler {
     pub(super) fn new() -> Self {
         let mut system = System::new().ok();
         if let Some(system) = &mut system {
@@ -32,7 +32,7 @@ impl Foreign {
         Self { system, asked: 0 }
     }
 
-    pub(super) fn sample_fast(&mut self, now: &mut Capabilities) {
+    pub(super) fn sample_fast(&mut self, now: &mut DeviceCapabilities) {
         let Some(system) = &mut self.system else {
             return;
         };
@@ -50,8 +50,8 @@ impl Foreign {
         now.load_1m_milli = load.map(|load| (load * 1000.0).round() as u32);
     }
 
-    /// Asks the system's own programs about the graphics processor. Done once, because they are slow.
-    pub(super) fn detect_gpu(&self, roots: &Roots, now: &mut Capabilities) {
+    /// Asks the system's own programs about the graphics CPU. Done once, because they are slow.
+    pub(super) fn detect_gpu(&self, roots: &SystemDirs, now: &mut DeviceCapabilities) {
         #[cfg(target_os = "macos")]
         {
             let answer = super::platform::helper(roots, "system_profiler", &["SPDisplaysDataType"]);
@@ -67,7 +67,7 @@ impl Foreign {
 
     /// Asks the system's program for the battery. The outer `None` means that it gave no usable answer, the inner one
     /// that there is no battery.
-    fn battery(roots: &Roots) -> Option<Option<super::Battery>> {
+    fn battery(roots: &SystemDirs) -> Option<Option<super::BatteryState>> {
         #[cfg(target_os = "macos")]
         return super::macos::battery(&super::platform::helper(roots, "pmset", &["-g", "batt"])?);
         #[cfg(windows)]
@@ -81,7 +81,7 @@ impl Foreign {
 
     /// Battery and temperature. The battery is read only every fourth time while no task runs, because the programs
     /// cost more than reading a file.
-    pub(super) fn sample_power(&mut self, roots: &Roots, now: &mut Capabilities, busy: bool) {
+    pub(super) fn sample_power(&mut self, roots: &SystemDirs, now: &mut DeviceCapabilities, busy: bool) {
         self.asked = self.asked.wrapping_add(1);
         if busy || self.asked % 4 == 1 {
             let read = Self::battery(roots);

@@ -1,10 +1,10 @@
-//! Detects graphics processors and sensors, once at the start.
+//! Detects graphics CPUs and sensors, once at the start.
 
 use std::path::Path;
 
-use super::{NO_GPU, Roots, entries, read_text};
+use super::{NO_GPU, SystemDirs, entries, read_text};
 
-/// Drivers of graphics processors that are part of the chip and have no vendor number.
+/// Drivers of graphics CPUs that are part of the chip and have no vendor number.
 const CHIP_GPU_DRIVERS: [&str; 10] =
     ["panfrost", "panthor", "lima", "v3d", "vc4-drm", "msm_dpu", "msm-mdss", "adreno", "etnaviv-gpu", "tegra-gr2d"];
 
@@ -22,13 +22,13 @@ const CHANNELS: [(&str, &str); 8] = [
 
 /// Whether the kernel shows its devices at all. On phones it does not, so a device that is not found there is unknown,
 /// not missing.
-fn shows_devices(roots: &Roots) -> bool {
+fn shows_devices(roots: &SystemDirs) -> bool {
     std::fs::read_dir(roots.sys.join("class")).is_ok()
 }
 
-/// The graphics processor: `nvidia`, `amd`, `intel`, or the driver of one that is part of the chip. Virtual ones of
+/// The graphics CPU: `nvidia`, `amd`, `intel`, or the driver of one that is part of the chip. Virtual ones of
 /// virtual machines do not count, because they cannot compute.
-pub(super) fn gpu(roots: &Roots) -> Option<String> {
+pub(super) fn gpu(roots: &SystemDirs) -> Option<String> {
     let cards = entries(roots.sys.join("class/drm"));
     let is_card = |path: &&std::path::PathBuf| {
         let number = path.file_name().and_then(|name| name.to_str()).and_then(|name| name.strip_prefix("card"));
@@ -36,7 +36,7 @@ pub(super) fn gpu(roots: &Roots) -> Option<String> {
         number.is_some_and(|number| !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit()))
     };
     let mut found: Vec<String> = cards.iter().filter(is_card).filter_map(|card| card_name(card)).collect();
-    // A laptop with two graphics processors reports the more powerful one.
+    // A laptop with two graphics CPUs reports the more powerful one.
     found.sort_by_key(|name| (name == "intel", name.clone()));
     found.into_iter().next().or_else(|| shows_devices(roots).then(|| NO_GPU.to_owned()))
 }
@@ -56,7 +56,7 @@ fn card_name(card: &Path) -> Option<String> {
     maker.or_else(driver).map(str::to_owned)
 }
 
-/// The vendor of a graphics processor, from its model name.
+/// The vendor of a graphics CPU, from its model name.
 #[cfg(any(target_os = "macos", windows, test))]
 pub(super) fn maker(model: &str) -> &'static str {
     const MAKERS: [(&str, &str); 8] = [
@@ -74,7 +74,7 @@ pub(super) fn maker(model: &str) -> &'static str {
 }
 
 /// Kinds of sensors, ordered by name.
-pub(super) fn sensors(roots: &Roots) -> Option<Vec<String>> {
+pub(super) fn sensors(roots: &SystemDirs) -> Option<Vec<String>> {
     let mut found: Vec<&str> = Vec::new();
     for device in entries(roots.sys.join("bus/iio/devices")) {
         for file in entries(&device) {
@@ -131,18 +131,18 @@ fn named(mut kinds: Vec<&str>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::Fixture;
+    use super::super::fixture::FixtureDir;
     use super::*;
 
     #[test]
     fn graphics_processors_that_compute_are_found() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("sys/class/drm/card0/device/vendor", "0x1af4"),
             ("sys/class/drm/card0-Virtual-1/device/vendor", "0x10de"),
             ("sys/class/drm/renderD128/device/vendor", "0x10de"),
         ]);
         assert_eq!(gpu(&fixture.roots()).as_deref(), Some(NO_GPU));
-        assert_eq!(gpu(&Fixture::new(&[]).roots()), None, "the kernel shows no devices");
+        assert_eq!(gpu(&FixtureDir::new(&[]).roots()), None, "the kernel shows no devices");
         fixture.write("sys/class/drm/card1/device/uevent", "DRIVER=panfrost\nOF_NAME=gpu\n");
         assert_eq!(gpu(&fixture.roots()).as_deref(), Some("panfrost"));
         fixture.write("sys/class/drm/card1/device/vendor", "0x8086");
@@ -152,14 +152,14 @@ mod tests {
 
     #[test]
     fn sensors_are_named_by_what_they_measure() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("sys/bus/iio/devices/iio:device0/in_accel_x_raw", "1"),
             ("sys/bus/iio/devices/iio:device0/in_accel_y_raw", "1"),
             ("sys/bus/iio/devices/iio:device1/in_illuminance_raw", "1"),
             ("sys/class/video4linux/video0/device/uevent", "DRIVER=bcm2835-codec"),
             ("sys/class/gnss/gnss0/dev", "1:1"),
         ]);
-        let sensors = |roots: &Roots| sensors(roots).unwrap();
+        let sensors = |roots: &SystemDirs| sensors(roots).unwrap();
         assert_eq!(sensors(&fixture.roots()), ["accelerometer", "gps", "light"]);
         fixture.write("sys/class/video4linux/video1/device/uevent", "DEVTYPE=usb_interface\nDRIVER=uvcvideo\n");
         assert_eq!(sensors(&fixture.roots()), ["accelerometer", "camera", "gps", "light"]);
@@ -169,6 +169,6 @@ mod tests {
         assert_eq!((termux_sensors("no app"), termux_sensors(r#"{"error": "x"}"#)), (None, None));
         assert!(termux_camera(r#"[{"id": "0", "facing": "back"}]"#));
         assert!(!termux_camera("[]") && !termux_camera(r#"{"API_ERROR": "x"}"#) && !termux_camera(""));
-        assert_eq!(super::sensors(&Fixture::new(&[]).roots()), None);
+        assert_eq!(super::sensors(&FixtureDir::new(&[]).roots()), None);
     }
 }

@@ -1,10 +1,10 @@
 //! Parses the output of macOS's own programs. Compiled for all tests, which use recorded output.
 
-use super::{Battery, NO_GPU};
+use super::{BatteryState, NO_GPU};
 
 /// Parses the output of `pmset -g batt`. The outer `None` means that it is anything else, the inner one that there is
 /// no battery.
-pub(super) fn battery(text: &str) -> Option<Option<Battery>> {
+pub(super) fn battery(text: &str) -> Option<Option<BatteryState>> {
     let drawing = text.lines().find_map(|line| line.trim().strip_prefix("Now drawing from "))?;
     let on_power = match drawing.trim().trim_matches('\'') {
         "AC Power" | "UPS Power" => Some(true),
@@ -32,7 +32,7 @@ pub(super) fn battery(text: &str) -> Option<Option<Battery>> {
     } else {
         None
     };
-    Some(Some(Battery {
+    Some(Some(BatteryState {
         level_percent: level.filter(|level| *level <= 100),
         charging: if says("discharging") { Some(false) } else { on_power },
         full,
@@ -71,7 +71,7 @@ mod tests {
             ("Moon Power", "999%; humming;", (None, None, None)),
         ];
         for (source, rest, (level, charging, full)) in cases {
-            let expected = Battery { level_percent: level, charging, full, temperature_milli_c: None };
+            let expected = BatteryState { level_percent: level, charging, full, temperature_milli_c: None };
             assert_eq!(battery(&text(source, rest)), Some(Some(expected)), "{rest}");
         }
         assert_eq!(battery("Now drawing from 'AC Power'\n"), Some(None), "a Mac mini");

@@ -1,10 +1,10 @@
 //! The speed of the network link, as its driver reports it. Sends nothing.
 
-use super::{Roots, read_number, read_text};
+use super::{SystemDirs, read_number, read_text};
 
 /// Speed of the default route's interface in kilobits per second; `None` if the driver does not report it, as with most
 /// radios.
-pub(super) fn bandwidth_kbps(roots: &Roots) -> Option<u64> {
+pub(super) fn bandwidth_kbps(roots: &SystemDirs) -> Option<u64> {
     let interface = default_interface(&read_text(roots.proc.join("net/route"))?)?;
     // The name comes from the kernel, but it must not lead to another path.
     if interface.contains('/') || interface.starts_with('.') {
@@ -33,7 +33,7 @@ fn default_interface(route: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::Fixture;
+    use super::super::fixture::FixtureDir;
     use super::*;
 
     #[test]
@@ -41,7 +41,7 @@ mod tests {
         let head = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n";
         let row =
             |name: &str, metric: u32| format!("{name}\t00000000\t0101A8C0\t0003\t0\t0\t{metric}\t00000000\t0\t0\t0\n");
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("proc/net/route", &format!("{head}{}{}", row("wlan0", 600), row("eth0", 100))),
             ("sys/class/net/eth0/speed", "1000\n"),
             ("sys/class/net/eth0/device/vendor", "0x8086"),

@@ -1,17 +1,17 @@
-//! Names of the system and the processor, which do not change while the node runs; also runs the system's helper
+//! Names of the system and the CPU, which do not change while the node runs; also runs the system's helper
 //! programs.
 
 use std::io::Read;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::{Roots, read_text};
+use super::{SystemDirs, read_text};
 
 /// Longest run of a helper program. Termux's helpers use an app that may have to start first.
 pub(super) const HELPER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns `android` also for a plain Linux build on Android's kernel, as under Termux.
-pub(super) fn platform(roots: &Roots) -> &'static str {
+pub(super) fn platform(roots: &SystemDirs) -> &'static str {
     let android_kernel =
         || read_text(roots.proc.join("sys/kernel/osrelease")).is_some_and(|release| release.contains("android"));
     match std::env::consts::OS {
@@ -20,7 +20,7 @@ pub(super) fn platform(roots: &Roots) -> &'static str {
     }
 }
 
-/// The processor architecture, as tasks name it in their requirements.
+/// The CPU architecture, as tasks name it in their requirements.
 pub(super) fn arch() -> &'static str {
     match std::env::consts::ARCH {
         #[cfg(unix)]
@@ -30,7 +30,7 @@ pub(super) fn arch() -> &'static str {
     }
 }
 
-/// The generation of a 32-bit ARM processor by the kernel's name for it. A stable compiler does not tell it.
+/// The generation of a 32-bit ARM CPU by the kernel's name for it. A stable compiler does not tell it.
 #[cfg(any(unix, test))]
 fn arm(machine: &[u8]) -> &'static str {
     if machine.starts_with(b"armv6") { "armv6" } else { "armv7" }
@@ -38,7 +38,7 @@ fn arm(machine: &[u8]) -> &'static str {
 
 /// The host name on Linux.
 #[cfg(any(target_os = "linux", target_os = "android", test))]
-pub(super) fn host_name(roots: &Roots) -> Option<String> {
+pub(super) fn host_name(roots: &SystemDirs) -> Option<String> {
     // A machine without a name reports "(none)", and every phone reports "localhost".
     let unnamed = |name: &String| ["", "(none)", "localhost"].contains(&name.as_str());
     read_text(roots.proc.join("sys/kernel/hostname")).filter(|name| !unnamed(name))
@@ -46,7 +46,7 @@ pub(super) fn host_name(roots: &Roots) -> Option<String> {
 
 /// The name and version of the system on Linux.
 #[cfg(any(target_os = "linux", target_os = "android", test))]
-pub(super) fn os_version(roots: &Roots) -> Option<String> {
+pub(super) fn os_version(roots: &SystemDirs) -> Option<String> {
     let release = read_text(roots.etc.join("os-release")).unwrap_or_default();
     let pretty = release.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="));
     let pretty = pretty.map(|name| name.trim_matches(['"', '\'']).to_owned()).filter(|name| !name.is_empty());
@@ -56,12 +56,12 @@ pub(super) fn os_version(roots: &Roots) -> Option<String> {
 
 /// A property of the Android system.
 #[cfg(any(target_os = "linux", target_os = "android", test))]
-pub(super) fn android_property(roots: &Roots, name: &str) -> Option<String> {
+pub(super) fn android_property(roots: &SystemDirs, name: &str) -> Option<String> {
     helper(roots, "getprop", &[name]).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
 /// Runs a helper program and returns its output, if it exists and succeeds in time. Blocks.
-pub(super) fn helper(roots: &Roots, program: &str, args: &[&str]) -> Option<String> {
+pub(super) fn helper(roots: &SystemDirs, program: &str, args: &[&str]) -> Option<String> {
     let program = roots.bin.as_ref().map_or_else(|| program.into(), |bin| bin.join(program));
     let mut command = Command::new(program);
     command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
@@ -102,12 +102,12 @@ pub(super) fn helper(roots: &Roots, program: &str, args: &[&str]) -> Option<Stri
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::Fixture;
+    use super::super::fixture::FixtureDir;
     use super::*;
 
     #[test]
     fn the_system_is_named_or_unknown() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("proc/sys/kernel/hostname", "attic\n"),
             ("proc/sys/kernel/osrelease", "5.10.157-android13-4-00001\n"),
             ("etc/os-release", "ID=debian\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\n"),
@@ -121,19 +121,19 @@ mod tests {
         fixture.write("etc/os-release", "PRETTY_NAME=\"\"\n");
         assert_eq!(host_name(&fixture.roots()), None);
         assert_eq!(os_version(&fixture.roots()).as_deref(), Some("Linux 5.10.157-android13-4-00001"));
-        let nothing = Fixture::new(&[]);
+        let nothing = FixtureDir::new(&[]);
         assert_eq!((host_name(&nothing.roots()), os_version(&nothing.roots())), (None, None));
     }
 
     #[cfg(unix)]
     #[test]
     fn missing_and_failing_helpers_return_nothing() {
-        let system = Roots { bin: None, ..Roots::below(std::path::Path::new("/")) };
+        let system = SystemDirs { bin: None, ..SystemDirs::below(std::path::Path::new("/")) };
         assert_eq!(helper(&system, "rc-node-no-such-helper", &[]), None);
         assert_eq!(helper(&system, "false", &[]), None);
         assert_eq!(helper(&system, "echo", &["yes"]).as_deref(), Some("yes\n"));
         assert_eq!(helper(&system, "sh", &["-c", "sleep 60 & echo yes"]).as_deref(), Some("yes\n"));
-        let fixture = Fixture::new(&[]);
+        let fixture = FixtureDir::new(&[]);
         assert_eq!(helper(&fixture.roots(), "echo", &["yes"]), None, "the system's program is not used");
         fixture.program("echo", "{\"recorded\": true}");
         assert_eq!(helper(&fixture.roots(), "echo", &["yes"]).as_deref(), Some("{\"recorded\": true}\n"));

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use super::{Battery, Roots, entries, read_number, read_text};
+use super::{BatteryState, SystemDirs, entries, read_number, read_text};
 
 /// Range of plausible temperatures in 1/1000 °C. Broken sensors report 0, -274000 or whole degrees.
 const PLAUSIBLE_MILLI_C: RangeInclusive<i64> = 1_000..=125_000;
@@ -17,7 +17,7 @@ fn plausible(milli_c: i64, range: &RangeInclusive<i64>) -> Option<i32> {
 }
 
 /// Whether the system reports its power supplies.
-pub(super) fn is_reported(roots: &Roots) -> bool {
+pub(super) fn is_reported(roots: &SystemDirs) -> bool {
     std::fs::read_dir(roots.sys.join("class/power_supply")).is_ok()
 }
 
@@ -31,7 +31,7 @@ fn says(file: impl AsRef<Path>, value: &str) -> bool {
 
 /// All batteries that power the machine, combined into one. Missing and dead ones do not count: without another
 /// battery, the machine runs on external power alone.
-pub(super) fn battery(roots: &Roots) -> Option<Battery> {
+pub(super) fn battery(roots: &SystemDirs) -> Option<BatteryState> {
     let supplies = entries(roots.sys.join("class/power_supply"));
     // Mice and keyboards report their batteries as well. An empty bay is listed with `present` 0.
     let counts = |dir: &&PathBuf| is(dir, "type", "Battery") && !is(dir, "scope", "Device") && !is(dir, "present", "0");
@@ -49,7 +49,7 @@ pub(super) fn battery(roots: &Roots) -> Option<Battery> {
         u8::try_from(now.checked_mul(100)?.checked_div(full)?.min(100)).ok()
     });
     let temperature = batteries.iter().filter_map(|dir| read_number::<i64>(dir.join("temp")));
-    Some(Battery {
+    Some(BatteryState {
         level_percent: level,
         charging: on_power(&batteries, &supplies),
         full: is_full(&batteries),
@@ -107,7 +107,7 @@ fn is_full(batteries: &[&PathBuf]) -> Option<bool> {
 }
 
 /// Parses the output of `termux-battery-status`.
-pub(super) fn termux_battery(json: &str) -> Option<Battery> {
+pub(super) fn termux_battery(json: &str) -> Option<BatteryState> {
     let value: serde_json::Value = serde_json::from_str(json).ok()?;
     let text = |name: &str| value.get(name)?.as_str();
     let level = value.get("percentage").and_then(serde_json::Value::as_f64);
@@ -131,15 +131,15 @@ pub(super) fn termux_battery(json: &str) -> Option<Battery> {
     let missing = value.get("present") == Some(&false.into()) || text("health") == Some("DEAD") || level == Some(0);
     if missing && charging == Some(true) {
         // Such a phone runs on its charger alone, like one whose battery is full.
-        return Some(Battery { level_percent: None, charging, full: Some(true), temperature_milli_c: None });
+        return Some(BatteryState { level_percent: None, charging, full: Some(true), temperature_milli_c: None });
     }
-    let battery = Battery { level_percent: level, charging, full, temperature_milli_c };
+    let battery = BatteryState { level_percent: level, charging, full, temperature_milli_c };
     // The helper answers `{"error": …}` if its companion app is missing.
-    (battery != Battery::default()).then_some(battery)
+    (battery != BatteryState::default()).then_some(battery)
 }
 
-/// The highest temperature reported for processor and board.
-pub(super) fn temperature(roots: &Roots) -> Option<i32> {
+/// The highest temperature reported for CPU and board.
+pub(super) fn temperature(roots: &SystemDirs) -> Option<i32> {
     let zones = entries(roots.sys.join("class/thermal")).into_iter().filter(|dir| named(dir, "thermal_zone"));
     let zones = zones.filter_map(|dir| believable(read_number(dir.join("temp"))?, || zone_limit(&dir)));
     let chips = entries(roots.sys.join("class/hwmon")).into_iter().filter(|dir| {
@@ -177,12 +177,12 @@ fn zone_limit(zone: &Path) -> Option<i32> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::Fixture;
+    use super::super::fixture::FixtureDir;
     use super::*;
 
     #[test]
     fn two_batteries_are_combined_and_a_mouse_is_ignored() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("sys/class/power_supply/AC/type", "Mains"),
             ("sys/class/power_supply/AC/online", "0"),
             ("sys/class/power_supply/BAT0/type", "Battery"),
@@ -199,7 +199,7 @@ mod tests {
             ("sys/class/power_supply/mouse/capacity", "3"),
         ]);
         let battery = |level, charging, temperature_milli_c| {
-            Some(Battery { level_percent: level, charging, full: None, temperature_milli_c })
+            Some(BatteryState { level_percent: level, charging, full: None, temperature_milli_c })
         };
         assert_eq!(self::battery(&fixture.roots()), battery(Some(50), Some(false), Some(31_200)));
         fixture.write("sys/class/power_supply/BAT1/status", "Unknown");
@@ -212,12 +212,12 @@ mod tests {
             battery(None, Some(true), None),
             "a partly known charge is unknown"
         );
-        assert_eq!(self::battery(&Fixture::new(&[]).roots()), None);
+        assert_eq!(self::battery(&FixtureDir::new(&[]).roots()), None);
     }
 
     #[test]
     fn a_battery_that_is_held_at_80_percent_is_full() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("sys/class/power_supply/BAT0/type", "Battery"),
             ("sys/class/power_supply/BAT0/capacity", "80"),
             ("sys/class/power_supply/BAT0/status", "Not charging"),
@@ -238,7 +238,7 @@ mod tests {
     fn the_battery_is_read_from_termux() {
         let json = r#"{"health": "GOOD", "percentage": 85, "plugged": "UNPLUGGED", "status": "DISCHARGING",
                        "temperature": 28.799999237060547, "current": -235000}"#;
-        let expected = Battery {
+        let expected = BatteryState {
             level_percent: Some(85),
             charging: Some(false),
             full: Some(false),
@@ -246,7 +246,7 @@ mod tests {
         };
         assert_eq!(termux_battery(json), Some(expected));
         let json = r#"{"percentage": 101, "plugged": "PLUGGED_AC", "temperature": 0.0}"#;
-        let expected = Battery { charging: Some(true), ..Battery::default() };
+        let expected = BatteryState { charging: Some(true), ..BatteryState::default() };
         assert_eq!(termux_battery(json), Some(expected));
         for nothing in ["", "null", "[]", r#"{"error": "no app"}"#, "Termux:API is not installed"] {
             assert_eq!(termux_battery(nothing), None, "{nothing}");
@@ -256,7 +256,7 @@ mod tests {
     /// A battery at 0 % beside a running machine is dead, and a missing one is no reason to rest.
     #[test]
     fn missing_and_dead_batteries_do_not_count() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("sys/class/power_supply/AC/type", "Mains"),
             ("sys/class/power_supply/AC/online", "1"),
             ("sys/class/power_supply/BAT0/type", "Battery"),
@@ -281,8 +281,12 @@ mod tests {
 
     #[test]
     fn a_phone_without_a_battery_runs_on_its_charger() {
-        let alone =
-            Some(Battery { level_percent: None, charging: Some(true), full: Some(true), temperature_milli_c: None });
+        let alone = Some(BatteryState {
+            level_percent: None,
+            charging: Some(true),
+            full: Some(true),
+            temperature_milli_c: None,
+        });
         for json in [
             r#"{"present": false, "percentage": 50, "plugged": "PLUGGED_USB", "status": "UNKNOWN", "temperature": -9}"#,
             r#"{"present": true, "percentage": 0, "plugged": "PLUGGED_AC", "status": "CHARGING", "temperature": 25}"#,
@@ -297,7 +301,7 @@ mod tests {
 
     #[test]
     fn readings_of_broken_temperature_sensors_do_not_count() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("sys/class/power_supply/BAT0/type", "Battery"),
             ("sys/class/power_supply/BAT0/capacity", "50"),
             ("sys/class/power_supply/BAT0/temp", "1200"),
@@ -321,7 +325,7 @@ mod tests {
 
     #[test]
     fn the_hottest_plausible_sensor_counts() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("sys/class/thermal/thermal_zone0/temp", "45000"),
             ("sys/class/thermal/thermal_zone1/temp", "-274000"),
             ("sys/class/thermal/thermal_zone2/temp", "999000"),
@@ -333,6 +337,6 @@ mod tests {
             ("sys/class/hwmon/hwmon1/temp1_input", "70000"),
         ]);
         assert_eq!(temperature(&fixture.roots()), Some(51_500));
-        assert_eq!(temperature(&Fixture::new(&[("sys/class/thermal/thermal_zone0/temp", "hot")]).roots()), None);
+        assert_eq!(temperature(&FixtureDir::new(&[("sys/class/thermal/thermal_zone0/temp", "hot")]).roots()), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Parses the text files of `/proc`. Does not read them.
 
-/// Processor time since boot, in ticks.
+/// CPU time since boot, in ticks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct CpuTimes {
     pub(super) total: u64,
@@ -22,7 +22,7 @@ impl CpuTimes {
         (total > 0).then_some(Self { total, idle })
     }
 
-    /// The processor use since an earlier reading, in 1/1000. `None` if too little time has passed.
+    /// The CPU use since an earlier reading, in 1/1000. `None` if too little time has passed.
     pub(super) fn usage_permille(self, before: Self) -> Option<u32> {
         let total = self.total.checked_sub(before.total).filter(|ticks| *ticks >= Self::TICKS_MIN)?;
         // The kernel's idle time can decrease slightly.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 #[cfg(any(target_os = "linux", target_os = "android"))]
 use super::proc::CpuTimes;
-use super::{Capabilities, Roots, hardware, platform};
+use super::{DeviceCapabilities, SystemDirs, hardware, platform};
 #[cfg(any(target_os = "linux", target_os = "android"))]
 use super::{NO_GPU, cgroup, network, power, proc, read_text};
 use crate::base::disk_space::file_system_space;
@@ -13,38 +13,38 @@ use std::collections::BTreeSet;
 
 /// Measures this device. Blocks while reading, so it belongs on a thread that may block.
 #[derive(Debug)]
-pub struct Sampler {
-    roots: Roots,
+pub struct DeviceSampler {
+    roots: SystemDirs,
     data_dir: PathBuf,
-    /// The reading that the processor use is calculated from.
+    /// The reading that the CPU use is calculated from.
     #[cfg(any(target_os = "linux", target_os = "android"))]
     cpu: Option<CpuTimes>,
     /// The same for the node's own use, if that was measured the last time.
     #[cfg(any(target_os = "linux", target_os = "android"))]
     own: Option<CpuTimes>,
     #[cfg(any(target_os = "linux", target_os = "android"))]
-    termux: super::termux::Termux,
-    now: Capabilities,
+    termux: super::termux::TermuxSampler,
+    now: DeviceCapabilities,
     #[cfg(not(any(target_os = "linux", target_os = "android")))]
-    foreign: super::foreign::Foreign,
+    foreign: super::foreign::SysinfoSampler,
 }
 
-impl Sampler {
+impl DeviceSampler {
     /// Measures everything once. `data_dir` is the directory whose file system is measured; it need not exist yet. On a
-    /// phone this can take some seconds, because of the helper programs. The processor use is known from the next
+    /// phone this can take some seconds, because of the helper programs. The CPU use is known from the next
     /// sample on.
     pub fn new(data_dir: &Path) -> Self {
-        Self::with_roots(Roots::from_environment(), data_dir)
+        Self::with_roots(SystemDirs::from_environment(), data_dir)
     }
 
-    pub(super) fn with_roots(roots: Roots, data_dir: &Path) -> Self {
-        let now = Capabilities {
+    pub(super) fn with_roots(roots: SystemDirs, data_dir: &Path) -> Self {
+        let now = DeviceCapabilities {
             platform: platform::platform(&roots).to_owned(),
             arch: platform::arch().to_owned(),
             cpu_cores: std::thread::available_parallelism().map_or(1, |n| u32::try_from(n.get()).unwrap_or(1)),
             gpu: hardware::gpu(&roots),
             sensors: hardware::sensors(&roots),
-            ..Capabilities::default()
+            ..DeviceCapabilities::default()
         };
         let mut sampler = Self {
             roots,
@@ -54,10 +54,10 @@ impl Sampler {
             #[cfg(any(target_os = "linux", target_os = "android"))]
             own: None,
             #[cfg(any(target_os = "linux", target_os = "android"))]
-            termux: super::termux::Termux::default(),
+            termux: super::termux::TermuxSampler::default(),
             now,
             #[cfg(not(any(target_os = "linux", target_os = "android")))]
-            foreign: super::foreign::Foreign::new(),
+            foreign: super::foreign::SysinfoSampler::new(),
         };
         sampler.identify();
         sampler.sample_power(true);
@@ -67,7 +67,7 @@ impl Sampler {
     }
 
     /// The latest values.
-    pub fn capabilities(&self) -> &Capabilities {
+    pub fn capabilities(&self) -> &DeviceCapabilities {
         &self.now
     }
 
@@ -86,7 +86,7 @@ impl Sampler {
 }
 
 #[cfg(any(target_os = "linux", target_os = "android"))]
-impl Sampler {
+impl DeviceSampler {
     fn identify(&mut self) {
         self.now.name = platform::host_name(&self.roots);
         self.now.os_version = platform::os_version(&self.roots);
@@ -110,7 +110,7 @@ impl Sampler {
         }
     }
 
-    /// Processor, memory and load: about 100 µs. Call it every second or two.
+    /// CPU, memory and load: about 100 µs. Call it every second or two.
     pub fn sample_fast(&mut self) {
         let cpu = read_text(self.roots.proc.join("stat")).and_then(|stat| CpuTimes::parse(&stat));
         match (cpu, self.cpu) {
@@ -129,7 +129,7 @@ impl Sampler {
         self.memory();
     }
 
-    /// Call it right after [`Self::sample_fast`]: measures, if `wanted`, how much of the processor this process and its
+    /// Call it right after [`Self::sample_fast`]: measures, if `wanted`, how much of the CPU this process and its
     /// descendants use. Known from the second consecutive call on. Takes some 100 µs, and about as much for each
     /// process of a task.
     pub fn sample_own(&mut self, wanted: bool) {
@@ -182,18 +182,18 @@ impl Sampler {
 }
 
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
-impl Sampler {
+impl DeviceSampler {
     fn identify(&mut self) {
         super::foreign::identify(&mut self.now);
         self.foreign.detect_gpu(&self.roots, &mut self.now);
     }
 
-    /// Processor, memory and load. Call it every second or two.
+    /// CPU, memory and load. Call it every second or two.
     pub fn sample_fast(&mut self) {
         self.foreign.sample_fast(&mut self.now);
     }
 
-    /// The node's own processor use stays unknown here, because measuring it would require listing all processes.
+    /// The node's own CPU use stays unknown here, because measuring it would require listing all processes.
     pub const fn sample_own(&mut self, _wanted: bool) {
         self.now.own_cpu_permille = None;
     }
@@ -212,12 +212,12 @@ impl Sampler {
 
 #[cfg(all(test, any(target_os = "linux", target_os = "android")))]
 mod tests {
-    use super::super::fixture::Fixture;
+    use super::super::fixture::FixtureDir;
     use super::*;
 
     #[test]
     fn basic_values_are_known_on_every_machine() {
-        let mut sampler = Sampler::new(Path::new("/nonexistent/below/root"));
+        let mut sampler = DeviceSampler::new(Path::new("/nonexistent/below/root"));
         sampler.sample_fast();
         let now = sampler.capabilities();
         assert!(now.cpu_cores >= 1 && ["linux", "android"].contains(&now.platform.as_str()));
@@ -230,8 +230,8 @@ mod tests {
 
     #[test]
     fn forbidden_files_give_unknown_values_until_readable_again() {
-        let fixture = Fixture::new(&[("proc/stat", "cpu  0 0 0 1000\n"), ("data/x", "")]);
-        let mut sampler = Sampler::with_roots(fixture.roots(), fixture.path());
+        let fixture = FixtureDir::new(&[("proc/stat", "cpu  0 0 0 1000\n"), ("data/x", "")]);
+        let mut sampler = DeviceSampler::with_roots(fixture.roots(), fixture.path());
         let now = sampler.capabilities();
         assert_eq!((now.cpu_usage_permille, now.load_1m_milli, now.internet), (None, None, None));
         assert_eq!((now.memory_total_bytes, now.memory_available_bytes, now.battery), (None, None, None));
@@ -253,9 +253,9 @@ mod tests {
 
     #[test]
     fn the_load_is_known_where_its_file_is_hidden() {
-        let fixture = Fixture::new(&[]);
-        let system = super::super::Roots { bin: None, ..fixture.roots() };
-        let load = |roots| Sampler::with_roots(roots, fixture.path()).capabilities().load_1m_milli;
+        let fixture = FixtureDir::new(&[]);
+        let system = super::super::SystemDirs { bin: None, ..fixture.roots() };
+        let load = |roots| DeviceSampler::with_roots(roots, fixture.path()).capabilities().load_1m_milli;
         assert!(load(system).is_some());
         assert_eq!(load(fixture.roots()), None, "test sensors do not mix with the system's");
     }
@@ -263,13 +263,13 @@ mod tests {
     /// The load of other programs is no reason to refuse work, so both must be distinguished.
     #[test]
     fn own_processor_use_is_distinguished_from_that_of_others() {
-        let fixture = Fixture::new(&[("proc/stat", "cpu  0 0 0 1000\n")]);
+        let fixture = FixtureDir::new(&[("proc/stat", "cpu  0 0 0 1000\n")]);
         let me = std::process::id();
         let process = |pid: u32, ticks: u64| {
             fixture
                 .write(&format!("proc/{pid}/stat"), &format!("{pid} (x y) S 1 1 1 0 -1 0 0 0 0 0 {ticks} 0 0 0 20 0"));
         };
-        let mut sampler = Sampler::with_roots(fixture.roots(), fixture.path());
+        let mut sampler = DeviceSampler::with_roots(fixture.roots(), fixture.path());
         let mut look = |stat: &str, wanted: bool| {
             fixture.write("proc/stat", stat);
             sampler.sample_fast();
@@ -285,7 +285,7 @@ mod tests {
         assert_eq!(look("cpu  3000 0 0 1000\n", true), (Some(1000), Some(10)), "other programs use the processor");
         process(me + 1, 1400);
         assert_eq!(look("cpu  4000 0 0 1000\n", true), (Some(1000), Some(900)));
-        // A killed program's processor time disappears from the sum.
+        // A killed program's CPU time disappears from the sum.
         process(me + 1, 0);
         assert_eq!(look("cpu  5000 0 0 1000\n", true), (Some(1000), Some(0)));
         assert_eq!(look("cpu  6000 0 0 1000\n", false), (Some(1000), None));
@@ -294,12 +294,12 @@ mod tests {
 
     #[test]
     fn a_phone_that_hides_its_files_is_measured_by_helper_programs() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("proc/sys/kernel/osrelease", "5.10.157-android13-4-00001\n"),
             ("proc/sys/kernel/hostname", "localhost\n"),
             ("proc/meminfo", "MemTotal: 5741956 kB\nMemFree: 210000 kB\nMemAvailable: 2106000 kB\n"),
         ]);
-        let mut bare = Sampler::with_roots(fixture.roots(), fixture.path());
+        let mut bare = DeviceSampler::with_roots(fixture.roots(), fixture.path());
         bare.sample_fast();
         let now = bare.capabilities();
         assert_eq!((now.platform.as_str(), &now.name), ("android", &None));
@@ -322,7 +322,7 @@ mod tests {
             ),
         ];
         programs.iter().for_each(|(name, recorded)| fixture.program(name, recorded));
-        let answer = Sampler::with_roots(fixture.roots(), fixture.path());
+        let answer = DeviceSampler::with_roots(fixture.roots(), fixture.path());
         let now = answer.capabilities();
         assert_eq!((now.name.as_deref(), now.os_version.as_deref()), (Some("Pixel 6"), Some("Android Pixel 6")));
         assert_eq!(now.gpu.as_deref(), Some("Pixel 6"), "one program answers every question here");
@@ -334,13 +334,13 @@ mod tests {
 
     #[test]
     fn memory_is_limited_by_the_control_group() {
-        let fixture = Fixture::new(&[
+        let fixture = FixtureDir::new(&[
             ("proc/meminfo", "MemTotal: 1000 kB\nMemAvailable: 700 kB\n"),
             ("proc/self/cgroup", "0::/\n"),
             ("sys/fs/cgroup/memory.max", "512000\n"),
         ]);
-        let mut sampler = Sampler::with_roots(fixture.roots(), fixture.path());
-        let memory = |s: &Sampler| (s.now.memory_total_bytes.unwrap(), s.now.memory_available_bytes.unwrap());
+        let mut sampler = DeviceSampler::with_roots(fixture.roots(), fixture.path());
+        let memory = |s: &DeviceSampler| (s.now.memory_total_bytes.unwrap(), s.now.memory_available_bytes.unwrap());
         assert_eq!(memory(&sampler), (512_000, 512_000));
         fixture.write("sys/fs/cgroup/memory.current", "500000\n");
         sampler.sample_fast();

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Battery, Roots, platform, power};
+use super::{BatteryState, SystemDirs, platform, power};
 
 /// Pause between two battery readings, while a task runs and while none does.
 const BUSY_EVERY: Duration = Duration::from_secs(60);
@@ -13,8 +13,8 @@ const MISSING_EVERY: Duration = Duration::from_secs(1800);
 
 /// The latest answers, and when they were requested.
 #[derive(Debug, Default)]
-pub(super) struct Termux {
-    battery: Option<Battery>,
+pub(super) struct TermuxSampler {
+    battery: Option<BatteryState>,
     asked: Option<Instant>,
     link_kbps: Option<u64>,
     asked_link: Option<Instant>,
@@ -31,9 +31,9 @@ fn link_kbps(json: &str) -> Option<u64> {
     connected.then_some(mbps * 1000)
 }
 
-impl Termux {
+impl TermuxSampler {
     /// Runs a helper and returns its output. After one has timed out, none is called for a while.
-    pub(super) fn ask(&mut self, roots: &Roots, program: &str, args: &[&str]) -> Option<String> {
+    pub(super) fn ask(&mut self, roots: &SystemDirs, program: &str, args: &[&str]) -> Option<String> {
         if self.timed_out.is_some_and(|since| since.elapsed() < MISSING_EVERY) {
             return None;
         }
@@ -44,7 +44,7 @@ impl Termux {
     }
 
     /// The battery, from the last reading or a new one. A reading that is too old counts as unknown.
-    pub(super) fn battery(&mut self, roots: &Roots, busy: bool) -> Option<Battery> {
+    pub(super) fn battery(&mut self, roots: &SystemDirs, busy: bool) -> Option<BatteryState> {
         if !self.is_due(busy, Instant::now()) {
             return self.battery;
         }
@@ -53,7 +53,7 @@ impl Termux {
     }
 
     /// The speed of the wireless link, read as rarely as a missing app is retried.
-    pub(super) fn bandwidth_kbps(&mut self, roots: &Roots) -> Option<u64> {
+    pub(super) fn bandwidth_kbps(&mut self, roots: &SystemDirs) -> Option<u64> {
         if self.asked_link.is_none_or(|asked| asked.elapsed() >= MISSING_EVERY) {
             self.asked_link = Some(Instant::now());
             self.link_kbps = self.ask(roots, "termux-wifi-connectioninfo", &[]).and_then(|json| link_kbps(&json));
@@ -72,7 +72,7 @@ impl Termux {
     }
 
     /// Stores the answer about the battery, if there is one.
-    fn answer(&mut self, now: Instant, json: Option<&str>) -> Option<Battery> {
+    fn answer(&mut self, now: Instant, json: Option<&str>) -> Option<BatteryState> {
         self.asked = Some(now);
         self.battery = json.and_then(power::termux_battery);
         self.battery
@@ -96,10 +96,10 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn a_helper_that_hangs_is_killed_with_its_children_and_not_called_again() {
-        let fixture = super::super::fixture::Fixture::new(&[]);
+        let fixture = super::super::fixture::FixtureDir::new(&[]);
         let marker = format!("{}", 86_400 + std::process::id());
         fixture.script("termux-sensor", &format!("sleep {marker} &\nwait\n"));
-        let mut termux = Termux::default();
+        let mut termux = TermuxSampler::default();
         assert_eq!(termux.ask(&fixture.roots(), "termux-sensor", &[]), None);
         let ours = |entry: &std::path::Path| {
             std::fs::read(entry.join("cmdline")).is_ok_and(|line| line == format!("sleep\0{marker}\0").as_bytes())
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn the_app_is_called_rarely_and_even_less_when_missing() {
         let (start, mut asked) = (Instant::now(), 0);
-        let mut termux = Termux::default();
+        let mut termux = TermuxSampler::default();
         let mut at = |seconds, busy, json: Option<&str>| {
             let now = start + Duration::from_secs(seconds);
             if termux.is_due(busy, now) {

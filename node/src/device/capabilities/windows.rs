@@ -1,12 +1,12 @@
 //! Parses what Windows reports through PowerShell's `ConvertTo-Csv`. Compiled for all tests.
 
-use super::{Battery, NO_GPU};
+use super::{BatteryState, NO_GPU};
 
 /// Lists the batteries; prints nothing if there is none.
 #[cfg_attr(not(windows), expect(dead_code, reason = "only used on Windows"))]
 pub(super) const BATTERY: &str = "Get-CimInstance Win32_Battery | Select-Object EstimatedChargeRemaining,BatteryStatus | \
                                   ConvertTo-Csv -NoTypeInformation";
-/// Lists the graphics processors.
+/// Lists the graphics CPUs.
 #[cfg_attr(not(windows), expect(dead_code, reason = "only used on Windows"))]
 pub(super) const GPU: &str =
     "Get-CimInstance Win32_VideoController | Select-Object Name | ConvertTo-Csv -NoTypeInformation";
@@ -21,7 +21,7 @@ fn rows<'a>(csv: &'a str, head: &str) -> Option<Vec<Vec<&'a str>>> {
 
 /// All batteries combined. The outer `None` means that the text is anything else, the inner one that there is no
 /// battery.
-pub(super) fn battery(csv: &str) -> Option<Option<Battery>> {
+pub(super) fn battery(csv: &str) -> Option<Option<BatteryState>> {
     let mut rows = rows(csv, "EstimatedChargeRemaining,BatteryStatus")?;
     // A battery that is empty although the device runs is dead: another battery or the charger powers the device.
     let is_dead = |row: &Vec<&str>| row.first() == Some(&"0");
@@ -53,10 +53,10 @@ pub(super) fn battery(csv: &str) -> Option<Option<Battery>> {
         Some(1 | 4..=9) => Some(false),
         _ => None,
     });
-    Some(Some(Battery { level_percent: level, charging, full, temperature_milli_c: None }))
+    Some(Some(BatteryState { level_percent: level, charging, full, temperature_milli_c: None }))
 }
 
-/// The most powerful graphics processor. Adapters that only display a picture do not count.
+/// The most powerful graphics CPU. Adapters that only display a picture do not count.
 pub(super) fn gpu(csv: &str) -> Option<String> {
     let rows = rows(csv, "Name")?;
     let names = rows.iter().filter_map(|row| row.first());
@@ -95,7 +95,7 @@ mod tests {
             (vec![("255", "11")], (None, None, None)),
         ];
         for (rows, (level, charging, full)) in cases {
-            let expected = Battery { level_percent: level, charging, full, temperature_milli_c: None };
+            let expected = BatteryState { level_percent: level, charging, full, temperature_milli_c: None };
             assert_eq!(battery(&csv(&rows)), Some(Some(expected)), "{rows:?}");
         }
         assert_eq!(battery(&csv(&[("0", "2")])), Some(None), "dead, on its charger");

@@ -1,7 +1,7 @@
 //! Removes the membership of a device that has left its cluster, with everything that it stored there.
 
 use super::{BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, IdentityError, LOG_DIR};
-use crate::data::storage::{OpenError, Options, Storage};
+use crate::data::storage::{LogStore, StorageOpenError, StorageOptions};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ pub enum LeaveError {
     },
     /// The log cannot be opened.
     #[error(transparent)]
-    Open(OpenError),
+    Open(StorageOpenError),
     /// A file cannot be removed.
     #[error(transparent)]
     Identity(#[from] IdentityError),
@@ -34,8 +34,8 @@ pub fn leave(data_dir: &Path) -> Result<(), LeaveError> {
     let log_dir = data_dir.join(LOG_DIR);
     if log_dir.exists() {
         // Held while the rest is removed, so that no node can start with a part of it.
-        let (log, _) = Storage::open(&log_dir, Options::default()).map_err(|error| match error {
-            OpenError::InUse { holder, .. } => LeaveError::InUse { data_dir: data_dir.to_owned(), holder },
+        let (log, _) = LogStore::open(&log_dir, StorageOptions::default()).map_err(|error| match error {
+            StorageOpenError::InUse { holder, .. } => LeaveError::InUse { data_dir: data_dir.to_owned(), holder },
             error => LeaveError::Open(error),
         })?;
         remove_files(data_dir)?;

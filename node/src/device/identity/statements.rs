@@ -1,7 +1,7 @@
 //! The statements of a certified cluster in the log: one cell for each, so that a change writes little.
 
-use crate::data::storage::{Batch, LimitError, Storage};
-use rc_p2p::statements::{Key, Signed, Statements};
+use crate::data::storage::{LimitError, LogStore, WriteBatch};
+use rc_p2p::statements::{SignedStatement, StatementSet, VerificationKey};
 
 /// Cell: the public root key; with it, the cluster is certified.
 const ROOT_CELL: &str = "root";
@@ -18,7 +18,11 @@ fn name(hash: &[u8; 32]) -> String {
 }
 
 /// Writes what is new in `now`, and removes what is not in it any more.
-pub(crate) fn write(batch: &mut Batch, before: Option<&Statements>, now: &Statements) -> Result<(), LimitError> {
+pub(crate) fn write(
+    batch: &mut WriteBatch,
+    before: Option<&StatementSet>,
+    now: &StatementSet,
+) -> Result<(), LimitError> {
     if before.is_none() {
         batch.put_cell(ROOT_CELL, &now.root().0)?;
     }
@@ -32,26 +36,26 @@ pub(crate) fn write(batch: &mut Batch, before: Option<&Statements>, now: &Statem
 }
 
 /// Writes the root key that this device has agreed to.
-pub(crate) fn write_promise(batch: &mut Batch, root: Key) -> Result<(), LimitError> {
+pub(crate) fn write_promise(batch: &mut WriteBatch, root: VerificationKey) -> Result<(), LimitError> {
     batch.put_cell(PROMISED_CELL, &root.0)
 }
 
 /// Removes everything, for a device that joins another cluster.
-pub(super) fn clear(log: &Storage, batch: &mut Batch) -> Result<(), LimitError> {
+pub(super) fn clear(log: &LogStore, batch: &mut WriteBatch) -> Result<(), LimitError> {
     let is_one = |name: &&str| name.starts_with(STATEMENT_CELL) || [ROOT_CELL, PROMISED_CELL].contains(name);
     log.cells().map(|(name, _)| name).filter(is_one).try_for_each(|name| batch.delete_cell(name))
 }
 
-fn key(log: &Storage, cell: &str) -> Option<Key> {
-    log.cell(cell)?.try_into().map(Key).ok()
+fn key(log: &LogStore, cell: &str) -> Option<VerificationKey> {
+    log.cell(cell)?.try_into().map(VerificationKey).ok()
 }
 
 /// Reads the statements, if the cluster is certified, and the root key that this device has agreed to.
-pub(crate) fn read(log: &Storage) -> (Option<Statements>, Option<Key>) {
+pub(crate) fn read(log: &LogStore) -> (Option<StatementSet>, Option<VerificationKey>) {
     let Some(root) = key(log, ROOT_CELL) else { return (None, key(log, PROMISED_CELL)) };
-    let mut all = Statements::new(root);
+    let mut all = StatementSet::new(root);
     let cells = log.cells().filter(|(name, _)| name.starts_with(STATEMENT_CELL));
-    all.merge(cells.filter_map(|(name, value)| match Signed::from_bytes(root, value) {
+    all.merge(cells.filter_map(|(name, value)| match SignedStatement::from_bytes(root, value) {
         Ok(signed) => Some(signed),
         Err(error) => {
             tracing::error!(name, %error, "cannot read a stored statement about a device; ignoring it");

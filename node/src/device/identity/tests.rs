@@ -1,7 +1,7 @@
 use super::*;
 
-fn ticket(n: u8) -> Ticket {
-    Ticket::new(Secret::from([n; 32]), ["/ip4/192.0.2.1/tcp/4001".parse().unwrap()])
+fn ticket(n: u8) -> JoinTicket {
+    JoinTicket::new(ClusterSecret::from([n; 32]), ["/ip4/192.0.2.1/tcp/4001".parse().unwrap()])
 }
 
 #[test]
@@ -36,16 +36,16 @@ fn a_device_leaves_only_a_cluster_without_other_members() {
     let dir = tempfile::tempdir().unwrap();
     load_or_create_cluster(dir.path()).unwrap();
     join(dir.path(), &ticket(1)).unwrap();
-    assert_eq!(cluster(dir.path()).unwrap(), Some(Secret::from([1; 32])));
-    let (mut log, _) = Storage::open(&dir.path().join(LOG_DIR), storage::Options::default()).unwrap();
+    assert_eq!(cluster(dir.path()).unwrap(), Some(ClusterSecret::from([1; 32])));
+    let (mut log, _) = LogStore::open(&dir.path().join(LOG_DIR), storage::StorageOptions::default()).unwrap();
     assert_eq!(log.cell(SEEDS_CELL), Some(b"/ip4/192.0.2.1/tcp/4001".as_slice()));
     assert!(matches!(join(dir.path(), &ticket(2)), Err(JoinError::InUse { .. })));
-    let mut batch = Batch::new();
+    let mut batch = WriteBatch::new();
     batch.put_cell("member/a", b"").unwrap();
     batch.put_cell("member/b", b"").unwrap();
     log.commit(&batch).unwrap();
     drop(log);
     assert!(matches!(join(dir.path(), &ticket(2)), Err(JoinError::AlreadyMember { members: 2 })));
     join(dir.path(), &ticket(1)).unwrap();
-    assert_eq!(cluster(dir.path()).unwrap(), Some(Secret::from([1; 32])));
+    assert_eq!(cluster(dir.path()).unwrap(), Some(ClusterSecret::from([1; 32])));
 }

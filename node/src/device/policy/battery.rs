@@ -1,7 +1,7 @@
 //! `battery.min`: below this level the device gives running tasks back, until the battery has reached `battery.resume`
 //! and is not falling. A dead battery does not count: its level stays the same although the device runs.
 
-use crate::device::capabilities::Battery;
+use crate::device::capabilities::BatteryState;
 
 /// The rule's last decision.
 #[derive(Debug, Clone, Copy, Default)]
@@ -19,7 +19,7 @@ impl BatteryRule {
         &mut self,
         min: u8,
         resume: u8,
-        battery: &Battery,
+        battery: &BatteryState,
         falling: bool,
         steady: bool,
     ) -> Option<String> {

@@ -6,12 +6,12 @@ const SAMPLES: u8 = 2;
 
 /// The rule's last decision, and the number of consecutive samples against it.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Ceiling {
+pub(super) struct CeilingRule {
     blocks: bool,
     against: u8,
 }
 
-impl Ceiling {
+impl CeilingRule {
     /// Returns why the device accepts no tasks, or `None`. `max` is in percent; the device accepts tasks again `slack`
     /// points below it. `used` is in 1/1000. `fresh` is set once for each sample.
     pub(super) fn judge(&mut self, what: &str, max: u8, slack: u8, used: Option<u32>, fresh: bool) -> Option<String> {

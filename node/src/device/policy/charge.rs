@@ -1,7 +1,7 @@
 //! `charge_only`: the device works only while external power is connected and charges the battery faster than the tasks
 //! drain it.
 
-use crate::device::capabilities::Battery;
+use crate::device::capabilities::BatteryState;
 
 /// If the battery falls this many points below its highest level since the charger was connected, the charger is too
 /// weak.
@@ -20,7 +20,7 @@ pub(super) struct ChargeRule {
 
 impl ChargeRule {
     /// Returns why the device may not work, or `None`.
-    pub(super) fn judge(&mut self, battery: &Battery) -> Option<String> {
+    pub(super) fn judge(&mut self, battery: &BatteryState) -> Option<String> {
         match battery.charging {
             None => {
                 let how = "on a phone, install the app Termux:API and run `pkg install termux-api`";

@@ -1,24 +1,24 @@
 //! Manages the policy of this device: where each limit comes from, the owner's changes while the node runs, and the
 //! requests to it. Changes are on disk before they are confirmed. Does not know how the decisions are carried out.
 
-use super::judge::{Policy, Reason};
-use super::moment::Readings;
-use super::order::{Order, Pause};
-use super::remembered::Remembered;
-use super::rules::{Key, Limits, Rules, RulesError};
-use super::store::{self, Saved, StoreError};
-use crate::base::clock::Moment;
-use rc_scheduler::{Blocked, Capacity, Mono, Span};
+use super::judge::{BlockReason, OwnerPolicy};
+use super::moment::SensorReadings;
+use super::order::{OwnerOrder, PauseOrder};
+use super::remembered::LatchedRules;
+use super::rules::{LimitKey, LimitStrings, PolicyRules, RulesError};
+use super::store::{self, SavedPolicy, StoreError};
+use crate::base::clock::PolicyTime;
+use rc_scheduler::{Blocked, Capacity, MonoTime, TimeSpan};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use tokio::sync::{mpsc, oneshot};
 
-/// Longest explanation sent to other devices, which reject longer texts.
+/// Longest explanation sent to other devices, which reject longer strings.
 const WHY_BYTES_MAX: usize = rc_scheduler::TEXT_BYTES_MAX;
 
 /// Where a limit was set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Source {
+pub enum LimitSource {
     /// Nowhere.
     Default,
     /// The configuration file.
@@ -29,7 +29,7 @@ pub enum Source {
     Flag,
 }
 
-impl Source {
+impl LimitSource {
     /// The name shown to users.
     #[must_use]
     pub const fn word(self) -> &'static str {
@@ -44,26 +44,26 @@ impl Source {
 
 /// A limit in effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limit {
+pub struct EffectiveLimit {
     /// The name of the limit.
-    pub key: Key,
+    pub key: LimitKey,
     /// Its value as text.
     pub value: String,
     /// Where it was set.
-    pub source: Source,
+    pub source: LimitSource,
 }
 
 /// The current policy.
 #[derive(Debug, Clone)]
 pub struct PolicyReport {
     /// Every limit.
-    pub limits: Vec<Limit>,
+    pub limits: Vec<EffectiveLimit>,
     /// Why the device does not work; empty if it does.
-    pub reasons: Vec<Reason>,
+    pub reasons: Vec<BlockReason>,
     /// The owner's order, which holds until it is changed.
-    pub order: Order,
+    pub order: OwnerOrder,
     /// The readings of the last decision.
-    pub readings: Readings,
+    pub readings: SensorReadings,
 }
 
 /// A change was refused, and nothing was changed.
@@ -74,7 +74,7 @@ pub enum PolicyError {
     Rules(#[from] RulesError),
     /// A flag or environment variable sets this limit.
     #[error("{0} was set by a flag or an environment variable at the start of the node: change it there and restart")]
-    Fixed(Key),
+    Fixed(LimitKey),
     /// The change could not be saved.
     #[error("{0}")]
     Store(String),
@@ -85,13 +85,13 @@ pub enum PolicyError {
 
 /// A request from the owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Ask {
+pub(crate) enum PolicyCommand {
     /// Report the policy.
     Show,
     /// Set limits; `None` removes a limit set before.
-    Set(BTreeMap<Key, Option<String>>),
+    Set(BTreeMap<LimitKey, Option<String>>),
     /// Give running tasks back and accept none, for this long or until resumed.
-    Pause(Option<Span>),
+    Pause(Option<TimeSpan>),
     /// End a pause.
     Resume,
     /// Start or end draining: running tasks may finish, and no new ones are accepted.
@@ -99,20 +99,20 @@ pub(crate) enum Ask {
 }
 
 /// A request, and where to send its answer.
-pub(crate) type Asked = (Ask, oneshot::Sender<Result<PolicyReport, PolicyError>>);
+pub(crate) type PendingPolicyCommand = (PolicyCommand, oneshot::Sender<Result<PolicyReport, PolicyError>>);
 
 /// A handle to the policy of this node.
 #[derive(Debug, Clone)]
-pub struct PolicyHandle(mpsc::Sender<Asked>);
+pub struct PolicyHandle(mpsc::Sender<PendingPolicyCommand>);
 
 impl PolicyHandle {
     /// Creates a handle and the receiving end.
-    pub(crate) fn new() -> (Self, mpsc::Receiver<Asked>) {
+    pub(crate) fn new() -> (Self, mpsc::Receiver<PendingPolicyCommand>) {
         let (sender, receiver) = mpsc::channel(16);
         (Self(sender), receiver)
     }
 
-    pub(crate) async fn ask(&self, ask: Ask) -> Result<PolicyReport, PolicyError> {
+    pub(crate) async fn ask(&self, ask: PolicyCommand) -> Result<PolicyReport, PolicyError> {
         let (answer, answered) = oneshot::channel();
         self.0.send((ask, answer)).await.map_err(|_| PolicyError::Stopping)?;
         answered.await.unwrap_or(Err(PolicyError::Stopping))
@@ -123,23 +123,23 @@ impl PolicyHandle {
     /// # Errors
     /// The node is stopping.
     pub async fn show(&self) -> Result<PolicyReport, PolicyError> {
-        self.ask(Ask::Show).await
+        self.ask(PolicyCommand::Show).await
     }
 
     /// Sets limits; `None` removes a limit set before.
     ///
     /// # Errors
     /// See [`PolicyError`].
-    pub async fn set(&self, limits: BTreeMap<Key, Option<String>>) -> Result<PolicyReport, PolicyError> {
-        self.ask(Ask::Set(limits)).await
+    pub async fn set(&self, limits: BTreeMap<LimitKey, Option<String>>) -> Result<PolicyReport, PolicyError> {
+        self.ask(PolicyCommand::Set(limits)).await
     }
 
     /// Gives running tasks back and accepts none, for this long or until [`Self::resume`].
     ///
     /// # Errors
     /// See [`PolicyError`].
-    pub async fn pause(&self, span: Option<Span>) -> Result<PolicyReport, PolicyError> {
-        self.ask(Ask::Pause(span)).await
+    pub async fn pause(&self, span: Option<TimeSpan>) -> Result<PolicyReport, PolicyError> {
+        self.ask(PolicyCommand::Pause(span)).await
     }
 
     /// Ends a pause.
@@ -147,7 +147,7 @@ impl PolicyHandle {
     /// # Errors
     /// See [`PolicyError`].
     pub async fn resume(&self) -> Result<PolicyReport, PolicyError> {
-        self.ask(Ask::Resume).await
+        self.ask(PolicyCommand::Resume).await
     }
 
     /// Starts or ends draining: running tasks may finish, and no new ones are accepted.
@@ -155,42 +155,42 @@ impl PolicyHandle {
     /// # Errors
     /// See [`PolicyError`].
     pub async fn drain(&self, drain: bool) -> Result<PolicyReport, PolicyError> {
-        self.ask(Ask::Drain(drain)).await
+        self.ask(PolicyCommand::Drain(drain)).await
     }
 }
 
 /// The policy, the sources of its limits, and its last decision.
 #[derive(Debug)]
-pub(crate) struct Controller {
-    policy: Policy,
-    base: Rules,
-    file: Limits,
-    flags: Limits,
-    set: Limits,
+pub(crate) struct PolicyController {
+    policy: OwnerPolicy,
+    base: PolicyRules,
+    file: LimitStrings,
+    flags: LimitStrings,
+    set: LimitStrings,
     /// The directory for saved settings; `None` to save nothing.
     data_dir: Option<PathBuf>,
     /// The state of the rules as last saved.
-    remembered: Remembered,
-    readings: Readings,
-    reasons: Vec<Reason>,
+    remembered: LatchedRules,
+    readings: SensorReadings,
+    reasons: Vec<BlockReason>,
     gave_up: bool,
-    again: Option<Mono>,
+    again: Option<MonoTime>,
 }
 
-impl Controller {
+impl PolicyController {
     /// Opens the policy with the limits of the configuration file and the flags, and with the saved settings.
     pub(crate) fn open(
-        base: Rules,
-        file: &Limits,
-        flags: &Limits,
+        base: PolicyRules,
+        file: &LimitStrings,
+        flags: &LimitStrings,
         data_dir: &Path,
-        now: Moment,
+        now: PolicyTime,
     ) -> Result<Self, StoreError> {
-        let Saved { limits: set, order } = store::read(data_dir)?;
+        let SavedPolicy { limits: set, order } = store::read(data_dir)?;
         let rules = Self::rules_of(&base, file, &set, flags)
             .map_err(|error| StoreError::Malformed { path: data_dir.to_owned(), why: error.to_string() })?;
-        let remembered = Remembered::read(data_dir);
-        let mut policy = Policy::new(rules, order, now);
+        let remembered = LatchedRules::read(data_dir);
+        let mut policy = OwnerPolicy::new(rules, order, now);
         policy.remember(remembered);
         Ok(Self {
             policy,
@@ -200,7 +200,7 @@ impl Controller {
             flags: flags.clone(),
             set,
             data_dir: Some(data_dir.to_owned()),
-            readings: Readings::default(),
+            readings: SensorReadings::default(),
             reasons: Vec::new(),
             gave_up: false,
             again: None,
@@ -208,32 +208,37 @@ impl Controller {
     }
 
     /// A policy that never blocks, for a node that works only for the program that started it.
-    pub(crate) fn off(now: Moment) -> Self {
+    pub(crate) fn off(now: PolicyTime) -> Self {
         Self {
-            policy: Policy::new(Rules::none(), Order::default(), now),
-            base: Rules::none(),
-            file: Limits::new(),
-            flags: Limits::new(),
-            set: Limits::new(),
+            policy: OwnerPolicy::new(PolicyRules::none(), OwnerOrder::default(), now),
+            base: PolicyRules::none(),
+            file: LimitStrings::new(),
+            flags: LimitStrings::new(),
+            set: LimitStrings::new(),
             data_dir: None,
-            remembered: Remembered::default(),
-            readings: Readings::default(),
+            remembered: LatchedRules::default(),
+            readings: SensorReadings::default(),
             reasons: Vec::new(),
             gave_up: false,
             again: None,
         }
     }
 
-    fn rules_of(base: &Rules, file: &Limits, set: &Limits, flags: &Limits) -> Result<Rules, RulesError> {
+    fn rules_of(
+        base: &PolicyRules,
+        file: &LimitStrings,
+        set: &LimitStrings,
+        flags: &LimitStrings,
+    ) -> Result<PolicyRules, RulesError> {
         base.with(file)?.with(set)?.with(flags)
     }
 
     /// Decides again. `fresh` means that these readings were just taken.
-    pub(crate) fn judge(&mut self, readings: Readings, now: Moment, fresh: bool) {
+    pub(crate) fn judge(&mut self, readings: SensorReadings, now: PolicyTime, fresh: bool) {
         self.readings = readings;
         let verdict = self.policy.judge(&readings, now, fresh);
         if verdict.reasons != self.reasons {
-            let text = |reason: &Reason| match reason.by {
+            let text = |reason: &BlockReason| match reason.by {
                 Blocked::Policy if !reason.text.is_empty() => reason.text.clone(),
                 by => format!("{by} {}", reason.text).trim_end().to_owned(),
             };
@@ -259,12 +264,12 @@ impl Controller {
     }
 
     /// Decides again with the same readings, at a later time or under new rules.
-    pub(crate) fn judge_again(&mut self, now: Moment) {
+    pub(crate) fn judge_again(&mut self, now: PolicyTime) {
         self.judge(self.readings, now, false);
     }
 
     /// When time alone may change the decision.
-    pub(crate) const fn again(&self) -> Option<Mono> {
+    pub(crate) const fn again(&self) -> Option<MonoTime> {
         self.again
     }
 
@@ -296,21 +301,21 @@ impl Controller {
     }
 
     /// Answers a request. Changes are on disk by then; blocks while they are written.
-    pub(crate) fn answer(&mut self, ask: Ask, now: Moment) -> Result<PolicyReport, PolicyError> {
+    pub(crate) fn answer(&mut self, ask: PolicyCommand, now: PolicyTime) -> Result<PolicyReport, PolicyError> {
         match ask {
-            Ask::Show => {}
-            Ask::Set(limits) => self.set(limits, now)?,
-            Ask::Pause(span) => {
-                let pause = Pause::new(span, now);
-                self.keep(&self.set, Order { pause: Some(pause), ..self.policy.order(now) })?;
+            PolicyCommand::Show => {}
+            PolicyCommand::Set(limits) => self.set(limits, now)?,
+            PolicyCommand::Pause(span) => {
+                let pause = PauseOrder::new(span, now);
+                self.keep(&self.set, OwnerOrder { pause: Some(pause), ..self.policy.order(now) })?;
                 self.policy.pause(pause, now);
             }
-            Ask::Resume => {
-                self.keep(&self.set, Order { pause: None, ..self.policy.order(now) })?;
+            PolicyCommand::Resume => {
+                self.keep(&self.set, OwnerOrder { pause: None, ..self.policy.order(now) })?;
                 self.policy.resume();
             }
-            Ask::Drain(drain) => {
-                self.keep(&self.set, Order { drain, ..self.policy.order(now) })?;
+            PolicyCommand::Drain(drain) => {
+                self.keep(&self.set, OwnerOrder { drain, ..self.policy.order(now) })?;
                 self.policy.drain(drain);
             }
         }
@@ -318,12 +323,12 @@ impl Controller {
         Ok(self.report(now))
     }
 
-    fn set(&mut self, changes: BTreeMap<Key, Option<String>>, now: Moment) -> Result<(), PolicyError> {
+    fn set(&mut self, changes: BTreeMap<LimitKey, Option<String>>, now: PolicyTime) -> Result<(), PolicyError> {
         if let Some(fixed) = changes.keys().find(|key| self.flags.contains_key(key)) {
             return Err(PolicyError::Fixed(*fixed));
         }
         let mut set = self.set.clone();
-        let mut said = Limits::new();
+        let mut said = LimitStrings::new();
         for (key, value) in changes {
             match value.map(|value| key.canonical(value)) {
                 Some(value) => {
@@ -338,10 +343,10 @@ impl Controller {
         let mut rules = Self::rules_of(&self.base, &self.file, &set, &self.flags);
         if rules.is_err() {
             let pair = |key| match key {
-                Key::BatteryMin => Some(Key::BatteryResume),
-                Key::BatteryResume => Some(Key::BatteryMin),
-                Key::TempMax => Some(Key::TempResume),
-                Key::TempResume => Some(Key::TempMax),
+                LimitKey::BatteryMin => Some(LimitKey::BatteryResume),
+                LimitKey::BatteryResume => Some(LimitKey::BatteryMin),
+                LimitKey::TempMax => Some(LimitKey::TempResume),
+                LimitKey::TempResume => Some(LimitKey::TempMax),
                 _ => None,
             };
             self.base.with(&said)?;
@@ -357,22 +362,23 @@ impl Controller {
         Ok(())
     }
 
-    fn keep(&self, set: &Limits, order: Order) -> Result<(), PolicyError> {
+    fn keep(&self, set: &LimitStrings, order: OwnerOrder) -> Result<(), PolicyError> {
         let Some(data_dir) = &self.data_dir else { return Ok(()) };
-        let kept = Saved { limits: set.clone(), order };
+        let kept = SavedPolicy { limits: set.clone(), order };
         store::write(data_dir, &kept).map_err(|error| PolicyError::Store(error.to_string()))
     }
 
-    fn report(&self, now: Moment) -> PolicyReport {
-        let source = |key: Key| match () {
-            () if self.flags.contains_key(&key) => Source::Flag,
-            () if self.set.contains_key(&key) => Source::Set,
-            () if self.file.contains_key(&key) => Source::File,
-            () => Source::Default,
+    fn report(&self, now: PolicyTime) -> PolicyReport {
+        let source = |key: LimitKey| match () {
+            () if self.flags.contains_key(&key) => LimitSource::Flag,
+            () if self.set.contains_key(&key) => LimitSource::Set,
+            () if self.file.contains_key(&key) => LimitSource::File,
+            () => LimitSource::Default,
         };
-        let limit = |key: &Key| Limit { key: *key, value: self.policy.rules().get(*key), source: source(*key) };
+        let limit =
+            |key: &LimitKey| EffectiveLimit { key: *key, value: self.policy.rules().get(*key), source: source(*key) };
         PolicyReport {
-            limits: Key::ALL.iter().map(limit).collect(),
+            limits: LimitKey::ALL.iter().map(limit).collect(),
             reasons: self.reasons.clone(),
             order: self.policy.order(now),
             readings: self.readings,

@@ -1,16 +1,16 @@
 //! Combines all rules: decides whether the device may work, and whether it must give running tasks back.
 
 use super::battery::BatteryRule;
-use super::ceiling::Ceiling;
+use super::ceiling::CeilingRule;
 use super::charge::ChargeRule;
-use super::moment::{Power, Readings};
-use super::order::{Order, Pause, Paused};
-use super::remembered::Remembered;
-use super::rules::Rules;
+use super::moment::{PowerSource, SensorReadings};
+use super::order::{ActivePause, OwnerOrder, PauseOrder};
+use super::remembered::LatchedRules;
+use super::rules::PolicyRules;
 use super::temperature::TemperatureRule;
-use super::trend::Trend;
-use crate::base::clock::Moment;
-use rc_scheduler::{Blocked, Mono};
+use super::trend::BatteryTrend;
+use crate::base::clock::PolicyTime;
+use rc_scheduler::{Blocked, MonoTime};
 
 /// Points below the limit at which a busy device accepts tasks again.
 const CPU_SLACK: u8 = 10;
@@ -18,7 +18,7 @@ const MEM_SLACK: u8 = 5;
 
 /// One reason why the device does not work.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reason {
+pub struct BlockReason {
     /// The kind of reason.
     pub by: Blocked,
     /// Explanation for users and other devices; may be empty.
@@ -31,14 +31,14 @@ pub struct Reason {
 
 /// The policy's decision at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Verdict {
+pub struct PolicyVerdict {
     /// Why the device does not work; empty if it does.
-    pub reasons: Vec<Reason>,
+    pub reasons: Vec<BlockReason>,
     /// When time alone may change the decision.
-    pub again: Option<Mono>,
+    pub again: Option<MonoTime>,
 }
 
-impl Verdict {
+impl PolicyVerdict {
     /// Returns whether running tasks must be given back.
     #[must_use]
     pub fn gives_up(&self) -> bool {
@@ -48,39 +48,39 @@ impl Verdict {
 
 /// The owner's rules and orders, and the state of the rules.
 #[derive(Debug, Clone)]
-pub struct Policy {
-    rules: Rules,
-    paused: Option<Paused>,
+pub struct OwnerPolicy {
+    rules: PolicyRules,
+    paused: Option<ActivePause>,
     drain: bool,
-    trend: Trend,
+    trend: BatteryTrend,
     battery: BatteryRule,
     charge: ChargeRule,
     temperature: TemperatureRule,
-    cpu: Ceiling,
-    memory: Ceiling,
+    cpu: CeilingRule,
+    memory: CeilingRule,
 }
 
-impl Policy {
+impl OwnerPolicy {
     /// Creates a policy with these rules, and with an order that may come from an earlier run.
     #[must_use]
-    pub fn new(rules: Rules, order: Order, now: Moment) -> Self {
+    pub fn new(rules: PolicyRules, order: OwnerOrder, now: PolicyTime) -> Self {
         Self {
             rules,
-            paused: order.pause.map(|pause| Paused::new(pause, now)),
+            paused: order.pause.map(|pause| ActivePause::new(pause, now)),
             drain: order.drain,
-            trend: Trend::default(),
+            trend: BatteryTrend::default(),
             battery: BatteryRule::default(),
             charge: ChargeRule::default(),
             temperature: TemperatureRule::default(),
-            cpu: Ceiling::default(),
-            memory: Ceiling::default(),
+            cpu: CeilingRule::default(),
+            memory: CeilingRule::default(),
         }
     }
 
     /// The state of the rules to save for the next start.
     #[must_use]
-    pub fn remembered(&self) -> Remembered {
-        Remembered {
+    pub fn remembered(&self) -> LatchedRules {
+        LatchedRules {
             battery_below: self.rules.battery_min.filter(|_| self.battery.blocks()),
             charge_falls: self.charge.blocks(),
             hotter_than: self.rules.temp_max.filter(|_| self.temperature.blocks()),
@@ -88,7 +88,7 @@ impl Policy {
     }
 
     /// Restores the state of the rules from the previous run, except for rules whose limit has changed.
-    pub fn remember(&mut self, last: Remembered) {
+    pub fn remember(&mut self, last: LatchedRules) {
         if last.battery_below.is_some() && last.battery_below == self.rules.battery_min {
             self.battery.restore();
         }
@@ -102,13 +102,13 @@ impl Policy {
 
     /// The current rules.
     #[must_use]
-    pub const fn rules(&self) -> &Rules {
+    pub const fn rules(&self) -> &PolicyRules {
         &self.rules
     }
 
     /// Replaces the rules. A rule whose limit has changed forgets its last decision, because the owner expects the new
     /// limit to apply at once.
-    pub fn set_rules(&mut self, rules: Rules) {
+    pub fn set_rules(&mut self, rules: PolicyRules) {
         let old = std::mem::replace(&mut self.rules, rules);
         let new = &self.rules;
         if old.battery_min != new.battery_min {
@@ -127,17 +127,17 @@ impl Policy {
 
     /// The owner's current order, with the remaining time of a pause.
     #[must_use]
-    pub fn order(&self, now: Moment) -> Order {
-        let left = |paused: &Paused| Pause {
+    pub fn order(&self, now: PolicyTime) -> OwnerOrder {
+        let left = |paused: &ActivePause| PauseOrder {
             until_wall_ms: paused.pause.until_wall_ms,
             left_ms: paused.until().map(|until| until.since(now.mono).as_ms()),
         };
-        Order { pause: self.paused.as_ref().map(left), drain: self.drain }
+        OwnerOrder { pause: self.paused.as_ref().map(left), drain: self.drain }
     }
 
     /// Pauses the device, replacing an earlier pause.
-    pub fn pause(&mut self, pause: Pause, now: Moment) {
-        self.paused = Some(Paused::new(pause, now));
+    pub fn pause(&mut self, pause: PauseOrder, now: PolicyTime) {
+        self.paused = Some(ActivePause::new(pause, now));
     }
 
     /// Ends a pause. Returns whether there was one.
@@ -152,15 +152,15 @@ impl Policy {
 
     /// Returns the decision for these readings. `fresh` means that they come from a sample that has not been judged
     /// before. Drops a pause that has ended.
-    pub fn judge(&mut self, readings: &Readings, now: Moment, fresh: bool) -> Verdict {
+    pub fn judge(&mut self, readings: &SensorReadings, now: PolicyTime, fresh: bool) -> PolicyVerdict {
         if self.paused.is_some_and(|paused| paused.is_over(now)) {
             self.paused = None;
         }
         let mut reasons = Vec::new();
         let mut add_until = |by, gives_up, text: Option<String>, until_wall_ms| {
-            reasons.extend(text.map(|text| Reason { by, text, gives_up, until_wall_ms }));
+            reasons.extend(text.map(|text| BlockReason { by, text, gives_up, until_wall_ms }));
         };
-        let until = |paused: Paused| paused.pause.until_wall_ms.map(|until| format!("until {}", now.say(until)));
+        let until = |paused: ActivePause| paused.pause.until_wall_ms.map(|until| format!("until {}", now.say(until)));
         let pause = self.paused.map(|paused| until(paused).unwrap_or_default());
         add_until(Blocked::Paused, true, pause, self.paused.and_then(|paused| paused.pause.until_wall_ms));
         let (hours, opens) = self.rules.windows.as_ref().and_then(|windows| windows.judge(now.local())).unzip();
@@ -169,7 +169,7 @@ impl Policy {
         add(Blocked::Draining, false, self.drain.then(String::new));
         let rules = &self.rules;
         match readings.power {
-            Power::Battery(battery) => {
+            PowerSource::Battery(battery) => {
                 self.trend.note(battery.level_percent, now.mono);
                 let (falling, steady) = (self.trend.is_falling(), self.trend.is_steady(now.mono));
                 match rules.battery_min {
@@ -184,7 +184,7 @@ impl Policy {
                     false => self.charge.reset(),
                 }
             }
-            Power::Mains => {
+            PowerSource::Mains => {
                 self.battery.reset();
                 self.charge.reset();
             }
@@ -206,6 +206,6 @@ impl Policy {
                 None => ceiling.reset(),
             }
         }
-        Verdict { reasons, again: self.paused.and_then(|paused| paused.until()) }
+        PolicyVerdict { reasons, again: self.paused.and_then(|paused| paused.until()) }
     }
 }

@@ -1,23 +1,23 @@
 //! The input of the rules: the readings of the device's sensors.
 
-use crate::device::capabilities::{Battery, Capabilities};
+use crate::device::capabilities::{BatteryState, DeviceCapabilities};
 
 /// The power supply of the device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Power {
+pub enum PowerSource {
     /// There is no battery, so the battery rules do not apply.
     #[default]
     Mains,
     /// There is a battery. Values that cannot be read are `None`.
-    Battery(Battery),
+    Battery(BatteryState),
 }
 
 /// The readings of the sensors. `None` means unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Readings {
+pub struct SensorReadings {
     /// Battery and charger.
-    pub power: Power,
-    /// The highest temperature of processor and board, in 1/1000 °C.
+    pub power: PowerSource,
+    /// The highest temperature of CPU and board, in 1/1000 °C.
     pub temperature_milli_c: Option<i32>,
     /// Use of all cores, in 1/1000.
     pub cpu_permille: Option<u32>,
@@ -25,14 +25,14 @@ pub struct Readings {
     pub memory_permille: Option<u32>,
 }
 
-impl Readings {
+impl SensorReadings {
     /// Takes the readings from a sample. A phone always counts as having a battery, even if it cannot be read.
     #[must_use]
-    pub fn of(now: &Capabilities) -> Self {
+    pub fn of(now: &DeviceCapabilities) -> Self {
         let power = match now.battery {
-            Some(battery) => Power::Battery(battery),
-            None if now.platform == "android" => Power::Battery(Battery::default()),
-            None => Power::Mains,
+            Some(battery) => PowerSource::Battery(battery),
+            None if now.platform == "android" => PowerSource::Battery(BatteryState::default()),
+            None => PowerSource::Mains,
         };
         let used = |total: u64, available: u64| {
             let used = u128::from(total.saturating_sub(available)) * 1000;

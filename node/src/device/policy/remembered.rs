@@ -12,7 +12,7 @@ const FILE_BYTES_MAX: u64 = 4 * 1024;
 /// The rules that block until a value has recovered, each with the limit it was judged by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Remembered {
+pub struct LatchedRules {
     /// The battery was below this limit, in percent.
     pub(super) battery_below: Option<u8>,
     /// The charger was too weak.
@@ -21,7 +21,7 @@ pub struct Remembered {
     pub(super) hotter_than: Option<u8>,
 }
 
-impl Remembered {
+impl LatchedRules {
     /// Reads the saved state; the default if there is none.
     pub(super) fn read(data_dir: &Path) -> Self {
         let path = data_dir.join(FILE);

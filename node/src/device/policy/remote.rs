@@ -2,12 +2,12 @@
 //! member may also submit work to the device. The owner's rules on the device still apply: no other device can change
 //! them.
 //!
-//! A request is a [`DeviceOrder`], and the answer an [`Answer`].
+//! A request is a [`DeviceOrder`], and the answer an [`OrderReply`].
 
-use super::controller::{Ask, PolicyError, PolicyHandle, PolicyReport};
-use crate::base::network::{Network, Stream};
+use super::controller::{PolicyCommand, PolicyError, PolicyHandle, PolicyReport};
+use crate::base::network::{PeerNetwork, PeerStream};
 use crate::base::side_protocol::{ExchangeError, JsonProtocol, StreamKind};
-use rc_scheduler::{DeviceId, Span};
+use rc_scheduler::{DeviceId, TimeSpan};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use tokio::io::AsyncRead;
 
 const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::PolicyOrder, Duration::from_secs(10));
 /// Longest pause that one device may request from another.
-const PAUSE_MAX: Span = Span::from_secs(365 * 24 * 3_600);
+const PAUSE_MAX: TimeSpan = TimeSpan::from_secs(365 * 24 * 3_600);
 
 /// An order for a device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,16 +46,16 @@ impl DeviceOrder {
         }
     }
 
-    const fn ask(self) -> Ask {
+    const fn ask(self) -> PolicyCommand {
         match self {
-            Self::Pause { ms: None } => Ask::Pause(None),
+            Self::Pause { ms: None } => PolicyCommand::Pause(None),
             Self::Pause { ms: Some(ms) } => {
                 let ms = if ms < PAUSE_MAX.as_ms() { ms } else { PAUSE_MAX.as_ms() };
-                Ask::Pause(Some(Span::from_ms(ms)))
+                PolicyCommand::Pause(Some(TimeSpan::from_ms(ms)))
             }
-            Self::Resume => Ask::Resume,
-            Self::Drain => Ask::Drain(true),
-            Self::Undrain => Ask::Drain(false),
+            Self::Resume => PolicyCommand::Resume,
+            Self::Drain => PolicyCommand::Drain(true),
+            Self::Undrain => PolicyCommand::Drain(false),
         }
     }
 }
@@ -63,7 +63,7 @@ impl DeviceOrder {
 /// The answer: why the device accepts no work now, or why it refused the order.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Answer {
+enum OrderReply {
     Blocked(Vec<(String, String)>),
     Refused(String),
 }
@@ -84,18 +84,18 @@ pub enum OrderError {
 
 /// Sends orders to other devices.
 #[derive(Clone)]
-pub struct Orders(Arc<dyn Network>);
+pub struct OrderSender(Arc<dyn PeerNetwork>);
 
-impl std::fmt::Debug for Orders {
+impl std::fmt::Debug for OrderSender {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Orders")
+        f.write_str("OrderSender")
     }
 }
 
-impl Orders {
+impl OrderSender {
     /// Uses this network.
     #[must_use]
-    pub fn new(network: Arc<dyn Network>) -> Self {
+    pub fn new(network: Arc<dyn PeerNetwork>) -> Self {
         Self(network)
     }
 
@@ -106,8 +106,8 @@ impl Orders {
     /// See [`OrderError`].
     pub async fn give(&self, device: DeviceId, order: DeviceOrder) -> Result<Vec<(String, String)>, OrderError> {
         match PROTOCOL.ask(&*self.0, device, &order).await {
-            Ok(Answer::Blocked(blocked)) => Ok(blocked),
-            Ok(Answer::Refused(why)) => Err(OrderError::Refused(why)),
+            Ok(OrderReply::Blocked(blocked)) => Ok(blocked),
+            Ok(OrderReply::Refused(why)) => Err(OrderError::Refused(why)),
             Err(ExchangeError::Unreachable(_)) => Err(OrderError::Unreachable),
             Err(ExchangeError::Broken(error)) => Err(OrderError::Broken(error.to_string())),
         }
@@ -120,27 +120,27 @@ pub(crate) async fn obey(policy: &PolicyHandle, order: DeviceOrder) -> Result<Po
 }
 
 /// Answers one request of a member; the kind has already been read.
-pub(crate) async fn serve(policy: PolicyHandle, peer: DeviceId, stream: Box<dyn Stream>) {
+pub(crate) async fn serve(policy: PolicyHandle, peer: DeviceId, stream: Box<dyn PeerStream>) {
     let answer = |order: DeviceOrder| async move {
         tracing::info!(%peer, "another device told this one to {}", order.words());
         Ok(match obey(&policy, order).await {
             Ok(report) => {
                 let blocked = report.reasons.iter().map(|reason| (reason.by.word().to_owned(), reason.text.clone()));
-                Answer::Blocked(blocked.collect())
+                OrderReply::Blocked(blocked.collect())
             }
-            Err(error) => Answer::Refused(error.to_string()),
+            Err(error) => OrderReply::Refused(error.to_string()),
         })
     };
     PROTOCOL.serve(peer, stream, answer).await;
 }
 
 /// Fuzz target: reads an order and an answer.
-pub(crate) async fn hear<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
+pub(crate) async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
     let order: DeviceOrder = PROTOCOL.request.read_json(stream).await?;
-    if let Ask::Pause(Some(span)) = order.ask() {
+    if let PolicyCommand::Pause(Some(span)) = order.ask() {
         assert!(span <= PAUSE_MAX, "a pause exceeds its longest length");
     }
     let again: DeviceOrder = serde_json::from_slice(&serde_json::to_vec(&order)?)?;
     assert_eq!(again, order, "an order must survive encoding");
-    PROTOCOL.answer.read_json::<Answer, _>(stream).await.map(drop)
+    PROTOCOL.answer.read_json::<OrderReply, _>(stream).await.map(drop)
 }

@@ -1,7 +1,7 @@
 //! The limits of the rules: names, formats and default values.
 
-use super::windows::Windows;
-use crate::base::near::nearest;
+use super::windows::WorkingHours;
+use crate::base::suggest::nearest;
 use crate::base::switch::{is_off, parse_switch};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,9 +15,9 @@ macro_rules! keys {
     ($($(#[$meta:meta])* $variant:ident $word:literal $unit:literal $allowed:literal,)+) => {
         /// The name of a limit.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum Key { $($(#[$meta])* $variant,)+ }
+        pub enum LimitKey { $($(#[$meta])* $variant,)+ }
 
-        impl Key {
+        impl LimitKey {
             /// All limits, in the order in which they are shown.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
@@ -62,7 +62,7 @@ keys! {
     MaxTasks "max_tasks" "" "1 to 1024, or off to use --max-concurrent-tasks",
 }
 
-impl Key {
+impl LimitKey {
     /// Finds the limit with this name.
     ///
     /// # Errors
@@ -73,16 +73,16 @@ impl Key {
     }
 }
 
-impl Key {
+impl LimitKey {
     /// A valid value in the spelling that every version reads; an invalid one is unchanged.
     pub(super) fn canonical(self, value: String) -> String {
-        let mut rules = Rules::new(false);
+        let mut rules = PolicyRules::new(false);
         rules.set(self, value.trim()).map_or(value, |()| rules.get(self))
     }
 
     /// The mistake in a value, where the list of allowed values does not show it.
     fn cause(self, value: &str) -> String {
-        let cause = (self == Self::Windows).then(|| Windows::read(value).err()).flatten();
+        let cause = (self == Self::Windows).then(|| WorkingHours::read(value).err()).flatten();
         cause.map_or_else(String::new, |cause| format!(" ({cause})"))
     }
 
@@ -96,26 +96,26 @@ impl Key {
     }
 }
 
-impl fmt::Display for Key {
+impl fmt::Display for LimitKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.word())
     }
 }
 
 /// Limits with their values as text.
-pub type Limits = BTreeMap<Key, String>;
+pub type LimitStrings = BTreeMap<LimitKey, String>;
 
 /// A limit is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RulesError {
     /// There is no limit of this name.
-    #[error("there is no limit {0:?}; {like}", like = Key::like(.0))]
+    #[error("there is no limit {0:?}; {like}", like = LimitKey::like(.0))]
     Unknown(String),
     /// The value has the wrong type or is out of range.
     #[error("{value:?} is not a valid value for {key}{}: use {}", .key.cause(.value), .key.allowed())]
     Value {
         /// The limit.
-        key: Key,
+        key: LimitKey,
         /// The invalid value.
         value: String,
     },
@@ -123,15 +123,15 @@ pub enum RulesError {
     #[error("{resume} contradicts {max}: use {}", .resume.allowed())]
     Order {
         /// The limit at which work resumes.
-        resume: Key,
+        resume: LimitKey,
         /// The limit at which work stops.
-        max: Key,
+        max: LimitKey,
     },
 }
 
 /// The values of all limits.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rules {
+pub struct PolicyRules {
     pub(super) battery_min: Option<u8>,
     pub(super) battery_resume: u8,
     pub(super) charge_only: bool,
@@ -139,13 +139,13 @@ pub struct Rules {
     pub(super) temp_resume: u8,
     /// The owner has set the temperature limit.
     pub(super) temp_chosen: bool,
-    pub(super) windows: Option<Windows>,
+    pub(super) windows: Option<WorkingHours>,
     pub(super) cpu_max: Option<u8>,
     pub(super) mem_max: Option<u8>,
     pub(super) max_tasks: Option<u32>,
 }
 
-impl Rules {
+impl PolicyRules {
     /// The default rules; a phone works only while it is charging.
     #[must_use]
     pub const fn new(phone: bool) -> Self {
@@ -174,22 +174,24 @@ impl Rules {
     ///
     /// # Errors
     /// See [`RulesError`].
-    pub fn with(&self, limits: &Limits) -> Result<Self, RulesError> {
+    pub fn with(&self, limits: &LimitStrings) -> Result<Self, RulesError> {
         let mut rules = self.clone();
         for (key, value) in limits {
             rules.set(*key, value.trim())?;
         }
         let said = |key| limits.contains_key(&key);
         if let Some(min) = rules.battery_min.filter(|min| *min > rules.battery_resume) {
-            match (said(Key::BatteryMin), said(Key::BatteryResume)) {
-                (true, true) => return Err(RulesError::Order { resume: Key::BatteryResume, max: Key::BatteryMin }),
+            match (said(LimitKey::BatteryMin), said(LimitKey::BatteryResume)) {
+                (true, true) => {
+                    return Err(RulesError::Order { resume: LimitKey::BatteryResume, max: LimitKey::BatteryMin });
+                }
                 (_, true) => rules.battery_min = Some(rules.battery_resume),
                 (_, false) => rules.battery_resume = min,
             }
         }
-        if let Some(max) = rules.temp_max.filter(|max| *max < rules.temp_resume || !said(Key::TempResume)) {
-            match (said(Key::TempMax), said(Key::TempResume)) {
-                (true, true) => return Err(RulesError::Order { resume: Key::TempResume, max: Key::TempMax }),
+        if let Some(max) = rules.temp_max.filter(|max| *max < rules.temp_resume || !said(LimitKey::TempResume)) {
+            match (said(LimitKey::TempMax), said(LimitKey::TempResume)) {
+                (true, true) => return Err(RulesError::Order { resume: LimitKey::TempResume, max: LimitKey::TempMax }),
                 (false, true) => rules.temp_max = Some(rules.temp_resume),
                 // The same distance as between the default values.
                 (true, false) => rules.temp_resume = max.saturating_sub(4).max(1),
@@ -199,7 +201,7 @@ impl Rules {
         Ok(rules)
     }
 
-    fn set(&mut self, key: Key, text: &str) -> Result<(), RulesError> {
+    fn set(&mut self, key: LimitKey, text: &str) -> Result<(), RulesError> {
         let error = || RulesError::Value { key, value: text.chars().take(VALUE_CHARS_SHOWN).collect() };
         let (off, text) = (is_off(text), text.to_lowercase());
         let number = |unit: &str, range: std::ops::RangeInclusive<u32>| {
@@ -209,40 +211,40 @@ impl Rules {
         let percent = |range| number("%", range).map(|percent| percent as u8);
         let degrees = || number("c", 1..=125).map(|degrees| degrees as u8);
         match key {
-            Key::BatteryMin => self.battery_min = if off { None } else { Some(percent(0..=100)?) },
-            Key::BatteryResume => self.battery_resume = percent(0..=100)?,
-            Key::ChargeOnly => self.charge_only = parse_switch(&text).map_err(|_| error())?,
-            Key::TempMax => {
+            LimitKey::BatteryMin => self.battery_min = if off { None } else { Some(percent(0..=100)?) },
+            LimitKey::BatteryResume => self.battery_resume = percent(0..=100)?,
+            LimitKey::ChargeOnly => self.charge_only = parse_switch(&text).map_err(|_| error())?,
+            LimitKey::TempMax => {
                 self.temp_max = if off { None } else { Some(degrees()?) };
                 self.temp_chosen = true;
             }
-            Key::TempResume => self.temp_resume = degrees()?,
-            Key::Windows => {
+            LimitKey::TempResume => self.temp_resume = degrees()?,
+            LimitKey::Windows => {
                 self.windows = if off || text == "always" { None } else { Some(text.parse().map_err(|()| error())?) };
             }
-            Key::CpuMax => self.cpu_max = if off { None } else { Some(percent(1..=99)?) },
-            Key::MemMax => self.mem_max = if off { None } else { Some(percent(1..=99)?) },
-            Key::MaxTasks => self.max_tasks = if off { None } else { Some(number("", 1..=TASKS_MAX)?) },
+            LimitKey::CpuMax => self.cpu_max = if off { None } else { Some(percent(1..=99)?) },
+            LimitKey::MemMax => self.mem_max = if off { None } else { Some(percent(1..=99)?) },
+            LimitKey::MaxTasks => self.max_tasks = if off { None } else { Some(number("", 1..=TASKS_MAX)?) },
         }
         Ok(())
     }
 
     /// The value of a limit as text, without its unit.
     #[must_use]
-    pub fn get(&self, key: Key) -> String {
+    pub fn get(&self, key: LimitKey) -> String {
         fn or_off<T: ToString>(value: Option<T>) -> String {
             value.map_or_else(|| "off".to_owned(), |value| value.to_string())
         }
         match key {
-            Key::BatteryMin => or_off(self.battery_min),
-            Key::BatteryResume => self.battery_resume.to_string(),
-            Key::ChargeOnly => if self.charge_only { "on" } else { "off" }.to_owned(),
-            Key::TempMax => or_off(self.temp_max),
-            Key::TempResume => self.temp_resume.to_string(),
-            Key::Windows => or_off(self.windows.as_ref()),
-            Key::CpuMax => or_off(self.cpu_max),
-            Key::MemMax => or_off(self.mem_max),
-            Key::MaxTasks => or_off(self.max_tasks),
+            LimitKey::BatteryMin => or_off(self.battery_min),
+            LimitKey::BatteryResume => self.battery_resume.to_string(),
+            LimitKey::ChargeOnly => if self.charge_only { "on" } else { "off" }.to_owned(),
+            LimitKey::TempMax => or_off(self.temp_max),
+            LimitKey::TempResume => self.temp_resume.to_string(),
+            LimitKey::Windows => or_off(self.windows.as_ref()),
+            LimitKey::CpuMax => or_off(self.cpu_max),
+            LimitKey::MemMax => or_off(self.mem_max),
+            LimitKey::MaxTasks => or_off(self.max_tasks),
         }
     }
 

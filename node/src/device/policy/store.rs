@@ -1,7 +1,7 @@
 //! Saves the settings that the owner changes while the node runs, for the next start.
 
-use super::order::Order;
-use super::rules::{Key, Limits};
+use super::order::OwnerOrder;
+use super::rules::{LimitKey, LimitStrings};
 use crate::base::parse_error::json_fault;
 use crate::device::identity::{read_private, write_private};
 use serde::{Deserialize, Serialize};
@@ -37,29 +37,29 @@ pub enum StoreError {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct File {
+struct PolicyFile {
     version: u32,
     limits: BTreeMap<String, String>,
-    order: Order,
+    order: OwnerOrder,
 }
 
 /// The saved settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct Saved {
-    pub(super) limits: Limits,
-    pub(super) order: Order,
+pub(super) struct SavedPolicy {
+    pub(super) limits: LimitStrings,
+    pub(super) order: OwnerOrder,
 }
 
 /// Reads the settings; empty at the first start.
-pub(super) fn read(data_dir: &Path) -> Result<Saved, StoreError> {
+pub(super) fn read(data_dir: &Path) -> Result<SavedPolicy, StoreError> {
     let path = data_dir.join(FILE);
     let bytes = match read_private(&path, FILE_BYTES_MAX) {
         Ok(Some(bytes)) => bytes,
-        Ok(None) => return Ok(Saved::default()),
+        Ok(None) => return Ok(SavedPolicy::default()),
         Err(source) => return Err(StoreError::Io { path, source }),
     };
     let malformed = |why: String| StoreError::Malformed { path: path.clone(), why };
-    let file: File = serde_json::from_slice(&bytes)
+    let file: PolicyFile = serde_json::from_slice(&bytes)
         .map_err(|error| malformed(json_fault(&error, &String::from_utf8_lossy(&bytes))))?;
     if file.version != VERSION {
         return Err(malformed(format!(
@@ -67,16 +67,16 @@ pub(super) fn read(data_dir: &Path) -> Result<Saved, StoreError> {
             file.version
         )));
     }
-    let limit = |(key, value): (String, String)| Ok((Key::from_word(&key)?, value));
-    let limits: Result<Limits, super::RulesError> = file.limits.into_iter().map(limit).collect();
-    Ok(Saved { limits: limits.map_err(|error| malformed(error.to_string()))?, order: file.order })
+    let limit = |(key, value): (String, String)| Ok((LimitKey::from_word(&key)?, value));
+    let limits: Result<LimitStrings, super::RulesError> = file.limits.into_iter().map(limit).collect();
+    Ok(SavedPolicy { limits: limits.map_err(|error| malformed(error.to_string()))?, order: file.order })
 }
 
 /// Writes the settings. After a crash the file has either the old or the new content.
-pub(super) fn write(data_dir: &Path, kept: &Saved) -> Result<(), StoreError> {
+pub(super) fn write(data_dir: &Path, kept: &SavedPolicy) -> Result<(), StoreError> {
     let limits = kept.limits.iter().map(|(key, value)| (key.word().to_owned(), value.clone())).collect();
-    let file = File { version: VERSION, limits, order: kept.order };
-    // Cannot fail, because there are only texts and numbers.
+    let file = PolicyFile { version: VERSION, limits, order: kept.order };
+    // Cannot fail, because there are only strings and numbers.
     let bytes = serde_json::to_vec_pretty(&file).unwrap_or_default();
     let path = data_dir.join(FILE);
     write_private(&path, &bytes).map_err(|source| StoreError::Io { path, source })
@@ -85,15 +85,17 @@ pub(super) fn write(data_dir: &Path, kept: &Saved) -> Result<(), StoreError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::device::policy::Pause;
+    use crate::device::policy::PauseOrder;
 
     #[test]
     fn saved_settings_are_read_again_and_invalid_files_are_refused() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(read(dir.path()).unwrap(), Saved::default());
-        let pause = Some(Pause { until_wall_ms: Some(5), left_ms: Some(3) });
-        let kept =
-            Saved { limits: [(Key::Windows, "22:00-07:00".to_owned())].into(), order: Order { pause, drain: true } };
+        assert_eq!(read(dir.path()).unwrap(), SavedPolicy::default());
+        let pause = Some(PauseOrder { until_wall_ms: Some(5), left_ms: Some(3) });
+        let kept = SavedPolicy {
+            limits: [(LimitKey::Windows, "22:00-07:00".to_owned())].into(),
+            order: OwnerOrder { pause, drain: true },
+        };
         write(dir.path(), &kept).unwrap();
         assert_eq!(read(dir.path()).unwrap(), kept);
         let path = dir.path().join(FILE);

@@ -1,19 +1,19 @@
 //! `temp.max`: above this temperature the device gives running tasks back, until it has cooled down to `temp.resume`.
 //!
-//! The limit is meant for the battery: 40 °C is a lot for a battery and little for a processor. If the battery reports
-//! no temperature, the processor's is used, but only if the owner has set a limit.
+//! The limit is meant for the battery: 40 °C is a lot for a battery and little for a CPU. If the battery reports
+//! no temperature, the CPU's is used, but only if the owner has set a limit.
 
-use super::moment::{Power, Readings};
-use rc_scheduler::{Mono, Span};
+use super::moment::{PowerSource, SensorReadings};
+use rc_scheduler::{MonoTime, TimeSpan};
 
 /// Nothing stays hot for longer without a sensor that says so: it is broken, or its battery was taken out.
-const UNKNOWN_MAX: Span = Span::from_secs(30 * 60);
+const UNKNOWN_MAX: TimeSpan = TimeSpan::from_secs(30 * 60);
 
 /// The rule's last decision.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct TemperatureRule {
     blocks: bool,
-    unknown_since: Option<Mono>,
+    unknown_since: Option<MonoTime>,
 }
 
 impl TemperatureRule {
@@ -23,18 +23,18 @@ impl TemperatureRule {
         max: u8,
         resume: u8,
         chosen: bool,
-        readings: &Readings,
-        now: Mono,
+        readings: &SensorReadings,
+        now: MonoTime,
     ) -> Option<String> {
         let battery = match readings.power {
-            Power::Battery(battery) => battery.temperature_milli_c.map(|milli| ("battery", milli)),
-            Power::Mains => None,
+            PowerSource::Battery(battery) => battery.temperature_milli_c.map(|milli| ("battery", milli)),
+            PowerSource::Mains => None,
         };
         let device = || readings.temperature_milli_c.filter(|_| chosen).map(|milli| ("device", milli));
         let until = format!("(max {max} °C), resumes at {resume} °C");
         let Some((what, milli_c)) = battery.or_else(device) else {
             let since = *self.unknown_since.get_or_insert(now);
-            let has_no_battery = matches!(readings.power, Power::Mains) && !chosen;
+            let has_no_battery = matches!(readings.power, PowerSource::Mains) && !chosen;
             self.blocks &= !has_no_battery && now < since + UNKNOWN_MAX;
             return self.blocks.then(|| format!("temperature unknown {until}"));
         };

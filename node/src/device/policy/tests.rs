@@ -1,28 +1,28 @@
 //! Table tests: each line has readings at a moment, and the expected decision.
 
 use super::*;
-use crate::device::capabilities::Battery;
-use rc_scheduler::{Blocked, Mono, Span};
+use crate::device::capabilities::BatteryState;
+use rc_scheduler::{Blocked, MonoTime, TimeSpan};
 use std::collections::BTreeMap;
 
 /// Tuesday 2026-03-10, 12:00 UTC.
 const NOON_MS: u64 = 1_773_144_000_000;
 
-fn moment(minutes: u64) -> Moment {
-    Moment { mono: Mono(1_000_000 + minutes * 60_000_000), wall_ms: NOON_MS + minutes * 60_000, ahead_s: 0 }
+fn moment(minutes: u64) -> PolicyTime {
+    PolicyTime { mono: MonoTime(1_000_000 + minutes * 60_000_000), wall_ms: NOON_MS + minutes * 60_000, ahead_s: 0 }
 }
 
-fn rules(limits: &[(&str, &str)]) -> Rules {
-    let limits = limits.iter().map(|(key, value)| (Key::from_word(key).unwrap(), (*value).to_owned()));
-    Rules::none().with(&limits.collect()).unwrap()
+fn rules(limits: &[(&str, &str)]) -> PolicyRules {
+    let limits = limits.iter().map(|(key, value)| (LimitKey::from_word(key).unwrap(), (*value).to_owned()));
+    PolicyRules::none().with(&limits.collect()).unwrap()
 }
 
 /// Battery readings as text: level, charger and state, as in `34 off -`, `80 on full`, `? ? -`; a single `-` means no
 /// battery.
-fn battery(text: &str) -> Readings {
+fn battery(text: &str) -> SensorReadings {
     let words: Vec<_> = text.split_whitespace().collect();
-    let [level, charger, does] = words[..] else { return Readings::default() };
-    let battery = Battery {
+    let [level, charger, does] = words[..] else { return SensorReadings::default() };
+    let battery = BatteryState {
         level_percent: level.parse().ok(),
         charging: match charger {
             "on" => Some(true),
@@ -32,12 +32,12 @@ fn battery(text: &str) -> Readings {
         full: (does == "full").then_some(true),
         temperature_milli_c: None,
     };
-    Readings { power: Power::Battery(battery), ..Readings::default() }
+    SensorReadings { power: PowerSource::Battery(battery), ..SensorReadings::default() }
 }
 
 /// Checks lines of `minute | readings | expected reasons`, where `-` means none.
-fn table(limits: &[(&str, &str)], lines: &str, read: impl Fn(&str) -> Readings) {
-    let mut policy = Policy::new(rules(limits), Order::default(), moment(0));
+fn table(limits: &[(&str, &str)], lines: &str, read: impl Fn(&str) -> SensorReadings) {
+    let mut policy = OwnerPolicy::new(rules(limits), OwnerOrder::default(), moment(0));
     for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let cells: Vec<_> = line.split('|').map(str::trim).collect();
         let now = moment(cells[0].parse().unwrap());
@@ -127,7 +127,7 @@ fn a_dead_battery_does_not_keep_a_device_on_mains_from_working() {
 
 #[test]
 fn a_falling_level_blocks_until_it_is_steady() {
-    let mut policy = Policy::new(rules(&[("battery.min", "40")]), Order::default(), moment(0));
+    let mut policy = OwnerPolicy::new(rules(&[("battery.min", "40")]), OwnerOrder::default(), moment(0));
     let mut at = |minute, text: &str, resume: &str| {
         policy.set_rules(rules(&[("battery.min", "40"), ("battery.resume", resume)]));
         policy.judge(&battery(text), moment(minute), true).reasons.pop().map(|reason| reason.text)
@@ -141,7 +141,7 @@ fn a_falling_level_blocks_until_it_is_steady() {
     policy.set_rules(rules(&[("battery.min", "20"), ("battery.resume", "50")]));
     assert_eq!(
         policy.judge(&battery("30 off -"), moment(34), true),
-        Verdict::default(),
+        PolicyVerdict::default(),
         "a lower limit applies at once"
     );
 }
@@ -165,16 +165,22 @@ fn charge_only_requires_proof_and_a_charger_that_is_strong_enough() {
         13 | 77 on full | -
         14 | -          | -";
     table(&[("charge_only", "on")], lines, battery);
-    let phone = Readings::of(&crate::device::capabilities::Capabilities {
+    let phone = SensorReadings::of(&crate::device::capabilities::DeviceCapabilities {
         platform: "android".to_owned(),
         ..Default::default()
     });
-    let mut policy = Policy::new(Rules::new(true), Order::default(), moment(0));
+    let mut policy = OwnerPolicy::new(PolicyRules::new(true), OwnerOrder::default(), moment(0));
     let said = policy.judge(&phone, moment(0), true);
     assert!(said.gives_up() && said.reasons[0].text.contains("cannot tell"), "{said:?}");
-    let desk =
-        Readings::of(&crate::device::capabilities::Capabilities { platform: "linux".to_owned(), ..Default::default() });
-    assert_eq!(policy.judge(&desk, moment(1), true), Verdict::default(), "without a battery the rule does not apply");
+    let desk = SensorReadings::of(&crate::device::capabilities::DeviceCapabilities {
+        platform: "linux".to_owned(),
+        ..Default::default()
+    });
+    assert_eq!(
+        policy.judge(&desk, moment(1), true),
+        PolicyVerdict::default(),
+        "without a battery the rule does not apply"
+    );
 }
 
 #[test]
@@ -182,8 +188,12 @@ fn a_hot_device_must_cool_down_first() {
     let read = |text: &str| {
         let (battery, device) = text.split_once(' ').unwrap();
         let milli = |text: &str| text.parse().ok().map(|degrees: f64| (degrees * 1000.0) as i32);
-        let battery = Battery { temperature_milli_c: milli(battery), ..Battery::default() };
-        Readings { power: Power::Battery(battery), temperature_milli_c: milli(device), ..Readings::default() }
+        let battery = BatteryState { temperature_milli_c: milli(battery), ..BatteryState::default() };
+        SensorReadings {
+            power: PowerSource::Battery(battery),
+            temperature_milli_c: milli(device),
+            ..SensorReadings::default()
+        }
     };
     let lines = "
          0 | 39.9 70 | -
@@ -207,12 +217,12 @@ fn a_hot_device_must_cool_down_first() {
         30 | ? ?    | temperature unknown (max 40 °C), resumes at 36 °C
         31 | ? ?    | -";
     table(&[("temp.max", "40")], lines, read);
-    let mut policy = Policy::new(Rules::new(false), Order::default(), moment(0));
-    assert_ne!(policy.judge(&read("45.0 ?"), moment(0), true), Verdict::default());
-    assert_eq!(policy.judge(&Readings::default(), moment(1), true), Verdict::default());
-    // The default limit is meant for batteries; a processor may be that warm.
-    let mut policy = Policy::new(Rules::new(false), Order::default(), moment(0));
-    assert_eq!(policy.judge(&read("? 60"), moment(0), true), Verdict::default());
+    let mut policy = OwnerPolicy::new(PolicyRules::new(false), OwnerOrder::default(), moment(0));
+    assert_ne!(policy.judge(&read("45.0 ?"), moment(0), true), PolicyVerdict::default());
+    assert_eq!(policy.judge(&SensorReadings::default(), moment(1), true), PolicyVerdict::default());
+    // The default limit is meant for batteries; a CPU may be that warm.
+    let mut policy = OwnerPolicy::new(PolicyRules::new(false), OwnerOrder::default(), moment(0));
+    assert_eq!(policy.judge(&read("? 60"), moment(0), true), PolicyVerdict::default());
 }
 
 #[test]
@@ -241,22 +251,22 @@ fn devices_work_only_within_their_hours() {
         ("fri-mon 10:00-20:00", 6 * 1440, None),
     ];
     for (text, minutes, expected) in cases {
-        let mut policy = Policy::new(rules(&[("windows", text)]), Order::default(), moment(0));
-        let verdict = policy.judge(&Readings::default(), moment(minutes), true);
+        let mut policy = OwnerPolicy::new(rules(&[("windows", text)]), OwnerOrder::default(), moment(0));
+        let verdict = policy.judge(&SensorReadings::default(), moment(minutes), true);
         let said = verdict.reasons.first().map(|reason| reason.text.as_str());
         assert_eq!(said, expected, "{text} after {minutes} minutes");
     }
-    let mut policy = Policy::new(rules(&[("windows", "13:00-14:00")]), Order::default(), moment(0));
-    let berlin = Moment { ahead_s: 3600, ..moment(0) };
-    assert_eq!(policy.judge(&Readings::default(), berlin, true), Verdict::default());
-    let unset = Moment { wall_ms: 1000, ..moment(0) };
-    let said = policy.judge(&Readings::default(), unset, true);
+    let mut policy = OwnerPolicy::new(rules(&[("windows", "13:00-14:00")]), OwnerOrder::default(), moment(0));
+    let berlin = PolicyTime { ahead_s: 3600, ..moment(0) };
+    assert_eq!(policy.judge(&SensorReadings::default(), berlin, true), PolicyVerdict::default());
+    let unset = PolicyTime { wall_ms: 1000, ..moment(0) };
+    let said = policy.judge(&SensorReadings::default(), unset, true);
     assert_eq!(said.reasons[0].text, "its clock is not set, so its working hours are unknown");
 }
 
 #[test]
 fn a_load_limit_needs_two_samples_and_lets_running_tasks_finish() {
-    let read = |text: &str| Readings { cpu_permille: text.parse().ok(), ..Readings::default() };
+    let read = |text: &str| SensorReadings { cpu_permille: text.parse().ok(), ..SensorReadings::default() };
     let busy = "processor use above 50 %, resumes at 40 %";
     let lines = format!(
         "
@@ -274,61 +284,61 @@ fn a_load_limit_needs_two_samples_and_lets_running_tasks_finish() {
         11 | ?   | -"
     );
     table(&[("cpu.max", "50%")], &lines, read);
-    let mut policy = Policy::new(rules(&[("mem.max", "80")]), Order::default(), moment(0));
-    let full = Readings { memory_permille: Some(990), ..Readings::default() };
-    assert_eq!(policy.judge(&full, moment(0), true), Verdict::default());
-    assert_eq!(policy.judge(&full, moment(0), false), Verdict::default(), "the same sample counts once");
+    let mut policy = OwnerPolicy::new(rules(&[("mem.max", "80")]), OwnerOrder::default(), moment(0));
+    let full = SensorReadings { memory_permille: Some(990), ..SensorReadings::default() };
+    assert_eq!(policy.judge(&full, moment(0), true), PolicyVerdict::default());
+    assert_eq!(policy.judge(&full, moment(0), false), PolicyVerdict::default(), "the same sample counts once");
     let said = policy.judge(&full, moment(1), true);
     assert!(!said.reasons.is_empty() && !said.gives_up(), "{said:?}");
 }
 
 #[test]
 fn a_pause_ends_in_time_or_when_resumed_and_survives_a_restart() {
-    let half_hour = Pause::new(Some(Span::from_secs(1800)), moment(0));
-    let mut policy = Policy::new(Rules::none(), Order::default(), moment(0));
+    let half_hour = PauseOrder::new(Some(TimeSpan::from_secs(1800)), moment(0));
+    let mut policy = OwnerPolicy::new(PolicyRules::none(), OwnerOrder::default(), moment(0));
     policy.pause(half_hour, moment(0));
-    let said = policy.judge(&Readings::default(), moment(1), false);
+    let said = policy.judge(&SensorReadings::default(), moment(1), false);
     let until_wall_ms = said.reasons[0].until_wall_ms;
-    let reason = Reason { by: Blocked::Paused, text: "until 12:30".to_owned(), gives_up: true, until_wall_ms };
-    assert_eq!(said, Verdict { reasons: vec![reason], again: Some(moment(30).mono) });
+    let reason = BlockReason { by: Blocked::Paused, text: "until 12:30".to_owned(), gives_up: true, until_wall_ms };
+    assert_eq!(said, PolicyVerdict { reasons: vec![reason], again: Some(moment(30).mono) });
     let kept = policy.order(moment(10));
     assert_eq!(kept.pause.unwrap().left_ms, Some(20 * 60_000));
-    assert_eq!(policy.judge(&Readings::default(), moment(30), false), Verdict::default());
+    assert_eq!(policy.judge(&SensorReadings::default(), moment(30), false), PolicyVerdict::default());
 
     // After a restart the pause ends at its time by the clock, but never lasts longer than what was left, even if the
     // clock is wrong.
     let start = |wall_ms, minutes: u64| {
-        let now = Moment { wall_ms, ..moment(0) };
-        let mut policy = Policy::new(Rules::none(), kept, now);
-        let later = Moment { mono: moment(minutes).mono, wall_ms: wall_ms + minutes * 60_000, ahead_s: 0 };
-        policy.judge(&Readings::default(), later, false).reasons.len()
+        let now = PolicyTime { wall_ms, ..moment(0) };
+        let mut policy = OwnerPolicy::new(PolicyRules::none(), kept, now);
+        let later = PolicyTime { mono: moment(minutes).mono, wall_ms: wall_ms + minutes * 60_000, ahead_s: 0 };
+        policy.judge(&SensorReadings::default(), later, false).reasons.len()
     };
     assert_eq!((start(NOON_MS + 25 * 60_000, 4), start(NOON_MS + 25 * 60_000, 5)), (1, 0));
     assert_eq!((start(1000, 19), start(1000, 20)), (1, 0), "the clock was reset");
     assert_eq!(start(NOON_MS + 24 * 3_600_000, 0), 0);
 
-    policy.pause(Pause::new(None, moment(0)), moment(0));
-    let said = policy.judge(&Readings::default(), moment(10_000), false);
+    policy.pause(PauseOrder::new(None, moment(0)), moment(0));
+    let said = policy.judge(&SensorReadings::default(), moment(10_000), false);
     assert_eq!((said.reasons[0].text.as_str(), said.again), ("", None));
     assert!(policy.resume() && !policy.resume());
     assert!(policy.drain(true) && !policy.drain(true));
-    let said = policy.judge(&Readings::default(), moment(0), false);
+    let said = policy.judge(&SensorReadings::default(), moment(0), false);
     assert_eq!(
         said.reasons,
-        [Reason { by: Blocked::Draining, text: String::new(), gives_up: false, until_wall_ms: None }]
+        [BlockReason { by: Blocked::Draining, text: String::new(), gives_up: false, until_wall_ms: None }]
     );
     assert!(policy.order(moment(0)).drain);
 }
 
 #[test]
 fn limits_are_read_shown_and_checked() {
-    let set = |pairs: &[(&str, &str)]| -> Result<Rules, RulesError> {
+    let set = |pairs: &[(&str, &str)]| -> Result<PolicyRules, RulesError> {
         let limits: Result<BTreeMap<_, _>, _> =
-            pairs.iter().map(|(key, value)| Ok((Key::from_word(key)?, (*value).to_owned()))).collect();
-        Rules::new(false).with(&limits?)
+            pairs.iter().map(|(key, value)| Ok((LimitKey::from_word(key)?, (*value).to_owned()))).collect();
+        PolicyRules::new(false).with(&limits?)
     };
-    let shown = |rules: &Rules| Key::ALL.iter().map(|key| rules.get(*key)).collect::<Vec<_>>().join(" | ");
-    assert_eq!(shown(&Rules::new(true)), "40 | 60 | on | 40 | 36 | off | off | off | off");
+    let shown = |rules: &PolicyRules| LimitKey::ALL.iter().map(|key| rules.get(*key)).collect::<Vec<_>>().join(" | ");
+    assert_eq!(shown(&PolicyRules::new(true)), "40 | 60 | on | 40 | 36 | off | off | off | off");
     let all = [
         ("battery.min", "30 %"),
         ("charge_only", "ON"),
@@ -341,9 +351,9 @@ fn limits_are_read_shown_and_checked() {
     assert_eq!(shown(&set_all), "30 | 60 | on | 45 | 41 | sat-sun 08:00-09:00, 22:00-24:00 | 50 | off | 3");
     assert_eq!(shown(&set(&[("battery.min", "off")]).unwrap()), "off | 60 | off | 40 | 36 | off | off | off | off");
     // If only one of a pair is given, the other one is adjusted.
-    assert_eq!(set(&[("battery.min", "70")]).unwrap().get(Key::BatteryResume), "70");
-    assert_eq!(set(&[("battery.resume", "30")]).unwrap().get(Key::BatteryMin), "30");
-    assert_eq!(set(&[("temp.resume", "50")]).unwrap().get(Key::TempMax), "50");
+    assert_eq!(set(&[("battery.min", "70")]).unwrap().get(LimitKey::BatteryResume), "70");
+    assert_eq!(set(&[("battery.resume", "30")]).unwrap().get(LimitKey::BatteryMin), "30");
+    assert_eq!(set(&[("temp.resume", "50")]).unwrap().get(LimitKey::TempMax), "50");
     assert!(matches!(set(&[("battery.min", "70"), ("battery.resume", "60")]), Err(RulesError::Order { .. })));
     assert!(matches!(set(&[("temp.max", "40"), ("temp.resume", "41")]), Err(RulesError::Order { .. })));
     let bad = [

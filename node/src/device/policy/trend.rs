@@ -1,21 +1,21 @@
 //! Tracks whether the battery level is falling, because the level alone does not show whether the charger is strong
 //! enough.
 
-use rc_scheduler::{Mono, Span};
+use rc_scheduler::{MonoTime, TimeSpan};
 
 /// A level that has not changed for this long is no longer falling.
-const STEADY: Span = Span::from_secs(30 * 60);
+const STEADY: TimeSpan = TimeSpan::from_secs(30 * 60);
 
 /// The last level and its direction.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Trend {
-    last: Option<(u8, Mono)>,
+pub(super) struct BatteryTrend {
+    last: Option<(u8, MonoTime)>,
     falling: bool,
 }
 
-impl Trend {
+impl BatteryTrend {
     /// Records a level in percent. An unknown level changes nothing.
-    pub(super) fn note(&mut self, level: Option<u8>, now: Mono) {
+    pub(super) fn note(&mut self, level: Option<u8>, now: MonoTime) {
         let Some(level) = level else { return };
         match self.last {
             Some((before, since)) if before == level => {
@@ -31,7 +31,7 @@ impl Trend {
     }
 
     /// Returns whether the level has not changed for half an hour.
-    pub(super) fn is_steady(&self, now: Mono) -> bool {
+    pub(super) fn is_steady(&self, now: MonoTime) -> bool {
         self.last.is_some_and(|(_, since)| now.since(since) >= STEADY)
     }
 

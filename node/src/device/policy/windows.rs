@@ -1,6 +1,6 @@
 //! `windows`: the hours in which the device works, in local time: `22:00-07:00, sat-sun 00:00-24:00`.
 
-use crate::base::clock::Local;
+use crate::base::clock::LocalTime;
 use crate::base::time_of_day::{DAY_MINUTES as DAY, DAYS, clock, parse_days, parse_hours, with_plain_dashes};
 use std::fmt;
 use std::str::FromStr;
@@ -10,7 +10,7 @@ const WINDOWS_MAX: usize = 16;
 
 /// Starts at a minute of certain days and ends at another minute, after midnight if that one is not later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Window {
+struct TimeWindow {
     /// The first and the last day on which it starts; 0 is Monday.
     days: (u8, u8),
     from: u16,
@@ -19,15 +19,15 @@ struct Window {
 
 /// The working hours; at least one window.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Windows(Vec<Window>);
+pub struct WorkingHours(Vec<TimeWindow>);
 
-impl Window {
+impl TimeWindow {
     const fn begins_on(&self, weekday: u8) -> bool {
         let (first, last) = self.days;
         if first <= last { first <= weekday && weekday <= last } else { weekday >= first || weekday <= last }
     }
 
-    const fn contains(&self, now: Local) -> bool {
+    const fn contains(&self, now: LocalTime) -> bool {
         let yesterday = (now.weekday() + 6) % 7;
         if self.from < self.to {
             self.begins_on(now.weekday()) && self.from <= now.minute && now.minute < self.to
@@ -38,9 +38,9 @@ impl Window {
     }
 }
 
-impl Windows {
+impl WorkingHours {
     /// Returns why the device may not work, with the minutes until the next window opens, or `None`.
-    pub(super) fn judge(&self, now: Option<Local>) -> Option<(String, Option<u16>)> {
+    pub(super) fn judge(&self, now: Option<LocalTime>) -> Option<(String, Option<u16>)> {
         let Some(now) = now else {
             return Some(("its clock is not set, so its working hours are unknown".to_owned(), None));
         };
@@ -62,7 +62,7 @@ impl Windows {
     }
 }
 
-impl fmt::Display for Windows {
+impl fmt::Display for WorkingHours {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (place, window) in self.0.iter().enumerate() {
             let comma = if place == 0 { "" } else { ", " };
@@ -78,7 +78,7 @@ impl fmt::Display for Windows {
     }
 }
 
-impl FromStr for Windows {
+impl FromStr for WorkingHours {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -86,7 +86,7 @@ impl FromStr for Windows {
     }
 }
 
-impl Windows {
+impl WorkingHours {
     /// Parses windows with commas between them. Days without hours share those of the next days, and are whole days at
     /// the end. The error names the cause.
     pub(super) fn read(text: &str) -> Result<Self, String> {
@@ -111,10 +111,10 @@ impl Windows {
                 if from == to || from == DAY {
                     return Err(format!("{hours} has no length, or starts at 24:00"));
                 }
-                windows.extend(days.drain(..).map(|days| Window { days, from, to }));
+                windows.extend(days.drain(..).map(|days| TimeWindow { days, from, to }));
             }
         }
-        windows.extend(days.into_iter().map(|days| Window { days, from: 0, to: DAY }));
+        windows.extend(days.into_iter().map(|days| TimeWindow { days, from: 0, to: DAY }));
         match windows.len() {
             0 => Err("it is empty".to_owned()),
             1..=WINDOWS_MAX => Ok(Self(windows)),
@@ -125,7 +125,7 @@ impl Windows {
 
 #[cfg(test)]
 mod tests {
-    use super::Windows;
+    use super::WorkingHours;
 
     #[test]
     fn hours_are_read_as_people_type_them() {
@@ -142,7 +142,7 @@ mod tests {
         for (typed, stored) in
             nights.into_iter().chain(weekends.map(|typed| (typed, "sat-sun 00:00-24:00"))).chain(others)
         {
-            assert_eq!(Windows::read(typed).map(|read| read.to_string()).as_deref(), Ok(stored), "{typed}");
+            assert_eq!(WorkingHours::read(typed).map(|read| read.to_string()).as_deref(), Ok(stored), "{typed}");
         }
         for (typed, why) in [
             ("9-5", "after noon"),
@@ -152,7 +152,7 @@ mod tests {
             ("22:00-25:00", "\"25:00\" is not a time"),
             ("22:00", "a start and an end"),
         ] {
-            assert!(Windows::read(typed).is_err_and(|said| said.contains(why)), "{typed}");
+            assert!(WorkingHours::read(typed).is_err_and(|said| said.contains(why)), "{typed}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The stored form of schedules and of their logs. Devices of other versions read and write it, too.
 
-use crate::plan::request::number::Invalid;
+use crate::plan::request::number::InvalidRequest;
 use crate::plan::schedule::DueTimes;
 use rc_scheduler::schedule::{Missed, Overlap};
 use serde::{Deserialize, Serialize};
@@ -31,7 +31,7 @@ pub(crate) struct ScheduleSpec {
 
 impl ScheduleSpec {
     /// The due times.
-    pub(crate) fn due_times(&self) -> Result<DueTimes, Invalid> {
+    pub(crate) fn due_times(&self) -> Result<DueTimes, InvalidRequest> {
         DueTimes::read(&self.when, &self.zone, self.begun_ms)
     }
 

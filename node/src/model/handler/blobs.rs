@@ -1,7 +1,7 @@
 //! Lets handlers read blobs and store output that is too long for a result.
 
 use super::context::TaskContext;
-use crate::data::blobs::{BlobError, Blobs};
+use crate::data::blobs::{BlobError, BlobService};
 use crate::model::task_error::{ErrorClass, TaskError};
 use async_trait::async_trait;
 use rc_scheduler::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef};
@@ -22,7 +22,7 @@ pub trait BlobAccess: Send + Sync {
 }
 
 #[async_trait]
-impl BlobAccess for Blobs {
+impl BlobAccess for BlobService {
     async fn file(&self, hash: BlobHash) -> Result<PathBuf, BlobError> {
         Self::file(self, hash).await
     }

@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use super::blobs::BlobAccess;
-use super::suspension::Suspension;
+use super::suspension::SuspensionState;
 use crate::model::task_limits::TaskLimits;
 
 /// Longest output stream of a command that is stored as a whole, bytes. Results hold only the beginning.
@@ -22,7 +22,7 @@ pub(crate) const STREAM_BYTES_MAX: u64 = 8 << 20;
 /// An output stream of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Stream {
+pub enum OutputStream {
     /// Standard output.
     Stdout,
     /// Standard error.
@@ -49,7 +49,7 @@ pub trait TaskSink: Send + Sync {
     /// The handler reports its progress.
     fn progress(&self, percent: u8, text: &str);
     /// The task wrote something.
-    fn output(&self, stream: Stream, chunk: &[u8]);
+    fn output(&self, stream: OutputStream, chunk: &[u8]);
     /// Resources used so far, as last measured.
     fn usage(&self, _usage: ResourceUsage) {}
     /// Whether the readers of the output keep up. If not, a task that can pause its output briefly should.
@@ -60,14 +60,14 @@ pub trait TaskSink: Send + Sync {
 
 /// The kept part of one output stream.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Captured {
+pub struct CapturedOutput {
     /// The first bytes, up to the cap.
     pub bytes: Vec<u8>,
     /// Whether output beyond the cap was dropped.
     pub truncated: bool,
 }
 
-impl Captured {
+impl CapturedOutput {
     /// The output as text: invalid UTF-8 becomes U+FFFD, and a character that the cap cut in half is left out.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(self.whole()).into_owned()
@@ -102,12 +102,12 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-struct Shared {
+struct TaskContextInner {
     info: TaskInfo,
     limits: TaskLimits,
     cancel: CancellationToken,
     sink: Option<Arc<dyn TaskSink>>,
-    output: Mutex<(Captured, Captured)>,
+    output: Mutex<(CapturedOutput, CapturedOutput)>,
     blobs: Option<Arc<dyn BlobAccess>>,
     made: Mutex<Vec<BlobRef>>,
     device_fault: Mutex<Option<DeviceFault>>,
@@ -118,13 +118,13 @@ struct Shared {
     memory_bytes: AtomicU64,
     /// The grace time of the current stop; before a stop, the one from `limits`.
     stop_grace_ms: AtomicU64,
-    suspension: Arc<Suspension>,
+    suspension: Arc<SuspensionState>,
 }
 
 /// The running attempt, as its handler sees it. Clones refer to the same attempt.
 #[derive(Clone)]
 pub struct TaskContext {
-    shared: Arc<Shared>,
+    shared: Arc<TaskContextInner>,
 }
 
 impl TaskContext {
@@ -133,7 +133,7 @@ impl TaskContext {
         let unknown = || AtomicU64::new(UNKNOWN);
         let stop_grace_ms = AtomicU64::new(millis(limits.stop_grace));
         let (output, cpu_micros, memory_bytes) = (Mutex::default(), unknown(), unknown());
-        let shared = Shared {
+        let shared = TaskContextInner {
             info,
             limits,
             cancel,
@@ -195,7 +195,7 @@ impl TaskContext {
     }
 
     /// Suspends the attempt, if its handler can.
-    pub(crate) fn suspension(&self) -> &Suspension {
+    pub(crate) fn suspension(&self) -> &SuspensionState {
         &self.shared.suspension
     }
 
@@ -285,23 +285,23 @@ impl TaskContext {
     /// Marks output of which a worker kept as much as this context does, and says so to those who read it live.
     #[cfg(unix)]
     #[cfg(any(feature = "python", feature = "wasm"))]
-    pub(crate) fn output_cut(&self, stream: Stream) {
+    pub(crate) fn output_cut(&self, stream: OutputStream) {
         // One more byte than is kept.
         self.output(stream, b"\n");
         let notice =
             format!("rc-node: the task printed more than {} bytes; the rest is lost\n", self.limits().output_bytes_max);
-        self.output(Stream::Stderr, notice.as_bytes());
+        self.output(OutputStream::Stderr, notice.as_bytes());
     }
 
     /// Adds to the task's output.
-    pub fn output(&self, stream: Stream, chunk: &[u8]) {
+    pub fn output(&self, stream: OutputStream, chunk: &[u8]) {
         if chunk.is_empty() {
             return;
         }
         let mut output = self.lock_output();
         let kept = match stream {
-            Stream::Stdout => &mut output.0,
-            Stream::Stderr => &mut output.1,
+            OutputStream::Stdout => &mut output.0,
+            OutputStream::Stderr => &mut output.1,
         };
         kept.push(chunk, self.shared.limits.output_bytes_max);
         drop(output);
@@ -316,7 +316,7 @@ impl TaskContext {
         self.shared.sink.as_ref().is_none_or(|sink| sink.has_room())
     }
 
-    /// Reports usage while the task runs. The final figures come from [`add_usage`](Self::add_usage).
+    /// Reports usage while the task runs. The final metrics come from [`add_usage`](Self::add_usage).
     pub fn seen_usage(&self, usage: ResourceUsage) {
         if let Some(sink) = &self.shared.sink {
             sink.usage(usage);
@@ -346,7 +346,7 @@ impl TaskContext {
     }
 
     /// The output kept so far, stdout and stderr.
-    pub fn captured(&self) -> (Captured, Captured) {
+    pub fn captured(&self) -> (CapturedOutput, CapturedOutput) {
         self.lock_output().clone()
     }
 
@@ -371,7 +371,7 @@ impl TaskContext {
     }
 
     /// A panic elsewhere cannot leave the bytes half-written, so a poisoned lock is still usable.
-    fn lock_output(&self) -> MutexGuard<'_, (Captured, Captured)> {
+    fn lock_output(&self) -> MutexGuard<'_, (CapturedOutput, CapturedOutput)> {
         self.shared.output.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -384,9 +384,9 @@ mod tests {
     fn output_is_capped_and_never_cut_inside_a_character() {
         let limits = TaskLimits { output_bytes_max: 4, ..TaskLimits::default() };
         let ctx = TaskContext::new(TaskInfo::default(), limits, CancellationToken::new(), None);
-        ctx.output(Stream::Stdout, "abc".as_bytes());
-        ctx.output(Stream::Stdout, "ü".as_bytes());
-        ctx.output(Stream::Stderr, b"\xffab");
+        ctx.output(OutputStream::Stdout, "abc".as_bytes());
+        ctx.output(OutputStream::Stdout, "ü".as_bytes());
+        ctx.output(OutputStream::Stderr, b"\xffab");
         let (stdout, stderr) = ctx.captured();
         assert_eq!((stdout.text().as_str(), stdout.truncated), ("abc", true));
         assert_eq!((stderr.text().as_str(), stderr.truncated), ("\u{fffd}ab", false));

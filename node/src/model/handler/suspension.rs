@@ -7,12 +7,12 @@ use tokio::sync::watch;
 
 /// The wish of the executor, and whether the handler can follow it.
 #[derive(Debug, Default)]
-pub(crate) struct Suspension {
+pub(crate) struct SuspensionState {
     wanted: watch::Sender<bool>,
     able: AtomicBool,
 }
 
-impl Suspension {
+impl SuspensionState {
     /// Asks the handler to suspend the attempt or to let it go on. Returns `false` if it cannot.
     pub(crate) fn ask(&self, suspended: bool) -> bool {
         self.wanted.send_replace(suspended);

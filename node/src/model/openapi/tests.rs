@@ -1,7 +1,7 @@
 //! Makes the document from the routes and their types, and adds what the types do not say.
 
 use super::DOCUMENT;
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::model::endpoint::RouteClass;
 use crate::model::routes::{self, UnreportedTask};
 use schemars::generate::{SchemaGenerator, SchemaSettings};
@@ -260,9 +260,9 @@ fn document() -> Value {
     paths["/readyz"]["get"]["responses"]["503"] =
         json!({"description": "It does not", "content": {JSON: {"schema": {}}}});
 
-    let problem = answers.subschema_for::<Problem>().to_value();
+    let problem = answers.subschema_for::<ApiProblem>().to_value();
     let mut schemas = answers.take_definitions(true);
-    schemas["Problem"]["properties"]["code"]["enum"] = Code::ALL.iter().map(|code| code.word()).collect();
+    schemas["Problem"]["properties"]["code"]["enum"] = ErrorCode::ALL.iter().map(|code| code.word()).collect();
     for (name, mut schema) in requests.take_definitions(true) {
         accept_null(&mut schema);
         assert!(schemas.insert(name.clone(), schema).is_none(), "a request and an answer are both named {name}");

@@ -1,7 +1,7 @@
-//! The ways in which an attempt ends without a result or an error. Reports, events and logs hold them as fixed texts,
+//! The ways in which an attempt ends without a result or an error. Reports, events and logs hold them as fixed strings,
 //! which are written and read through this table alone.
 
-use rc_scheduler::{Grounds, Released};
+use rc_scheduler::{RefusalGrounds, ReleaseReason};
 use serde::{Deserialize, Serialize};
 
 macro_rules! attempt_ends {
@@ -54,18 +54,18 @@ impl AttemptEnd {
     }
 }
 
-impl From<Released> for AttemptEnd {
-    fn from(why: Released) -> Self {
+impl From<ReleaseReason> for AttemptEnd {
+    fn from(why: ReleaseReason) -> Self {
         match why {
-            Released::Superseded => Self::Superseded,
-            Released::Stale => Self::Stale,
-            Released::Refused { grounds: Grounds::Busy, .. } => Self::Busy,
-            Released::Refused { grounds: Grounds::TaskType, .. } => Self::TaskType,
-            Released::Refused { grounds: Grounds::Permissions, .. } => Self::Permissions,
-            Released::Refused { grounds: Grounds::Sandbox, .. } => Self::Sandbox,
-            Released::Isolated => Self::Isolated,
-            Released::Drained => Self::Preempted,
-            Released::Died => Self::Crashed,
+            ReleaseReason::Superseded => Self::Superseded,
+            ReleaseReason::Stale => Self::Stale,
+            ReleaseReason::Refused { grounds: RefusalGrounds::Busy, .. } => Self::Busy,
+            ReleaseReason::Refused { grounds: RefusalGrounds::TaskType, .. } => Self::TaskType,
+            ReleaseReason::Refused { grounds: RefusalGrounds::Permissions, .. } => Self::Permissions,
+            ReleaseReason::Refused { grounds: RefusalGrounds::Sandbox, .. } => Self::Sandbox,
+            ReleaseReason::Isolated => Self::Isolated,
+            ReleaseReason::Drained => Self::Preempted,
+            ReleaseReason::Died => Self::Crashed,
         }
     }
 }

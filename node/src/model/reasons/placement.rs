@@ -1,12 +1,14 @@
 //! Builds reasons from the scheduler's verdicts about devices and attempts.
 
 use super::{AttemptEnd, CodedReason, ReasonKind};
-use rc_scheduler::{Blocked, Capacity, DeviceWait, Remedy, Row, Shortfall, Unmet, WhyNot, nearest_row};
+use rc_scheduler::{
+    Blocked, Capacity, DeviceWait, ExplanationRow, PlacementRemedy, Shortfall, UnmetRequirement, WhyNot, nearest_row,
+};
 
 impl CodedReason {
     /// The device that comes closest to being suitable, with all that rules it out; `None` if a device is suitable.
     #[must_use]
-    pub fn closest_device(rows: &[Row]) -> Option<Self> {
+    pub fn closest_device(rows: &[ExplanationRow]) -> Option<Self> {
         let row = nearest_row(rows)?;
         let device = if row.name.is_empty() { row.device.to_string() } else { row.name.clone() };
         Some(ReasonKind::ClosestDevice { device, unmet: row.unmet.iter().map(Self::from).collect() }.into())
@@ -27,25 +29,29 @@ impl CodedReason {
 
     /// The changes that would let a task run on a device, except for the passing of time.
     #[must_use]
-    pub fn remedies(row: &Row) -> Vec<Self> {
+    pub fn remedies(row: &ExplanationRow) -> Vec<Self> {
         let (mut waits, mut allow, mut others) = (Vec::new(), Vec::new(), Vec::new());
         for (unmet, remedy) in row.unmet.iter().zip(&row.remedies) {
             match (remedy, unmet) {
-                (Remedy::At(_) | Remedy::Never, _) => {}
-                (Remedy::When(_), _) => waits.push(awaited(unmet)),
-                (Remedy::Ask(flag), _) => others.push(match remedy.dropped_flag() {
+                (PlacementRemedy::At(_) | PlacementRemedy::Never, _) => {}
+                (PlacementRemedy::When(_), _) => waits.push(awaited(unmet)),
+                (PlacementRemedy::Ask(flag), _) => others.push(match remedy.dropped_flag() {
                     Some(flag) => ReasonKind::WithoutFlag { flag: flag.to_owned() },
                     None => ReasonKind::WithFlag { flag: flag.clone() },
                 }),
-                (Remedy::Owner(_), Unmet::TaskType { needed, why: None }) => {
+                (PlacementRemedy::Owner(_), UnmetRequirement::TaskType { needed, why: None }) => {
                     others.push(ReasonKind::OnceConfigured { task_type: needed.clone() });
                 }
-                (Remedy::Owner(_), Unmet::TaskType { needed, .. }) => allow.push(needed.clone()),
-                (Remedy::Owner(_), Unmet::Permissions { missing }) => allow.extend_from_slice(missing),
-                (Remedy::Owner(_), Unmet::Bandwidth { needed_kbps, .. }) => {
+                (PlacementRemedy::Owner(_), UnmetRequirement::TaskType { needed, .. }) => allow.push(needed.clone()),
+                (PlacementRemedy::Owner(_), UnmetRequirement::Permissions { missing }) => {
+                    allow.extend_from_slice(missing)
+                }
+                (PlacementRemedy::Owner(_), UnmetRequirement::Bandwidth { needed_kbps, .. }) => {
                     others.push(ReasonKind::OnceBandwidthSet { mbps: needed_kbps.div_ceil(1_000) });
                 }
-                (Remedy::Owner(command), _) => others.push(ReasonKind::AfterCommand { command: command.clone() }),
+                (PlacementRemedy::Owner(command), _) => {
+                    others.push(ReasonKind::AfterCommand { command: command.clone() })
+                }
             }
         }
         if row.active_tasks >= row.max_concurrent_tasks {
@@ -58,14 +64,14 @@ impl CodedReason {
 }
 
 /// The event that ends an obstacle which passes by itself.
-const fn awaited(unmet: &Unmet) -> ReasonKind {
+const fn awaited(unmet: &UnmetRequirement) -> ReasonKind {
     match unmet {
-        Unmet::Unreachable => ReasonKind::WhenOnline,
-        Unmet::QueueFull { .. } => ReasonKind::WhenQueueHasRoom,
-        Unmet::Blocked { by: Blocked::Draining, .. } => ReasonKind::WhenRestarted,
-        Unmet::Blocked { by: Blocked::Policy, .. } => ReasonKind::WhenPolicyAllows,
-        Unmet::Blocked { by: Blocked::Storage, .. } => ReasonKind::WhenDiskIsHealthy,
-        Unmet::Blocked { by: Blocked::Busy, .. } => ReasonKind::WhenLessBusy,
+        UnmetRequirement::Unreachable => ReasonKind::WhenOnline,
+        UnmetRequirement::QueueFull { .. } => ReasonKind::WhenQueueHasRoom,
+        UnmetRequirement::Blocked { by: Blocked::Draining, .. } => ReasonKind::WhenRestarted,
+        UnmetRequirement::Blocked { by: Blocked::Policy, .. } => ReasonKind::WhenPolicyAllows,
+        UnmetRequirement::Blocked { by: Blocked::Storage, .. } => ReasonKind::WhenDiskIsHealthy,
+        UnmetRequirement::Blocked { by: Blocked::Busy, .. } => ReasonKind::WhenLessBusy,
         _ => ReasonKind::WhenStateChanges,
     }
 }
@@ -85,28 +91,28 @@ fn feature(field: &str, actual: Option<bool>) -> ReasonKind {
     if actual.is_some() { ReasonKind::LacksFeature { field } } else { ReasonKind::ValueUnknown { field } }
 }
 
-impl From<&Unmet> for CodedReason {
-    fn from(unmet: &Unmet) -> Self {
+impl From<&UnmetRequirement> for CodedReason {
+    fn from(unmet: &UnmetRequirement) -> Self {
         Self::from(match unmet.clone() {
-            Unmet::Unreachable => ReasonKind::Offline,
-            Unmet::Refused => ReasonKind::GaveTaskBack,
-            Unmet::MayNotRun => ReasonKind::SubmitOnly,
-            Unmet::Blocked { by, why } => blocked(by, why),
-            Unmet::QueueFull { limit, queued } => ReasonKind::QueueFull { queued, limit },
-            Unmet::TaskType { needed: task_type, why } => match why {
+            UnmetRequirement::Unreachable => ReasonKind::Offline,
+            UnmetRequirement::Refused => ReasonKind::GaveTaskBack,
+            UnmetRequirement::MayNotRun => ReasonKind::SubmitOnly,
+            UnmetRequirement::Blocked { by, why } => blocked(by, why),
+            UnmetRequirement::QueueFull { limit, queued } => ReasonKind::QueueFull { queued, limit },
+            UnmetRequirement::TaskType { needed: task_type, why } => match why {
                 None => ReasonKind::TypeUnknown { task_type },
                 Some(WhyNot::NotAllowed) => ReasonKind::TypeNotAllowed { task_type },
                 Some(WhyNot::NotBuilt) => ReasonKind::TypeNotBuilt { task_type },
                 Some(WhyNot::NotHere) => ReasonKind::TypeNotPossible { task_type },
             },
-            Unmet::Permissions { missing } => ReasonKind::LacksPermissions { permissions: missing },
-            Unmet::Sandbox { missing, .. } => ReasonKind::LacksSandbox { limits: missing },
-            Unmet::ExcludeDevices => ReasonKind::Excluded,
-            Unmet::OnlyDevices => ReasonKind::NotIncluded,
-            Unmet::RequiredTags { missing } => ReasonKind::LacksTags { tags: missing },
-            Unmet::RequiresSensors { missing, known: true } => ReasonKind::LacksSensors { sensors: missing },
-            Unmet::RequiresGpu { actual } => feature("requires_gpu", actual),
-            Unmet::RequiresInternet { actual } => feature("requires_internet", actual),
+            UnmetRequirement::Permissions { missing } => ReasonKind::LacksPermissions { permissions: missing },
+            UnmetRequirement::Sandbox { missing, .. } => ReasonKind::LacksSandbox { limits: missing },
+            UnmetRequirement::ExcludeDevices => ReasonKind::Excluded,
+            UnmetRequirement::OnlyDevices => ReasonKind::NotIncluded,
+            UnmetRequirement::RequiredTags { missing } => ReasonKind::LacksTags { tags: missing },
+            UnmetRequirement::RequiresSensors { missing, known: true } => ReasonKind::LacksSensors { sensors: missing },
+            UnmetRequirement::RequiresGpu { actual } => feature("requires_gpu", actual),
+            UnmetRequirement::RequiresInternet { actual } => feature("requires_internet", actual),
             _ => match unmet.shortfall() {
                 Some(Shortfall { field, needed, actual: Some(actual), .. }) => {
                     ReasonKind::ValueUnsuitable { field: field.to_owned(), needed, actual }

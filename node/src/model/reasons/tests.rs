@@ -1,7 +1,10 @@
 //! Tests the words of reasons, their JSON, and their list in the manual.
 
 use super::{AttemptEnd, CodedReason, ReasonKind};
-use rc_scheduler::{Blocked, Candidate, DeviceRecord, ErrorClass, Role, Row, TaskId, TaskSpec, Unmet, WhyNot, explain};
+use rc_scheduler::{
+    Blocked, DeviceRecord, ErrorClass, ExplanationRow, PlacementCandidate, Role, TaskId, TaskSpec, UnmetRequirement,
+    WhyNot, explain,
+};
 use serde_json::json;
 
 fn names(names: &[&str]) -> Vec<String> {
@@ -9,38 +12,45 @@ fn names(names: &[&str]) -> Vec<String> {
 }
 
 /// The row of a device named `pi` that has a free slot.
-fn row(unmet: Vec<Unmet>) -> Row {
+fn row(unmet: Vec<UnmetRequirement>) -> ExplanationRow {
     let mut record = DeviceRecord::default();
     record.capacity.name = "pi".to_owned();
     record.capacity.max_concurrent_tasks = 1;
-    let row = explain(TaskId::default(), &TaskSpec::default(), [Candidate::new(&record)], &[].into()).remove(0);
-    Row { remedies: unmet.iter().map(|unmet| unmet.remedy(&record)).collect(), unmet, ..row }
+    let row =
+        explain(TaskId::default(), &TaskSpec::default(), [PlacementCandidate::new(&record)], &[].into()).remove(0);
+    ExplanationRow { remedies: unmet.iter().map(|unmet| unmet.remedy(&record)).collect(), unmet, ..row }
 }
 
 #[test]
 fn verdicts_have_plain_words() {
-    let blocked = |by, why: &str| Unmet::Blocked { by, why: why.to_owned() };
+    let blocked = |by, why: &str| UnmetRequirement::Blocked { by, why: why.to_owned() };
     let table = [
-        (Unmet::RequiredTags { missing: names(&["fast"]) }, "lacks the tag \"fast\""),
-        (Unmet::RequiredTags { missing: names(&["a\u{1b}", "b"]) }, "lacks the tags \"a\\u{1b}\", \"b\""),
-        (Unmet::OnlyDevices, "excluded by --only-devices"),
-        (Unmet::ExcludeDevices, "excluded by --exclude-devices"),
-        (Unmet::RequiresGpu { actual: None }, "GPU unknown"),
-        (Unmet::RequiresInternet { actual: Some(false) }, "has no Internet access"),
-        (Unmet::RequiresSensors { missing: names(&["gps"]), known: true }, "lacks the sensor gps"),
+        (UnmetRequirement::RequiredTags { missing: names(&["fast"]) }, "lacks the tag \"fast\""),
+        (UnmetRequirement::RequiredTags { missing: names(&["a\u{1b}", "b"]) }, "lacks the tags \"a\\u{1b}\", \"b\""),
+        (UnmetRequirement::OnlyDevices, "excluded by --only-devices"),
+        (UnmetRequirement::ExcludeDevices, "excluded by --exclude-devices"),
+        (UnmetRequirement::RequiresGpu { actual: None }, "GPU unknown"),
+        (UnmetRequirement::RequiresInternet { actual: Some(false) }, "has no Internet access"),
+        (UnmetRequirement::RequiresSensors { missing: names(&["gps"]), known: true }, "lacks the sensor gps"),
         (
-            Unmet::RequiredRole { needed: Role::Storage, actual: Some(Role::Worker) },
+            UnmetRequirement::RequiredRole { needed: Role::Storage, actual: Some(Role::Worker) },
             "has the role worker, the task needs storage",
         ),
-        (Unmet::MinCpuCores { needed_milli: 4_000, actual_milli: Some(2_000) }, "has 2 CPU cores, the task needs 4"),
-        (Unmet::MinCpuCores { needed_milli: 4_000, actual_milli: None }, "number of CPU cores unknown"),
-        (Unmet::MaxCpuUsage { max_ppm: 500_000, actual_ppm: Some(755_000) }, "CPU usage is 75.5 %, the limit is 50 %"),
         (
-            Unmet::MinStorage { needed_bytes: 2 << 30, actual_bytes: Some(1 << 30) },
+            UnmetRequirement::MinCpuCores { needed_milli: 4_000, actual_milli: Some(2_000) },
+            "has 2 CPU cores, the task needs 4",
+        ),
+        (UnmetRequirement::MinCpuCores { needed_milli: 4_000, actual_milli: None }, "number of CPU cores unknown"),
+        (
+            UnmetRequirement::MaxCpuUsage { max_ppm: 500_000, actual_ppm: Some(755_000) },
+            "CPU usage is 75.5 %, the limit is 50 %",
+        ),
+        (
+            UnmetRequirement::MinStorage { needed_bytes: 2 << 30, actual_bytes: Some(1 << 30) },
             "has 1 GiB of free storage, the task needs 2 GiB",
         ),
         (
-            Unmet::Sandbox { missing: names(&["cpu", "network"]), level: 1 },
+            UnmetRequirement::Sandbox { missing: names(&["cpu", "network"]), level: 1 },
             "its sandbox cannot enforce --cpu-limit, a ban on the network",
         ),
         (blocked(Blocked::Paused, ""), "paused"),
@@ -55,7 +65,10 @@ fn verdicts_have_plain_words() {
 
 #[test]
 fn the_closest_device_is_named_with_all_that_it_lacks() {
-    let unmet = vec![Unmet::RequiredTags { missing: names(&["a"]) }, Unmet::RequiresGpu { actual: Some(false) }];
+    let unmet = vec![
+        UnmetRequirement::RequiredTags { missing: names(&["a"]) },
+        UnmetRequirement::RequiresGpu { actual: Some(false) },
+    ];
     let closest = CodedReason::closest_device(&[row(unmet)]).unwrap();
     let written = json!({
         "code": "closest_device",
@@ -74,12 +87,12 @@ fn the_closest_device_is_named_with_all_that_it_lacks() {
 #[test]
 fn remedies_follow_from_verdicts() {
     let unmet = vec![
-        Unmet::Unreachable,
-        Unmet::Blocked { by: Blocked::Paused, why: String::new() },
-        Unmet::TaskType { needed: "command".to_owned(), why: Some(WhyNot::NotAllowed) },
-        Unmet::Permissions { missing: names(&["read_files"]) },
-        Unmet::MinCpuCores { needed_milli: 4_000, actual_milli: Some(2_000) },
-        Unmet::RequiresGpu { actual: Some(false) },
+        UnmetRequirement::Unreachable,
+        UnmetRequirement::Blocked { by: Blocked::Paused, why: String::new() },
+        UnmetRequirement::TaskType { needed: "command".to_owned(), why: Some(WhyNot::NotAllowed) },
+        UnmetRequirement::Permissions { missing: names(&["read_files"]) },
+        UnmetRequirement::MinCpuCores { needed_milli: 4_000, actual_milli: Some(2_000) },
+        UnmetRequirement::RequiresGpu { actual: Some(false) },
     ];
     let remedies = CodedReason::remedies(&row(unmet));
     let expected = [

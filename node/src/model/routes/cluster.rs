@@ -76,7 +76,7 @@ pub(crate) struct CheckedView {
     /// Whether it hears this device's announcements; `null` if it does not listen for any.
     pub(crate) hears: Option<bool>,
     /// For each port of this device, whether that device could connect to it.
-    pub(crate) ports: BTreeMap<u16, Reached>,
+    pub(crate) ports: BTreeMap<u16, PortReachability>,
     /// Whether it sees two hosts with the identity of this device.
     pub(crate) twins: bool,
 }
@@ -116,7 +116,8 @@ pub(crate) struct OrderOutcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
-pub enum Reached {
+#[cfg_attr(test, schemars(rename = "Reached"))]
+pub enum PortReachability {
     /// It was connected.
     Open,
     /// The host refused, or something before it.

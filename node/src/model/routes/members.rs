@@ -1,7 +1,7 @@
 //! The routes for joining and leaving the cluster, and the rights of its members.
 
 use crate::model::endpoint::routes;
-use crate::observe::reports::Leaving;
+use crate::observe::reports::LeaveProgress;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -23,7 +23,7 @@ routes! {
     /// Changes what a device may do.
     SET_ROLE: Owner = POST "/v1/peers/{device}/role" (; MemberChangeRequest) -> MembershipUpdate;
     /// Leaves the cluster as soon as other devices have what this one keeps.
-    LEAVE: Owner = POST "/v1/leave" (LeaveQuery) -> Leaving;
+    LEAVE: Owner = POST "/v1/leave" (LeaveQuery) -> LeaveProgress;
     /// Removes a device that is gone for good from the lists.
     FORGET: Quick = POST "/v1/peers/{device}/forget" () -> ForgottenDevice;
 }

@@ -4,11 +4,11 @@
 use crate::api::model::SimulateRequest;
 use crate::api::model::{EventView, SeriesView, SimulateView, StatsView};
 use crate::model::endpoint::routes;
-use crate::observe::stats::By;
+use crate::observe::stats::GroupBy;
 use serde::{Deserialize, Serialize};
 
 routes! {
-    /// Recent values of this device's figures.
+    /// Recent values of this device's metrics.
     SERIES: Quick = GET "/v1/series" (SeriesQuery) -> SeriesView;
     /// This device's metrics, for Prometheus.
     METRICS: Quick = GET "/metrics" () -> String;
@@ -42,7 +42,7 @@ pub(crate) struct EventsQuery {
 pub(crate) struct StatsQuery {
     /// A duration, e.g. `24h`.
     pub(crate) period: Option<String>,
-    pub(crate) by: Option<By>,
+    pub(crate) by: Option<GroupBy>,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -3,9 +3,9 @@
 #[cfg(test)]
 use crate::api::model::TaskRequests;
 use crate::api::model::{
-    AcceptedView, CancelledView, ExplainView, HistoryView, Invalid, LogView, ResultView, TaskDetail, TaskView,
+    AcceptedView, CancelledView, ExplainView, HistoryView, InvalidRequest, LogView, ResultView, TaskDetail, TaskView,
 };
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::model::endpoint::routes;
 use rc_scheduler::TaskId;
 use serde::{Deserialize, Serialize};
@@ -83,19 +83,19 @@ pub(crate) struct SubmitQuery {
 
 impl SubmitQuery {
     /// The number of disks, if it is valid.
-    pub(crate) fn checked(&self) -> Result<Option<usize>, Invalid> {
+    pub(crate) fn checked(&self) -> Result<Option<usize>, InvalidRequest> {
         match self.disks {
             Some(disks) if !(1..=DISKS_MAX).contains(&disks) => {
-                Err(Invalid::new("disks", format!("must be 1 to {DISKS_MAX}")))
+                Err(InvalidRequest::new("disks", format!("must be 1 to {DISKS_MAX}")))
             }
             disks => Ok(disks),
         }
     }
 
     /// Like [`Self::checked`], for requests with many tasks.
-    pub(crate) fn of_many(&self) -> Result<Option<usize>, Invalid> {
+    pub(crate) fn of_many(&self) -> Result<Option<usize>, InvalidRequest> {
         match self.wait {
-            Some(_) => Err(Invalid::new("wait", "works for a single task only; for many, use POST /v1/wait")),
+            Some(_) => Err(InvalidRequest::new("wait", "works for a single task only; for many, use POST /v1/wait")),
             None => self.checked(),
         }
     }
@@ -114,12 +114,12 @@ pub(crate) struct WaitRequest {
 pub(crate) struct UnreportedTask {
     pub(crate) task_id: String,
     pub(crate) status: &'static str,
-    pub(crate) problem: Problem,
+    pub(crate) problem: ApiProblem,
 }
 
 impl UnreportedTask {
-    pub(crate) fn new(id: TaskId, problem: Problem) -> Self {
-        let is_gone = Code::from_word(&problem.code) == Some(Code::NotFound);
+    pub(crate) fn new(id: TaskId, problem: ApiProblem) -> Self {
+        let is_gone = ErrorCode::from_word(&problem.code) == Some(ErrorCode::NotFound);
         Self { task_id: id.to_string(), status: if is_gone { "not_found" } else { "unknown" }, problem }
     }
 }

@@ -13,7 +13,7 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
-use crate::model::payload_fields::Fields;
+use crate::model::payload_fields::PayloadFields;
 use crate::model::task_error::TaskError;
 
 const FIELDS: [&str; 10] = ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "out"];
@@ -86,7 +86,7 @@ impl CheckedCommand {
     /// # Errors
     /// The message names the field that is wrong.
     pub(crate) fn read(payload: &Value) -> Result<Self, TaskError> {
-        let fields = Fields::new(payload, &FIELDS)?;
+        let fields = PayloadFields::new(payload, &FIELDS)?;
         let shell = fields.boolean("shell")?;
         let argv = match (fields.string("command")?, fields.words("argv")?) {
             (Some(_), Some(_)) => {
@@ -150,7 +150,7 @@ impl CheckedCommand {
     }
 }
 
-fn input(fields: &Fields<'_>) -> Result<Option<CommandStdin>, TaskError> {
+fn input(fields: &PayloadFields<'_>) -> Result<Option<CommandStdin>, TaskError> {
     match (fields.string("stdin")?, fields.string("stdin_blob")?) {
         (Some(_), Some(_)) => Err(TaskError::invalid("give `stdin` or `stdin_blob`, not both")),
         (text, None) => Ok(text.map(|text| CommandStdin::Text(text.to_owned()))),
@@ -164,7 +164,7 @@ fn input(fields: &Fields<'_>) -> Result<Option<CommandStdin>, TaskError> {
 fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Entry {
+    struct PayloadFileEntry {
         path: String,
         blob: String,
         #[serde(default)]
@@ -174,7 +174,7 @@ fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
         _bytes: IgnoredAny,
     }
     let Some(list) = list else { return Ok(Vec::new()) };
-    let entries = Vec::<Entry>::deserialize(list).map_err(|error| {
+    let entries = Vec::<PayloadFileEntry>::deserialize(list).map_err(|error| {
         TaskError::invalid(format!("`in` must be a list of {{path, blob, executable}}: {}", json_cause(&error, "")))
     })?;
     // All files of a result can be passed on.
@@ -183,7 +183,7 @@ fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
         return Err(TaskError::invalid(why));
     }
     let mut files: Vec<InputFile> = Vec::with_capacity(entries.len());
-    for Entry { path: text, blob, executable, .. } in entries {
+    for PayloadFileEntry { path: text, blob, executable, .. } in entries {
         let shown: String = text.chars().take(64).collect();
         let bad = |what: &str| TaskError::invalid(format!("`in`: {shown:?} {what}"));
         let rule = || format!("must be a path below the work directory, without `..`, of 1 to {PATH_BYTES_MAX} bytes");

@@ -4,7 +4,7 @@ use data_encoding::BASE64;
 use rc_scheduler::BlobHash;
 use serde_json::Value;
 
-use crate::model::payload_fields::{Fields, missing};
+use crate::model::payload_fields::{PayloadFields, missing};
 use crate::model::task_error::TaskError;
 
 const OPERATIONS: [&str; 11] =
@@ -81,7 +81,7 @@ impl FilePayload {
     /// The message names the field that is wrong.
     pub(crate) fn read(payload: &Value) -> Result<Self, TaskError> {
         let all = ["operation", "path", "content", "blob", "encoding", "destination", "overwrite", "recursive"];
-        let fields = Fields::new(payload, &all)?;
+        let fields = PayloadFields::new(payload, &all)?;
         let name = fields.string("operation")?.ok_or_else(|| missing("operation"))?;
         // Rejects fields of other operations: `recursive` on a read is a mistake.
         let own: &[&str] = match name {
@@ -93,7 +93,7 @@ impl FilePayload {
         };
         let known: Vec<_> = ["operation", "path"].iter().chain(own).copied().collect();
         if OPERATIONS.contains(&name) {
-            Fields::new(payload, &known)?;
+            PayloadFields::new(payload, &known)?;
         }
         let flag = |name| fields.boolean(name).map(Option::unwrap_or_default);
         let to = || fields.string("destination")?.map(str::to_owned).ok_or_else(|| missing("destination"));
@@ -116,7 +116,7 @@ impl FilePayload {
     }
 }
 
-fn base64(fields: &Fields<'_>) -> Result<bool, TaskError> {
+fn base64(fields: &PayloadFields<'_>) -> Result<bool, TaskError> {
     match fields.string("encoding")? {
         None | Some("utf-8") => Ok(false),
         Some("base64") => Ok(true),
@@ -124,7 +124,7 @@ fn base64(fields: &Fields<'_>) -> Result<bool, TaskError> {
     }
 }
 
-fn content(fields: &Fields<'_>) -> Result<FileContent, TaskError> {
+fn content(fields: &PayloadFields<'_>) -> Result<FileContent, TaskError> {
     let base64 = base64(fields)?;
     match (fields.string("content")?, fields.string("blob")?) {
         (Some(_), Some(_)) => Err(TaskError::invalid("give `content` or `blob`, not both")),

@@ -8,7 +8,7 @@ use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
 use url::Url;
 
-use crate::model::payload_fields::{Fields, missing};
+use crate::model::payload_fields::{PayloadFields, missing};
 use crate::model::task_error::TaskError;
 
 const FIELDS: [&str; 6] = ["url", "method", "headers", "data", "json", "timeout"];
@@ -56,7 +56,7 @@ impl HttpPayload {
     /// # Errors
     /// The message names the field that is wrong.
     pub(crate) fn read(payload: &Value) -> Result<Self, TaskError> {
-        let fields = Fields::new(payload, &FIELDS)?;
+        let fields = PayloadFields::new(payload, &FIELDS)?;
         let mut headers = headers(&fields.string_map("headers")?)?;
         let (kind, body) = body(&fields)?;
         if let Some(kind) = kind {
@@ -131,7 +131,7 @@ fn headers(pairs: &[(&str, &str)]) -> Result<HeaderMap, TaskError> {
 }
 
 /// The body, and its default content type.
-fn body(fields: &Fields<'_>) -> Result<(Option<&'static str>, Option<Bytes>), TaskError> {
+fn body(fields: &PayloadFields<'_>) -> Result<(Option<&'static str>, Option<Bytes>), TaskError> {
     match (fields.value("data"), fields.value("json")) {
         (Some(_), Some(_)) => Err(TaskError::invalid("give `data` or `json`, not both")),
         (None, None) => Ok((None, None)),

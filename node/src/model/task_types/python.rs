@@ -1,6 +1,6 @@
 //! Reads and checks the payload of `python_eval`.
 
-use crate::model::payload_fields::{Fields, missing};
+use crate::model::payload_fields::{PayloadFields, missing};
 use crate::model::task_error::TaskError;
 use serde_json::Value;
 
@@ -9,7 +9,7 @@ const EXPRESSION_BYTES_MAX: usize = 256 * 1024;
 
 /// The expression in a payload.
 pub(crate) fn expression(payload: &Value) -> Result<&str, TaskError> {
-    let fields = Fields::new(payload, &["expression"])?;
+    let fields = PayloadFields::new(payload, &["expression"])?;
     let expression = fields.string("expression")?.ok_or_else(|| missing("expression"))?;
     if expression.len() > EXPRESSION_BYTES_MAX {
         return Err(TaskError::invalid(format!("`expression` is longer than {EXPRESSION_BYTES_MAX} bytes")));

@@ -1,6 +1,6 @@
 //! Reads and checks the payload of `sleep`.
 
-use crate::model::payload_fields::{Fields, missing};
+use crate::model::payload_fields::{PayloadFields, missing};
 use crate::model::task_error::TaskError;
 use serde_json::Value;
 
@@ -9,6 +9,6 @@ const SLEEP_SECONDS_MAX: f64 = 31_536_000.0;
 
 /// The duration in a payload.
 pub(crate) fn seconds(payload: &Value) -> Result<f64, TaskError> {
-    let fields = Fields::new(payload, &["duration"])?;
+    let fields = PayloadFields::new(payload, &["duration"])?;
     fields.seconds("duration", SLEEP_SECONDS_MAX)?.ok_or_else(|| missing("duration"))
 }

@@ -5,7 +5,7 @@ use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::model::payload_fields::{Fields, missing};
+use crate::model::payload_fields::{PayloadFields, missing};
 use crate::model::task_error::TaskError;
 
 const FIELDS: [&str; 7] = ["module", "function", "args", "stdin", "env", "fuel", "pure"];
@@ -66,7 +66,7 @@ impl WasmPayload {
     /// # Errors
     /// The message names the field that is wrong.
     pub(crate) fn read(payload: &Value) -> Result<Self, TaskError> {
-        let fields = Fields::new(payload, &FIELDS)?;
+        let fields = PayloadFields::new(payload, &FIELDS)?;
         let module = source(fields.value("module").ok_or_else(|| missing("module"))?)?;
         let call = match fields.string("function")? {
             Some(name) => WasmCall::Function(name.to_owned(), list(fields.value("args"))?),

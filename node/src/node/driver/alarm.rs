@@ -6,7 +6,7 @@
 //! what is due.
 
 use crate::base::clock;
-use rc_scheduler::Mono;
+use rc_scheduler::MonoTime;
 use std::time::Duration;
 use tokio::time::{Instant, Sleep};
 
@@ -15,20 +15,20 @@ const SLEEP_MAX: Duration = Duration::from_secs(30);
 
 /// A timer with one deadline.
 #[derive(Debug)]
-pub(super) struct Alarm {
+pub(super) struct DeadlineTimer {
     #[cfg(any(target_os = "linux", target_os = "android"))]
-    kernel: Option<kernel::Timer>,
+    kernel: Option<kernel::KernelTimer>,
     sleep: std::pin::Pin<Box<Sleep>>,
     /// The current deadline; `None` if the timer has fired or was never set.
-    armed: Option<Option<Mono>>,
+    armed: Option<Option<MonoTime>>,
 }
 
-impl Alarm {
+impl DeadlineTimer {
     /// A timer without a deadline. Needs a tokio runtime.
     pub(super) fn new() -> Self {
         Self {
             #[cfg(any(target_os = "linux", target_os = "android"))]
-            kernel: kernel::Timer::new()
+            kernel: kernel::KernelTimer::new()
                 .inspect_err(|error| tracing::warn!(%error, "no timer that runs during suspend"))
                 .ok(),
             sleep: Box::pin(tokio::time::sleep(Duration::ZERO)),
@@ -37,7 +37,7 @@ impl Alarm {
     }
 
     /// Sets the deadline, replacing the previous one; `None` means never.
-    pub(super) fn set(&mut self, wake: Option<Mono>) {
+    pub(super) fn set(&mut self, wake: Option<MonoTime>) {
         if self.armed == Some(wake) {
             return;
         }
@@ -72,7 +72,7 @@ impl Alarm {
 
 #[cfg(any(target_os = "linux", target_os = "android"))]
 mod kernel {
-    use rc_scheduler::Mono;
+    use rc_scheduler::MonoTime;
     use rustix::time::{
         Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
     };
@@ -82,9 +82,9 @@ mod kernel {
 
     /// A timer on the clock that `clock::now` reads.
     #[derive(Debug)]
-    pub(super) struct Timer(AsyncFd<OwnedFd>);
+    pub(super) struct KernelTimer(AsyncFd<OwnedFd>);
 
-    impl Timer {
+    impl KernelTimer {
         pub(super) fn new() -> io::Result<Self> {
             let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
             let timer = timerfd_create(TimerfdClockId::Boottime, flags)?;
@@ -95,7 +95,7 @@ mod kernel {
             AsyncFd::with_interest(timer, Interest::READABLE).map(Self)
         }
 
-        pub(super) fn set(&self, at: Option<Mono>) -> io::Result<()> {
+        pub(super) fn set(&self, at: Option<MonoTime>) -> io::Result<()> {
             // Zero would switch the timer off.
             let us = at.map_or(0, |at| at.0.max(1));
             let time = |us: u64| Timespec {
@@ -122,15 +122,15 @@ mod kernel {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rc_scheduler::Span;
+    use rc_scheduler::TimeSpan;
 
     #[tokio::test]
     async fn fires_when_due_each_time_it_is_set() {
-        let mut alarm = Alarm::new();
+        let mut alarm = DeadlineTimer::new();
         let begun = clock::now().mono;
         let mut rings = 0;
         for round in 1..=3 {
-            let due = begun + Span::from_ms(20 * round);
+            let due = begun + TimeSpan::from_ms(20 * round);
             while clock::now().mono < due {
                 alarm.set(Some(due));
                 alarm.ring().await;
@@ -139,16 +139,16 @@ mod tests {
         }
         // A timer that fires early would fire again and again until the deadline.
         assert!(rings <= 6, "{rings} rings for three deadlines");
-        alarm.set(Some(Mono(1)));
+        alarm.set(Some(MonoTime(1)));
         alarm.ring().await;
     }
 
     #[tokio::test]
     async fn the_last_deadline_counts() {
-        let mut alarm = Alarm::new();
-        alarm.set(Some(Mono(1)));
+        let mut alarm = DeadlineTimer::new();
+        alarm.set(Some(MonoTime(1)));
         tokio::task::yield_now().await;
-        let later = clock::now().mono + Span::from_secs(3_600);
+        let later = clock::now().mono + TimeSpan::from_secs(3_600);
         alarm.set(Some(later));
         // An earlier deadline may still fire once.
         let heard = async {

@@ -2,16 +2,16 @@
 
 use crate::base::usage::ResourceUsage;
 use crate::data::blobs::BodyBlobs;
-use crate::observe::trace::Trace;
-use crate::running::executor::{self, Assignment, Listener};
-use crate::running::handlers::{ErrorClass as HandlerErrorClass, Permission, SandboxAsk};
+use crate::observe::trace::TaskTrace;
+use crate::running::executor::{self, AttemptAssignment, AttemptListener};
+use crate::running::handlers::{ErrorClass as HandlerErrorClass, SandboxOptions, TaskPermission};
 use data_encoding::BASE64;
-use rc_scheduler::{Bytes, DeviceFault, ErrorClass, Outcome, Span, Start, StopReason};
+use rc_scheduler::{AttemptOutcome, Bytes, DeviceFault, ErrorClass, StartAttempt, StopReason, TimeSpan};
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use std::time::Duration;
 
-/// The result of an attempt, as stored in [`Outcome::body`].
+/// The result of an attempt, as stored in [`AttemptOutcome::body`].
 #[derive(Serialize, Debug, Clone)]
 pub struct ResultBody {
     /// The value that the handler returned, with its numbers as they were written.
@@ -98,31 +98,31 @@ pub(crate) fn with_blobs(blobs: &BodyBlobs, body: &[u8]) -> Bytes {
 }
 
 /// The executor's assignment for an attempt.
-pub(super) fn assignment(start: &Start, payload: Vec<u8>) -> Assignment {
-    Assignment {
+pub(super) fn assignment(start: &StartAttempt, payload: Vec<u8>) -> AttemptAssignment {
+    AttemptAssignment {
         task: start.task.to_string().into(),
         epoch: start.epoch.0,
         attempt: start.attempt,
         task_type: start.spec.task_type.clone(),
         payload,
         timeout: Duration::from_micros(start.timeout.0),
-        traceparent: Some(Trace::of(start.task, Some(&start.spec)).of_attempt(start.task, start.epoch).to_string()),
-        sandbox: SandboxAsk {
-            writes: start.spec.required_permissions.contains(Permission::WriteFiles.as_str()),
-            ..SandboxAsk::of(&start.spec.extra)
+        traceparent: Some(TaskTrace::of(start.task, Some(&start.spec)).of_attempt(start.task, start.epoch).to_string()),
+        sandbox: SandboxOptions {
+            writes: start.spec.required_permissions.contains(TaskPermission::WriteFiles.as_str()),
+            ..SandboxOptions::of(&start.spec.extra)
         },
         env: Vec::new(),
-        listener: Listener::default(),
+        listener: AttemptListener::default(),
     }
 }
 
 /// The scheduler's outcome for an ended attempt, with a body of at most `body_bytes_max` bytes.
 pub(super) fn outcome(
-    ended: executor::Outcome,
+    ended: executor::ExecutionOutcome,
     started_wall_ms: u64,
     finished_wall_ms: u64,
     body_bytes_max: u64,
-) -> Outcome {
+) -> AttemptOutcome {
     let stopped = ended.stopped.is_some();
     let error = ended.error.map(|error| (class(error.class), error.message));
     // A stopped attempt is not complete; the scheduler decides what that means.
@@ -143,18 +143,18 @@ pub(super) fn outcome(
         cut: ended.cut,
         resource_usage: ended.usage,
     };
-    let outcome = Outcome {
+    let outcome = AttemptOutcome {
         error,
         body: body.into_bytes(body_bytes_max).into(),
         started_wall_ms,
         finished_wall_ms,
-        run: Span(u64::try_from(ended.duration.as_micros()).unwrap_or(u64::MAX)),
+        run: TimeSpan(u64::try_from(ended.duration.as_micros()).unwrap_or(u64::MAX)),
     };
     marked(outcome, ended.device_fault, ended.over_own_limit)
 }
 
 /// Marks a failure as this device's fault, or as one that no retry can mend.
-pub(super) fn marked(outcome: Outcome, fault: Option<DeviceFault>, over_own_limit: bool) -> Outcome {
+pub(super) fn marked(outcome: AttemptOutcome, fault: Option<DeviceFault>, over_own_limit: bool) -> AttemptOutcome {
     match fault {
         Some(fault) => outcome.with_device_fault(fault),
         None if over_own_limit => outcome.with_own_limit(),
@@ -163,11 +163,11 @@ pub(super) fn marked(outcome: Outcome, fault: Option<DeviceFault>, over_own_limi
 }
 
 /// The executor's reason for stopping an attempt.
-pub(super) fn stop_reason(why: StopReason) -> executor::StopReason {
+pub(super) fn stop_reason(why: StopReason) -> executor::AttemptStopReason {
     match why {
-        StopReason::Cancelled => executor::StopReason::Cancelled,
-        StopReason::Superseded | StopReason::Isolated | StopReason::Woke => executor::StopReason::LeaseLost,
-        StopReason::Drained => executor::StopReason::Preempted,
+        StopReason::Cancelled => executor::AttemptStopReason::Cancelled,
+        StopReason::Superseded | StopReason::Isolated | StopReason::Woke => executor::AttemptStopReason::LeaseLost,
+        StopReason::Drained => executor::AttemptStopReason::Preempted,
     }
 }
 
@@ -197,11 +197,11 @@ mod tests {
 
     #[test]
     fn a_stopped_attempt_is_never_successful() {
-        for why in [executor::StopReason::Cancelled, executor::StopReason::LeaseLost] {
-            let ended = executor::Outcome { stopped: Some(why), ..executor::Outcome::default() };
+        for why in [executor::AttemptStopReason::Cancelled, executor::AttemptStopReason::LeaseLost] {
+            let ended = executor::ExecutionOutcome { stopped: Some(why), ..executor::ExecutionOutcome::default() };
             assert!(!outcome(ended, 0, 0, MAX).is_ok());
         }
-        let ended = executor::Outcome { result: Some(json!(null)), ..executor::Outcome::default() };
+        let ended = executor::ExecutionOutcome { result: Some(json!(null)), ..executor::ExecutionOutcome::default() };
         assert!(outcome(ended, 0, 0, MAX).is_ok());
     }
 
@@ -209,7 +209,7 @@ mod tests {
     fn a_body_names_the_blobs_of_the_attempt_first() {
         let blob = rc_scheduler::BlobRef { hash: rc_scheduler::BlobHash([3; 32]), bytes: 9 };
         let blobs = BodyBlobs { made: vec![blob], disks: Some(2), body: None };
-        let ended = executor::Outcome { result: Some(json!([1])), ..executor::Outcome::default() };
+        let ended = executor::ExecutionOutcome { result: Some(json!([1])), ..executor::ExecutionOutcome::default() };
         let plain = outcome(ended, 0, 0, MAX).body;
         assert_eq!(with_blobs(&BodyBlobs::default(), &plain), plain);
         let named = with_blobs(&blobs, &plain);
@@ -221,10 +221,10 @@ mod tests {
 
     #[test]
     fn a_result_that_is_too_long_is_marked() {
-        let ended = |bytes| executor::Outcome {
+        let ended = |bytes| executor::ExecutionOutcome {
             result: Some(Value::String("x".repeat(bytes))),
             stdout: "out".to_owned(),
-            ..executor::Outcome::default()
+            ..executor::ExecutionOutcome::default()
         };
         let body = |bytes| -> Value { serde_json::from_slice(&outcome(ended(bytes), 0, 0, MAX).body).unwrap() };
         assert_eq!(body(1 << 20)["truncated"], false);

@@ -8,11 +8,11 @@ use super::placeholders::{self, PayloadError};
 use crate::base::boxed;
 use crate::base::clock;
 use crate::base::units::show_size;
-use crate::data::blobs::{BlobError, Blobs, BodyBlobs, FetchError};
+use crate::data::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
 use crate::running::conventions::blobs_read;
 use rc_scheduler::{
-    BlobHash, DeviceFault, DeviceId, Epoch, ErrorClass, Outcome, PAYLOAD_BYTES_MAX, Span, Start, StopReason, TaskId,
-    View,
+    AttemptOutcome, BlobHash, DeviceFault, DeviceId, Epoch, ErrorClass, PAYLOAD_BYTES_MAX, SchedulerView, StartAttempt,
+    StopReason, TaskId, TimeSpan,
 };
 use std::collections::HashMap;
 use std::pin::pin;
@@ -33,28 +33,28 @@ const COPIES: usize = 1;
 #[derive(Debug)]
 pub(crate) enum StagingEvent {
     /// The data of an attempt has been fetched, or is unavailable.
-    Fetched { start: Start, payload: Result<Vec<u8>, PayloadError> },
+    Fetched { start: StartAttempt, payload: Result<Vec<u8>, PayloadError> },
     /// The data or the result of an attempt is still being transferred.
     Transfer { task: TaskId, epoch: Epoch, text: String },
     /// The result of an attempt has been stored.
-    Stored { task: TaskId, epoch: Epoch, outcome: Outcome },
+    Stored { task: TaskId, epoch: Epoch, outcome: AttemptOutcome },
 }
 
 /// An attempt that has not started, because of its data.
 #[derive(Debug)]
-struct Fetching {
+struct FetchingAttempt {
     abort: AbortHandle,
     /// A suspended attempt goes on fetching, which has no side effects, but does not start.
     is_suspended: bool,
     /// The attempt with its payload, once that is here.
-    ready: Option<(Start, Vec<u8>)>,
+    ready: Option<(StartAttempt, Vec<u8>)>,
     /// The lease under which the attempt continues.
     later: Option<Epoch>,
 }
 
 /// An attempt whose data is here.
 pub(super) struct StagedAttempt {
-    pub(super) start: Start,
+    pub(super) start: StartAttempt,
     pub(super) payload: Vec<u8>,
     /// The lease under which the attempt continues.
     pub(super) later: Option<Epoch>,
@@ -63,8 +63,8 @@ pub(super) struct StagedAttempt {
 /// The transfers for attempts of this device.
 #[derive(Debug)]
 pub(crate) struct BlobStaging {
-    blobs: Blobs,
-    fetching: HashMap<(TaskId, Epoch), Fetching>,
+    blobs: BlobService,
+    fetching: HashMap<(TaskId, Epoch), FetchingAttempt>,
     /// The attempts whose results are being stored, each with the token that ends its wait for a copy.
     storing: HashMap<(TaskId, Epoch), CancellationToken>,
     /// Each attempt that runs here sends at most one event in some seconds.
@@ -73,24 +73,24 @@ pub(crate) struct BlobStaging {
 
 impl BlobStaging {
     /// Also returns the events of its transfers.
-    pub(crate) fn new(blobs: Blobs) -> (Self, mpsc::UnboundedReceiver<StagingEvent>) {
+    pub(crate) fn new(blobs: BlobService) -> (Self, mpsc::UnboundedReceiver<StagingEvent>) {
         let (tell, events) = mpsc::unbounded_channel();
         (Self { blobs, fetching: HashMap::new(), storing: HashMap::new(), tell }, events)
     }
 
-    pub(super) const fn blobs(&self) -> &Blobs {
+    pub(super) const fn blobs(&self) -> &BlobService {
         &self.blobs
     }
 
     /// Whether an attempt needs data that must be fetched or filled in first.
-    pub(super) fn needs_fetch(&self, start: &Start) -> bool {
+    pub(super) fn needs_fetch(&self, start: &StartAttempt) -> bool {
         let is_missing = |hash: &BlobHash| self.blobs.here(hash).is_none();
         let reads_missing = blobs_read(&start.spec.task_type, &start.payload).iter().any(is_missing);
         reads_missing || start.spec.all_blobs().next().is_some() || !start.inputs.is_empty()
     }
 
     /// Fetches the data of an attempt, however long that takes.
-    pub(super) fn fetch(&mut self, start: Start) {
+    pub(super) fn fetch(&mut self, start: StartAttempt) {
         let (task, epoch) = (start.task, start.epoch);
         let (blobs, tell) = (self.blobs.clone(), self.tell.clone());
         let fetch = boxed::spawn(async move {
@@ -110,7 +110,7 @@ impl BlobStaging {
             // An error means that the node has stopped.
             drop(tell.send(StagingEvent::Fetched { start, payload }));
         });
-        let fetching = Fetching { abort: fetch.abort_handle(), is_suspended: false, ready: None, later: None };
+        let fetching = FetchingAttempt { abort: fetch.abort_handle(), is_suspended: false, ready: None, later: None };
         self.fetching.insert((task, epoch), fetching);
     }
 
@@ -137,7 +137,7 @@ impl BlobStaging {
     }
 
     /// Keeps the payload of an attempt until it may start, unless the attempt was stopped meanwhile.
-    pub(super) fn fetched(&mut self, start: Start, payload: Vec<u8>) {
+    pub(super) fn fetched(&mut self, start: StartAttempt, payload: Vec<u8>) {
         if let Some(fetching) = self.fetching.get_mut(&(start.task, start.epoch)) {
             fetching.ready = Some((start, payload));
         }
@@ -167,7 +167,7 @@ impl BlobStaging {
     }
 
     /// Reports the end of an attempt that never started.
-    pub(super) fn end(&self, task: TaskId, epoch: Epoch, outcome: Outcome) {
+    pub(super) fn end(&self, task: TaskId, epoch: Epoch, outcome: AttemptOutcome) {
         drop(self.tell.send(StagingEvent::Stored { task, epoch, outcome }));
     }
 
@@ -176,7 +176,7 @@ impl BlobStaging {
         &mut self,
         task: TaskId,
         epoch: Epoch,
-        outcome: Outcome,
+        outcome: AttemptOutcome,
         refs: BodyBlobs,
         prefer: Vec<DeviceId>,
     ) {
@@ -205,8 +205,8 @@ async fn reporting<T>(transfer: impl Future<Output = T>, mut report: impl FnMut(
 
 /// Fetches every blob that an attempt is known to need, and returns its payload. `current` names the blob under way.
 async fn payload(
-    blobs: &Blobs,
-    start: &Start,
+    blobs: &BlobService,
+    start: &StartAttempt,
     current: &watch::Sender<Option<BlobHash>>,
 ) -> Result<Vec<u8>, PayloadError> {
     let fetch = |hash, bytes| async move {
@@ -230,12 +230,12 @@ async fn payload(
 
 /// Moves a body that is too long for a fact into a blob, and replicates the blobs of the outcome.
 async fn stored(
-    blobs: &Blobs,
-    mut outcome: Outcome,
+    blobs: &BlobService,
+    mut outcome: AttemptOutcome,
     mut refs: BodyBlobs,
     prefer: &[DeviceId],
     stop: &CancellationToken,
-) -> Outcome {
+) -> AttemptOutcome {
     let (mut fault, over_own_limit) = (outcome.device_fault(), outcome.is_over_own_limit());
     let long = outcome.body.len() > PAYLOAD_BYTES_MAX;
     if long {
@@ -269,19 +269,19 @@ async fn stored(
 }
 
 /// The outcome of an attempt that never started.
-pub(super) fn failed(class: ErrorClass, message: String) -> Outcome {
+pub(super) fn failed(class: ErrorClass, message: String) -> AttemptOutcome {
     let now = clock::now().wall_ms;
-    Outcome {
+    AttemptOutcome {
         error: Some((class, message)),
         body: attempts::no_body(false),
         started_wall_ms: now,
         finished_wall_ms: now,
-        run: Span(0),
+        run: TimeSpan(0),
     }
 }
 
 /// The outcome of an attempt that did not get its data. The task waits if a member may still have it (rule 31g).
-pub(super) fn without_data(view: View<'_>, FetchError { error, lacking }: FetchError) -> Outcome {
+pub(super) fn without_data(view: SchedulerView<'_>, FetchError { error, lacking }: FetchError) -> AttemptOutcome {
     let BlobError::Missing { hash, .. } = error else {
         let class = if error.is_full() { ErrorClass::ResourceExhausted } else { ErrorClass::Network };
         let outcome = failed(class, format!("cannot fetch the task's data: {error}"));

@@ -1,21 +1,21 @@
 //! Keeps what reports say about the start of this node.
 
 use crate::base::clock;
-use rc_scheduler::{Mono, Span, View};
+use rc_scheduler::{MonoTime, SchedulerView, TimeSpan};
 
 /// When the node started, and what it found on disk.
 #[derive(Debug)]
 pub(crate) struct BootSummary {
-    started: Mono,
+    started: MonoTime,
     disk_found: Vec<String>,
     /// Running time of earlier starts that the scheduler had not saved.
-    ran_unsaved: Span,
+    ran_unsaved: TimeSpan,
 }
 
 impl BootSummary {
     /// `ran_least` is the time for which this device has run at least, over all its starts.
-    pub(crate) fn new(view: View<'_>, disk_found: Vec<String>, ran_least: Span) -> Self {
-        Self { started: clock::now().mono, disk_found, ran_unsaved: Span(ran_least.0.saturating_sub(view.ran().0)) }
+    pub(crate) fn new(view: SchedulerView<'_>, disk_found: Vec<String>, ran_least: TimeSpan) -> Self {
+        Self { started: clock::now().mono, disk_found, ran_unsaved: TimeSpan(ran_least.0.saturating_sub(view.ran().0)) }
     }
 
     pub(super) fn uptime_s(&self) -> u64 {
@@ -28,7 +28,7 @@ impl BootSummary {
     }
 
     /// The running time of this device, over all its starts.
-    pub(super) fn ran(&self, view: View<'_>) -> Span {
-        Span(view.ran().0.saturating_add(self.ran_unsaved.0))
+    pub(super) fn ran(&self, view: SchedulerView<'_>) -> TimeSpan {
+        TimeSpan(view.ran().0.saturating_add(self.ran_unsaved.0))
     }
 }

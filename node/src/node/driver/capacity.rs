@@ -1,7 +1,7 @@
 //! The record that this device publishes: its measurements and its owner's settings, sent only when they have changed
 //! noticeably.
 
-use crate::device::capabilities::{Capabilities, NO_GPU};
+use crate::device::capabilities::{DeviceCapabilities, NO_GPU};
 use rc_scheduler::{Capacity, Role, WhyNot};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 /// The owner's settings for the device.
 #[derive(Clone, Debug)]
-pub(crate) struct Owner {
+pub(crate) struct OwnerSettings {
     pub(crate) name: String,
     pub(crate) role: Role,
     pub(crate) tags: BTreeSet<String>,
@@ -29,7 +29,7 @@ pub(crate) struct Owner {
 }
 
 /// The last sample, for the `system_info` task.
-pub(crate) type Latest = Arc<RwLock<Capabilities>>;
+pub(crate) type LatestSample = Arc<RwLock<DeviceCapabilities>>;
 
 /// The record that this device has published last, for the `system_info` task.
 #[derive(Clone, Debug, Default)]
@@ -56,9 +56,9 @@ impl PublishedCapacity {
     }
 }
 
-impl Owner {
+impl OwnerSettings {
     /// Combines the measurements with the owner's settings.
-    pub(crate) fn capacity(&self, now: &Capabilities) -> Capacity {
+    pub(crate) fn capacity(&self, now: &DeviceCapabilities) -> Capacity {
         let ppm = |permille: u32| permille.saturating_mul(1000).min(1_000_000);
         Capacity {
             name: self.name.clone(),
@@ -96,17 +96,17 @@ impl Owner {
     }
 }
 
-impl Owner {
+impl OwnerSettings {
     /// The detected sensors and those that the owner names. Naming any makes the list known, even if none could be
     /// detected.
-    fn sensors(&self, now: &Capabilities) -> Option<BTreeSet<String>> {
+    fn sensors(&self, now: &DeviceCapabilities) -> Option<BTreeSet<String>> {
         let found = now.sensors.as_ref();
         let all = found.into_iter().flatten().chain(&self.sensors).cloned().collect();
         (found.is_some() || !self.sensors.is_empty()).then_some(all)
     }
 }
 
-/// Smooths the processor use: a device in use may be busy in one second and idle in the next. The published value moves
+/// Smooths the CPU use: a device in use may be busy in one second and idle in the next. The published value moves
 /// a quarter of the way with each sample; otherwise every change would wake all other devices.
 pub(super) fn smooth(old: Option<u32>, new: Option<u32>) -> Option<u32> {
     let (Some(old), Some(new)) = (old, new) else { return new };
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn the_owner_can_state_what_is_not_detected() {
-        let owner = |sensors: &[&str]| Owner {
+        let owner = |sensors: &[&str]| OwnerSettings {
             name: String::new(),
             role: Role::Mobile,
             tags: BTreeSet::new(),
@@ -169,9 +169,9 @@ mod tests {
             paths: None,
             enforces: BTreeSet::new(),
         };
-        let found = |sensors: Option<&[&str]>| Capabilities {
+        let found = |sensors: Option<&[&str]>| DeviceCapabilities {
             sensors: sensors.map(|names| names.iter().map(|name| (*name).to_owned()).collect()),
-            ..Capabilities::default()
+            ..DeviceCapabilities::default()
         };
         let published = |named: &[&str], seen: Option<&[&str]>| {
             owner(named).capacity(&found(seen)).sensors.map(|all| all.into_iter().collect::<Vec<_>>().join(" "))
@@ -181,8 +181,8 @@ mod tests {
         assert_eq!((published(&[], None), published(&[], Some(&[]))), (None, Some(String::new())));
 
         let bandwidth = |stated, found| {
-            let now = Capabilities { bandwidth_kbps: found, ..Capabilities::default() };
-            Owner { bandwidth_kbps: stated, ..owner(&[]) }.capacity(&now).bandwidth_kbps
+            let now = DeviceCapabilities { bandwidth_kbps: found, ..DeviceCapabilities::default() };
+            OwnerSettings { bandwidth_kbps: stated, ..owner(&[]) }.capacity(&now).bandwidth_kbps
         };
         assert_eq!((bandwidth(Some(50), None), bandwidth(Some(50), Some(1_000))), (Some(50), Some(50)));
         assert_eq!((bandwidth(None, Some(1_000)), bandwidth(None, None)), (Some(1_000), None));

@@ -4,17 +4,19 @@
 //! A batch that the disk refuses is kept and retried about once a second; everything after it waits. Only tasks that are
 //! dropped meanwhile leave the disk at once. Knows the kinds of entries, but not their meaning.
 
-use super::keys::{self, Kept};
-use crate::data::storage::{Batch, Event, LimitError, Numbered, ReadError, SubmitError, TaskKey, TaskRecord, Writer};
-use rc_scheduler::{Entry, Fact, Mono, Span, TaskId};
+use super::keys::{self, StoredEntries};
+use crate::data::storage::{
+    LimitError, NumberedBatches, ReadError, StorageWriter, SubmitError, TaskKey, TaskRecord, WriteBatch, WriterEvent,
+};
+use rc_scheduler::{DiskEntry, Fact, MonoTime, TaskId, TimeSpan};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Pause before a full disk is tried again.
-const RETRY: Span = Span::from_secs(1);
+const RETRY: TimeSpan = TimeSpan::from_secs(1);
 
 /// How long a commit may wait to share a sync with later writes. While attempts end in quick succession, so may all
 /// entries that are not urgent.
-const BATCH_TIME: Span = Span::from_ms(5);
+const BATCH_TIME: TimeSpan = TimeSpan::from_ms(5);
 
 /// A cell without a meaning, written to find out whether a full disk has room again.
 const ROOM_CELL: &str = "room";
@@ -30,7 +32,7 @@ pub(super) struct DiskChange {
 
 /// A batch that may not be safe yet.
 #[derive(Debug)]
-struct Write {
+struct PendingWrite {
     /// The order of the batch. It never changes, while a refused batch gets a new number with each attempt.
     place: u64,
     /// The scheduler's number, set on the last batch of each of its writes.
@@ -40,35 +42,35 @@ struct Write {
 
 /// A batch that the writer does not have, or no longer has.
 #[derive(Debug)]
-struct Held {
+struct HeldBatch {
     place: u64,
-    batch: Batch,
+    batch: WriteBatch,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mode {
+enum DiskMode {
     /// Accepts everything.
     Working,
     /// Refused a batch: the first waiting batch is retried at `retry`, as number `probe`.
-    Full { retry: Mono, probe: Option<u64> },
+    Full { retry: MonoTime, probe: Option<u64> },
 }
 
 /// Writes the scheduler's entries to disk.
 #[derive(Debug)]
-pub(crate) struct Disk<W = Writer> {
+pub(crate) struct DiskWriter<W = StorageWriter> {
     writer: W,
     next_number: u64,
     next_place: u64,
     /// Ordered by place.
-    writes: VecDeque<Write>,
+    writes: VecDeque<PendingWrite>,
     /// Number and place of the batches that the writer has, ordered by number.
     flights: VecDeque<(u64, u64)>,
     /// Ordered by place. Its size is limited because peers wait for the confirmation of what they sent, and nothing is
     /// submitted while the disk is full.
-    held: VecDeque<Held>,
+    held: VecDeque<HeldBatch>,
     /// Records to read for which the writer had no room. The scheduler limits their number.
     loads: VecDeque<TaskId>,
-    mode: Mode,
+    mode: DiskMode,
     /// Tasks dropped while the disk is full, each with the place from which on its entries count again.
     dropped: BTreeMap<TaskKey, u64>,
     /// Someone may be waiting for a batch in `held`.
@@ -76,23 +78,23 @@ pub(crate) struct Disk<W = Writer> {
     /// `held` has entries other than commits. A commit alone can wait, because its end has been reported already.
     holds_others: bool,
     /// When the writer last received batches.
-    flushed: Mono,
+    flushed: MonoTime,
     /// When the writer is to receive the batches in `held`.
-    due: Option<Mono>,
+    due: Option<MonoTime>,
     syncs: u64,
 }
 
 /// The part of the writer used here; tests replace it.
-pub(crate) trait Submit {
+pub(crate) trait BatchSink {
     /// Queues all batches or none. Numbers must increase.
-    fn submit(&self, batches: Numbered) -> Result<(), SubmitError<Numbered>>;
+    fn submit(&self, batches: NumberedBatches) -> Result<(), SubmitError<NumberedBatches>>;
 
     /// Queues a read of a task's record.
     fn load(&self, task: TaskKey) -> Result<(), SubmitError<TaskKey>>;
 }
 
-impl Submit for Writer {
-    fn submit(&self, batches: Numbered) -> Result<(), SubmitError<Numbered>> {
+impl BatchSink for StorageWriter {
+    fn submit(&self, batches: NumberedBatches) -> Result<(), SubmitError<NumberedBatches>> {
         Self::submit(self, batches)
     }
 
@@ -101,7 +103,7 @@ impl Submit for Writer {
     }
 }
 
-impl<W: Submit> Disk<W> {
+impl<W: BatchSink> DiskWriter<W> {
     /// Starts without any pending writes.
     pub(crate) fn new(writer: W) -> Self {
         Self {
@@ -112,24 +114,24 @@ impl<W: Submit> Disk<W> {
             flights: VecDeque::new(),
             held: VecDeque::new(),
             loads: VecDeque::new(),
-            mode: Mode::Working,
+            mode: DiskMode::Working,
             dropped: BTreeMap::new(),
             urgent: false,
             holds_others: false,
-            flushed: Mono(0),
+            flushed: MonoTime(0),
             due: None,
             syncs: 0,
         }
     }
 
     /// Writes entries of the scheduler with the next [`Self::flush`].
-    pub(super) fn persist(&mut self, upto: u64, entries: Vec<Entry>) {
+    pub(super) fn persist(&mut self, upto: u64, entries: Vec<DiskEntry>) {
         self.urgent |= entries.iter().any(is_urgent);
-        self.holds_others |= entries.iter().any(|entry| !matches!(entry, Entry::Ended(..)));
-        if self.mode != Mode::Working {
+        self.holds_others |= entries.iter().any(|entry| !matches!(entry, DiskEntry::Ended(..)));
+        if self.mode != DiskMode::Working {
             self.drop_now(&entries);
         }
-        let (mut batch, mut text) = (Batch::new(), Vec::with_capacity(256));
+        let (mut batch, mut text) = (WriteBatch::new(), Vec::with_capacity(256));
         for entry in entries {
             match put(&mut batch, &mut text, &entry) {
                 Ok(()) => continue,
@@ -149,14 +151,14 @@ impl<W: Submit> Disk<W> {
 
     /// Removes dropped tasks from a full disk, which still accepts removals: a part of a refused submit may be there, and
     /// must not run after a restart. What waits to be written of them is left out.
-    fn drop_now(&mut self, entries: &[Entry]) {
+    fn drop_now(&mut self, entries: &[DiskEntry]) {
         // Purged tasks may only go when their numbers are on disk.
-        if entries.iter().any(|entry| matches!(entry, Entry::PurgedNumbers(..))) {
+        if entries.iter().any(|entry| matches!(entry, DiskEntry::PurgedNumbers(..))) {
             return;
         }
-        let mut removals = Batch::new();
+        let mut removals = WriteBatch::new();
         for entry in entries {
-            if let Entry::Drop(task) = entry
+            if let DiskEntry::Drop(task) = entry
                 && removals.remove_task(task.0).is_ok()
             {
                 self.dropped.insert(task.0, self.next_place);
@@ -175,7 +177,7 @@ impl<W: Submit> Disk<W> {
         }
     }
 
-    fn leave_out_dropped(&self, held: &mut Held) {
+    fn leave_out_dropped(&self, held: &mut HeldBatch) {
         let place = held.place;
         if held.batch.leave_out(|task| self.dropped.get(task).is_some_and(|from| place < *from)) {
             // Removals alone would not show whether there is room for new entries.
@@ -184,14 +186,14 @@ impl<W: Submit> Disk<W> {
         }
     }
 
-    /// Reads a record from disk; the answer is an [`Event::Loaded`].
+    /// Reads a record from disk; the answer is a [`WriterEvent::Loaded`].
     pub(super) fn load(&mut self, task: TaskId) {
         self.loads.push_back(task);
     }
 
     /// Writes a named value of the driver itself, without a confirmation.
     pub(super) fn put_cell(&mut self, name: &str, value: &[u8]) {
-        let mut batch = Batch::new();
+        let mut batch = WriteBatch::new();
         if let Err(error) = batch.put_cell(name, value) {
             tracing::warn!(name, %error, "cannot save this value for the next start");
             return;
@@ -200,7 +202,7 @@ impl<W: Submit> Disk<W> {
     }
 
     /// Writes several named values of the driver itself, without a confirmation.
-    pub(super) fn put_batch(&mut self, batch: Batch) {
+    pub(super) fn put_batch(&mut self, batch: WriteBatch) {
         if !batch.is_empty() {
             self.push(batch, None);
         }
@@ -208,23 +210,23 @@ impl<W: Submit> Disk<W> {
 
     /// Removes a named value.
     pub(super) fn delete_cell(&mut self, name: &str) {
-        let mut batch = Batch::new();
+        let mut batch = WriteBatch::new();
         if batch.delete_cell(name).is_ok() {
             self.push(batch, None);
         }
     }
 
     /// Handles an event of the writer.
-    pub(super) fn handle(&mut self, now: Mono, event: Event) -> DiskChange {
+    pub(super) fn handle(&mut self, now: MonoTime, event: WriterEvent) -> DiskChange {
         let mut change = DiskChange::default();
         match event {
-            Event::Durable { upto } => {
+            WriterEvent::Durable { upto } => {
                 self.syncs += 1;
                 while let Some((number, place)) = self.flights.front().copied().filter(|(number, _)| *number <= upto) {
                     self.flights.pop_front();
                     self.mark(place);
-                    if matches!(self.mode, Mode::Full { probe: Some(probe), .. } if probe == number) {
-                        self.mode = Mode::Working;
+                    if matches!(self.mode, DiskMode::Full { probe: Some(probe), .. } if probe == number) {
+                        self.mode = DiskMode::Working;
                         self.dropped.clear();
                         change.healthy = Some(true);
                         tracing::info!("the disk accepts new records again");
@@ -232,24 +234,24 @@ impl<W: Submit> Disk<W> {
                 }
             }
             // Removals that the full disk refused wait in their turn, too.
-            Event::Refused { upto, .. } if !self.flights.iter().any(|(number, _)| *number == upto) => {}
-            Event::Refused { upto, batch, error } => {
-                if self.mode == Mode::Working {
+            WriterEvent::Refused { upto, .. } if !self.flights.iter().any(|(number, _)| *number == upto) => {}
+            WriterEvent::Refused { upto, batch, error } => {
+                if self.mode == DiskMode::Working {
                     change.healthy = Some(false);
                     tracing::error!(%error, "the disk accepts no new records, so this device accepts no new tasks");
                 }
-                self.mode = Mode::Full { retry: now + RETRY, probe: None };
+                self.mode = DiskMode::Full { retry: now + RETRY, probe: None };
                 if let Some(at) = self.flights.iter().position(|(number, _)| *number == upto)
                     && let Some((_, place)) = self.flights.remove(at)
                 {
                     let at = self.held.partition_point(|held| held.place < place);
-                    let mut held = Held { place, batch };
+                    let mut held = HeldBatch { place, batch };
                     self.leave_out_dropped(&mut held);
                     self.held.insert(at, held);
                 }
             }
-            Event::Failed(error) => tracing::error!(%error, "the disk failed: check it, then restart the node"),
-            Event::Loaded { .. } => {}
+            WriterEvent::Failed(error) => tracing::error!(%error, "the disk failed: check it, then restart the node"),
+            WriterEvent::Loaded { .. } => {}
         }
         change.persisted = self.settle();
         change
@@ -261,22 +263,22 @@ impl<W: Submit> Disk<W> {
     }
 
     /// When [`Self::retry`] or [`Self::flush`] is due.
-    pub(super) fn wake(&self) -> Option<Mono> {
+    pub(super) fn wake(&self) -> Option<MonoTime> {
         match self.mode {
-            Mode::Full { retry, probe: None } => Some(retry),
-            Mode::Full { .. } => None,
-            Mode::Working => self.due,
+            DiskMode::Full { retry, probe: None } => Some(retry),
+            DiskMode::Full { .. } => None,
+            DiskMode::Working => self.due,
         }
     }
 
     /// Retries the refused batch when it is due.
-    pub(super) fn retry(&mut self, now: Mono) {
-        if let Mode::Full { retry, probe: None } = self.mode
+    pub(super) fn retry(&mut self, now: MonoTime) {
+        if let DiskMode::Full { retry, probe: None } = self.mode
             && now >= retry
         {
             let number = self.next_number;
             let probe = (!self.held.is_empty() && self.submit(1)).then_some(number);
-            self.mode = Mode::Full { retry: now + RETRY, probe };
+            self.mode = DiskMode::Full { retry: now + RETRY, probe };
         }
     }
 
@@ -295,19 +297,19 @@ impl<W: Submit> Disk<W> {
         self.writer
     }
 
-    fn push(&mut self, batch: Batch, upto: Option<u64>) {
+    fn push(&mut self, batch: WriteBatch, upto: Option<u64>) {
         self.holds_others |= upto.is_none();
         let place = self.next_place;
         self.next_place += 1;
-        self.writes.push_back(Write { place, upto, safe: false });
-        self.held.push_back(Held { place, batch });
+        self.writes.push_back(PendingWrite { place, upto, safe: false });
+        self.held.push_back(HeldBatch { place, batch });
     }
 
     /// Passes the waiting batches to the writer. Called once for each turn of the driver, so that all writes of a turn
     /// share a sync. With `may_wait`, they may also wait for those of the next turns.
-    pub(super) fn flush(&mut self, now: Mono, may_wait: bool) {
+    pub(super) fn flush(&mut self, now: MonoTime, may_wait: bool) {
         self.due = None;
-        if self.mode == Mode::Working && !self.held.is_empty() {
+        if self.mode == DiskMode::Working && !self.held.is_empty() {
             if (may_wait || !self.holds_others) && !self.urgent && now < self.flushed + BATCH_TIME {
                 self.due = Some(self.flushed + BATCH_TIME);
             } else {
@@ -334,7 +336,7 @@ impl<W: Submit> Disk<W> {
                 true
             }
             Err(SubmitError::Busy(batches) | SubmitError::Stopped(batches)) => {
-                let held = places.into_iter().zip(batches).map(|(place, (_, batch))| Held { place, batch });
+                let held = places.into_iter().zip(batches).map(|(place, (_, batch))| HeldBatch { place, batch });
                 held.rev().for_each(|held| self.held.push_front(held));
                 false
             }
@@ -357,9 +359,9 @@ impl<W: Submit> Disk<W> {
     }
 }
 
-impl Disk {
+impl DiskWriter {
     /// Reads several records and passes them to `done` on the disk's own thread. Returns false if the disk is too busy.
-    pub(super) fn read(&self, tasks: &[TaskId], done: impl FnOnce(Vec<Kept>) + Send + 'static) -> bool {
+    pub(super) fn read(&self, tasks: &[TaskId], done: impl FnOnce(Vec<StoredEntries>) + Send + 'static) -> bool {
         let readable = |record: Result<Option<TaskRecord>, ReadError>| match record {
             Ok(record) => record.map(keys::decode_record),
             Err(error) => {
@@ -376,47 +378,51 @@ impl Disk {
 
 /// Returns whether someone may be waiting for the entry who would notice a delay of a few milliseconds: after a submit,
 /// cancel or retry.
-fn is_urgent(entry: &Entry) -> bool {
+fn is_urgent(entry: &DiskEntry) -> bool {
     match entry {
-        Entry::Fact(_, fact) | Entry::Ended(_, fact, _) => !matches!(
+        DiskEntry::Fact(_, fact) | DiskEntry::Ended(_, fact, _) => !matches!(
             fact,
             Fact::Leased(_) | Fact::Closed(_) | Fact::Settled(_) | Fact::Committed(_) | Fact::DepDone(_)
         ),
-        Entry::Member(_) => true,
-        Entry::Forget(..) | Entry::Drop(_) | Entry::Purge(..) | Entry::PurgedNumbers(..) | Entry::Clock { .. } => false,
+        DiskEntry::Member(_) => true,
+        DiskEntry::Forget(..)
+        | DiskEntry::Drop(_)
+        | DiskEntry::Purge(..)
+        | DiskEntry::PurgedNumbers(..)
+        | DiskEntry::Clock { .. } => false,
     }
 }
 
 /// Adds an entry to a batch. `text` is a buffer that is reused, because there are many facts.
-fn put(batch: &mut Batch, text: &mut Vec<u8>, entry: &Entry) -> Result<(), LimitError> {
+fn put(batch: &mut WriteBatch, text: &mut Vec<u8>, entry: &DiskEntry) -> Result<(), LimitError> {
     text.clear();
     match entry {
-        Entry::Fact(task, fact) | Entry::Ended(task, fact, _) => {
+        DiskEntry::Fact(task, fact) | DiskEntry::Ended(task, fact, _) => {
             fact.key().write(text);
             let key_bytes = text.len();
             match entry {
-                Entry::Ended(.., ended_s) => keys::write_ended(fact, *ended_s, text),
+                DiskEntry::Ended(.., ended_s) => keys::write_ended(fact, *ended_s, text),
                 _ => keys::write_value(fact, text),
             }
             let (key, value) = text.split_at(key_bytes);
             batch.put(task.0, key, value)
         }
-        Entry::Forget(task, key) => {
+        DiskEntry::Forget(task, key) => {
             key.write(text);
             batch.delete(task.0, text)
         }
-        Entry::Drop(task) => batch.remove_task(task.0),
-        Entry::Purge(task, tombstone) => {
+        DiskEntry::Drop(task) => batch.remove_task(task.0),
+        DiskEntry::Purge(task, tombstone) => {
             let (key, value) = keys::tombstone_entry(tombstone);
             batch.remove_task(task.0)?;
             batch.put(task.0, key, &value)
         }
-        Entry::PurgedNumbers(by, intervals) => {
+        DiskEntry::PurgedNumbers(by, intervals) => {
             let (name, value) = keys::purged_cell(*by, intervals);
             batch.put_cell(&name, &value)
         }
-        Entry::Clock { ran_s, series } => batch.put_cell(keys::CLOCK_CELL, &keys::clock_value(*ran_s, *series)),
-        Entry::Member(member) => batch.put_cell(&keys::member_cell(member.device), &keys::member_value(member)),
+        DiskEntry::Clock { ran_s, series } => batch.put_cell(keys::CLOCK_CELL, &keys::clock_value(*ran_s, *series)),
+        DiskEntry::Member(member) => batch.put_cell(&keys::member_cell(member.device), &keys::member_value(member)),
     }
 }
 

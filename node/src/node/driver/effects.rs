@@ -1,11 +1,11 @@
 //! Feeds the scheduler and hands each of its effects to the part that carries it out. No effect causes an input at once.
 
 use super::state::Driver;
-use rc_scheduler::{Effect, Entry, Event, Input};
+use rc_scheduler::{DiskEntry, Effect, SchedulerEvent, SchedulerInput};
 
 impl Driver {
     /// Gives the scheduler an input and carries out all resulting effects.
-    pub(super) fn feed(&mut self, input: Input) {
+    pub(super) fn feed(&mut self, input: SchedulerInput) {
         self.core.handle(input);
         self.drain();
     }
@@ -34,36 +34,36 @@ impl Driver {
         }
     }
 
-    fn persist(&mut self, upto: u64, entries: Vec<Entry>) {
+    fn persist(&mut self, upto: u64, entries: Vec<DiskEntry>) {
         let view = self.core.view();
         for entry in &entries {
             match entry {
-                Entry::Fact(task, fact) | Entry::Ended(task, fact, _) => {
+                DiskEntry::Fact(task, fact) | DiskEntry::Ended(task, fact, _) => {
                     self.attempts.blobs().refer(*task, fact);
                     self.tasks.note(*task, fact, view);
                 }
-                Entry::Drop(task) | Entry::Purge(task, _) => {
+                DiskEntry::Drop(task) | DiskEntry::Purge(task, _) => {
                     self.attempts.blobs().forget(*task);
                     self.tasks.forget(*task);
                     self.requests.record_removed(*task);
                 }
-                Entry::Member(member) => self.membership.member_changed(member, view),
-                Entry::Forget(..) | Entry::PurgedNumbers(..) | Entry::Clock { .. } => {}
+                DiskEntry::Member(member) => self.membership.member_changed(member, view),
+                DiskEntry::Forget(..) | DiskEntry::PurgedNumbers(..) | DiskEntry::Clock { .. } => {}
             }
         }
         self.disk.persist(upto, entries);
     }
 
-    fn notify(&mut self, event: Event) {
+    fn notify(&mut self, event: SchedulerEvent) {
         let view = self.core.view();
         self.telemetry.log_event(&event, view);
         match event {
-            Event::Settled { task } => self.requests.answer_waiters(task, view),
-            Event::PeerLost { device, .. } => self.links.reset(device),
-            Event::HeardThrough { device, by } => self.links.connect_through(device, by),
+            SchedulerEvent::Settled { task } => self.requests.answer_waiters(task, view),
+            SchedulerEvent::PeerLost { device, .. } => self.links.reset(device),
+            SchedulerEvent::HeardThrough { device, by } => self.links.connect_through(device, by),
             _ => {}
         }
-        if !self.tasks.is_about_keeper(&event, view) {
+        if !self.tasks.is_about_system_task(&event, view) {
             self.telemetry.publish(event, self.core.fed_at(), view, &self.attempts, &mut self.disk);
         }
     }

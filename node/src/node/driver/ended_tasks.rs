@@ -1,23 +1,29 @@
 //! Lists the ended tasks that this device reports, from memory and disk, a limited number at a time.
 
-use super::answer::{Answer, answer};
-use super::disk::Disk;
+use super::answer::{ReplySender, answer};
+use super::disk::DiskWriter;
 use super::report;
-use crate::model::catalog::is_keeper;
+use crate::model::catalog::is_system_task;
 use crate::observe::stats::{EndedPart, EndedRow};
-use rc_scheduler::{EndedAsk, Record, Span, View};
+use rc_scheduler::{EndedAsk, FactRecord, SchedulerView, TimeSpan};
 
-fn row(record: &Record) -> Option<EndedRow> {
+fn row(record: &FactRecord) -> Option<EndedRow> {
     EndedRow::of(record, report::spec_of(record)?.task_type)
 }
 
 /// Tasks that only store something are not counted: no user submitted them.
 fn counts(row: &EndedRow) -> bool {
-    !is_keeper(&row.task_type)
+    !is_system_task(&row.task_type)
 }
 
 /// Sends no answer if the disk is too busy. `ran` is the running time of this device.
-pub(super) fn ended_part(view: View<'_>, disk: &Disk, ran: Span, ask: &EndedAsk, to: Answer<EndedPart>) {
+pub(super) fn ended_part(
+    view: SchedulerView<'_>,
+    disk: &DiskWriter,
+    ran: TimeSpan,
+    ask: &EndedAsk,
+    to: ReplySender<EndedPart>,
+) {
     let (tasks, next) = view.ended(ask);
     let mut rows = Vec::with_capacity(tasks.len());
     let mut on_disk = Vec::new();
@@ -33,8 +39,8 @@ pub(super) fn ended_part(view: View<'_>, disk: &Disk, ran: Span, ask: &EndedAsk,
     if on_disk.is_empty() {
         return answer(to, Ok(EndedPart { rows, next, ran }));
     }
-    let done = move |records: Vec<super::keys::Kept>| {
-        rows.extend(records.into_iter().filter_map(|kept| row(&Record::from_facts(kept.facts))).filter(counts));
+    let done = move |records: Vec<super::keys::StoredEntries>| {
+        rows.extend(records.into_iter().filter_map(|kept| row(&FactRecord::from_facts(kept.facts))).filter(counts));
         answer(to, Ok(EndedPart { rows, next, ran }));
     };
     if !disk.read(&on_disk, done) {

@@ -4,75 +4,77 @@ use super::report;
 use crate::base::clock;
 use crate::model::reasons::AttemptEnd;
 use crate::observe::events::{EventKind, EventRow};
-use crate::observe::trace::Trace;
-use rc_scheduler::{Close, Epoch, Event, Fact, Status, TaskId, View};
+use crate::observe::trace::TaskTrace;
+use rc_scheduler::{Epoch, Fact, LeaseEnd, SchedulerEvent, SchedulerView, Status, TaskId};
 
 /// Possible causes of a duplicate identity.
 pub(super) const TWINS: &str = "two devices use its data directory, or an older copy of it was restored";
 
 /// `None` if another event reports the same.
-pub(super) fn event_row(view: View<'_>, event: &Event, at: u64) -> Option<EventRow> {
+pub(super) fn event_row(view: SchedulerView<'_>, event: &SchedulerEvent, at: u64) -> Option<EventRow> {
     let new = |kind| EventRow::new(kind, at);
     Some(match event {
-        Event::Submitted { task } => {
+        SchedulerEvent::Submitted { task } => {
             let by = view.record(*task).and_then(|record| record.resolve().submitted.map(|submitted| submitted.by));
             EventRow { device: by, ..task_row(view, EventKind::Submit, *task, at) }
         }
-        Event::Leased { task, epoch, .. } => attempt_row(view, EventKind::Schedule, *task, *epoch, at),
-        Event::Speculated { task, epoch, .. } => EventRow {
+        SchedulerEvent::Leased { task, epoch, .. } => attempt_row(view, EventKind::Schedule, *task, *epoch, at),
+        SchedulerEvent::Speculated { task, epoch, .. } => EventRow {
             text: "started a copy because the attempt is taking long".to_owned(),
             ..attempt_row(view, EventKind::Speculated, *task, *epoch, at)
         },
-        Event::Started { task, epoch } => attempt_row(view, EventKind::Start, *task, *epoch, at),
-        Event::Progress { task, epoch, percent, text } => EventRow {
+        SchedulerEvent::Started { task, epoch } => attempt_row(view, EventKind::Start, *task, *epoch, at),
+        SchedulerEvent::Progress { task, epoch, percent, text } => EventRow {
             progress: *percent,
             text: text.clone(),
             ..attempt_row(view, EventKind::Progress, *task, *epoch, at)
         },
-        Event::Closed { task, epoch } => closed_row(view, *task, *epoch, at)?,
-        Event::Settled { task } => ended_row(view, *task, at),
-        Event::PeerHeard { device, incarnation } => {
+        SchedulerEvent::Closed { task, epoch } => closed_row(view, *task, *epoch, at)?,
+        SchedulerEvent::Settled { task } => ended_row(view, *task, at),
+        SchedulerEvent::PeerHeard { device, incarnation } => {
             EventRow { device: Some(*device), text: format!("incarnation {incarnation}"), ..new(EventKind::PeerUp) }
         }
-        Event::PeerLost { device, proven } => {
+        SchedulerEvent::PeerLost { device, proven } => {
             let text = if *proven { "its process has ended" } else { "it does not respond" };
             EventRow { device: Some(*device), text: text.to_owned(), ..new(EventKind::PeerLost) }
         }
-        Event::HeardThrough { .. } => return None,
-        Event::Woke { incarnation } => {
+        SchedulerEvent::HeardThrough { .. } => return None,
+        SchedulerEvent::Woke { incarnation } => {
             EventRow { device: Some(view.me()), text: format!("incarnation {incarnation}"), ..new(EventKind::Woke) }
         }
-        Event::Alert { task, class, message, .. } => {
+        SchedulerEvent::Alert { task, class, message, .. } => {
             EventRow { error: Some((*class, message.clone())), ..task_row(view, EventKind::Alert, *task, at) }
         }
-        Event::Alarm { task, what } => {
+        SchedulerEvent::Alarm { task, what } => {
             EventRow { text: (*what).to_owned(), ..task_row(view, EventKind::Alert, *task, at) }
         }
-        Event::AddDevice { waiting, wait } => {
+        SchedulerEvent::AddDevice { waiting, wait } => {
             let wait = wait.as_ms() / 1_000;
             let text =
                 format!("{waiting} tasks are waiting, one of them for {wait} s, and every suitable device is busy");
             EventRow { device: Some(view.me()), text, ..new(EventKind::AddDevice) }
         }
-        Event::Twins { device } => EventRow { device: Some(*device), text: TWINS.to_owned(), ..new(EventKind::Twins) },
-        Event::Overloaded { is } => {
+        SchedulerEvent::Twins { device } => {
+            EventRow { device: Some(*device), text: TWINS.to_owned(), ..new(EventKind::Twins) }
+        }
+        SchedulerEvent::Overloaded { is } => {
             let text = if *is { "its processor is overloaded: accepting no work" } else { "accepting work again" };
             EventRow { device: Some(view.me()), text: text.to_owned(), ..new(EventKind::Overloaded) }
         }
     })
 }
 
-fn task_row(view: View<'_>, kind: EventKind, task: TaskId, at: u64) -> EventRow {
+fn task_row(view: SchedulerView<'_>, kind: EventKind, task: TaskId, at: u64) -> EventRow {
     let spec = view.spec(task);
     EventRow {
         task: Some(task),
         task_type: spec.map(|spec| spec.task_type.clone()),
-        trace: Some(Trace::of(task, spec).id),
+        trace: Some(TaskTrace::of(task, spec).id),
         ..EventRow::new(kind, at)
     }
 }
 
-pub(super) fn attempt_row(view: View<'_>, kind: EventKind, task: TaskId, epoch: Epoch, at: u64) -> EventRow {
+pub(super) fn attempt_row(view: SchedulerView<'_>, kind: EventKind, task: TaskId, epoch: Epoch, at: u64) -> EventRow {
     let leases = view.record(task).into_iter().flat_map(|record| record.facts());
     let lease = leases.into_iter().find_map(|fact| match fact {
         Fact::Leased(lease) if lease.epoch == epoch => Some(lease),
@@ -87,7 +89,7 @@ pub(super) fn attempt_row(view: View<'_>, kind: EventKind, task: TaskId, epoch: 
 }
 
 /// The end of a lease. A successful one is reported with the end of the task instead.
-fn closed_row(view: View<'_>, task: TaskId, epoch: Epoch, at: u64) -> Option<EventRow> {
+fn closed_row(view: SchedulerView<'_>, task: TaskId, epoch: Epoch, at: u64) -> Option<EventRow> {
     let record = view.record(task)?;
     let close = record.facts().find_map(|fact| match fact {
         Fact::Closed(closed) if closed.epoch == epoch => Some(&closed.close),
@@ -95,18 +97,18 @@ fn closed_row(view: View<'_>, task: TaskId, epoch: Epoch, at: u64) -> Option<Eve
     })?;
     let row = attempt_row(view, EventKind::Attempt, task, epoch, at);
     match close {
-        Close::Finished(outcome) if outcome.waits_for_data() => {
+        LeaseEnd::Finished(outcome) if outcome.waits_for_data() => {
             Some(EventRow { text: AttemptEnd::NoData.outcome().to_owned(), ..row })
         }
-        Close::Finished(outcome) => {
+        LeaseEnd::Finished(outcome) => {
             let error = Some(outcome.error.clone()?);
             Some(EventRow { error, run_ms: Some(outcome.run.as_ms()), ..row })
         }
-        Close::Released(why) => Some(EventRow { text: AttemptEnd::from(*why).outcome().to_owned(), ..row }),
+        LeaseEnd::Released(why) => Some(EventRow { text: AttemptEnd::from(*why).outcome().to_owned(), ..row }),
     }
 }
 
-fn ended_row(view: View<'_>, task: TaskId, at: u64) -> EventRow {
+fn ended_row(view: SchedulerView<'_>, task: TaskId, at: u64) -> EventRow {
     let Some(report) = report::kept(view, task, clock::now()) else {
         return task_row(view, EventKind::Complete, task, at);
     };

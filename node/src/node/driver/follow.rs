@@ -1,15 +1,15 @@
 //! Follows a task's output from device to device: reads from the device that runs it, or from a copy if that device is
 //! gone, and continues with the next attempt. Output that no device has any more is taken from the result.
 
-use super::handle::Handle;
+use super::handle::NodeHandle;
 use super::stored_output::StoredOutput;
 use crate::base::boxed;
-use crate::base::network::Stream as NetworkStream;
+use crate::base::network::PeerStream;
 use crate::observe::reports::{AttemptReport, DriverError, TaskReport};
 use crate::observe::states::OpenAttempt;
-use crate::running::handlers::Stream;
-use crate::running::live::{Frame, LiveState, LogEvent, Piece, Request};
-use rc_scheduler::{Epoch, Event, TaskId};
+use crate::running::handlers::OutputStream;
+use crate::running::live::{AttemptProgress, LiveFrame, LiveRequest, LogEvent, OutputChunk};
+use rc_scheduler::{Epoch, SchedulerEvent, TaskId};
 use std::time::Duration;
 use tokio::sync::{broadcast, mpsc};
 use tokio::time::{Instant, timeout};
@@ -26,16 +26,16 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Time for the device that runs the attempt to send its last output after the others know that it has ended.
 const LAST_OUTPUT_TIME: Duration = Duration::from_millis(1500);
 
-impl Handle {
+impl NodeHandle {
     /// Reports the output of a task so far and, with `stay`, until the task has ended. Drop the receiver to stop.
     ///
     /// # Errors
-    /// As [`Handle::task`].
+    /// As [`NodeHandle::task`].
     pub async fn logs(&self, task: TaskId, stay: bool) -> Result<mpsc::Receiver<LogEvent>, DriverError> {
         let news = self.watch();
         self.task(task).await?;
         let (out, events) = mpsc::channel(EVENTS_MAX);
-        let follower = Follower { handle: self.clone(), task, stay, out, news, reported: Reported::default() };
+        let follower = LogFollower { handle: self.clone(), task, stay, out, news, reported: ReportedOutput::default() };
         boxed::spawn(async move {
             let out = follower.out.clone();
             if let Err(error) = follower.run().await {
@@ -49,17 +49,17 @@ impl Handle {
     /// The state of a task's running attempt, as its device reports it; `None` if that device does not answer at once.
     ///
     /// # Errors
-    /// As [`Handle::task`].
-    pub async fn live_state(&self, task: TaskId) -> Result<Option<LiveState>, DriverError> {
+    /// As [`NodeHandle::task`].
+    pub async fn live_state(&self, task: TaskId) -> Result<Option<AttemptProgress>, DriverError> {
         let report = self.task(task).await?;
         let Some(attempt) = report.attempts.last().filter(|_| !report.status.is_terminal()) else { return Ok(None) };
         let live = self.live();
         let key = (task, attempt.epoch);
         let ask = async {
             let mut stream =
-                live.open(attempt.device, Request::Follow { key, from: u64::MAX, stay: false }).await.ok()?;
-            match Frame::read(&mut stream).await.ok()? {
-                Frame::State(state) => Some(state),
+                live.open(attempt.device, LiveRequest::Follow { key, from: u64::MAX, stay: false }).await.ok()?;
+            match LiveFrame::read(&mut stream).await.ok()? {
+                LiveFrame::State(state) => Some(state),
                 _ => None,
             }
         };
@@ -69,7 +69,7 @@ impl Handle {
 
 /// How much of an attempt has been reported.
 #[derive(Debug, Default)]
-struct Reported {
+struct ReportedOutput {
     /// The position to continue from.
     at: u64,
     /// Bytes reported of each stream.
@@ -82,12 +82,12 @@ struct Reported {
     attempt: bool,
     /// The last copy reported beside the attempt.
     copy: Option<Epoch>,
-    state: LiveState,
+    state: AttemptProgress,
 }
 
 /// Why reading from a device ended.
 #[derive(PartialEq)]
-enum Progress {
+enum FollowOutcome {
     /// Everything was read, and the attempt has ended.
     All,
     /// Everything so far was read.
@@ -96,19 +96,19 @@ enum Progress {
     Nothing,
 }
 
-struct Follower {
-    handle: Handle,
+struct LogFollower {
+    handle: NodeHandle,
     task: TaskId,
     stay: bool,
     out: mpsc::Sender<LogEvent>,
-    news: broadcast::Receiver<Event>,
-    reported: Reported,
+    news: broadcast::Receiver<SchedulerEvent>,
+    reported: ReportedOutput,
 }
 
 /// Nobody reads the events any more.
 const GONE: DriverError = DriverError::Stopping;
 
-impl Follower {
+impl LogFollower {
     async fn emit(&self, event: LogEvent) -> Result<(), DriverError> {
         self.out.send(event).await.map_err(|_| GONE)
     }
@@ -124,7 +124,7 @@ impl Follower {
             let later = |attempt: &&AttemptReport| after.is_none_or(|after| attempt.epoch > after);
             let next = report.attempts.iter().filter(later).find(|attempt| counts(attempt.epoch)).cloned();
             if let Some(attempt) = next {
-                self.reported = Reported::default();
+                self.reported = ReportedOutput::default();
                 last = Some(self.attempt(attempt).await?);
             } else if report.status.is_terminal() {
                 return self.end(&report, after).await;
@@ -200,13 +200,13 @@ impl Follower {
             let may_skip = is_source || !stay;
             // A copy is only read once: asking the attempt's device again shows how it continues.
             let stay = stay && is_source;
-            let request = Request::Follow { key: (self.task, from.epoch), from: self.reported.at, stay };
+            let request = LiveRequest::Follow { key: (self.task, from.epoch), from: self.reported.at, stay };
             let Ok(Ok(stream)) = timeout(ANSWER_TIME_MAX, live.open(device, request)).await else { continue };
             match self.read_from(stream, from, stay, may_skip).await? {
-                Progress::All => return Ok(true),
+                FollowOutcome::All => return Ok(true),
                 // Another device may have a newer copy.
-                Progress::Now if is_source => return Ok(false),
-                Progress::Now | Progress::Nothing => {}
+                FollowOutcome::Now if is_source => return Ok(false),
+                FollowOutcome::Now | FollowOutcome::Nothing => {}
             }
         }
         Ok(false)
@@ -215,15 +215,15 @@ impl Follower {
     /// Reads from one device; without `may_skip`, up to the first output that it lacks.
     async fn read_from(
         &mut self,
-        mut stream: Box<dyn NetworkStream>,
+        mut stream: Box<dyn PeerStream>,
         from: &AttemptReport,
         stay: bool,
         may_skip: bool,
-    ) -> Result<Progress, DriverError> {
+    ) -> Result<FollowOutcome, DriverError> {
         let (emit, mut frames) = mpsc::channel(4);
         // Reads in a separate task, because reading must not be cancelled in the middle of a frame.
         let _reader = AbortOnDropHandle::new(boxed::spawn(async move {
-            while let Ok(frame) = Frame::read(&mut stream).await {
+            while let Ok(frame) = LiveFrame::read(&mut stream).await {
                 if emit.send(frame).await.is_err() {
                     return;
                 }
@@ -242,7 +242,7 @@ impl Follower {
                 biased;
                 frame = frames.recv() => frame,
                 () = out.closed() => return Err(GONE),
-                () = late => return Ok(Progress::Nothing),
+                () = late => return Ok(FollowOutcome::Nothing),
                 () = news(&mut self.news, self.task), if until.is_none() => {
                     let report = self.handle.task(self.task).await?;
                     self.copy(&report, from).await?;
@@ -254,22 +254,24 @@ impl Follower {
             };
             until = until.map(|_| Instant::now() + ANSWER_TIME_MAX);
             match frame {
-                Some(Frame::Output(piece)) if !may_skip && piece.at > self.reported.at => return Ok(Progress::Nothing),
-                Some(Frame::Output(piece)) => self.output(from, piece).await?,
-                Some(Frame::State(state)) => {
-                    if self.reported.state != state && state != LiveState::default() {
+                Some(LiveFrame::Output(piece)) if !may_skip && piece.at > self.reported.at => {
+                    return Ok(FollowOutcome::Nothing);
+                }
+                Some(LiveFrame::Output(piece)) => self.output(from, piece).await?,
+                Some(LiveFrame::State(state)) => {
+                    if self.reported.state != state && state != AttemptProgress::default() {
                         self.reported.state = state.clone();
                         self.begin(from).await?;
                         self.emit(LogEvent::State(state)).await?;
                     }
                 }
-                Some(Frame::End(at)) => {
+                Some(LiveFrame::End(at)) => {
                     self.missing(at).await?;
                     self.reported.all = true;
-                    return Ok(Progress::All);
+                    return Ok(FollowOutcome::All);
                 }
-                Some(Frame::Open(_)) => return Ok(Progress::Now),
-                Some(Frame::Absent | Frame::About(_)) | None => return Ok(Progress::Nothing),
+                Some(LiveFrame::Open(_)) => return Ok(FollowOutcome::Now),
+                Some(LiveFrame::Absent | LiveFrame::About(_)) | None => return Ok(FollowOutcome::Nothing),
             }
         }
     }
@@ -305,8 +307,8 @@ impl Follower {
         self.emit(LogEvent::Missing(bytes)).await
     }
 
-    async fn output(&mut self, from: &AttemptReport, piece: Piece) -> Result<(), DriverError> {
-        let Piece { at, stream, offset, bytes } = piece;
+    async fn output(&mut self, from: &AttemptReport, piece: OutputChunk) -> Result<(), DriverError> {
+        let OutputChunk { at, stream, offset, bytes } = piece;
         self.begin(from).await?;
         if self.reported.at == 0 && at > 0 {
             let mut before = [at.saturating_sub(offset); 2];
@@ -341,7 +343,7 @@ impl Follower {
 
     /// Reports output from the result that was not reported yet. Returns whether some of it is still missing.
     async fn rest(&mut self, report: &TaskReport) -> Result<bool, DriverError> {
-        let Reported { streams: told, all, gap, .. } = self.reported;
+        let ReportedOutput { streams: told, all, gap, .. } = self.reported;
         let mut short = false;
         for stored in StoredOutput::of(&self.handle, report).await.streams {
             let stored = if stored.is_cut && !all { stored.complete(&self.handle).await } else { stored };
@@ -355,7 +357,7 @@ impl Follower {
     }
 
     /// Reports stored output from `done` on.
-    async fn stored(&self, stream: Stream, bytes: &[u8], mut done: usize) -> Result<(), DriverError> {
+    async fn stored(&self, stream: OutputStream, bytes: &[u8], mut done: usize) -> Result<(), DriverError> {
         for part in bytes[done..].chunks(PART_BYTES) {
             self.emit(LogEvent::Output { stream, offset: done as u64, bytes: part.to_vec() }).await?;
             done += part.len();
@@ -365,14 +367,14 @@ impl Follower {
 }
 
 /// Waits for an event about the task, but not longer than [`LOOK_EVERY`].
-async fn news(news: &mut broadcast::Receiver<Event>, task: TaskId) {
+async fn news(news: &mut broadcast::Receiver<SchedulerEvent>, task: TaskId) {
     let until = tokio::time::sleep(LOOK_EVERY);
     tokio::pin!(until);
     loop {
         tokio::select! {
             () = &mut until => return,
             event = news.recv() => match event {
-                Ok(Event::PeerLost { .. }) | Err(broadcast::error::RecvError::Lagged(_)) => return,
+                Ok(SchedulerEvent::PeerLost { .. }) | Err(broadcast::error::RecvError::Lagged(_)) => return,
                 Ok(event) if about(&event) == Some(task) => return,
                 Ok(_) => {}
                 Err(broadcast::error::RecvError::Closed) => return until.await,
@@ -381,14 +383,14 @@ async fn news(news: &mut broadcast::Receiver<Event>, task: TaskId) {
     }
 }
 
-const fn about(event: &Event) -> Option<TaskId> {
+const fn about(event: &SchedulerEvent) -> Option<TaskId> {
     match event {
-        Event::Submitted { task }
-        | Event::Leased { task, .. }
-        | Event::Speculated { task, .. }
-        | Event::Started { task, .. }
-        | Event::Closed { task, .. }
-        | Event::Settled { task } => Some(*task),
+        SchedulerEvent::Submitted { task }
+        | SchedulerEvent::Leased { task, .. }
+        | SchedulerEvent::Speculated { task, .. }
+        | SchedulerEvent::Started { task, .. }
+        | SchedulerEvent::Closed { task, .. }
+        | SchedulerEvent::Settled { task } => Some(*task),
         _ => None,
     }
 }

@@ -1,38 +1,38 @@
 //! The interface of the driver for the rest of the node: a cheap clone that sends requests over a bounded channel and
 //! waits for the answers. Uses the scheduler's types and knows nothing about HTTP, JSON or terminals.
 
-use super::answer::{Answer, answer};
-use super::request::Request;
+use super::answer::{ReplySender, answer};
+use super::request::DriverRequest;
 use super::schedules::ScheduleSignals;
 use super::state::Driver;
 use super::weak_handle::WeakHandle;
-use crate::data::blobs::Blobs;
+use crate::data::blobs::BlobService;
 use crate::device::name::DeviceName;
-use crate::device::policy::{Orders, PolicyHandle};
+use crate::device::policy::{OrderSender, PolicyHandle};
 use crate::node::checkup::Checkup;
-use crate::node::invitations::Invitations;
-use crate::node::membership::Registrar;
+use crate::node::invitations::InvitationService;
+use crate::node::membership::MembershipRegistrar;
 use crate::node::services::NodeServices;
 use crate::observe::aliases::AliasFinder;
 use crate::observe::events::EventLog;
 use crate::observe::reports::DriverError;
-use crate::observe::telemetry::otlp::Exporter;
+use crate::observe::telemetry::otlp::SpanExporter;
 use crate::observe::trace::TraceIds;
-use crate::running::live::Live;
+use crate::running::live::LiveService;
 use crate::running::sandbox::SandboxReport;
-use rc_scheduler::Event;
+use rc_scheduler::SchedulerEvent;
 use std::sync::Arc;
 use tokio::sync::{broadcast, mpsc, oneshot};
 
 /// A handle to the driver. Requests wait for room in a bounded queue; when the node stops, they all end with
 /// [`DriverError::Stopping`].
 #[derive(Clone, Debug)]
-pub struct Handle {
+pub struct NodeHandle {
     requests: RequestSender,
-    news: broadcast::Sender<Event>,
+    news: broadcast::Sender<SchedulerEvent>,
     log: EventLog,
     pub(super) traces: Arc<TraceIds>,
-    pub(super) spans: Option<Exporter>,
+    pub(super) spans: Option<SpanExporter>,
     pub(super) services: NodeServices,
     schedule_signals: Arc<ScheduleSignals>,
 }
@@ -40,19 +40,19 @@ pub struct Handle {
 /// The way to the driver, which stops when no strong sender is left.
 #[derive(Clone, Debug)]
 enum RequestSender {
-    Strong(mpsc::Sender<Request>),
-    Weak(mpsc::WeakSender<Request>),
+    Strong(mpsc::Sender<DriverRequest>),
+    Weak(mpsc::WeakSender<DriverRequest>),
 }
 
 impl RequestSender {
-    fn downgrade(&self) -> mpsc::WeakSender<Request> {
+    fn downgrade(&self) -> mpsc::WeakSender<DriverRequest> {
         match self {
             Self::Strong(sender) => sender.downgrade(),
             Self::Weak(sender) => sender.clone(),
         }
     }
 
-    async fn send(&self, request: Request) -> Result<(), DriverError> {
+    async fn send(&self, request: DriverRequest) -> Result<(), DriverError> {
         let sent = match self {
             Self::Strong(sender) => sender.send(request).await,
             Self::Weak(sender) => sender.upgrade().ok_or(DriverError::Stopping)?.send(request).await,
@@ -61,9 +61,9 @@ impl RequestSender {
     }
 }
 
-impl Handle {
+impl NodeHandle {
     /// Also connects the services that ask the driver themselves.
-    pub(super) fn new(requests: mpsc::Sender<Request>, driver: &Driver, services: NodeServices) -> Self {
+    pub(super) fn new(requests: mpsc::Sender<DriverRequest>, driver: &Driver, services: NodeServices) -> Self {
         let weak = WeakHandle(requests.downgrade());
         services.live.ask(Arc::new(weak.clone()));
         services.counter.ask(Arc::new(weak.clone()));
@@ -91,7 +91,7 @@ impl Handle {
     }
 
     /// The live data of attempts.
-    pub(crate) const fn live(&self) -> &Live {
+    pub(crate) const fn live(&self) -> &LiveService {
         &self.services.live
     }
 
@@ -108,19 +108,19 @@ impl Handle {
 
     /// Sends orders to the other devices of the cluster.
     #[must_use]
-    pub const fn orders(&self) -> &Orders {
+    pub const fn orders(&self) -> &OrderSender {
         &self.services.orders
     }
 
     /// Invites other devices to the cluster.
     #[must_use]
-    pub const fn invitations(&self) -> &Invitations {
+    pub const fn invitations(&self) -> &InvitationService {
         &self.services.invitations
     }
 
     /// Signs who belongs to the cluster.
     #[must_use]
-    pub const fn registrar(&self) -> &Registrar {
+    pub const fn registrar(&self) -> &MembershipRegistrar {
         &self.services.registrar
     }
 
@@ -144,7 +144,7 @@ impl Handle {
 
     /// The blobs of this node.
     #[must_use]
-    pub const fn blobs(&self) -> &Blobs {
+    pub const fn blobs(&self) -> &BlobService {
         &self.services.blobs
     }
 
@@ -156,11 +156,11 @@ impl Handle {
 
     /// Subscribes to events. A reader that is too slow misses the oldest ones and is told how many.
     #[must_use]
-    pub fn watch(&self) -> broadcast::Receiver<Event> {
+    pub fn watch(&self) -> broadcast::Receiver<SchedulerEvent> {
         self.news.subscribe()
     }
 
-    pub(super) async fn ask<T>(&self, request: impl FnOnce(Answer<T>) -> Request) -> Result<T, DriverError> {
+    pub(super) async fn ask<T>(&self, request: impl FnOnce(ReplySender<T>) -> DriverRequest) -> Result<T, DriverError> {
         let (answer, answered) = oneshot::channel();
         self.requests.send(request(answer)).await?;
         answered.await.map_err(|_| DriverError::Stopping)?
@@ -177,14 +177,14 @@ impl Handle {
     /// Runs a closure in the driver that answers by itself, perhaps later.
     pub(super) async fn call<T: Send + 'static>(
         &self,
-        call: impl FnOnce(&mut Driver, Answer<T>) + Send + 'static,
+        call: impl FnOnce(&mut Driver, ReplySender<T>) + Send + 'static,
     ) -> Result<T, DriverError> {
-        self.ask(|answer| Request::call(answer, call)).await
+        self.ask(|answer| DriverRequest::call(answer, call)).await
     }
 
     /// Stops the node: informs the peers, stops attempts, writes everything to disk. Returns when that is done.
     pub async fn shutdown(&self) {
         // `Stopping` means that the node has already stopped.
-        let _: Result<(), DriverError> = self.ask(|answer| Request::Shutdown { answer }).await;
+        let _: Result<(), DriverError> = self.ask(|answer| DriverRequest::Shutdown { answer }).await;
     }
 }

@@ -10,9 +10,9 @@ const HOSTS_MAX: usize = 4096;
 
 /// Addresses of members. They are kept until the node stops, because a member that left may come back.
 #[derive(Debug, Default)]
-pub(crate) struct Hosts(RwLock<BTreeSet<IpAddr>>);
+pub(crate) struct MemberAddresses(RwLock<BTreeSet<IpAddr>>);
 
-impl Hosts {
+impl MemberAddresses {
     /// Stores the address of a member.
     pub(super) fn note(&self, address: &Multiaddr) {
         let Some(address) = ip(address) else { return };
@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn addresses_of_members_are_recognised() {
-        let hosts = Hosts::default();
+        let hosts = MemberAddresses::default();
         for address in ["/ip4/192.0.2.7/tcp/1", "/ip6/2001:db8::7/udp/1/quic-v1", "/dns4/example.org/tcp/1"] {
             hosts.note(&address.parse().unwrap());
         }

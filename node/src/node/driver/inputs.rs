@@ -1,6 +1,6 @@
 //! Turns events of the network, disk, executor and sampler into inputs of the scheduler.
 
-use super::answer::Answer;
+use super::answer::ReplySender;
 use super::blob_staging::StagingEvent;
 use super::device_records::{self, DEVICE_CELL};
 use super::keys;
@@ -12,32 +12,32 @@ use crate::base::clock;
 use crate::base::network::device_id;
 use crate::data::storage;
 use crate::running::executor::ExecutorEvent;
-use rc_scheduler::{Blocked, Capacity, DeviceId, Input, Message, TaskId, wire};
+use rc_scheduler::{Blocked, Capacity, DeviceId, PeerMessage, SchedulerInput, TaskId, wire};
 
 impl Driver {
-    pub(super) fn handle_disk(&mut self, event: storage::Event) {
+    pub(super) fn handle_disk(&mut self, event: storage::WriterEvent) {
         let event = match event {
-            storage::Event::Loaded { task, record } => {
+            storage::WriterEvent::Loaded { task, record } => {
                 let task = TaskId(task);
                 let record = record.unwrap_or_else(|error| {
                     tracing::error!(%task, %error, "cannot read the record of a task");
                     None
                 });
                 let facts = record.map(keys::decode_record).unwrap_or_default().facts;
-                self.feed(Input::Loaded { task, facts });
+                self.feed(SchedulerInput::Loaded { task, facts });
                 return;
             }
             event => event,
         };
         let update = self.disk.handle(clock::now().mono, event);
         if let Some(healthy) = update.healthy {
-            self.feed(Input::Storage { healthy });
+            self.feed(SchedulerInput::Storage { healthy });
             let mut capacity = self.capacity.current().clone();
             capacity.blocked.remove(&Blocked::Storage);
             self.publish(capacity);
         }
         if let Some(upto) = update.persisted {
-            self.feed(Input::Persisted { upto });
+            self.feed(SchedulerInput::Persisted { upto });
         }
     }
 
@@ -57,10 +57,10 @@ impl Driver {
         let CapacityUpdate { capacity, own_cpu_ppm, gives_up } = update;
         self.update_capacity(capacity);
         if let Some(cpu_ppm) = own_cpu_ppm {
-            self.feed(Input::OwnUsage { cpu_ppm });
+            self.feed(SchedulerInput::OwnUsage { cpu_ppm });
         }
         if gives_up {
-            self.feed(Input::Reclaim);
+            self.feed(SchedulerInput::Reclaim);
         }
     }
 
@@ -80,10 +80,10 @@ impl Driver {
         self.feed(self.capacity.input());
     }
 
-    pub(super) fn handle_network(&mut self, event: rc_p2p::Event) {
-        use rc_p2p::Event as News;
+    pub(super) fn handle_network(&mut self, event: rc_p2p::NetworkEvent) {
+        use rc_p2p::NetworkEvent;
         match event {
-            News::Up { peer, address } => {
+            NetworkEvent::Up { peer, address } => {
                 tracing::info!(%peer, %address, "connected");
                 // Must come before any message from that member is handled.
                 if self.capacity.withdraw_local_types() {
@@ -92,52 +92,52 @@ impl Driver {
                 let device = self.links.up(peer, address, &mut self.disk);
                 self.attempts.blobs().peer_up(device);
                 self.membership.greet(peer);
-                self.feed(Input::PeerUp(device));
+                self.feed(SchedulerInput::PeerUp(device));
             }
-            News::Down { peer } => {
+            NetworkEvent::Down { peer } => {
                 tracing::info!(%peer, "disconnected");
                 let device = self.links.down(&peer);
                 self.attempts.blobs().peer_down(device);
-                self.feed(Input::PeerDown(device));
+                self.feed(SchedulerInput::PeerDown(device));
             }
-            News::Refused { peer } => {
+            NetworkEvent::Refused { peer } => {
                 self.attempts.blobs().peer_stopped(device_id(&peer));
-                self.feed(Input::PeerRefused(device_id(&peer)));
+                self.feed(SchedulerInput::PeerRefused(device_id(&peer)));
             }
-            News::Unreachable { peer } => tracing::debug!(%peer, "cannot reach this device"),
-            News::Frame { from, bytes } => {
+            NetworkEvent::Unreachable { peer } => tracing::debug!(%peer, "cannot reach this device"),
+            NetworkEvent::Frame { from, bytes } => {
                 let Some(message) = self.links.decode_message(from, &bytes) else { return };
                 let about = match &message {
-                    Message::Record(record) => Some(record.device),
+                    PeerMessage::Record(record) => Some(record.device),
                     _ => None,
                 };
-                let input = Input::Message { from: device_id(&from), message };
+                let input = SchedulerInput::Message { from: device_id(&from), message };
                 match about {
                     Some(device) => self.handle_record(device, input),
                     None => self.feed(input),
                 }
             }
-            News::Gossip { via, bytes } => {
+            NetworkEvent::Gossip { via, bytes } => {
                 if let Some(record) = self.links.decode_record(via, &bytes) {
-                    self.handle_record(record.device, Input::Device(Box::new(record)));
+                    self.handle_record(record.device, SchedulerInput::Device(Box::new(record)));
                 }
             }
-            News::Addresses { peer, addresses } => self.links.learn_addresses(peer, addresses, &mut self.disk),
-            News::Listening(address) => self.links.listener_opened(address, &mut self.disk),
-            News::NotListening { address, reason } => self.links.listener_closed(&address, &reason),
-            News::NoMdns { reason } => {
+            NetworkEvent::Addresses { peer, addresses } => self.links.learn_addresses(peer, addresses, &mut self.disk),
+            NetworkEvent::Listening(address) => self.links.listener_opened(address, &mut self.disk),
+            NetworkEvent::NotListening { address, reason } => self.links.listener_closed(&address, &reason),
+            NetworkEvent::NoMdns { reason } => {
                 tracing::warn!(
                     reason,
                     "cannot search the local network for devices: pass the address of one with --peer"
                 );
             }
-            News::Rejected { address, reason } => log_rejection(&address, reason),
+            NetworkEvent::Rejected { address, reason } => log_rejection(&address, reason),
         }
     }
 
     /// Handles a device record from another device. Its lasting parts are saved, so that they are known after a restart
     /// even if that device is offline.
-    fn handle_record(&mut self, device: DeviceId, input: Input) {
+    fn handle_record(&mut self, device: DeviceId, input: SchedulerInput) {
         let lasting =
             |driver: &Self| driver.core.view().device(device).map(|record| device_records::lasting(&record.capacity));
         let before = lasting(self);
@@ -156,7 +156,7 @@ impl Driver {
         let Some(belongs) = self.membership.save_statements(client, &mut self.disk, events, self.core.view()) else {
             return;
         };
-        self.feed(Input::Belongs(belongs));
+        self.feed(SchedulerInput::Belongs(belongs));
         if let Some(capacity) = self.membership.judge_itself(&self.links.client().me(), self.capacity.current()) {
             let gives_up = self.membership.why_draining().is_some();
             self.handle_capacity(CapacityUpdate { capacity, own_cpu_ppm: None, gives_up });
@@ -164,7 +164,7 @@ impl Driver {
     }
 
     /// Accepts nothing new and stops running attempts. The loop continues until they have ended.
-    pub(super) fn begin_stop(&mut self, caller: Option<Answer<()>>) {
+    pub(super) fn begin_stop(&mut self, caller: Option<ReplySender<()>>) {
         if !self.shutdown.begin(caller) {
             return;
         }
@@ -172,6 +172,6 @@ impl Driver {
         self.feed(self.capacity.input());
         // Running and waiting tasks are given back, so that other devices can continue them while this one is still
         // stopping.
-        self.feed(Input::Reclaim);
+        self.feed(SchedulerInput::Reclaim);
     }
 }

@@ -3,39 +3,39 @@
 //! An existing route proves nothing, so a permanent address is dialled: a TCP handshake without any data. The owner
 //! decides which addresses are used, or none. The result is valid for a while; after that it is unknown again.
 
-use rc_scheduler::{Mono, Span};
+use rc_scheduler::{MonoTime, TimeSpan};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
 /// How long a result is valid.
-const VALID_TIME: Span = Span::from_secs(300);
+const VALID_TIME: TimeSpan = TimeSpan::from_secs(300);
 /// After success, the next check follows when the result expires. After a failure it follows after this pause, which
 /// doubles each time up to [`PAUSE_MAX`].
-const PAUSE_MIN: Span = Span::from_secs(60);
-const PAUSE_MAX: Span = Span::from_secs(960);
+const PAUSE_MIN: TimeSpan = TimeSpan::from_secs(60);
+const PAUSE_MAX: TimeSpan = TimeSpan::from_secs(960);
 /// Time limit for each address.
 const DIAL_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// The last result, and a check in progress.
 #[derive(Debug)]
-pub(crate) struct Internet {
+pub(crate) struct InternetProbe {
     targets: Vec<SocketAddr>,
     running: Option<JoinHandle<bool>>,
-    known: Option<(bool, Mono)>,
-    next: Mono,
-    pause: Span,
+    known: Option<(bool, MonoTime)>,
+    next: MonoTime,
+    pause: TimeSpan,
 }
 
-impl Internet {
+impl InternetProbe {
     /// Dials these addresses one after the other until one answers. Without addresses, the result is always unknown.
     pub(crate) const fn new(targets: Vec<SocketAddr>) -> Self {
-        Self { targets, running: None, known: None, next: Mono(0), pause: PAUSE_MIN }
+        Self { targets, running: None, known: None, next: MonoTime(0), pause: PAUSE_MIN }
     }
 
     /// Starts a check if one is wanted and due. `route` is what the system reports about the default route.
-    pub(crate) fn check(&mut self, wanted: bool, route: Option<bool>, now: Mono) {
+    pub(crate) fn check(&mut self, wanted: bool, route: Option<bool>, now: MonoTime) {
         if route == Some(false) {
             // The device may connect to another network next.
             (self.known, self.next, self.pause) = (None, now, PAUSE_MIN);
@@ -56,19 +56,19 @@ impl Internet {
     }
 
     /// Stores the result.
-    pub(crate) fn record(&mut self, reached: bool, now: Mono) {
+    pub(crate) fn record(&mut self, reached: bool, now: MonoTime) {
         self.running = None;
         self.known = Some((reached, now + VALID_TIME));
         if reached {
             (self.next, self.pause) = (now + VALID_TIME, PAUSE_MIN);
         } else {
             self.next = now + self.pause;
-            self.pause = Span(self.pause.0 * 2).min(PAUSE_MAX);
+            self.pause = TimeSpan(self.pause.0 * 2).min(PAUSE_MAX);
         }
     }
 
     /// The state to publish: a missing route is certain; otherwise the last result, if it is still valid.
-    pub(crate) fn state(&self, route: Option<bool>, now: Mono) -> Option<bool> {
+    pub(crate) fn state(&self, route: Option<bool>, now: MonoTime) -> Option<bool> {
         if route == Some(false) {
             return route;
         }
@@ -76,7 +76,7 @@ impl Internet {
     }
 }
 
-impl Drop for Internet {
+impl Drop for InternetProbe {
     fn drop(&mut self) {
         if let Some(running) = &self.running {
             running.abort();
@@ -100,14 +100,14 @@ mod tests {
     use super::*;
     use tokio::net::TcpListener;
 
-    const fn at(seconds: u64) -> Mono {
-        Mono(seconds * 1_000_000)
+    const fn at(seconds: u64) -> MonoTime {
+        MonoTime(seconds * 1_000_000)
     }
 
     #[tokio::test]
     async fn the_internet_is_checked_only_when_needed_and_rarely() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut internet = Internet::new(vec![listener.local_addr().unwrap()]);
+        let mut internet = InternetProbe::new(vec![listener.local_addr().unwrap()]);
         internet.check(false, Some(true), at(1));
         assert!(internet.running.is_none() && internet.state(Some(true), at(1)).is_none(), "no task requires it");
         internet.check(true, Some(true), at(2));
@@ -127,7 +127,7 @@ mod tests {
         let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let target = taken.local_addr().unwrap();
         drop(taken);
-        let mut internet = Internet::new(vec![target]);
+        let mut internet = InternetProbe::new(vec![target]);
         let (mut now, mut asked) = (0, Vec::new());
         while now < 4_000 {
             internet.check(true, None, at(now));
@@ -147,7 +147,7 @@ mod tests {
 
     #[tokio::test]
     async fn nothing_is_dialled_when_the_owner_switches_it_off() {
-        let mut internet = Internet::new(Vec::new());
+        let mut internet = InternetProbe::new(Vec::new());
         internet.check(true, Some(true), at(1));
         assert!(internet.running.is_none());
         assert_eq!(internet.state(Some(true), at(1)), None);

@@ -2,7 +2,7 @@
 //! key.
 
 use ciborium::de::Error as CborError;
-use rc_scheduler::{DeviceId, Fact, Member, TaskId, Tombstone, wire};
+use rc_scheduler::{ClusterMember, DeviceId, Fact, TaskId, Tombstone, wire};
 
 use crate::data::storage::TaskRecord;
 use crate::device::identity::MEMBER_CELL;
@@ -47,7 +47,7 @@ pub(super) fn tombstone_entry(tombstone: &Tombstone) -> (&'static [u8], Vec<u8>)
 
 /// The stored entries of a task.
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct Kept {
+pub(crate) struct StoredEntries {
     pub(crate) facts: Vec<Fact>,
     /// When its end was committed on this device, in seconds of running time.
     pub(crate) ended: Option<u32>,
@@ -56,12 +56,12 @@ pub(crate) struct Kept {
 }
 
 /// Reads a task's entries as far as possible; unreadable ones are reported in the program's log.
-pub(crate) fn decode_record(record: TaskRecord) -> Kept {
+pub(crate) fn decode_record(record: TaskRecord) -> StoredEntries {
     let task = TaskId(record.task);
     for damage in &record.damage {
         tracing::error!(%task, %damage, "part of a task's record is damaged");
     }
-    let mut kept = Kept { facts: Vec::with_capacity(record.entries.len()), ..Kept::default() };
+    let mut kept = StoredEntries { facts: Vec::with_capacity(record.entries.len()), ..StoredEntries::default() };
     for (key, value) in record.entries {
         if key == TOMB_KEY {
             match ciborium::from_reader(value.as_slice()) {
@@ -121,12 +121,12 @@ pub(super) fn member_cell(device: DeviceId) -> String {
 }
 
 /// The value of a member's cell.
-pub(super) fn member_value(member: &Member) -> Vec<u8> {
+pub(super) fn member_value(member: &ClusterMember) -> Vec<u8> {
     to_cbor(member)
 }
 
 /// Decodes a value written by [`member_value`].
-pub(crate) fn decode_member(value: &[u8]) -> Result<Member, CborError<std::io::Error>> {
+pub(crate) fn decode_member(value: &[u8]) -> Result<ClusterMember, CborError<std::io::Error>> {
     ciborium::from_reader(value)
 }
 
@@ -170,8 +170,13 @@ mod tests {
 
     #[test]
     fn a_member_survives_the_disk() {
-        let member =
-            Member { device: DeviceId([5; 16]), version: 3, hosts_replicas: true, retired: false, revoked: true };
+        let member = ClusterMember {
+            device: DeviceId([5; 16]),
+            version: 3,
+            hosts_replicas: true,
+            retired: false,
+            revoked: true,
+        };
         assert_eq!(decode_member(&member_value(&member)).unwrap(), member);
         assert!(decode_member(b"\xff").is_err());
     }
@@ -180,7 +185,7 @@ mod tests {
     #[test]
     fn the_stored_format_of_purged_tasks_never_changes() {
         let by = DeviceId([1; 16]);
-        let committed = Fact::Committed(rc_scheduler::Committed { round: 0, term: 3, by, disks: 2 });
+        let committed = Fact::Committed(rc_scheduler::CommittedFact { round: 0, term: 3, by, disks: 2 });
         let (plain, value) =
             (written(|out| write_value(&committed, out)), written(|out| write_ended(&committed, 7, out)));
         let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();

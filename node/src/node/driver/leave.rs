@@ -3,8 +3,8 @@
 //! To leave, this device accepts no more work, waits for what it runs, and hands its records over to the others. The
 //! files of its membership are removed after the node has stopped (`identity::leave`).
 
-use super::handle::Handle;
-use crate::observe::reports::{DriverError, Leaving};
+use super::handle::NodeHandle;
+use crate::observe::reports::{DriverError, LeaveProgress};
 use rc_scheduler::DeviceId;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 /// Time for copying large data within one request; the next request continues.
 const BLOBS_TIME_MAX: Duration = Duration::from_secs(20);
 
-impl Handle {
+impl NodeHandle {
     /// Removes a device that is gone for good from the members. If it returns, it works for the cluster as long as it is
     /// online, but stores nothing for others.
     pub async fn forget(&self, device: DeviceId) -> Result<(), DriverError> {
@@ -21,7 +21,7 @@ impl Handle {
 
     /// Prepares this device for leaving the cluster, and reports what is still missing; to be repeated until nothing is.
     /// Nothing happens if no other device is online to take over, unless `force` is set.
-    pub async fn leave(&self, force: bool) -> Result<Leaving, DriverError> {
+    pub async fn leave(&self, force: bool) -> Result<LeaveProgress, DriverError> {
         let mut leaving = self.query(move |driver| driver.leave(force)).await?;
         if leaving.has_begun && leaving.running == 0 && leaving.tasks_only_here == 0 && !force {
             leaving.blobs_only_here = self.hand_over_blobs().await;

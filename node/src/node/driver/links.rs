@@ -1,20 +1,20 @@
 //! The driver's side of the network: sends the scheduler's messages, decodes those of other devices, and saves addresses
 //! and ports for the next start.
 
-use super::disk::Disk;
-use super::peers::Peers;
-use super::ports::{PORTS_CELL, Ports};
+use super::disk::DiskWriter;
+use super::peers::PeerDirectory;
+use super::ports::{ListenPorts, PORTS_CELL};
 use crate::base::network::device_id;
 use crate::device::identity::SEEDS_CELL;
-use rc_p2p::{Client, Multiaddr, PeerId, RejectReason, SendError};
-use rc_scheduler::{DeviceId, DeviceRecord, Message, wire};
+use rc_p2p::{Multiaddr, NetworkClient, PeerId, RejectReason, SendError};
+use rc_scheduler::{DeviceId, DeviceRecord, PeerMessage, wire};
 use tokio::sync::watch;
 
 /// The connections to other devices.
 pub(crate) struct PeerLinks {
-    client: Client,
-    peers: Peers,
-    ports: Ports,
+    client: NetworkClient,
+    peers: PeerDirectory,
+    ports: ListenPorts,
     listening: watch::Sender<Vec<Multiaddr>>,
     has_seeds: bool,
     /// Number of invalid messages and records received.
@@ -24,20 +24,20 @@ pub(crate) struct PeerLinks {
 impl PeerLinks {
     /// `has_seeds` says whether there are addresses from a ticket, to be deleted once a member has been reached.
     pub(crate) const fn new(
-        client: Client,
-        peers: Peers,
-        ports: Ports,
+        client: NetworkClient,
+        peers: PeerDirectory,
+        ports: ListenPorts,
         listening: watch::Sender<Vec<Multiaddr>>,
         has_seeds: bool,
     ) -> Self {
         Self { client, peers, ports, listening, has_seeds, bad_messages: 0 }
     }
 
-    pub(super) const fn client(&self) -> &Client {
+    pub(super) const fn client(&self) -> &NetworkClient {
         &self.client
     }
 
-    pub(super) const fn peers(&self) -> &Peers {
+    pub(super) const fn peers(&self) -> &PeerDirectory {
         &self.peers
     }
 
@@ -50,14 +50,14 @@ impl PeerLinks {
         self.listening.borrow().iter().map(ToString::to_string).collect()
     }
 
-    pub(super) fn send(&self, to: DeviceId, message: &Message) {
+    pub(super) fn send(&self, to: DeviceId, message: &PeerMessage) {
         let Some(peer) = self.peers.name(to) else {
             tracing::debug!(device = %to, "cannot reach this device");
             return;
         };
         let bytes = wire::encode(message);
         let sent = match message {
-            Message::Beat(beat) if !beat.reply => self.client.ask(peer, bytes),
+            PeerMessage::Beat(beat) if !beat.reply => self.client.ask(peer, bytes),
             _ => self.client.send(peer, bytes),
         };
         match sent {
@@ -100,7 +100,7 @@ impl PeerLinks {
     }
 
     /// A connection is up.
-    pub(super) fn up(&mut self, peer: PeerId, address: Multiaddr, disk: &mut Disk) -> DeviceId {
+    pub(super) fn up(&mut self, peer: PeerId, address: Multiaddr, disk: &mut DiskWriter) -> DeviceId {
         if std::mem::take(&mut self.has_seeds) {
             disk.delete_cell(SEEDS_CELL);
         }
@@ -113,7 +113,7 @@ impl PeerLinks {
     }
 
     /// Decodes a frame; an invalid one is counted.
-    pub(super) fn decode_message(&mut self, from: PeerId, bytes: &[u8]) -> Option<Message> {
+    pub(super) fn decode_message(&mut self, from: PeerId, bytes: &[u8]) -> Option<PeerMessage> {
         let invalid = |error: &wire::WireError| {
             self.bad_messages += 1;
             tracing::debug!(peer = %from, %error, "ignored an invalid message");
@@ -131,7 +131,7 @@ impl PeerLinks {
     }
 
     /// Saves the addresses and the version of a peer, if they have changed.
-    pub(super) fn learn_addresses(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, disk: &mut Disk) {
+    pub(super) fn learn_addresses(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, disk: &mut DiskWriter) {
         let version = self.client.version(&peer).and_then(|version| self.peers.learn_version(&peer, version));
         for (name, value) in self.peers.learn(peer, addresses).into_iter().chain(version) {
             disk.put_cell(&name, value.as_bytes());
@@ -139,7 +139,7 @@ impl PeerLinks {
     }
 
     /// A listener has opened.
-    pub(super) fn listener_opened(&mut self, address: Multiaddr, disk: &mut Disk) {
+    pub(super) fn listener_opened(&mut self, address: Multiaddr, disk: &mut DiskWriter) {
         tracing::info!(%address, "listening");
         if let Some(value) = self.ports.learn(&address) {
             disk.put_cell(PORTS_CELL, &value);

@@ -6,14 +6,14 @@ use super::long_runs::LongRuns;
 use super::placeholders::PayloadError;
 use super::{attempts, overdue};
 use crate::base::clock;
-use crate::data::blobs::{Blobs, BodyBlobs};
+use crate::data::blobs::{BlobService, BodyBlobs};
 use crate::running::conventions::{is_followed, keeps_files};
-use crate::running::executor::{self, Executor, ExecutorEvent, Listener};
-use crate::running::live::{FOLLOWER_WAIT_MAX, Live};
+use crate::running::executor::{self, AttemptListener, ExecutorEvent, TaskExecutor};
+use crate::running::live::{FOLLOWER_WAIT_MAX, LiveService};
 use foldhash::HashMap;
 use rc_scheduler::{
-    AttemptEvent, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, Input, Mono, NewTask, Outcome, PAYLOAD_BYTES_MAX,
-    Start, StopReason, TaskId, View,
+    AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, MonoTime, NewTask,
+    PAYLOAD_BYTES_MAX, SchedulerInput, SchedulerView, StartAttempt, StopReason, TaskId,
 };
 use std::time::Duration;
 
@@ -22,11 +22,11 @@ const STOP_GRACE: Duration = Duration::from_secs(2);
 
 /// Runs attempts, and moves their data before and after.
 pub(crate) struct LocalAttempts {
-    executor: Executor,
+    executor: TaskExecutor,
     staging: BlobStaging,
-    live: Live,
+    live: LiveService,
     /// The start times of the attempts whose ends the scheduler has not been told.
-    started_at: HashMap<(TaskId, Epoch), Mono>,
+    started_at: HashMap<(TaskId, Epoch), MonoTime>,
     long_runs: LongRuns,
     /// An attempt has started since the last turn.
     has_started: bool,
@@ -34,12 +34,12 @@ pub(crate) struct LocalAttempts {
 
 impl LocalAttempts {
     /// Starts without attempts.
-    pub(crate) fn new(executor: Executor, staging: BlobStaging, live: Live) -> Self {
+    pub(crate) fn new(executor: TaskExecutor, staging: BlobStaging, live: LiveService) -> Self {
         let (started_at, long_runs) = (HashMap::default(), LongRuns::default());
         Self { executor, staging, live, started_at, long_runs, has_started: false }
     }
 
-    pub(super) const fn blobs(&self) -> &Blobs {
+    pub(super) const fn blobs(&self) -> &BlobService {
         self.staging.blobs()
     }
 
@@ -57,7 +57,7 @@ impl LocalAttempts {
     }
 
     /// The attempts that have become worth a notice since the last call.
-    pub(super) fn take_long_runs(&mut self, now: Mono) -> Vec<(TaskId, Epoch)> {
+    pub(super) fn take_long_runs(&mut self, now: MonoTime) -> Vec<(TaskId, Epoch)> {
         self.long_runs.take(now, |task, epoch| self.started_at.contains_key(&(task, epoch)))
     }
 
@@ -73,7 +73,7 @@ impl LocalAttempts {
     }
 
     /// Starts an attempt, after fetching its data if necessary.
-    pub(super) fn start(&mut self, start: Start, now: Mono, view: View<'_>, capacity: &Capacity) {
+    pub(super) fn start(&mut self, start: StartAttempt, now: MonoTime, view: SchedulerView<'_>, capacity: &Capacity) {
         tracing::debug!(task = %start.task, epoch = %start.epoch, trace_id = %trace_id(view, start.task), "starting");
         self.started_at.insert((start.task, start.epoch), now);
         self.has_started = true;
@@ -84,7 +84,7 @@ impl LocalAttempts {
         }
     }
 
-    fn start_if_ready(&mut self, task: TaskId, epoch: Epoch, view: View<'_>, capacity: &Capacity) {
+    fn start_if_ready(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>, capacity: &Capacity) {
         if let Some(attempt) = self.staging.take_ready(task, epoch) {
             self.execute(attempt, view, capacity);
         }
@@ -92,7 +92,7 @@ impl LocalAttempts {
 
     /// Checks the owner's permissions once more right before the task runs, because they may have changed since it was
     /// placed or while its data was being fetched.
-    fn execute(&self, attempt: StagedAttempt, view: View<'_>, capacity: &Capacity) {
+    fn execute(&self, attempt: StagedAttempt, view: SchedulerView<'_>, capacity: &Capacity) {
         let StagedAttempt { start, payload, later } = attempt;
         let (task, epoch) = (start.task, start.epoch);
         if overdue::is_over(&start.spec, clock::now().wall_ms) {
@@ -109,7 +109,7 @@ impl LocalAttempts {
         let mut assignment = attempts::assignment(&start, payload);
         // A follower that never comes must not use up the attempt's time.
         let patience = is_followed(&start.spec).then(|| FOLLOWER_WAIT_MAX.min(assignment.timeout / 4));
-        assignment.listener = Listener(Some(self.live.begin(task, epoch, patience)));
+        assignment.listener = AttemptListener(Some(self.live.begin(task, epoch, patience)));
         if let Some(later) = later {
             self.live.continue_as(task, epoch, later);
         }
@@ -118,7 +118,7 @@ impl LocalAttempts {
         }
     }
 
-    pub(super) fn stop(&mut self, task: TaskId, epoch: Epoch, why: StopReason, view: View<'_>) {
+    pub(super) fn stop(&mut self, task: TaskId, epoch: Epoch, why: StopReason, view: SchedulerView<'_>) {
         tracing::debug!(%task, %epoch, trace_id = %trace_id(view, task), ?why, "stopping");
         if !self.staging.stop(task, epoch, why) {
             self.executor.stop(&task.to_string(), epoch.0, attempts::stop_reason(why), STOP_GRACE);
@@ -126,16 +126,16 @@ impl LocalAttempts {
     }
 
     /// Suspends an attempt. One that cannot be suspended is stopped, as another device may be about to start the task.
-    pub(super) fn suspend(&mut self, task: TaskId, epoch: Epoch, view: View<'_>) {
+    pub(super) fn suspend(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>) {
         let trace_id = trace_id(view, task);
         tracing::info!(%task, %epoch, %trace_id, "suspending the attempt until other devices answer");
         let name = task.to_string();
         if !self.staging.suspend(task, epoch) && !self.executor.suspend(&name, epoch.0, true) {
-            self.executor.stop(&name, epoch.0, executor::StopReason::LeaseLost, STOP_GRACE);
+            self.executor.stop(&name, epoch.0, executor::AttemptStopReason::LeaseLost, STOP_GRACE);
         }
     }
 
-    pub(super) fn resume(&mut self, task: TaskId, epoch: Epoch, view: View<'_>, capacity: &Capacity) {
+    pub(super) fn resume(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>, capacity: &Capacity) {
         tracing::info!(%task, %epoch, trace_id = %trace_id(view, task), "continuing the attempt");
         if self.staging.resume(task, epoch) {
             self.start_if_ready(task, epoch, view, capacity);
@@ -152,7 +152,7 @@ impl LocalAttempts {
     }
 
     /// Handles an event of the executor, and returns what the scheduler must be told now.
-    pub(super) fn handle_executor(&mut self, event: ExecutorEvent, view: View<'_>) -> Option<Input> {
+    pub(super) fn handle_executor(&mut self, event: ExecutorEvent, view: SchedulerView<'_>) -> Option<SchedulerInput> {
         let named = |task: &str, epoch| task.parse::<TaskId>().ok().map(|task| (task, Epoch(epoch)));
         match event {
             ExecutorEvent::Started { task, epoch } => {
@@ -160,11 +160,15 @@ impl LocalAttempts {
                 let now = clock::now().mono;
                 self.started_at.insert((task, epoch), now);
                 self.long_runs.began(task, epoch, view.spec(task), now);
-                Some(Input::Attempt { task, epoch, event: AttemptEvent::Started })
+                Some(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Started })
             }
             ExecutorEvent::Progress { task, epoch, percent, text } => {
                 let (task, epoch) = named(&task, epoch)?;
-                Some(Input::Attempt { task, epoch, event: AttemptEvent::Progress { percent: Some(percent), text } })
+                Some(SchedulerInput::Attempt {
+                    task,
+                    epoch,
+                    event: AttemptEvent::Progress { percent: Some(percent), text },
+                })
             }
             ExecutorEvent::Finished { task, epoch, outcome } => {
                 let (task, epoch) = named(&task, epoch)?;
@@ -181,7 +185,12 @@ impl LocalAttempts {
     }
 
     /// Handles an event of a transfer, and returns what the scheduler must be told now.
-    pub(super) fn handle_staging(&mut self, event: StagingEvent, view: View<'_>, capacity: &Capacity) -> Option<Input> {
+    pub(super) fn handle_staging(
+        &mut self,
+        event: StagingEvent,
+        view: SchedulerView<'_>,
+        capacity: &Capacity,
+    ) -> Option<SchedulerInput> {
         match event {
             StagingEvent::Fetched { start, payload: Ok(payload) } => {
                 let (task, epoch) = (start.task, start.epoch);
@@ -200,7 +209,7 @@ impl LocalAttempts {
                 self.ended(start.task, start.epoch, outcome, Vec::new(), view)
             }
             StagingEvent::Transfer { task, epoch, text } => {
-                Some(Input::Attempt { task, epoch, event: AttemptEvent::Progress { percent: None, text } })
+                Some(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Progress { percent: None, text } })
             }
             StagingEvent::Stored { task, epoch, outcome } => {
                 self.staging.store_ended(task, epoch);
@@ -214,10 +223,10 @@ impl LocalAttempts {
         &mut self,
         task: TaskId,
         epoch: Epoch,
-        outcome: Outcome,
+        outcome: AttemptOutcome,
         made: Vec<BlobRef>,
-        view: View<'_>,
-    ) -> Option<Input> {
+        view: SchedulerView<'_>,
+    ) -> Option<SchedulerInput> {
         let mut refs = BodyBlobs { made, ..BodyBlobs::default() };
         if !refs.made.is_empty() && view.spec(task).is_some_and(|spec| !keeps_files(spec)) {
             self.staging.blobs().await_reader(&std::mem::take(&mut refs.made));
@@ -232,8 +241,8 @@ impl LocalAttempts {
         None
     }
 
-    fn report_end(&mut self, task: TaskId, epoch: Epoch, outcome: Outcome) -> Input {
+    fn report_end(&mut self, task: TaskId, epoch: Epoch, outcome: AttemptOutcome) -> SchedulerInput {
         self.started_at.remove(&(task, epoch));
-        Input::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) }
+        SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) }
     }
 }

@@ -3,25 +3,25 @@
 
 use crate::model::reasons::ReasonKind;
 use crate::running::conventions::NO_TIMEOUT;
-use rc_scheduler::{Epoch, LiveState, Mono, Span, TaskId, TaskSpec};
+use rc_scheduler::{Epoch, LiveState, MonoTime, TaskId, TaskSpec, TimeSpan};
 
 /// Time after which an attempt is worth a notice.
-const LONG: Span = Span::from_secs(3_600);
+const LONG: TimeSpan = TimeSpan::from_secs(3_600);
 
 /// The running attempts without a timeout that were not reported yet, with their start.
 #[derive(Debug, Default)]
-pub(super) struct LongRuns(Vec<(TaskId, Epoch, Mono)>);
+pub(super) struct LongRuns(Vec<(TaskId, Epoch, MonoTime)>);
 
 impl LongRuns {
     /// An attempt has started.
-    pub(super) fn began(&mut self, task: TaskId, epoch: Epoch, spec: Option<&TaskSpec>, now: Mono) {
+    pub(super) fn began(&mut self, task: TaskId, epoch: Epoch, spec: Option<&TaskSpec>, now: MonoTime) {
         if spec.is_some_and(|spec| spec.timeout >= NO_TIMEOUT) {
             self.0.push((task, epoch, now));
         }
     }
 
     /// Takes out the attempts that are due; `runs` tells whether an attempt still runs.
-    pub(super) fn take(&mut self, now: Mono, runs: impl Fn(TaskId, Epoch) -> bool) -> Vec<(TaskId, Epoch)> {
+    pub(super) fn take(&mut self, now: MonoTime, runs: impl Fn(TaskId, Epoch) -> bool) -> Vec<(TaskId, Epoch)> {
         let mut due = Vec::new();
         self.0.retain(|(task, epoch, since)| {
             let (runs, long) = (runs(*task, *epoch), now.since(*since) >= LONG);
@@ -37,9 +37,9 @@ impl LongRuns {
 /// Says that a running task has run for long, by the clocks of two devices.
 pub(super) fn note(spec: Option<&TaskSpec>, live: Option<&LiveState>, now_wall_ms: u64) -> Option<ReasonKind> {
     /// A longer run means that one of the clocks is not set.
-    const PLAUSIBLE: Span = Span::from_secs(366 * 24 * 3_600);
+    const PLAUSIBLE: TimeSpan = TimeSpan::from_secs(366 * 24 * 3_600);
     let began = live?.started_wall_ms.filter(|_| spec.is_some_and(|spec| spec.timeout >= NO_TIMEOUT))?;
-    let ran = Span::from_ms(now_wall_ms.checked_sub(began)?);
+    let ran = TimeSpan::from_ms(now_wall_ms.checked_sub(began)?);
     let hours = ran.as_ms() / LONG.as_ms();
     (LONG..PLAUSIBLE).contains(&ran).then_some(ReasonKind::LongRun { hours })
 }
@@ -57,19 +57,20 @@ mod tests {
         };
         assert_eq!(after(0, NO_TIMEOUT), None);
         assert!(after(3, NO_TIMEOUT).is_some_and(|text| text.starts_with("has run for 3 h")));
-        assert_eq!(after(3, Span::from_secs(86_400)), None);
+        assert_eq!(after(3, TimeSpan::from_secs(86_400)), None);
         assert_eq!(after(400_000, NO_TIMEOUT), None);
     }
 
     #[test]
     fn an_attempt_is_reported_once_if_it_still_runs() {
         let (long, ended, short) = (TaskId([1; 16]), TaskId([2; 16]), TaskId([3; 16]));
-        let late = Mono(LONG.0 / 2);
-        let mut runs = LongRuns(vec![(long, Epoch(1), Mono(0)), (ended, Epoch(1), Mono(0)), (short, Epoch(1), late)]);
+        let late = MonoTime(LONG.0 / 2);
+        let mut runs =
+            LongRuns(vec![(long, Epoch(1), MonoTime(0)), (ended, Epoch(1), MonoTime(0)), (short, Epoch(1), late)]);
         let running = |task, _| task != ended;
-        assert!(runs.take(Mono(LONG.0 - 1), running).is_empty());
-        assert_eq!(runs.take(Mono(LONG.0), running), [(long, Epoch(1))]);
-        assert!(runs.take(Mono(LONG.0), running).is_empty());
+        assert!(runs.take(MonoTime(LONG.0 - 1), running).is_empty());
+        assert_eq!(runs.take(MonoTime(LONG.0), running), [(long, Epoch(1))]);
+        assert!(runs.take(MonoTime(LONG.0), running).is_empty());
         assert_eq!(runs.take(late + LONG, running), [(short, Epoch(1))]);
         assert!(runs.0.is_empty());
     }

@@ -1,16 +1,16 @@
 //! Tracks whether this device belongs to the cluster: saves the statements of a certified cluster, and knows whether the
 //! device leaves or was revoked.
 
-use super::disk::Disk;
+use super::disk::DiskWriter;
 use super::log_fields::name_of;
 use crate::base::clock;
-use crate::data::storage::Batch;
+use crate::data::storage::WriteBatch;
 use crate::device::identity::statements;
-use crate::node::membership::Registrar;
+use crate::node::membership::MembershipRegistrar;
 use crate::observe::events::{EventKind, EventLog, EventRow};
-use rc_p2p::statements::{Key, Rights as Signed, Standing, Statements};
-use rc_p2p::{Client, PeerId, key_of};
-use rc_scheduler::{Blocked, Capacity, DeviceId, Member, Rights, View};
+use rc_p2p::statements::{CertifiedRights, DeviceStanding, StatementSet, VerificationKey};
+use rc_p2p::{NetworkClient, PeerId, key_of};
+use rc_scheduler::{Blocked, Capacity, ClusterMember, DeviceId, MemberRights, SchedulerView};
 use std::collections::BTreeMap;
 
 /// Why a device that was revoked accepts no work.
@@ -26,9 +26,9 @@ const LEAVING: &str = "it is leaving the cluster";
 
 /// The membership of this device.
 pub(crate) struct OwnMembership {
-    registrar: Registrar,
+    registrar: MembershipRegistrar,
     /// The statements as they were last saved.
-    statements: Option<Statements>,
+    statements: Option<StatementSet>,
     /// Why this device does not belong to the cluster.
     out: Option<&'static str>,
     is_leaving: bool,
@@ -36,7 +36,7 @@ pub(crate) struct OwnMembership {
 
 impl OwnMembership {
     /// Starts with the statements that were read from disk.
-    pub(crate) const fn new(registrar: Registrar, statements: Option<Statements>) -> Self {
+    pub(crate) const fn new(registrar: MembershipRegistrar, statements: Option<StatementSet>) -> Self {
         Self { registrar, statements, out: None, is_leaving: false }
     }
 
@@ -65,7 +65,7 @@ impl OwnMembership {
     }
 
     /// Handles a change to the members.
-    pub(super) fn member_changed(&self, member: &Member, view: View<'_>) {
+    pub(super) fn member_changed(&self, member: &ClusterMember, view: SchedulerView<'_>) {
         if !(member.retired || member.revoked) {
             return;
         }
@@ -81,12 +81,12 @@ impl OwnMembership {
     /// it is certified.
     pub(super) fn save_statements(
         &mut self,
-        client: &Client,
-        disk: &mut Disk,
+        client: &NetworkClient,
+        disk: &mut DiskWriter,
         events: &EventLog,
-        view: View<'_>,
-    ) -> Option<BTreeMap<DeviceId, Rights>> {
-        let mut batch = Batch::new();
+        view: SchedulerView<'_>,
+    ) -> Option<BTreeMap<DeviceId, MemberRights>> {
+        let mut batch = WriteBatch::new();
         let Some(all) = client.statements() else {
             if let Some(root) = client.promised()
                 && statements::write_promise(&mut batch, root).is_ok()
@@ -107,11 +107,11 @@ impl OwnMembership {
     /// Judges this device by the saved statements. Returns its new capacity if it has lost or regained its membership.
     pub(super) fn judge_itself(&mut self, me: &PeerId, capacity: &Capacity) -> Option<Capacity> {
         let me = key_of(me);
-        let standing = |all: &Statements| me.map(|me| all.view().standing(me));
+        let standing = |all: &StatementSet| me.map(|me| all.view().standing(me));
         let out = match self.statements.as_ref().and_then(standing) {
-            None | Some(Standing::In(_)) => None,
-            Some(Standing::Waiting) => Some(WAITS),
-            Some(Standing::Revoked | Standing::Unknown) => Some(REVOKED),
+            None | Some(DeviceStanding::In(_)) => None,
+            Some(DeviceStanding::Waiting) => Some(WAITS),
+            Some(DeviceStanding::Revoked | DeviceStanding::Unknown) => Some(REVOKED),
         };
         let was = std::mem::replace(&mut self.out, out);
         if was == out || self.is_leaving {
@@ -139,30 +139,33 @@ pub(super) fn accept_nothing(capacity: &mut Capacity, why: &str) {
     capacity.blocked_why.insert(Blocked::Draining, why.to_owned());
 }
 
-fn id(key: Key) -> DeviceId {
+fn id(key: VerificationKey) -> DeviceId {
     DeviceId(key.device().0)
 }
 
 /// The devices that belong to the cluster, as the scheduler is told.
-pub(crate) fn belongs(all: &Statements) -> BTreeMap<DeviceId, Rights> {
-    let rights = |signed: Signed| Rights { submits: signed.has(Signed::SUBMIT), runs: signed.has(Signed::RUN) };
+pub(crate) fn belongs(all: &StatementSet) -> BTreeMap<DeviceId, MemberRights> {
+    let rights = |signed: CertifiedRights| MemberRights {
+        submits: signed.has(CertifiedRights::SUBMIT),
+        runs: signed.has(CertifiedRights::RUN),
+    };
     all.view().devices().map(|(key, signed)| (id(key), rights(signed))).collect()
 }
 
 /// The devices and how each stands, as far as people want to know of changes.
-fn standings(all: &Statements) -> BTreeMap<Key, Standing> {
+fn standings(all: &StatementSet) -> BTreeMap<VerificationKey, DeviceStanding> {
     let devices: Vec<_> = all.iter().map(|signed| signed.statement().device()).collect();
     devices.into_iter().map(|key| (key, all.view().standing(key))).collect()
 }
 
 /// Reports devices that came or went.
-fn report_members(before: Option<&Statements>, now: &Statements, events: &EventLog, view: View<'_>) {
+fn report_members(before: Option<&StatementSet>, now: &StatementSet, events: &EventLog, view: SchedulerView<'_>) {
     let was = before.map(standings).unwrap_or_default();
     for (key, standing) in standings(now) {
         let kind = match standing {
-            Standing::In(_) if !matches!(was.get(&key), Some(Standing::In(_))) => EventKind::Joined,
-            Standing::Revoked if was.get(&key) != Some(&Standing::Revoked) => EventKind::Removed,
-            Standing::Waiting if was.get(&key) != Some(&Standing::Waiting) => EventKind::Waits,
+            DeviceStanding::In(_) if !matches!(was.get(&key), Some(DeviceStanding::In(_))) => EventKind::Joined,
+            DeviceStanding::Revoked if was.get(&key) != Some(&DeviceStanding::Revoked) => EventKind::Removed,
+            DeviceStanding::Waiting if was.get(&key) != Some(&DeviceStanding::Waiting) => EventKind::Waits,
             _ => continue,
         };
         let device = id(key);

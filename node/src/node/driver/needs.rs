@@ -4,7 +4,7 @@
 use crate::base::shell::{ShellLine, line_of};
 use crate::model::task_metadata::TaskMetadata;
 use crate::model::task_types::{PayloadNeeds, built_in};
-use rc_scheduler::{Needs, TaskSpec};
+use rc_scheduler::{TaskNeeds, TaskSpec};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ const PATHS_MARK: &[u8] = b"\"allowed_paths\"";
 /// The fields of payloads that tell.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Payload<'a> {
+struct NeedsPayload<'a> {
     #[serde(borrow)]
     argv: Vec<&'a RawValue>,
     command: Option<String>,
@@ -25,7 +25,7 @@ struct Payload<'a> {
 }
 
 /// The program of a command, or all programs of its line for the shell.
-fn programs(payload: &Payload<'_>) -> String {
+fn programs(payload: &NeedsPayload<'_>) -> String {
     let words: Vec<String> =
         payload.argv.iter().take(3).map_while(|word| serde_json::from_str(word.get()).ok()).collect();
     match payload.command.as_deref().or_else(|| line_of(&words)) {
@@ -34,12 +34,12 @@ fn programs(payload: &Payload<'_>) -> String {
     }
 }
 
-/// The needs of a task; see [`rc_scheduler::Config::read_needs`].
-pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> Needs {
+/// The needs of a task; see [`rc_scheduler::SchedulerConfig::read_needs`].
+pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> TaskNeeds {
     let asked = TaskMetadata::mentioning(spec, PATHS_MARK).sandbox.read().unwrap_or_default().allowed_paths;
     let mut paths: Vec<_> = asked.iter().filter_map(|path| path.to_str().map(str::to_owned)).collect();
     let names = built_in(&spec.task_type).map_or(PayloadNeeds::Nothing, |known| known.needs);
-    let read = || serde_json::from_slice::<Payload<'_>>(payload).unwrap_or_default();
+    let read = || serde_json::from_slice::<NeedsPayload<'_>>(payload).unwrap_or_default();
     let program = match names {
         PayloadNeeds::Nothing => None,
         PayloadNeeds::Program => Some(programs(&read())),
@@ -51,7 +51,7 @@ pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> Needs {
             None
         }
     };
-    Needs { program: program.unwrap_or_default(), paths }
+    TaskNeeds { program: program.unwrap_or_default(), paths }
 }
 
 #[cfg(test)]
@@ -62,7 +62,7 @@ mod tests {
     fn programs_hosts_and_paths_are_found() {
         let read = |task_type: &str, extra: &str, payload: &str| {
             let (task_type, extra) = (task_type.to_owned(), extra.as_bytes().into());
-            let Needs { program, paths } =
+            let TaskNeeds { program, paths } =
                 read_needs(&TaskSpec { task_type, extra, ..TaskSpec::default() }, payload.as_bytes());
             (program, paths.join(" "))
         };

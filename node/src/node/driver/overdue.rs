@@ -3,12 +3,12 @@
 
 use crate::base::clock;
 use crate::running::conventions::{may_have_start_before, start_before};
-use rc_scheduler::{Fact, TaskId, TaskSpec, View, wire};
+use rc_scheduler::{Fact, SchedulerView, TaskId, TaskSpec, wire};
 use std::collections::BTreeMap;
 
 /// The tasks that this device accepted, with the time in milliseconds since 1970.
 #[derive(Debug, Default)]
-pub(super) struct Overdue(BTreeMap<TaskId, u64>);
+pub(super) struct StartDeadlines(BTreeMap<TaskId, u64>);
 
 /// Whether a time has passed, by this device's clock if it is set.
 const fn is_past(time_ms: u64, now_ms: u64) -> bool {
@@ -20,9 +20,9 @@ pub(super) fn is_over(spec: &TaskSpec, now_ms: u64) -> bool {
     start_before(spec).is_some_and(|time| is_past(time, now_ms))
 }
 
-impl Overdue {
+impl StartDeadlines {
     /// Looks through the tasks that the last run of the node left.
-    pub(super) fn of(view: View<'_>) -> Self {
+    pub(super) fn of(view: SchedulerView<'_>) -> Self {
         let accepted = |task| {
             let submitted = view.record(task)?.resolve().submitted?;
             (submitted.by == view.me()).then_some(())
@@ -32,7 +32,7 @@ impl Overdue {
     }
 
     /// A fact is about to be stored.
-    pub(super) fn note(&mut self, task: TaskId, fact: &Fact, view: View<'_>) {
+    pub(super) fn note(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
         if let Fact::Submitted(submitted) = fact
             && submitted.by == view.me()
             && may_have_start_before(&submitted.spec)
@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn tasks_are_taken_out_once() {
         let (soon, later) = (TaskId([1; 16]), TaskId([2; 16]));
-        let mut overdue = Overdue([(soon, NOW), (later, NOW + 5)].into());
+        let mut overdue = StartDeadlines([(soon, NOW), (later, NOW + 5)].into());
         assert_eq!(overdue.take(NOW), []);
         assert_eq!(overdue.take(NOW + 1), [soon]);
         assert_eq!(overdue.take(NOW + 9), [later]);

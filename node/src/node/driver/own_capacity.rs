@@ -3,7 +3,7 @@
 use super::capacity::PublishedCapacity;
 use super::watch::{SAMPLE_EVERY, SAMPLE_LATEST, SampleSignal};
 use crate::base::clock;
-use rc_scheduler::{Blocked, Capacity, Input, Mono, WhyNot};
+use rc_scheduler::{Blocked, Capacity, MonoTime, SchedulerInput, WhyNot};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,7 +18,7 @@ pub(crate) struct OwnCapacity {
     /// Types from `alone` that have been withdrawn.
     withdrawn: BTreeSet<String>,
     signal: Arc<SampleSignal>,
-    sampled_at: Mono,
+    sampled_at: MonoTime,
 }
 
 impl OwnCapacity {
@@ -37,8 +37,8 @@ impl OwnCapacity {
     }
 
     /// The input that tells the scheduler the current capacity.
-    pub(super) fn input(&self) -> Input {
-        Input::Capacity(Box::new(self.current.clone()))
+    pub(super) fn input(&self) -> SchedulerInput {
+        SchedulerInput::Capacity(Box::new(self.current.clone()))
     }
 
     /// Replaces the capacity. A device can do nothing while its disk does not work.
@@ -75,17 +75,17 @@ impl OwnCapacity {
     }
 
     /// Whether a node that is awake anyway should measure the device.
-    pub(super) fn is_sample_due(&self, now: Mono) -> bool {
+    pub(super) fn is_sample_due(&self, now: MonoTime) -> bool {
         now.since(self.sampled_at) >= SAMPLE_EVERY
     }
 
     /// When the node must wake up for the next measurement.
-    pub(super) fn wake(&self) -> Mono {
+    pub(super) fn wake(&self) -> MonoTime {
         self.sampled_at + SAMPLE_LATEST
     }
 
     /// Asks the sampling task for a measurement.
-    pub(super) fn sample(&mut self, now: Mono, is_busy: bool, asks_internet: bool) {
+    pub(super) fn sample(&mut self, now: MonoTime, is_busy: bool, asks_internet: bool) {
         self.sampled_at = now;
         self.signal.busy.store(is_busy, Ordering::Relaxed);
         self.signal.asks_internet.store(asks_internet, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! Maps network identities to devices, tracks connections, and saves the addresses and versions of members for the
 //! next start.
 
-use super::hosts::Hosts;
+use super::hosts::MemberAddresses;
 use crate::base::network::device_id;
 use rc_p2p::{Multiaddr, PeerId};
 use rc_scheduler::DeviceId;
@@ -18,20 +18,20 @@ const ADDRESSES_MAX: usize = 8;
 
 /// The members as the network knows them.
 #[derive(Debug, Default)]
-pub(crate) struct Peers {
+pub(crate) struct PeerDirectory {
     names: BTreeMap<DeviceId, PeerId>,
     links: BTreeMap<DeviceId, Multiaddr>,
     addresses: BTreeMap<PeerId, BTreeSet<Multiaddr>>,
     versions: BTreeMap<DeviceId, String>,
-    hosts: Arc<Hosts>,
+    hosts: Arc<MemberAddresses>,
 }
 
-impl Peers {
+impl PeerDirectory {
     /// Starts with the saved addresses and versions.
     pub(crate) fn new(
         known: &[(PeerId, Vec<Multiaddr>)],
         versions: BTreeMap<DeviceId, String>,
-        hosts: Arc<Hosts>,
+        hosts: Arc<MemberAddresses>,
     ) -> Self {
         known.iter().flat_map(|(_, list)| list).for_each(|address| hosts.note(address));
         let names = known.iter().map(|(peer, _)| (device_id(peer), *peer)).collect();
@@ -120,7 +120,7 @@ mod tests {
         let list = |ports: &[u16]| -> Vec<Multiaddr> {
             ports.iter().map(|port| format!("/ip4/192.0.2.1/tcp/{port}").parse().unwrap()).collect()
         };
-        let mut peers = Peers::default();
+        let mut peers = PeerDirectory::default();
         let (name, value) = peers.learn(peer, list(&[1, 2])).unwrap();
         assert!(name.len() <= crate::data::storage::KEY_BYTES_MAX);
         assert_eq!(decode_peer(&name, value.as_bytes()), Some((peer, list(&[1, 2]))));

@@ -1,17 +1,17 @@
 //! The requests that have no answer yet: they wait for a reply of the scheduler, or for the end of a task.
 
-use super::answer::{Answer, answer};
+use super::answer::{ReplySender, answer};
 use super::report;
 use super::task_index::TaskIndex;
-use super::waiters::{Waiter, Waiters};
+use super::waiters::{TaskWaiter, TaskWaiters};
 use crate::base::clock;
 use crate::observe::reports::DriverError;
-use rc_scheduler::{CommandId, DeviceId, Reply, TaskId, View};
+use rc_scheduler::{CommandId, CommandReply, DeviceId, SchedulerView, TaskId};
 use std::collections::BTreeMap;
 
 /// The answer to a submit.
 #[derive(Clone, Debug)]
-pub struct Accepted {
+pub struct AcceptedTasks {
     /// The tasks' ids, in the order submitted.
     pub tasks: Vec<TaskId>,
     /// Devices that have stored all of them, starting with this one.
@@ -21,12 +21,12 @@ pub struct Accepted {
 }
 
 /// Turns a reply of the scheduler into the answer to a request, and sends that.
-type ReplyReader = Box<dyn FnOnce(View<'_>, Reply) + Send>;
+type ReplyReader = Box<dyn FnOnce(SchedulerView<'_>, CommandReply) + Send>;
 
 /// A request that the scheduler is working on.
 pub(super) enum PendingCommand {
     /// Not a closure, which would cost an allocation for each task.
-    Submit(Answer<Accepted>),
+    Submit(ReplySender<AcceptedTasks>),
     Other(ReplyReader),
 }
 
@@ -35,7 +35,7 @@ pub(super) enum PendingCommand {
 pub(crate) struct PendingRequests {
     commands: BTreeMap<CommandId, PendingCommand>,
     last_command: CommandId,
-    waiters: Waiters,
+    waiters: TaskWaiters,
 }
 
 impl PendingRequests {
@@ -46,12 +46,18 @@ impl PendingRequests {
         self.last_command
     }
 
-    pub(super) fn handle_reply(&mut self, id: CommandId, reply: Reply, view: View<'_>, index: &mut TaskIndex) {
+    pub(super) fn handle_reply(
+        &mut self,
+        id: CommandId,
+        reply: CommandReply,
+        view: SchedulerView<'_>,
+        index: &mut TaskIndex,
+    ) {
         let Some(pending) = self.commands.remove(&id) else { return };
         match (pending, reply) {
-            (PendingCommand::Submit(to), Reply::Accepted { tasks, disks, least }) => {
+            (PendingCommand::Submit(to), CommandReply::Accepted { tasks, disks, least }) => {
                 index.accepted(&tasks, view);
-                answer(to, Ok(Accepted { tasks, disks, least }));
+                answer(to, Ok(AcceptedTasks { tasks, disks, least }));
             }
             (PendingCommand::Submit(to), reply) => answer(to, Err(why_not(reply))),
             (PendingCommand::Other(read), reply) => read(view, reply),
@@ -60,7 +66,7 @@ impl PendingRequests {
 
     /// Adds a waiter, or answers it at once if the task has ended. Returns it if the task's record is not on this
     /// device.
-    pub(super) fn wait(&mut self, task: TaskId, waiter: Waiter, view: View<'_>) -> Option<Waiter> {
+    pub(super) fn wait(&mut self, task: TaskId, waiter: TaskWaiter, view: SchedulerView<'_>) -> Option<TaskWaiter> {
         let Some(record) = view.record(task) else { return Some(waiter) };
         if !record.resolve().is_reportable() {
             self.waiters.add(task, waiter);
@@ -74,7 +80,7 @@ impl PendingRequests {
     }
 
     /// Answers those who wait for a task whose end may now be reported.
-    pub(super) fn answer_waiters(&mut self, task: TaskId, view: View<'_>) {
+    pub(super) fn answer_waiters(&mut self, task: TaskId, view: SchedulerView<'_>) {
         let mut waiters = self.waiters.take(task);
         let Some(last) = waiters.pop() else { return };
         let report = report::kept(view, task, clock::now()).ok_or(DriverError::NotFound);
@@ -93,10 +99,10 @@ impl PendingRequests {
 }
 
 /// The error for a reply that does not have what was asked for.
-pub(super) fn why_not(reply: Reply) -> DriverError {
+pub(super) fn why_not(reply: CommandReply) -> DriverError {
     match reply {
-        Reply::Refused(refusal) => DriverError::Refused(refusal),
-        Reply::Unknown(silent) => DriverError::Unknown(silent),
+        CommandReply::Refused(refusal) => DriverError::Refused(refusal),
+        CommandReply::Unknown(silent) => DriverError::Unknown(silent),
         _ => DriverError::NotFound,
     }
 }

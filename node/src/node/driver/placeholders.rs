@@ -2,11 +2,11 @@
 //! stored in a blob is read for that. A blob named in a result is passed on by its hash, and the record of the
 //! dependent task keeps it.
 
-use crate::data::blobs::{BlobError, Blobs, BodyBlobs, FetchError};
-use crate::running::fill::{FillError, fill, used_names};
+use crate::data::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
+use crate::running::interpolate::{InterpolationError, fill, used_names};
+use crate::running::number_literals::keep_spelling;
 use crate::running::passed_files::with_passed_files;
-use crate::running::spelling::keep_spelling;
-use rc_scheduler::Start;
+use rc_scheduler::StartAttempt;
 use std::collections::BTreeMap;
 
 /// Why the payload of an attempt could not be prepared.
@@ -15,7 +15,7 @@ pub(crate) enum PayloadError {
     /// A blob is unavailable.
     Blob(FetchError),
     /// A placeholder cannot be filled.
-    Fill(FillError),
+    Fill(InterpolationError),
 }
 
 impl From<BlobError> for PayloadError {
@@ -25,7 +25,11 @@ impl From<BlobError> for PayloadError {
 }
 
 /// Returns the payload with its placeholders filled, or unchanged if the task uses no results.
-pub(super) async fn filled(blobs: &Blobs, start: &Start, payload: Vec<u8>) -> Result<Vec<u8>, PayloadError> {
+pub(super) async fn filled(
+    blobs: &BlobService,
+    start: &StartAttempt,
+    payload: Vec<u8>,
+) -> Result<Vec<u8>, PayloadError> {
     if start.inputs.is_empty() {
         return Ok(payload);
     }
@@ -37,7 +41,8 @@ pub(super) async fn filled(blobs: &Blobs, start: &Start, payload: Vec<u8>) -> Re
         };
         left.insert(name, String::from_utf8_lossy(&body).into_owned());
     }
-    let text = String::from_utf8(payload).map_err(|error| PayloadError::Fill(FillError::Json(error.to_string())))?;
+    let text =
+        String::from_utf8(payload).map_err(|error| PayloadError::Fill(InterpolationError::Json(error.to_string())))?;
     let bytes_max = usize::try_from(blobs.payload_bytes_max()).unwrap_or(usize::MAX);
     let filled = fill(&text, &left, bytes_max).map_err(PayloadError::Fill)?;
     let task_type = &start.spec.task_type;

@@ -9,12 +9,12 @@ pub(crate) const PORTS_CELL: &str = "ports";
 
 /// The configured listen addresses, and the free ports chosen for them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Ports {
+pub(crate) struct ListenPorts {
     asked: Vec<Multiaddr>,
     chosen: BTreeMap<String, u16>,
 }
 
-impl Ports {
+impl ListenPorts {
     /// `cell` holds the saved ports, if there are any.
     pub(crate) fn new(asked: Vec<Multiaddr>, cell: Option<Vec<u8>>) -> Self {
         let chosen = cell.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
@@ -78,12 +78,12 @@ mod tests {
     #[test]
     fn a_chosen_free_port_is_used_again() {
         let asked = list(&["/ip4/0.0.0.0/tcp/0", "/ip6/::/tcp/0", "/ip4/127.0.0.1/tcp/4001"]);
-        let mut ports = Ports::new(asked.clone(), None);
+        let mut ports = ListenPorts::new(asked.clone(), None);
         assert_eq!(ports.remembered(), asked);
         let cell = ports.learn(&"/ip4/192.0.2.7/tcp/5001".parse().unwrap()).unwrap();
         assert_eq!(ports.learn(&"/ip4/127.0.0.1/tcp/5001".parse().unwrap()), None);
         assert_eq!(
-            Ports::new(asked, Some(cell)).remembered(),
+            ListenPorts::new(asked, Some(cell)).remembered(),
             list(&["/ip4/0.0.0.0/tcp/5001", "/ip6/::/tcp/0", "/ip4/127.0.0.1/tcp/4001"])
         );
     }

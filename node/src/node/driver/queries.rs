@@ -1,21 +1,21 @@
-//! The questions and commands of a [`Handle`]. Each is one function, whose closure runs in the driver: `query` answers
-//! from this device's data, `command` from a reply of the scheduler, which may ask other devices.
+//! The questions and commands of a [`NodeHandle`]. Each is one function, whose closure runs in the driver: `query`
+//! answers from this device's data, `command` from a reply of the scheduler, which may ask other devices.
 
 use super::answer::answer;
-use super::handle::Handle;
+use super::handle::NodeHandle;
 use super::pending::why_not;
 use super::report::{self, DependencyEnds};
-use super::schedules::Schedules;
+use super::schedules::LocalSchedules;
 use super::telemetry::ALERT_CELL;
 use crate::base::clock;
 use crate::model::catalog::{LARGE_BATCH_KEPT_AS, SCHEDULE_KEPT_AS};
-use crate::model::explanation::Explanation;
+use crate::model::explanation::TaskExplanation;
 use crate::observe::reports::{DriverError, HistoryRow, PeerReport, TaskReport};
 use crate::observe::stats::{StatsAsk, StatsReport};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_scheduler::{
-    BatchFound, BatchId, Bytes, Command, DeviceId, Input, NewTask, PAYLOAD_BYTES_MAX, Record, Reply, Status, TaskId,
-    View,
+    BatchFound, BatchId, Bytes, CommandReply, DeviceId, FactRecord, NewTask, PAYLOAD_BYTES_MAX, SchedulerInput,
+    SchedulerView, Status, TaskId, UserCommand,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -30,31 +30,31 @@ const READINGS_TIME: Duration = Duration::from_millis(250);
 /// Batches, each with the number of its tasks, and the members that did not answer.
 pub type BatchList = (Vec<(BatchId, u32)>, Vec<DeviceId>);
 
-impl Handle {
+impl NodeHandle {
     /// Gives the scheduler a command, and returns what `read` makes of its reply.
     async fn command<T: Send + 'static>(
         &self,
-        command: Command,
-        read: impl FnOnce(View<'_>, Reply) -> Result<T, DriverError> + Send + 'static,
+        command: UserCommand,
+        read: impl FnOnce(SchedulerView<'_>, CommandReply) -> Result<T, DriverError> + Send + 'static,
     ) -> Result<T, DriverError> {
         self.call(move |driver, to| driver.command(command, to, read)).await
     }
 
     /// Requests cancellation of a task. Returns its status after that (`Cancelling` until its device has stopped it).
     pub async fn cancel(&self, task: TaskId) -> Result<Status, DriverError> {
-        self.command(Command::Cancel(task), read_status).await
+        self.command(UserCommand::Cancel(task), read_status).await
     }
 
     /// Retries a task that ended without a result. Returns its status after that.
     pub async fn reopen(&self, task: TaskId) -> Result<Status, DriverError> {
-        self.command(Command::Reopen(task), read_status).await
+        self.command(UserCommand::Reopen(task), read_status).await
     }
 
     /// Every fact of a task, in causal order.
     pub async fn history(&self, task: TaskId) -> Result<Vec<HistoryRow>, DriverError> {
         self.call(move |driver, to| match driver.core.view().record(task) {
             Some(record) => answer(to, Ok(report::history(record))),
-            None => driver.read_record(task, to, |_, found| Ok(report::history(&Record::from_facts(found.facts)))),
+            None => driver.read_record(task, to, |_, found| Ok(report::history(&FactRecord::from_facts(found.facts)))),
         })
         .await
     }
@@ -67,8 +67,8 @@ impl Handle {
             } else if let Some(task) = prefix.parse().ok().filter(|task| driver.core.view().keeps(*task)) {
                 answer(to, Ok(vec![task]));
             } else {
-                driver.command(Command::Find(prefix), to, |_, reply| match reply {
-                    Reply::Tasks { tasks, .. } => Ok(tasks.into_iter().map(|found| found.task).collect()),
+                driver.command(UserCommand::Find(prefix), to, |_, reply| match reply {
+                    CommandReply::Tasks { tasks, .. } => Ok(tasks.into_iter().map(|found| found.task).collect()),
                     other => Err(why_not(other)),
                 });
             }
@@ -79,19 +79,19 @@ impl Handle {
     /// Lists the cluster's tasks, newest first, without payloads: those with one of the statuses in `which`, or all if
     /// that is empty. Also returns the members that did not answer.
     pub async fn list(&self, limit: u32, which: Vec<Status>) -> Result<(Vec<TaskReport>, Vec<DeviceId>), DriverError> {
-        self.command(Command::List { limit, which }, read_list).await
+        self.command(UserCommand::List { limit, which }, read_list).await
     }
 
     /// Lists the cluster's open tasks of one type, without payloads; and the members that did not answer.
     pub async fn open_of(&self, task_type: String) -> Result<(Vec<TaskReport>, Vec<DeviceId>), DriverError> {
-        self.command(Command::OpenOf(task_type), read_list).await
+        self.command(UserCommand::OpenOf(task_type), read_list).await
     }
 
     /// The state of a batch's tasks, with the ids of those that have one of the statuses in `which` and of the first
     /// one; and the members that did not answer.
     pub async fn batch(&self, batch: BatchId, which: Vec<Status>) -> Result<(BatchFound, Vec<DeviceId>), DriverError> {
-        self.command(Command::Batch { batch, which }, |_, reply| match reply {
-            Reply::Batch { found, silent } => Ok((found, silent)),
+        self.command(UserCommand::Batch { batch, which }, |_, reply| match reply {
+            CommandReply::Batch { found, silent } => Ok((found, silent)),
             other => Err(why_not(other)),
         })
         .await
@@ -99,8 +99,8 @@ impl Handle {
 
     /// The cluster's batches, newest first, each with the number of its tasks; and the members that did not answer.
     pub async fn batches(&self, limit: u32) -> Result<BatchList, DriverError> {
-        self.command(Command::Batches { limit }, |_, reply| match reply {
-            Reply::Batches { batches, silent, .. } => Ok((batches, silent)),
+        self.command(UserCommand::Batches { limit }, |_, reply| match reply {
+            CommandReply::Batches { batches, silent, .. } => Ok((batches, silent)),
             other => Err(why_not(other)),
         })
         .await
@@ -110,13 +110,13 @@ impl Handle {
     ///
     /// # Errors
     /// See [`DriverError`].
-    pub async fn explain(&self, task: TaskId) -> Result<Explanation, DriverError> {
+    pub async fn explain(&self, task: TaskId) -> Result<TaskExplanation, DriverError> {
         self.call(move |driver, to| {
             let view = driver.core.view();
             match view.record(task).and_then(|record| report::explain(view, task, record, view.live(task))) {
                 Some(explanation) => answer(to, Ok(explanation)),
                 None => driver.read_record(task, to, |view, found| {
-                    let record = Record::from_facts(found.facts);
+                    let record = FactRecord::from_facts(found.facts);
                     report::explain(view, found.task, &record, found.live).ok_or(DriverError::NotFound)
                 }),
             }
@@ -128,8 +128,8 @@ impl Handle {
     /// for the next.
     ///
     /// # Errors
-    /// See [`DriverError`]: [`Handle::submit`] would refuse the tasks as well. Does not check for blobs.
-    pub async fn plan(&self, mut tasks: Vec<NewTask>) -> Result<Vec<Explanation>, DriverError> {
+    /// See [`DriverError`]: [`NodeHandle::submit`] would refuse the tasks as well. Does not check for blobs.
+    pub async fn plan(&self, mut tasks: Vec<NewTask>) -> Result<Vec<TaskExplanation>, DriverError> {
         for task in &mut tasks {
             // An idempotency key covers the whole task, but parts of it are only known when it is submitted: the
             // lengths of its blobs, the blob of a long payload, and the ids of tasks submitted with it.
@@ -164,12 +164,12 @@ impl Handle {
     }
 
     /// The schedules that this device stores; waits until there is one.
-    pub async fn schedules(&self) -> Result<Schedules, DriverError> {
+    pub async fn schedules(&self) -> Result<LocalSchedules, DriverError> {
         self.call(|driver, to| driver.tasks.wait_for_schedules(SCHEDULE_KEPT_AS, to, driver.core.view())).await
     }
 
     /// The same for the large batches that have not ended.
-    pub(crate) async fn large_batches(&self) -> Result<Schedules, DriverError> {
+    pub(crate) async fn large_batches(&self) -> Result<LocalSchedules, DriverError> {
         self.call(|driver, to| driver.tasks.wait_for_schedules(LARGE_BATCH_KEPT_AS, to, driver.core.view())).await
     }
 
@@ -178,7 +178,7 @@ impl Handle {
         self.query(|driver| driver.peers()).await
     }
 
-    /// Whether processor, memory and other readings of the other devices are current: in a large cluster, only while
+    /// Whether CPU, memory and other readings of the other devices are current: in a large cluster, only while
     /// somebody looks.
     pub(crate) async fn has_readings(&self) -> bool {
         self.query(|driver| driver.core.view().has_readings()).await.unwrap_or(false)
@@ -189,7 +189,7 @@ impl Handle {
     pub(crate) async fn look(&self) {
         let were_current = self.call(|driver, to| {
             answer(to, Ok(driver.core.view().has_readings()));
-            driver.feed(Input::Look);
+            driver.feed(SchedulerInput::RefreshReadings);
         });
         if matches!(were_current.await, Ok(false)) {
             tokio::time::sleep(READINGS_TIME).await;
@@ -214,16 +214,16 @@ impl Handle {
     }
 }
 
-fn read_status(_: View<'_>, reply: Reply) -> Result<Status, DriverError> {
+fn read_status(_: SchedulerView<'_>, reply: CommandReply) -> Result<Status, DriverError> {
     match reply {
-        Reply::Status(_, status) => Ok(status),
-        Reply::Found(found) => Ok(Record::from_facts(found.facts).resolve().status()),
+        CommandReply::Status(_, status) => Ok(status),
+        CommandReply::Found(found) => Ok(FactRecord::from_facts(found.facts).resolve().status()),
         other => Err(why_not(other)),
     }
 }
 
-fn read_list(view: View<'_>, reply: Reply) -> Result<(Vec<TaskReport>, Vec<DeviceId>), DriverError> {
-    let Reply::Tasks { tasks, silent, .. } = reply else { return Err(why_not(reply)) };
+fn read_list(view: SchedulerView<'_>, reply: CommandReply) -> Result<(Vec<TaskReport>, Vec<DeviceId>), DriverError> {
+    let CommandReply::Tasks { tasks, silent, .. } = reply else { return Err(why_not(reply)) };
     let now = clock::now();
     let mut rows: Vec<_> = tasks.into_iter().map(|found| report::found(view, found, now)).collect();
     rows.sort_by_key(report::newest_first);

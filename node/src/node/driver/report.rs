@@ -1,5 +1,5 @@
 //! Prepares tasks and the cluster for display: combines facts and live information into the reports that a
-//! [`Handle`](super::Handle) returns. Changes nothing.
+//! [`NodeHandle`](super::NodeHandle) returns. Changes nothing.
 
 mod attempts;
 mod cluster;
@@ -19,35 +19,38 @@ pub(super) use times::newest_first;
 use super::long_runs;
 use crate::data::blobs::BodyBlobs;
 use crate::observe::reports::TaskReport;
-use rc_scheduler::{Bytes, ErrorClass, Found, LiveState, Now, Record, State, TaskId, TaskSpec, Verdict, View, wire};
+use rc_scheduler::{
+    Bytes, ClockTimes, ErrorClass, FactRecord, FoundTask, LiveState, ResolvedState, SchedulerView, TaskId, TaskSpec,
+    TaskVerdict, wire,
+};
 
 /// Reports a task whose record is on this device.
-pub(super) fn kept(view: View<'_>, task: TaskId, now: Now) -> Option<TaskReport> {
+pub(super) fn kept(view: SchedulerView<'_>, task: TaskId, now: ClockTimes) -> Option<TaskReport> {
     let record = view.record(task)?;
     Some(build(view, task, record, view.live(task), view.spec(task).cloned(), now))
 }
 
 /// Reports a task whose facts were found on this device or another.
-pub(super) fn found(view: View<'_>, found: Found, now: Now) -> TaskReport {
-    let Found { task, facts, live } = found;
-    let record = Record::from_facts(facts);
+pub(super) fn found(view: SchedulerView<'_>, found: FoundTask, now: ClockTimes) -> TaskReport {
+    let FoundTask { task, facts, live } = found;
+    let record = FactRecord::from_facts(facts);
     let spec = view.spec(task).cloned().or_else(|| spec_of(&record));
     build(view, task, &record, live, spec, now)
 }
 
 /// The task as its acceptor stored it.
-pub(super) fn spec_of(record: &Record) -> Option<TaskSpec> {
+pub(super) fn spec_of(record: &FactRecord) -> Option<TaskSpec> {
     let submitted = record.resolve().submitted?;
     wire::decode_spec(&submitted.spec).ok()
 }
 
 fn build(
-    view: View<'_>,
+    view: SchedulerView<'_>,
     id: TaskId,
-    record: &Record,
+    record: &FactRecord,
     live: Option<LiveState>,
     spec: Option<TaskSpec>,
-    now: Now,
+    now: ClockTimes,
 ) -> TaskReport {
     let state = record.resolve();
     let live = live.filter(|live| status_now::is_current(&state, live));
@@ -82,11 +85,11 @@ fn build(
 }
 
 /// Why the task failed.
-fn error(state: &State<'_>) -> Option<(ErrorClass, String)> {
+fn error(state: &ResolvedState<'_>) -> Option<(ErrorClass, String)> {
     let own = || state.outcome.and_then(|outcome| outcome.error.clone());
     match &state.settled?.verdict {
-        Verdict::Failed { class, message, .. } => Some((*class, message.clone())),
-        Verdict::Timeout(_) => Some(own().unwrap_or((ErrorClass::Timeout, "timed out".to_owned()))),
-        Verdict::Result(_) | Verdict::Cancelled => None,
+        TaskVerdict::Failed { class, message, .. } => Some((*class, message.clone())),
+        TaskVerdict::Timeout(_) => Some(own().unwrap_or((ErrorClass::Timeout, "timed out".to_owned()))),
+        TaskVerdict::Result(_) | TaskVerdict::Cancelled => None,
     }
 }

@@ -1,51 +1,54 @@
 //! Handles requests, and passes the commands among them to the scheduler.
 
-use super::answer::{Answer, answer};
+use super::answer::{ReplySender, answer};
 use super::log_fields::trace_id;
 use super::pending::{PendingCommand, why_not};
 use super::report;
-use super::request::Request;
+use super::request::DriverRequest;
 use super::state::Driver;
 use crate::base::clock;
-use crate::observe::reports::{DriverError, Leaving, PeerReport};
-use rc_scheduler::{Command, DeviceId, Found, Input, Liveness, Member, Message, PeerView, Reply, Status, TaskId, View};
+use crate::observe::reports::{DriverError, LeaveProgress, PeerReport};
+use rc_scheduler::{
+    ClusterMember, CommandReply, DeviceId, FoundTask, Liveness, PeerMessage, PeerSnapshot, SchedulerInput,
+    SchedulerView, Status, TaskId, UserCommand,
+};
 
 impl Driver {
-    pub(super) fn handle_request(&mut self, request: Request) {
-        if self.shutdown.has_begun() && !matches!(request, Request::Shutdown { .. }) {
+    pub(super) fn handle_request(&mut self, request: DriverRequest) {
+        if self.shutdown.has_begun() && !matches!(request, DriverRequest::Shutdown { .. }) {
             // Dropping the request also drops its answer channel, which tells the caller that the node is stopping.
             return;
         }
         match request {
-            Request::Submit { mut tasks, disks, answer } => {
+            DriverRequest::Submit { mut tasks, disks, answer } => {
                 self.attempts.ask_handlers(&mut tasks);
-                self.feed_command(Command::Submit { tasks, disks }, PendingCommand::Submit(answer));
+                self.feed_command(UserCommand::Submit { tasks, disks }, PendingCommand::Submit(answer));
             }
-            Request::Task { task, answer: to } => match report::kept(self.core.view(), task, clock::now()) {
+            DriverRequest::Task { task, answer: to } => match report::kept(self.core.view(), task, clock::now()) {
                 Some(report) => answer(to, Ok(report)),
                 None => self.read_record(task, to, |view, found| Ok(report::found(view, found, clock::now()))),
             },
-            Request::Wait { task, waiter } => {
+            DriverRequest::Wait { task, waiter } => {
                 if let Some(waiter) = self.requests.wait(task, waiter, self.core.view()) {
                     waiter.answer(task, Err(DriverError::NotFound));
                 }
             }
-            Request::Call(call) => call(self),
-            Request::Shutdown { answer } => self.begin_stop(Some(answer)),
+            DriverRequest::Call(call) => call(self),
+            DriverRequest::Shutdown { answer } => self.begin_stop(Some(answer)),
         }
     }
 
-    fn feed_command(&mut self, command: Command, pending: PendingCommand) {
+    fn feed_command(&mut self, command: UserCommand, pending: PendingCommand) {
         let id = self.requests.add(pending);
-        self.feed(Input::Command { id, command });
+        self.feed(SchedulerInput::Command { id, command });
     }
 
     /// Gives the scheduler a command, and answers with what `read` makes of its reply.
     pub(super) fn command<T: Send + 'static>(
         &mut self,
-        command: Command,
-        to: Answer<T>,
-        read: impl FnOnce(View<'_>, Reply) -> Result<T, DriverError> + Send + 'static,
+        command: UserCommand,
+        to: ReplySender<T>,
+        read: impl FnOnce(SchedulerView<'_>, CommandReply) -> Result<T, DriverError> + Send + 'static,
     ) {
         self.feed_command(command, PendingCommand::Other(Box::new(move |view, reply| answer(to, read(view, reply)))));
     }
@@ -54,11 +57,11 @@ impl Driver {
     pub(super) fn read_record<T: Send + 'static>(
         &mut self,
         task: TaskId,
-        to: Answer<T>,
-        read: impl FnOnce(View<'_>, Found) -> Result<T, DriverError> + Send + 'static,
+        to: ReplySender<T>,
+        read: impl FnOnce(SchedulerView<'_>, FoundTask) -> Result<T, DriverError> + Send + 'static,
     ) {
-        self.command(Command::Read(task), to, move |view, reply| match reply {
-            Reply::Found(found) => read(view, found),
+        self.command(UserCommand::Read(task), to, move |view, reply| match reply {
+            CommandReply::Found(found) => read(view, found),
             other => Err(why_not(other)),
         });
     }
@@ -75,39 +78,39 @@ impl Driver {
             if matches!(view.status(task), Some(Status::Pending | Status::Queued)) {
                 tracing::info!(%task, trace_id = %trace_id(view, task), "cancelling: it has not started in time");
                 // Nobody waits for the reply.
-                self.feed_command(Command::Cancel(task), PendingCommand::Other(Box::new(|_, _| {})));
+                self.feed_command(UserCommand::Cancel(task), PendingCommand::Other(Box::new(|_, _| {})));
             }
         }
     }
 
     /// Marks a device as one that has left, here and at all others.
     pub(super) fn remove_member(&mut self, device: DeviceId) {
-        self.change_member(device, |member| Member { retired: true, ..member });
+        self.change_member(device, |member| ClusterMember { retired: true, ..member });
     }
 
     /// Says whether this device stores records for others. Does nothing if it has said so before.
     pub(super) fn store_for_others(&mut self, hosts_replicas: bool) {
         self.change_member(self.core.view().me(), |member| match member.hosts_replicas == hosts_replicas {
             true => member,
-            false => Member { version: member.version + 1, hosts_replicas, ..member },
+            false => ClusterMember { version: member.version + 1, hosts_replicas, ..member },
         });
     }
 
-    fn change_member(&mut self, device: DeviceId, change: impl FnOnce(Member) -> Member) {
+    fn change_member(&mut self, device: DeviceId, change: impl FnOnce(ClusterMember) -> ClusterMember) {
         if let Some(member) = self.core.view().members().get(device).copied() {
             // The scheduler learns it in the same way as from another device, and passes it on.
-            let message = Message::Members(vec![change(member)]);
-            self.feed(Input::Message { from: self.core.view().me(), message });
+            let message = PeerMessage::Members(vec![change(member)]);
+            self.feed(SchedulerInput::Message { from: self.core.view().me(), message });
         }
     }
 
     /// Continues to leave the cluster, or begins.
-    pub(super) fn leave(&mut self, force: bool) -> Leaving {
+    pub(super) fn leave(&mut self, force: bool) -> LeaveProgress {
         let view = self.core.view();
         let me = view.me();
         let others = view.members().present().filter(|device| *device != me).count();
         // One that was removed and came back stores nothing for others.
-        let takes_over = |peer: &PeerView<'_>| {
+        let takes_over = |peer: &PeerSnapshot<'_>| {
             peer.liveness == Liveness::Online && view.members().replica_hosts().any(|device| device == peer.device)
         };
         let online = view.peers().filter(takes_over).count();
@@ -122,7 +125,7 @@ impl Driver {
         if self.membership.is_leaving() && (running == 0 || force) {
             self.store_for_others(false);
         }
-        Leaving {
+        LeaveProgress {
             id: me,
             has_begun: self.membership.is_leaving(),
             others,

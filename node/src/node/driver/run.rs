@@ -1,17 +1,17 @@
 //! The main loop: waits for events, feeds them to the scheduler one by one, and carries out all effects after each.
 
-use super::alarm::Alarm;
+use super::alarm::DeadlineTimer;
 use super::blob_staging::StagingEvent;
-use super::handle::Handle;
+use super::handle::NodeHandle;
 use super::membership::REMOVED;
-use super::request::Request;
+use super::request::DriverRequest;
 use super::state::Driver;
 use super::watch::CapacityUpdate;
 use crate::base::clock;
 use crate::data::storage;
 use crate::node::services::NodeServices;
 use crate::running::executor::ExecutorEvent;
-use rc_scheduler::{Input, Mono};
+use rc_scheduler::{MonoTime, SchedulerInput};
 use tokio::sync::{mpsc, watch};
 
 /// Requests waiting for the driver; when the queue is full, callers wait.
@@ -22,13 +22,13 @@ const TURN_MAX: usize = 64;
 /// The channels that wake the driver.
 pub(crate) struct EventSources {
     /// Holds at most one event for each job in the writer's queue.
-    pub(crate) disk: mpsc::UnboundedReceiver<storage::Event>,
+    pub(crate) disk: mpsc::UnboundedReceiver<storage::WriterEvent>,
     /// Starts, progress and ends of attempts.
     pub(crate) executor: mpsc::Receiver<ExecutorEvent>,
     /// Transfers of the data of attempts.
     pub(crate) staging: mpsc::UnboundedReceiver<StagingEvent>,
     /// Connections and messages.
-    pub(crate) network: rc_p2p::Events,
+    pub(crate) network: rc_p2p::EventReceiver,
     /// Measurements, and changes of the owner's policy.
     pub(crate) capacity: mpsc::Receiver<CapacityUpdate>,
     /// Changes when the statements of a certified cluster do.
@@ -39,22 +39,22 @@ pub(crate) struct EventSources {
 pub(crate) struct DriverLoop {
     driver: Driver,
     sources: EventSources,
-    requests: mpsc::Receiver<Request>,
+    requests: mpsc::Receiver<DriverRequest>,
     requests_ended: bool,
 }
 
 impl DriverLoop {
     /// Builds the loop and a handle to it.
-    pub(crate) fn new(driver: Driver, sources: EventSources, services: NodeServices) -> (Self, Handle) {
+    pub(crate) fn new(driver: Driver, sources: EventSources, services: NodeServices) -> (Self, NodeHandle) {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
-        let handle = Handle::new(sender, &driver, services);
+        let handle = NodeHandle::new(sender, &driver, services);
         (Self { driver, sources, requests, requests_ended: false }, handle)
     }
 
     /// Runs until it is told to stop or all handles are gone; then writes everything to disk and disconnects.
     pub(crate) async fn run(mut self) {
         self.driver.begin();
-        let mut alarm = Alarm::new();
+        let mut alarm = DeadlineTimer::new();
         while !self.driver.has_stopped() {
             let may_wait = self.driver.core.view().is_streaming() && !self.driver.shutdown.has_begun();
             self.driver.disk.flush(clock::now().mono, may_wait);
@@ -76,7 +76,7 @@ impl DriverLoop {
     }
 
     /// Waits for one event or for the alarm.
-    async fn handle_next(&mut self, alarm: &mut Alarm) {
+    async fn handle_next(&mut self, alarm: &mut DeadlineTimer) {
         let Self { driver, sources, requests, requests_ended } = self;
         tokio::select! {
             biased;
@@ -140,10 +140,10 @@ impl Driver {
     }
 
     /// Does what is due.
-    fn handle_time(&mut self, now: Mono) {
+    fn handle_time(&mut self, now: MonoTime) {
         self.disk.retry(now);
         if self.core.wake().is_some_and(|wake| wake <= now) {
-            self.feed(Input::Tick);
+            self.feed(SchedulerInput::Tick);
         }
         if self.capacity.is_sample_due(now) {
             self.capacity.sample(now, !self.attempts.is_empty(), self.core.view().asks_internet());
@@ -155,7 +155,7 @@ impl Driver {
         }
     }
 
-    fn next_wake(&self) -> Option<Mono> {
+    fn next_wake(&self) -> Option<MonoTime> {
         [self.core.wake(), self.disk.wake(), self.shutdown.deadline(), Some(self.capacity.wake())]
             .into_iter()
             .flatten()

@@ -1,22 +1,22 @@
 //! Lists the schedules or the large batches whose records are on this device, with its place in line for each.
 //! `node/service` acts on them.
 
-use super::answer::{Answer, answer};
+use super::answer::{ReplySender, answer};
 use super::report;
-use super::users::Keepers;
+use super::system_tasks::SystemTasks;
 use crate::base::clock;
 use crate::observe::reports::TaskReport;
 use rc_scheduler::schedule::turn;
-use rc_scheduler::{DeviceId, Incarnation, Liveness, Mono, View};
+use rc_scheduler::{DeviceId, Incarnation, Liveness, MonoTime, SchedulerView};
 use tokio::sync::{Mutex, Notify};
 
 /// The schedules that this device stores.
 #[derive(Debug)]
-pub struct Schedules {
+pub struct LocalSchedules {
     /// The open tasks that store them, and the number of online devices that act on each before this one.
     pub stored: Vec<(TaskReport, usize)>,
     /// The beginning of its incarnation, or a later time: before that, it may have missed something.
-    pub since: Mono,
+    pub since: MonoTime,
     /// It has learned what the others did meanwhile.
     pub is_synced: bool,
 }
@@ -34,15 +34,21 @@ pub(crate) struct ScheduleSignals {
 #[derive(Debug, Default)]
 pub(super) struct ScheduleWatch {
     /// Each with the type of the tasks that it waits for.
-    waits: Vec<(&'static str, Answer<Schedules>)>,
+    waits: Vec<(&'static str, ReplySender<LocalSchedules>)>,
     /// When the present incarnation was first seen here.
-    since: Option<(Incarnation, Mono)>,
+    since: Option<(Incarnation, MonoTime)>,
 }
 
 impl ScheduleWatch {
     /// Answers as soon as this device stores a schedule, so that a device without one is not woken to look for it.
-    pub(super) fn wait(&mut self, task_type: &'static str, to: Answer<Schedules>, view: View<'_>, keepers: &Keepers) {
-        let here = self.schedules(task_type, view, keepers);
+    pub(super) fn wait(
+        &mut self,
+        task_type: &'static str,
+        to: ReplySender<LocalSchedules>,
+        view: SchedulerView<'_>,
+        system_tasks: &SystemTasks,
+    ) {
+        let here = self.schedules(task_type, view, system_tasks);
         if here.stored.is_empty() {
             self.waits.push((task_type, to));
         } else {
@@ -51,15 +57,15 @@ impl ScheduleWatch {
     }
 
     /// A task that only stores something has arrived; it may be a schedule.
-    pub(super) fn keeper_arrived(&mut self, view: View<'_>, keepers: &Keepers) {
+    pub(super) fn system_task_arrived(&mut self, view: SchedulerView<'_>, system_tasks: &SystemTasks) {
         for (task_type, to) in std::mem::take(&mut self.waits) {
             if !to.is_closed() {
-                self.wait(task_type, to, view, keepers);
+                self.wait(task_type, to, view, system_tasks);
             }
         }
     }
 
-    fn schedules(&mut self, task_type: &str, view: View<'_>, keepers: &Keepers) -> Schedules {
+    fn schedules(&mut self, task_type: &str, view: SchedulerView<'_>, system_tasks: &SystemTasks) -> LocalSchedules {
         let now = clock::now();
         let incarnation = view.incarnation();
         let since = match self.since {
@@ -71,7 +77,7 @@ impl ScheduleWatch {
             let mut peers = view.peers();
             peers.any(|peer| peer.device == device && peer.liveness == Liveness::Online)
         };
-        let reports = keepers.of_type(view, task_type).filter_map(|task| report::kept(view, task, now));
+        let reports = system_tasks.of_type(view, task_type).filter_map(|task| report::kept(view, task, now));
         let open: Vec<_> = reports.filter(|report| !report.status.is_terminal()).collect();
         // Most devices store no schedule, and need not look at the others.
         let others: Vec<_> = match open[..] {
@@ -83,6 +89,6 @@ impl ScheduleWatch {
             (report, turn)
         };
         let stored = open.into_iter().map(place).collect();
-        Schedules { stored, since, is_synced: view.is_synced() }
+        LocalSchedules { stored, since, is_synced: view.is_synced() }
     }
 }

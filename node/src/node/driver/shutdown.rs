@@ -1,25 +1,25 @@
 //! The stop of the driver: its time limit, the callers that wait for it, and the closing of network and log.
 
-use super::answer::{Answer, answer};
-use super::disk::Disk;
+use super::answer::{ReplySender, answer};
+use super::disk::DiskWriter;
 use crate::base::clock;
-use rc_p2p::{Client, Events};
-use rc_scheduler::{Mono, Span};
+use rc_p2p::{EventReceiver, NetworkClient};
+use rc_scheduler::{MonoTime, TimeSpan};
 
 /// Time limit for stopping. Attempts that do not end by then, and writes that a full disk refuses, are abandoned.
-const STOP_TIME_MAX: Span = Span::from_secs(6);
+const STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(6);
 
 /// Whether the driver stops, and who waits for that.
 #[derive(Debug, Default)]
 pub(crate) struct ShutdownState {
     /// Set when the stop begins.
-    deadline: Option<Mono>,
-    callers: Vec<Answer<()>>,
+    deadline: Option<MonoTime>,
+    callers: Vec<ReplySender<()>>,
 }
 
 impl ShutdownState {
     /// Begins the stop; `false` if it has begun before.
-    pub(super) fn begin(&mut self, caller: Option<Answer<()>>) -> bool {
+    pub(super) fn begin(&mut self, caller: Option<ReplySender<()>>) -> bool {
         self.callers.extend(caller);
         if self.has_begun() {
             return false;
@@ -33,12 +33,12 @@ impl ShutdownState {
         self.deadline.is_some()
     }
 
-    pub(super) const fn deadline(&self) -> Option<Mono> {
+    pub(super) const fn deadline(&self) -> Option<MonoTime> {
         self.deadline
     }
 
     /// Sends queued messages, disconnects, and closes the log.
-    pub(super) async fn close(self, client: Client, mut events: Events, disk: Disk) {
+    pub(super) async fn close(self, client: NetworkClient, mut events: EventReceiver, disk: DiskWriter) {
         if !disk.is_idle() {
             tracing::error!(writes = disk.unsafe_writes(), "stopping with records that could not be written to disk");
         }

@@ -1,7 +1,7 @@
 //! The state of the driver: a list of parts. Each has private fields, and its module does not import `Driver`.
 
 use super::boot_summary::BootSummary;
-use super::disk::Disk;
+use super::disk::DiskWriter;
 use super::links::PeerLinks;
 use super::local_attempts::LocalAttempts;
 use super::membership::OwnMembership;
@@ -17,7 +17,7 @@ pub(crate) struct Driver {
     /// Makes all decisions about tasks.
     pub(crate) core: TimedScheduler,
     /// Writes the scheduler's entries and the cells of the other parts.
-    pub(crate) disk: Disk,
+    pub(crate) disk: DiskWriter,
     /// The connections to other devices.
     pub(crate) links: PeerLinks,
     /// The attempts that run on this device.

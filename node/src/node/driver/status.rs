@@ -1,18 +1,18 @@
 //! Collects the state and the metrics of this node from the parts of the driver.
 
-use super::handle::Handle;
+use super::handle::NodeHandle;
 use super::report;
 use super::state::Driver;
 use crate::base::clock;
-use crate::model::catalog::is_keeper;
+use crate::model::catalog::is_system_task;
 use crate::model::reasons::CodedReason;
 use crate::observe::metrics::MetricsReport;
 use crate::observe::reports::{DriverError, NodeStatus};
-use crate::observe::telemetry::otlp::Exporter;
-use rc_scheduler::{Capacity, Liveness, Unmet};
+use crate::observe::telemetry::otlp::SpanExporter;
+use rc_scheduler::{Capacity, Liveness, UnmetRequirement};
 use std::collections::BTreeMap;
 
-impl Handle {
+impl NodeHandle {
     /// The state of this node.
     pub async fn status(&self) -> Result<NodeStatus, DriverError> {
         let name = self.name().to_string();
@@ -29,7 +29,7 @@ impl Handle {
 fn status(driver: &Driver, name: String) -> NodeStatus {
     let view = driver.core.view();
     let links = driver.links.client().stats().peers;
-    let keepers = driver.tasks.keeper_counts(view);
+    let system_tasks = driver.tasks.system_task_counts(view);
     let online = || view.peers().filter(|peer| peer.liveness == Liveness::Online);
     // A forgotten device that is back works as long as it is online.
     let guests = online().filter(|peer| view.members().has_left(peer.device)).count();
@@ -41,11 +41,11 @@ fn status(driver: &Driver, name: String) -> NodeStatus {
         listening: driver.links.listening(),
         peers_up: 1 + online().count(),
         members: view.members().present().count() + guests,
-        tasks_open: view.open_tasks().saturating_sub(keepers.open),
-        tasks_kept: view.kept_tasks().saturating_sub(keepers.kept),
-        tasks_resting: view.evicted_tasks().saturating_sub(keepers.resting),
+        tasks_open: view.open_tasks().saturating_sub(system_tasks.open),
+        tasks_kept: view.kept_tasks().saturating_sub(system_tasks.kept),
+        tasks_resting: view.evicted_tasks().saturating_sub(system_tasks.resting),
         running: view.running().count(),
-        waiting: view.waiting(clock::now().mono, |task_type| !is_keeper(task_type)),
+        waiting: view.waiting(clock::now().mono, |task_type| !is_system_task(task_type)),
         storage_healthy: view.is_storage_healthy(),
         storage_found: driver.boot.disk_found().to_vec(),
         blocked: blocked(driver.capacity.current()),
@@ -72,7 +72,7 @@ fn metrics(driver: &Driver, name: String) -> MetricsReport {
         slots: driver.capacity.current().max_concurrent_tasks,
         dropped: view.counters(),
         bad_messages: driver.links.bad_messages(),
-        spans_dropped: driver.telemetry.spans().map_or(0, Exporter::dropped),
+        spans_dropped: driver.telemetry.spans().map_or(0, SpanExporter::dropped),
         alerts_unsent: driver.telemetry.alerts_unsent(),
         gossip: [network.gossip_out, network.gossip_in, network.gossip_dropped],
         turned_away: [network.not_members, network.handshakes_failed],
@@ -82,5 +82,5 @@ fn metrics(driver: &Driver, name: String) -> MetricsReport {
 /// Why this device accepts no work, in the same words as `explain`.
 fn blocked(capacity: &Capacity) -> Vec<String> {
     let why = |by| capacity.blocked_why.get(by).cloned().unwrap_or_default();
-    capacity.blocked.iter().map(|by| Unmet::Blocked { by: *by, why: why(by) }.to_string()).collect()
+    capacity.blocked.iter().map(|by| UnmetRequirement::Blocked { by: *by, why: why(by) }.to_string()).collect()
 }

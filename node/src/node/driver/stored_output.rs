@@ -1,10 +1,10 @@
 //! The output stored in a task's result: the beginning of each stream, up to a limit, and the blobs that hold all of a
 //! longer one.
 
-use super::handle::Handle;
+use super::handle::NodeHandle;
 use crate::data::blobs::BodyBlobs;
 use crate::model::command_result::ResultOutput;
-use crate::model::handler::{STREAM_BYTES_MAX, Stream};
+use crate::model::handler::{OutputStream, STREAM_BYTES_MAX};
 use crate::observe::reports::TaskReport;
 use data_encoding::BASE64;
 use rc_scheduler::BlobRef;
@@ -19,7 +19,7 @@ pub(crate) struct StoredOutput {
 /// The stored part of a stream.
 #[derive(Debug)]
 pub(crate) struct StoredStream {
-    pub(crate) stream: Stream,
+    pub(crate) stream: OutputStream,
     pub(crate) bytes: Vec<u8>,
     /// False if replacement characters may stand for other bytes, so that positions differ from those of the original:
     /// older versions store only text.
@@ -31,14 +31,14 @@ pub(crate) struct StoredStream {
 }
 
 impl StoredStream {
-    fn new(stream: Stream, text: String, base64: Option<String>) -> Self {
+    fn new(stream: OutputStream, text: String, base64: Option<String>) -> Self {
         let decoded = base64.and_then(|base64| BASE64.decode(base64.as_bytes()).ok());
         let exact = decoded.is_some() || !text.contains(char::REPLACEMENT_CHARACTER);
         Self { stream, bytes: decoded.unwrap_or_else(|| text.into_bytes()), exact, is_cut: false, whole: None }
     }
 
     /// Replaces the beginning by all of the stream, if it was stored.
-    pub(crate) async fn complete(mut self, handle: &Handle) -> Self {
+    pub(crate) async fn complete(mut self, handle: &NodeHandle) -> Self {
         if let Some(blob) = self.whole.take()
             && let Ok(bytes) = handle.blobs().load(blob, STREAM_BYTES_MAX).await
         {
@@ -50,10 +50,10 @@ impl StoredStream {
 
 impl StoredOutput {
     /// Empty if there is no result or its blob is unavailable.
-    pub(crate) async fn of(handle: &Handle, report: &TaskReport) -> Self {
+    pub(crate) async fn of(handle: &NodeHandle, report: &TaskReport) -> Self {
         #[derive(Default, Deserialize)]
         #[serde(default)]
-        struct Body {
+        struct StoredOutputBody {
             stdout: String,
             stderr: String,
             stdout_base64: Option<String>,
@@ -73,15 +73,15 @@ impl StoredOutput {
                 None => outcome.body.to_vec(),
             },
         };
-        let body: Body = serde_json::from_slice(&bytes).unwrap_or_default();
+        let body: StoredOutputBody = serde_json::from_slice(&bytes).unwrap_or_default();
         let result = Some(body.result).filter(serde_json::Value::is_object);
         let result: ResultOutput = result.and_then(|result| serde_json::from_value(result).ok()).unwrap_or_default();
         // If a program could not be started, the explanation is only in the result.
         let is_command = result.return_code.is_some();
         let kept = |text: String, said: String| if text.is_empty() && is_command { said } else { text };
         let mut streams = [
-            StoredStream::new(Stream::Stdout, kept(body.stdout, result.stdout), body.stdout_base64),
-            StoredStream::new(Stream::Stderr, kept(body.stderr, result.stderr), body.stderr_base64),
+            StoredStream::new(OutputStream::Stdout, kept(body.stdout, result.stdout), body.stdout_base64),
+            StoredStream::new(OutputStream::Stderr, kept(body.stderr, result.stderr), body.stderr_base64),
         ];
         let blobs = [("stdout", result.stdout_blob), ("stderr", result.stderr_blob)];
         for (stream, (name, hash)) in streams.iter_mut().zip(blobs) {

@@ -1,14 +1,14 @@
 //! Submits tasks: stores payloads that are too large for facts as blobs, and copies all named blobs to as many disks as
 //! requested before the tasks are accepted.
 
-use super::handle::Handle;
-use super::pending::Accepted;
-use super::request::Request;
+use super::handle::NodeHandle;
+use super::pending::AcceptedTasks;
+use super::request::DriverRequest;
 use crate::base::clock;
-use crate::data::blobs::{Blobs, Pinned};
+use crate::data::blobs::{BlobService, PinGuard};
 use crate::observe::reports::DriverError;
 use crate::observe::telemetry::otlp::of_submit;
-use crate::observe::trace::{self, Trace, Traceparent};
+use crate::observe::trace::{self, TaskTrace, TraceContext};
 use crate::running::conventions::blobs_read;
 use rc_scheduler::{BlobRef, Bytes, NewTask, PAYLOAD_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,17 +16,17 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Default number of disks that must hold a task before the answer.
 const DISKS_DEFAULT: usize = 2;
 
-impl Handle {
+impl NodeHandle {
     /// Assigns trace ids: all tasks join the submitter's trace, or each gets its own, with one for all tasks of a
-    /// batch. [`Handle::submit`] assigns ids to tasks that have none.
-    pub fn trace(&self, tasks: &mut [NewTask], context: Option<Traceparent>) {
+    /// batch. [`NodeHandle::submit`] assigns ids to tasks that have none.
+    pub fn trace(&self, tasks: &mut [NewTask], context: Option<TraceContext>) {
         let now = clock::now().wall_ms;
-        let next = || Trace::new(self.traces.next(now));
+        let next = || TaskTrace::new(self.traces.next(now));
         let mut batches = BTreeMap::new();
         for task in tasks {
             let batch = task.spec.batch.map(|place| place.batch);
             let own = || batch.map_or_else(next, |batch| *batches.entry(batch).or_insert_with(next));
-            trace::stamp(task, || context.map_or_else(own, Trace::from));
+            trace::stamp(task, || context.map_or_else(own, TaskTrace::from));
         }
     }
 
@@ -38,16 +38,16 @@ impl Handle {
     ///
     /// # Errors
     /// See [`DriverError`]; no task was accepted then.
-    pub async fn submit(&self, mut tasks: Vec<NewTask>, disks: Option<usize>) -> Result<Accepted, DriverError> {
+    pub async fn submit(&self, mut tasks: Vec<NewTask>, disks: Option<usize>) -> Result<AcceptedTasks, DriverError> {
         clock::confirmed().await;
         self.trace(&mut tasks, None);
         let Some(spans) = &self.spans else { return Ok(self.submit_staged(tasks, disks).await?.0) };
-        let traces: Vec<_> = tasks.iter().map(|task| Trace::told(&task.spec)).collect();
+        let traces: Vec<_> = tasks.iter().map(|task| TaskTrace::from_spec(&task.spec)).collect();
         let begun = clock::now().wall_ms;
         let (accepted, staged) = self.submit_staged(tasks, disks).await?;
         let times = [begun, staged, clock::now().wall_ms];
         for (task, trace) in accepted.tasks.iter().zip(traces) {
-            let trace = trace.unwrap_or_else(|| Trace::of(*task, None));
+            let trace = trace.unwrap_or_else(|| TaskTrace::of(*task, None));
             if trace.sampled {
                 spans.take(of_submit(*task, trace, accepted.disks.len(), times));
             }
@@ -60,12 +60,12 @@ impl Handle {
         &self,
         mut tasks: Vec<NewTask>,
         disks: Option<usize>,
-    ) -> Result<(Accepted, u64), DriverError> {
+    ) -> Result<(AcceptedTasks, u64), DriverError> {
         let is_only_here = tasks.iter().any(reads_unnamed_blobs);
         let (named, _pins) = stage(self.blobs(), &mut tasks).await?;
         let staged = clock::now().wall_ms;
         let mut accepted = if named.is_empty() {
-            self.ask(|answer| Request::Submit { tasks, disks, answer }).await?
+            self.ask(|answer| DriverRequest::Submit { tasks, disks, answer }).await?
         } else {
             self.submit_with_blobs(tasks, disks, &named).await?
         };
@@ -81,12 +81,12 @@ impl Handle {
         tasks: Vec<NewTask>,
         disks: Option<usize>,
         named: &[BlobRef],
-    ) -> Result<Accepted, DriverError> {
+    ) -> Result<AcceptedTasks, DriverError> {
         let blobs = self.blobs();
         let copying = blobs.copying(named);
         let copies = disks.unwrap_or(DISKS_DEFAULT).saturating_sub(1);
         let mut holders = blobs.replicate(named, copies, &[], copying.time).await;
-        let mut accepted = self.ask(|answer| Request::Submit { tasks, disks, answer }).await?;
+        let mut accepted = self.ask(|answer| DriverRequest::Submit { tasks, disks, answer }).await?;
         let is_spread = accepted.least > accepted.disks.len();
         // The devices that stored the tasks may differ from those that got the blobs first.
         let (whole, mut others): (Vec<_>, Vec<_>) = accepted.disks.iter().skip(1).partition(|id| holders.contains(*id));
@@ -101,7 +101,10 @@ impl Handle {
 }
 
 /// Turns long payloads into blobs and fetches all named blobs. Returns them, protected until a record names them.
-pub(crate) async fn stage(blobs: &Blobs, tasks: &mut [NewTask]) -> Result<(Vec<BlobRef>, Vec<Pinned>), DriverError> {
+pub(crate) async fn stage(
+    blobs: &BlobService,
+    tasks: &mut [NewTask],
+) -> Result<(Vec<BlobRef>, Vec<PinGuard>), DriverError> {
     let limit = blobs.payload_bytes_max();
     let long = |(index, task): (usize, &NewTask)| {
         let bytes = task.payload.len() as u64;

@@ -1,13 +1,13 @@
 //! The scheduler on this device's clock.
 
 use crate::base::clock;
-use rc_scheduler::{Effect, Input, Mono, Now, Output, Scheduler, View};
+use rc_scheduler::{ClockTimes, Effect, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView};
 
 /// The scheduler, with the times of its last input and of its next tick.
 pub(crate) struct TimedScheduler {
     core: Scheduler,
-    fed_at: Now,
-    wake: Option<Mono>,
+    fed_at: ClockTimes,
+    wake: Option<MonoTime>,
 }
 
 impl TimedScheduler {
@@ -16,12 +16,12 @@ impl TimedScheduler {
         Self { core, fed_at: clock::now(), wake: None }
     }
 
-    pub(super) fn view(&self) -> View<'_> {
+    pub(super) fn view(&self) -> SchedulerView<'_> {
         self.core.view()
     }
 
     /// Gives the scheduler an input. All effects must be polled before the next one.
-    pub(super) fn handle(&mut self, input: Input) {
+    pub(super) fn handle(&mut self, input: SchedulerInput) {
         self.fed_at = clock::now();
         self.core.handle(self.fed_at, input);
     }
@@ -29,8 +29,8 @@ impl TimedScheduler {
     /// The next effect; `None` when the scheduler is idle.
     pub(super) fn poll(&mut self) -> Option<Effect> {
         match self.core.poll() {
-            Output::Effect(effect) => Some(effect),
-            Output::Idle { wake } => {
+            PollOutput::Effect(effect) => Some(effect),
+            PollOutput::Idle { wake } => {
                 self.wake = wake;
                 None
             }
@@ -38,12 +38,12 @@ impl TimedScheduler {
     }
 
     /// The time of the last input.
-    pub(super) const fn fed_at(&self) -> Now {
+    pub(super) const fn fed_at(&self) -> ClockTimes {
         self.fed_at
     }
 
     /// When the scheduler needs a tick.
-    pub(super) const fn wake(&self) -> Option<Mono> {
+    pub(super) const fn wake(&self) -> Option<MonoTime> {
         self.wake
     }
 }

@@ -1,8 +1,8 @@
 //! Reports tasks and waits for their ends, on whatever devices their records are.
 
-use super::handle::Handle;
-use super::request::Request;
-use super::waiters::Waiter;
+use super::handle::NodeHandle;
+use super::request::DriverRequest;
+use super::waiters::TaskWaiter;
 use crate::base::boxed;
 use crate::observe::reports::{DriverError, TaskReport};
 use rc_scheduler::TaskId;
@@ -16,16 +16,16 @@ const ELSEWHERE_PAUSE: Duration = Duration::from_millis(300);
 /// Number of such queries at once for one caller.
 const ELSEWHERE_MAX: usize = 32;
 
-impl Handle {
+impl NodeHandle {
     /// Reports a task, on whatever device its record is.
     pub async fn task(&self, task: TaskId) -> Result<TaskReport, DriverError> {
-        self.ask(|answer| Request::Task { task, answer }).await
+        self.ask(|answer| DriverRequest::Task { task, answer }).await
     }
 
     /// Waits until the task has ended and reports it. Drop the future to stop waiting.
     pub async fn wait(&self, task: TaskId) -> Result<TaskReport, DriverError> {
         loop {
-            let here = self.ask(|answer| Request::Wait { task, waiter: Waiter::One(answer) }).await;
+            let here = self.ask(|answer| DriverRequest::Wait { task, waiter: TaskWaiter::One(answer) }).await;
             match here {
                 // The record is only on other devices, so this one must ask repeatedly.
                 Err(DriverError::NotFound) => {}
@@ -48,7 +48,7 @@ impl Handle {
         let here = ended.clone();
         let elsewhere = self.query(move |driver| {
             let view = driver.core.view();
-            tasks.retain(|task| driver.requests.wait(*task, Waiter::Many(here.clone()), view).is_some());
+            tasks.retain(|task| driver.requests.wait(*task, TaskWaiter::Many(here.clone()), view).is_some());
             tasks
         });
         let elsewhere = elsewhere.await?;

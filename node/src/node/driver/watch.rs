@@ -1,22 +1,22 @@
 //! Measures the device regularly, applies its owner's policy, and tells the driver about changes. Answers requests for
 //! the policy meanwhile, even while a slow sensor is being read.
 
-use super::capacity::{Latest, Owner, is_news, smooth};
-use super::internet::Internet;
+use super::capacity::{LatestSample, OwnerSettings, is_news, smooth};
+use super::internet::InternetProbe;
 use crate::base::clock;
-use crate::device::capabilities::{Capabilities, Sampler};
-use crate::device::policy::{Asked, Controller, PolicyError, Readings};
-use rc_scheduler::{Capacity, Mono, OVERLOAD_PPM, Span};
+use crate::device::capabilities::{DeviceCapabilities, DeviceSampler};
+use crate::device::policy::{PendingPolicyCommand, PolicyController, PolicyError, SensorReadings};
+use rc_scheduler::{Capacity, MonoTime, OVERLOAD_PPM, TimeSpan};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// Shortest pause between two measurements of processor and memory, used when the node is awake anyway.
-pub(super) const SAMPLE_EVERY: Span = Span::from_secs(3);
+/// Shortest pause between two measurements of CPU and memory, used when the node is awake anyway.
+pub(super) const SAMPLE_EVERY: TimeSpan = TimeSpan::from_secs(3);
 /// Longest pause: the node wakes up for the next measurement.
-pub(super) const SAMPLE_LATEST: Span = Span::from_secs(6);
+pub(super) const SAMPLE_LATEST: TimeSpan = TimeSpan::from_secs(6);
 /// The battery is measured every this many rounds, or in every round while a task runs.
 const POWER_EVERY: u32 = 5;
 /// Everything is measured every this many rounds.
@@ -26,7 +26,7 @@ const SLOW_EVERY: u32 = 10;
 #[derive(Debug)]
 pub(crate) struct CapacityUpdate {
     pub(super) capacity: Capacity,
-    /// Processor use of the attempts on this device in parts per million, if the scheduler should count it.
+    /// CPU use of the attempts on this device in parts per million, if the scheduler should count it.
     pub(super) own_cpu_ppm: Option<u32>,
     /// The owner wants running tasks given back.
     pub(super) gives_up: bool,
@@ -44,22 +44,26 @@ pub(crate) struct SampleSignal {
 }
 
 /// Everything the sampling task needs.
-pub(crate) struct Watch {
-    pub(crate) sampler: Sampler,
-    pub(crate) controller: Controller,
-    pub(crate) owner: Owner,
+pub(crate) struct SamplingTask {
+    pub(crate) sampler: DeviceSampler,
+    pub(crate) controller: PolicyController,
+    pub(crate) owner: OwnerSettings,
     pub(crate) names: watch::Receiver<String>,
-    pub(crate) latest: Latest,
+    pub(crate) latest: LatestSample,
     pub(crate) signal: Arc<SampleSignal>,
-    pub(crate) internet: Internet,
-    pub(crate) asks: mpsc::Receiver<Asked>,
+    pub(crate) internet: InternetProbe,
+    pub(crate) asks: mpsc::Receiver<PendingPolicyCommand>,
     pub(crate) out: mpsc::Sender<CapacityUpdate>,
 }
 
 /// Creates the first capacity record, before the node starts.
-pub(crate) fn first_capacity(controller: &mut Controller, owner: &Owner, sampler: &Sampler) -> Capacity {
+pub(crate) fn first_capacity(
+    controller: &mut PolicyController,
+    owner: &OwnerSettings,
+    sampler: &DeviceSampler,
+) -> Capacity {
     let now = sampler.capabilities();
-    controller.judge(Readings::of(now), clock::moment(), true);
+    controller.judge(SensorReadings::of(now), clock::moment(), true);
     let mut capacity = owner.capacity(now);
     // No task is running yet, so there is none to give back.
     let _: bool = controller.apply(&mut capacity);
@@ -67,12 +71,13 @@ pub(crate) fn first_capacity(controller: &mut Controller, owner: &Owner, sampler
 }
 
 /// Measures whenever notified, until the driver is gone. `published` is the record published last.
-pub(crate) async fn watch(watch: Watch, published: Capacity) {
-    let Watch { sampler, mut controller, owner, mut names, latest, signal, mut internet, mut asks, out } = watch;
+pub(crate) async fn watch(watch: SamplingTask, published: Capacity) {
+    let SamplingTask { sampler, mut controller, owner, mut names, latest, signal, mut internet, mut asks, out } = watch;
     let mut known = sampler.capabilities().clone();
-    let mut publisher = Publisher { owner, usage: published.cpu_usage_ppm, own: None, published, out: out.clone() };
+    let mut publisher =
+        CapacityPublisher { owner, usage: published.cpu_usage_ppm, own: None, published, out: out.clone() };
     let mut idle_sampler = Some(sampler);
-    let mut sampling: Option<JoinHandle<Sampler>> = None;
+    let mut sampling: Option<JoinHandle<DeviceSampler>> = None;
     let mut round = 0u32;
     loop {
         let again = controller.again().map(until);
@@ -83,7 +88,7 @@ pub(crate) async fn watch(watch: Watch, published: Capacity) {
                 round = round.wrapping_add(1);
                 let busy = signal.busy.load(Ordering::Relaxed);
                 let (slow, power) = (round.is_multiple_of(SLOW_EVERY), busy || round.is_multiple_of(POWER_EVERY));
-                // The node's own share only matters when the processor use is high.
+                // The node's own share only matters when the CPU use is high.
                 let own = busy && publisher.usage.is_some_and(is_high);
                 if slow || power {
                     sampling = Some(tokio::task::spawn_blocking(move || {
@@ -109,7 +114,7 @@ pub(crate) async fn watch(watch: Watch, published: Capacity) {
                 let wanted = signal.asks_internet.load(Ordering::Relaxed) && publisher.published.blocked.is_empty();
                 internet.check(wanted, sampler.capabilities().internet, clock::now().mono);
                 idle_sampler = Some(sampler);
-                controller.judge(Readings::of(&known), clock::moment(), true);
+                controller.judge(SensorReadings::of(&known), clock::moment(), true);
                 true
             }
             sampled = next_sample(&mut sampling), if sampling.is_some() => {
@@ -120,7 +125,7 @@ pub(crate) async fn watch(watch: Watch, published: Capacity) {
                 };
                 store_sample(&sampler, &mut known, &internet, &latest);
                 idle_sampler = Some(sampler);
-                controller.judge(Readings::of(&known), clock::moment(), true);
+                controller.judge(SensorReadings::of(&known), clock::moment(), true);
                 true
             }
             Ok(()) = names.changed() => {
@@ -159,20 +164,27 @@ pub(crate) async fn watch(watch: Watch, published: Capacity) {
     }
 }
 
-fn store_sample(sampler: &Sampler, known: &mut Capabilities, internet: &Internet, latest: &Latest) {
+fn store_sample(
+    sampler: &DeviceSampler,
+    known: &mut DeviceCapabilities,
+    internet: &InternetProbe,
+    latest: &LatestSample,
+) {
     known.clone_from(sampler.capabilities());
     known.internet = internet.state(known.internet, clock::now().mono);
     known.clone_into(&mut latest.write().unwrap_or_else(PoisonError::into_inner));
 }
 
-async fn next_sample(sampling: &mut Option<JoinHandle<Sampler>>) -> Result<Sampler, tokio::task::JoinError> {
+async fn next_sample(
+    sampling: &mut Option<JoinHandle<DeviceSampler>>,
+) -> Result<DeviceSampler, tokio::task::JoinError> {
     match sampling {
         Some(sampling) => sampling.await,
         None => std::future::pending().await,
     }
 }
 
-fn until(at: Mono) -> Duration {
+fn until(at: MonoTime) -> Duration {
     Duration::from_micros(at.since(clock::now().mono).0)
 }
 
@@ -184,8 +196,8 @@ async fn sleep(time: Option<Duration>) {
 }
 
 /// Publishes changes.
-struct Publisher {
-    owner: Owner,
+struct CapacityPublisher {
+    owner: OwnerSettings,
     usage: Option<u32>,
     /// The part caused by attempts on this device, if it was measured.
     own: Option<u32>,
@@ -193,9 +205,9 @@ struct Publisher {
     out: mpsc::Sender<CapacityUpdate>,
 }
 
-impl Publisher {
-    /// `measured` means that the processor use was just measured. Returns false if the driver is gone.
-    async fn publish(&mut self, controller: &mut Controller, known: &Capabilities, measured: bool) -> bool {
+impl CapacityPublisher {
+    /// `measured` means that the CPU use was just measured. Returns false if the driver is gone.
+    async fn publish(&mut self, controller: &mut PolicyController, known: &DeviceCapabilities, measured: bool) -> bool {
         let mut capacity = self.owner.capacity(known);
         let was_high = self.own.is_some_and(is_high);
         if measured {

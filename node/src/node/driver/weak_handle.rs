@@ -1,42 +1,42 @@
 //! A handle to the driver that does not keep the node running, for services that the driver itself uses.
 
-use super::answer::{Answer, answer};
+use super::answer::{ReplySender, answer};
 use super::ended_tasks::ended_part;
 use super::report;
-use super::request::Request;
+use super::request::DriverRequest;
 use super::state::Driver;
-use crate::node::checkup::Identities;
+use crate::node::checkup::DuplicateDetector;
 use crate::observe::reports::DriverError;
 use crate::observe::stats::{EndedPart, EndedTasks};
-use crate::running::live::Leases;
+use crate::running::live::LeaseLookup;
 use async_trait::async_trait;
-use rc_scheduler::{DeviceId, EndedAsk, Epoch, TaskId, View};
+use rc_scheduler::{DeviceId, EndedAsk, Epoch, SchedulerView, TaskId};
 use tokio::sync::{mpsc, oneshot};
 
-/// A [`Handle`](super::Handle) that does not keep the node running.
+/// A [`NodeHandle`](super::NodeHandle) that does not keep the node running.
 #[derive(Clone, Debug)]
-pub(super) struct WeakHandle(pub(super) mpsc::WeakSender<Request>);
+pub(super) struct WeakHandle(pub(super) mpsc::WeakSender<DriverRequest>);
 
 impl WeakHandle {
     /// Runs a closure in the driver that answers by itself. No answer counts as [`DriverError::Busy`].
     async fn call<T: Send + 'static>(
         &self,
-        call: impl FnOnce(&mut Driver, Answer<T>) + Send + 'static,
+        call: impl FnOnce(&mut Driver, ReplySender<T>) + Send + 'static,
     ) -> Result<T, DriverError> {
         let (answer, answered) = oneshot::channel();
         let requests = self.0.upgrade().ok_or(DriverError::Stopping)?;
-        requests.send(Request::call(answer, call)).await.map_err(|_| DriverError::Stopping)?;
+        requests.send(DriverRequest::call(answer, call)).await.map_err(|_| DriverError::Stopping)?;
         answered.await.map_err(|_| DriverError::Busy)?
     }
 
     /// Reads the scheduler's state; `None` if the node is stopping.
-    async fn read<T: Send + 'static>(&self, read: impl FnOnce(View<'_>) -> T + Send + 'static) -> Option<T> {
+    async fn read<T: Send + 'static>(&self, read: impl FnOnce(SchedulerView<'_>) -> T + Send + 'static) -> Option<T> {
         self.call(move |driver, to| answer(to, Ok(read(driver.core.view())))).await.ok()
     }
 }
 
 #[async_trait]
-impl Identities for WeakHandle {
+impl DuplicateDetector for WeakHandle {
     async fn is_duplicate(&self, device: DeviceId) -> Option<bool> {
         let peers = self.call(|driver, to| answer(to, Ok(driver.peers()))).await.ok()?;
         Some(peers.iter().any(|peer| peer.id == device && peer.twins))
@@ -44,7 +44,7 @@ impl Identities for WeakHandle {
 }
 
 #[async_trait]
-impl Leases for WeakHandle {
+impl LeaseLookup for WeakHandle {
     async fn holder(&self, task: TaskId, epoch: Epoch) -> Option<DeviceId> {
         self.read(move |view| report::holder(view.record(task)?, epoch)).await?
     }
@@ -67,8 +67,8 @@ impl EndedTasks for WeakHandle {
 
 /// The devices that get copies of an attempt's live output: those that granted and accepted it, or otherwise one
 /// that stores its record.
-fn copies(view: View<'_>, task: TaskId) -> Vec<DeviceId> {
-    let Some(state) = view.record(task).map(rc_scheduler::Record::resolve) else { return Vec::new() };
+fn copies(view: SchedulerView<'_>, task: TaskId) -> Vec<DeviceId> {
+    let Some(state) = view.record(task).map(rc_scheduler::FactRecord::resolve) else { return Vec::new() };
     let mut devices: Vec<_> = state.lease.iter().map(|lease| lease.by).collect();
     devices.extend(state.submitted.iter().map(|submitted| submitted.by));
     devices.retain(|device| *device != view.me());

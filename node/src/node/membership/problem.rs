@@ -1,9 +1,9 @@
 //! The errors of membership as problems of the API, with advice.
 
 use super::MembershipError;
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 
-impl From<MembershipError> for Problem {
+impl From<MembershipError> for ApiProblem {
     fn from(error: MembershipError) -> Self {
         let hint = match &error {
             MembershipError::NotCertified => {
@@ -31,7 +31,7 @@ impl From<MembershipError> for Problem {
             | MembershipError::Unknown
             | MembershipError::Randomness(_) => "",
         };
-        let problem = Self::new(Code::Membership, error.to_string());
+        let problem = Self::new(ErrorCode::Membership, error.to_string());
         if hint.is_empty() { problem } else { problem.hint(hint) }
     }
 }

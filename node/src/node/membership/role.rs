@@ -1,10 +1,10 @@
 //! The roles of the devices in a certified cluster.
 
-use rc_p2p::statements::Rights;
+use rc_p2p::statements::CertifiedRights;
 
 /// The role of a device in a certified cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Membership {
+pub enum MembershipRole {
     /// It also invites and revokes devices.
     Member,
     /// It submits and runs tasks.
@@ -16,7 +16,7 @@ pub enum Membership {
     WorkerOnly,
 }
 
-impl Membership {
+impl MembershipRole {
     /// All roles.
     pub const ALL: [Self; 4] = [Self::Member, Self::Worker, Self::SubmitOnly, Self::WorkerOnly];
 
@@ -37,18 +37,18 @@ impl Membership {
         Self::ALL.into_iter().find(|role| role.word() == word)
     }
 
-    pub(super) const fn rights(self) -> Rights {
+    pub(super) const fn rights(self) -> CertifiedRights {
         match self {
-            Self::Member => Rights::MEMBER,
-            Self::Worker => Rights::WORKER,
-            Self::SubmitOnly => Rights::SUBMIT,
-            Self::WorkerOnly => Rights::RUN,
+            Self::Member => CertifiedRights::MEMBER,
+            Self::Worker => CertifiedRights::WORKER,
+            Self::SubmitOnly => CertifiedRights::SUBMIT,
+            Self::WorkerOnly => CertifiedRights::RUN,
         }
     }
 }
 
-impl From<Rights> for Membership {
-    fn from(rights: Rights) -> Self {
+impl From<CertifiedRights> for MembershipRole {
+    fn from(rights: CertifiedRights) -> Self {
         // `ALL` begins with the roles that have more rights.
         Self::ALL.into_iter().find(|role| rights.has(role.rights())).unwrap_or(Self::WorkerOnly)
     }
@@ -56,13 +56,13 @@ impl From<Rights> for Membership {
 
 #[cfg(test)]
 mod tests {
-    use super::Membership;
+    use super::MembershipRole;
 
     #[test]
     fn a_role_is_the_same_in_words_and_as_rights() {
-        for role in Membership::ALL {
-            assert_eq!(Membership::from(role.rights()), role);
-            assert_eq!(Membership::from_word(role.word()), Some(role));
+        for role in MembershipRole::ALL {
+            assert_eq!(MembershipRole::from(role.rights()), role);
+            assert_eq!(MembershipRole::from_word(role.word()), Some(role));
         }
     }
 }

@@ -3,11 +3,11 @@
 use super::ClusterService;
 use super::known_devices::KnownDevices;
 use crate::api::model::{AcceptedView, DeviceNames, PlacementView};
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::node::api::NodeApi;
-use crate::node::membership::{Membership, Registrar};
+use crate::node::membership::{MembershipRegistrar, MembershipRole};
 use crate::observe::states::DeviceState;
-use crate::observe::trace::{self, Trace, Traceparent};
+use crate::observe::trace::{self, TaskTrace, TraceContext};
 use rc_scheduler::{NewTask, Status, TaskId};
 
 /// Up to this many tasks, the answer includes their placement.
@@ -18,8 +18,8 @@ pub(super) async fn accept<N: NodeApi>(
     service: &ClusterService<N>,
     mut tasks: Vec<NewTask>,
     disks: Option<usize>,
-    context: Option<Traceparent>,
-) -> Result<Vec<AcceptedView>, Problem> {
+    context: Option<TraceContext>,
+) -> Result<Vec<AcceptedView>, ApiProblem> {
     service.node().trace(&mut tasks, context);
     let traces: Vec<_> = tasks.iter().map(|task| trace::named(&task.spec.extra)).collect();
     let accepted = service.node().submit(tasks, disks).await?;
@@ -28,7 +28,7 @@ pub(super) async fn accept<N: NodeApi>(
     let devices_up = devices_up(service, accepted.least).await;
     let mut views = Vec::with_capacity(accepted.tasks.len());
     for (task, trace) in accepted.tasks.iter().zip(traces) {
-        let trace = trace.unwrap_or_else(|| Trace::of(*task, None));
+        let trace = trace.unwrap_or_else(|| TaskTrace::of(*task, None));
         let mut view = AcceptedView {
             task_id: task.to_string(),
             status: Status::Pending.word().to_owned(),
@@ -57,8 +57,8 @@ pub(super) async fn devices_up<N: NodeApi>(service: &ClusterService<N>, disks: u
         return None;
     }
     let up = service.node().status().await.ok()?.peers_up;
-    let roles = service.node().registrar().map(Registrar::roles).unwrap_or_default();
-    let stores = |role: &Option<Membership>| matches!(role, Some(Membership::Member | Membership::Worker));
+    let roles = service.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
+    let stores = |role: &Option<MembershipRole>| matches!(role, Some(MembershipRole::Member | MembershipRole::Worker));
     if roles.values().all(|(role, _)| stores(role)) {
         return Some(up);
     }

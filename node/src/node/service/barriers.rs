@@ -1,8 +1,9 @@
-//! Retries the [barriers](crate::plan::flow::Planned::is_barrier) before a single task, which its user does not know of.
+//! Retries the [barriers](crate::plan::flow::PlannedTask::is_barrier) before a single task, which its user does not
+//! know of.
 
 use super::concurrently::each;
 use crate::api::model::is_bad_end;
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::node::api::NodeApi;
 use crate::node::service::ClusterService;
 use crate::plan::request::head::BarrierMarks;
@@ -10,7 +11,7 @@ use rc_scheduler::{Status, TaskId};
 
 impl<N: NodeApi> ClusterService<N> {
     /// Retries a task that ended without a result, and the barriers before it. Returns its status after that.
-    pub(crate) async fn retry_task(&self, task: TaskId) -> Result<Status, Problem> {
+    pub(crate) async fn retry_task(&self, task: TaskId) -> Result<Status, ApiProblem> {
         let status = self.node().reopen(task).await?;
         retry_barriers(self, task).await;
         Ok(status)

@@ -18,11 +18,11 @@ use super::concurrently::each;
 use super::submit::SubmitOptions;
 use super::task_list::open_statuses;
 use crate::api::model::{
-    BatchAccepted, BatchDone, BatchHead, BatchRequest, BatchTaskView, BatchView, Invalid, TaskView, batch_wall_ms,
-    input, is_bad_end, is_long, shorten,
+    BatchAccepted, BatchDone, BatchHead, BatchRequest, BatchTaskView, BatchView, InvalidRequest, TaskView,
+    batch_wall_ms, input, is_bad_end, is_long, shorten,
 };
-use crate::api::problem::{Code, Problem};
-use crate::base::near::instead;
+use crate::api::problem::{ApiProblem, ErrorCode};
+use crate::base::suggest::did_you_mean;
 use crate::model::routes::{BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, RetryQuery};
 use crate::node::api::NodeApi;
 use crate::observe::reports::DriverError;
@@ -40,28 +40,28 @@ impl<N: NodeApi> ClusterService<N> {
         &self,
         request: BatchRequest,
         options: &SubmitOptions<'_>,
-    ) -> Result<BatchAccepted, Problem> {
+    ) -> Result<BatchAccepted, ApiProblem> {
         let head = BatchHead::new(request.name, request.description, false)?;
-        accept_batch(self, request.tasks, head, options, &Invalid::of_tasks).await
+        accept_batch(self, request.tasks, head, options, &InvalidRequest::of_tasks).await
     }
 
     /// The newest batches and flows.
-    pub(crate) async fn list_batches(&self, query: BatchListQuery) -> Result<Vec<BatchView>, Problem> {
+    pub(crate) async fn list_batches(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
         views(self, query, |_| true).await
     }
 
     /// The progress of the batch that `id` means, and some of its tasks.
-    pub(crate) async fn show_batch(&self, id: &str, query: BatchQuery) -> Result<BatchView, Problem> {
+    pub(crate) async fn show_batch(&self, id: &str, query: BatchQuery) -> Result<BatchView, ApiProblem> {
         let limit = query.limit.unwrap_or(TASKS_DEFAULT);
         if !(1..=BATCH_TASKS_SHOWN_MAX).contains(&limit) {
-            return Err(Invalid::new("limit", format!("must be 1 to {BATCH_TASKS_SHOWN_MAX}")).into());
+            return Err(InvalidRequest::new("limit", format!("must be 1 to {BATCH_TASKS_SHOWN_MAX}")).into());
         }
         let which = statuses_meant(query.tasks.as_deref().unwrap_or("failed"))?;
         let filter = TaskFilter { which: &which, from: query.from.unwrap_or(0), limit };
         let looked = async { BatchState::of(self, self.resolve_batch(id).await?, filter).await };
         let BatchState { found, mut view, wanted, .. } = match looked.await {
             Ok(looked) => looked,
-            Err(none) if &*none.code == Code::NoBatch.word() => {
+            Err(none) if &*none.code == ErrorCode::NoBatch.word() => {
                 return legacy::view(self, id, &which, limit).await?.ok_or(none);
             }
             Err(error) => return Err(error),
@@ -99,20 +99,20 @@ impl<N: NodeApi> ClusterService<N> {
     }
 
     /// Cancels the tasks that have not ended, of the batch that `id` means.
-    pub(crate) async fn cancel_batch(&self, id: &str) -> Result<BatchDone, Problem> {
+    pub(crate) async fn cancel_batch(&self, id: &str) -> Result<BatchDone, ApiProblem> {
         cancel_all(self, self.resolve_own_batch(id).await?).await
     }
 
     /// Retries failed and timed-out tasks; cancelled ones only on request, because cancelling was intended. In order, so
     /// that dependent tasks find the tasks before them open again.
-    pub(crate) async fn retry_batch(&self, id: &str, query: RetryQuery) -> Result<BatchDone, Problem> {
+    pub(crate) async fn retry_batch(&self, id: &str, query: RetryQuery) -> Result<BatchDone, ApiProblem> {
         let batch = self.resolve_own_batch(id).await?;
         let cancelled = query.cancelled.then_some(Status::Cancelled);
         let which: Vec<_> = [Status::Failed, Status::Timeout].into_iter().chain(cancelled).collect();
         let state = BatchState::of(self, batch, TaskFilter::first(RETRIED_MAX, &which)).await?;
         let mut tasks = state.in_order(self).await;
         let parts = state.unsubmitted.iter().filter(|part| query.cancelled && !part.is_waiting);
-        tasks.extend(parts.map(|part| (part.keeper, part.tasks)));
+        tasks.extend(parts.map(|part| (part.system_task, part.tasks)));
         let is_nothing = tasks.is_empty();
         let answers =
             each(tasks.into_iter(), |(task, counts)| async move { (counts, self.node().reopen(task).await) }).await;
@@ -134,7 +134,7 @@ impl<N: NodeApi> ClusterService<N> {
 }
 
 /// The statuses that a word for some tasks of a batch stands for.
-fn statuses_meant(word: &str) -> Result<Vec<Status>, Invalid> {
+fn statuses_meant(word: &str) -> Result<Vec<Status>, InvalidRequest> {
     Ok(match word {
         "failed" => Status::ALL.iter().copied().filter(|status| is_bad_end(*status)).collect(),
         "cancelled" => vec![Status::Cancelled],
@@ -142,9 +142,9 @@ fn statuses_meant(word: &str) -> Result<Vec<Status>, Invalid> {
         "all" => Status::ALL.to_vec(),
         "none" => Vec::new(),
         other => {
-            let allowed = instead(other, &["failed", "cancelled", "open", "all", "none"]);
+            let allowed = did_you_mean(other, &["failed", "cancelled", "open", "all", "none"]);
             let message = format!("{other:?} is unknown; {allowed}");
-            return Err(Invalid::new("tasks", message));
+            return Err(InvalidRequest::new("tasks", message));
         }
     })
 }
@@ -154,10 +154,10 @@ pub(super) async fn views<N: NodeApi>(
     service: &ClusterService<N>,
     query: BatchListQuery,
     which: impl Fn(&BatchView) -> bool,
-) -> Result<Vec<BatchView>, Problem> {
+) -> Result<Vec<BatchView>, ApiProblem> {
     let limit = query.limit.unwrap_or(LIST_DEFAULT);
     if !(1..=LIST_MAX).contains(&limit) {
-        return Err(Invalid::new("limit", format!("must be 1 to {LIST_MAX}")).into());
+        return Err(InvalidRequest::new("limit", format!("must be 1 to {LIST_MAX}")).into());
     }
     let batches = service.newest_batches().await?;
     // The id of a batch that was submitted with a key does not contain its time, so all of those are loaded, and of the
@@ -200,12 +200,15 @@ async fn input_of_another<N: NodeApi>(service: &ClusterService<N>, found: &Batch
 pub(super) async fn batch_status<N: NodeApi>(
     service: &ClusterService<N>,
     batch: BatchId,
-) -> Result<BatchView, Problem> {
+) -> Result<BatchView, ApiProblem> {
     Ok(BatchState::of(service, batch, TaskFilter::first(0, &[])).await?.view)
 }
 
 /// Cancels the tasks of a batch that have not ended.
-pub(super) async fn cancel_all<N: NodeApi>(service: &ClusterService<N>, batch: BatchId) -> Result<BatchDone, Problem> {
+pub(super) async fn cancel_all<N: NodeApi>(
+    service: &ClusterService<N>,
+    batch: BatchId,
+) -> Result<BatchDone, ApiProblem> {
     if batch.part().is_some() {
         // From now on no further tasks are submitted.
         service.node().cancel(BatchState::first_task(service, batch).await?.id).await?;
@@ -214,7 +217,7 @@ pub(super) async fn cancel_all<N: NodeApi>(service: &ClusterService<N>, batch: B
     let state = BatchState::of(service, batch, TaskFilter::first(usize::MAX, &open)).await?;
     // In reverse order, so that a dependent task is cancelled instead of failing because of the task before it.
     let mut tasks = state.in_order(service).await;
-    tasks.extend(state.unsubmitted.iter().filter(|part| part.is_waiting).map(|part| (part.keeper, part.tasks)));
+    tasks.extend(state.unsubmitted.iter().filter(|part| part.is_waiting).map(|part| (part.system_task, part.tasks)));
     let answers =
         each(tasks.into_iter().rev(), |(task, counts)| async move { (counts, service.node().cancel(task).await) })
             .await;
@@ -228,7 +231,7 @@ fn done_to(batch: BatchView, answers: Vec<(usize, Result<Status, DriverError>)>)
         match answer {
             Err(error) if tasks > 0 => {
                 done.refused += tasks;
-                done.why.get_or_insert_with(|| Problem::from(error).detail.into_string());
+                done.why.get_or_insert_with(|| ApiProblem::from(error).detail.into_string());
             }
             _ => done.tasks += tasks,
         }

@@ -4,8 +4,8 @@ use super::ClusterService;
 use super::concurrently::each;
 use super::known_devices::KnownDevices;
 use super::registered;
-use crate::api::model::{Invalid, TaskRequest};
-use crate::api::problem::Problem;
+use crate::api::model::{InvalidRequest, TaskRequest};
+use crate::api::problem::ApiProblem;
 use crate::base::blocking::compute;
 use crate::node::api::NodeApi;
 use crate::observe::reports::DriverError;
@@ -16,11 +16,11 @@ use std::collections::BTreeMap;
 pub(super) async fn convert<N: NodeApi>(
     service: &ClusterService<N>,
     mut requests: Vec<TaskRequest>,
-    at: &(dyn Fn(Invalid, usize) -> Invalid + Sync),
-) -> Result<Vec<NewTask>, Problem> {
+    at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
+) -> Result<Vec<NewTask>, ApiProblem> {
     if let Some(index) = requests.iter().position(|request| request.each_device.is_some()) {
         let why = "works in batches and flows only: POST /v1/batches";
-        return Err(at(Invalid::new("each_device", why), index).into());
+        return Err(at(InvalidRequest::new("each_device", why), index).into());
     }
     registered::resolve(service, &mut requests, at).await?;
     let named = requests.iter().any(|request| request.devices_named().next().is_some());
@@ -41,7 +41,7 @@ pub(super) async fn convert<N: NodeApi>(
     });
     match known.await.into_iter().find(|(.., is_known)| !is_known) {
         Some((earlier, index, _)) => {
-            Err(at(Invalid::new("after", format!("there is no task {earlier}")), index).into())
+            Err(at(InvalidRequest::new("after", format!("there is no task {earlier}")), index).into())
         }
         None => Ok(tasks),
     }

@@ -1,18 +1,18 @@
 //! Turns a task of a batch or flow that runs on each device into one task for each of them.
 
 use super::convert::convert;
-use crate::api::model::{DeviceShareView, Invalid, Links, OFFLINE, TaskRequest};
-use crate::api::problem::Problem;
+use crate::api::model::{DeviceShareView, InvalidRequest, OFFLINE, TaskLinks, TaskRequest};
+use crate::api::problem::ApiProblem;
 use crate::base::clock;
 use crate::model::reasons::{CodedReason, ReasonKind};
 use crate::node::api::NodeApi;
 use crate::node::service::ClusterService;
 use crate::plan::request::each_device::EachDevice;
-use rc_scheduler::{Blocked, DeviceId, Row, Unmet};
+use rc_scheduler::{Blocked, DeviceId, ExplanationRow, UnmetRequirement};
 
 /// The requests of a batch, with one for each device.
 #[derive(Default)]
-pub(super) struct Spread {
+pub(super) struct PerDeviceRequests {
     pub(super) requests: Vec<TaskRequest>,
     /// The index of the request that each of them was made from.
     pub(super) origins: Vec<usize>,
@@ -24,32 +24,40 @@ pub(super) struct Spread {
 
 /// Whether a device runs a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Part {
+enum DeviceParticipation {
     Now,
     /// It would, if this were over.
-    Away(Unmet),
+    Away(UnmetRequirement),
     /// Its owner does not allow it, or it cannot.
-    Refuses(Unmet),
+    Refuses(UnmetRequirement),
     /// Nothing is known about the device.
     NeverSeen,
     /// The task asks for other devices.
     NotMeant,
 }
 
-fn part(unmet: &[Unmet]) -> Part {
-    let mut part = Part::Now;
+fn part(unmet: &[UnmetRequirement]) -> DeviceParticipation {
+    let mut part = DeviceParticipation::Now;
     for unmet in unmet {
         let next = match unmet {
-            Unmet::TaskType { .. } | Unmet::Permissions { .. } | Unmet::Sandbox { .. } => Part::Refuses(unmet.clone()),
-            Unmet::Unreachable | Unmet::Blocked { by: Blocked::Paused | Blocked::Draining | Blocked::Policy, .. } => {
-                Part::Away(unmet.clone())
+            UnmetRequirement::TaskType { .. }
+            | UnmetRequirement::Permissions { .. }
+            | UnmetRequirement::Sandbox { .. } => DeviceParticipation::Refuses(unmet.clone()),
+            UnmetRequirement::Unreachable
+            | UnmetRequirement::Blocked { by: Blocked::Paused | Blocked::Draining | Blocked::Policy, .. } => {
+                DeviceParticipation::Away(unmet.clone())
             }
             // It waits for a moment.
-            Unmet::Blocked { .. } | Unmet::Refused | Unmet::QueueFull { .. } => continue,
-            _ => return Part::NotMeant,
+            UnmetRequirement::Blocked { .. } | UnmetRequirement::Refused | UnmetRequirement::QueueFull { .. } => {
+                continue;
+            }
+            _ => return DeviceParticipation::NotMeant,
         };
         // A lasting reason says more than a passing one.
-        if !matches!((&part, &next), (Part::Refuses(_), _) | (Part::Away(_), Part::Away(_))) {
+        if !matches!(
+            (&part, &next),
+            (DeviceParticipation::Refuses(_), _) | (DeviceParticipation::Away(_), DeviceParticipation::Away(_))
+        ) {
             part = next;
         }
     }
@@ -60,9 +68,9 @@ fn part(unmet: &[Unmet]) -> Part {
 pub(super) async fn spread<N: NodeApi>(
     service: &ClusterService<N>,
     requests: Vec<TaskRequest>,
-    of: &(dyn Fn(Invalid, usize) -> Invalid + Sync),
-) -> Result<Spread, Problem> {
-    let mut spread = Spread::default();
+    of: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
+) -> Result<PerDeviceRequests, ApiProblem> {
+    let mut spread = PerDeviceRequests::default();
     if requests.iter().all(|request| request.each_device.is_none()) {
         spread.origins = (0..requests.len()).collect();
         spread.requests = requests;
@@ -84,7 +92,7 @@ pub(super) async fn spread<N: NodeApi>(
             let why = |(_, share): &(_, DeviceShareView)| Some(format!("{}: {}", share.device, share.why.as_ref()?));
             let why: Vec<_> = spread.devices.iter().filter_map(why).collect();
             let why = if why.is_empty() { "the cluster has no such device".to_owned() } else { why.join("; ") };
-            return Err(of(Invalid::new("each_device", format!("no device would run it: {why}")), index).into());
+            return Err(of(InvalidRequest::new("each_device", format!("no device would run it: {why}")), index).into());
         }
         places.push((placed, true));
     }
@@ -99,24 +107,24 @@ fn place(index: usize) -> u32 {
 async fn devices<N: NodeApi>(
     service: &ClusterService<N>,
     request: &TaskRequest,
-    at: &(dyn Fn(Invalid, usize) -> Invalid + Sync),
-) -> Result<Vec<(DeviceId, String, Part)>, Problem> {
+    at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
+) -> Result<Vec<(DeviceId, String, DeviceParticipation)>, ApiProblem> {
     // The tasks before it have no ids yet.
-    let alone = TaskRequest { links: Links::default(), ..request.clone() };
+    let alone = TaskRequest { links: TaskLinks::default(), ..request.clone() };
     let tasks = convert(service, vec![alone], at).await?;
     let rows = service.node().plan(tasks).await?.into_iter().flat_map(|plan| plan.rows);
-    let known = |row: Row| (row.device, row.name, part(&row.unmet));
+    let known = |row: ExplanationRow| (row.device, row.name, part(&row.unmet));
     let mut all: Vec<_> = rows.map(known).collect();
     for peer in service.node().peers().await? {
         if !all.iter().any(|(device, ..)| *device == peer.id) {
-            all.push((peer.id, peer.id.to_string(), Part::NeverSeen));
+            all.push((peer.id, peer.id.to_string(), DeviceParticipation::NeverSeen));
         }
     }
     all.sort_by(|(one, a, _), (other, b, _)| (a, one).cmp(&(b, other)));
     Ok(all)
 }
 
-impl Spread {
+impl PerDeviceRequests {
     fn add(&mut self, request: TaskRequest, origin: usize) {
         self.barriers += usize::from(request.marks.barrier.is_some());
         self.requests.push(request);
@@ -129,21 +137,27 @@ impl Spread {
         request: &TaskRequest,
         origin: usize,
         how: EachDevice,
-        all: Vec<(DeviceId, String, Part)>,
+        all: Vec<(DeviceId, String, DeviceParticipation)>,
     ) -> Vec<u32> {
         let now_ms = clock::now().wall_ms;
         let until = how.later_seconds.map(|seconds| now_ms.saturating_add((seconds * 1_000.0) as u64));
         let (mut placed, mut wave, mut before) = (Vec::new(), Vec::new(), Vec::new());
         for (device, name, part) in all {
             let (runs, why, cause) = match part {
-                Part::NotMeant => continue,
-                Part::Now => (true, None, None),
-                Part::Away(Unmet::Unreachable) => {
+                DeviceParticipation::NotMeant => continue,
+                DeviceParticipation::Now => (true, None, None),
+                DeviceParticipation::Away(UnmetRequirement::Unreachable) => {
                     (until.is_some(), Some(OFFLINE.to_owned()), Some(ReasonKind::Offline.into()))
                 }
-                Part::Away(unmet) => (until.is_some(), Some(unmet.to_string()), Some(CodedReason::from(&unmet))),
-                Part::Refuses(unmet) => (false, Some(unmet.to_string()), Some(CodedReason::from(&unmet))),
-                Part::NeverSeen => (false, Some(ReasonKind::NeverSeen.words()), Some(ReasonKind::NeverSeen.into())),
+                DeviceParticipation::Away(unmet) => {
+                    (until.is_some(), Some(unmet.to_string()), Some(CodedReason::from(&unmet)))
+                }
+                DeviceParticipation::Refuses(unmet) => {
+                    (false, Some(unmet.to_string()), Some(CodedReason::from(&unmet)))
+                }
+                DeviceParticipation::NeverSeen => {
+                    (false, Some(ReasonKind::NeverSeen.words()), Some(ReasonKind::NeverSeen.into()))
+                }
             };
             let at = runs.then_some(self.requests.len());
             self.devices.push((
@@ -177,7 +191,7 @@ impl Spread {
 }
 
 /// Gives the dependencies of a request their new places.
-fn relink(links: &mut Links, places: &[(Vec<u32>, bool)]) -> Result<(), Invalid> {
+fn relink(links: &mut TaskLinks, places: &[(Vec<u32>, bool)]) -> Result<(), InvalidRequest> {
     let ids = links.ids.len();
     let (mut new, mut uses) = (Vec::new(), links.uses.clone());
     for (at, earlier) in links.new.iter().enumerate() {
@@ -186,7 +200,7 @@ fn relink(links: &mut Links, places: &[(Vec<u32>, bool)]) -> Result<(), Invalid>
         if let Some(used) = links.uses.iter().position(|used| *used as usize == ids + at) {
             if *is_spread {
                 let why = "uses the result of a task that runs on each device; there are several results";
-                return Err(Invalid::new("payload", why));
+                return Err(InvalidRequest::new("payload", why));
             }
             uses[used] = place(ids + new.len());
         }
@@ -206,18 +220,24 @@ mod tests {
 
     #[test]
     fn a_device_takes_part_unless_something_lasting_rules_it_out() {
-        let refuses = Unmet::Permissions { missing: vec!["network_access".to_owned()] };
-        let paused = Unmet::Blocked { by: Blocked::Paused, why: String::new() };
-        let busy = Unmet::Blocked { by: Blocked::Busy, why: String::new() };
-        let no = Part::Refuses(refuses.clone());
+        let refuses = UnmetRequirement::Permissions { missing: vec!["network_access".to_owned()] };
+        let paused = UnmetRequirement::Blocked { by: Blocked::Paused, why: String::new() };
+        let busy = UnmetRequirement::Blocked { by: Blocked::Busy, why: String::new() };
+        let no = DeviceParticipation::Refuses(refuses.clone());
         for (unmet, expected) in [
-            (vec![], Part::Now),
-            (vec![busy], Part::Now),
-            (vec![Unmet::Unreachable, paused.clone()], Part::Away(Unmet::Unreachable)),
-            (vec![paused.clone()], Part::Away(paused)),
-            (vec![Unmet::Unreachable, refuses.clone()], no.clone()),
-            (vec![refuses.clone(), Unmet::Unreachable], no),
-            (vec![refuses, Unmet::RequiredTags { missing: vec!["nas".to_owned()] }], Part::NotMeant),
+            (vec![], DeviceParticipation::Now),
+            (vec![busy], DeviceParticipation::Now),
+            (
+                vec![UnmetRequirement::Unreachable, paused.clone()],
+                DeviceParticipation::Away(UnmetRequirement::Unreachable),
+            ),
+            (vec![paused.clone()], DeviceParticipation::Away(paused)),
+            (vec![UnmetRequirement::Unreachable, refuses.clone()], no.clone()),
+            (vec![refuses.clone(), UnmetRequirement::Unreachable], no),
+            (
+                vec![refuses, UnmetRequirement::RequiredTags { missing: vec!["nas".to_owned()] }],
+                DeviceParticipation::NotMeant,
+            ),
         ] {
             assert_eq!(part(&unmet), expected, "{unmet:?}");
         }
@@ -227,13 +247,13 @@ mod tests {
     fn rolling_tasks_wait_for_all_of_the_wave_before() {
         let all = || {
             let names = ["a", "b", "c", "d", "e"];
-            let device = |(n, name): (u8, &str)| (DeviceId([n; 16]), name.to_owned(), Part::Now);
+            let device = |(n, name): (u8, &str)| (DeviceId([n; 16]), name.to_owned(), DeviceParticipation::Now);
             let mut all: Vec<_> = (0..).zip(names).map(device).collect();
-            all[1].2 = Part::Away(Unmet::Unreachable);
+            all[1].2 = DeviceParticipation::Away(UnmetRequirement::Unreachable);
             all
         };
-        let mut spread = Spread::default();
-        let first = TaskRequest { links: Links { new: vec![0], ..Links::default() }, ..request() };
+        let mut spread = PerDeviceRequests::default();
+        let first = TaskRequest { links: TaskLinks { new: vec![0], ..TaskLinks::default() }, ..request() };
         spread.add(request(), 0);
         let rolling = EachDevice { rolling: Some(2), later_seconds: None };
         assert_eq!(spread.each(&first, 1, rolling, all()), [1, 2, 3, 4]);
@@ -245,7 +265,7 @@ mod tests {
         let shown: Vec<_> = devices.iter().map(|share| (&*share.device, share.task_id.as_deref())).collect();
         assert_eq!(shown, [("a", Some("1")), ("b", None), ("c", Some("2")), ("d", Some("3")), ("e", Some("4"))]);
 
-        let mut later = Spread::default();
+        let mut later = PerDeviceRequests::default();
         let how = EachDevice { later_seconds: Some(60.0), rolling: None };
         assert_eq!(later.each(&request(), 0, how, all()).len(), 5);
         assert!(later.requests.iter().all(|request| request.start_before.is_some() && request.links.new.is_empty()));
@@ -254,7 +274,7 @@ mod tests {
     #[test]
     fn dependencies_get_their_new_places() {
         let places = [(vec![0], false), (vec![1, 2, 3], true), (vec![4], false)];
-        let links = |new: &[u32], uses: &[u32]| Links {
+        let links = |new: &[u32], uses: &[u32]| TaskLinks {
             ids: vec![rc_scheduler::TaskId::default()],
             new: new.to_vec(),
             uses: uses.to_vec(),

@@ -5,13 +5,13 @@
 //! A later version must store a request with a key as this one does, or add this one's form here.
 
 use super::concurrently::each;
-use crate::api::model::{Links, TASKS_PER_REQUEST_MAX, TaskRequest};
+use crate::api::model::{TASKS_PER_REQUEST_MAX, TaskLinks, TaskRequest};
 use crate::model::routes::FIRST_RELEASE;
 use crate::node::api::NodeApi;
 use crate::node::driver::stage;
 use crate::node::service::ClusterService;
 use crate::plan::request::head::BarrierMarks;
-use rc_scheduler::{AFTER_MAX, NewTask, Span, TaskId};
+use rc_scheduler::{AFTER_MAX, NewTask, TaskId, TimeSpan};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use std::time::Duration;
 /// The beginning of the versions that know no barriers.
 const WITHOUT_BARRIERS: &str = "0.1.0";
 /// The timeout that the first release gives a task without one.
-const FIRST_TIMEOUT: Span = Span::from_secs(300);
+const FIRST_TIMEOUT: TimeSpan = TimeSpan::from_secs(300);
 /// Most dependencies of a flow that is searched for without barriers; earlier releases stalled long before that.
 const SOUGHT_DEPENDENCIES_MAX: usize = 2_000_000;
 /// Most dependencies of a new flow without barriers: earlier releases take cubic time for them.
@@ -78,9 +78,9 @@ pub(super) fn without_barriers(requests: &[TaskRequest]) -> Option<Vec<TaskReque
     let mut stands_for: Vec<BTreeSet<u32>> = Vec::new();
     let (mut direct, mut dependencies) = (Vec::new(), 0);
     for request in requests {
-        let Links { ids, new, uses, .. } = &request.links;
+        let TaskLinks { ids, new, uses, .. } = &request.links;
         let earlier = |place: &u32| stands_for[*place as usize].iter().copied();
-        let mut links = Links { new: new.iter().flat_map(earlier).collect(), ..request.links.clone() };
+        let mut links = TaskLinks { new: new.iter().flat_map(earlier).collect(), ..request.links.clone() };
         if new.iter().any(|place| requests[*place as usize].marks.barrier.is_some()) {
             links.new = Vec::from_iter(BTreeSet::from_iter(links.new));
             for (used, before) in links.uses.iter_mut().zip(uses) {

@@ -6,15 +6,15 @@ use super::concurrently::each;
 use super::known_devices::KnownDevices;
 use super::submit::SubmitOptions;
 use crate::api::model::{
-    BatchAccepted, BatchHead, BatchView, ErrorView, FlowTaskView, FlowView, Invalid, TaskView, extra_name, flow_tasks,
-    parse_flow,
+    BatchAccepted, BatchHead, BatchView, ErrorView, FlowTaskView, FlowView, InvalidRequest, TaskView, extra_name,
+    flow_tasks, parse_flow,
 };
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::base::blocking::compute;
 use crate::model::routes::{BATCH_TASKS_SHOWN_MAX, BatchListQuery};
 use crate::node::api::NodeApi;
 use crate::observe::reports::TaskReport;
-use crate::plan::flow::Refused;
+use crate::plan::flow::FlowFileError;
 use rc_scheduler::{Status, TaskId};
 use std::collections::BTreeMap;
 
@@ -24,29 +24,30 @@ impl<N: NodeApi> ClusterService<N> {
         &self,
         body: Vec<u8>,
         options: &SubmitOptions<'_>,
-    ) -> Result<BatchAccepted, Problem> {
+    ) -> Result<BatchAccepted, ApiProblem> {
         // A short flow may have many tasks.
         let (head, requests, names) = compute(usize::MAX, move || {
             let plan = parse_flow(&body)?;
             let head = BatchHead::new(plan.name.clone(), plan.description.clone(), true)?;
-            let refused = |refused: Refused| Invalid::new(format!("body:{}", refused.place), refused.message);
+            let refused =
+                |refused: FlowFileError| InvalidRequest::new(format!("body:{}", refused.place), refused.message);
             let requests = flow_tasks(&plan).map_err(refused)?;
-            Ok::<_, Invalid>((head, requests, Vec::from_iter(plan.tasks.into_iter().map(|task| task.name))))
+            Ok::<_, InvalidRequest>((head, requests, Vec::from_iter(plan.tasks.into_iter().map(|task| task.name))))
         })?;
-        let of = |error: Invalid, index: usize| {
+        let of = |error: InvalidRequest, index: usize| {
             let field = names.get(index).map_or_else(String::new, |name| format!("tasks.{name}."));
-            Invalid { field: format!("{field}{}", error.field), ..error }
+            InvalidRequest { field: format!("{field}{}", error.field), ..error }
         };
         accept_batch(self, requests, head, options, &of).await
     }
 
     /// The newest flows.
-    pub(crate) async fn list_flows(&self, query: BatchListQuery) -> Result<Vec<BatchView>, Problem> {
+    pub(crate) async fn list_flows(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
         views(self, query, |view| view.kind == "flow").await
     }
 
     /// The flow that `id` means, with all its tasks.
-    pub(crate) async fn show_flow(&self, id: &str) -> Result<FlowView, Problem> {
+    pub(crate) async fn show_flow(&self, id: &str) -> Result<FlowView, ApiProblem> {
         let batch = self.resolve_batch(id).await?;
         let BatchState { found, mut view, wanted, barriers, .. } =
             BatchState::of(self, batch, TaskFilter::first(BATCH_TASKS_SHOWN_MAX, Status::ALL)).await?;

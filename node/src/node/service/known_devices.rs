@@ -2,7 +2,7 @@
 
 use super::ClusterService;
 use crate::api::model::{DeviceNames, distinct, matching};
-use crate::base::near::nearest;
+use crate::base::suggest::nearest;
 use crate::node::api::NodeApi;
 use rc_scheduler::DeviceId;
 use std::collections::{HashMap, HashSet};

@@ -2,9 +2,9 @@
 //! they mean the same on every device and for every kind of request.
 
 use super::ClusterService;
-use crate::api::model::{BUILT_IN_TYPES, Invalid, TaskRequest, check_type};
-use crate::api::problem::Problem;
-use crate::model::catalog::{CatalogEntries, ModuleKind, is_keeper};
+use crate::api::model::{BUILT_IN_TYPES, InvalidRequest, TaskRequest, check_type};
+use crate::api::problem::ApiProblem;
+use crate::model::catalog::{CatalogEntries, ModuleKind, is_system_task};
 use crate::node::api::NodeApi;
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -17,7 +17,7 @@ pub(super) type ModuleLookup = Mutex<Option<(Instant, RegisteredModules)>>;
 
 /// Looks up the registered names. Concurrent requests share one lookup, so the members are asked once at a time; a
 /// request never gets the result of a lookup that started before it.
-async fn modules<N: NodeApi>(service: &ClusterService<N>) -> Result<RegisteredModules, Problem> {
+async fn modules<N: NodeApi>(service: &ClusterService<N>) -> Result<RegisteredModules, ApiProblem> {
     let asked = Instant::now();
     let mut last = service.0.modules.lock().await;
     if let Some((_, modules)) = last.as_ref().filter(|(begun, _)| *begun > asked) {
@@ -33,11 +33,11 @@ async fn modules<N: NodeApi>(service: &ClusterService<N>) -> Result<RegisteredMo
 pub(super) async fn resolve<N: NodeApi>(
     service: &ClusterService<N>,
     requests: &mut [TaskRequest],
-    at: &(dyn Fn(Invalid, usize) -> Invalid + Sync),
-) -> Result<(), Problem> {
+    at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
+) -> Result<(), ApiProblem> {
     let foreign = |request: &TaskRequest| {
         let name = request.task_type();
-        !BUILT_IN_TYPES.contains(&name) && !is_keeper(name)
+        !BUILT_IN_TYPES.contains(&name) && !is_system_task(name)
     };
     if !requests.iter().any(foreign) {
         return Ok(());

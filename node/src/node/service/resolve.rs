@@ -3,7 +3,7 @@
 
 use super::ClusterService;
 use super::task_list::open_statuses;
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::model::catalog::only_stores;
 use crate::node::api::NodeApi;
 use crate::observe::aliases::{AliasMatch, AliasQuery, keep_best};
@@ -19,14 +19,14 @@ const LISTED_MAX: u32 = 1_000;
 const BATCHES_SOUGHT: u32 = 1_000;
 
 /// The matches of a text.
-struct Candidates<Id> {
+struct NameMatches<Id> {
     /// By key or name, the best first.
     named: Vec<Id>,
     /// By the first characters of the id.
     begun: Vec<Id>,
 }
 
-impl<Id: Copy + PartialEq + ToString> Candidates<Id> {
+impl<Id: Copy + PartialEq + ToString> NameMatches<Id> {
     /// The best match by key or name; otherwise the only id.
     fn best(mut self) -> Self {
         if !self.named.is_empty() {
@@ -37,7 +37,7 @@ impl<Id: Copy + PartialEq + ToString> Candidates<Id> {
     }
 
     /// The match, if there is no other. `plural` says what they are.
-    fn only(self, text: &str, plural: &str) -> Result<Option<Id>, Problem> {
+    fn only(self, text: &str, plural: &str) -> Result<Option<Id>, ApiProblem> {
         let others = self.begun.iter().filter(|id| !self.named.contains(id));
         let all: Vec<_> = self.named.iter().chain(others).copied().collect();
         let (detail, hint) = match all.len() {
@@ -48,7 +48,7 @@ impl<Id: Copy + PartialEq + ToString> Candidates<Id> {
             count => (format!("at least {count} {plural} match {text:?}"), "give the id of the one that you mean"),
         };
         let matches = all.iter().take(FOUND_MAX).map(ToString::to_string).collect();
-        Err(Problem { matches, ..Problem::new(Code::Ambiguous, detail).hint(hint) })
+        Err(ApiProblem { matches, ..ApiProblem::new(ErrorCode::Ambiguous, detail).hint(hint) })
     }
 }
 
@@ -61,19 +61,19 @@ fn best_tasks(mut matches: Vec<AliasMatch>) -> Vec<TaskId> {
     matches.iter().map(|found| found.task).collect()
 }
 
-fn no_task(text: &str) -> Problem {
-    Problem::new(Code::NotFound, format!("no task id starts with {text:?}, and no task has this name or key"))
+fn no_task(text: &str) -> ApiProblem {
+    ApiProblem::new(ErrorCode::NotFound, format!("no task id starts with {text:?}, and no task has this name or key"))
         .hint("`rc-node ps` lists the cluster's tasks, and `rc-node batch ls` its batches and flows")
 }
 
-fn no_batch(text: &str) -> Problem {
-    Problem::new(Code::NoBatch, format!("no batch id starts with {text:?}, and no batch has this name or key"))
+fn no_batch(text: &str) -> ApiProblem {
+    ApiProblem::new(ErrorCode::NoBatch, format!("no batch id starts with {text:?}, and no batch has this name or key"))
         .hint("`rc-node batch ls` lists the cluster's batches")
 }
 
 impl<N: NodeApi> ClusterService<N> {
     /// Finds a task to read. `last` is the newest one accepted on this device, else in the cluster.
-    pub(crate) async fn resolve(&self, text: &str) -> Result<TaskId, Problem> {
+    pub(crate) async fn resolve(&self, text: &str) -> Result<TaskId, ApiProblem> {
         if let Ok(id) = text.parse() {
             return Ok(id);
         }
@@ -85,13 +85,13 @@ impl<N: NodeApi> ClusterService<N> {
         }
         let (newest, _) = self.node().list(NEWEST_SOUGHT, Vec::new()).await?;
         newest.iter().find(|report| !only_stores(report)).map(|report| report.id).ok_or_else(|| {
-            Problem::new(Code::NotFound, "no task was submitted yet")
+            ApiProblem::new(ErrorCode::NotFound, "no task was submitted yet")
                 .hint("to submit one: `rc-node submit echo -p message=hi`")
         })
     }
 
     /// Finds a task to change: the only match. `last` is only a task that this device accepted.
-    pub(crate) async fn resolve_own(&self, text: &str) -> Result<TaskId, Problem> {
+    pub(crate) async fn resolve_own(&self, text: &str) -> Result<TaskId, ApiProblem> {
         if let Ok(id) = text.parse() {
             return Ok(id);
         }
@@ -99,15 +99,15 @@ impl<N: NodeApi> ClusterService<N> {
             return self.tasks(text).await?.only(text, "tasks")?.ok_or_else(|| no_task(text));
         }
         self.found(LAST).await?.pop().ok_or_else(|| {
-            Problem::new(Code::NotFound, "no task was submitted on this device")
+            ApiProblem::new(ErrorCode::NotFound, "no task was submitted on this device")
                 .hint("`rc-node ps` lists the cluster's tasks")
         })
     }
 
     /// Like [`Self::resolve_own`], but of several tasks with one name, those that have ended do not count.
-    pub(crate) async fn resolve_open(&self, text: &str) -> Result<TaskId, Problem> {
+    pub(crate) async fn resolve_open(&self, text: &str) -> Result<TaskId, ApiProblem> {
         let several = match self.resolve_own(text).await {
-            Err(problem) if Code::from_word(&problem.code) == Some(Code::Ambiguous) => problem,
+            Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::Ambiguous) => problem,
             resolved => return resolved,
         };
         let (query, open) = (AliasQuery { text: text.to_owned(), of_batch: false }, self.open_tasks().await?);
@@ -116,11 +116,11 @@ impl<N: NodeApi> ClusterService<N> {
         if open.len() >= LISTED_MAX as usize {
             return Err(several);
         }
-        Candidates { named, begun: self.found(text).await? }.only(text, "tasks that have not ended")?.ok_or(several)
+        NameMatches { named, begun: self.found(text).await? }.only(text, "tasks that have not ended")?.ok_or(several)
     }
 
     /// Finds a batch to read. `last` is the newest one submitted on this device, else in the cluster.
-    pub(crate) async fn resolve_batch(&self, text: &str) -> Result<BatchId, Problem> {
+    pub(crate) async fn resolve_batch(&self, text: &str) -> Result<BatchId, ApiProblem> {
         if let Ok(id) = text.to_ascii_lowercase().parse() {
             return Ok(BatchId::whole(id));
         }
@@ -135,7 +135,7 @@ impl<N: NodeApi> ClusterService<N> {
     }
 
     /// Finds a batch to change: the only match. `last` is only a batch that this device accepted.
-    pub(crate) async fn resolve_own_batch(&self, text: &str) -> Result<BatchId, Problem> {
+    pub(crate) async fn resolve_own_batch(&self, text: &str) -> Result<BatchId, ApiProblem> {
         if let Ok(id) = text.to_ascii_lowercase().parse() {
             return Ok(BatchId::whole(id));
         }
@@ -143,22 +143,22 @@ impl<N: NodeApi> ClusterService<N> {
             return self.batches(text).await?.only(text, "batches")?.ok_or_else(|| no_batch(text));
         }
         self.node().status().await?.last_batch.ok_or_else(|| {
-            Problem::new(Code::NoBatch, "this device has accepted no batch")
+            ApiProblem::new(ErrorCode::NoBatch, "this device has accepted no batch")
                 .hint("`rc-node batch ls` lists the cluster's batches")
         })
     }
 
     /// The cluster's batches, newest first, without the parts of large ones.
-    pub(super) async fn newest_batches(&self) -> Result<Vec<BatchId>, Problem> {
+    pub(super) async fn newest_batches(&self) -> Result<Vec<BatchId>, ApiProblem> {
         let (batches, _) = self.node().batches(BATCHES_SOUGHT).await?;
         Ok(batches.into_iter().map(|(batch, _)| batch).filter(|batch| batch.whole() == *batch).collect())
     }
 
-    async fn tasks(&self, text: &str) -> Result<Candidates<TaskId>, Problem> {
-        Ok(Candidates { named: self.named(text, false).await?, begun: self.found(text).await? })
+    async fn tasks(&self, text: &str) -> Result<NameMatches<TaskId>, ApiProblem> {
+        Ok(NameMatches { named: self.named(text, false).await?, begun: self.found(text).await? })
     }
 
-    async fn batches(&self, text: &str) -> Result<Candidates<BatchId>, Problem> {
+    async fn batches(&self, text: &str) -> Result<NameMatches<BatchId>, ApiProblem> {
         let mut named = Vec::new();
         for first in self.named(text, true).await? {
             named.extend(
@@ -167,15 +167,15 @@ impl<N: NodeApi> ClusterService<N> {
         }
         let (lower, all) = (text.to_ascii_lowercase(), self.newest_batches().await?);
         let begins = |batch: &BatchId| !lower.is_empty() && batch.to_string().starts_with(&lower);
-        Ok(Candidates { named, begun: all.into_iter().filter(begins).collect() })
+        Ok(NameMatches { named, begun: all.into_iter().filter(begins).collect() })
     }
 
-    async fn open_tasks(&self) -> Result<Vec<TaskReport>, Problem> {
+    async fn open_tasks(&self) -> Result<Vec<TaskReport>, ApiProblem> {
         Ok(self.node().list(LISTED_MAX, open_statuses()).await?.0)
     }
 
     /// The tasks with this key or name, or the first tasks of such batches; the best first.
-    async fn named(&self, text: &str, of_batch: bool) -> Result<Vec<TaskId>, Problem> {
+    async fn named(&self, text: &str, of_batch: bool) -> Result<Vec<TaskId>, ApiProblem> {
         let query = AliasQuery { text: text.to_owned(), of_batch };
         let (mut matches, is_complete) = match self.node().driver_handle() {
             Some(handle) => handle.aliases().search(&query).await,
@@ -190,7 +190,7 @@ impl<N: NodeApi> ClusterService<N> {
     }
 
     /// Finds tasks by the first characters of their ids, or `last`, without those that only store something.
-    async fn found(&self, text: &str) -> Result<Vec<TaskId>, Problem> {
+    async fn found(&self, text: &str) -> Result<Vec<TaskId>, ApiProblem> {
         if !(1..ID_CHARS).contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
             return Ok(Vec::new());
         }

@@ -8,13 +8,13 @@ use super::ClusterService;
 use super::batches::batch_status;
 use super::concurrently::each;
 use crate::api::model::{
-    AcceptedView, DeviceNames, Invalid, ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork, parse_json,
-    rfc3339,
+    AcceptedView, DeviceNames, InvalidRequest, ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork,
+    parse_json, rfc3339,
 };
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::base::clock;
 use crate::base::names;
-use crate::base::near::instead;
+use crate::base::suggest::did_you_mean;
 use crate::base::timestamp::known;
 use crate::model::catalog::{NewEntry, ScheduleEntry, ScheduleKind, ScheduleRun, ScheduleSpec};
 use crate::node::api::NodeApi;
@@ -37,7 +37,7 @@ impl<N: NodeApi> ClusterService<N> {
     ///
     /// # Errors
     /// The request is not valid, or the node cannot store it.
-    pub async fn add_schedule(&self, request: ScheduleRequest) -> Result<ScheduleView, Problem> {
+    pub async fn add_schedule(&self, request: ScheduleRequest) -> Result<ScheduleView, ApiProblem> {
         let mut request = portable(request)?;
         request.name = checked_name(&request.name)?;
         request.when = canonical(&request.when)?;
@@ -46,12 +46,14 @@ impl<N: NodeApi> ClusterService<N> {
         let zone = request.zone.map_or_else(own_zone, Ok)?;
         let times = DueTimes::read(&request.when, &zone, now_ms)?;
         if times.next(now_ms).is_none() {
-            return Err(Invalid::new("when", format!("{:?} has no due time in the future", request.when)).into());
+            return Err(InvalidRequest::new("when", format!("{:?} has no due time in the future", request.when)).into());
         }
         let all = self.catalog().list::<ScheduleKind>().await?;
         let older = all.get(&request.name);
         if older.is_none() && all.len() >= SCHEDULES_MAX {
-            return Err(Invalid::new("schedule", format!("is one too many; the limit is {SCHEDULES_MAX}")).into());
+            return Err(
+                InvalidRequest::new("schedule", format!("is one too many; the limit is {SCHEDULES_MAX}")).into()
+            );
         }
         let mut work = ScheduledWork { task: request.task, flow: request.flow, devices: BTreeMap::new() };
         let (blobs, what) = check(self, &request.name, &work).await?;
@@ -77,7 +79,7 @@ impl<N: NodeApi> ClusterService<N> {
     ///
     /// # Errors
     /// The node is stopping or too busy.
-    pub async fn list_schedules(&self) -> Result<Vec<ScheduleView>, Problem> {
+    pub async fn list_schedules(&self) -> Result<Vec<ScheduleView>, ApiProblem> {
         let (all, logs) = (self.catalog().list::<ScheduleKind>().await?, logs(self).await?);
         let views = each(all.into_values(), |schedule| {
             let (service, log) = (self.clone(), logs.get(&schedule.metadata.id).cloned());
@@ -90,7 +92,7 @@ impl<N: NodeApi> ClusterService<N> {
     ///
     /// # Errors
     /// There is no such schedule, or the node is stopping.
-    pub async fn show_schedule(&self, name: &str) -> Result<ScheduleView, Problem> {
+    pub async fn show_schedule(&self, name: &str) -> Result<ScheduleView, ApiProblem> {
         let schedule = self.schedule_entry(name).await?;
         let log = logs(self).await?.remove(&schedule.metadata.id);
         let mut view = view(self, &schedule.name, &schedule.metadata, log.as_ref()).await;
@@ -102,7 +104,7 @@ impl<N: NodeApi> ClusterService<N> {
     ///
     /// # Errors
     /// There is no such schedule, or the node is stopping.
-    pub async fn schedule_history(&self, name: &str) -> Result<Vec<ScheduleRunView>, Problem> {
+    pub async fn schedule_history(&self, name: &str) -> Result<Vec<ScheduleRunView>, ApiProblem> {
         let schedule = self.schedule_entry(name).await?;
         let log = logs(self).await?.remove(&schedule.metadata.id).unwrap_or_default();
         // The latest first, as in every list.
@@ -117,7 +119,7 @@ impl<N: NodeApi> ClusterService<N> {
     ///
     /// # Errors
     /// There is no such schedule, or the node is stopping.
-    pub async fn set_schedule_paused(&self, name: &str, paused: bool) -> Result<ScheduleView, Problem> {
+    pub async fn set_schedule_paused(&self, name: &str, paused: bool) -> Result<ScheduleView, ApiProblem> {
         let schedule = self.schedule_entry(name).await?;
         let (mut spec, mut ack_devices) = (schedule.metadata.clone(), Vec::new());
         if spec.paused != paused {
@@ -135,7 +137,7 @@ impl<N: NodeApi> ClusterService<N> {
     ///
     /// # Errors
     /// There is no such schedule, or the node is stopping.
-    pub async fn remove_schedule(&self, name: &str) -> Result<ScheduleView, Problem> {
+    pub async fn remove_schedule(&self, name: &str) -> Result<ScheduleView, ApiProblem> {
         let schedule = self.schedule_entry(name).await?;
         let log = logs(self).await?.remove(&schedule.metadata.id);
         let view = view(self, &schedule.name, &schedule.metadata, log.as_ref()).await;
@@ -148,7 +150,7 @@ impl<N: NodeApi> ClusterService<N> {
     ///
     /// # Errors
     /// There is no such schedule, or the node does not accept the run.
-    pub async fn run_schedule(&self, name: &str) -> Result<ScheduleRunView, Problem> {
+    pub async fn run_schedule(&self, name: &str) -> Result<ScheduleRunView, ApiProblem> {
         let schedule = self.schedule_entry(name).await?;
         let work = self.catalog().payload(&schedule).await?;
         let submitted = submit(self, &schedule.name, &work, None).await?;
@@ -158,14 +160,14 @@ impl<N: NodeApi> ClusterService<N> {
         Ok(run_view(self, &run).await)
     }
 
-    async fn schedule_entry(&self, name: &str) -> Result<ScheduleEntry, Problem> {
-        self.catalog().get(name, Code::NoSchedule).await
+    async fn schedule_entry(&self, name: &str) -> Result<ScheduleEntry, ApiProblem> {
+        self.catalog().get(name, ErrorCode::NoSchedule).await
     }
 }
 
 /// The request with its quantities as numbers, because older devices read the stored work, too. [`check`] reports
 /// quantities that are not valid.
-fn portable(request: ScheduleRequest) -> Result<ScheduleRequest, Invalid> {
+fn portable(request: ScheduleRequest) -> Result<ScheduleRequest, InvalidRequest> {
     match serde_json::to_string(&request).ok().and_then(|json| with_numbers(&json).ok().flatten()) {
         Some(rewritten) => parse_json(rewritten.as_bytes()),
         None => Ok(request),
@@ -179,11 +181,11 @@ async fn store<N: NodeApi>(
     spec: &ScheduleSpec,
     work: &ScheduledWork,
     blobs: &[BlobRef],
-) -> Result<AcceptedView, Problem> {
+) -> Result<AcceptedView, ApiProblem> {
     let bytes = [&work.task, &work.flow].into_iter().flatten().map(|raw| raw.get().len()).sum::<usize>();
     if bytes > PAYLOAD_BYTES_MAX - 64 {
         let why = format!("its task or flow is {bytes} bytes long; the limit is {}", PAYLOAD_BYTES_MAX - 64);
-        return Err(Invalid::too_large("schedule", why).into());
+        return Err(InvalidRequest::too_large("schedule", why).into());
     }
     let blobs: Vec<_> = blobs.iter().map(|blob| blob.hash.to_string()).collect();
     let stored =
@@ -193,12 +195,12 @@ async fn store<N: NodeApi>(
 }
 
 /// The name in its one Unicode form.
-fn checked_name(name: &str) -> Result<String, Invalid> {
+fn checked_name(name: &str) -> Result<String, InvalidRequest> {
     let checked = match name {
         "." | ".." => Err("cannot be part of a URL".to_owned()),
         name => names::checked(name, "_-., "),
     };
-    checked.map_err(|why| Invalid::new("name", format!("{name:?} is not a valid name: it {why}")))
+    checked.map_err(|why| InvalidRequest::new("name", format!("{name:?} is not a valid name: it {why}")))
 }
 
 /// One of the words of a choice, or its default.
@@ -207,12 +209,14 @@ fn word<T: Copy>(
     given: Option<String>,
     all: &[T],
     word: fn(T) -> &'static str,
-) -> Result<String, Invalid> {
+) -> Result<String, InvalidRequest> {
     let words: Vec<_> = all.iter().map(|value| word(*value)).collect();
     match given.map(|given| given.to_ascii_lowercase()) {
         None => Ok(words[0].to_owned()),
         Some(given) if words.contains(&given.as_str()) => Ok(given),
-        Some(given) => Err(Invalid::new(field, format!("{given:?} is unknown; {}", instead(&given, &words)))),
+        Some(given) => {
+            Err(InvalidRequest::new(field, format!("{given:?} is unknown; {}", did_you_mean(&given, &words))))
+        }
     }
 }
 

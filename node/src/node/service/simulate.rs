@@ -2,13 +2,13 @@
 
 use super::task_list::open_statuses;
 use crate::api::model::{DeviceNames, ForecastView, SimulateRequest, SimulateView};
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::base::clock;
 use crate::model::catalog::only_stores;
 use crate::node::api::NodeApi;
 use crate::node::service::ClusterService;
 use crate::observe::reports::{PeerReport, TaskReport};
-use crate::plan::forecast::{Asked, Forecast, ForecastError, TASKS_MAX, forecast};
+use crate::plan::forecast::{ClusterForecast, ForecastChanges, ForecastError, TASKS_MAX, forecast};
 use rc_scheduler::DeviceId;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ static TURN: Semaphore = Semaphore::const_new(1);
 
 impl<N: NodeApi> ClusterService<N> {
     /// Simulates the cluster's tasks as it is, and with the changes in the request.
-    pub(crate) async fn simulate(&self, request: SimulateRequest) -> Result<SimulateView, Problem> {
+    pub(crate) async fn simulate(&self, request: SimulateRequest) -> Result<SimulateView, ApiProblem> {
         let names = self.names_now().await;
         let peers = Arc::new(self.node().peers().await?);
         let capacity = |device: DeviceId| {
@@ -37,10 +37,10 @@ impl<N: NodeApi> ClusterService<N> {
         let reports = Arc::new(reports);
         let now = clock::now().wall_ms;
         let _turn = TURN.acquire().await;
-        let plain = Asked { replay: asked.replay, ..Asked::default() };
+        let plain = ForecastChanges { replay: asked.replay, ..ForecastChanges::default() };
         let as_it_is = play(&peers, &reports, plain.clone(), now).await?;
         let changed = if asked == plain { None } else { Some(play(&peers, &reports, asked.clone(), now).await?) };
-        let names = Extras { names: &names, asked: &asked };
+        let names = SimulatedNames { names: &names, asked: &asked };
         Ok(SimulateView {
             recorded_makespan: asked.replay.map(|_| recorded(&as_it_is, &reports)),
             more: reports.len() > as_it_is.tasks.len() && as_it_is.tasks.len() == TASKS_MAX,
@@ -53,17 +53,17 @@ impl<N: NodeApi> ClusterService<N> {
 async fn play(
     peers: &Arc<Vec<PeerReport>>,
     reports: &Arc<Vec<TaskReport>>,
-    asked: Asked,
+    asked: ForecastChanges,
     now: u64,
-) -> Result<Forecast, Problem> {
+) -> Result<ClusterForecast, ApiProblem> {
     let (peers, reports) = (Arc::clone(peers), Arc::clone(reports));
     let played = tokio::task::spawn_blocking(move || forecast(&peers, &reports, &asked, now)).await;
-    let problem = |error: ForecastError| Problem::new(Code::InvalidRequest, error.to_string());
-    played.map_err(|error| Problem::new(Code::InvalidRequest, error.to_string()))?.map_err(problem)
+    let problem = |error: ForecastError| ApiProblem::new(ErrorCode::InvalidRequest, error.to_string());
+    played.map_err(|error| ApiProblem::new(ErrorCode::InvalidRequest, error.to_string()))?.map_err(problem)
 }
 
 /// The time from the first submission to the last end, as recorded.
-fn recorded(forecast: &Forecast, reports: &[TaskReport]) -> f64 {
+fn recorded(forecast: &ClusterForecast, reports: &[TaskReport]) -> f64 {
     let of = |report: &&TaskReport| forecast.tasks.iter().any(|task| task.task == report.id);
     let played: Vec<_> = reports.iter().filter(of).collect();
     let first = played.iter().map(|report| report.submitted_wall_ms).filter(|ms| *ms > 0).min().unwrap_or(0);
@@ -72,12 +72,12 @@ fn recorded(forecast: &Forecast, reports: &[TaskReport]) -> f64 {
 }
 
 /// Names of real devices, and of the added ones.
-struct Extras<'a, M> {
+struct SimulatedNames<'a, M> {
     names: &'a M,
-    asked: &'a Asked,
+    asked: &'a ForecastChanges,
 }
 
-impl<M: DeviceNames> DeviceNames for Extras<'_, M> {
+impl<M: DeviceNames> DeviceNames for SimulatedNames<'_, M> {
     fn name(&self, device: DeviceId) -> String {
         match crate::plan::forecast::extra_of(device) {
             Some(number) if number < self.asked.add.len() => {

@@ -4,10 +4,10 @@ use super::ClusterService;
 use super::accept::accept;
 use super::convert::convert;
 use super::earlier_releases::{chosen, without_timeout};
-use crate::api::model::{AcceptedView, ExplainView, Invalid, TaskRequest, TaskRequests};
-use crate::api::problem::Problem;
+use crate::api::model::{AcceptedView, ExplainView, InvalidRequest, TaskRequest, TaskRequests};
+use crate::api::problem::ApiProblem;
 use crate::node::api::NodeApi;
-use crate::observe::trace::Traceparent;
+use crate::observe::trace::TraceContext;
 use rc_scheduler::{NewTask, TaskId};
 
 /// How tasks, a batch or a flow are submitted.
@@ -18,7 +18,7 @@ pub(crate) struct SubmitOptions<'a> {
     /// The number of disks to wait for; `None` is the default.
     pub(crate) disks: Option<usize>,
     /// The trace that the tasks join.
-    pub(crate) trace: Option<Traceparent>,
+    pub(crate) trace: Option<TraceContext>,
     /// The client follows the output of the tasks.
     pub(crate) follows: bool,
     /// The tasks are a run of a schedule, which the first release never submits.
@@ -26,7 +26,7 @@ pub(crate) struct SubmitOptions<'a> {
 }
 
 /// The requests, and a function that adds the place of one to an error if they came as a list.
-fn listed(requests: TaskRequests) -> (Vec<TaskRequest>, fn(Invalid, usize) -> Invalid) {
+fn listed(requests: TaskRequests) -> (Vec<TaskRequest>, fn(InvalidRequest, usize) -> InvalidRequest) {
     match requests {
         TaskRequests::One(task) => (vec![*task], |error, _| error),
         TaskRequests::Many(tasks) => (tasks, |error, index| error.at(index)),
@@ -39,7 +39,7 @@ impl<N: NodeApi> ClusterService<N> {
         &self,
         requests: TaskRequests,
         options: &SubmitOptions<'_>,
-    ) -> Result<Vec<AcceptedView>, Problem> {
+    ) -> Result<Vec<AcceptedView>, ApiProblem> {
         accept(self, self.prepare(requests, options).await?, options.disks, options.trace).await
     }
 
@@ -48,20 +48,20 @@ impl<N: NodeApi> ClusterService<N> {
         &self,
         request: TaskRequests,
         options: &SubmitOptions<'_>,
-    ) -> Result<TaskId, Problem> {
+    ) -> Result<TaskId, ApiProblem> {
         let mut tasks = self.prepare(request, options).await?;
         self.node().trace(&mut tasks, options.trace);
         Ok(self.node().submit(tasks, options.disks).await?.tasks.first().copied().unwrap_or_default())
     }
 
     /// Shows where tasks would run, without submitting them.
-    pub(crate) async fn plan_tasks(&self, requests: TaskRequests) -> Result<Vec<ExplainView>, Problem> {
+    pub(crate) async fn plan_tasks(&self, requests: TaskRequests) -> Result<Vec<ExplainView>, ApiProblem> {
         let (requests, at) = listed(requests);
         let plans = self.node().plan(convert(self, requests, &at).await?).await?;
         Ok(plans.iter().map(ExplainView::new).collect())
     }
 
-    async fn prepare(&self, requests: TaskRequests, options: &SubmitOptions<'_>) -> Result<Vec<NewTask>, Problem> {
+    async fn prepare(&self, requests: TaskRequests, options: &SubmitOptions<'_>) -> Result<Vec<NewTask>, ApiProblem> {
         let many = matches!(requests, TaskRequests::Many(_));
         let (mut requests, at) = listed(requests);
         for (index, request) in requests.iter_mut().enumerate() {

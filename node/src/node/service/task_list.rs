@@ -1,14 +1,14 @@
 //! Lists the tasks that a query asks for. The members know only statuses, so the rest is compared here.
 
-use crate::api::model::{DeviceNames, Invalid, TaskView, parse_priority, status_filter};
-use crate::api::problem::Problem;
-use crate::base::near::instead;
+use crate::api::model::{DeviceNames, InvalidRequest, TaskView, parse_priority, status_filter};
+use crate::api::problem::ApiProblem;
+use crate::base::suggest::did_you_mean;
 use crate::model::catalog::only_stores;
 use crate::model::routes::TaskListQuery;
 use crate::node::api::NodeApi;
 use crate::node::service::ClusterService;
 use crate::observe::reports::TaskReport;
-use crate::observe::trace::{Trace, TraceId, Traceparent};
+use crate::observe::trace::{TaskTrace, TraceContext, TraceId};
 use rc_scheduler::{DeviceId, Priority, Status};
 
 const LIST_DEFAULT: u32 = 100;
@@ -28,10 +28,10 @@ pub(crate) struct TaskListing {
 
 impl<N: NodeApi> ClusterService<N> {
     /// Lists tasks. Leaves out those that only store something, unless the query asks for their type with `open_of`.
-    pub(crate) async fn list_tasks(&self, mut query: TaskListQuery) -> Result<TaskListing, Problem> {
+    pub(crate) async fn list_tasks(&self, mut query: TaskListQuery) -> Result<TaskListing, ApiProblem> {
         let limit = query.limit.unwrap_or(LIST_DEFAULT);
         if !(1..=LIST_MAX).contains(&limit) {
-            return Err(Invalid::new("limit", format!("must be 1 to {LIST_MAX}")).into());
+            return Err(InvalidRequest::new("limit", format!("must be 1 to {LIST_MAX}")).into());
         }
         let open_of = query.open_of.take();
         let wanted = TaskListFilter::new(self, query).await?;
@@ -66,7 +66,7 @@ async fn list_of<N: NodeApi>(
     service: &ClusterService<N>,
     asked: u32,
     which: Vec<Status>,
-) -> Result<(Vec<TaskReport>, Vec<DeviceId>), Problem> {
+) -> Result<(Vec<TaskReport>, Vec<DeviceId>), ApiProblem> {
     let listed = service.node().list(asked, which.clone()).await?;
     if listed.0.len() >= asked as usize && listed.0.iter().any(only_stores) {
         return Ok(service.node().list(LIST_MAX, which).await?);
@@ -91,15 +91,17 @@ struct TaskListFilter {
 
 impl TaskListFilter {
     /// Checks the query's words.
-    async fn new<N: NodeApi>(service: &ClusterService<N>, query: TaskListQuery) -> Result<Self, Problem> {
+    async fn new<N: NodeApi>(service: &ClusterService<N>, query: TaskListQuery) -> Result<Self, ApiProblem> {
         let status = |word: String| {
             status_filter(&word).ok_or_else(|| {
                 let words: Vec<_> = Status::ALL.iter().map(|status| status.word()).collect();
-                Invalid::new("status", format!("{word:?} is unknown; {}", instead(&word, &words)))
+                InvalidRequest::new("status", format!("{word:?} is unknown; {}", did_you_mean(&word, &words)))
             })
         };
         let device = match &query.device {
-            Some(text) => Some(service.names_now().await.find(text).map_err(|error| Invalid::new("device", error))?),
+            Some(text) => {
+                Some(service.names_now().await.find(text).map_err(|error| InvalidRequest::new("device", error))?)
+            }
             None => None,
         };
         Ok(Self {
@@ -122,14 +124,14 @@ impl TaskListFilter {
             && self.task_type.as_ref().is_none_or(|wanted| spec.is_some_and(|spec| spec.task_type == *wanted))
             && self.device.is_none_or(|device| report.device == Some(device))
             && self.priority.is_none_or(|priority| spec.is_some_and(|spec| spec.priority == priority))
-            && self.trace.is_none_or(|trace| Trace::of(report.id, spec).id == trace)
+            && self.trace.is_none_or(|trace| TaskTrace::of(report.id, spec).id == trace)
     }
 }
 
 /// A trace's id, or a whole trace context, as `RC_TRACEPARENT` has it.
-fn trace(text: &str) -> Result<TraceId, Invalid> {
-    let context = text.parse::<Traceparent>().map(|context| context.trace);
+fn trace(text: &str) -> Result<TraceId, InvalidRequest> {
+    let context = text.parse::<TraceContext>().map(|context| context.trace);
     context.or_else(|_| text.to_ascii_lowercase().parse()).map_err(|_| {
-        Invalid::new("trace", format!("{text:?} is not a trace; give the 32 digits of a task's `trace_id`"))
+        InvalidRequest::new("trace", format!("{text:?} is not a trace; give the 32 digits of a task's `trace_id`"))
     })
 }

@@ -13,12 +13,12 @@ const KINDS_MAX: usize = 64;
 /// The tasks of a batch, grouped by requirements.
 #[derive(Default)]
 pub(super) struct RequirementGroups {
-    kinds: Vec<Kind>,
+    kinds: Vec<UnfitGroup>,
     tasks: usize,
 }
 
 /// Tasks with the same requirements.
-struct Kind {
+struct UnfitGroup {
     /// The first of them, and its index.
     spec: TaskSpec,
     first: usize,
@@ -27,14 +27,14 @@ struct Kind {
 
 impl RequirementGroups {
     pub(super) fn add(&mut self, NewTask { spec, .. }: &NewTask) {
-        let is_alike = |kind: &Kind| {
+        let is_alike = |kind: &UnfitGroup| {
             (&kind.spec.task_type, &kind.spec.requirements, &kind.spec.required_permissions)
                 == (&spec.task_type, &spec.requirements, &spec.required_permissions)
         };
         match self.kinds.iter().position(is_alike) {
             Some(known) => self.kinds[known].tasks += 1,
             None if self.kinds.len() < KINDS_MAX => {
-                self.kinds.push(Kind { spec: spec.clone(), first: self.tasks, tasks: 1 })
+                self.kinds.push(UnfitGroup { spec: spec.clone(), first: self.tasks, tasks: 1 })
             }
             None => {}
         }

@@ -21,7 +21,7 @@ pub struct EventReader {
 
 /// A batch of events.
 #[derive(Debug)]
-pub struct Batch {
+pub struct EventBatch {
     /// Set if events between the last batch and this one are no longer available: their number, or `None` if it is
     /// unknown.
     pub missed: Option<Option<u64>>,
@@ -35,7 +35,7 @@ impl EventReader {
     }
 
     /// The events that are available now; `None` if there are none.
-    pub fn ready(&mut self) -> Option<Batch> {
+    pub fn ready(&mut self) -> Option<EventBatch> {
         let (first, rows) = self.log.read(self.next, BATCH_MAX);
         let missed = match (std::mem::take(&mut self.restarted), first - self.next) {
             (true, _) => Some(None),
@@ -47,11 +47,11 @@ impl EventReader {
             return None;
         }
         let id = |at: usize| self.log.id(first + at as u64 + 1);
-        Some(Batch { missed, rows: rows.into_iter().enumerate().map(|(at, row)| (id(at), row)).collect() })
+        Some(EventBatch { missed, rows: rows.into_iter().enumerate().map(|(at, row)| (id(at), row)).collect() })
     }
 
     /// Waits for the next events; `None` if there will be none. Cancel safe.
-    pub async fn next(&mut self) -> Option<Batch> {
+    pub async fn next(&mut self) -> Option<EventBatch> {
         loop {
             let closed = *self.signal.borrow_and_update();
             if let Some(batch) = self.ready() {
@@ -86,15 +86,15 @@ impl Drop for EventReader {
 mod tests {
     use super::super::{EventKind, EventRow};
     use super::*;
-    use rc_scheduler::{Mono, Span};
+    use rc_scheduler::{MonoTime, TimeSpan};
 
-    const NOW: Mono = Mono(1_000_000);
+    const NOW: MonoTime = MonoTime(1_000_000);
 
     fn say(log: &EventLog, text: u64) {
         log.offer(NOW, || Some(EventRow { text: text.to_string(), ..EventRow::new(EventKind::Other, 0) }));
     }
 
-    fn texts(batch: &Batch) -> Vec<(u64, String)> {
+    fn texts(batch: &EventBatch) -> Vec<(u64, String)> {
         batch.rows.iter().map(|(id, row)| (id.number, row.text.clone())).collect()
     }
 
@@ -147,9 +147,9 @@ mod tests {
         drop(log.listen());
         say(&log, 1);
         assert_eq!(log.kept(), 1, "the listener may come back");
-        count(NOW + Span::from_secs(601));
+        count(NOW + TimeSpan::from_secs(601));
         assert_eq!(log.kept(), 0, "the listener did not come back");
-        count(NOW + Span::from_secs(602));
+        count(NOW + TimeSpan::from_secs(602));
         let mut reader = log.listen();
         say(&log, 2);
         assert_eq!(texts(&reader.ready().unwrap()), [(5, "2".to_owned())]);

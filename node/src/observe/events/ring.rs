@@ -3,7 +3,7 @@
 
 use super::reader::EventReader;
 use super::row::{EventId, EventRow};
-use rc_scheduler::{Mono, Span};
+use rc_scheduler::{MonoTime, TimeSpan};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,29 +12,29 @@ use tokio::sync::watch;
 /// Maximum number of stored events.
 const ROWS_MAX: usize = 4_096;
 /// How long events are stored after the last listener has left, in case it comes back.
-const LINGER: Span = Span::from_secs(600);
+const LINGER: TimeSpan = TimeSpan::from_secs(600);
 
 /// The recent events of a node; cheap to clone.
 #[derive(Clone, Debug)]
-pub struct EventLog(Arc<Inner>);
+pub struct EventLog(Arc<EventLogInner>);
 
 #[derive(Debug)]
-struct Inner {
+struct EventLogInner {
     boots: u32,
     /// Number of events since the node started.
     count: AtomicU64,
     /// Whether there is a listener, or was one recently.
     open: AtomicBool,
-    ring: Mutex<Ring>,
+    ring: Mutex<EventRing>,
     signal: watch::Sender<bool>,
 }
 
 #[derive(Debug, Default)]
-struct Ring {
+struct EventRing {
     rows: VecDeque<Arc<EventRow>>,
     listeners: usize,
     /// When the last listener was first found to have left.
-    left: Option<Mono>,
+    left: Option<MonoTime>,
 }
 
 impl EventLog {
@@ -43,16 +43,16 @@ impl EventLog {
     pub fn new(boots: u32) -> Self {
         let (signal, _) = watch::channel(false);
         let (count, open) = (AtomicU64::new(0), AtomicBool::new(false));
-        Self(Arc::new(Inner { boots, count, open, ring: Mutex::default(), signal }))
+        Self(Arc::new(EventLogInner { boots, count, open, ring: Mutex::default(), signal }))
     }
 
-    fn ring(&self) -> MutexGuard<'_, Ring> {
+    fn ring(&self) -> MutexGuard<'_, EventRing> {
         self.0.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds an event. `row` is only called if somebody may want the event, and may return `None` for one that is not
     /// worth reporting.
-    pub fn offer(&self, now: Mono, row: impl FnOnce() -> Option<EventRow>) {
+    pub fn offer(&self, now: MonoTime, row: impl FnOnce() -> Option<EventRow>) {
         if !self.0.open.load(Ordering::Acquire) {
             // Count it, so that a listener that returns much later learns that it missed events.
             self.0.count.fetch_add(1, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! Counters that are updated as things happen. Their memory is bounded.
 
 use crate::base::clock::are_comparable;
-use rc_scheduler::{Close, Fact, Record, Status};
+use rc_scheduler::{Fact, FactRecord, LeaseEnd, Status};
 use std::collections::BTreeMap;
 
 /// Upper bounds of the histogram buckets, in seconds; one more bucket has no bound.
@@ -13,13 +13,13 @@ const OTHERS: &str = "(others)";
 
 /// A histogram of durations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Buckets {
+pub struct DurationBuckets {
     /// The count of each bucket; the last one has no upper bound.
     pub(super) counts: [u64; BOUNDS.len() + 1],
     pub(super) sum_us: u64,
 }
 
-impl Buckets {
+impl DurationBuckets {
     /// Adds a duration in microseconds.
     pub fn add(&mut self, us: u64) {
         let seconds = us as f64 / 1e6;
@@ -50,11 +50,11 @@ pub struct MetricCounts {
     /// Ended attempts of this device, by task type and outcome.
     pub attempts: BTreeMap<String, BTreeMap<&'static str, u64>>,
     /// For tasks that this device accepted: time from submission to the start of the attempt that counts.
-    pub delay: Buckets,
+    pub delay: DurationBuckets,
     /// For tasks that this device accepted: delay and execution together.
-    pub response: Buckets,
+    pub response: DurationBuckets,
     /// Duration of attempts on this device.
-    pub run: Buckets,
+    pub run: DurationBuckets,
     /// Tasks that finally failed, as decided by this device.
     pub tasks_alerted: u64,
     /// Records that contradict each other.
@@ -67,7 +67,7 @@ pub struct MetricCounts {
 
 impl MetricCounts {
     /// Counts the end of a task that this device accepted.
-    pub(crate) fn task_ended(&mut self, record: &Record) {
+    pub(crate) fn task_ended(&mut self, record: &FactRecord) {
         let state = record.resolve();
         *self.ended.entry(state.status().word()).or_default() += 1;
         if let (Some(submitted), Some(outcome)) = (state.submitted, state.outcome)
@@ -80,9 +80,9 @@ impl MetricCounts {
     }
 
     /// Counts the end of an attempt on this device.
-    pub(crate) fn attempt_over(&mut self, task_type: &str, close: &Close) {
+    pub(crate) fn attempt_over(&mut self, task_type: &str, close: &LeaseEnd) {
         let what = match close {
-            Close::Finished(outcome) if !outcome.waits_for_data() => {
+            LeaseEnd::Finished(outcome) if !outcome.waits_for_data() => {
                 self.run.add(outcome.run.0);
                 outcome.error.as_ref().map_or(Status::Completed.word(), |(class, _)| class.word())
             }
@@ -97,7 +97,7 @@ impl MetricCounts {
     }
 
     /// Finds the end of a lease among a task's facts.
-    pub(crate) fn close_of(record: &Record, epoch: rc_scheduler::Epoch) -> Option<&rc_scheduler::Closed> {
+    pub(crate) fn close_of(record: &FactRecord, epoch: rc_scheduler::Epoch) -> Option<&rc_scheduler::ClosedFact> {
         record.facts().find_map(|fact| match fact {
             Fact::Closed(closed) if closed.epoch == epoch => Some(closed),
             _ => None,
@@ -108,13 +108,13 @@ impl MetricCounts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rc_scheduler::Released;
+    use rc_scheduler::ReleaseReason;
 
     #[test]
     fn types_are_bounded_and_nothing_is_left_uncounted() {
         let mut counts = MetricCounts::default();
         for n in 0..1_000 {
-            counts.attempt_over(&format!("t{}", n % 500), &Close::Released(Released::Superseded));
+            counts.attempt_over(&format!("t{}", n % 500), &LeaseEnd::Released(ReleaseReason::Superseded));
         }
         assert_eq!(counts.attempts.len(), TYPES_MAX + 1);
         assert_eq!(counts.attempts.values().flat_map(BTreeMap::values).sum::<u64>(), 1_000);
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn a_value_at_the_end_of_a_bucket_is_in_it() {
-        let mut buckets = Buckets::default();
+        let mut buckets = DurationBuckets::default();
         [500, 501, 1_000, 1_800_000_000, 1_800_000_001].into_iter().for_each(|us| buckets.add(us));
         assert_eq!((buckets.counts[0], buckets.counts[1]), (1, 2));
         assert_eq!((buckets.counts[17], buckets.counts[18]), (1, 1));

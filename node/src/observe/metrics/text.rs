@@ -2,15 +2,15 @@
 //! can tell "zero" from "unknown".
 
 use super::MetricsReport;
-use super::counts::{BOUNDS, Buckets};
+use super::counts::{BOUNDS, DurationBuckets};
 use crate::data::blobs::BlobStats;
 use crate::observe::states::DeviceState;
-use rc_scheduler::{Priority, Span, Status};
+use rc_scheduler::{Priority, Status, TimeSpan};
 use std::fmt::{Display, Write};
 
-struct Page(String);
+struct PrometheusText(String);
 
-impl Page {
+impl PrometheusText {
     fn family(&mut self, name: &str, kind: &str, help: &str) {
         // Writing to a string cannot fail.
         let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
@@ -45,7 +45,7 @@ impl Page {
         }
     }
 
-    fn histogram(&mut self, name: &str, help: &str, buckets: &Buckets) {
+    fn histogram(&mut self, name: &str, help: &str, buckets: &DurationBuckets) {
         self.family(name, "histogram", help);
         let (bucket, mut sum) = (format!("{name}_bucket"), 0);
         let ends = BOUNDS.iter().map(ToString::to_string).chain(["+Inf".to_owned()]);
@@ -61,7 +61,7 @@ impl Page {
 /// Formats the whole page.
 #[must_use]
 pub fn render(report: &MetricsReport, blobs: Option<BlobStats>) -> String {
-    let mut page = Page(String::with_capacity(16 * 1024));
+    let mut page = PrometheusText(String::with_capacity(16 * 1024));
     let (counts, status) = (&report.counts, &report.status);
     let build = [("version", env!("CARGO_PKG_VERSION"))];
     page.family("rcnode_build_info", "gauge", "Always 1; the label is the running version.");
@@ -86,7 +86,7 @@ pub fn render(report: &MetricsReport, blobs: Option<BlobStats>) -> String {
     );
 
     let waiting = |priority: &Priority| status.waiting.get(priority).copied().unwrap_or_default();
-    let seconds = |span: Span| span.0 as f64 / 1e6;
+    let seconds = |span: TimeSpan| span.0 as f64 / 1e6;
     let help = "Tasks that wait for a device, by priority. Each task of the cluster waits on one device.";
     page.by_priority("rcnode_queue_tasks", help, |priority| waiting(priority).tasks as f64);
     let help = "The sum of the waiting times of the tasks in rcnode_queue_tasks.";

@@ -1,6 +1,6 @@
 //! Asks all devices that are online for their share of the counts, and merges the answers.
 
-use super::exchange::{Counter, Share, ShareAsk};
+use super::exchange::{DeviceStats, ShareAsk, StatsCollector};
 use super::report::{StatsAsk, StatsReport};
 use crate::base::clock;
 use crate::observe::reports::{DriverError, PeerReport};
@@ -16,7 +16,7 @@ fn slot_ms(slots: u32, ran_ms: Option<u64>, period_ms: u64) -> u64 {
     u64::from(slots).saturating_mul(ran_ms.map_or(period_ms, |ran_ms| ran_ms.min(period_ms)))
 }
 
-impl Counter {
+impl StatsCollector {
     pub(crate) async fn ask_all(&self, ask: StatsAsk, peers: Vec<PeerReport>) -> Result<StatsReport, DriverError> {
         let to_wall_ms = clock::now().wall_ms;
         let period_ms = u64::try_from(ask.period.as_millis()).unwrap_or(u64::MAX);
@@ -47,7 +47,7 @@ impl Counter {
             }
         }
         let mut report = StatsReport { from_wall_ms, to_wall_ms, by: ask.by, ..StatsReport::default() };
-        for (device, Share { counts, partial, .. }) in &shares {
+        for (device, DeviceStats { counts, partial, .. }) in &shares {
             report.counts.merge(counts);
             report.partial.extend(partial.then_some(*device));
         }

@@ -1,15 +1,15 @@
 //! Counts this device's share of the tasks, for itself and for other devices, over a protocol of its own.
 //!
-//! A request is a [`ShareAsk`] and the answer a [`Share`]; if the device has no time for it, the stream ends without an
-//! answer.
+//! A request is a [`ShareAsk`] and the answer a [`DeviceStats`]; if the device has no time for it, the stream ends
+//! without an answer.
 
 use super::row::EndedPart;
-use super::tally::{By, Counts};
-use crate::base::network::{Network, Stream};
+use super::tally::{GroupBy, PeriodCounts};
+use crate::base::network::{PeerNetwork, PeerStream};
 use crate::base::side_protocol::{FrameFormat, JsonProtocol, StreamKind};
 use crate::observe::reports::DriverError;
 use async_trait::async_trait;
-use rc_scheduler::{DeviceId, EndedAsk, Span};
+use rc_scheduler::{DeviceId, EndedAsk, TimeSpan};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::io;
@@ -28,7 +28,7 @@ const PART: usize = 128;
 /// Pause after the disk was too busy.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
 /// How much the devices' clocks are expected to differ.
-const CLOCKS_DIFFER: Span = Span::from_secs(600);
+const CLOCKS_DIFFER: TimeSpan = TimeSpan::from_secs(600);
 /// A request has room for a thousand devices, an answer for two hundred types with broad histograms.
 const PROTOCOL: JsonProtocol = JsonProtocol {
     kind: StreamKind::Stats,
@@ -42,15 +42,15 @@ const PROTOCOL: JsonProtocol = JsonProtocol {
 pub(super) struct ShareAsk {
     pub(super) from_wall_ms: u64,
     pub(super) to_wall_ms: u64,
-    pub(super) by: By,
+    pub(super) by: GroupBy,
     /// The devices that are asked.
     pub(super) present: BTreeSet<DeviceId>,
 }
 
 /// The counts of one device.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Share {
-    pub(super) counts: Counts,
+pub(super) struct DeviceStats {
+    pub(super) counts: PeriodCounts,
     /// Whether time ran out before everything was counted.
     pub(super) partial: bool,
     /// How long the device has run in total, in milliseconds; older versions do not send it.
@@ -67,24 +67,29 @@ pub(crate) trait EndedTasks: Send + Sync {
 
 /// Counts ended tasks; cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Counter(Arc<Inner>);
+pub(crate) struct StatsCollector(Arc<StatsCollectorInner>);
 
-struct Inner {
+struct StatsCollectorInner {
     me: DeviceId,
-    network: Arc<dyn Network>,
+    network: Arc<dyn PeerNetwork>,
     records: OnceLock<Arc<dyn EndedTasks>>,
     turns: Semaphore,
 }
 
-impl std::fmt::Debug for Counter {
+impl std::fmt::Debug for StatsCollector {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Counter")
+        f.write_str("StatsCollector")
     }
 }
 
-impl Counter {
-    pub(crate) fn new(me: DeviceId, network: Arc<dyn Network>) -> Self {
-        Self(Arc::new(Inner { me, network, records: OnceLock::new(), turns: Semaphore::new(AT_ONCE_MAX) }))
+impl StatsCollector {
+    pub(crate) fn new(me: DeviceId, network: Arc<dyn PeerNetwork>) -> Self {
+        Self(Arc::new(StatsCollectorInner {
+            me,
+            network,
+            records: OnceLock::new(),
+            turns: Semaphore::new(AT_ONCE_MAX),
+        }))
     }
 
     /// Sets the source of the records; before that, nothing is counted.
@@ -97,7 +102,7 @@ impl Counter {
         self.0.me
     }
 
-    pub(super) async fn share_of(&self, device: DeviceId, ask: &ShareAsk) -> Result<Share, DriverError> {
+    pub(super) async fn share_of(&self, device: DeviceId, ask: &ShareAsk) -> Result<DeviceStats, DriverError> {
         if device == self.0.me {
             return self.share(ask).await;
         }
@@ -105,13 +110,13 @@ impl Counter {
     }
 
     /// Counts this device's share.
-    async fn share(&self, ask: &ShareAsk) -> Result<Share, DriverError> {
+    async fn share(&self, ask: &ShareAsk) -> Result<DeviceStats, DriverError> {
         let records = self.0.records.get().ok_or(DriverError::Stopping)?;
         let _turn = self.0.turns.acquire().await.map_err(|_| DriverError::Stopping)?;
-        let period = Span::from_ms(ask.to_wall_ms.saturating_sub(ask.from_wall_ms));
-        let within = Span(period.0.saturating_add(CLOCKS_DIFFER.0));
+        let period = TimeSpan::from_ms(ask.to_wall_ms.saturating_sub(ask.from_wall_ms));
+        let within = TimeSpan(period.0.saturating_add(CLOCKS_DIFFER.0));
         let mut next = EndedAsk { before: None, within, present: ask.present.clone(), limit: PART };
-        let mut share = Share::default();
+        let mut share = DeviceStats::default();
         let until = Instant::now() + COUNT_TIME_MAX;
         loop {
             match records.ended(next.clone()).await {
@@ -136,18 +141,18 @@ impl Counter {
     }
 
     /// Answers one request of another member, whose kind was already read.
-    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn Stream>) {
+    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn PeerStream>) {
         let answer = |ask: ShareAsk| async move { self.share(&ask).await.map_err(io::Error::other) };
         PROTOCOL.serve(peer, stream, answer).await;
     }
 }
 
 /// Entry point for the fuzz targets: reads a request and a share, and merges the share with itself.
-pub(crate) async fn hear<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
+pub(crate) async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
     let ask: ShareAsk = PROTOCOL.request.read_json(stream).await?;
     let again: ShareAsk = serde_json::from_slice(&serde_json::to_vec(&ask)?)?;
     assert_eq!(again, ask, "the request changed");
-    let share: Share = PROTOCOL.answer.read_json(stream).await?;
+    let share: DeviceStats = PROTOCOL.answer.read_json(stream).await?;
     let mut sum = share.counts.clone();
     sum.merge(&share.counts);
     Ok(())

@@ -10,7 +10,7 @@ const FINE: u64 = 1 << FINE_BITS;
 /// A histogram of whole numbers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Histogram(BTreeMap<u16, u64>);
+pub struct SparseHistogram(BTreeMap<u16, u64>);
 
 fn bucket(value: u64) -> u16 {
     if value < FINE {
@@ -32,7 +32,7 @@ fn middle(bucket: u16) -> u64 {
     low + (1 << doublings) / 2
 }
 
-impl Histogram {
+impl SparseHistogram {
     /// Adds a value.
     pub fn add(&mut self, value: u64) {
         *self.0.entry(bucket(value)).or_default() += 1;
@@ -74,8 +74,8 @@ mod tests {
 
     #[test]
     fn percentiles_are_within_three_percent() {
-        let mut whole = Histogram::default();
-        let mut parts = [Histogram::default(), Histogram::default()];
+        let mut whole = SparseHistogram::default();
+        let mut parts = [SparseHistogram::default(), SparseHistogram::default()];
         for value in 1..=100_000u64 {
             whole.add(value * 7);
             parts[(value % 2) as usize].add(value * 7);
@@ -89,7 +89,7 @@ mod tests {
             let result = whole.percentile(percent).unwrap() as f64;
             assert!((result / exact - 1.0).abs() < 0.032, "p{percent}: {result} for {exact}");
         }
-        assert_eq!(Histogram::default().percentile(50), None);
+        assert_eq!(SparseHistogram::default().percentile(50), None);
     }
 
     #[test]
@@ -101,8 +101,8 @@ mod tests {
             last = last.max(bucket);
         }
         assert!((last..=u16::MAX).all(|bucket| middle(bucket) > 0));
-        let text = serde_json::to_string(&Histogram([(3, 4)].into())).unwrap();
+        let text = serde_json::to_string(&SparseHistogram([(3, 4)].into())).unwrap();
         assert_eq!(text, r#"{"3":4}"#);
-        assert_eq!(serde_json::from_str::<Histogram>(&text).unwrap().percentile(50), Some(3));
+        assert_eq!(serde_json::from_str::<SparseHistogram>(&text).unwrap().percentile(50), Some(3));
     }
 }

@@ -1,6 +1,6 @@
 //! The question for statistics, and its answer.
 
-use super::tally::{By, Counts};
+use super::tally::{GroupBy, PeriodCounts};
 use rc_scheduler::DeviceId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ pub struct StatsAsk {
     /// The length of the period, which ends now.
     pub period: Duration,
     /// How to group the rows.
-    pub by: By,
+    pub by: GroupBy,
 }
 
 /// The statistics of a period.
@@ -22,9 +22,9 @@ pub struct StatsReport {
     /// End of the period, in milliseconds since 1970.
     pub to_wall_ms: u64,
     /// How the rows are grouped.
-    pub by: By,
+    pub by: GroupBy,
     /// The counts.
-    pub counts: Counts,
+    pub counts: PeriodCounts,
     /// Members that did not answer. Tasks that only they have a record of are not counted.
     pub silent: Vec<DeviceId>,
     /// Devices that had too many tasks to count in time; only their newest are counted.

@@ -1,7 +1,7 @@
 //! An ended task with the values that the statistics need, extracted from its record.
 
 use crate::base::clock::are_comparable;
-use rc_scheduler::{Close, DeviceId, Fact, Outcome, Record, Span, Status, TaskId};
+use rc_scheduler::{AttemptOutcome, DeviceId, Fact, FactRecord, LeaseEnd, Status, TaskId, TimeSpan};
 
 /// A part of the list of ended tasks, and where the next part starts.
 #[derive(Debug)]
@@ -9,7 +9,7 @@ pub(crate) struct EndedPart {
     pub(crate) rows: Vec<EndedRow>,
     pub(crate) next: Option<TaskId>,
     /// Total running time of this device, over all its starts.
-    pub(crate) ran: Span,
+    pub(crate) ran: TimeSpan,
 }
 
 /// An ended task.
@@ -30,7 +30,7 @@ pub(crate) struct EndedRow {
 
 impl EndedRow {
     /// `None` if the task's end may not be reported yet.
-    pub(crate) fn of(record: &Record, task_type: String) -> Option<Self> {
+    pub(crate) fn of(record: &FactRecord, task_type: String) -> Option<Self> {
         let state = record.resolve();
         let settled = state.settled.filter(|_| state.is_reportable())?;
         let submitted = state.submitted.map_or(0, |submitted| submitted.wall_ms);
@@ -43,8 +43,8 @@ impl EndedRow {
             .facts()
             .filter_map(|fact| match fact {
                 Fact::Closed(closed) => match &closed.close {
-                    Close::Finished(outcome) => Some((closed.by, outcome)),
-                    Close::Released(_) => None,
+                    LeaseEnd::Finished(outcome) => Some((closed.by, outcome)),
+                    LeaseEnd::Released(_) => None,
                 },
                 _ => None,
             })
@@ -66,7 +66,7 @@ impl EndedRow {
 
 /// When an attempt ended. If its device did not know the time, but the one that accepted the task did, the attempt
 /// counts as begun with the submission.
-fn ended(outcome: &Outcome, submitted: u64) -> u64 {
+fn ended(outcome: &AttemptOutcome, submitted: u64) -> u64 {
     let is_unset = outcome.finished_wall_ms < submitted && !are_comparable(outcome.finished_wall_ms, submitted);
     if is_unset { submitted.saturating_add(outcome.run.as_ms()) } else { outcome.finished_wall_ms }
 }

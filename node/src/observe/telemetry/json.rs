@@ -16,35 +16,35 @@ use tracing_subscriber::registry::LookupSpan;
 
 /// Formats events, with a placeholder for the sequence number.
 #[derive(Debug, Default)]
-pub(super) struct Json;
+pub(super) struct JsonFormatter;
 
-/// The placeholder. It cannot occur elsewhere in a line: quotes in texts are escaped, and an event's fields are never
+/// The placeholder. It cannot occur elsewhere in a line: quotes in strings are escaped, and an event's fields are never
 /// null.
 const PLACEHOLDER: &[u8] = b"\"sequence\":null";
 
 /// Numbers and writes the lines.
 #[derive(Debug)]
-pub(super) struct Lines<W>(Mutex<(u64, W)>);
+pub(super) struct NumberedLines<W>(Mutex<(u64, W)>);
 
-impl<W> Lines<W> {
+impl<W> NumberedLines<W> {
     pub(super) fn new(to: W) -> Self {
         Self(Mutex::new((0, to)))
     }
 }
 
-impl<'a, W: Write + 'a> MakeWriter<'a> for Lines<W> {
-    type Writer = Line<'a, W>;
+impl<'a, W: Write + 'a> MakeWriter<'a> for NumberedLines<W> {
+    type Writer = NumberedLineWriter<'a, W>;
 
-    fn make_writer(&'a self) -> Line<'a, W> {
-        Line(self)
+    fn make_writer(&'a self) -> NumberedLineWriter<'a, W> {
+        NumberedLineWriter(self)
     }
 }
 
 /// Writes one line.
 #[derive(Debug)]
-pub(super) struct Line<'a, W>(&'a Lines<W>);
+pub(super) struct NumberedLineWriter<'a, W>(&'a NumberedLines<W>);
 
-impl<W: Write> Write for Line<'_, W> {
+impl<W: Write> Write for NumberedLineWriter<'_, W> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let mut lines = self.0.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (sequence, to) = &mut *lines;
@@ -65,9 +65,9 @@ impl<W: Write> Write for Line<'_, W> {
 }
 
 #[derive(Default)]
-struct Fields(Map<String, Value>);
+struct JsonFieldVisitor(Map<String, Value>);
 
-impl Visit for Fields {
+impl Visit for JsonFieldVisitor {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         self.0.insert(field.name().to_owned(), format!("{value:?}").into());
     }
@@ -94,13 +94,13 @@ fn of_span(fields: &str) -> Option<String> {
     Some(id[..end].to_owned())
 }
 
-impl<S, N> FormatEvent<S, N> for Json
+impl<S, N> FormatEvent<S, N> for JsonFormatter
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
 {
     fn format_event(&self, context: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
-        let mut fields = Fields::default();
+        let mut fields = JsonFieldVisitor::default();
         event.record(&mut fields);
         let mut fields = fields.0;
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -150,8 +150,8 @@ mod tests {
     }
 
     fn subscriber(sink: &Sink) -> impl Subscriber + Send + Sync + use<> {
-        let lines = Lines::new(sink.clone());
-        tracing_subscriber::fmt().with_writer(lines).with_ansi(false).event_format(Json).finish()
+        let lines = NumberedLines::new(sink.clone());
+        tracing_subscriber::fmt().with_writer(lines).with_ansi(false).event_format(JsonFormatter).finish()
     }
 
     #[test]

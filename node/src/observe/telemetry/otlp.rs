@@ -8,7 +8,10 @@
 mod send;
 mod spans;
 
-pub use crate::config::telemetry::{BadCollector, Collector};
-pub use send::Exporter;
-pub use spans::Span;
+pub use crate::config::telemetry::{BadCollector, CollectorAddress};
+pub use send::SpanExporter;
+pub use spans::TraceSpan;
 pub(crate) use spans::{of_submit, of_task};
+
+// The names of earlier releases.
+pub use self::{CollectorAddress as Collector, SpanExporter as Exporter, TraceSpan as Span};

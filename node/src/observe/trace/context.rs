@@ -29,7 +29,7 @@ pub struct BadTraceparent;
 
 /// A position in a trace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Traceparent {
+pub struct TraceContext {
     /// The trace.
     pub trace: TraceId,
     /// The parent span for the receiver of this context.
@@ -98,7 +98,7 @@ impl fmt::Display for SpanId {
     }
 }
 
-impl fmt::Display for Traceparent {
+impl fmt::Display for TraceContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (trace, span) = (self.trace.0.get().to_be_bytes(), self.span.0.get().to_be_bytes());
         let mut text = [b'-'; CHARS];
@@ -135,7 +135,7 @@ impl FromStr for SpanId {
     }
 }
 
-impl FromStr for Traceparent {
+impl FromStr for TraceContext {
     type Err = BadTraceparent;
 
     fn from_str(text: &str) -> Result<Self, BadTraceparent> {
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn the_header_is_read_as_the_standard_says() {
-        let read: Traceparent = GOOD.parse().unwrap();
+        let read: TraceContext = GOOD.parse().unwrap();
         assert!(read.sampled);
         assert_eq!(read.to_string(), GOOD);
         let later = GOOD.replacen("00", "cc", 1);
@@ -183,7 +183,7 @@ mod tests {
             ("", false),
             ("00-é-é-01", false),
         ] {
-            assert_eq!(text.parse::<Traceparent>().is_ok(), good, "{text}");
+            assert_eq!(text.parse::<TraceContext>().is_ok(), good, "{text}");
         }
     }
 

@@ -1,13 +1,16 @@
 //! Draws a flow as text, for people, Graphviz or Mermaid.
 
-use super::plan::Plan;
+use super::plan::FlowPlan;
 use crate::base::names::padded;
 use std::fmt::Write as _;
 use unicode_width::UnicodeWidthStr;
 
+// The names of earlier releases.
+pub use self::DiagramFormat as Picture;
+
 /// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Picture {
+pub enum DiagramFormat {
     /// Plain text, step by step.
     Text,
     /// Graphviz.
@@ -18,20 +21,20 @@ pub enum Picture {
 
 /// Draws a flow.
 #[must_use]
-pub fn draw(plan: &Plan, picture: Picture) -> String {
+pub fn draw(plan: &FlowPlan, picture: DiagramFormat) -> String {
     match picture {
-        Picture::Text => text(plan),
-        Picture::Dot => dot(plan),
-        Picture::Mermaid => mermaid(plan),
+        DiagramFormat::Text => text(plan),
+        DiagramFormat::Dot => dot(plan),
+        DiagramFormat::Mermaid => mermaid(plan),
     }
 }
 
-fn text(plan: &Plan) -> String {
+fn text(plan: &FlowPlan) -> String {
     let mut step = vec![0; plan.tasks.len()];
     for (at, task) in plan.tasks.iter().enumerate() {
         step[at] = task.after.iter().map(|dep| step[*dep] + 1).max().unwrap_or(0);
     }
-    let wide = |of: &dyn Fn(&super::Planned) -> usize| plan.tasks.iter().map(of).max().unwrap_or(0);
+    let wide = |of: &dyn Fn(&super::PlannedTask) -> usize| plan.tasks.iter().map(of).max().unwrap_or(0);
     let (names, types) = (wide(&|task| task.name.width()), wide(&|task| task.task_type().len()));
     let mut out = String::new();
     let mut by_step: Vec<_> = plan.tasks.iter().enumerate().collect();
@@ -57,7 +60,7 @@ fn text(plan: &Plan) -> String {
 }
 
 /// Names need no escaping, because they have no quotes and backslashes. Task types may have other characters.
-fn dot(plan: &Plan) -> String {
+fn dot(plan: &FlowPlan) -> String {
     let mut out = String::from("digraph flow {\n  rankdir=LR;\n  node [shape=box];\n");
     for task in &plan.tasks {
         let kind = task.task_type().replace(['"', '\\'], "");
@@ -73,7 +76,7 @@ fn dot(plan: &Plan) -> String {
     out
 }
 
-fn mermaid(plan: &Plan) -> String {
+fn mermaid(plan: &FlowPlan) -> String {
     let mut out = String::from("graph LR\n");
     for (at, task) in plan.tasks.iter().enumerate() {
         let kind = task.task_type().replace('"', "");

@@ -4,16 +4,19 @@ mod dependencies;
 mod value;
 mod variables;
 
-use super::definition::{Definition, EACH_VARIABLES, Named, Task};
+use super::definition::{EACH_VARIABLES, FlowDefinition, LocatedName, TaskDefinition};
+use super::number_literals::{is_word, keep_message, to_words};
 use super::order::order;
-use super::spelling::{is_word, keep_message, to_words};
-use super::tree::{Field, Kind, Node, Place, Refused};
+use super::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, SourcePosition};
 use dependencies::{FlowGraph, FlowNames};
 use rc_scheduler::TaskId;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use value::{GAP, collect_results, gap, has_gap, no_variable};
 pub use value::{set_of, set_of_table, without};
+
+// The names of earlier releases.
+pub use self::{FlowPlan as Plan, PlannedTask as Planned};
 
 /// Most tasks of a flow.
 pub const TASKS_MAX: usize = 100_000;
@@ -24,25 +27,25 @@ pub const USES_MAX: usize = 15;
 
 /// A flow that is ready to be submitted.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct FlowPlan {
     /// A name for people.
     pub name: Option<String>,
     /// A description for people.
     pub description: Option<String>,
-    /// The tasks and [barriers](Planned::is_barrier), each after its dependencies.
-    pub tasks: Vec<Planned>,
+    /// The tasks and [barriers](PlannedTask::is_barrier), each after its dependencies.
+    pub tasks: Vec<PlannedTask>,
 }
 
 /// A task of a flow.
 #[derive(Clone, Debug)]
-pub struct Planned {
+pub struct PlannedTask {
     /// Its name.
     pub name: String,
     /// The task's position in the file.
-    pub place: Place,
+    pub place: SourcePosition,
     /// The fields of the request. In the payload, placeholders for results remain.
-    request: Node,
-    /// Dependencies within the flow, as ascending indices in [`Plan::tasks`].
+    request: DocumentNode,
+    /// Dependencies within the flow, as ascending indices in [`FlowPlan::tasks`].
     pub after: Vec<usize>,
     /// Dependencies outside the flow.
     pub ids: Vec<TaskId>,
@@ -51,7 +54,7 @@ pub struct Planned {
     is_barrier: bool,
 }
 
-impl Planned {
+impl PlannedTask {
     /// Whether the planner has added it: it does nothing, and stands for the many tasks that it waits for.
     #[must_use]
     pub const fn is_barrier(&self) -> bool {
@@ -76,7 +79,7 @@ impl Planned {
     #[must_use]
     pub fn task_type(&self) -> &str {
         match self.request.get("task_type").map(|node| &node.kind) {
-            Some(Kind::Text(text)) => text,
+            Some(DocumentValue::Text(text)) => text,
             _ => "",
         }
     }
@@ -93,23 +96,23 @@ impl Planned {
 
     /// An error in a field of the request, with its position in the file as far as it is known.
     #[must_use]
-    pub fn refused(&self, field: &str, message: &str) -> Refused {
+    pub fn refused(&self, field: &str, message: &str) -> FlowFileError {
         let (mut node, mut place) = (&self.request, self.place);
         for part in field.split(['.', '[', ']']).filter(|part| !part.is_empty()) {
             let Some(next) = node.fields().iter().find(|field| field.name == part) else { break };
             (node, place) = (&next.value, next.place);
         }
-        Refused::new(place, format!("task `{}`: `{field}`: {message}", self.name))
+        FlowFileError::new(place, format!("task `{}`: `{field}`: {message}", self.name))
     }
 }
 
-impl Plan {
+impl FlowPlan {
     /// Fills in the variables: those of the file, overridden by `set`.
     ///
     /// # Errors
     /// Names the position of a variable without a value, an unknown dependency, a cycle or an invalid placeholder.
-    pub fn new(definition: &Definition, set: &BTreeMap<String, Node>) -> Result<Self, Refused> {
-        let mut planner = Planner::new(definition);
+    pub fn new(definition: &FlowDefinition, set: &BTreeMap<String, DocumentNode>) -> Result<Self, FlowFileError> {
+        let mut planner = FlowPlanner::new(definition);
         planner.variables.extend(set.iter().map(|(name, node)| (name.clone(), node.clone())));
         let plan = planner.plan()?;
         let known = |name: &String| definition.variables.contains_key(name) || planner.used.contains(name);
@@ -125,14 +128,14 @@ impl Plan {
     ///
     /// # Errors
     /// As for [`Self::new`]. `is_open` marks an error that a value may remove.
-    pub(crate) fn with_gaps(definition: &Definition) -> Result<Self, Refused> {
-        Planner { allows_gaps: true, ..Planner::new(definition) }.plan()
+    pub(crate) fn with_gaps(definition: &FlowDefinition) -> Result<Self, FlowFileError> {
+        FlowPlanner { allows_gaps: true, ..FlowPlanner::new(definition) }.plan()
     }
 }
 
-struct Planner<'a> {
-    definition: &'a Definition,
-    variables: BTreeMap<String, Node>,
+struct FlowPlanner<'a> {
+    definition: &'a FlowDefinition,
+    variables: BTreeMap<String, DocumentNode>,
     used: BTreeSet<String>,
     /// Size of everything filled in so far, bytes.
     bytes: usize,
@@ -143,19 +146,19 @@ struct Planner<'a> {
 }
 
 /// A task with its variables filled in, but its dependencies not resolved.
-struct Filled<'a> {
-    task: &'a Task,
+struct InterpolatedTask<'a> {
+    task: &'a TaskDefinition,
     name: String,
-    request: Node,
-    uses: Vec<Named>,
+    request: DocumentNode,
+    uses: Vec<LocatedName>,
     /// Dependencies outside the flow.
     ids: Vec<TaskId>,
 }
 
-impl<'a> Planner<'a> {
-    fn new(definition: &'a Definition) -> Self {
+impl<'a> FlowPlanner<'a> {
+    fn new(definition: &'a FlowDefinition) -> Self {
         // A variable that is null is declared but has no value.
-        let given = definition.variables.iter().filter(|(_, node)| node.kind != Kind::Scalar(Value::Null));
+        let given = definition.variables.iter().filter(|(_, node)| node.kind != DocumentValue::Scalar(Value::Null));
         Self {
             definition,
             variables: given.map(|(name, node)| (name.clone(), node.clone())).collect(),
@@ -166,7 +169,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn plan(&mut self) -> Result<Plan, Refused> {
+    fn plan(&mut self) -> Result<FlowPlan, FlowFileError> {
         let mut filled = Vec::new();
         let mut groups: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for task in &self.definition.tasks {
@@ -176,12 +179,12 @@ impl<'a> Planner<'a> {
             };
             let each = self.node(each, &BTreeMap::new())?;
             let items = match each.kind {
-                Kind::List(items) => items,
-                Kind::Text(text) if self.allows_gaps && text == GAP => {
+                DocumentValue::List(items) => items,
+                DocumentValue::Text(text) if self.allows_gaps && text == GAP => {
                     self.has_open_list = true;
                     Vec::from([gap(each.place)])
                 }
-                _ => return Err(Refused::new(each.place, format!("`each` must be a list, not {}", each.word()))),
+                _ => return Err(FlowFileError::new(each.place, format!("`each` must be a list, not {}", each.word()))),
             };
             check_count(filled.len() + items.len(), each.place)?;
             let mut members = Vec::new();
@@ -191,11 +194,11 @@ impl<'a> Planner<'a> {
             }
             groups.insert(task.name.clone(), members);
         }
-        check_count(filled.len(), Place { line: 1, column: 1 })?;
+        check_count(filled.len(), SourcePosition { line: 1, column: 1 })?;
         let mut names = FlowNames { tasks: BTreeMap::new(), groups };
         for (at, task) in filled.iter().enumerate() {
             if names.groups.contains_key(&task.name) || names.tasks.insert(task.name.clone(), at).is_some() {
-                return Err(Refused::new(task.task.place, format!("there are two tasks named `{}`", task.name)));
+                return Err(FlowFileError::new(task.task.place, format!("there are two tasks named `{}`", task.name)));
             }
         }
         for (group, members) in &self.definition.groups {
@@ -208,22 +211,22 @@ impl<'a> Planner<'a> {
         self.ordered(self.graph(filled, &names)?, &names.tasks)
     }
 
-    fn ordered(&self, graph: FlowGraph<'a>, names: &BTreeMap<String, usize>) -> Result<Plan, Refused> {
+    fn ordered(&self, graph: FlowGraph<'a>, names: &BTreeMap<String, usize>) -> Result<FlowPlan, FlowFileError> {
         let FlowGraph { tasks: filled, after, barriers_from } = graph;
         let after: Vec<_> = after.into_iter().map(Vec::from_iter).collect();
         let order = order(&after, barriers_from).map_err(|mut cycle| {
             cycle.retain(|at| *at < barriers_from);
             let mut way: Vec<_> = cycle.iter().map(|at| filled[*at].name.as_str()).collect();
             way.extend(way.first().copied());
-            let place = cycle.first().map_or(Place::default(), |at| filled[*at].task.place);
-            Refused::new(place, format!("these tasks wait for each other: {}", way.join(" after ")))
+            let place = cycle.first().map_or(SourcePosition::default(), |at| filled[*at].task.place);
+            FlowFileError::new(place, format!("these tasks wait for each other: {}", way.join(" after ")))
         })?;
         let mut place = vec![0; filled.len()];
         order.iter().enumerate().for_each(|(at, task)| place[*task] = at);
         let sorted = |tasks: BTreeSet<usize>| Vec::from_iter(tasks);
-        let planned = |(at, task): (usize, Filled<'a>)| {
+        let planned = |(at, task): (usize, InterpolatedTask<'a>)| {
             let uses = task.uses.iter().filter_map(|(name, _)| names.get(name)).map(|at| place[*at]).collect();
-            let planned = Planned {
+            let planned = PlannedTask {
                 name: task.name,
                 place: task.task.place,
                 request: task.request,
@@ -236,22 +239,27 @@ impl<'a> Planner<'a> {
         };
         let mut tasks: Vec<_> = filled.into_iter().enumerate().map(planned).collect();
         tasks.sort_unstable_by_key(|(_, place)| *place);
-        Ok(Plan {
+        Ok(FlowPlan {
             name: self.definition.name.clone(),
             description: self.definition.description.clone(),
             tasks: tasks.into_iter().map(|(task, _)| task).collect(),
         })
     }
 
-    fn fill(&mut self, task: &'a Task, name: String, each: Option<(Node, usize)>) -> Result<Filled<'a>, Refused> {
-        let own: BTreeMap<String, Node> = match each {
+    fn fill(
+        &mut self,
+        task: &'a TaskDefinition,
+        name: String,
+        each: Option<(DocumentNode, usize)>,
+    ) -> Result<InterpolatedTask<'a>, FlowFileError> {
+        let own: BTreeMap<String, DocumentNode> = match each {
             Some((item, index)) => {
-                let index = Node::at(task.place, Value::from(index));
+                let index = DocumentNode::at(task.place, Value::from(index));
                 EACH_VARIABLES.into_iter().map(str::to_owned).zip([item, index]).collect()
             }
             None => BTreeMap::new(),
         };
-        let missing = |field: &&Field| !task.fields.iter().any(|own| own.name == field.name);
+        let missing = |field: &&DocumentField| !task.fields.iter().any(|own| own.name == field.name);
         let inherited = self.definition.defaults.iter().filter(missing);
         let (mut fields, mut uses) = (Vec::new(), Vec::new());
         for field in task.fields.iter().chain(inherited) {
@@ -265,21 +273,22 @@ impl<'a> Planner<'a> {
                 }
                 value
             };
-            fields.push(Field { place: field.place, name: field.name.clone(), value });
+            fields.push(DocumentField { place: field.place, name: field.name.clone(), value });
         }
         if !fields.iter().any(|field| field.name == "task_type") {
-            return Err(Refused::new(task.place, format!("task `{}` has no `task_type`", task.name)));
+            return Err(FlowFileError::new(task.place, format!("task `{}` has no `task_type`", task.name)));
         }
-        let name_node = Node::at(task.place, Value::String(name.clone()));
-        fields.push(Field { place: task.place, name: "name".to_owned(), value: name_node });
-        let mut request = Node { place: task.place, kind: Kind::Map(fields) };
+        let name_node = DocumentNode::at(task.place, Value::String(name.clone()));
+        fields.push(DocumentField { place: task.place, name: "name".to_owned(), value: name_node });
+        let mut request = DocumentNode { place: task.place, kind: DocumentValue::Map(fields) };
         keep_message(&mut request);
-        Ok(Filled { task, name, request, uses, ids: Vec::new() })
+        Ok(InterpolatedTask { task, name, request, uses, ids: Vec::new() })
     }
 }
 
-fn check_count(tasks: usize, place: Place) -> Result<(), Refused> {
-    let too_many = || Refused::new(place, format!("the flow has at least {tasks} tasks; the limit is {TASKS_MAX}"));
+fn check_count(tasks: usize, place: SourcePosition) -> Result<(), FlowFileError> {
+    let too_many =
+        || FlowFileError::new(place, format!("the flow has at least {tasks} tasks; the limit is {TASKS_MAX}"));
     (tasks <= TASKS_MAX).then_some(()).ok_or_else(too_many)
 }
 

@@ -9,6 +9,12 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use std::fmt;
 
+// The names of earlier releases.
+pub use self::{
+    DocumentField as Field, DocumentNode as Node, DocumentValue as Kind, FlowFileError as Refused,
+    FlowFormat as Format, SourcePosition as Place,
+};
+
 /// Deepest nesting that is accepted.
 const DEPTH_MAX: usize = 64;
 /// Most values in a file, including those that YAML aliases repeat.
@@ -16,14 +22,14 @@ const NODES_MAX: usize = 1_000_000;
 
 /// A position in a file. Both numbers start at 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct SourcePosition {
     /// The line.
     pub line: usize,
     /// The character within the line.
     pub column: usize,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for SourcePosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.line, self.column)
     }
@@ -32,9 +38,9 @@ impl fmt::Display for Place {
 /// An error in a file, with its position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{place}: {message}")]
-pub struct Refused {
+pub struct FlowFileError {
     /// The position in the file.
-    pub place: Place,
+    pub place: SourcePosition,
     /// The error, and what would be accepted.
     pub message: String,
     /// Whether the only problem is that a variable has no value yet.
@@ -44,10 +50,10 @@ pub struct Refused {
 /// Begins the message about a variable that is set and that the flow does not have.
 const NO_VARIABLE: &str = "the flow has no variable";
 
-impl Refused {
+impl FlowFileError {
     /// A variable is set that the flow does not have, which has no place in the file.
     pub(super) fn unknown_variable(typed: &str, hint: &str) -> Self {
-        Self::new(Place { line: 1, column: 1 }, format!("{NO_VARIABLE} `{typed}`; {hint}"))
+        Self::new(SourcePosition { line: 1, column: 1 }, format!("{NO_VARIABLE} `{typed}`; {hint}"))
     }
 
     /// Whether the fault lies with a variable that was set, and not with the file.
@@ -56,14 +62,14 @@ impl Refused {
         self.message.starts_with(NO_VARIABLE)
     }
 
-    pub(super) fn new(place: Place, message: impl Into<String>) -> Self {
+    pub(super) fn new(place: SourcePosition, message: impl Into<String>) -> Self {
         Self { place, message: message.into(), is_open: false }
     }
 }
 
 /// The format of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+pub enum FlowFormat {
     /// TOML 1.1.
     Toml,
     /// YAML 1.2, one document.
@@ -72,7 +78,7 @@ pub enum Format {
     Json,
 }
 
-impl Format {
+impl FlowFormat {
     /// The format according to the file's name, or else to its text.
     #[must_use]
     pub fn of(name: &str, text: &str) -> Self {
@@ -95,16 +101,16 @@ impl Format {
 
 /// A value with its position.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Node {
+pub struct DocumentNode {
     /// The position of its first character.
-    pub place: Place,
+    pub place: SourcePosition,
     /// The value.
-    pub kind: Kind,
+    pub kind: DocumentValue,
 }
 
 /// The content of a value.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Kind {
+pub enum DocumentValue {
     /// `null`, a boolean or a number.
     Scalar(Value),
     /// A number or boolean whose text differs from how this program would write it: `1e3`, `1.50`, `True`, or with more
@@ -113,12 +119,12 @@ pub enum Kind {
     /// A string.
     Text(String),
     /// A list.
-    List(Vec<Node>),
+    List(Vec<DocumentNode>),
     /// Fields in the order of the file.
-    Map(Vec<Field>),
+    Map(Vec<DocumentField>),
 }
 
-impl Kind {
+impl DocumentValue {
     /// A number or boolean with its original text.
     fn written(value: Value, text: &str) -> Self {
         let ours = value.to_string();
@@ -126,27 +132,27 @@ impl Kind {
     }
 }
 
-/// A field of a [`Kind::Map`].
+/// A field of a [`DocumentValue::Map`].
 #[derive(Clone, Debug, PartialEq)]
-pub struct Field {
+pub struct DocumentField {
     /// The position of its name.
-    pub place: Place,
+    pub place: SourcePosition,
     /// Its name.
     pub name: String,
     /// Its value.
-    pub value: Node,
+    pub value: DocumentNode,
 }
 
-impl Node {
+impl DocumentNode {
     /// Parses a file.
     ///
     /// # Errors
     /// The text is not valid in this format, or is too large or too deeply nested.
-    pub fn read(format: Format, text: &str) -> Result<Self, Refused> {
+    pub fn read(format: FlowFormat, text: &str) -> Result<Self, FlowFileError> {
         match format {
-            Format::Toml => toml::read(text),
-            Format::Yaml => yaml::read(text),
-            Format::Json => json::read(text),
+            FlowFormat::Toml => toml::read(text),
+            FlowFormat::Yaml => yaml::read(text),
+            FlowFormat::Json => json::read(text),
         }
     }
 
@@ -154,10 +160,10 @@ impl Node {
     #[must_use]
     pub fn to_value(&self) -> Value {
         match &self.kind {
-            Kind::Scalar(value) | Kind::Written(value, _) => value.clone(),
-            Kind::Text(text) => Value::String(text.clone()),
-            Kind::List(items) => items.iter().map(Self::to_value).collect(),
-            Kind::Map(fields) => Value::Object(
+            DocumentValue::Scalar(value) | DocumentValue::Written(value, _) => value.clone(),
+            DocumentValue::Text(text) => Value::String(text.clone()),
+            DocumentValue::List(items) => items.iter().map(Self::to_value).collect(),
+            DocumentValue::Map(fields) => Value::Object(
                 fields.iter().map(|field| (field.name.clone(), field.value.to_value())).collect::<Map<_, _>>(),
             ),
         }
@@ -165,15 +171,15 @@ impl Node {
 
     /// Converts a JSON value, with `place` as the position of all its parts.
     #[must_use]
-    pub fn at(place: Place, value: Value) -> Self {
+    pub fn at(place: SourcePosition, value: Value) -> Self {
         let kind = match value {
-            Value::String(text) => Kind::Text(text),
-            Value::Array(items) => Kind::List(items.into_iter().map(|item| Self::at(place, item)).collect()),
+            Value::String(text) => DocumentValue::Text(text),
+            Value::Array(items) => DocumentValue::List(items.into_iter().map(|item| Self::at(place, item)).collect()),
             Value::Object(fields) => {
-                let field = |(name, value)| Field { place, name, value: Self::at(place, value) };
-                Kind::Map(fields.into_iter().map(field).collect())
+                let field = |(name, value)| DocumentField { place, name, value: Self::at(place, value) };
+                DocumentValue::Map(fields.into_iter().map(field).collect())
             }
-            scalar => Kind::Scalar(scalar),
+            scalar => DocumentValue::Scalar(scalar),
         };
         Self { place, kind }
     }
@@ -186,9 +192,9 @@ impl Node {
 
     /// All fields; empty if this is not a map.
     #[must_use]
-    pub fn fields(&self) -> &[Field] {
+    pub fn fields(&self) -> &[DocumentField] {
         match &self.kind {
-            Kind::Map(fields) => fields,
+            DocumentValue::Map(fields) => fields,
             _ => &[],
         }
     }
@@ -197,34 +203,36 @@ impl Node {
     #[must_use]
     pub const fn word(&self) -> &'static str {
         match &self.kind {
-            Kind::Scalar(Value::Null) => "null",
-            Kind::Scalar(Value::Bool(_)) | Kind::Written(Value::Bool(_), _) => "a boolean",
-            Kind::Scalar(_) | Kind::Written(..) => "a number",
-            Kind::Text(_) => "a string",
-            Kind::List(_) => "a list",
-            Kind::Map(_) => "a table",
+            DocumentValue::Scalar(Value::Null) => "null",
+            DocumentValue::Scalar(Value::Bool(_)) | DocumentValue::Written(Value::Bool(_), _) => "a boolean",
+            DocumentValue::Scalar(_) | DocumentValue::Written(..) => "a number",
+            DocumentValue::Text(_) => "a string",
+            DocumentValue::List(_) => "a list",
+            DocumentValue::Map(_) => "a table",
         }
     }
 }
 
 /// Serialises numbers with their original text where that is valid JSON.
-impl Serialize for Node {
+impl Serialize for DocumentNode {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &self.kind {
-            Kind::Scalar(value) => value.serialize(serializer),
-            Kind::Written(value, text) => match serde_json::from_str::<&RawValue>(text) {
+            DocumentValue::Scalar(value) => value.serialize(serializer),
+            DocumentValue::Written(value, text) => match serde_json::from_str::<&RawValue>(text) {
                 Ok(raw) => raw.serialize(serializer),
                 Err(_) => value.serialize(serializer),
             },
-            Kind::Text(text) => serializer.serialize_str(text),
-            Kind::List(items) => serializer.collect_seq(items),
-            Kind::Map(fields) => serializer.collect_map(fields.iter().map(|field| (&field.name, &field.value))),
+            DocumentValue::Text(text) => serializer.serialize_str(text),
+            DocumentValue::List(items) => serializer.collect_seq(items),
+            DocumentValue::Map(fields) => {
+                serializer.collect_map(fields.iter().map(|field| (&field.name, &field.value)))
+            }
         }
     }
 }
 
 /// Converts byte offsets to lines and columns, in the same short time for any offset and line length.
-struct Lines<'a> {
+struct LineIndex<'a> {
     text: &'a str,
     begins: Vec<usize>,
     /// Number of characters before each block of [`MARK_EVERY`] bytes.
@@ -239,7 +247,7 @@ fn characters(bytes: &[u8]) -> usize {
     bytes.iter().filter(|byte| **byte & 0xc0 != 0x80).count()
 }
 
-impl<'a> Lines<'a> {
+impl<'a> LineIndex<'a> {
     fn new(text: &'a str) -> Self {
         let begins = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
         let before = text.as_bytes().chunks(MARK_EVERY).scan(0, |sum, chunk| {
@@ -260,35 +268,35 @@ impl<'a> Lines<'a> {
     }
 
     /// The position of a byte.
-    fn of(&self, byte: usize) -> Place {
+    fn of(&self, byte: usize) -> SourcePosition {
         let line = self.begins.partition_point(|begin| *begin <= byte).max(1);
         let begin = self.begins.get(line - 1).copied().unwrap_or(0);
-        Place { line, column: self.before(byte) - self.before(begin) + 1 }
+        SourcePosition { line, column: self.before(byte) - self.before(begin) + 1 }
     }
 }
 
 /// Counts the values of a file, to enforce the limits.
 #[derive(Default)]
-struct Budget(usize);
+struct ValueBudget(usize);
 
-impl Budget {
-    fn take(&mut self, place: Place, depth: usize) -> Result<(), Refused> {
+impl ValueBudget {
+    fn take(&mut self, place: SourcePosition, depth: usize) -> Result<(), FlowFileError> {
         self.0 += 1;
         if depth > DEPTH_MAX {
-            return Err(Refused::new(place, format!("is nested deeper than {DEPTH_MAX} levels")));
+            return Err(FlowFileError::new(place, format!("is nested deeper than {DEPTH_MAX} levels")));
         }
         if self.0 > NODES_MAX {
-            return Err(Refused::new(place, format!("has more than {NODES_MAX} values")));
+            return Err(FlowFileError::new(place, format!("has more than {NODES_MAX} values")));
         }
         Ok(())
     }
 }
 
 /// Rejects a map with duplicate names.
-fn check_duplicates(fields: &[Field]) -> Result<(), Refused> {
+fn check_duplicates(fields: &[DocumentField]) -> Result<(), FlowFileError> {
     let mut names = std::collections::BTreeSet::new();
     match fields.iter().find(|field| !names.insert(&field.name)) {
-        Some(twice) => Err(Refused::new(twice.place, format!("`{}` is defined twice", twice.name))),
+        Some(twice) => Err(FlowFileError::new(twice.place, format!("`{}` is defined twice", twice.name))),
         None => Ok(()),
     }
 }

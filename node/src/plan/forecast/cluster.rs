@@ -1,31 +1,31 @@
 //! Runs real scheduler cores as a small cluster in virtual time. Messages and disk writes take one millisecond;
 //! attempts take their estimated time.
 
-use super::{Basis, ForecastError, WORK_TIME_MAX};
+use super::{EstimateBasis, ForecastError, WORK_TIME_MAX};
 use crate::model::reasons::{CodedReason, ReasonKind};
 use rc_scheduler::{
-    AttemptEvent, Bytes, Capacity, Command, Config, DeviceId, DeviceWait, Durable, Effect, Entry, Epoch, ErrorClass,
-    Fact, FactKey, Incarnation, Input, Member, Mono, NewTask, Now, Outcome, Output, Reason, Refusal, Reply, Scheduler,
-    Span, TaskId,
+    AttemptEvent, AttemptOutcome, Bytes, Capacity, ClockTimes, ClusterMember, CommandRefusal, CommandReply, DeviceId,
+    DeviceWait, DiskEntry, DurableState, Effect, Epoch, ErrorClass, Fact, FactKey, Incarnation, MonoTime, NewTask,
+    PollOutput, Reason, Scheduler, SchedulerConfig, SchedulerInput, TaskId, TimeSpan, UserCommand,
 };
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Instant;
 
 /// Duration of a message or a disk write.
-const HOP: Span = Span::from_ms(1);
+const HOP: TimeSpan = TimeSpan::from_ms(1);
 /// Time that the devices get to connect before the first task is submitted.
-const WARM_UP: Span = Span::from_secs(5);
+const WARM_UP: TimeSpan = TimeSpan::from_secs(5);
 /// How much earlier than other tasks those that already run are submitted, so that they start first.
-const HEAD_START: Span = Span::from_secs(2);
+const HEAD_START: TimeSpan = TimeSpan::from_secs(2);
 /// If no task starts or ends for this long and none is still to come, the remaining tasks cannot run.
-const QUIET_MAX: Span = Span::from_secs(60);
+const QUIET_MAX: TimeSpan = TimeSpan::from_secs(60);
 /// Events between two checks of the real time spent.
 const EVENTS_PER_CHECK: u64 = 4_096;
 
 /// A simulated device.
 #[derive(Debug, Clone)]
-pub(super) struct Machine {
+pub(super) struct ForecastMachine {
     pub(super) id: DeviceId,
     pub(super) capacity: Capacity,
     pub(super) like: Option<DeviceId>,
@@ -33,74 +33,74 @@ pub(super) struct Machine {
 
 /// A task to submit.
 #[derive(Debug, Clone)]
-pub(super) struct Arrival {
+pub(super) struct TaskArrival {
     pub(super) task: NewTask,
     /// Time of submission after the start.
-    pub(super) at: Span,
+    pub(super) at: TimeSpan,
     pub(super) acceptor: DeviceId,
     /// Whether it already runs and continues.
     pub(super) is_running: bool,
     /// How long it has already run.
-    pub(super) ran: Span,
+    pub(super) ran: TimeSpan,
     /// In a replay, the device it ran on and how long it took.
-    pub(super) own: Option<(DeviceId, Span)>,
+    pub(super) own: Option<(DeviceId, TimeSpan)>,
     /// Indices of arrivals that must end before this one is submitted.
     pub(super) after: Vec<usize>,
 }
 
 /// The fate of an arrival.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Prediction {
+pub(super) struct TaskPrediction {
     /// The device, and the start and end of the run in milliseconds after the start.
     pub(super) runs: Option<(DeviceId, u64, u64)>,
     pub(super) misfit: Option<String>,
     pub(super) cause: Option<CodedReason>,
 }
 
-enum Event {
-    Input(Box<Input>),
+enum ForecastEvent {
+    Input(Box<SchedulerInput>),
     /// The end of an attempt that was not stopped.
     End(TaskId, Epoch),
     Wake,
 }
 
-struct Device {
+struct ForecastDevice {
     core: Scheduler,
     capacity: Capacity,
     disk: BTreeMap<TaskId, BTreeMap<FactKey, Fact>>,
     running: BTreeSet<(TaskId, Epoch)>,
     /// When its scheduler wants to be called next.
-    wake: Option<Mono>,
+    wake: Option<MonoTime>,
 }
 
 /// The simulated devices and the queue of future events.
-pub(super) struct Cluster {
-    devices: BTreeMap<DeviceId, Device>,
-    queue: BinaryHeap<Reverse<(Mono, u64, DeviceId, usize)>>,
-    events: BTreeMap<usize, Event>,
+pub(super) struct ForecastCluster {
+    devices: BTreeMap<DeviceId, ForecastDevice>,
+    queue: BinaryHeap<Reverse<(MonoTime, u64, DeviceId, usize)>>,
+    events: BTreeMap<usize, ForecastEvent>,
     sequence: u64,
-    now: Mono,
-    begin: Mono,
+    now: MonoTime,
+    begin: MonoTime,
     wall_ms: u64,
     /// The index of each task's arrival.
     tasks: BTreeMap<TaskId, usize>,
-    predictions: Vec<Prediction>,
+    predictions: Vec<TaskPrediction>,
     /// Number of dependencies that have not ended, by arrival.
     open_dependencies: Vec<usize>,
     /// The arrivals that wait for each arrival.
     dependents: BTreeMap<usize, Vec<usize>>,
     /// When a task last started or ended.
-    last_change: Mono,
+    last_change: MonoTime,
     open: usize,
 }
 
 /// Gives the running time of an arrival on a device.
-type Run<'a> = &'a dyn Fn(&Arrival, DeviceId) -> (Span, Basis);
+type RunTimeEstimator<'a> = &'a dyn Fn(&TaskArrival, DeviceId) -> (TimeSpan, EstimateBasis);
 
-impl Cluster {
+impl ForecastCluster {
     /// Starts the schedulers at this wall-clock time and connects them.
-    pub(super) fn start(machines: &[Machine], wall_ms: u64) -> Result<Self, ForecastError> {
-        let start = Mono(1_000_000);
+    pub(super) fn start(machines: &[ForecastMachine], wall_ms: u64) -> Result<Self, ForecastError> {
+        let start = MonoTime(1_000_000);
         let begin = start + WARM_UP;
         let mut this = Self {
             devices: BTreeMap::new(),
@@ -119,7 +119,7 @@ impl Cluster {
         };
         let members: Vec<_> = machines
             .iter()
-            .map(|machine| Member {
+            .map(|machine| ClusterMember {
                 device: machine.id,
                 version: 0,
                 hosts_replicas: true,
@@ -129,13 +129,14 @@ impl Cluster {
             .collect();
         for machine in machines {
             let incarnation = Incarnation { boots: 1, wakes: 0 };
-            let durable = Durable { incarnation, members: members.clone(), series: Some(1), ..Durable::default() };
+            let durable =
+                DurableState { incarnation, members: members.clone(), series: Some(1), ..DurableState::default() };
             let mut seed = [0; 32];
             seed[..16].copy_from_slice(&machine.id.0);
-            let core = Scheduler::restore(machine.id, Config::default(), seed, durable, this.at(start))
+            let core = Scheduler::restore(machine.id, SchedulerConfig::default(), seed, durable, this.at(start))
                 .map_err(|error| ForecastError::Broken(error.to_string()))?;
             let capacity = machine.capacity.clone();
-            let device = Device {
+            let device = ForecastDevice {
                 core,
                 capacity: capacity.clone(),
                 disk: BTreeMap::new(),
@@ -143,34 +144,46 @@ impl Cluster {
                 wake: None,
             };
             this.devices.insert(machine.id, device);
-            this.push(start, machine.id, Event::Input(Box::new(Input::Capacity(Box::new(capacity.clone())))));
+            this.push(
+                start,
+                machine.id,
+                ForecastEvent::Input(Box::new(SchedulerInput::Capacity(Box::new(capacity.clone())))),
+            );
             let mut free = capacity.clone();
             let mut ends: Vec<_> = capacity.blocked_until_wall_ms.iter().map(|(by, until)| (*until, *by)).collect();
             ends.sort_unstable();
             for (until, by) in ends {
                 // Other reasons for blocking the device may remain.
                 free.blocked.remove(&by);
-                let at = begin + Span::from_ms(until.saturating_sub(wall_ms));
-                this.push(at, machine.id, Event::Input(Box::new(Input::Capacity(Box::new(free.clone())))));
+                let at = begin + TimeSpan::from_ms(until.saturating_sub(wall_ms));
+                this.push(
+                    at,
+                    machine.id,
+                    ForecastEvent::Input(Box::new(SchedulerInput::Capacity(Box::new(free.clone())))),
+                );
             }
             for other in machines.iter().filter(|other| other.id != machine.id) {
-                this.push(start + HOP, machine.id, Event::Input(Box::new(Input::PeerUp(other.id))));
+                this.push(start + HOP, machine.id, ForecastEvent::Input(Box::new(SchedulerInput::PeerUp(other.id))));
             }
         }
         Ok(this)
     }
 
     /// Submits the tasks and runs the simulation until all have ended or no more can run.
-    pub(super) fn play(&mut self, arrivals: &[Arrival], run: Run<'_>) -> Result<Vec<Prediction>, ForecastError> {
-        self.predictions = vec![Prediction::default(); arrivals.len()];
+    pub(super) fn play(
+        &mut self,
+        arrivals: &[TaskArrival],
+        run: RunTimeEstimator<'_>,
+    ) -> Result<Vec<TaskPrediction>, ForecastError> {
+        self.predictions = vec![TaskPrediction::default(); arrivals.len()];
         self.open = arrivals.len();
         self.open_dependencies = arrivals.iter().map(|arrival| arrival.after.len()).collect();
         self.dependents.clear();
         let mut last = self.begin;
         for (index, arrival) in arrivals.iter().enumerate() {
             // Tasks that already run are submitted first; the others keep their order.
-            let head = if arrival.is_running { Span(self.begin.0 - HEAD_START.0) } else { Span(self.begin.0) };
-            let at = Mono(head.0 + arrival.at.0 + index as u64);
+            let head = if arrival.is_running { TimeSpan(self.begin.0 - HEAD_START.0) } else { TimeSpan(self.begin.0) };
+            let at = MonoTime(head.0 + arrival.at.0 + index as u64);
             last = last.max(at);
             for dep in &arrival.after {
                 self.dependents.entry(*dep).or_default().push(index);
@@ -182,7 +195,7 @@ impl Cluster {
         for device in self.devices.values() {
             let until = device.capacity.blocked_until_wall_ms.values().max();
             let ms = until.map_or(0, |until| until.saturating_sub(self.wall_ms));
-            last = last.max(self.begin + Span::from_ms(ms));
+            last = last.max(self.begin + TimeSpan::from_ms(ms));
         }
         let began = Instant::now();
         let ids: Vec<_> = self.devices.keys().copied().collect();
@@ -208,11 +221,11 @@ impl Cluster {
         Ok(std::mem::take(&mut self.predictions))
     }
 
-    fn at(&self, mono: Mono) -> Now {
-        Now { mono, wall_ms: self.wall_ms + mono.0 / 1_000 }
+    fn at(&self, mono: MonoTime) -> ClockTimes {
+        ClockTimes { mono, wall_ms: self.wall_ms + mono.0 / 1_000 }
     }
 
-    fn push(&mut self, at: Mono, device: DeviceId, event: Event) {
+    fn push(&mut self, at: MonoTime, device: DeviceId, event: ForecastEvent) {
         self.sequence += 1;
         let slot = self.sequence as usize;
         self.events.insert(slot, event);
@@ -220,35 +233,35 @@ impl Cluster {
     }
 
     /// Submits an arrival.
-    fn submit(&mut self, index: usize, arrival: &Arrival, at: Mono) {
-        let command = Command::Submit { tasks: vec![arrival.task.clone()], disks: Some(1) };
-        let input = Input::Command { id: index as u64 + 1, command };
-        self.push(at, arrival.acceptor, Event::Input(Box::new(input)));
+    fn submit(&mut self, index: usize, arrival: &TaskArrival, at: MonoTime) {
+        let command = UserCommand::Submit { tasks: vec![arrival.task.clone()], disks: Some(1) };
+        let input = SchedulerInput::Command { id: index as u64 + 1, command };
+        self.push(at, arrival.acceptor, ForecastEvent::Input(Box::new(input)));
     }
 
     /// Submits the arrivals whose last dependency has ended.
-    fn release(&mut self, ended: usize, arrivals: &[Arrival]) {
+    fn release(&mut self, ended: usize, arrivals: &[TaskArrival]) {
         for index in self.dependents.remove(&ended).unwrap_or_default() {
             self.open_dependencies[index] -= 1;
             if self.open_dependencies[index] == 0 {
-                let due = Mono(self.begin.0 + arrivals[index].at.0);
+                let due = MonoTime(self.begin.0 + arrivals[index].at.0);
                 self.submit(index, &arrivals[index], due.max(self.now + HOP));
             }
         }
     }
 
-    fn handle(&mut self, id: DeviceId, event: Event, arrivals: &[Arrival], run: Run<'_>) {
+    fn handle(&mut self, id: DeviceId, event: ForecastEvent, arrivals: &[TaskArrival], run: RunTimeEstimator<'_>) {
         let input = match event {
-            Event::Wake => match self.devices.get_mut(&id) {
+            ForecastEvent::Wake => match self.devices.get_mut(&id) {
                 Some(device) if device.wake.is_some_and(|wake| wake <= self.now) => {
                     device.wake = None;
-                    Input::Tick
+                    SchedulerInput::Tick
                 }
                 // The scheduler has changed its wake-up time since.
                 _ => return,
             },
-            Event::Input(input) => *input,
-            Event::End(task, epoch) => {
+            ForecastEvent::Input(input) => *input,
+            ForecastEvent::End(task, epoch) => {
                 let Some(device) = self.devices.get_mut(&id) else { return };
                 if !device.running.remove(&(task, epoch)) {
                     return;
@@ -259,7 +272,7 @@ impl Cluster {
                 let begin = prediction
                     .as_ref()
                     .and_then(|prediction| prediction.runs)
-                    .map_or(self.now, |(_, from, _)| Mono(self.begin.0 + from * 1_000));
+                    .map_or(self.now, |(_, from, _)| MonoTime(self.begin.0 + from * 1_000));
                 if let Some((_, _, until)) = prediction.and_then(|prediction| prediction.runs.as_mut()) {
                     *until = self.now.0.saturating_sub(self.begin.0) / 1_000;
                 }
@@ -267,7 +280,7 @@ impl Cluster {
                     self.release(index, arrivals);
                 }
                 let ended = ended(None, self.now.since(begin));
-                Input::Attempt { task, epoch, event: AttemptEvent::Ended(ended) }
+                SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(ended) }
             }
         };
         let now = self.at(self.now);
@@ -277,16 +290,16 @@ impl Cluster {
         self.drain(id, arrivals, run);
     }
 
-    fn drain(&mut self, id: DeviceId, arrivals: &[Arrival], run: Run<'_>) {
+    fn drain(&mut self, id: DeviceId, arrivals: &[TaskArrival], run: RunTimeEstimator<'_>) {
         loop {
             let Some(device) = self.devices.get_mut(&id) else { return };
             match device.core.poll() {
-                Output::Effect(effect) => self.apply(id, effect, arrivals, run),
-                Output::Idle { wake } => {
+                PollOutput::Effect(effect) => self.apply(id, effect, arrivals, run),
+                PollOutput::Idle { wake } => {
                     let wake = wake.map(|wake| wake.max(self.now));
                     if wake != device.wake {
                         device.wake = wake;
-                        wake.into_iter().for_each(|wake| self.push(wake, id, Event::Wake));
+                        wake.into_iter().for_each(|wake| self.push(wake, id, ForecastEvent::Wake));
                     }
                     return;
                 }
@@ -294,26 +307,26 @@ impl Cluster {
         }
     }
 
-    fn apply(&mut self, id: DeviceId, effect: Effect, arrivals: &[Arrival], run: Run<'_>) {
+    fn apply(&mut self, id: DeviceId, effect: Effect, arrivals: &[TaskArrival], run: RunTimeEstimator<'_>) {
         let soon = self.now + HOP;
         match effect {
             Effect::Persist { upto, entries } => {
                 let Some(device) = self.devices.get_mut(&id) else { return };
                 entries.into_iter().for_each(|entry| device.store(entry));
-                self.push(soon, id, Event::Input(Box::new(Input::Persisted { upto })));
+                self.push(soon, id, ForecastEvent::Input(Box::new(SchedulerInput::Persisted { upto })));
             }
             Effect::Load { task } => {
                 let facts = self.devices.get(&id).and_then(|device| device.disk.get(&task));
                 let facts = facts.map_or_else(Vec::new, |facts| facts.values().cloned().collect());
-                self.push(soon, id, Event::Input(Box::new(Input::Loaded { task, facts })));
+                self.push(soon, id, ForecastEvent::Input(Box::new(SchedulerInput::Loaded { task, facts })));
             }
             Effect::Send { to, message } if self.devices.contains_key(&to) => {
-                self.push(soon, to, Event::Input(Box::new(Input::Message { from: id, message })));
+                self.push(soon, to, ForecastEvent::Input(Box::new(SchedulerInput::Message { from: id, message })));
             }
             Effect::Gossip(record) => {
                 let others: Vec<_> = self.devices.keys().copied().filter(|other| *other != id).collect();
                 for other in others {
-                    self.push(soon, other, Event::Input(Box::new(Input::Device(record.clone()))));
+                    self.push(soon, other, ForecastEvent::Input(Box::new(SchedulerInput::Device(record.clone()))));
                 }
             }
             Effect::Start(start) => {
@@ -328,24 +341,24 @@ impl Cluster {
                 if let Some(device) = self.devices.get_mut(&id) {
                     device.running.insert((task, epoch));
                 }
-                let started = Input::Attempt { task, epoch, event: AttemptEvent::Started };
-                self.push(self.now, id, Event::Input(Box::new(started)));
-                self.push(self.now + Span(length.0.max(1)), id, Event::End(task, epoch));
+                let started = SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Started };
+                self.push(self.now, id, ForecastEvent::Input(Box::new(started)));
+                self.push(self.now + TimeSpan(length.0.max(1)), id, ForecastEvent::End(task, epoch));
             }
             Effect::Stop { task, epoch, .. } => {
                 let stopped = self.devices.get_mut(&id).is_some_and(|device| device.running.remove(&(task, epoch)));
                 if stopped {
-                    let ended = ended(Some(ErrorClass::Preempted), Span(0));
-                    let input = Input::Attempt { task, epoch, event: AttemptEvent::Ended(ended) };
-                    self.push(soon, id, Event::Input(Box::new(input)));
+                    let ended = ended(Some(ErrorClass::Preempted), TimeSpan(0));
+                    let input = SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(ended) };
+                    self.push(soon, id, ForecastEvent::Input(Box::new(input)));
                 }
             }
-            Effect::Reply { id: command, reply: Reply::Accepted { tasks, .. } } => {
+            Effect::Reply { id: command, reply: CommandReply::Accepted { tasks, .. } } => {
                 if let Some(task) = tasks.first() {
                     self.tasks.insert(*task, command as usize - 1);
                 }
             }
-            Effect::Reply { id: command, reply: Reply::Refused(refusal) } => {
+            Effect::Reply { id: command, reply: CommandReply::Refused(refusal) } => {
                 self.predictions[command as usize - 1].misfit = Some(refusal_text(&refusal));
                 self.open = self.open.saturating_sub(1);
             }
@@ -377,7 +390,7 @@ impl Cluster {
     }
 }
 
-impl Device {
+impl ForecastDevice {
     /// Why no device takes a task; `None` while it waits for other tasks.
     fn why_no_device(&self, task: TaskId) -> Option<CodedReason> {
         let view = self.core.view();
@@ -388,35 +401,38 @@ impl Device {
         Some(CodedReason::closest_device(&rows).unwrap_or_else(|| DeviceWait::of(fit().count(), free).into()))
     }
 
-    fn store(&mut self, entry: Entry) {
+    fn store(&mut self, entry: DiskEntry) {
         match entry {
-            Entry::Fact(task, fact) | Entry::Ended(task, fact, _) => {
+            DiskEntry::Fact(task, fact) | DiskEntry::Ended(task, fact, _) => {
                 self.disk.entry(task).or_default().insert(fact.key(), fact);
             }
-            Entry::Forget(task, key) => drop(self.disk.get_mut(&task).and_then(|facts| facts.remove(&key))),
-            Entry::Drop(task) | Entry::Purge(task, _) => drop(self.disk.remove(&task)),
-            Entry::PurgedNumbers(..) | Entry::Clock { .. } | Entry::Member(_) => {}
+            DiskEntry::Forget(task, key) => drop(self.disk.get_mut(&task).and_then(|facts| facts.remove(&key))),
+            DiskEntry::Drop(task) | DiskEntry::Purge(task, _) => drop(self.disk.remove(&task)),
+            DiskEntry::PurgedNumbers(..) | DiskEntry::Clock { .. } | DiskEntry::Member(_) => {}
         }
     }
 }
 
-fn refusal_text(refusal: &Refusal) -> String {
+fn refusal_text(refusal: &CommandRefusal) -> String {
     match refusal {
-        Refusal::Spec { error, .. } => error.to_string(),
-        Refusal::QueueFull { limit } => format!("the accepting device already has {limit} open tasks, its limit"),
-        Refusal::Storage | Refusal::MayNotSubmit | Refusal::NotFailed { .. } | Refusal::KeyConflict { .. } => {
-            "the accepting device refused it".to_owned()
+        CommandRefusal::Spec { error, .. } => error.to_string(),
+        CommandRefusal::QueueFull { limit } => {
+            format!("the accepting device already has {limit} open tasks, its limit")
         }
+        CommandRefusal::Storage
+        | CommandRefusal::MayNotSubmit
+        | CommandRefusal::NotFailed { .. }
+        | CommandRefusal::KeyConflict { .. } => "the accepting device refused it".to_owned(),
     }
 }
 
 /// Finds an arrival by its payload, because a task may start before its submission is answered.
-fn index_of(payload: &Bytes, arrivals: &[Arrival]) -> Option<usize> {
+fn index_of(payload: &Bytes, arrivals: &[TaskArrival]) -> Option<usize> {
     arrivals.iter().position(|arrival| arrival.task.payload == *payload)
 }
 
-fn ended(error: Option<ErrorClass>, run: Span) -> Outcome {
-    Outcome {
+fn ended(error: Option<ErrorClass>, run: TimeSpan) -> AttemptOutcome {
+    AttemptOutcome {
         error: error.map(|class| (class, String::new())),
         body: Bytes::default(),
         started_wall_ms: 0,

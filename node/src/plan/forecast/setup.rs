@@ -1,29 +1,29 @@
 //! Prepares a simulation: selects the devices and tasks of the real cluster that it starts with, and interprets its
 //! result.
 
-use super::cluster::{Arrival, Cluster, Machine};
-use super::times::{Times, name_of};
-use super::{Basis, DEVICES_MAX, Forecast, ForecastError, TASKS_MAX, TaskForecast};
+use super::cluster::{ForecastCluster, ForecastMachine, TaskArrival};
+use super::times::{RecordedRunTimes, name_of};
+use super::{ClusterForecast, DEVICES_MAX, EstimateBasis, ForecastError, TASKS_MAX, TaskForecast};
 use crate::model::task_metadata::TaskMetadata;
 use crate::observe::reports::{PeerReport, TaskReport};
 use crate::observe::states::DeviceState;
-use rc_scheduler::{Capacity, DeviceId, NewTask, Reason, Span, TaskId};
+use rc_scheduler::{Capacity, DeviceId, NewTask, Reason, TaskId, TimeSpan};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The changes to simulate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Asked {
+pub struct ForecastChanges {
     /// Devices to leave out.
     pub without: Vec<DeviceId>,
     /// Devices to add.
-    pub add: Vec<Extra>,
+    pub add: Vec<AddedDevice>,
     /// Replays finished tasks that were submitted within this time before now, instead of simulating the open ones.
-    pub replay: Option<Span>,
+    pub replay: Option<TimeSpan>,
 }
 
 /// An additional device.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Extra {
+pub struct AddedDevice {
     /// The capacity that it would report.
     pub capacity: Capacity,
     /// An existing device whose speed it has.
@@ -37,11 +37,11 @@ pub struct Extra {
 pub(crate) fn forecast(
     peers: &[PeerReport],
     reports: &[TaskReport],
-    asked: &Asked,
+    asked: &ForecastChanges,
     now_wall_ms: u64,
-) -> Result<Forecast, ForecastError> {
+) -> Result<ClusterForecast, ForecastError> {
     let machines = machines(peers, asked)?;
-    let times = Times::of(reports);
+    let times = RecordedRunTimes::of(reports);
     let ids: Vec<_> = machines.iter().map(|machine| machine.id).collect();
     let like = |device: DeviceId| {
         machines.iter().find(|machine| machine.id == device).and_then(|machine| machine.like).unwrap_or(device)
@@ -84,23 +84,23 @@ pub(crate) fn forecast(
         if let Some(name) = name_of(report) {
             spec.extra = TaskMetadata { name: Some(name).into(), ..TaskMetadata::default() }.encode();
         }
-        let mut ran = Span(0);
+        let mut ran = TimeSpan(0);
         let runs_at = report.attempts.last().filter(|_| asked.replay.is_none()).and_then(|attempt| {
             let device = Some(attempt.device).filter(|device| ids.contains(device))?;
             Some((device, attempt.started_wall_ms?)).filter(|_| attempt.finished_wall_ms.is_none())
         });
         if let Some((device, started)) = runs_at {
             spec.requirements.only_devices = [device].into();
-            ran = Span::from_ms(now_wall_ms.saturating_sub(started));
+            ran = TimeSpan::from_ms(now_wall_ms.saturating_sub(started));
         }
         let at = asked.replay.map_or(0, |_| report.submitted_wall_ms - begin);
         let acceptor = report.acceptor.filter(|by| ids.contains(by)).or_else(|| ids.first().copied());
         let Some(acceptor) = acceptor else { continue };
         let own = asked.replay.and(report.outcome.as_ref()).zip(report.device).map(|(outcome, at)| (at, outcome.run));
         let payload = format!("\"{}\"", report.id).into_bytes().into();
-        arrivals.push(Arrival {
+        arrivals.push(TaskArrival {
             task: NewTask { spec, payload, after_new: Vec::new() },
-            at: Span::from_ms(at),
+            at: TimeSpan::from_ms(at),
             acceptor,
             is_running: runs_at.is_some(),
             ran,
@@ -109,16 +109,16 @@ pub(crate) fn forecast(
             after: if unknown_dependencies.contains_key(&index) { vec![index] } else { after.into_iter().collect() },
         });
     }
-    let run = |arrival: &Arrival, device: DeviceId| -> (Span, Basis) {
+    let run = |arrival: &TaskArrival, device: DeviceId| -> (TimeSpan, EstimateBasis) {
         if let Some((_, run)) = arrival.own.filter(|(at, _)| *at == device) {
-            return (run, Basis::Own);
+            return (run, EstimateBasis::Own);
         }
         match (times.run(&arrival.task.spec, like(device)), arrival.own) {
-            ((_, Basis::Timeout), Some((_, run))) => (run, Basis::Elsewhere(1)),
-            ((run, basis), _) => (Span(run.0.saturating_sub(arrival.ran.0)), basis),
+            ((_, EstimateBasis::Timeout), Some((_, run))) => (run, EstimateBasis::Elsewhere(1)),
+            ((run, basis), _) => (TimeSpan(run.0.saturating_sub(arrival.ran.0)), basis),
         }
     };
-    let mut cluster = Cluster::start(&machines, if asked.replay.is_some() { begin } else { now_wall_ms })?;
+    let mut cluster = ForecastCluster::start(&machines, if asked.replay.is_some() { begin } else { now_wall_ms })?;
     let mut predictions = cluster.play(&arrivals, &run)?;
     for (index, arrival) in arrivals.iter().enumerate() {
         let open = arrival.after.iter().find(|dep| predictions[**dep].runs.is_none());
@@ -144,7 +144,7 @@ pub(crate) fn forecast(
         }
     });
     let tasks: Vec<TaskForecast> = tasks.collect();
-    Ok(Forecast { makespan_ms: tasks.iter().filter_map(|task| Some(task.runs?.2)).max().unwrap_or(0), tasks })
+    Ok(ClusterForecast { makespan_ms: tasks.iter().filter_map(|task| Some(task.runs?.2)).max().unwrap_or(0), tasks })
 }
 
 /// The id of an additional device. Real ids are hashes of keys and never look like this.
@@ -161,15 +161,15 @@ pub(crate) fn extra_of(device: DeviceId) -> Option<usize> {
 }
 
 /// The devices that are online, without those left out and with those added.
-fn machines(peers: &[PeerReport], asked: &Asked) -> Result<Vec<Machine>, ForecastError> {
+fn machines(peers: &[PeerReport], asked: &ForecastChanges) -> Result<Vec<ForecastMachine>, ForecastError> {
     let here = |peer: &&PeerReport| DeviceState::answers(peer.state) && !asked.without.contains(&peer.id);
     let mut machines: Vec<_> = peers
         .iter()
         .filter(here)
-        .filter_map(|peer| Some(Machine { id: peer.id, capacity: peer.record.clone()?.capacity, like: None }))
+        .filter_map(|peer| Some(ForecastMachine { id: peer.id, capacity: peer.record.clone()?.capacity, like: None }))
         .collect();
     for (number, extra) in asked.add.iter().enumerate() {
-        machines.push(Machine { id: extra_id(number), capacity: extra.capacity.clone(), like: extra.like });
+        machines.push(ForecastMachine { id: extra_id(number), capacity: extra.capacity.clone(), like: extra.like });
     }
     if machines.is_empty() {
         return Err(ForecastError::Asked("no device is left to simulate".to_owned()));

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::observe::reports::{PeerReport, TaskReport};
-use rc_scheduler::{Capacity, DeviceRecord, Outcome, Span, Status, TaskSpec};
+use rc_scheduler::{AttemptOutcome, Capacity, DeviceRecord, Status, TaskSpec, TimeSpan};
 
 const NOW: u64 = 1_750_000_000_000;
 
@@ -32,7 +32,11 @@ fn device(number: u8, slots: u32) -> PeerReport {
 fn task(number: u8, task_type: &str) -> TaskReport {
     TaskReport {
         id: TaskId([number; 16]),
-        spec: Some(TaskSpec { task_type: task_type.to_owned(), timeout: Span::from_secs(50), ..TaskSpec::default() }),
+        spec: Some(TaskSpec {
+            task_type: task_type.to_owned(),
+            timeout: TimeSpan::from_secs(50),
+            ..TaskSpec::default()
+        }),
         payload: rc_scheduler::Bytes::default(),
         status: Status::Pending,
         reason: None,
@@ -52,12 +56,12 @@ fn task(number: u8, task_type: &str) -> TaskReport {
 }
 
 fn done(number: u8, seconds: u64, on: u8) -> TaskReport {
-    let outcome = Outcome {
+    let outcome = AttemptOutcome {
         error: None,
         body: rc_scheduler::Bytes::default(),
         started_wall_ms: NOW - 500_000,
         finished_wall_ms: NOW - 500_000 + seconds * 1_000,
-        run: Span::from_secs(seconds),
+        run: TimeSpan::from_secs(seconds),
     };
     let status = Status::Completed;
     let submitted_wall_ms = NOW - 600_000 + u64::from(number);
@@ -80,18 +84,21 @@ fn six_tasks_of_ten_seconds_take_twenty_on_three_devices_and_thirty_on_two() {
     let peers = [device(1, 1), device(2, 1), device(3, 1)];
     let mut reports: Vec<_> = (1..=6).map(|number| task(number, "sleep")).collect();
     reports.extend((100..105).map(|number| done(number, 10, 2)));
-    let all = forecast(&peers, &reports, &Asked::default(), NOW).unwrap();
+    let all = forecast(&peers, &reports, &ForecastChanges::default(), NOW).unwrap();
     assert!(about(all.makespan_ms, 20), "{all:#?}");
     assert_eq!(all.tasks.len(), 6);
-    assert!(all.tasks.iter().all(|task| matches!(task.basis, Basis::There(5) | Basis::Elsewhere(5))), "{all:#?}");
-    let asked = Asked { without: vec![DeviceId([3; 16])], ..Asked::default() };
+    assert!(
+        all.tasks.iter().all(|task| matches!(task.basis, EstimateBasis::There(5) | EstimateBasis::Elsewhere(5))),
+        "{all:#?}"
+    );
+    let asked = ForecastChanges { without: vec![DeviceId([3; 16])], ..ForecastChanges::default() };
     let fewer = forecast(&peers, &reports, &asked, NOW).unwrap();
     assert!(about(fewer.makespan_ms, 30), "{fewer:#?}");
-    let extra = Extra { capacity: device(9, 3).record.unwrap().capacity, like: Some(DeviceId([2; 16])) };
-    let asked = Asked { add: vec![extra], ..Asked::default() };
+    let extra = AddedDevice { capacity: device(9, 3).record.unwrap().capacity, like: Some(DeviceId([2; 16])) };
+    let asked = ForecastChanges { add: vec![extra], ..ForecastChanges::default() };
     let more = forecast(&peers, &reports, &asked, NOW).unwrap();
     assert!(about(more.makespan_ms, 10), "{more:#?}");
-    assert_eq!(forecast(&peers, &reports, &Asked::default(), NOW), Ok(all), "the same every time");
+    assert_eq!(forecast(&peers, &reports, &ForecastChanges::default(), NOW), Ok(all), "the same every time");
 }
 
 #[test]
@@ -100,8 +107,8 @@ fn timeouts_bound_unknown_tasks_and_misfits_are_explained() {
     let mut choosy = task(2, "sleep");
     choosy.spec.as_mut().unwrap().requirements.required_tags = ["moon".to_owned()].into();
     let reports = [task(1, "rare"), choosy, done(100, 10, 1)];
-    let told = forecast(&peers, &reports, &Asked::default(), NOW).unwrap();
-    assert_eq!(told.tasks[0].basis, Basis::Timeout);
+    let told = forecast(&peers, &reports, &ForecastChanges::default(), NOW).unwrap();
+    assert_eq!(told.tasks[0].basis, EstimateBasis::Timeout);
     assert!(about(told.makespan_ms, 50), "{told:#?}");
     assert!(told.tasks[1].misfit.as_ref().is_some_and(|why| why.contains("moon")), "{told:#?}");
 }
@@ -113,7 +120,7 @@ fn a_paused_device_works_after_its_pause() {
     capacity.blocked = [rc_scheduler::Blocked::Paused].into();
     capacity.blocked_until_wall_ms = [(rc_scheduler::Blocked::Paused, NOW + 3_600_000)].into();
     let reports = [task(1, "sleep"), done(100, 10, 1)];
-    let told = forecast(&[pausing], &reports, &Asked::default(), NOW).unwrap();
+    let told = forecast(&[pausing], &reports, &ForecastChanges::default(), NOW).unwrap();
     assert!(about(told.makespan_ms, 3_610), "{told:#?}");
 }
 
@@ -121,12 +128,14 @@ fn a_paused_device_works_after_its_pause() {
 fn a_replay_takes_as_long_as_it_took_and_half_of_it_with_twice_the_devices() {
     let peers = [device(1, 1)];
     let reports: Vec<_> = (100..104).map(|number| done(number, 30, 1)).collect();
-    let replay = Some(Span::from_secs(3_600));
-    let again = forecast(&peers, &reports, &Asked { replay, ..Asked::default() }, NOW).unwrap();
+    let replay = Some(TimeSpan::from_secs(3_600));
+    let again = forecast(&peers, &reports, &ForecastChanges { replay, ..ForecastChanges::default() }, NOW).unwrap();
     assert!(about(again.makespan_ms, 120), "{again:#?}");
-    assert!(again.tasks.iter().all(|task| task.basis == Basis::Own));
-    let extra = Extra { capacity: device(9, 1).record.unwrap().capacity, like: Some(DeviceId([1; 16])) };
-    let twice = forecast(&peers, &reports, &Asked { replay, add: vec![extra], ..Asked::default() }, NOW).unwrap();
+    assert!(again.tasks.iter().all(|task| task.basis == EstimateBasis::Own));
+    let extra = AddedDevice { capacity: device(9, 1).record.unwrap().capacity, like: Some(DeviceId([1; 16])) };
+    let twice =
+        forecast(&peers, &reports, &ForecastChanges { replay, add: vec![extra], ..ForecastChanges::default() }, NOW)
+            .unwrap();
     assert!(about(twice.makespan_ms, 60), "{twice:#?}");
 }
 
@@ -153,7 +162,7 @@ fn tasks_start_after_their_dependencies() {
         after(8, &[7]),
         done(100, 10, 1),
     ];
-    let told = forecast(&peers, &reports, &Asked::default(), NOW).unwrap();
+    let told = forecast(&peers, &reports, &ForecastChanges::default(), NOW).unwrap();
     assert!(about(told.makespan_ms, 30), "{told:#?}");
     let of = |number: u8| told.tasks.iter().find(|task| task.task == TaskId([number; 16])).unwrap();
     for (number, seconds) in [(1, 0), (2, 10), (3, 10), (4, 20)] {

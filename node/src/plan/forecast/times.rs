@@ -1,26 +1,26 @@
 //! Estimates how long tasks run, from the records of successful ones.
 
-use super::Basis;
+use super::EstimateBasis;
 use crate::model::command_payload::CommandPayload;
 use crate::model::task_metadata::TaskMetadata;
 use crate::observe::reports::TaskReport;
-use rc_scheduler::{DeviceId, Span, Status, TaskSpec};
+use rc_scheduler::{DeviceId, Status, TaskSpec, TimeSpan};
 use std::collections::BTreeMap;
 
 /// Assumed for a task of an unknown kind that has a longer timeout or none.
-const UNKNOWN_RUN: Span = Span::from_secs(300);
+const UNKNOWN_RUN: TimeSpan = TimeSpan::from_secs(300);
 
 /// Tasks with the same type and name count as similar.
-type Kind = (String, Option<String>);
+type SimilarityKey = (String, Option<String>);
 
 /// Recorded running times, microseconds, sorted.
 #[derive(Debug, Default)]
-pub(super) struct Times {
-    by_device: BTreeMap<(Kind, DeviceId), Vec<u64>>,
-    all_devices: BTreeMap<Kind, Vec<u64>>,
+pub(super) struct RecordedRunTimes {
+    by_device: BTreeMap<(SimilarityKey, DeviceId), Vec<u64>>,
+    all_devices: BTreeMap<SimilarityKey, Vec<u64>>,
 }
 
-impl Times {
+impl RecordedRunTimes {
     /// Collects running times from task records.
     pub(super) fn of<'a>(reports: impl IntoIterator<Item = &'a TaskReport>) -> Self {
         let mut times = Self::default();
@@ -40,25 +40,25 @@ impl Times {
     }
 
     /// The estimated running time of a task on a device, and its source.
-    pub(super) fn run(&self, spec: &TaskSpec, device: DeviceId) -> (Span, Basis) {
-        let median = |runs: &Vec<u64>| Span(runs[runs.len() / 2]);
+    pub(super) fn run(&self, spec: &TaskSpec, device: DeviceId) -> (TimeSpan, EstimateBasis) {
+        let median = |runs: &Vec<u64>| TimeSpan(runs[runs.len() / 2]);
         let kinds = kinds(&spec.task_type, TaskMetadata::of(spec).name.read());
         for kind in &kinds {
             if let Some(runs) = self.by_device.get(&(kind.clone(), device)) {
-                return (median(runs), Basis::There(runs.len()));
+                return (median(runs), EstimateBasis::There(runs.len()));
             }
         }
         for kind in &kinds {
             if let Some(runs) = self.all_devices.get(kind) {
-                return (median(runs), Basis::Elsewhere(runs.len()));
+                return (median(runs), EstimateBasis::Elsewhere(runs.len()));
             }
         }
-        (spec.timeout.min(UNKNOWN_RUN), Basis::Timeout)
+        (spec.timeout.min(UNKNOWN_RUN), EstimateBasis::Timeout)
     }
 }
 
 /// The kinds that a task belongs to, the most specific one first.
-fn kinds(task_type: &str, name: Option<String>) -> Vec<Kind> {
+fn kinds(task_type: &str, name: Option<String>) -> Vec<SimilarityKey> {
     let named = name.map(|name| (task_type.to_owned(), Some(name)));
     named.into_iter().chain([(task_type.to_owned(), None)]).collect()
 }

@@ -1,6 +1,6 @@
 //! `each_device` in a request: a task that runs once on each device. Does not know the devices.
 
-use super::number::{Invalid, scaled};
+use super::number::{InvalidRequest, scaled};
 use crate::running::conventions::SECONDS_MAX;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +30,7 @@ pub(crate) struct EachDevice {
 
 impl EachDeviceRequest {
     /// Checks the request; `None` for a task that runs on one device.
-    pub(crate) fn read(self) -> Result<Option<EachDevice>, Invalid> {
+    pub(crate) fn read(self) -> Result<Option<EachDevice>, InvalidRequest> {
         let how = match self {
             Self::Plain(false) => return Ok(None),
             Self::Plain(true) => EachDevice::default(),
@@ -38,11 +38,11 @@ impl EachDeviceRequest {
         };
         scaled("each_device.later_seconds", how.later_seconds, SECONDS_MAX, 1.0)?;
         if how.rolling == Some(0) {
-            return Err(Invalid::new("each_device.rolling", "0 is out of range; write at least 1"));
+            return Err(InvalidRequest::new("each_device.rolling", "0 is out of range; write at least 1"));
         }
         if how.rolling.is_some() && how.later_seconds.is_some() {
             let why = "cannot be combined with `later_seconds`: the others would wait for a device that is away";
-            return Err(Invalid::new("each_device.rolling", why));
+            return Err(InvalidRequest::new("each_device.rolling", why));
         }
         Ok(Some(how))
     }

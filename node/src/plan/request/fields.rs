@@ -6,13 +6,13 @@ use serde::de::{Deserialize, Deserializer, Error as _, IgnoredAny, MapAccess, Se
 use std::marker::PhantomData;
 
 /// A deserializer without data that records the requested fields.
-struct Asked<'a>(&'a mut &'static [&'static str]);
+struct FieldNameRecorder<'a>(&'a mut &'static [&'static str]);
 
 fn nothing<T>() -> Result<T, Error> {
     Err(Error::custom("there is nothing to read"))
 }
 
-impl<'de> Deserializer<'de> for Asked<'_> {
+impl<'de> Deserializer<'de> for FieldNameRecorder<'_> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
@@ -39,14 +39,14 @@ impl<'de> Deserializer<'de> for Asked<'_> {
 pub(crate) fn fields_of<'de, T: Deserialize<'de>>() -> &'static [&'static str] {
     let mut fields: &[&str] = &[];
     // This always fails, because there is no data.
-    drop(T::deserialize(Asked(&mut fields)));
+    drop(T::deserialize(FieldNameRecorder(&mut fields)));
     fields
 }
 
 /// Reads a struct from an object, or `None` from `null`. `serde` would also fill the fields from a list, by position.
 pub(super) fn some_object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
-    struct Object<T>(PhantomData<T>);
-    impl<'de, T: Deserialize<'de>> Visitor<'de> for Object<T> {
+    struct ObjectVisitor<T>(PhantomData<T>);
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for ObjectVisitor<T> {
         type Value = Option<T>;
         fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
             f.write_str("an object")
@@ -65,7 +65,7 @@ pub(super) fn some_object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: 
             }
         }
     }
-    from.deserialize_any(Object(PhantomData))
+    from.deserialize_any(ObjectVisitor(PhantomData))
 }
 
 /// Like [`some_object`], with the default for `null`.

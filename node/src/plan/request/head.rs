@@ -1,7 +1,7 @@
 //! The fields of a batch that travel with its tasks.
 
 use super::WORD_BYTES_MAX;
-use super::number::{Invalid, text};
+use super::number::{InvalidRequest, text};
 pub use crate::model::task_metadata::BatchHead;
 use crate::model::task_metadata::TaskMetadata;
 use rc_scheduler::TaskSpec;
@@ -14,19 +14,19 @@ impl BatchHead {
     ///
     /// # Errors
     /// The name or the description is too long or empty.
-    pub fn new(name: Option<String>, description: Option<String>, flow: bool) -> Result<Self, Invalid> {
+    pub fn new(name: Option<String>, description: Option<String>, flow: bool) -> Result<Self, InvalidRequest> {
         if let Some(text) = &description
             && text.len() > DESCRIPTION_BYTES_MAX
         {
             let message = format!("has {} bytes; the limit is {DESCRIPTION_BYTES_MAX}", text.len());
-            return Err(Invalid::new("description", message));
+            return Err(InvalidRequest::new("description", message));
         }
         let name = name.map(|name| text("name", name, WORD_BYTES_MAX)).transpose()?;
         Ok(Self { name, description, flow })
     }
 }
 
-/// Tells the [barriers](crate::plan::flow::Planned::is_barrier) of a flow from the user's tasks. They have the last
+/// Tells the [barriers](crate::plan::flow::PlannedTask::is_barrier) of a flow from the user's tasks. They have the last
 /// places of their batch, and are left out of its counts and lists.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct BarrierMarks {

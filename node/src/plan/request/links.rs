@@ -2,9 +2,9 @@
 //! tasks whose results the payload uses.
 
 use super::TaskRequest;
-use super::number::Invalid;
+use super::number::InvalidRequest;
 use crate::base::names::composed;
-use crate::running::fill;
+use crate::running::interpolate;
 use crate::running::placeholder::portable;
 use rc_scheduler::TaskId;
 use serde_json::value::RawValue;
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 /// The dependencies of a task, and the results that its payload uses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Links {
+pub struct TaskLinks {
     /// Existing tasks.
     pub ids: Vec<TaskId>,
     /// Indexes of earlier tasks in the same request; they are numbered after `ids`.
@@ -23,11 +23,11 @@ pub struct Links {
     pub names: Vec<String>,
 }
 
-impl Links {
+impl TaskLinks {
     /// Replaces names that older devices cannot read in a placeholder, here and in the payload.
     pub(super) fn make_portable(&mut self, payload: &mut Box<RawValue>) {
         if self.names.iter().any(|name| portable(name) != *name)
-            && let Some(Ok(renamed)) = fill::with_portable_names(payload.get()).map(RawValue::from_string)
+            && let Some(Ok(renamed)) = interpolate::with_portable_names(payload.get()).map(RawValue::from_string)
         {
             *payload = renamed;
             self.names.iter_mut().for_each(|name| *name = portable(name));
@@ -56,8 +56,8 @@ impl TaskLinker {
     pub(crate) fn link(
         &mut self,
         tasks: &mut [TaskRequest],
-        at: &dyn Fn(Invalid, usize) -> Invalid,
-    ) -> Result<(), Invalid> {
+        at: &dyn Fn(InvalidRequest, usize) -> InvalidRequest,
+    ) -> Result<(), InvalidRequest> {
         for task in tasks {
             if !task.after.is_empty() || !self.earlier.is_empty() {
                 task.links = of(task, &self.earlier).map_err(|error| at(error, self.tasks as usize))?;
@@ -72,8 +72,8 @@ impl TaskLinker {
     }
 }
 
-fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<Links, Invalid> {
-    let (mut links, mut ids, mut new) = (Links::default(), Vec::new(), Vec::new());
+fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<TaskLinks, InvalidRequest> {
+    let (mut links, mut ids, mut new) = (TaskLinks::default(), Vec::new(), Vec::new());
     for (n, text) in task.after.iter().map(|text| composed(text)).enumerate() {
         match (earlier.get(&text), text.parse()) {
             (Some(Some(place)), _) => {
@@ -81,7 +81,10 @@ fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<Lin
                 new.push(text);
             }
             (Some(None), _) => {
-                return Err(Invalid::new(format!("after[{n}]"), format!("several earlier tasks are named {text:?}")));
+                return Err(InvalidRequest::new(
+                    format!("after[{n}]"),
+                    format!("several earlier tasks are named {text:?}"),
+                ));
             }
             (None, Ok(id)) => {
                 links.ids.push(id);
@@ -89,13 +92,13 @@ fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<Lin
             }
             (None, Err(_)) => {
                 let message = format!("{text:?} is neither a task id nor the name of an earlier task in this request");
-                return Err(Invalid::new(format!("after[{n}]"), message));
+                return Err(InvalidRequest::new(format!("after[{n}]"), message));
             }
         }
     }
     let mut names: Vec<String> = ids.into_iter().chain(new).collect();
-    let wrong = |message: String| Invalid::new("payload", message);
-    let references = match fill::references(task.payload.get()) {
+    let wrong = |message: String| InvalidRequest::new("payload", message);
+    let references = match interpolate::references(task.payload.get()) {
         // Without `after`, the braces may have another meaning.
         Err(_) if names.is_empty() => return Ok(links),
         references => references.map_err(|error| wrong(error.to_string()))?,
@@ -131,7 +134,7 @@ mod tests {
 
     const ID: &str = "01arz3ndektsv4rrffq69g5fav";
 
-    fn linked(json: &str) -> Result<Vec<Links>, String> {
+    fn linked(json: &str) -> Result<Vec<TaskLinks>, String> {
         match parse_tasks(json.as_bytes()).map_err(|error| error.to_string())? {
             TaskRequests::One(task) => Ok(vec![task.links]),
             TaskRequests::Many(tasks) => Ok(tasks.into_iter().map(|task| task.links).collect()),
@@ -146,15 +149,15 @@ mod tests {
             {{"task_type":"a","after":["y"],"payload":"{{{{x}}}} {{{{"}}]"#
         );
         let links = linked(&json).unwrap();
-        assert_eq!(links[0], Links::default());
-        let expected = Links {
+        assert_eq!(links[0], TaskLinks::default());
+        let expected = TaskLinks {
             ids: vec![ID.parse().unwrap()],
             new: vec![1, 0],
             uses: vec![2, 0],
             names: vec!["x".to_owned(), ID.to_owned()],
         };
         assert_eq!(links[2], expected);
-        assert_eq!(links[3], Links { new: vec![1], ..Links::default() }, "braces of its own are left alone");
+        assert_eq!(links[3], TaskLinks { new: vec![1], ..TaskLinks::default() }, "braces of its own are left alone");
         assert_eq!(linked(&format!(r#"{{"task_type":"a","after":["{ID}"]}}"#)).unwrap()[0].ids.len(), 1);
     }
 
@@ -164,10 +167,10 @@ mod tests {
             {"task_type":"a","payload":"{{tasks.y.result}}"},{"task_type":"a","after":["x"],"payload":"{{tasks.y.result}}"},
             {"task_type":"a","payload":"{{tasks.z.result}}"}]"#;
         let links = linked(json).unwrap();
-        let one = Links { new: vec![1], uses: vec![0], names: vec!["y".to_owned()], ..Links::default() };
+        let one = TaskLinks { new: vec![1], uses: vec![0], names: vec!["y".to_owned()], ..TaskLinks::default() };
         assert_eq!(links[2], one);
-        assert_eq!(links[3], Links { new: vec![0, 1], uses: vec![1], ..one });
-        assert_eq!(links[4], Links::default(), "braces of its own");
+        assert_eq!(links[3], TaskLinks { new: vec![0, 1], uses: vec![1], ..one });
+        assert_eq!(links[4], TaskLinks::default(), "braces of its own");
     }
 
     #[test]

@@ -1,10 +1,10 @@
-//! Validates numbers and texts of a request, and converts fractions once into thousandths, parts per million or bytes.
-//! Every error names the field and what is accepted.
+//! Validates numbers and strings of a request, and converts fractions once into thousandths, parts per million or
+//! bytes. Every error names the field and what is accepted.
 
 use crate::base::names::composed;
-use crate::base::near::instead;
+use crate::base::suggest::did_you_mean;
 use crate::running::conventions::SECONDS_MAX;
-use rc_scheduler::Span;
+use rc_scheduler::TimeSpan;
 
 /// Integers with fewer digits fit into 64 bits.
 const DIGITS_SAFE: usize = 19;
@@ -12,7 +12,7 @@ const DIGITS_SAFE: usize = 19;
 /// An invalid request. Nothing was done.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{field}`{}{message}", between(.message))]
-pub struct Invalid {
+pub struct InvalidRequest {
     /// The field, e.g. `requirements.min_memory_gb`.
     pub field: String,
     /// The mistake, and what is accepted.
@@ -27,7 +27,7 @@ fn between(message: &str) -> &'static str {
     if message.split(' ').next().is_some_and(|word| VERBS.contains(&word)) { " " } else { ": " }
 }
 
-impl Invalid {
+impl InvalidRequest {
     /// Reports that something is wrong with `field`.
     pub fn new(field: impl Into<String>, message: impl Into<String>) -> Self {
         Self { field: field.into(), message: message.into(), too_large: false }
@@ -46,7 +46,7 @@ impl Invalid {
     }
 }
 
-impl Invalid {
+impl InvalidRequest {
     /// Adds the index of an element of `tasks` to the field.
     #[must_use]
     pub fn of_tasks(mut self, index: usize) -> Self {
@@ -56,38 +56,38 @@ impl Invalid {
 }
 
 /// `value × scale`, rounded to an integer; `value` must be within `0..=max`.
-pub(crate) fn scaled(field: &str, value: Option<f64>, max: f64, scale: f64) -> Result<Option<u64>, Invalid> {
+pub(crate) fn scaled(field: &str, value: Option<f64>, max: f64, scale: f64) -> Result<Option<u64>, InvalidRequest> {
     let Some(value) = value else { return Ok(None) };
     if !(0.0..=max).contains(&value) {
-        return Err(Invalid::new(field, format!("{value} is out of range; it must be 0 to {max}")));
+        return Err(InvalidRequest::new(field, format!("{value} is out of range; it must be 0 to {max}")));
     }
     // The value is in range, so the conversion cannot saturate: every `max × scale` here is below 2^63.
     Ok(Some((value * scale).round() as u64))
 }
 
 /// Like [`scaled`], for 32 bits.
-pub(crate) fn scaled_u32(field: &str, value: Option<f64>, max: f64, scale: f64) -> Result<Option<u32>, Invalid> {
+pub(crate) fn scaled_u32(field: &str, value: Option<f64>, max: f64, scale: f64) -> Result<Option<u32>, InvalidRequest> {
     let wide = scaled(field, value, max, scale)?;
     wide.map(|value| {
-        u32::try_from(value).map_err(|_| Invalid::new(field, format!("{value} is out of range; at most {max}")))
+        u32::try_from(value).map_err(|_| InvalidRequest::new(field, format!("{value} is out of range; at most {max}")))
     })
     .transpose()
 }
 
 /// A time in seconds; at least a millisecond if `positive`.
-pub(crate) fn seconds(field: &str, value: Option<f64>, positive: bool) -> Result<Option<Span>, Invalid> {
+pub(crate) fn seconds(field: &str, value: Option<f64>, positive: bool) -> Result<Option<TimeSpan>, InvalidRequest> {
     let micros = scaled(field, value, SECONDS_MAX, 1_000_000.0)?;
     match micros {
         Some(micros) if positive && micros < 1_000 => {
-            Err(Invalid::new(field, format!("must be more than zero seconds, and at most {SECONDS_MAX}")))
+            Err(InvalidRequest::new(field, format!("must be more than zero seconds, and at most {SECONDS_MAX}")))
         }
-        micros => Ok(micros.map(Span)),
+        micros => Ok(micros.map(TimeSpan)),
     }
 }
 
 /// Refuses JSON with numbers that would change on the way: integers of more than 64 bits, and numbers beyond the range
 /// of a double.
-pub(crate) fn exact(field: &str, json: &str) -> Result<(), Invalid> {
+pub(crate) fn exact(field: &str, json: &str) -> Result<(), InvalidRequest> {
     let mut rest = json;
     while let Some(at) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
         rest = &rest[at..];
@@ -110,7 +110,7 @@ pub(crate) fn exact(field: &str, json: &str) -> Result<(), Invalid> {
         }
         let read = serde_json::from_str::<serde_json::Number>(number);
         if !read.is_ok_and(|read| !is_whole || read.is_i64() || read.is_u64()) {
-            return Err(Invalid::new(
+            return Err(InvalidRequest::new(
                 field,
                 format!("{number} is too large for a number; write it as text: {number:?}"),
             ));
@@ -120,29 +120,33 @@ pub(crate) fn exact(field: &str, json: &str) -> Result<(), Invalid> {
 }
 
 /// A text of 1 to `max` bytes without control characters.
-pub(crate) fn text(field: &str, value: String, max: usize) -> Result<String, Invalid> {
+pub(crate) fn text(field: &str, value: String, max: usize) -> Result<String, InvalidRequest> {
     if value.is_empty() {
-        return Err(Invalid::new(field, "must not be empty"));
+        return Err(InvalidRequest::new(field, "must not be empty"));
     }
     if value.len() > max {
-        return Err(Invalid::new(field, format!("has {} bytes; the limit is {max}", value.len())));
+        return Err(InvalidRequest::new(field, format!("has {} bytes; the limit is {max}", value.len())));
     }
     if value.chars().any(char::is_control) {
-        return Err(Invalid::new(field, "must not contain control characters"));
+        return Err(InvalidRequest::new(field, "must not contain control characters"));
     }
     Ok(value)
 }
 
-/// A list of at most `max` such texts, composed and with spaces around them removed.
-pub(crate) fn texts<C: FromIterator<String>>(field: &str, values: Vec<String>, max: usize) -> Result<C, Invalid> {
+/// A list of at most `max` such strings, composed and with spaces around them removed.
+pub(crate) fn texts<C: FromIterator<String>>(
+    field: &str,
+    values: Vec<String>,
+    max: usize,
+) -> Result<C, InvalidRequest> {
     count(field, values.len(), max)?;
     values.iter().map(|value| text(field, composed(value.trim()), super::WORD_BYTES_MAX)).collect()
 }
 
 /// Checks that a list has at most `max` entries.
-pub(crate) fn count(field: &str, len: usize, max: usize) -> Result<(), Invalid> {
+pub(crate) fn count(field: &str, len: usize, max: usize) -> Result<(), InvalidRequest> {
     if len > max {
-        return Err(Invalid::new(field, format!("has {len} entries; the limit is {max}")));
+        return Err(InvalidRequest::new(field, format!("has {len} entries; the limit is {max}")));
     }
     Ok(())
 }
@@ -154,10 +158,10 @@ pub(crate) fn word<T: Copy>(
     all: &[T],
     from_word: impl Fn(&str) -> Option<T>,
     name: impl Fn(T) -> &'static str,
-) -> Result<T, Invalid> {
+) -> Result<T, InvalidRequest> {
     from_word(&value.trim().to_ascii_lowercase()).ok_or_else(|| {
         let names: Vec<_> = all.iter().map(|value| name(*value)).collect();
-        Invalid::new(field, format!("{value:?} is unknown; {}", instead(value, &names)))
+        InvalidRequest::new(field, format!("{value:?} is unknown; {}", did_you_mean(value, &names)))
     })
 }
 

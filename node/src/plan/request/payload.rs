@@ -1,6 +1,6 @@
 //! Refuses payloads that every device would refuse, before a task is accepted that can only fail.
 
-use super::number::Invalid;
+use super::number::InvalidRequest;
 use crate::model::payload_fields::is_unknown_field;
 use crate::model::task_types::built_in;
 use serde::Deserialize;
@@ -38,16 +38,16 @@ pub(crate) fn completed(task_type: &str, payload: &RawValue) -> Option<Box<RawVa
 }
 
 /// Checks the payload of a built-in task type; other types accept any.
-pub(crate) fn check(task_type: &str, payload: &RawValue) -> Result<(), Invalid> {
+pub(crate) fn check(task_type: &str, payload: &RawValue) -> Result<(), InvalidRequest> {
     let text = payload.get();
     let Some(check) = built_in(task_type).and_then(|known| known.check) else { return Ok(()) };
     if text.len() > CHECKED_BYTES_MAX {
         return Ok(());
     }
-    let value = serde_json::from_str(text).map_err(|error| Invalid::new("payload", error.to_string()))?;
+    let value = serde_json::from_str(text).map_err(|error| InvalidRequest::new("payload", error.to_string()))?;
     match check(&value) {
         Err(error) if !text.contains(PLACEHOLDER) || is_unknown_field(&error) => {
-            Err(Invalid::new("payload", error.message.strip_prefix("payload ").unwrap_or(&error.message)))
+            Err(InvalidRequest::new("payload", error.message.strip_prefix("payload ").unwrap_or(&error.message)))
         }
         _ => Ok(()),
     }

@@ -1,7 +1,7 @@
 //! Reads a priority: its name in any case, or the number that Retire-Cluster gave it, from 1 for `urgent` to 5 for
 //! `background`.
 
-use super::number::{Invalid, word};
+use super::number::{InvalidRequest, word};
 use rc_scheduler::Priority;
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ pub(crate) enum PriorityRequest {
 }
 
 impl PriorityRequest {
-    pub(crate) fn read(&self) -> Result<Priority, Invalid> {
+    pub(crate) fn read(&self) -> Result<Priority, InvalidRequest> {
         match self {
             Self::Number(number) => parse_priority("priority", &number.to_string()),
             Self::Word(word) => parse_priority("priority", word),
@@ -29,7 +29,7 @@ impl PriorityRequest {
 ///
 /// # Errors
 /// Says what is accepted.
-pub fn parse_priority(field: &str, text: &str) -> Result<Priority, Invalid> {
+pub fn parse_priority(field: &str, text: &str) -> Result<Priority, InvalidRequest> {
     let by_number = |text: &str| {
         let place = text.parse::<usize>().ok().filter(|number| *number > 0)?;
         Priority::ALL.iter().rev().nth(place - 1).copied()

@@ -1,9 +1,9 @@
 //! Rewrites quantities that a request has as text, such as `"1h30m"`, `"512MiB"`, `"50%"` or `"yes"`, into the numbers
 //! and booleans that every version reads. Works on the JSON text, so that stored requests can be rewritten, too.
 
-use super::number::Invalid;
+use super::number::InvalidRequest;
 use super::requirements::{GB_BYTES, REQUIREMENT_FIELDS, RequirementValue};
-use crate::base::pairs::{Pairs, spliced};
+use crate::base::pairs::{OrderedFields, spliced};
 use crate::base::switch::parse_switch;
 use crate::base::units::{parse_duration, parse_number, parse_percent, parse_size_in};
 use crate::model::quantity::QuantityKind;
@@ -51,26 +51,26 @@ impl QuantityKind {
 ///
 /// # Errors
 /// Names the field whose text is not such a quantity.
-pub(crate) fn with_numbers(json: &str) -> Result<Option<String>, Invalid> {
-    let mut edits = Edits::default();
+pub(crate) fn with_numbers(json: &str) -> Result<Option<String>, InvalidRequest> {
+    let mut edits = JsonEdits::default();
     edits.request(json.trim(), "", "", 0)?;
     Ok(spliced(json, edits.0))
 }
 
 /// Like [`with_numbers`], for the payload of a task of this type.
-pub(crate) fn payload_with_numbers(task_type: &str, payload: &str) -> Result<Option<String>, Invalid> {
-    let mut edits = Edits::default();
+pub(crate) fn payload_with_numbers(task_type: &str, payload: &str) -> Result<Option<String>, InvalidRequest> {
+    let mut edits = JsonEdits::default();
     edits.payload(task_type, payload, "payload")?;
     Ok(spliced(payload, edits.0))
 }
 
 /// Slices of a JSON text, in its order, with their replacements.
 #[derive(Default)]
-struct Edits<'a>(Vec<(&'a str, String)>);
+struct JsonEdits<'a>(Vec<(&'a str, String)>);
 
-impl<'a> Edits<'a> {
+impl<'a> JsonEdits<'a> {
     /// Searches a part of a request. `task_type` is that of tasks that name none.
-    fn request(&mut self, json: &'a str, path: &str, task_type: &str, depth: usize) -> Result<(), Invalid> {
+    fn request(&mut self, json: &'a str, path: &str, task_type: &str, depth: usize) -> Result<(), InvalidRequest> {
         if depth > DEPTH_MAX {
             return Ok(());
         }
@@ -80,10 +80,10 @@ impl<'a> Edits<'a> {
         for (index, item) in items.into_iter().enumerate() {
             self.request(item.get(), &format!("{path}[{index}]"), task_type, depth + 1)?;
         }
-        let Ok(Pairs(fields)) = serde_json::from_str(json) else { return Ok(()) };
+        let Ok(OrderedFields(fields)) = serde_json::from_str(json) else { return Ok(()) };
         let own_type = type_in(&fields).or_else(|| {
             let (_, defaults) = fields.iter().find(|(name, _)| name == "defaults")?;
-            type_in(&serde_json::from_str::<Pairs<'_>>(defaults.get()).ok()?.0)
+            type_in(&serde_json::from_str::<OrderedFields<'_>>(defaults.get()).ok()?.0)
         });
         let task_type = own_type.as_deref().unwrap_or(task_type);
         for (name, value) in &fields {
@@ -104,18 +104,20 @@ impl<'a> Edits<'a> {
         Ok(())
     }
 
-    fn payload(&mut self, task_type: &str, json: &'a str, path: &str) -> Result<(), Invalid> {
+    fn payload(&mut self, task_type: &str, json: &'a str, path: &str) -> Result<(), InvalidRequest> {
         let known = built_in(task_type).map_or(&[][..], |known| known.quantities);
         // Most payloads have none, and need not be parsed.
         if !known.iter().any(|(name, _)| json.contains(name)) {
             return Ok(());
         }
-        let Ok(Pairs(fields)) = serde_json::from_str(json) else { return Ok(()) };
+        let Ok(OrderedFields(fields)) = serde_json::from_str(json) else { return Ok(()) };
         for (name, value) in fields {
             if let Some((_, quantity)) = known.iter().find(|(known, _)| *known == name) {
                 let wanted =
                     if matches!(quantity, QuantityKind::Switch) { "true or false" } else { "a number of seconds" };
-                let named = |why: Invalid| Invalid::new(path, format!("`{name}` must be {wanted}: {}", why.message));
+                let named = |why: InvalidRequest| {
+                    InvalidRequest::new(path, format!("`{name}` must be {wanted}: {}", why.message))
+                };
                 self.replace(*quantity, value.get(), path).map_err(named)?;
             }
         }
@@ -123,9 +125,9 @@ impl<'a> Edits<'a> {
     }
 
     /// Replaces a value if it is a text without a placeholder.
-    fn replace(&mut self, quantity: QuantityKind, json: &'a str, path: &str) -> Result<(), Invalid> {
+    fn replace(&mut self, quantity: QuantityKind, json: &'a str, path: &str) -> Result<(), InvalidRequest> {
         if let Some(text) = serde_json::from_str::<String>(json).ok().filter(|text| !text.contains("{{")) {
-            self.0.push((json, quantity.read(&text).map_err(|why| Invalid::new(path, why))?));
+            self.0.push((json, quantity.read(&text).map_err(|why| InvalidRequest::new(path, why))?));
         }
         Ok(())
     }

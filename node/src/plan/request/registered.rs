@@ -3,8 +3,8 @@
 
 use super::TaskRequest;
 use super::blob::BlobRequest;
-use super::number::Invalid;
-use crate::base::near::nearest;
+use super::number::InvalidRequest;
+use crate::base::suggest::nearest;
 use crate::running::conventions::BUILT_IN_TYPES;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
@@ -12,22 +12,22 @@ use std::collections::BTreeMap;
 
 /// The error for a task type that no device knows and that resembles a known one.
 #[must_use]
-pub fn mistyped(task_type: &str, meant: &str) -> Invalid {
-    Invalid::new("task_type", format!("no device knows {task_type:?}; did you mean {meant:?}?"))
+pub fn mistyped(task_type: &str, meant: &str) -> InvalidRequest {
+    InvalidRequest::new("task_type", format!("no device knows {task_type:?}; did you mean {meant:?}?"))
 }
 
 /// Refuses a task type that looks like a typing error. Any other unknown type is accepted: its device may join later.
 ///
 /// # Errors
 /// `offered` and the built-in types lack it, but have a similar one.
-pub fn check_type<'a>(task_type: &str, offered: impl Iterator<Item = &'a str>) -> Result<(), Invalid> {
+pub fn check_type<'a>(task_type: &str, offered: impl Iterator<Item = &'a str>) -> Result<(), InvalidRequest> {
     let meant = nearest(task_type, BUILT_IN_TYPES.into_iter().chain(offered));
     meant.map_or(Ok(()), |meant| Err(mistyped(task_type, meant)))
 }
 
 /// The module that a name stands for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Registered {
+pub struct RegisteredModule {
     /// The module's blob.
     pub module: String,
     /// The function to call; `None` runs the module as a program.
@@ -38,8 +38,8 @@ pub struct Registered {
     pub params: Vec<String>,
 }
 
-fn raw(value: impl Serialize) -> Result<Box<RawValue>, Invalid> {
-    to_raw_value(&value).map_err(|error| Invalid::new("payload", error.to_string()))
+fn raw(value: impl Serialize) -> Result<Box<RawValue>, InvalidRequest> {
+    to_raw_value(&value).map_err(|error| InvalidRequest::new("payload", error.to_string()))
 }
 
 impl TaskRequest {
@@ -54,11 +54,13 @@ impl TaskRequest {
     ///
     /// # Errors
     /// The payload does not match the module's parameters; the request is unchanged.
-    pub fn run_module(&mut self, registered: &Registered) -> Result<(), Invalid> {
+    pub fn run_module(&mut self, registered: &RegisteredModule) -> Result<(), InvalidRequest> {
         let mut payload = BTreeMap::from([("module", raw(&registered.module)?)]);
         if let Some(function) = &registered.function {
-            let mut fields: BTreeMap<String, Box<RawValue>> = serde_json::from_str(self.payload.get())
-                .map_err(|_| Invalid::new("payload", "must be a JSON object: the function's arguments by name"))?;
+            let mut fields: BTreeMap<String, Box<RawValue>> =
+                serde_json::from_str(self.payload.get()).map_err(|_| {
+                    InvalidRequest::new("payload", "must be a JSON object: the function's arguments by name")
+                })?;
             payload.insert("function", raw(function)?);
             if registered.params.is_empty() {
                 if let Some(args) = fields.remove("args") {
@@ -66,7 +68,8 @@ impl TaskRequest {
                 }
             } else {
                 let value = |name: &String| {
-                    let missing = || Invalid::new(format!("payload.{name}"), format!("is missing (-p {name}=VALUE)"));
+                    let missing =
+                        || InvalidRequest::new(format!("payload.{name}"), format!("is missing (-p {name}=VALUE)"));
                     fields.remove(name).ok_or_else(missing)
                 };
                 let args: Vec<Box<RawValue>> = registered.params.iter().map(value).collect::<Result<_, _>>()?;
@@ -79,13 +82,13 @@ impl TaskRequest {
                     Some(meant) => format!("this type has no parameter {other:?}; did you mean {meant:?}?"),
                     None => format!("this type has no parameter {other:?}; it has: {}", known.join(", ")),
                 };
-                return Err(Invalid::new(format!("payload.{other}"), message));
+                return Err(InvalidRequest::new(format!("payload.{other}"), message));
             }
         } else {
             payload.insert("stdin", raw(self.payload.get())?);
         }
         let payload = raw(&payload)?;
-        let no_module = |_| Invalid::new("task_type", "is registered with an invalid module");
+        let no_module = |_| InvalidRequest::new("task_type", "is registered with an invalid module");
         let blob = registered.module.parse().map(BlobRequest::Hash).map_err(no_module)?;
         self.payload = payload;
         self.blobs.push(blob);
@@ -104,14 +107,14 @@ mod tests {
         serde_json::from_value(json!({"task_type": "fib", "payload": payload})).unwrap()
     }
 
-    fn registered(function: Option<&str>, params: &[&str]) -> Registered {
+    fn registered(function: Option<&str>, params: &[&str]) -> RegisteredModule {
         let params = params.iter().map(|name| (*name).to_owned()).collect();
-        Registered { module: "0b".repeat(32), function: function.map(str::to_owned), params }
+        RegisteredModule { module: "0b".repeat(32), function: function.map(str::to_owned), params }
     }
 
     #[test]
     fn a_registered_type_runs_its_module() {
-        let payload = |given: Value, registered: &Registered| {
+        let payload = |given: Value, registered: &RegisteredModule| {
             let mut request = request(&given);
             request.run_module(registered).map(|()| {
                 assert_eq!(
@@ -136,7 +139,7 @@ mod tests {
         ] {
             assert_eq!(payload(given, &two).unwrap_err().to_string(), why);
         }
-        let broken = Registered { module: "../x".to_owned(), ..two };
+        let broken = RegisteredModule { module: "../x".to_owned(), ..two };
         assert!(payload(json!({"a": 1, "b": 2}), &broken).is_err());
     }
 }

@@ -1,11 +1,11 @@
 //! A task's requirements in JSON: parsed from a request, and written again for `show`.
 
-use super::number::{Invalid, count, scaled, scaled_u32, seconds, text, texts, word};
+use super::number::{InvalidRequest, count, scaled, scaled_u32, seconds, text, texts, word};
 use super::{WORD_BYTES_MAX, or_default};
-use crate::base::near::nearest;
+use crate::base::suggest::nearest;
 use crate::model::quantity::QuantityKind;
 use crate::running::conventions::NO_TIMEOUT;
-use rc_scheduler::{DeviceId, Requirements, Role, Span};
+use rc_scheduler::{DeviceId, Requirements, Role, TimeSpan};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -153,13 +153,16 @@ impl RequirementsRequest {
     }
 
     /// The time limit of one attempt.
-    pub(crate) fn timeout(&self) -> Result<Span, Invalid> {
+    pub(crate) fn timeout(&self) -> Result<TimeSpan, InvalidRequest> {
         let given = seconds("requirements.timeout_seconds", self.timeout_seconds, true)?;
         Ok(given.unwrap_or(NO_TIMEOUT))
     }
 
     /// Converts the requirements for the scheduler; `device` finds a device by name.
-    pub(crate) fn resolve(self, device: &dyn Fn(&str) -> Result<DeviceId, String>) -> Result<Requirements, Invalid> {
+    pub(crate) fn resolve(
+        self,
+        device: &dyn Fn(&str) -> Result<DeviceId, String>,
+    ) -> Result<Requirements, InvalidRequest> {
         let gb = |field, value| scaled(field, value, GB_MAX, GB_BYTES);
         let percent = |field, value| scaled_u32(field, value, 100.0, PPM_OF_PERCENT);
         let role = |role: String| {
@@ -171,7 +174,7 @@ impl RequirementsRequest {
         let only_devices = devices("requirements.only_devices", &self.only_devices, device)?;
         if !only_devices.is_empty() && only_devices.is_subset(&exclude_devices) {
             let why = "lists only devices that `exclude_devices` excludes, so the task could never run";
-            return Err(Invalid::new("requirements.only_devices", why));
+            return Err(InvalidRequest::new("requirements.only_devices", why));
         }
         let platform = |name| platform("requirements.required_platform", name);
         let arch = |name| arch("requirements.required_arch", name);
@@ -198,7 +201,7 @@ impl RequirementsRequest {
     }
 
     /// Converts the scheduler's requirements back into the form of a request.
-    pub(crate) fn describe(requirements: &Requirements, timeout: Span, name: &dyn Fn(DeviceId) -> String) -> Self {
+    pub(crate) fn describe(requirements: &Requirements, timeout: TimeSpan, name: &dyn Fn(DeviceId) -> String) -> Self {
         let percent = |ppm: u32| f64::from(ppm) / PPM_OF_PERCENT;
         let gb = |bytes: u64| bytes as f64 / GB_BYTES;
         let list = |words: &BTreeSet<String>| words.iter().cloned().collect();
@@ -230,7 +233,7 @@ impl RequirementsRequest {
 }
 
 /// Normalises a platform's name to the one that devices report.
-pub(crate) fn platform(field: &str, value: String) -> Result<String, Invalid> {
+pub(crate) fn platform(field: &str, value: String) -> Result<String, InvalidRequest> {
     const KNOWN: [&str; 4] = ["linux", "android", "windows", "macos"];
     let lower = value.trim().to_ascii_lowercase();
     let canonical = if lower == "darwin" { "macos" } else { &lower };
@@ -239,7 +242,7 @@ pub(crate) fn platform(field: &str, value: String) -> Result<String, Invalid> {
 }
 
 /// Normalises an architecture's name, also from `uname -m` or package names, to the one that devices report.
-pub(crate) fn arch(field: &str, value: String) -> Result<String, Invalid> {
+pub(crate) fn arch(field: &str, value: String) -> Result<String, InvalidRequest> {
     let lower = text(field, value.trim().to_ascii_lowercase(), WORD_BYTES_MAX)?;
     Ok(match lower.as_str() {
         "arm64" => "aarch64".into(),
@@ -249,7 +252,9 @@ pub(crate) fn arch(field: &str, value: String) -> Result<String, Invalid> {
         "armv6l" => "armv6".into(),
         "i386" | "i586" | "x86" => "i686".into(),
         _ => match nearest(&lower, ["x86_64", "aarch64", "armv7", "armv6", "i686", "riscv64", "arm64", "amd64"]) {
-            Some(meant) => return Err(Invalid::new(field, format!("{value:?} is unknown; did you mean {meant:?}?"))),
+            Some(meant) => {
+                return Err(InvalidRequest::new(field, format!("{value:?} is unknown; did you mean {meant:?}?")));
+            }
             None => lower,
         },
     })
@@ -270,9 +275,9 @@ fn devices(
     field: &str,
     names: &[String],
     device: &dyn Fn(&str) -> Result<DeviceId, String>,
-) -> Result<BTreeSet<DeviceId>, Invalid> {
+) -> Result<BTreeSet<DeviceId>, InvalidRequest> {
     count(field, names.len(), DEVICES_MAX)?;
-    names.iter().map(|name| device(name.trim()).map_err(|why| Invalid::new(field, why))).collect()
+    names.iter().map(|name| device(name.trim()).map_err(|why| InvalidRequest::new(field, why))).collect()
 }
 
 #[cfg(test)]

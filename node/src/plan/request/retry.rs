@@ -1,6 +1,6 @@
 //! A task's retry policy in JSON.
 
-use super::number::{Invalid, seconds, word};
+use super::number::{InvalidRequest, seconds, word};
 use rc_scheduler::{Backoff, CRASH_LIMIT_MAX, ErrorClass, RetryPolicy};
 use serde::{Deserialize, Serialize};
 
@@ -33,11 +33,11 @@ pub(crate) struct RetryRequest {
 }
 
 /// Converts the policy for the scheduler. `of_requirements` is `max_retries` in its other place.
-pub(super) fn retry(asked: RetryRequest, of_requirements: Option<u32>) -> Result<RetryPolicy, Invalid> {
+pub(super) fn retry(asked: RetryRequest, of_requirements: Option<u32>) -> Result<RetryPolicy, InvalidRequest> {
     let default = RetryPolicy::default();
     let max_retries = match (asked.max_retries, of_requirements) {
         (Some(one), Some(other)) if one != other => {
-            return Err(Invalid::new(
+            return Err(InvalidRequest::new(
                 "retry.max_retries",
                 format!("is {one}, but `requirements.max_retries` is {other}; give only one of them"),
             ));
@@ -45,7 +45,7 @@ pub(super) fn retry(asked: RetryRequest, of_requirements: Option<u32>) -> Result
         (one, other) => one.or(other).unwrap_or(RETRIES_DEFAULT),
     };
     if max_retries > RETRIES_MAX {
-        return Err(Invalid::new(
+        return Err(InvalidRequest::new(
             "max_retries",
             format!("{max_retries} is out of range; it must be 0 to {RETRIES_MAX}"),
         ));
@@ -72,9 +72,9 @@ pub(super) fn retry(asked: RetryRequest, of_requirements: Option<u32>) -> Result
     })
 }
 
-fn crash_limit(asked: Option<u32>) -> Result<Option<u32>, Invalid> {
+fn crash_limit(asked: Option<u32>) -> Result<Option<u32>, InvalidRequest> {
     match asked {
-        Some(limit) if limit > CRASH_LIMIT_MAX => Err(Invalid::new(
+        Some(limit) if limit > CRASH_LIMIT_MAX => Err(InvalidRequest::new(
             "retry.crash_limit",
             format!("{limit} is out of range; it must be 1 to {CRASH_LIMIT_MAX}, or 0 for no limit"),
         )),

@@ -1,9 +1,9 @@
 //! Validates the sandbox settings of a request. The device that runs the task applies them.
 
-use super::number::{Invalid, count, scaled, text};
+use super::number::{InvalidRequest, count, scaled, text};
 use super::or_default;
 use crate::base::units;
-use crate::model::task_limits::{NETWORK, SandboxAsk};
+use crate::model::task_limits::{NETWORK, SandboxOptions};
 use crate::model::task_types::built_in;
 use crate::running::conventions::SECONDS_MAX;
 use serde::{Deserialize, Serialize};
@@ -59,7 +59,7 @@ pub(crate) struct SandboxRequest {
 
 impl SandboxRequest {
     /// Validates the settings and converts sizes to bytes.
-    pub(crate) fn checked(self) -> Result<SandboxAsk, Invalid> {
+    pub(crate) fn checked(self) -> Result<SandboxOptions, InvalidRequest> {
         count("sandbox.allowed_paths", self.allowed_paths.len(), PATHS_MAX)?;
         for path in &self.allowed_paths {
             text("sandbox.allowed_paths", path.clone(), PATH_BYTES_MAX)?;
@@ -69,21 +69,21 @@ impl SandboxRequest {
         scaled("sandbox.cpu_limit", self.cpu_limit, 409_600.0, 1.0)?;
         if let Some(percent) = self.cpu_limit.filter(|percent| *percent < CPU_PERCENT_MIN) {
             let why = format!("{percent} % of one core is too little for any program; 50 is half a core");
-            return Err(Invalid::new("sandbox.cpu_limit", why));
+            return Err(InvalidRequest::new("sandbox.cpu_limit", why));
         }
         if self.allow_filesystem == Some(false) && !self.allowed_paths.is_empty() {
-            return Err(Invalid::new(
+            return Err(InvalidRequest::new(
                 "sandbox.allowed_paths",
                 "lists paths, but `allow_filesystem` is false; remove one of them",
             ));
         }
         if let Some(path) = self.allowed_paths.iter().find(|path| !path.starts_with('/')) {
-            return Err(Invalid::new("sandbox.allowed_paths", format!("{path:?} is not an absolute path")));
+            return Err(InvalidRequest::new("sandbox.allowed_paths", format!("{path:?} is not an absolute path")));
         }
         let file_bytes = bytes("sandbox.max_file_size", self.max_file_size)?;
         if let Some(bytes @ 1..FILE_BYTES_MIN) = file_bytes {
             let why = format!("{bytes} bytes are too few for most files; did you mean {bytes}MB?");
-            return Err(Invalid::new("sandbox.max_file_size", why));
+            return Err(InvalidRequest::new("sandbox.max_file_size", why));
         }
         let memory_bytes = bytes("sandbox.memory_limit", self.memory_limit)?;
         if let Some(bytes @ ..MEMORY_BYTES_MIN) = memory_bytes {
@@ -91,9 +91,9 @@ impl SandboxRequest {
                 0 => "no program can run without memory; leave the limit out to have none".to_owned(),
                 _ => format!("{bytes} bytes are too few for any program; did you mean {bytes}MB?"),
             };
-            return Err(Invalid::new("sandbox.memory_limit", why));
+            return Err(InvalidRequest::new("sandbox.memory_limit", why));
         }
-        Ok(SandboxAsk {
+        Ok(SandboxOptions {
             allow_network: self.allow_network,
             allow_filesystem: self.allow_filesystem,
             allowed_paths: self.allowed_paths.into_iter().map(Into::into).collect(),
@@ -118,16 +118,16 @@ impl SandboxRequest {
 
 /// The limits that a device must be able to enforce for a task of this type. Built-in interpreters and clients enforce
 /// their own limits on every device, so they need none; those that they cannot enforce are refused.
-pub(crate) fn enforced(task_type: &str, needs: &[&str]) -> Result<BTreeSet<String>, Invalid> {
+pub(crate) fn enforced(task_type: &str, needs: &[&str]) -> Result<BTreeSet<String>, InvalidRequest> {
     let Some(known) = built_in(task_type).filter(|known| known.own_limits) else {
         return Ok(needs.iter().copied().map(str::to_owned).collect());
     };
     match known.refuses.iter().find(|limit| needs.contains(limit)) {
         None => Ok(BTreeSet::new()),
         Some(&NETWORK) => {
-            Err(Invalid::new("sandbox.allow_network", format!("is false, but `{task_type}` needs the network")))
+            Err(InvalidRequest::new("sandbox.allow_network", format!("is false, but `{task_type}` needs the network")))
         }
-        Some(limit) => Err(Invalid::new(
+        Some(limit) => Err(InvalidRequest::new(
             format!("sandbox.{limit}_limit"),
             format!(
                 "cannot be enforced for `{task_type}`, which runs inside the node; leave it out, or use a `command`"
@@ -136,10 +136,12 @@ pub(crate) fn enforced(task_type: &str, needs: &[&str]) -> Result<BTreeSet<Strin
     }
 }
 
-fn bytes(field: &str, size: Option<SizeRequest>) -> Result<Option<u64>, Invalid> {
+fn bytes(field: &str, size: Option<SizeRequest>) -> Result<Option<u64>, InvalidRequest> {
     size.map(|size| match size {
         SizeRequest::Bytes(bytes) => Ok(bytes),
-        SizeRequest::Text(text) => units::parse_size(&text).map_err(|error| Invalid::new(field, error.to_string())),
+        SizeRequest::Text(text) => {
+            units::parse_size(&text).map_err(|error| InvalidRequest::new(field, error.to_string()))
+        }
     })
     .transpose()
 }

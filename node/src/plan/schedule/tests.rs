@@ -217,7 +217,7 @@ fn cron_expressions_run_as_in_debian_or_their_refusal_offers_one_that_does() {
     let other = std::env::var_os("RC_CRON_CASES").map(|file| std::fs::read_to_string(file).unwrap());
     for case in other.as_deref().unwrap_or(include_str!("debian.txt")).lines().skip(1) {
         let [when, after, runs] = case.split(" | ").collect::<Vec<_>>()[..] else { panic!("{case}") };
-        let offered = |refused: Invalid| canonical(refused.message.split('\'').nth(1).expect(case)).expect(case);
+        let offered = |refused: InvalidRequest| canonical(refused.message.split('\'').nth(1).expect(case)).expect(case);
         let times = due_times(&canonical(when).unwrap_or_else(offered), "UTC");
         let runs: Vec<_> = runs.split(' ').map(ms).collect();
         assert_eq!(times.upcoming(ms(after), 3), runs, "{case}");

@@ -4,7 +4,7 @@
 use super::{CRON_FIELDS, at};
 use crate::base::time_of_day::{DAY_MINUTES, DAYS, clock, parse_day, parse_days, parse_time, with_plain_dashes};
 use crate::base::units::parse_duration;
-use crate::plan::request::number::Invalid;
+use crate::plan::request::number::InvalidRequest;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -13,7 +13,7 @@ use jiff::tz::TimeZone;
 ///
 /// # Errors
 /// Says why the text has no single meaning, and what to write.
-pub fn canonical(when: &str) -> Result<String, Invalid> {
+pub fn canonical(when: &str) -> Result<String, InvalidRequest> {
     let when = when.trim();
     let (word, rest) = when.split_once(char::is_whitespace).unwrap_or((when, ""));
     let stored = match (word.to_ascii_lowercase().as_str(), rest.trim()) {
@@ -25,7 +25,7 @@ pub fn canonical(when: &str) -> Result<String, Invalid> {
         (word @ ("hourly" | "daily" | "weekly" | "monthly" | "yearly"), "") => Ok(format!("@{word}")),
         _ => days_at(when).unwrap_or_else(|| cron(when)),
     };
-    stored.map_err(|why| Invalid::new("when", why))
+    stored.map_err(|why| InvalidRequest::new("when", why))
 }
 
 /// Whether a duration is one number with a unit that every version knows.

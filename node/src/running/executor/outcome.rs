@@ -11,7 +11,7 @@ use rc_scheduler::BlobRef;
 
 /// Why an attempt was stopped from outside.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum StopReason {
+pub enum AttemptStopReason {
     /// A user cancelled the task.
     Cancelled,
     /// The device needs its capacity for something else.
@@ -24,7 +24,7 @@ pub enum StopReason {
 
 /// How an attempt ended. It succeeded if there is no error and it was not stopped.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Outcome {
+pub struct ExecutionOutcome {
     /// The result. May be present beside an error, e.g. the output of a failed command.
     pub result: Option<Value>,
     /// The result as a program wrote it, if that may have more digits.
@@ -38,7 +38,7 @@ pub struct Outcome {
     /// Whether it exceeded a limit that the task asked for, so that no retry can succeed.
     pub over_own_limit: bool,
     /// Why it was stopped, if it was.
-    pub stopped: Option<StopReason>,
+    pub stopped: Option<AttemptStopReason>,
     /// Whether it ignored the stop and was abandoned; one of its threads may still run.
     pub abandoned: bool,
     /// The kept part of its standard output.
@@ -59,7 +59,7 @@ pub struct Outcome {
     pub duration: Duration,
 }
 
-impl Outcome {
+impl ExecutionOutcome {
     /// The outcome of an attempt that never started.
     pub(super) fn failed(error: TaskError) -> Self {
         Self { error: Some(error), ..Self::default() }
@@ -89,13 +89,13 @@ impl Outcome {
     }
 
     /// Turns the outcome into a stop. Being cancelled is not an error.
-    pub(super) fn stopped(self, why: StopReason) -> Self {
+    pub(super) fn stopped(self, why: AttemptStopReason) -> Self {
         let preempted = |message| Some(TaskError::new(ErrorClass::Preempted, message));
         let error = match why {
-            StopReason::Cancelled => None,
-            StopReason::Preempted => preempted("the device needed its capacity for something else"),
-            StopReason::LeaseLost => preempted("another device has taken over the task"),
-            StopReason::Shutdown => preempted("the device is shutting down"),
+            AttemptStopReason::Cancelled => None,
+            AttemptStopReason::Preempted => preempted("the device needed its capacity for something else"),
+            AttemptStopReason::LeaseLost => preempted("another device has taken over the task"),
+            AttemptStopReason::Shutdown => preempted("the device is shutting down"),
         };
         Self { error, stopped: Some(why), timed_out: false, ..self }
     }

@@ -2,7 +2,7 @@
 //! parsed only as far as its handler looks at it.
 
 use crate::base::blocking::compute;
-use crate::base::pairs::Pairs;
+use crate::base::pairs::OrderedFields;
 use crate::model::task_types::built_in;
 use crate::running::handlers::{PassedOn, TaskError, TaskHandler};
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
@@ -31,9 +31,9 @@ pub(super) fn parse(payload: &[u8], bytes_max: usize, handler: &dyn TaskHandler)
     };
     let left_out = || Value::Array(Vec::new());
     compute(payload.len(), || serde_json::from_slice::<CheckedJson>(payload)).map_err(not_json)?;
-    compute(payload.len(), || match (handler.passes_on(), serde_json::from_slice::<Pairs<'_>>(payload)) {
+    compute(payload.len(), || match (handler.passes_on(), serde_json::from_slice::<OrderedFields<'_>>(payload)) {
         (PassedOn::Payload, _) => Ok(left_out()),
-        (PassedOn::Field(passed), Ok(Pairs(fields))) if fields.len() <= VALUES_MAX => {
+        (PassedOn::Field(passed), Ok(OrderedFields(fields))) if fields.len() <= VALUES_MAX => {
             let is_passed = |name: &str, json: &str| name == passed && json != "null";
             let value =
                 |name: &str, json: &str| if is_passed(name, json) { Ok(left_out()) } else { read(json.as_bytes()) };
@@ -94,18 +94,18 @@ fn values(json: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::running::handlers::{echo::Echo, sleep::Sleep};
+    use crate::running::handlers::{echo::EchoHandler, sleep::SleepHandler};
     use serde_json::json;
 
     #[test]
     fn a_long_payload_is_parsed_only_as_far_as_needed() {
         let rows = format!(r#"{{"duration": [{}0]}}"#, "0,".repeat(VALUES_MAX));
         let parsed = |text: &str, handler: &dyn TaskHandler| parse(text.as_bytes(), usize::MAX, handler);
-        assert_eq!(parsed(&rows, &Echo), Ok(json!([])));
-        assert!(parsed(&rows[1..], &Echo).unwrap_err().message.starts_with("the payload is not JSON"));
-        let refused = parsed(&rows, &Sleep).unwrap_err().message;
+        assert_eq!(parsed(&rows, &EchoHandler), Ok(json!([])));
+        assert!(parsed(&rows[1..], &EchoHandler).unwrap_err().message.starts_with("the payload is not JSON"));
+        let refused = parsed(&rows, &SleepHandler).unwrap_err().message;
         assert_eq!(refused, "the payload has 200003 values; the limit for `sleep` is 200000");
         let text = json!({ "duration": "\\\",".repeat(VALUES_MAX) });
-        assert_eq!(parsed(&text.to_string(), &Sleep), Ok(text), "a string is one value");
+        assert_eq!(parsed(&text.to_string(), &SleepHandler), Ok(text), "a string is one value");
     }
 }

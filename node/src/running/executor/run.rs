@@ -12,29 +12,29 @@ use serde_json::Value;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::outcome::{Outcome, StopReason};
-use super::{Assignment, ExecutorEvent, Inner, Listener, task_info};
+use super::outcome::{AttemptStopReason, ExecutionOutcome};
+use super::{AttemptAssignment, AttemptListener, ExecutorEvent, ExecutorInner, task_info};
 use crate::base::usage::ResourceUsage;
-use crate::running::handlers::{DeviceFault, Stream, TaskContext, TaskError, TaskHandler, TaskLimits, TaskSink};
+use crate::running::handlers::{DeviceFault, OutputStream, TaskContext, TaskError, TaskHandler, TaskLimits, TaskSink};
 
 /// Longest text of a progress report, bytes.
 const PROGRESS_TEXT_BYTES_MAX: usize = 256;
 
 /// Why the attempt has to end, and when it is abandoned if it does not.
 #[derive(Clone, Copy)]
-pub(super) struct End {
-    why: Why,
+pub(super) struct AttemptDeadline {
+    why: InterruptCause,
     abandon_at: Instant,
 }
 
 #[derive(Clone, Copy)]
-enum Why {
+enum InterruptCause {
     TimedOut,
-    Stopped(StopReason),
+    Stopped(AttemptStopReason),
 }
 
 /// A running attempt.
-pub(super) struct Run {
+pub(super) struct RunningAttempt {
     task: Arc<str>,
     epoch: u64,
     ctx: TaskContext,
@@ -48,12 +48,12 @@ pub(super) struct Run {
     is_owners_limit: bool,
     /// As in [`ExecutorLimits`](super::ExecutorLimits).
     let_go: Duration,
-    end: Mutex<Option<End>>,
+    end: Mutex<Option<AttemptDeadline>>,
     closed: AtomicBool,
 }
 
-impl Run {
-    pub(super) fn new(inner: &Arc<Inner>, assignment: &Assignment) -> Self {
+impl RunningAttempt {
+    pub(super) fn new(inner: &Arc<ExecutorInner>, assignment: &AttemptAssignment) -> Self {
         let rule = TaskLimits { timeout: assignment.timeout, ..inner.limits.task.clone() };
         let mut limits = assignment.sandbox.clone().tighten(rule);
         let mut time_limit = "its time limit (--timeout)";
@@ -70,7 +70,7 @@ impl Run {
         let cancel = CancellationToken::new();
         let (task, epoch) = (assignment.task.clone(), assignment.epoch);
         let listener = assignment.listener.clone();
-        let sink = Sink { executor: Arc::downgrade(inner), task: task.clone(), epoch, listener };
+        let sink = AttemptSink { executor: Arc::downgrade(inner), task: task.clone(), epoch, listener };
         let ctx = TaskContext::new(task_info(assignment), limits, cancel.clone(), Some(Arc::new(sink)));
         let ctx = ctx.with_blobs(inner.blobs.clone());
         let (end, closed, let_go) = (Mutex::new(None), AtomicBool::new(false), inner.limits.let_go);
@@ -101,24 +101,24 @@ impl Run {
     }
 
     /// Tells the handler to stop. The first reason is kept; a shorter grace time replaces a longer one.
-    pub(super) fn stop(&self, why: StopReason, grace: Duration) {
-        self.request_end(Why::Stopped(why), grace);
+    pub(super) fn stop(&self, why: AttemptStopReason, grace: Duration) {
+        self.request_end(InterruptCause::Stopped(why), grace);
     }
 
-    fn request_end(&self, why: Why, grace: Duration) {
+    fn request_end(&self, why: InterruptCause, grace: Duration) {
         let now = Instant::now();
         let abandon_at = now.checked_add(grace.saturating_add(self.let_go)).unwrap_or(now + self.let_go);
         let mut end = self.end();
         match end.as_mut() {
             Some(end) => end.abandon_at = end.abandon_at.min(abandon_at),
-            None => *end = Some(End { why, abandon_at }),
+            None => *end = Some(AttemptDeadline { why, abandon_at }),
         }
         drop(end);
         self.ctx.set_stop_grace(grace);
         self.cancel.cancel();
     }
 
-    fn end(&self) -> MutexGuard<'_, Option<End>> {
+    fn end(&self) -> MutexGuard<'_, Option<AttemptDeadline>> {
         self.end.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -133,33 +133,38 @@ impl Run {
 
     fn time_up(&self) {
         if self.end().is_none() {
-            self.request_end(Why::TimedOut, self.ctx.limits().stop_grace);
+            self.request_end(InterruptCause::TimedOut, self.ctx.limits().stop_grace);
         }
     }
 
     /// The outcome of a handler that returned, or (`None`) that was abandoned.
-    pub(super) fn outcome(&self, returned: Option<Result<Value, TaskError>>) -> Outcome {
+    pub(super) fn outcome(&self, returned: Option<Result<Value, TaskError>>) -> ExecutionOutcome {
         let abandoned = returned.is_none();
-        let outcome = Outcome::of(returned.unwrap_or_else(|| Err(TaskError::stopped())));
+        let outcome = ExecutionOutcome::of(returned.unwrap_or_else(|| Err(TaskError::stopped())));
         let limit = self.ctx.limits().timeout;
         // A handler that enforces the same limit may notice its end first.
         let is_late = outcome.timed_out && self.started.elapsed() >= limit;
         let outcome = match self.end().map(|end| end.why) {
             None if !is_late => outcome,
-            None | Some(Why::TimedOut) => outcome.timed_out(limit, self.time_limit),
-            Some(Why::Stopped(why)) => outcome.stopped(why),
+            None | Some(InterruptCause::TimedOut) => outcome.timed_out(limit, self.time_limit),
+            Some(InterruptCause::Stopped(why)) => outcome.stopped(why),
         };
         let outcome = outcome.with_context(&self.ctx);
         // A handler may have ended earlier, because of a shorter time in the payload.
         let is_ours = self.is_owners_limit && self.started.elapsed() >= limit;
         let ended_here = (outcome.timed_out && is_ours).then_some(DeviceFault::Killed);
         let device_fault = outcome.device_fault.or(ended_here);
-        Outcome { abandoned, device_fault, duration: self.started.elapsed(), ..outcome }
+        ExecutionOutcome { abandoned, device_fault, duration: self.started.elapsed(), ..outcome }
     }
 }
 
 /// Runs an attempt and reports `Started` and `Finished`.
-pub(super) async fn drive(inner: Arc<Inner>, run: Arc<Run>, handler: Arc<dyn TaskHandler>, payload: Vec<u8>) {
+pub(super) async fn drive(
+    inner: Arc<ExecutorInner>,
+    run: Arc<RunningAttempt>,
+    handler: Arc<dyn TaskHandler>,
+    payload: Vec<u8>,
+) {
     let started = ExecutorEvent::Started { task: run.task.clone(), epoch: run.epoch };
     // An error means that the receiver is gone; the attempt is about to be stopped.
     if let Ok(slot) = inner.events.reserve().await {
@@ -183,7 +188,7 @@ pub(super) async fn drive(inner: Arc<Inner>, run: Arc<Run>, handler: Arc<dyn Tas
 
 /// Waits for the handler until its deadline, and after a stop until it is abandoned (`None`).
 async fn wait_for_handler(
-    run: &Run,
+    run: &RunningAttempt,
     handler: impl Future<Output = Result<Value, TaskError>>,
 ) -> Option<Result<Value, TaskError>> {
     let mut handler = pin!(guard_panics(handler));
@@ -231,14 +236,14 @@ async fn guard_panics(handler: impl Future<Output = Result<Value, TaskError>>) -
 }
 
 /// Passes progress to the event channel if there is room, and everything to the listener.
-struct Sink {
-    executor: Weak<Inner>,
+struct AttemptSink {
+    executor: Weak<ExecutorInner>,
     task: Arc<str>,
     epoch: u64,
-    listener: Listener,
+    listener: AttemptListener,
 }
 
-impl Sink {
+impl AttemptSink {
     fn offer(&self, event: impl FnOnce(Arc<str>, u64) -> ExecutorEvent) {
         let Some(inner) = self.executor.upgrade() else {
             return;
@@ -255,7 +260,7 @@ impl Sink {
     }
 }
 
-impl TaskSink for Sink {
+impl TaskSink for AttemptSink {
     fn progress(&self, percent: u8, text: &str) {
         let text = text[..text.floor_char_boundary(PROGRESS_TEXT_BYTES_MAX)].to_owned();
         if let Some(listener) = &self.listener.0 {
@@ -264,7 +269,7 @@ impl TaskSink for Sink {
         self.offer(|task, epoch| ExecutorEvent::Progress { task, epoch, percent, text });
     }
 
-    fn output(&self, stream: Stream, chunk: &[u8]) {
+    fn output(&self, stream: OutputStream, chunk: &[u8]) {
         if let Some(listener) = &self.listener.0 {
             listener.output(stream, chunk);
         }

@@ -5,15 +5,15 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::base::usage::ResourceUsage;
-use crate::running::handlers::echo::Echo;
-use crate::running::handlers::sleep::Sleep;
-use crate::running::handlers::{Stream, TaskContext, TaskHandler};
+use crate::running::handlers::echo::EchoHandler;
+use crate::running::handlers::sleep::SleepHandler;
+use crate::running::handlers::{OutputStream, TaskContext, TaskHandler};
 
 /// A handler that runs a function, which gets the context and returns a future.
-struct Custom<F>(&'static str, bool, F);
+struct ClosureHandler<F>(&'static str, bool, F);
 
 #[async_trait]
-impl<F, R> TaskHandler for Custom<F>
+impl<F, R> TaskHandler for ClosureHandler<F>
 where
     F: Fn(TaskContext) -> R + Send + Sync,
     R: Future<Output = Result<Value, TaskError>> + Send,
@@ -29,17 +29,17 @@ where
     }
 }
 
-fn executor(limits: ExecutorLimits, more: Vec<Arc<dyn TaskHandler>>) -> (Executor, mpsc::Receiver<ExecutorEvent>) {
-    let mut registry = Registry::new();
-    registry.register(Arc::new(Echo)).unwrap();
-    registry.register(Arc::new(Sleep)).unwrap();
+fn executor(limits: ExecutorLimits, more: Vec<Arc<dyn TaskHandler>>) -> (TaskExecutor, mpsc::Receiver<ExecutorEvent>) {
+    let mut registry = HandlerRegistry::new();
+    registry.register(Arc::new(EchoHandler)).unwrap();
+    registry.register(Arc::new(SleepHandler)).unwrap();
     more.into_iter().for_each(|handler| registry.register(handler).unwrap());
     let (events, receiver) = mpsc::channel(1024);
-    (Executor::new(registry, limits, events), receiver)
+    (TaskExecutor::new(registry, limits, events), receiver)
 }
 
-fn assignment(task: &str, task_type: &str, payload: Value) -> Assignment {
-    Assignment {
+fn assignment(task: &str, task_type: &str, payload: Value) -> AttemptAssignment {
+    AttemptAssignment {
         task: task.into(),
         epoch: 3,
         attempt: 1,
@@ -49,11 +49,11 @@ fn assignment(task: &str, task_type: &str, payload: Value) -> Assignment {
         traceparent: Some("00-trace".to_owned()),
         sandbox: Default::default(),
         env: vec![("RC_EXTRA".to_owned(), "1".to_owned())],
-        listener: Listener::default(),
+        listener: AttemptListener::default(),
     }
 }
 
-async fn outcome(events: &mut mpsc::Receiver<ExecutorEvent>) -> Outcome {
+async fn outcome(events: &mut mpsc::Receiver<ExecutorEvent>) -> ExecutionOutcome {
     loop {
         if let ExecutorEvent::Finished { outcome, .. } = events.recv().await.unwrap() {
             return outcome;
@@ -61,7 +61,7 @@ async fn outcome(events: &mut mpsc::Receiver<ExecutorEvent>) -> Outcome {
     }
 }
 
-fn class(outcome: &Outcome) -> Option<ErrorClass> {
+fn class(outcome: &ExecutionOutcome) -> Option<ErrorClass> {
     outcome.error.as_ref().map(|error| error.class)
 }
 
@@ -74,7 +74,7 @@ async fn an_echo_starts_and_finishes() {
     let Some(ExecutorEvent::Finished { task, epoch, outcome }) = events.recv().await else { panic!() };
     assert_eq!((&*task, epoch), ("t", 3));
     let duration = outcome.duration;
-    assert_eq!(outcome, Outcome { result: Some(json!({"a": 1})), duration, ..Outcome::default() });
+    assert_eq!(outcome, ExecutionOutcome { result: Some(json!({"a": 1})), duration, ..ExecutionOutcome::default() });
     assert_eq!(executor.running(), 0);
 }
 
@@ -86,9 +86,9 @@ async fn what_cannot_run_finishes_with_the_reason() {
     assert_eq!(class(&outcome(&mut events).await), Some(ErrorClass::UnsupportedOperation));
     executor.start(assignment("t", "echo", json!("123456789")));
     assert_eq!(class(&outcome(&mut events).await), Some(ErrorClass::InvalidPayload));
-    executor.start(Assignment { payload: b"{".to_vec(), ..assignment("t", "echo", json!(1)) });
+    executor.start(AttemptAssignment { payload: b"{".to_vec(), ..assignment("t", "echo", json!(1)) });
     assert_eq!(class(&outcome(&mut events).await), Some(ErrorClass::InvalidPayload));
-    let deep = Assignment { payload: b"[".repeat(8), ..assignment("t", "echo", json!(1)) };
+    let deep = AttemptAssignment { payload: b"[".repeat(8), ..assignment("t", "echo", json!(1)) };
     executor.start(deep);
     assert_eq!(class(&outcome(&mut events).await), Some(ErrorClass::InvalidPayload));
 }
@@ -104,15 +104,15 @@ async fn the_limit_holds_and_no_attempt_runs_twice() {
     let refused = outcome(&mut events).await;
     assert_eq!(class(&refused), Some(ErrorClass::ResourceExhausted));
     assert_eq!(executor.running(), 1);
-    executor.stop("first", 3, StopReason::Cancelled, Duration::ZERO);
-    assert_eq!(outcome(&mut events).await.stopped, Some(StopReason::Cancelled));
+    executor.stop("first", 3, AttemptStopReason::Cancelled, Duration::ZERO);
+    assert_eq!(outcome(&mut events).await.stopped, Some(AttemptStopReason::Cancelled));
 }
 
 #[tokio::test]
 async fn a_panic_fails_only_its_task() {
     for inline in [true, false] {
-        let panics = Custom("panics", inline, |ctx: TaskContext| async move {
-            ctx.output(Stream::Stderr, b"before");
+        let panics = ClosureHandler("panics", inline, |ctx: TaskContext| async move {
+            ctx.output(OutputStream::Stderr, b"before");
             panic!("ouch {}", ctx.epoch())
         });
         let (executor, mut events) = executor(ExecutorLimits::default(), vec![Arc::new(panics)]);
@@ -128,13 +128,15 @@ async fn a_panic_fails_only_its_task() {
 
 #[tokio::test(start_paused = true)]
 async fn time_limits_hold_even_if_a_handler_ignores_them() {
-    let deaf = Custom("deaf", true, |ctx: TaskContext| async move {
-        ctx.output(Stream::Stdout, b"so far");
+    let deaf = ClosureHandler("deaf", true, |ctx: TaskContext| async move {
+        ctx.output(OutputStream::Stdout, b"so far");
         std::future::pending().await
     });
     let (executor, mut events) = executor(ExecutorLimits::default(), vec![Arc::new(deaf)]);
-    let limited =
-        |task_type, payload| Assignment { timeout: Duration::from_secs(10), ..assignment("t", task_type, payload) };
+    let limited = |task_type, payload| AttemptAssignment {
+        timeout: Duration::from_secs(10),
+        ..assignment("t", task_type, payload)
+    };
     executor.start(limited("sleep", json!({"duration": 60})));
     let ended = outcome(&mut events).await;
     assert!(ended.timed_out && !ended.abandoned && ended.stopped.is_none());
@@ -155,9 +157,9 @@ async fn a_time_limit_is_named_with_the_flag_that_set_it() {
     {
         let limits = ExecutorLimits { run_max: Some(Duration::from_secs(run_max)), ..ExecutorLimits::default() };
         let (executor, mut events) = executor(limits, vec![]);
-        let sandbox = SandboxAsk { seconds, ..SandboxAsk::default() };
+        let sandbox = SandboxOptions { seconds, ..SandboxOptions::default() };
         let timeout = Duration::from_secs(10);
-        executor.start(Assignment { timeout, sandbox, ..assignment("t", "sleep", json!({"duration": 600})) });
+        executor.start(AttemptAssignment { timeout, sandbox, ..assignment("t", "sleep", json!({"duration": 600})) });
         let message = outcome(&mut events).await.error.unwrap().message;
         assert!(message.contains(flag), "{message}");
     }
@@ -165,10 +167,12 @@ async fn a_time_limit_is_named_with_the_flag_that_set_it() {
 
 #[tokio::test]
 async fn a_task_that_ends_before_the_owners_limit_is_not_the_devices_fault() {
-    let own = Custom("own", true, |_: TaskContext| async { Err(TaskError::new(ErrorClass::TimeoutError, "its own")) });
+    let own = ClosureHandler("own", true, |_: TaskContext| async {
+        Err(TaskError::new(ErrorClass::TimeoutError, "its own"))
+    });
     let limits = ExecutorLimits { run_max: Some(Duration::from_secs(60)), ..ExecutorLimits::default() };
     let (executor, mut events) = executor(limits, vec![Arc::new(own)]);
-    executor.start(Assignment { timeout: Duration::from_secs(3600), ..assignment("t", "own", json!(null)) });
+    executor.start(AttemptAssignment { timeout: Duration::from_secs(3600), ..assignment("t", "own", json!(null)) });
     let ended = outcome(&mut events).await;
     assert!(ended.timed_out && ended.device_fault.is_none(), "{ended:?}");
 }
@@ -177,7 +181,7 @@ async fn a_task_that_ends_before_the_owners_limit_is_not_the_devices_fault() {
 async fn a_handler_that_blocks_its_thread_is_abandoned() {
     let (unblock, blocked) = std_mpsc::channel::<()>();
     let blocked = std::sync::Mutex::new(blocked);
-    let blocks = Custom("blocks", false, move |ctx: TaskContext| {
+    let blocks = ClosureHandler("blocks", false, move |ctx: TaskContext| {
         let _ = blocked.lock().unwrap().recv();
         ctx.progress(100, "must not be heard after the end");
         async { Ok(json!("too late")) }
@@ -185,10 +189,10 @@ async fn a_handler_that_blocks_its_thread_is_abandoned() {
     let limits = ExecutorLimits { let_go: Duration::from_millis(10), ..ExecutorLimits::default() };
     let (executor, mut events) = executor(limits, vec![Arc::new(blocks)]);
     executor.start(assignment("t", "blocks", json!(null)));
-    assert!(executor.stop("t", 3, StopReason::Cancelled, Duration::from_millis(10)));
+    assert!(executor.stop("t", 3, AttemptStopReason::Cancelled, Duration::from_millis(10)));
     let ended = outcome(&mut events).await;
     assert!(ended.abandoned);
-    assert_eq!(ended.stopped, Some(StopReason::Cancelled));
+    assert_eq!(ended.stopped, Some(AttemptStopReason::Cancelled));
     assert_eq!(executor.running(), 0);
     unblock.send(()).unwrap();
     executor.start(assignment("u", "echo", json!(2)));
@@ -198,12 +202,14 @@ async fn a_handler_that_blocks_its_thread_is_abandoned() {
 #[tokio::test]
 async fn the_first_reason_to_stop_counts_and_being_cancelled_is_no_error() {
     let (executor, mut events) = executor(ExecutorLimits::default(), vec![]);
-    assert!(!executor.stop("t", 3, StopReason::Cancelled, Duration::ZERO));
-    for (why, expected) in [(StopReason::Cancelled, None), (StopReason::LeaseLost, Some(ErrorClass::Preempted))] {
+    assert!(!executor.stop("t", 3, AttemptStopReason::Cancelled, Duration::ZERO));
+    for (why, expected) in
+        [(AttemptStopReason::Cancelled, None), (AttemptStopReason::LeaseLost, Some(ErrorClass::Preempted))]
+    {
         executor.start(assignment("t", "sleep", json!({"duration": 1000})));
         assert!(!executor.stop("t", 4, why, Duration::ZERO), "another epoch");
         assert!(executor.stop("t", 3, why, Duration::ZERO));
-        executor.stop("t", 3, StopReason::Shutdown, Duration::ZERO);
+        executor.stop("t", 3, AttemptStopReason::Shutdown, Duration::ZERO);
         let ended = outcome(&mut events).await;
         assert_eq!((ended.stopped, class(&ended)), (Some(why), expected));
         assert_eq!(ended.result, None);
@@ -213,7 +219,7 @@ async fn the_first_reason_to_stop_counts_and_being_cancelled_is_no_error() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_start_ends_exactly_once_whatever_races() {
     const TASKS: u64 = 2000;
-    let racy = Custom("racy", true, |ctx: TaskContext| async move {
+    let racy = ClosureHandler("racy", true, |ctx: TaskContext| async move {
         match ctx.epoch() % 4 {
             _ if ctx.epoch() % 256 == 255 => panic!("one of many"),
             0 | 1 => Ok(json!(0)),
@@ -231,10 +237,10 @@ async fn every_start_ends_exactly_once_whatever_races() {
     let all = tokio::spawn(async move {
         for epoch in 0..TASKS {
             let timeout = Duration::from_micros(epoch * 7 % 1000);
-            starter.start(Assignment { epoch, timeout, ..assignment("t", "racy", json!(null)) });
-            starter.stop("t", epoch.saturating_sub(epoch % 13), StopReason::Cancelled, Duration::ZERO);
+            starter.start(AttemptAssignment { epoch, timeout, ..assignment("t", "racy", json!(null)) });
+            starter.stop("t", epoch.saturating_sub(epoch % 13), AttemptStopReason::Cancelled, Duration::ZERO);
         }
-        starter.stop_all(StopReason::Shutdown, Duration::ZERO);
+        starter.stop_all(AttemptStopReason::Shutdown, Duration::ZERO);
     });
     let mut ended = vec![0; TASKS as usize];
     while ended.contains(&0) {
@@ -253,13 +259,13 @@ async fn every_start_ends_exactly_once_whatever_races() {
 
 /// Records everything it receives.
 #[derive(Default)]
-struct Ears(std::sync::Mutex<Vec<String>>);
+struct RecordingSink(std::sync::Mutex<Vec<String>>);
 
-impl TaskSink for Ears {
+impl TaskSink for RecordingSink {
     fn progress(&self, percent: u8, _: &str) {
         self.0.lock().unwrap().push(percent.to_string());
     }
-    fn output(&self, stream: Stream, chunk: &[u8]) {
+    fn output(&self, stream: OutputStream, chunk: &[u8]) {
         self.0.lock().unwrap().push(format!("{stream:?} {}", String::from_utf8_lossy(chunk)));
     }
     fn usage(&self, usage: ResourceUsage) {
@@ -269,23 +275,23 @@ impl TaskSink for Ears {
 
 #[tokio::test]
 async fn a_full_channel_drops_progress_and_blocks_nothing() {
-    let chatty = Custom("chatty", true, |ctx: TaskContext| async move {
+    let chatty = ClosureHandler("chatty", true, |ctx: TaskContext| async move {
         for percent in 0..200u8 {
             ctx.progress(percent, "ü".repeat(1000).as_str());
-            ctx.output(Stream::Stdout, b"line\n");
+            ctx.output(OutputStream::Stdout, b"line\n");
         }
         let usage = ResourceUsage { cpu_micros: Some(5), memory_bytes_max: None };
         ctx.seen_usage(usage);
         ctx.add_usage(usage);
         Ok(json!(ctx.env()))
     });
-    let mut registry = Registry::new();
+    let mut registry = HandlerRegistry::new();
     registry.register(Arc::new(chatty)).unwrap();
     let (sender, mut events) = mpsc::channel(4);
-    let executor = Executor::new(registry, ExecutorLimits::default(), sender);
-    let ears = Arc::new(Ears::default());
-    let listener = Listener(Some(ears.clone()));
-    executor.start(Assignment { listener, ..assignment("t", "chatty", json!(null)) });
+    let executor = TaskExecutor::new(registry, ExecutorLimits::default(), sender);
+    let ears = Arc::new(RecordingSink::default());
+    let listener = AttemptListener(Some(ears.clone()));
+    executor.start(AttemptAssignment { listener, ..assignment("t", "chatty", json!(null)) });
     let mut heard = Vec::new();
     let ended = loop {
         match events.recv().await.unwrap() {
@@ -314,21 +320,21 @@ async fn a_full_channel_drops_progress_and_blocks_nothing() {
 #[tokio::test]
 async fn a_timed_out_command_keeps_its_output() {
     let root = std::env::temp_dir().join(format!("rc-node-executor-{}", std::process::id()));
-    let config = crate::running::sandbox::ShelterConfig {
+    let config = crate::running::sandbox::SandboxConfig {
         program: "".into(),
         work_root: root.clone(),
-        tier_max: crate::running::sandbox::Tier::Limits,
+        tier_max: crate::running::sandbox::SandboxTier::Limits,
     };
-    let shelter = Arc::new(crate::running::sandbox::Shelter::new(config).await.unwrap());
-    let command = crate::running::handlers::command::Command::new(shelter, root.clone(), Default::default());
+    let shelter = Arc::new(crate::running::sandbox::Sandbox::new(config).await.unwrap());
+    let command = crate::running::handlers::command::CommandHandler::new(shelter, root.clone(), Default::default());
     let (executor, mut events) = executor(ExecutorLimits::default(), vec![Arc::new(command)]);
     let payload = json!({"command": "echo $RC_TASK_ID $RC_TASK_EPOCH $RC_TRACEPARENT; exec sleep 1000", "shell": true});
     // Processes that a task leaves behind are found by the task's id, so no concurrent test may use the same one.
     let task = &format!("t{}", std::process::id());
-    let mut ended = Outcome::default();
+    let mut ended = ExecutionOutcome::default();
     // A machine that is too busy to begin in time gets ten times as long.
     for timeout in [300, 3_000, 30_000].map(Duration::from_millis) {
-        executor.start(Assignment { timeout, ..assignment(task, "command", payload.clone()) });
+        executor.start(AttemptAssignment { timeout, ..assignment(task, "command", payload.clone()) });
         ended = outcome(&mut events).await;
         if !ended.stdout.is_empty() {
             break;

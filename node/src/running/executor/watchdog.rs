@@ -8,12 +8,12 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::Inner;
+use super::ExecutorInner;
 
 /// Time between two checks. Coarse, because it only matters for handlers that are already seconds late.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-pub(super) async fn watch(executor: Weak<Inner>, wake: Arc<Notify>) {
+pub(super) async fn watch(executor: Weak<ExecutorInner>, wake: Arc<Notify>) {
     loop {
         wake.notified().await;
         loop {

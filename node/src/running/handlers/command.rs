@@ -1,7 +1,7 @@
 //! `command`: runs a program on the device.
 //!
 //! The program gets a private work directory and a clean environment, and every process it started is killed when it
-//! ends. The [`Shelter`] isolates it; it may reach files and the network only as far as it asks for them and the
+//! ends. The [`Sandbox`] isolates it; it may reach files and the network only as far as it asks for them and the
 //! device's owner grants them.
 //!
 //! Blobs are copied into the work directory before the program starts (`in`). Files are stored as blobs after it ended
@@ -15,12 +15,12 @@
 mod files;
 mod missing;
 mod output;
+mod output_spill;
 mod outputs;
 mod search;
 mod software;
 mod supervise;
 mod watch;
-mod whole;
 mod workdir;
 
 #[cfg(test)]
@@ -35,22 +35,25 @@ use async_trait::async_trait;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::{DeviceFault, ErrorClass, Permission, TaskContext, TaskError, TaskHandler, ask};
-use crate::base::text::without_number;
+use super::{DeviceFault, ErrorClass, TaskContext, TaskError, TaskHandler, TaskPermission, ask};
+use crate::base::text::strip_os_error_code;
 use crate::base::units::show_duration;
 use crate::model::command_result::CommandResult;
 use crate::model::task_types::command::{CheckedCommand, CommandStdin, InputFile};
 use crate::running::sandbox::{
-    Group, GroupLimits, Hold, LaunchError, PRIVATE_UMASK, ProcessLimits, Program, Shelter, Tier,
+    AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier, TaskCgroup,
 };
-use files::Inputs;
-use output::Feed;
-use software::Software;
+use files::WorkDirSnapshot;
+use output::StdinFeed;
+use software::SoftwarePaths;
 pub(crate) use software::is_closed;
-use supervise::{Why, supervise};
-use watch::{Bounds, ExceededLimit};
+use supervise::{CommandEndCause, supervise};
+use watch::{ExceededLimit, UsageLimits};
 use workdir::WorkDir;
 pub use workdir::sweep_work_root;
+
+// The names of earlier releases.
+pub use self::CommandHandler as Command;
 
 /// The umask of a command whose files go back to a submitter who has not sent one.
 const USUAL_UMASK: u32 = 0o022;
@@ -69,27 +72,27 @@ pub struct CommandGrants {
 }
 
 /// The handler of `command`.
-pub struct Command {
-    shelter: Arc<Shelter>,
+pub struct CommandHandler {
+    shelter: Arc<Sandbox>,
     work_root: PathBuf,
     grants: CommandGrants,
-    software: Software,
+    software: SoftwarePaths,
     path: OsString,
 }
 
-impl Command {
+impl CommandHandler {
     /// A handler that runs programs in `shelter`, with work directories below `work_root` (created when needed).
-    pub fn new(shelter: Arc<Shelter>, work_root: PathBuf, grants: CommandGrants) -> Self {
+    pub fn new(shelter: Arc<Sandbox>, work_root: PathBuf, grants: CommandGrants) -> Self {
         let path = std::env::var_os("PATH").unwrap_or_else(|| software::PATH_DEFAULT.into());
         // Commands run as another user, who may not be able to enter all of root's `PATH`.
         let path = if shelter.other_user().is_some() { software::open_to_all(&path) } else { path };
-        Self { shelter, work_root, grants, software: Software::default(), path }
+        Self { shelter, work_root, grants, software: SoftwarePaths::default(), path }
     }
 
     /// Lets every command read these files and directories, and find the programs in them.
     #[must_use]
     pub fn with_software(mut self, paths: &[PathBuf]) -> Self {
-        self.software = Software::new(paths, self.shelter.other_user());
+        self.software = SoftwarePaths::new(paths, self.shelter.other_user());
         self.path = self.software.in_path(&self.path);
         self
     }
@@ -97,7 +100,7 @@ impl Command {
     /// The restrictions that this device can enforce on commands, as named in the device record.
     pub fn enforces(&self) -> Vec<&'static str> {
         let mut held = vec![ask::FILE_SIZE];
-        if self.shelter.tier() > Tier::Limits {
+        if self.shelter.tier() > SandboxTier::Limits {
             held.extend([ask::NETWORK, ask::FILESYSTEM]);
         }
         if cfg!(target_os = "linux") {
@@ -111,7 +114,7 @@ impl Command {
 
     /// `grouped`: a control group limits the memory that the program uses. A second limit, on the memory that it
     /// reserves, would stop it earlier and in another way.
-    fn program(&self, ctx: &TaskContext, payload: &CheckedCommand, dir: &Path, grouped: bool) -> Program {
+    fn program(&self, ctx: &TaskContext, payload: &CheckedCommand, dir: &Path, grouped: bool) -> ProgramSpec {
         let limits = ctx.limits();
         let seen = self.shelter.work_seen(dir);
         let mut argv = payload.argv.iter().map(OsString::from);
@@ -122,7 +125,7 @@ impl Command {
         env.push(("TMPDIR".into(), seen.into()));
         // Last, so that the payload's variables override those above.
         env.extend(payload.env.iter().map(|(k, v)| (k.into(), v.into())));
-        Program {
+        ProgramSpec {
             program: argv.next().unwrap_or_default(),
             args: argv.collect(),
             env,
@@ -138,7 +141,7 @@ impl Command {
     }
 
     /// Creates a control group, if the task asks for limits that need one.
-    fn group(&self, ctx: &TaskContext) -> Result<Option<Group>, TaskError> {
+    fn group(&self, ctx: &TaskContext) -> Result<Option<TaskCgroup>, TaskError> {
         let limits = ctx.limits();
         let asked = GroupLimits {
             cpu_percent: limits.sandbox.cpu_percent,
@@ -150,7 +153,7 @@ impl Command {
 
     /// Decides what the command may reach: all that it asks for, or an error if the owner does not grant it or the
     /// device cannot enforce a restriction it asks for.
-    fn hold(&self, ctx: &TaskContext, dir: &Path) -> Result<Hold, TaskError> {
+    fn hold(&self, ctx: &TaskContext, dir: &Path) -> Result<AccessPolicy, TaskError> {
         let asked = &ctx.limits().sandbox;
         let denied = |what: String| Err(TaskError::new(ErrorClass::PermissionDenied, what));
         let held = self.enforces();
@@ -185,18 +188,18 @@ impl Command {
         }
         read.extend(self.software.present());
         let processes_max = ctx.limits().processes_max;
-        Ok(Hold { work: dir.to_owned(), network, read, write, processes_max, groups: Vec::new() })
+        Ok(AccessPolicy { work: dir.to_owned(), network, read, write, processes_max, groups: Vec::new() })
     }
 }
 
 #[async_trait]
-impl TaskHandler for Command {
+impl TaskHandler for CommandHandler {
     fn task_type(&self) -> &str {
         "command"
     }
 
-    fn permissions(&self) -> &[Permission] {
-        &[Permission::SystemCommands]
+    fn permissions(&self) -> &[TaskPermission] {
+        &[TaskPermission::SystemCommands]
     }
 
     fn runs_inline(&self) -> bool {
@@ -222,15 +225,20 @@ impl TaskHandler for Command {
     }
 }
 
-impl Command {
-    async fn run(&self, ctx: &TaskContext, payload: CheckedCommand, inputs: Inputs) -> Result<Value, TaskError> {
+impl CommandHandler {
+    async fn run(
+        &self,
+        ctx: &TaskContext,
+        payload: CheckedCommand,
+        inputs: WorkDirSnapshot,
+    ) -> Result<Value, TaskError> {
         let dir = &inputs.work;
         let mut hold = self.hold(ctx, dir)?;
         let group = self.group(ctx)?;
         if let Some(group) = &group {
-            hold.groups = group.doors().map_err(group_failed)?;
+            hold.groups = group.procs_fds().map_err(group_failed)?;
         }
-        let grouped = group.as_ref().is_some_and(Group::limits_memory);
+        let grouped = group.as_ref().is_some_and(TaskCgroup::limits_memory);
         let program = self.program(ctx, &payload, dir, grouped);
         let process = self.shelter.launch_with_umask(program, &hold, inputs.umask).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.kind() == ErrorKind::ArgumentListTooLong)
@@ -240,15 +248,15 @@ impl Command {
         let process = process.map_err(not_started)?;
         ctx.set_device_fault(None);
         drop(hold);
-        let bounds = Bounds {
+        let bounds = UsageLimits {
             memory_bytes: ctx.limits().memory_bytes_max,
             disk_bytes: ctx.limits().disk_bytes_max,
             work: dir.to_owned(),
-            memory_kills: group.as_ref().map(Group::memory_kills).unwrap_or_default(),
+            memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
         };
         let stdin = match payload.stdin {
-            Some(CommandStdin::Blob(hash)) => Some(Feed::File(ctx.blob(hash).await?)),
-            Some(CommandStdin::Text(text)) => Some(Feed::Bytes(text.into_bytes())),
+            Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(hash).await?)),
+            Some(CommandStdin::Text(text)) => Some(StdinFeed::Bytes(text.into_bytes())),
             None => None,
         };
         let (memory_max, memory_kills) = (bounds.memory_bytes, bounds.memory_kills.clone());
@@ -259,25 +267,25 @@ impl Command {
         }
         let mut ended = ended.inspect_err(|_| ctx.set_device_fault(Some(DeviceFault::Killed)))?;
         let code = ended.exit.code();
-        if matches!(ended.why, Why::Exited) {
+        if matches!(ended.why, CommandEndCause::Exited) {
             if killed {
                 // The exit code says nothing: a shell goes on without the process that was killed.
-                ended.why = Why::OverLimit(ExceededLimit::Memory(memory_max));
+                ended.why = CommandEndCause::OverLimit(ExceededLimit::Memory(memory_max));
             } else if let limit = ctx.limits().file_bytes_max
                 && limit < u64::MAX
                 && code == 128 + libc::SIGXFSZ
             {
-                ended.why = Why::OverLimit(ExceededLimit::FileSize(limit));
+                ended.why = CommandEndCause::OverLimit(ExceededLimit::FileSize(limit));
             }
         }
         let (stdout, stderr) = ctx.captured();
         let mut result = CommandResult::new(code, stdout.text(), stderr.text());
-        if !matches!(ended.why, Why::Stopped) {
+        if !matches!(ended.why, CommandEndCause::Stopped) {
             // A stopped attempt must end soon: another device may wait for the task.
             ended.whole.store(&mut result.output).await;
         }
         ended.whole.add_lengths(ctx, &mut result.output);
-        if matches!(ended.why, Why::Exited)
+        if matches!(ended.why, CommandEndCause::Exited)
             && (!payload.output_globs.is_empty() || payload.umask.is_some())
             && let Err(error) = outputs::store_outputs(ctx, inputs, payload.output_globs, &mut result.files).await
         {
@@ -288,7 +296,7 @@ impl Command {
             return Err(error.with_result(result.to_value()));
         }
         let error = match ended.why {
-            Why::Exited => match ended.exit.signal() {
+            CommandEndCause::Exited => match ended.exit.signal() {
                 Some(signal) => {
                     // A program that fails ends itself by other signals; these come from its system or its owner.
                     if [Signal::KILL, Signal::TERM].iter().any(|sent| sent.as_raw() == signal) {
@@ -301,8 +309,8 @@ impl Command {
                     None => return Ok(result.to_value()),
                 },
             },
-            Why::Stopped => TaskError::stopped(),
-            Why::OverLimit(what) => {
+            CommandEndCause::Stopped => TaskError::stopped(),
+            CommandEndCause::OverLimit(what) => {
                 // An owner's limit may be higher elsewhere, but not the task's own.
                 let own = &ctx.limits().sandbox;
                 let is_own = match what {
@@ -317,7 +325,7 @@ impl Command {
                 }
                 TaskError::new(ErrorClass::ResourceExhausted, format!("the command was stopped: {what}"))
             }
-            Why::TimedOut(limit) => {
+            CommandEndCause::TimedOut(limit) => {
                 let limit = show_duration(limit);
                 let message = format!("the command did not finish within {limit} (`timeout` in its payload)");
                 TaskError::new(ErrorClass::TimeoutError, message)
@@ -361,12 +369,15 @@ fn not_started(error: LaunchError) -> TaskError {
     let (program, source) = match &error {
         LaunchError::Spawn { program, source } => (program, source),
         LaunchError::Directory(why) => {
-            return TaskError::invalid(format!("cannot change to the directory in `cwd`: {}", without_number(why)));
+            return TaskError::invalid(format!(
+                "cannot change to the directory in `cwd`: {}",
+                strip_os_error_code(why)
+            ));
         }
         _ => return TaskError::new(ErrorClass::ResourceExhausted, error.to_string()),
     };
     let failed = |code: i32| {
-        let mut why = format!("cannot start `{program}`: {}", without_number(source));
+        let mut why = format!("cannot start `{program}`: {}", strip_os_error_code(source));
         if code == 127 {
             why.push_str(&format!(" ({})", software::hint(program)));
         }

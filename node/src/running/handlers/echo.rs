@@ -7,12 +7,15 @@ use super::{TaskContext, TaskError, TaskHandler};
 use crate::base::blocking::compute;
 use crate::base::pairs::in_one_line;
 
+// The names of earlier releases.
+pub use self::EchoHandler as Echo;
+
 /// The handler of `echo`.
 #[derive(Debug, Default)]
-pub struct Echo;
+pub struct EchoHandler;
 
 #[async_trait]
-impl TaskHandler for Echo {
+impl TaskHandler for EchoHandler {
     fn task_type(&self) -> &str {
         "echo"
     }
@@ -41,14 +44,14 @@ mod tests {
     #[tokio::test]
     async fn any_json_comes_back_as_it_is() {
         for payload in [json!(null), json!(1), json!("x"), json!([{"deep": [1, 2.5, "ü"]}])] {
-            assert_eq!(Echo.execute(TaskContext::detached("t"), payload.clone()).await, Ok(payload));
+            assert_eq!(EchoHandler.execute(TaskContext::detached("t"), payload.clone()).await, Ok(payload));
         }
     }
 
     #[tokio::test]
     async fn every_digit_of_a_double_comes_back() {
         let sent = json!((1..1_000).map(|n| f64::from(n).sqrt() / 7.0).collect::<Vec<_>>()).to_string();
-        let back = Echo.execute(TaskContext::detached("t"), serde_json::from_str(&sent).unwrap()).await;
+        let back = EchoHandler.execute(TaskContext::detached("t"), serde_json::from_str(&sent).unwrap()).await;
         assert_eq!(back.unwrap().to_string(), sent);
     }
 }

@@ -8,29 +8,32 @@
 mod operations;
 mod roots;
 
-pub use roots::{Roots, RootsError};
+pub use roots::{FileRoots, RootsError};
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::{DeviceFault, ErrorClass, Permission, TaskContext, TaskError, TaskHandler};
+use super::{DeviceFault, ErrorClass, TaskContext, TaskError, TaskHandler, TaskPermission};
 use crate::model::task_types::files::{FileAction, FileContent, FilePayload};
-use operations::Read;
-use roots::{Place, failed};
+use operations::FileReadResult;
+use roots::{ResolvedPath, failed};
+
+// The names of earlier releases.
+pub use self::FileRoots as Roots;
 
 /// Longest file whose content is part of the result, bytes; a longer one becomes a blob.
 const CONTENT_BYTES_MAX: u64 = 1 << 20;
 
 /// The handler of `file_operation`.
 pub struct FileOperation {
-    roots: Arc<Roots>,
+    roots: Arc<FileRoots>,
 }
 
 impl FileOperation {
     /// A handler for files below `roots`.
-    pub fn new(roots: Arc<Roots>) -> Self {
+    pub fn new(roots: Arc<FileRoots>) -> Self {
         Self { roots }
     }
 }
@@ -41,8 +44,8 @@ impl TaskHandler for FileOperation {
         "file_operation"
     }
 
-    fn permissions(&self) -> &[Permission] {
-        &[Permission::ReadFiles, Permission::WriteFiles]
+    fn permissions(&self) -> &[TaskPermission] {
+        &[TaskPermission::ReadFiles, TaskPermission::WriteFiles]
     }
 
     // Not inline: disk access may block.
@@ -95,12 +98,12 @@ impl TaskHandler for FileOperation {
 }
 
 /// Content to write: bytes, or the file of a blob.
-enum Ready {
+enum WriteSource {
     Bytes(Vec<u8>),
     File(std::path::PathBuf),
 }
 
-impl Ready {
+impl WriteSource {
     /// The content and its length.
     fn open(&self) -> Result<(Box<dyn std::io::Read + '_>, u64), TaskError> {
         let open = |path| {
@@ -121,21 +124,21 @@ fn with(mut done: Value, destination: &str) -> Value {
 }
 
 /// Fetches the content to write.
-async fn ready(ctx: &TaskContext, content: FileContent) -> Result<Ready, TaskError> {
+async fn ready(ctx: &TaskContext, content: FileContent) -> Result<WriteSource, TaskError> {
     match content {
-        FileContent::Bytes(bytes) => Ok(Ready::Bytes(bytes)),
-        FileContent::Blob(hash) => ctx.blob(hash).await.map(Ready::File),
+        FileContent::Bytes(bytes) => Ok(WriteSource::Bytes(bytes)),
+        FileContent::Blob(hash) => ctx.blob(hash).await.map(WriteSource::File),
     }
 }
 
-async fn read(ctx: &TaskContext, place: &Place<'_>, path: &str, base64: bool) -> Result<Value, TaskError> {
+async fn read(ctx: &TaskContext, place: &ResolvedPath<'_>, path: &str, base64: bool) -> Result<Value, TaskError> {
     let bytes_max = ctx.limits().file_bytes_max;
     let read = operations::read(place, CONTENT_BYTES_MAX, bytes_max, base64).map_err(|e| failed(path, &e))?;
     match read {
-        Read::Content { content, size, hash } => {
+        FileReadResult::Content { content, size, hash } => {
             Ok(json!({"path": path, "content": content, "size": size, "hash": hash}))
         }
-        Read::Large { file, size } => {
+        FileReadResult::Large { file, size } => {
             // Reads no further than the size seen above, or a file that keeps growing would never end.
             let file = tokio::io::AsyncReadExt::take(tokio::fs::File::from_std(file), size);
             let blob = ctx.put_blob(file).await?;

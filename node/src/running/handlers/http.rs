@@ -12,7 +12,7 @@ mod exchange;
 mod post;
 
 pub use address::{AllowedError, AllowedTarget};
-pub(crate) use post::Poster;
+pub(crate) use post::HttpPoster;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -21,11 +21,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use super::{ErrorClass, Permission, TaskContext, TaskError, TaskHandler};
+use super::{ErrorClass, TaskContext, TaskError, TaskHandler, TaskPermission};
 use crate::base::pairs::written_field;
 use crate::base::units::show_duration;
 use crate::model::task_types::http::HttpPayload;
-use dial::Dialler;
+use dial::HttpDialler;
 
 /// Time for the whole request if the payload sets no `timeout`.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
@@ -35,13 +35,13 @@ pub type IsMember = Arc<dyn Fn(IpAddr) -> bool + Send + Sync>;
 
 /// The handler of `http_request`.
 pub struct HttpRequest {
-    dialler: Dialler,
+    dialler: HttpDialler,
 }
 
 impl HttpRequest {
     /// A handler that reaches public addresses and those in `allowed`.
     pub fn new(allowed: Vec<AllowedTarget>, is_member: IsMember) -> Self {
-        Self { dialler: Dialler::new(allowed, is_member) }
+        Self { dialler: HttpDialler::new(allowed, is_member) }
     }
 
     /// Trusts only the given certificate authorities instead of those that browsers trust.
@@ -58,8 +58,8 @@ impl TaskHandler for HttpRequest {
         "http_request"
     }
 
-    fn permissions(&self) -> &[Permission] {
-        &[Permission::NetworkAccess]
+    fn permissions(&self) -> &[TaskPermission] {
+        &[TaskPermission::NetworkAccess]
     }
 
     fn runs_inline(&self) -> bool {

@@ -15,10 +15,10 @@ pub use worker::serve as serve_worker;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::workers::{Frame, RUN_MAX, WorkerPool, explained, memory_limit};
-use super::{ErrorClass, ResourceUsage, Stream, TaskContext, TaskError, TaskHandler};
+use super::workers::{RUN_MAX, WorkerFrame, WorkerPool, explained, memory_limit};
+use super::{ErrorClass, OutputStream, ResourceUsage, TaskContext, TaskError, TaskHandler};
 use crate::model::task_types::python::expression;
-use message::{Failure, Reply, Request};
+use message::{EvalFailure, EvalReply, EvalRequest};
 
 /// The kind of these workers, as passed to [`crate::worker_main`].
 pub const WORKER_KIND: &str = "python";
@@ -54,18 +54,18 @@ impl TaskHandler for PythonEval {
         let expression = expression(&payload)?;
         let limit = ctx.limits().timeout.min(RUN_MAX);
         let memory_bytes = ctx.limits().memory_bytes_max.unwrap_or(u64::MAX).min(self.pool.memory_bytes());
-        let request = Request {
+        let request = EvalRequest {
             expression: expression.to_owned(),
             limit_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX),
             print_bytes_max: ctx.limits().output_bytes_max,
             // Half of the worker's memory, because a value and the one it is computed from exist at the same time.
             memory_bytes: usize::try_from(memory_bytes / 2).unwrap_or(usize::MAX),
         };
-        let request = Frame::new(&request, Vec::new()).map_err(|e| TaskError::invalid(e.to_string()))?;
+        let request = WorkerFrame::new(&request, Vec::new()).map_err(|e| TaskError::invalid(e.to_string()))?;
         let mut sent = 0;
         let mut part = |part: &[u8]| {
             sent += part.len();
-            ctx.output(Stream::Stdout, part);
+            ctx.output(OutputStream::Stdout, part);
         };
         let reply = tokio::select! {
             biased;
@@ -75,16 +75,16 @@ impl TaskHandler for PythonEval {
                 reply.map_err(|error| explained(&ctx, error))?
             }
         };
-        let reply: Reply =
+        let reply: EvalReply =
             reply.message().map_err(|e| TaskError::task(format!("the worker sent an invalid reply: {e}")))?;
         report(&ctx, &reply, sent);
         match reply.value {
-            Ok(message::Evaluated { result, repr: None }) => Ok(json!({"result": result, "expression": expression})),
-            Ok(message::Evaluated { repr: Some(repr), .. }) => {
+            Ok(message::EvalValue { result, repr: None }) => Ok(json!({"result": result, "expression": expression})),
+            Ok(message::EvalValue { repr: Some(repr), .. }) => {
                 Ok(json!({"result": null, "repr": repr, "expression": expression}))
             }
             Err((failure, mut text)) => {
-                if failure == Failure::OutOfMemory {
+                if failure == EvalFailure::OutOfMemory {
                     let limit = memory_limit(memory_bytes, memory_bytes < self.pool.memory_bytes());
                     text.push_str(&format!("\n(the task may use {limit}, and a single value half of it)"));
                 }
@@ -94,16 +94,16 @@ impl TaskHandler for PythonEval {
     }
 }
 
-fn report(ctx: &TaskContext, reply: &Reply, sent: usize) {
+fn report(ctx: &TaskContext, reply: &EvalReply, sent: usize) {
     // Adds what was not yet sent while the expression ran.
-    ctx.output(Stream::Stdout, reply.printed.as_bytes().get(sent..).unwrap_or_default());
+    ctx.output(OutputStream::Stdout, reply.printed.as_bytes().get(sent..).unwrap_or_default());
     if reply.printed_more {
-        ctx.output_cut(Stream::Stdout);
+        ctx.output_cut(OutputStream::Stdout);
     }
     ctx.add_usage(ResourceUsage { cpu_micros: reply.cpu_micros, memory_bytes_max: reply.memory_bytes });
 }
 
-impl Failure {
+impl EvalFailure {
     fn class(self) -> ErrorClass {
         match self {
             // Not retried: the limits on memory and results are the same on every device.

@@ -19,11 +19,11 @@ pub enum RegistryError {
 
 /// Handlers by task type.
 #[derive(Clone, Default)]
-pub struct Registry {
+pub struct HandlerRegistry {
     handlers: BTreeMap<String, Arc<dyn TaskHandler>>,
 }
 
-impl Registry {
+impl HandlerRegistry {
     /// A registry without handlers.
     pub fn new() -> Self {
         Self::default()
@@ -59,7 +59,7 @@ impl Registry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::running::handlers::echo::Echo;
+    use crate::running::handlers::echo::EchoHandler;
     use crate::running::handlers::{TaskContext, TaskError};
     use serde_json::Value;
 
@@ -77,9 +77,9 @@ mod tests {
 
     #[test]
     fn a_type_has_one_handler_and_a_proper_name() {
-        let mut registry = Registry::new();
-        registry.register(Arc::new(Echo)).unwrap();
-        assert_eq!(registry.register(Arc::new(Echo)), Err(RegistryError::Duplicate("echo".into())));
+        let mut registry = HandlerRegistry::new();
+        registry.register(Arc::new(EchoHandler)).unwrap();
+        assert_eq!(registry.register(Arc::new(EchoHandler)), Err(RegistryError::Duplicate("echo".into())));
         for bad in ["", "two words", "ümlaut", "a/b"] {
             assert_eq!(registry.register(Arc::new(Named(bad))), Err(RegistryError::Name(bad.into())));
         }

@@ -26,8 +26,12 @@ pub(super) fn remove_tree(parent: BorrowedFd<'_>, name: &Path, unlock: bool) -> 
     let name = CString::new(name.as_os_str().as_bytes())?;
     let mut number = [0; 8];
     getrandom::fill(&mut number).map_err(io::Error::other)?;
-    let mut lift =
-        Lift { top: None, prefix: format!(".removed-{:016x}-", u64::from_ne_bytes(number)), count: 0, unlock };
+    let mut lift = DeepTreeRemover {
+        top: None,
+        prefix: format!(".removed-{:016x}-", u64::from_ne_bytes(number)),
+        count: 0,
+        unlock,
+    };
     let top = lift.open(parent, &name)?;
     lift.top = Some(top.try_clone()?);
     lift.empty(&top)?;
@@ -50,7 +54,7 @@ pub(super) fn remove_path(path: &Path) -> io::Result<()> {
     remove_tree(File::open(parent)?.as_fd(), Path::new(name), true)
 }
 
-struct Lift {
+struct DeepTreeRemover {
     /// The directory that subdirectories are moved to.
     top: Option<OwnedFd>,
     prefix: String,
@@ -59,7 +63,7 @@ struct Lift {
     unlock: bool,
 }
 
-impl Lift {
+impl DeepTreeRemover {
     fn name(&self, number: u64) -> io::Result<CString> {
         Ok(CString::new(format!("{}{number}", self.prefix))?)
     }

@@ -16,8 +16,12 @@ use crate::base::text::decode;
 use crate::model::command_payload::CommandPayload;
 
 use super::{
-    DeviceFault, ErrorClass, ResourceUsage, Stream, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits, TaskSink,
+    DeviceFault, ErrorClass, OutputStream, ResourceUsage, TaskContext, TaskError, TaskHandler, TaskInfo, TaskLimits,
+    TaskSink,
 };
+
+// The names of earlier releases.
+pub use self::ScriptHandler as Script;
 
 /// Longest result, bytes.
 const RESULT_BYTES_MAX: usize = 1 << 20;
@@ -34,14 +38,14 @@ const MISSING: [&str; 3] = ["No such file", "ModuleNotFoundError", "Cannot find 
 const UNSEEN: &str = "a program sees only the files that its command names, and the directories of --software";
 
 /// A task type that runs a program.
-pub struct Script {
+pub struct ScriptHandler {
     task_type: String,
     argv: Vec<String>,
     files: Vec<PathBuf>,
     runner: Arc<dyn TaskHandler>,
 }
 
-impl Script {
+impl ScriptHandler {
     /// The type `task_type`, which runs the program and arguments `argv` through `runner`, a handler of `command`.
     /// `files` are the files of the program itself, to which it gets access.
     pub fn new(task_type: &str, argv: &[String], files: Vec<PathBuf>, runner: Arc<dyn TaskHandler>) -> Self {
@@ -49,7 +53,7 @@ impl Script {
     }
 }
 
-impl Script {
+impl ScriptHandler {
     /// The context for the program: the same attempt, but progress lines are taken out of its stderr.
     fn inside(&self, ctx: &TaskContext) -> TaskContext {
         let info = TaskInfo {
@@ -65,13 +69,13 @@ impl Script {
             limits.sandbox.allow_filesystem = Some(true);
             limits.sandbox.allowed_paths.extend(self.files.iter().cloned());
         }
-        let sink = Lines { ctx: ctx.clone(), line: Mutex::default() };
+        let sink = StderrSplitter { ctx: ctx.clone(), line: Mutex::default() };
         TaskContext::new(info, limits, ctx.cancel_token().clone(), Some(Arc::new(sink))).with_suspension_of(ctx)
     }
 }
 
 #[async_trait]
-impl TaskHandler for Script {
+impl TaskHandler for ScriptHandler {
     fn task_type(&self) -> &str {
         &self.task_type
     }
@@ -145,35 +149,35 @@ fn last_words(stderr: &[u8]) -> Option<String> {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Progress {
+struct ScriptProgress {
     progress: f64,
     #[serde(default)]
     text: String,
 }
 
 fn progress(line: &[u8]) -> Option<(u8, String)> {
-    let said: Progress = serde_json::from_slice(line).ok()?;
+    let said: ScriptProgress = serde_json::from_slice(line).ok()?;
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "clamped to 0 to 100 before")]
     let percent = said.progress.clamp(0.0, 100.0) as u8;
     Some((percent, said.text))
 }
 
 /// Splits the program's stderr into lines and picks out progress reports.
-struct Lines {
+struct StderrSplitter {
     ctx: TaskContext,
     line: Mutex<Vec<u8>>,
 }
 
-impl Lines {
+impl StderrSplitter {
     fn end(&self, line: &[u8]) {
         match progress(line) {
             Some((percent, text)) => self.ctx.progress(percent, &text),
-            None => self.ctx.output(Stream::Stderr, line),
+            None => self.ctx.output(OutputStream::Stderr, line),
         }
     }
 }
 
-impl TaskSink for Lines {
+impl TaskSink for StderrSplitter {
     fn progress(&self, percent: u8, text: &str) {
         self.ctx.progress(percent, text);
     }
@@ -186,11 +190,11 @@ impl TaskSink for Lines {
         self.ctx.seen_usage(usage);
     }
 
-    fn output(&self, stream: Stream, chunk: &[u8]) {
-        if stream == Stream::Stdout {
+    fn output(&self, stream: OutputStream, chunk: &[u8]) {
+        if stream == OutputStream::Stdout {
             return;
         }
-        // A last line without a newline is passed on when `Lines` is dropped.
+        // A last line without a newline is passed on when `StderrSplitter` is dropped.
         let mut line = self.line.lock().unwrap_or_else(PoisonError::into_inner);
         for piece in chunk.split_inclusive(|byte| *byte == b'\n') {
             line.extend_from_slice(piece);
@@ -202,7 +206,7 @@ impl TaskSink for Lines {
     }
 }
 
-impl Drop for Lines {
+impl Drop for StderrSplitter {
     fn drop(&mut self) {
         let line = std::mem::take(self.line.get_mut().unwrap_or_else(PoisonError::into_inner));
         if !line.is_empty() {

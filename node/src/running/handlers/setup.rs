@@ -68,10 +68,10 @@ pub(super) fn files(setup: &HandlerSetup<'_>) -> Result<Option<Arc<dyn TaskHandl
 
 /// The directories that tasks may access.
 #[cfg(all(unix, feature = "files"))]
-fn roots(setup: &HandlerSetup<'_>) -> Result<super::files::Roots, SetupError> {
+fn roots(setup: &HandlerSetup<'_>) -> Result<super::files::FileRoots, SetupError> {
     let home = setup.data_dir.join("files");
     crate::device::identity::make_dir(&home).map_err(|source| SetupError::DataDir { path: home.clone(), source })?;
-    let mut roots = super::files::Roots::new(&home).map_err(SetupError::Files)?;
+    let mut roots = super::files::FileRoots::new(&home).map_err(SetupError::Files)?;
     for path in setup.allowed_paths {
         // A missing path, such as an unplugged disk, must not keep the node from starting.
         if let Err(error) = roots.allow(path) {
@@ -94,13 +94,13 @@ pub(super) fn http(setup: &HandlerSetup<'_>) -> Result<Arc<dyn TaskHandler>, Set
 #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
 pub(super) fn processes(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHandler>>, SetupError> {
     use super::workers::{PoolLimits, WorkerPool};
-    use crate::running::sandbox::{Launcher, PlainLauncher};
+    use crate::running::sandbox::{PlainLauncher, ProcessLauncher};
     let wants = |task_type: &str| setup.allow.contains(task_type);
     let mut handlers: Vec<Arc<dyn TaskHandler>> = Vec::new();
     if !wants("python_eval") && !wants("wasm") {
         return Ok(handlers);
     }
-    let launcher: Arc<dyn Launcher> = Arc::new(PlainLauncher::new().map_err(SetupError::Workers)?);
+    let launcher: Arc<dyn ProcessLauncher> = Arc::new(PlainLauncher::new().map_err(SetupError::Workers)?);
     let program = match setup.worker_program {
         Some(program) => program.to_owned(),
         None => WorkerPool::own_executable().map_err(SetupError::Workers)?,
@@ -113,10 +113,10 @@ pub(super) fn processes(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHand
     }
     #[cfg(feature = "wasm")]
     if wants("wasm") {
-        use super::wasm::{WORKER_KIND, Wasm};
-        let wasm = Wasm::new(pool(WORKER_KIND, Wasm::pool_limits()));
+        use super::wasm::{WORKER_KIND, WasmHandler};
+        let wasm = WasmHandler::new(pool(WORKER_KIND, WasmHandler::pool_limits()));
         #[cfg(feature = "files")]
-        let wasm = if wants("file_operation") || wants(super::Permission::ReadFiles.as_str()) {
+        let wasm = if wants("file_operation") || wants(super::TaskPermission::ReadFiles.as_str()) {
             let roots = roots(setup)?;
             wasm.with_files(Arc::new(move |path, bytes_max| roots.read(path, bytes_max)))
         } else {

@@ -8,12 +8,15 @@ use serde_json::{Value, json};
 use super::{TaskContext, TaskError, TaskHandler};
 use crate::model::task_types::sleep::seconds;
 
+// The names of earlier releases.
+pub use self::SleepHandler as Sleep;
+
 /// The handler of `sleep`.
 #[derive(Debug, Default)]
-pub struct Sleep;
+pub struct SleepHandler;
 
 #[async_trait]
-impl TaskHandler for Sleep {
+impl TaskHandler for SleepHandler {
     fn task_type(&self) -> &str {
         "sleep"
     }
@@ -43,11 +46,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn sleeps_as_long_as_it_says() {
         let before = tokio::time::Instant::now();
-        let result = Sleep.execute(TaskContext::detached("t"), json!({"duration": 2.5})).await;
+        let result = SleepHandler.execute(TaskContext::detached("t"), json!({"duration": 2.5})).await;
         assert_eq!(result, Ok(json!({"slept_for": 2.5})));
         let slept = before.elapsed();
         assert!((Duration::from_millis(2500)..Duration::from_millis(2600)).contains(&slept), "{slept:?}");
-        let result = Sleep.execute(TaskContext::detached("t"), json!({"duration": 0})).await;
+        let result = SleepHandler.execute(TaskContext::detached("t"), json!({"duration": 0})).await;
         assert_eq!(result, Ok(json!({"slept_for": 0})));
     }
 
@@ -55,7 +58,7 @@ mod tests {
     async fn ends_at_once_when_cancelled() {
         let ctx = TaskContext::detached("t");
         ctx.cancel_token().cancel();
-        let result = Sleep.execute(ctx, json!({"duration": 86_400})).await;
+        let result = SleepHandler.execute(ctx, json!({"duration": 86_400})).await;
         assert_eq!(result, Err(TaskError::stopped()));
     }
 
@@ -73,7 +76,7 @@ mod tests {
             (json!(3), "payload must be an object, not a number"),
         ];
         for (payload, expected) in cases {
-            let error = Sleep.execute(TaskContext::detached("t"), payload.clone()).await.unwrap_err();
+            let error = SleepHandler.execute(TaskContext::detached("t"), payload.clone()).await.unwrap_err();
             assert_eq!(error.class, ErrorClass::InvalidPayload, "{payload}");
             assert!(error.message.contains(expected), "{payload}: {}", error.message);
         }

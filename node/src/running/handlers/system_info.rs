@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use super::{Fields, TaskContext, TaskError, TaskHandler};
+use super::{PayloadFields, TaskContext, TaskError, TaskHandler};
 
 /// Returns the record. Called on a runtime thread for every task, so it must return within about a millisecond.
 pub type RecordSource = Arc<dyn Fn() -> Value + Send + Sync>;
@@ -33,7 +33,7 @@ impl TaskHandler for SystemInfo {
     }
 
     async fn execute(&self, _: TaskContext, payload: Value) -> Result<Value, TaskError> {
-        Fields::new(&payload, &[])?;
+        PayloadFields::new(&payload, &[])?;
         Ok((self.source)())
     }
 }

@@ -8,8 +8,8 @@
 //! stderr, exit_code}`. Any exit code but 0 is a `task_error` that still carries the result.
 
 mod engine;
-mod memo;
 mod message;
+mod result_cache;
 mod wasi;
 mod worker;
 
@@ -23,11 +23,16 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 
-use super::workers::{Frame, PoolLimits, RUN_MAX, WorkerPool, explained, memory_limit};
-use super::{Captured, DeviceFault, ErrorClass, ResourceUsage, Stream, TaskContext, TaskError, TaskHandler};
+use super::workers::{PoolLimits, RUN_MAX, WorkerFrame, WorkerPool, explained, memory_limit};
+use super::{
+    CapturedOutput, DeviceFault, ErrorClass, OutputStream, ResourceUsage, TaskContext, TaskError, TaskHandler,
+};
 use crate::model::task_types::wasm::{MODULE_BYTES_MAX, ModuleSource, WasmCall, WasmPayload};
-use memo::{Key, Memo, Remembered};
-use message::{Bounds, End, Failure, Reply, Request};
+use message::{WasmFailure, WasmLimits, WasmOutcome, WasmReply, WasmRequest};
+use result_cache::{CachedResult, ResultCache, ResultCacheKey};
+
+// The names of earlier releases.
+pub use self::WasmHandler as Wasm;
 
 /// The kind of these workers, as passed to [`crate::worker_main`].
 pub const WORKER_KIND: &str = "wasm";
@@ -39,9 +44,9 @@ const WORKER_BYTES: u64 = 192 << 20;
 const MEMORY_BYTES: u64 = 256 << 20;
 
 /// The handler of `wasm`.
-pub struct Wasm {
+pub struct WasmHandler {
     pool: WorkerPool,
-    memo: Memo,
+    memo: ResultCache,
     recalled: AtomicU64,
     files: Option<ModuleFiles>,
 }
@@ -49,7 +54,7 @@ pub struct Wasm {
 /// Reads a file of at most the given number of bytes, if the owner lets tasks read its path.
 pub type ModuleFiles = Arc<dyn Fn(&str, u64) -> Result<Vec<u8>, TaskError> + Send + Sync>;
 
-impl Wasm {
+impl WasmHandler {
     /// Limits of the worker pool for this handler.
     #[must_use]
     pub fn pool_limits() -> PoolLimits {
@@ -58,7 +63,7 @@ impl Wasm {
 
     /// A handler that runs modules in the workers of `pool`, which are of the kind [`WORKER_KIND`].
     pub fn new(pool: WorkerPool) -> Self {
-        Self { pool, memo: Memo::default(), recalled: AtomicU64::new(0), files: None }
+        Self { pool, memo: ResultCache::default(), recalled: AtomicU64::new(0), files: None }
     }
 
     /// Also accepts paths of files on this device as modules.
@@ -111,11 +116,11 @@ impl Wasm {
         }
     }
 
-    fn bounds(&self, ctx: &TaskContext, payload: &WasmPayload, time: Duration) -> Bounds {
+    fn bounds(&self, ctx: &TaskContext, payload: &WasmPayload, time: Duration) -> WasmLimits {
         let limits = ctx.limits();
         let memory = self.pool.memory_bytes().saturating_sub(WORKER_BYTES).max(1 << 20);
         let memory = limits.memory_bytes_max.map_or(memory, |asked| asked.min(memory));
-        Bounds {
+        WasmLimits {
             time_ms: u64::try_from(time.as_millis()).unwrap_or(u64::MAX),
             memory_bytes: usize::try_from(memory).unwrap_or(usize::MAX),
             fuel: payload.fuel,
@@ -125,7 +130,7 @@ impl Wasm {
 }
 
 #[async_trait]
-impl TaskHandler for Wasm {
+impl TaskHandler for WasmHandler {
     fn task_type(&self) -> &str {
         "wasm"
     }
@@ -145,14 +150,14 @@ impl TaskHandler for Wasm {
         let bounds = self.bounds(&ctx, &payload, time);
         let key = key(&hash, &payload, bounds);
         if payload.pure
-            && let Some(Remembered { result, stdout, stderr }) = self.memo.get(&key)
+            && let Some(CachedResult { result, stdout, stderr }) = self.memo.get(&key)
         {
             self.recalled.fetch_add(1, Ordering::Relaxed);
-            ctx.output(Stream::Stdout, &stdout);
-            ctx.output(Stream::Stderr, &stderr);
+            ctx.output(OutputStream::Stdout, &stdout);
+            ctx.output(OutputStream::Stderr, &stderr);
             return Ok(result);
         }
-        let request = Request {
+        let request = WasmRequest {
             module: hash,
             module_bytes: module.len(),
             call: payload.call,
@@ -163,7 +168,7 @@ impl TaskHandler for Wasm {
         };
         let mut tail = module;
         tail.extend_from_slice(&payload.stdin);
-        let frame = Frame::new(&request, tail).map_err(|e| TaskError::invalid(e.to_string()))?;
+        let frame = WorkerFrame::new(&request, tail).map_err(|e| TaskError::invalid(e.to_string()))?;
         let mut sent = [0; 2];
         let mut part = |part: &[u8]| {
             if let Some((stream, bytes)) = wasi::parse_part(part) {
@@ -180,7 +185,7 @@ impl TaskHandler for Wasm {
             }
         };
         let broken = |e| TaskError::task(format!("the worker sent an invalid reply: {e}"));
-        let reply: Reply = frame.message().map_err(broken)?;
+        let reply: WasmReply = frame.message().map_err(broken)?;
         let (stdout, stderr) = frame.tail.split_at(reply.stdout_bytes.min(frame.tail.len()));
         report(&ctx, &reply, stdout, stderr, sent);
         let result = result(reply.end, stdout, stderr, [reply.stdout_more, reply.stderr_more]);
@@ -195,7 +200,7 @@ impl TaskHandler for Wasm {
         })?;
         let whole = !reply.stdout_more && !reply.stderr_more;
         if request.reproducible && whole {
-            let remembered = Remembered { result: result.clone(), stdout: stdout.to_vec(), stderr: stderr.to_vec() };
+            let remembered = CachedResult { result: result.clone(), stdout: stdout.to_vec(), stderr: stderr.to_vec() };
             self.memo.put(key, remembered);
         }
         Ok(result)
@@ -217,10 +222,10 @@ fn seed() -> Result<[u8; 32], TaskError> {
 
 /// Hashes everything that the result of a pure run depends on. Time is left out: it does not change the result of a run
 /// that finished.
-fn key(module: &[u8; 32], payload: &WasmPayload, bounds: Bounds) -> Key {
+fn key(module: &[u8; 32], payload: &WasmPayload, bounds: WasmLimits) -> ResultCacheKey {
     let mut hasher = blake3::Hasher::new_derive_key("rc-node wasm memo 1");
     hasher.update(module);
-    // JSON objects are sorted by key here, so equal payloads give equal texts.
+    // JSON objects are sorted by key here, so equal payloads give equal strings.
     let asked = json!([payload.call, payload.env, payload.fuel, bounds.memory_bytes, bounds.output_bytes_max]);
     hasher.update(asked.to_string().as_bytes());
     hasher.update(&[0]);
@@ -228,9 +233,9 @@ fn key(module: &[u8; 32], payload: &WasmPayload, bounds: Bounds) -> Key {
     *hasher.finalize().as_bytes()
 }
 
-fn report(ctx: &TaskContext, reply: &Reply, stdout: &[u8], stderr: &[u8], sent: [usize; 2]) {
+fn report(ctx: &TaskContext, reply: &WasmReply, stdout: &[u8], stderr: &[u8], sent: [usize; 2]) {
     for (stream, bytes, more) in
-        [(Stream::Stdout, stdout, reply.stdout_more), (Stream::Stderr, stderr, reply.stderr_more)]
+        [(OutputStream::Stdout, stdout, reply.stdout_more), (OutputStream::Stderr, stderr, reply.stderr_more)]
     {
         // Adds what was not yet sent while the module ran.
         ctx.output(stream, bytes.get(sent[stream as usize]..).unwrap_or_default());
@@ -241,15 +246,15 @@ fn report(ctx: &TaskContext, reply: &Reply, stdout: &[u8], stderr: &[u8], sent: 
     ctx.add_usage(ResourceUsage { cpu_micros: reply.cpu_micros, memory_bytes_max: reply.memory_bytes });
 }
 
-fn result(end: End, stdout: &[u8], stderr: &[u8], more: [bool; 2]) -> Result<Value, TaskError> {
-    let text = |bytes: &[u8], truncated| Captured { bytes: bytes.to_vec(), truncated }.text();
+fn result(end: WasmOutcome, stdout: &[u8], stderr: &[u8], more: [bool; 2]) -> Result<Value, TaskError> {
+    let text = |bytes: &[u8], truncated| CapturedOutput { bytes: bytes.to_vec(), truncated }.text();
     let written = || (text(stdout, more[0]), text(stderr, more[1]));
     match end {
-        End::Returned(mut values) => {
+        WasmOutcome::Returned(mut values) => {
             let value = if values.len() > 1 { Value::Array(values) } else { values.pop().unwrap_or_default() };
             Ok(json!({ "return_value": value }))
         }
-        End::Exited(code) => {
+        WasmOutcome::Exited(code) => {
             let (stdout, stderr) = written();
             let result = json!({"stdout": stdout, "stderr": stderr, "exit_code": code});
             if code == 0 {
@@ -257,11 +262,11 @@ fn result(end: End, stdout: &[u8], stderr: &[u8], more: [bool; 2]) -> Result<Val
             }
             Err(TaskError::task(format!("the module exited with code {code}")).with_result(result))
         }
-        End::Failed(failure, text) => {
+        WasmOutcome::Failed(failure, text) => {
             let class = match failure {
-                Failure::Unfit => return Err(TaskError::invalid(text)),
-                Failure::Trapped | Failure::Broken => ErrorClass::TaskError,
-                Failure::TimeUp => ErrorClass::TimeoutError,
+                WasmFailure::Unfit => return Err(TaskError::invalid(text)),
+                WasmFailure::Trapped | WasmFailure::Broken => ErrorClass::TaskError,
+                WasmFailure::TimeUp => ErrorClass::TimeoutError,
             };
             let (stdout, stderr) = written();
             Err(TaskError::new(class, text).with_result(json!({"stdout": stdout, "stderr": stderr})))
@@ -278,12 +283,12 @@ pub(crate) fn check_module(module: impl std::io::Read, function: Option<&str>, f
     if bytes.len() > MODULE_BYTES_MAX {
         return Err(format!("the module is longer than {MODULE_BYTES_MAX} bytes"));
     }
-    engine::Interpreter::new().check(&bytes, function, fields)
+    engine::WasmInterpreter::new().check(&bytes, function, fields)
 }
 
 /// Limits of a run in the fuzz targets.
-const FUZZ_BOUNDS: message::Bounds =
-    message::Bounds { time_ms: 50, memory_bytes: 16 << 20, fuel: Some(200_000), output_bytes_max: 1000 };
+const FUZZ_BOUNDS: message::WasmLimits =
+    message::WasmLimits { time_ms: 50, memory_bytes: 16 << 20, fuel: Some(200_000), output_bytes_max: 1000 };
 
 /// Fuzz target: loads bytes as a module and runs its exports. Catches panics, because some of the interpreter's debug
 /// assertions fail on invalid modules; in production such a panic only costs a worker.
@@ -291,13 +296,13 @@ pub(crate) fn fuzz_module(bytes: &[u8]) {
     drop(std::panic::catch_unwind(|| load_and_run(bytes)));
 }
 
-thread_local!(static FUZZ_INTERPRETER: engine::Interpreter = engine::Interpreter::new());
+thread_local!(static FUZZ_INTERPRETER: engine::WasmInterpreter = engine::WasmInterpreter::new());
 
 fn load_and_run(bytes: &[u8]) {
     FUZZ_INTERPRETER.with(|interpreter| load_and_run_in(interpreter, bytes));
 }
 
-fn load_and_run_in(interpreter: &engine::Interpreter, bytes: &[u8]) {
+fn load_and_run_in(interpreter: &engine::WasmInterpreter, bytes: &[u8]) {
     let Ok(module) = interpreter.load(bytes) else { return };
     let names: Vec<String> = module.exports().take(4).map(|export| export.name().to_owned()).collect();
     for name in names {
@@ -316,12 +321,19 @@ pub fn fuzz_call(module: &[u8], function: &str, args: &[i64]) -> Option<Vec<Valu
         let args = args.iter().map(|arg| Value::from(*arg)).collect();
         let call = WasmCall::Function(function.to_owned(), args);
         match interpreter.run(&module, &call, FUZZ_BOUNDS, fuzz_wasi()).0 {
-            message::End::Returned(values) => Some(values),
+            message::WasmOutcome::Returned(values) => Some(values),
             _ => None,
         }
     })
 }
 
-fn fuzz_wasi() -> wasi::Wasi {
-    wasi::Wasi::new(&["a".to_owned()], &[("B".to_owned(), "c".to_owned())], b"input".to_vec(), 1000, &[7; 32], true)
+fn fuzz_wasi() -> wasi::WasiContext {
+    wasi::WasiContext::new(
+        &["a".to_owned()],
+        &[("B".to_owned(), "c".to_owned())],
+        b"input".to_vec(),
+        1000,
+        &[7; 32],
+        true,
+    )
 }

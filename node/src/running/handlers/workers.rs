@@ -2,14 +2,14 @@
 //! the node.
 //!
 //! A worker is this program, started as `rc-node __worker KIND` when first needed and reused for later requests.
-//! [`WorkerPool`] is the node's side, [`serve`] the worker's, and [`Frame`] the message format. The content of messages
-//! is up to each kind of worker.
+//! [`WorkerPool`] is the node's side, [`serve`] the worker's, and [`WorkerFrame`] the message format. The content of
+//! messages is up to each kind of worker.
 
 mod frame;
 mod pool;
 mod serve;
 
-pub(in crate::running::handlers) use frame::Frame;
+pub(in crate::running::handlers) use frame::WorkerFrame;
 pub(crate) use frame::fuzz_frames;
 pub use pool::{PoolLimits, WorkerPool};
 pub(in crate::running::handlers) use serve::{send_part, serve};
@@ -19,7 +19,7 @@ use std::time::Duration;
 use super::{DeviceFault, ErrorClass, TaskContext, TaskError};
 use crate::base::units::show_limit;
 
-/// Longest run of a task in a worker, unless the task's own limit is shorter. A run keeps a processor core busy.
+/// Longest run of a task in a worker, unless the task's own limit is shorter. A run keeps a CPU core busy.
 pub(super) const RUN_MAX: Duration = Duration::from_secs(3600);
 
 /// Completes the error of a task: names the limit if it ran for [`RUN_MAX`], and notes a worker that the system killed

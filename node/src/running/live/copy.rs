@@ -2,11 +2,11 @@
 //! there is output, on one stream per device, which closes after being idle. A device that was unreachable gets the
 //! missing part later, as far as it is still in memory.
 
-use super::book::Key;
-use super::wire::{Frame, Request};
-use super::{Inner, Live, locked};
+use super::log_store::AttemptKey;
+use super::wire::{LiveFrame, LiveRequest};
+use super::{LiveService, LiveServiceInner, locked};
 use crate::base::boxed;
-use crate::base::network::Stream;
+use crate::base::network::PeerStream;
 use rc_scheduler::DeviceId;
 use std::collections::HashSet;
 use std::io;
@@ -27,9 +27,9 @@ const SEND_TIME_MAX: Duration = Duration::from_secs(10);
 /// Size of one part in bytes.
 const PART_BYTES: usize = 64 * 1024;
 
-impl Live {
+impl LiveService {
     /// These devices have new output to receive.
-    pub(super) fn copy(&self, key: Key, devices: &[DeviceId]) {
+    pub(super) fn copy(&self, key: AttemptKey, devices: &[DeviceId]) {
         if devices.is_empty() {
             return;
         }
@@ -46,7 +46,7 @@ impl Live {
         }
     }
 
-    fn take_due(&self, device: DeviceId) -> HashSet<Key> {
+    fn take_due(&self, device: DeviceId) -> HashSet<AttemptKey> {
         locked(&self.0.due).get_mut(&device).map(|(_, keys)| std::mem::take(keys)).unwrap_or_default()
     }
 
@@ -61,14 +61,14 @@ impl Live {
     }
 }
 
-async fn run(live: Weak<Inner>, device: DeviceId, signal: Arc<Notify>) {
+async fn run(live: Weak<LiveServiceInner>, device: DeviceId, signal: Arc<Notify>) {
     let mut stream = None;
     loop {
         let rang = timeout(IDLE, signal.notified()).await.is_ok();
         if rang {
             sleep(BATCH_TIME).await;
         }
-        let Some(live) = live.upgrade().map(Live) else { return };
+        let Some(live) = live.upgrade().map(LiveService) else { return };
         if !rang && live.retire(device) {
             return;
         }
@@ -82,7 +82,7 @@ async fn run(live: Weak<Inner>, device: DeviceId, signal: Arc<Notify>) {
     }
 }
 
-async fn send(live: &Live, device: DeviceId, stream: &mut Option<Box<dyn Stream>>) -> io::Result<()> {
+async fn send(live: &LiveService, device: DeviceId, stream: &mut Option<Box<dyn PeerStream>>) -> io::Result<()> {
     for key in live.take_due(device) {
         loop {
             let sent = locked(&live.0.book).sent(key, device);
@@ -95,15 +95,15 @@ async fn send(live: &Live, device: DeviceId, stream: &mut Option<Box<dyn Stream>
                 break;
             }
             let mut out = Vec::new();
-            Frame::About(key).encode(&mut out);
-            reading.pieces.into_iter().for_each(|piece| Frame::Output(piece).encode(&mut out));
+            LiveFrame::About(key).encode(&mut out);
+            reading.pieces.into_iter().for_each(|piece| LiveFrame::Output(piece).encode(&mut out));
             if ends {
-                Frame::End(reading.end).encode(&mut out);
+                LiveFrame::End(reading.end).encode(&mut out);
             }
             let put = async {
                 let stream = match stream {
                     Some(stream) => stream,
-                    None => stream.insert(live.open(device, Request::Copy).await?),
+                    None => stream.insert(live.open(device, LiveRequest::Copy).await?),
                 };
                 stream.write_all(&out).await?;
                 stream.flush().await

@@ -1,7 +1,7 @@
 //! The journal of one attempt: the latest part of its output, in the order it was written, up to a limit. A position is
 //! the number of bytes written before it to both streams together, so that a reader can continue on another device.
 
-use crate::running::handlers::Stream;
+use crate::running::handlers::OutputStream;
 use std::collections::VecDeque;
 
 /// Longest piece; consecutive small writes to one stream are joined up to this size.
@@ -11,16 +11,16 @@ const PIECE_COST: usize = 64;
 
 /// Consecutive bytes of one stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Piece {
+pub(crate) struct OutputChunk {
     /// Bytes of both streams before it.
     pub(crate) at: u64,
-    pub(crate) stream: Stream,
+    pub(crate) stream: OutputStream,
     /// Bytes of this stream before it.
     pub(crate) offset: u64,
     pub(crate) bytes: Vec<u8>,
 }
 
-impl Piece {
+impl OutputChunk {
     fn end(&self) -> u64 {
         self.at + self.bytes.len() as u64
     }
@@ -40,21 +40,21 @@ impl Piece {
 
 /// The latest output.
 #[derive(Debug, Default)]
-pub(crate) struct Journal {
-    pieces: VecDeque<Piece>,
+pub(crate) struct OutputBuffer {
+    pieces: VecDeque<OutputChunk>,
     cost: usize,
     end: u64,
     written: [u64; 2],
 }
 
-const fn index(stream: Stream) -> usize {
+const fn index(stream: OutputStream) -> usize {
     match stream {
-        Stream::Stdout => 0,
-        Stream::Stderr => 1,
+        OutputStream::Stdout => 0,
+        OutputStream::Stderr => 1,
     }
 }
 
-impl Journal {
+impl OutputBuffer {
     /// Memory used, in bytes.
     pub(crate) const fn cost(&self) -> usize {
         self.cost
@@ -72,15 +72,15 @@ impl Journal {
     }
 
     /// Adds new output.
-    pub(crate) fn write(&mut self, stream: Stream, chunk: &[u8]) {
+    pub(crate) fn write(&mut self, stream: OutputStream, chunk: &[u8]) {
         for part in chunk.chunks(PIECE_BYTES_MAX) {
             let (at, offset) = (self.end, self.written[index(stream)]);
-            self.append(Piece { at, stream, offset, bytes: part.to_vec() });
+            self.append(OutputChunk { at, stream, offset, bytes: part.to_vec() });
         }
     }
 
     /// Adds output copied from another device. Skips bytes that are already here; there may be a gap before it.
-    pub(crate) fn take(&mut self, piece: Piece) {
+    pub(crate) fn take(&mut self, piece: OutputChunk) {
         // Rejects impossible positions, which would make later output look old.
         let absurd = piece.at.max(piece.offset) > 1 << 60 || piece.bytes.len() > PIECE_BYTES_MAX;
         if !absurd && piece.end() > self.end {
@@ -89,7 +89,7 @@ impl Journal {
         }
     }
 
-    fn append(&mut self, piece: Piece) {
+    fn append(&mut self, piece: OutputChunk) {
         self.end = piece.end();
         self.written[index(piece.stream)] = piece.offset + piece.bytes.len() as u64;
         if let Some(last) = self.pieces.back_mut()
@@ -115,7 +115,7 @@ impl Journal {
     }
 
     /// The output from a position on, up to about `bytes_max` bytes. Starts later if that part is gone.
-    pub(crate) fn read(&self, from: u64, bytes_max: usize) -> Vec<Piece> {
+    pub(crate) fn read(&self, from: u64, bytes_max: usize) -> Vec<OutputChunk> {
         let first = self.pieces.partition_point(|piece| piece.end() <= from);
         let mut bytes = 0;
         let mut found = Vec::new();
@@ -133,15 +133,15 @@ impl Journal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Stream::{Stderr, Stdout};
+    use OutputStream::{Stderr, Stdout};
 
-    fn text(pieces: &[Piece]) -> String {
+    fn text(pieces: &[OutputChunk]) -> String {
         pieces.iter().map(|piece| String::from_utf8_lossy(&piece.bytes).into_owned()).collect()
     }
 
     #[test]
     fn reading_continues_at_any_position_in_order() {
-        let mut journal = Journal::default();
+        let mut journal = OutputBuffer::default();
         for (stream, chunk) in [(Stdout, "ab"), (Stdout, "cd"), (Stderr, "ef"), (Stdout, "gh")] {
             journal.write(stream, chunk.as_bytes());
         }
@@ -152,13 +152,13 @@ mod tests {
             assert_eq!(text(&rest), "abcdefgh"[usize::try_from(from).unwrap()..]);
             assert!(rest.first().is_none_or(|piece| piece.at == from));
         }
-        assert_eq!(all[2], Piece { at: 6, stream: Stdout, offset: 4, bytes: b"gh".to_vec() });
+        assert_eq!(all[2], OutputChunk { at: 6, stream: Stdout, offset: 4, bytes: b"gh".to_vec() });
         assert_eq!(text(&journal.read(3, 1)), "d");
     }
 
     #[test]
     fn the_oldest_output_is_dropped_and_positions_stay() {
-        let mut journal = Journal::default();
+        let mut journal = OutputBuffer::default();
         for n in 0..1000_u32 {
             journal.write(if n % 2 == 0 { Stdout } else { Stderr }, format!("{n:04}").as_bytes());
             journal.trim(10 * (4 + PIECE_COST));
@@ -167,15 +167,16 @@ mod tests {
         let rest = journal.read(0, 1 << 20);
         assert_eq!((rest[0].at, rest[0].offset, rest.len()), (4 * 990, 4 * 495, 10));
         assert_eq!(text(&rest[9..]), "0999");
-        let mut long = Journal::default();
+        let mut long = OutputBuffer::default();
         long.write(Stdout, &vec![b'x'; 3 * PIECE_BYTES_MAX + 1]);
         assert_eq!(long.read(0, usize::MAX).len(), 4);
     }
 
     #[test]
     fn a_copy_takes_each_byte_once_and_shows_gaps() {
-        let mut journal = Journal::default();
-        let piece = |at, offset, text: &str| Piece { at, stream: Stdout, offset, bytes: text.as_bytes().to_vec() };
+        let mut journal = OutputBuffer::default();
+        let piece =
+            |at, offset, text: &str| OutputChunk { at, stream: Stdout, offset, bytes: text.as_bytes().to_vec() };
         for taken in [piece(0, 0, "abc"), piece(0, 0, "abcde"), piece(1, 1, "bc"), piece(9, 7, "xyz")] {
             journal.take(taken);
         }

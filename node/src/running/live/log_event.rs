@@ -1,7 +1,7 @@
 //! The events that a follower of a task's output receives.
 
 use crate::base::usage::ResourceUsage;
-use crate::model::handler::Stream;
+use crate::model::handler::OutputStream;
 use rc_scheduler::{DeviceId, Epoch, Status};
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +28,7 @@ pub enum LogEvent {
     /// The attempt wrote output.
     Output {
         /// The output stream.
-        stream: Stream,
+        stream: OutputStream,
         /// Number of bytes written to this stream before.
         offset: u64,
         /// The output.
@@ -37,7 +37,7 @@ pub enum LogEvent {
     /// This many bytes, of both streams together, are no longer available.
     Missing(u64),
     /// The state of the attempt.
-    State(LiveState),
+    State(AttemptProgress),
     /// The attempt is over, and another one follows.
     Over {
         /// Its number.
@@ -60,18 +60,18 @@ pub enum LogEvent {
 
 /// The state of a running attempt.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-pub struct LiveState {
+pub struct AttemptProgress {
     /// Progress in percent, as the task reports it.
     pub percent: Option<u8>,
     /// The task's own status text.
     pub text: String,
-    /// Processor time so far, in microseconds.
+    /// CPU time so far, in microseconds.
     pub cpu_micros: Option<u64>,
     /// Peak memory so far, in bytes.
     pub memory_bytes_max: Option<u64>,
 }
 
-impl LiveState {
+impl AttemptProgress {
     /// Updates the resource usage with the known values.
     pub(super) fn uses(&mut self, usage: ResourceUsage) {
         self.cpu_micros = usage.cpu_micros.or(self.cpu_micros);

@@ -10,14 +10,14 @@ const STALLED_AFTER: Duration = Duration::from_secs(2);
 const ANNOUNCED: u64 = u64::MAX;
 
 #[derive(Debug, Default)]
-pub(super) struct Readers {
+pub(super) struct ReaderPositions {
     /// Each reader's position, and since when output has been waiting there.
     places: HashMap<u64, (u64, Instant)>,
     /// The time after which a reader has stalled, if one was announced.
     patience: Option<Duration>,
 }
 
-impl Readers {
+impl ReaderPositions {
     /// A reader will connect and needs all output. The attempt waits for `patience` until it connects, and whenever it
     /// pauses or loses its connection.
     pub(super) fn announced(patience: Duration) -> Self {

@@ -1,9 +1,9 @@
 //! Serves live output: sends it to followers, and accepts copies only from the device that holds the attempt's lease.
 
-use super::book::{Key, Reading};
-use super::wire::{Frame, Request};
-use super::{FOLLOWER_WAIT_MAX, Live, locked};
-use crate::base::network::Stream;
+use super::log_store::{AttemptKey, LiveLogSlice};
+use super::wire::{LiveFrame, LiveRequest};
+use super::{FOLLOWER_WAIT_MAX, LiveService, locked};
+use crate::base::network::PeerStream;
 use rc_scheduler::DeviceId;
 use std::io;
 use std::sync::atomic::Ordering;
@@ -25,11 +25,11 @@ const COPY_IDLE_MAX: Duration = Duration::from_secs(120);
 const PART_BYTES: usize = 64 * 1024;
 
 /// Serves one stream to its end.
-pub(super) async fn serve(live: Live, peer: DeviceId, mut stream: Box<dyn Stream>) {
-    let request = in_time(ASK_TIME_MAX, Request::read(&mut stream)).await;
+pub(super) async fn serve(live: LiveService, peer: DeviceId, mut stream: Box<dyn PeerStream>) {
+    let request = in_time(ASK_TIME_MAX, LiveRequest::read(&mut stream)).await;
     let served = match request {
-        Ok(Request::Follow { key, from, stay }) => follow(&live, key, from, stay, &mut stream).await,
-        Ok(Request::Copy) => copies(&live, peer, &mut stream).await,
+        Ok(LiveRequest::Follow { key, from, stay }) => follow(&live, key, from, stay, &mut stream).await,
+        Ok(LiveRequest::Copy) => copies(&live, peer, &mut stream).await,
         Err(error) => Err(error),
     };
     if let Err(error) = served {
@@ -41,7 +41,7 @@ async fn in_time<T>(limit: Duration, what: impl Future<Output = io::Result<T>>) 
     timeout(limit, what).await.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut)))
 }
 
-async fn send(stream: &mut Box<dyn Stream>, frames: &[Frame]) -> io::Result<()> {
+async fn send(stream: &mut Box<dyn PeerStream>, frames: &[LiveFrame]) -> io::Result<()> {
     let mut out = Vec::new();
     frames.iter().for_each(|frame| frame.encode(&mut out));
     let put = async {
@@ -52,7 +52,7 @@ async fn send(stream: &mut Box<dyn Stream>, frames: &[Frame]) -> io::Result<()> 
 }
 
 /// The signal of an attempt. If the follower wants to stay, waits a moment for an attempt that is about to begin.
-async fn signal(live: &Live, key: Key, stay: bool) -> Option<watch::Receiver<()>> {
+async fn signal(live: &LiveService, key: AttemptKey, stay: bool) -> Option<watch::Receiver<()>> {
     let until = Instant::now() + BEGIN_TIME_MAX;
     loop {
         let begun = live.0.begun.notified();
@@ -67,14 +67,14 @@ async fn signal(live: &Live, key: Key, stay: bool) -> Option<watch::Receiver<()>
 }
 
 /// A registered reader. While it exists, the attempt's output waits for it, within limits.
-struct Reader<'a> {
-    live: &'a Live,
-    key: Key,
+struct LiveReader<'a> {
+    live: &'a LiveService,
+    key: AttemptKey,
     name: u64,
 }
 
-impl<'a> Reader<'a> {
-    fn new(live: &'a Live, key: Key, place: u64) -> Self {
+impl<'a> LiveReader<'a> {
+    fn new(live: &'a LiveService, key: AttemptKey, place: u64) -> Self {
         let reader = Self { live, key, name: live.0.readers.fetch_add(1, Ordering::Relaxed) };
         reader.at(place);
         reader
@@ -85,36 +85,42 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl Drop for Reader<'_> {
+impl Drop for LiveReader<'_> {
     fn drop(&mut self) {
         locked(&self.live.0.book).reader_left(self.key, self.name);
     }
 }
 
-async fn follow(live: &Live, key: Key, mut from: u64, stay: bool, stream: &mut Box<dyn Stream>) -> io::Result<()> {
-    let Ok(_turn) = live.0.followers.try_acquire() else { return send(stream, &[Frame::Absent]).await };
-    let Some(mut signal) = signal(live, key, stay).await else { return send(stream, &[Frame::Absent]).await };
+async fn follow(
+    live: &LiveService,
+    key: AttemptKey,
+    mut from: u64,
+    stay: bool,
+    stream: &mut Box<dyn PeerStream>,
+) -> io::Result<()> {
+    let Ok(_turn) = live.0.followers.try_acquire() else { return send(stream, &[LiveFrame::Absent]).await };
+    let Some(mut signal) = signal(live, key, stay).await else { return send(stream, &[LiveFrame::Absent]).await };
     let mut told = None;
-    let reader = stay.then(|| Reader::new(live, key, from));
+    let reader = stay.then(|| LiveReader::new(live, key, from));
     loop {
         signal.mark_unchanged();
         let Some(reading) = live.read(key, from, PART_BYTES) else {
             // An attempt that ran here is removed at once if it wrote nothing; a copy is removed when there is no space
             // for it.
             let ended = told.is_some() && from == 0;
-            return send(stream, &[if ended { Frame::End(0) } else { Frame::Absent }]).await;
+            return send(stream, &[if ended { LiveFrame::End(0) } else { LiveFrame::Absent }]).await;
         };
         let mut frames = Vec::new();
         if told.as_ref() != Some(&reading.state) {
-            frames.push(Frame::State(reading.state.clone()));
+            frames.push(LiveFrame::State(reading.state.clone()));
             told = Some(reading.state);
         }
         let more = !reading.pieces.is_empty();
         from = reading.pieces.last().map_or(from, |piece| piece.at + piece.bytes.len() as u64);
-        frames.extend(reading.pieces.into_iter().map(Frame::Output));
+        frames.extend(reading.pieces.into_iter().map(LiveFrame::Output));
         let done = !more && (reading.ended || !stay);
         if done {
-            frames.push(if reading.ended { Frame::End(reading.end) } else { Frame::Open(reading.end) });
+            frames.push(if reading.ended { LiveFrame::End(reading.end) } else { LiveFrame::Open(reading.end) });
         }
         send(stream, &frames).await?;
         if let Some(reader) = &reader {
@@ -131,7 +137,7 @@ async fn follow(live: &Live, key: Key, mut from: u64, stay: bool, stream: &mut B
             _ = stream.read_u8() => return Ok(()),
             // An error means that the attempt has ended, which the next read shows.
             _ = signal.changed() => {
-                let little = |reading: Reading| !reading.ended && reading.end.saturating_sub(from) < GATHER_BYTES;
+                let little = |reading: LiveLogSlice| !reading.ended && reading.end.saturating_sub(from) < GATHER_BYTES;
                 let gather = async {
                     while live.read(key, from, 0).is_some_and(little) && signal.changed().await.is_ok() {}
                 };
@@ -141,24 +147,24 @@ async fn follow(live: &Live, key: Key, mut from: u64, stay: bool, stream: &mut B
     }
 }
 
-async fn copies(live: &Live, peer: DeviceId, stream: &mut Box<dyn Stream>) -> io::Result<()> {
+async fn copies(live: &LiveService, peer: DeviceId, stream: &mut Box<dyn PeerStream>) -> io::Result<()> {
     let Ok(_turn) = live.0.copying.try_acquire() else { return Ok(()) };
     let mut about = None;
     loop {
-        match in_time(COPY_IDLE_MAX, Frame::read(stream)).await {
-            Ok(Frame::About(key)) => {
+        match in_time(COPY_IDLE_MAX, LiveFrame::read(stream)).await {
+            Ok(LiveFrame::About(key)) => {
                 let holder = match live.0.leases.get() {
                     Some(leases) => leases.holder(key.0, key.1).await,
                     None => None,
                 };
                 about = (holder == Some(peer)).then_some(key);
             }
-            Ok(Frame::Output(piece)) => {
+            Ok(LiveFrame::Output(piece)) => {
                 if let Some(key) = about {
                     locked(&live.0.book).take(key, piece);
                 }
             }
-            Ok(Frame::End(_)) => {
+            Ok(LiveFrame::End(_)) => {
                 if let Some(key) = about {
                     locked(&live.0.book).end(key, false);
                 }

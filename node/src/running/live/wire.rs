@@ -2,11 +2,11 @@
 //! of several. After that, frames flow in one direction, from the device that has the output. Numbers are big-endian;
 //! every length is checked before reading.
 
-use super::book::Key;
-use super::journal::{PIECE_BYTES_MAX, Piece};
-use super::log_event::LiveState;
+use super::journal::{OutputChunk, PIECE_BYTES_MAX};
+use super::log_event::AttemptProgress;
+use super::log_store::AttemptKey;
 use crate::base::side_protocol::FrameFormat;
-use crate::running::handlers::Stream;
+use crate::running::handlers::OutputStream;
 use rc_scheduler::{Epoch, TaskId};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -29,46 +29,46 @@ const ABOUT: u8 = 6;
 
 /// The purpose of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Request {
+pub(crate) enum LiveRequest {
     /// Read the output of an attempt from a position on; with `stay`, also future output.
-    Follow { key: Key, from: u64, stay: bool },
+    Follow { key: AttemptKey, from: u64, stay: bool },
     /// Send copies.
     Copy,
 }
 
 /// One message.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Frame {
+pub(crate) enum LiveFrame {
     /// This device knows nothing about the attempt.
     Absent,
     /// Output of the attempt.
-    Output(Piece),
+    Output(OutputChunk),
     /// The state of the attempt.
-    State(LiveState),
+    State(AttemptProgress),
     /// The attempt has ended after writing this many bytes.
     End(u64),
     /// The attempt continues, and has written this many bytes so far.
     Open(u64),
     /// The following frames belong to this attempt.
-    About(Key),
+    About(AttemptKey),
 }
 
 fn invalid(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-fn put_key(out: &mut Vec<u8>, key: Key) {
+fn put_key(out: &mut Vec<u8>, key: AttemptKey) {
     out.extend_from_slice(&key.0.0);
     out.extend_from_slice(&key.1.0.to_be_bytes());
 }
 
-async fn key<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<Key> {
+async fn key<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<AttemptKey> {
     let mut task = TaskId::default();
     stream.read_exact(&mut task.0).await?;
     Ok((task, Epoch(stream.read_u64().await?)))
 }
 
-impl Request {
+impl LiveRequest {
     pub(crate) fn encode(self) -> Vec<u8> {
         match self {
             Self::Follow { key, from, stay } => {
@@ -94,13 +94,13 @@ impl Request {
     }
 }
 
-impl Frame {
+impl LiveFrame {
     /// Appends the frame.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::Absent => out.push(ABSENT),
             Self::Output(piece) => {
-                out.push(if piece.stream == Stream::Stdout { STDOUT } else { STDERR });
+                out.push(if piece.stream == OutputStream::Stdout { STDOUT } else { STDERR });
                 out.extend_from_slice(&piece.at.to_be_bytes());
                 out.extend_from_slice(&piece.offset.to_be_bytes());
                 put_bytes(PIECE_FRAME, out, &piece.bytes);
@@ -110,7 +110,7 @@ impl Frame {
                 text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
                 let mut bytes = Vec::new();
                 // Writing plain data to memory cannot fail.
-                let _ = ciborium::into_writer(&LiveState { text, ..state.clone() }, &mut bytes);
+                let _ = ciborium::into_writer(&AttemptProgress { text, ..state.clone() }, &mut bytes);
                 out.push(STATE);
                 put_bytes(STATE_FRAME, out, &bytes);
             }
@@ -130,12 +130,12 @@ impl Frame {
             kind @ (STDOUT | STDERR) => {
                 let (at, offset) = (stream.read_u64().await?, stream.read_u64().await?);
                 let bytes = PIECE_FRAME.read(stream).await?;
-                let stream = if kind == STDOUT { Stream::Stdout } else { Stream::Stderr };
-                Self::Output(Piece { at, stream, offset, bytes })
+                let stream = if kind == STDOUT { OutputStream::Stdout } else { OutputStream::Stderr };
+                Self::Output(OutputChunk { at, stream, offset, bytes })
             }
             STATE => {
                 let bytes = STATE_FRAME.read(stream).await?;
-                let mut state: LiveState =
+                let mut state: AttemptProgress =
                     ciborium::from_reader(bytes.as_slice()).map_err(|_| invalid("invalid attempt state"))?;
                 state.percent = state.percent.map(|percent| percent.min(100));
                 Self::State(state)
@@ -149,21 +149,21 @@ impl Frame {
 }
 
 /// Fuzz target: reads a request and the frames after it.
-pub(crate) async fn hear<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
-    let request = Request::read(stream).await?;
-    assert_eq!(Request::read(&mut request.encode().as_slice()).await?, request, "a request must survive encoding");
-    let mut journal = super::journal::Journal::default();
+pub(crate) async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
+    let request = LiveRequest::read(stream).await?;
+    assert_eq!(LiveRequest::read(&mut request.encode().as_slice()).await?, request, "a request must survive encoding");
+    let mut journal = super::journal::OutputBuffer::default();
     loop {
-        let frame = Frame::read(stream).await?;
+        let frame = LiveFrame::read(stream).await?;
         let mut bytes = Vec::new();
         frame.encode(&mut bytes);
-        let again = Frame::read(&mut bytes.as_slice()).await?;
-        if let (Frame::State(again), Frame::State(frame)) = (&again, &frame) {
+        let again = LiveFrame::read(&mut bytes.as_slice()).await?;
+        if let (LiveFrame::State(again), LiveFrame::State(frame)) = (&again, &frame) {
             assert!(frame.text.starts_with(&again.text), "a long text may only be truncated");
         } else {
             assert_eq!(again, frame, "a frame must survive encoding");
         }
-        if let Frame::Output(piece) = frame {
+        if let LiveFrame::Output(piece) = frame {
             journal.take(piece);
             journal.trim(1 << 16);
             assert!(journal.cost() <= 1 << 16, "the journal exceeds its limit");
@@ -188,33 +188,34 @@ mod tests {
     #[tokio::test]
     async fn messages_survive_encoding_and_invalid_ones_are_refused() {
         let key = (TaskId([7; 16]), Epoch(9));
-        for request in [Request::Follow { key, from: 3, stay: true }, Request::Copy] {
-            assert_eq!(Request::read(&mut request.encode().as_slice()).await.unwrap(), request);
+        for request in [LiveRequest::Follow { key, from: 3, stay: true }, LiveRequest::Copy] {
+            assert_eq!(LiveRequest::read(&mut request.encode().as_slice()).await.unwrap(), request);
         }
-        let state = LiveState { percent: Some(4), text: "ü".to_owned(), cpu_micros: None, memory_bytes_max: Some(1) };
-        let piece = Piece { at: 1, stream: Stream::Stderr, offset: 0, bytes: b"x".to_vec() };
+        let state =
+            AttemptProgress { percent: Some(4), text: "ü".to_owned(), cpu_micros: None, memory_bytes_max: Some(1) };
+        let piece = OutputChunk { at: 1, stream: OutputStream::Stderr, offset: 0, bytes: b"x".to_vec() };
         let frames = [
-            Frame::Absent,
-            Frame::Output(piece),
-            Frame::State(state),
-            Frame::End(3),
-            Frame::Open(4),
-            Frame::About(key),
+            LiveFrame::Absent,
+            LiveFrame::Output(piece),
+            LiveFrame::State(state),
+            LiveFrame::End(3),
+            LiveFrame::Open(4),
+            LiveFrame::About(key),
         ];
         let mut bytes = Vec::new();
         frames.iter().for_each(|frame| frame.encode(&mut bytes));
         let mut stream = bytes.as_slice();
         for frame in frames {
-            assert_eq!(Frame::read(&mut stream).await.unwrap(), frame);
+            assert_eq!(LiveFrame::read(&mut stream).await.unwrap(), frame);
         }
         for bad in [&[9_u8][..], &[STDOUT], &[STATE, 0, 0, 0, 1, 0xff], &[STATE, 0xff, 0, 0, 0]] {
-            assert!(Frame::read(&mut &*bad).await.is_err(), "{bad:?}");
+            assert!(LiveFrame::read(&mut &*bad).await.is_err(), "{bad:?}");
         }
         let mut long = vec![STDOUT];
         long.extend_from_slice(&[0; 16]);
         long.extend_from_slice(&u32::MAX.to_be_bytes());
-        assert!(Frame::read(&mut long.as_slice()).await.is_err());
-        assert!(Request::read(&mut &[0_u8][..]).await.is_err());
+        assert!(LiveFrame::read(&mut long.as_slice()).await.is_err());
+        assert!(LiveRequest::read(&mut &[0_u8][..]).await.is_err());
     }
 
     #[tokio::test]
@@ -226,7 +227,7 @@ mod tests {
             state ^= state << 17;
             state
         };
-        let mut journal = crate::running::live::journal::Journal::default();
+        let mut journal = crate::running::live::journal::OutputBuffer::default();
         let mut taken = 0;
         for _ in 0..20_000 {
             let length = noise() % 64;
@@ -240,14 +241,14 @@ mod tests {
                 length[3] %= 48;
             }
             let mut stream = bytes.as_slice();
-            while let Ok(frame) = Frame::read(&mut stream).await {
-                if let Frame::Output(piece) = frame {
+            while let Ok(frame) = LiveFrame::read(&mut stream).await {
+                if let LiveFrame::Output(piece) = frame {
                     journal.take(piece);
                     journal.trim(1 << 16);
                     taken += 1;
                 }
             }
-            let _ = Request::read(&mut bytes.as_slice()).await;
+            let _ = LiveRequest::read(&mut bytes.as_slice()).await;
         }
         assert!(taken > 0 && journal.cost() <= 1 << 16, "{taken}");
         journal.read(0, usize::MAX);

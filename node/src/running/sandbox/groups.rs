@@ -4,7 +4,7 @@
 //! takes root. The node has one directory, with one for each task below it that is removed with the task. The next
 //! start removes what a killed node left.
 //!
-//! [`place`] finds out where groups can be created. The [`Shelter`](super::Shelter) tests whether their limits work.
+//! [`place`] finds out where groups can be created. The [`Sandbox`](super::Sandbox) tests whether their limits work.
 
 mod place;
 
@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use place::{Place, Version};
+use place::{CgroupParent, CgroupVersion};
 
 /// Period over which the kernel measures CPU time, microseconds.
 const PERIOD_MICROS: u64 = 100_000;
@@ -30,13 +30,13 @@ const REMOVE_PAUSE: Duration = Duration::from_millis(10);
 
 /// A resource that a group can limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Controller {
+pub(crate) enum CgroupController {
     Cpu,
     Memory,
     Processes,
 }
 
-impl Controller {
+impl CgroupController {
     const ALL: [Self; 3] = [Self::Cpu, Self::Memory, Self::Processes];
 
     const fn name(self) -> &'static str {
@@ -61,32 +61,32 @@ pub struct GroupLimits {
 
 impl GroupLimits {
     /// The controllers needed for these limits.
-    fn controllers(&self) -> impl Iterator<Item = Controller> {
+    fn controllers(&self) -> impl Iterator<Item = CgroupController> {
         let asked = [self.cpu_percent.is_some(), self.memory_bytes.is_some(), self.processes.is_some()];
-        Controller::ALL.into_iter().zip(asked).filter(|(_, asked)| *asked).map(|(controller, _)| controller)
+        CgroupController::ALL.into_iter().zip(asked).filter(|(_, asked)| *asked).map(|(controller, _)| controller)
     }
 }
 
 /// The places where groups for tasks are created.
 #[derive(Debug)]
-pub struct Groups {
-    places: Vec<Place>,
+pub struct CgroupFactory {
+    places: Vec<CgroupParent>,
     next: AtomicU64,
 }
 
-impl Groups {
+impl CgroupFactory {
     /// Searches `sys` (`/sys/fs/cgroup`) for places open to the process described in `proc` (`/proc`), and removes what
     /// an earlier node with this `key` left there. If there are none, no limit can be enforced.
     pub fn find(proc: &Path, sys: &Path, key: &str) -> Self {
         Self { places: place::find(proc, sys, key), next: AtomicU64::new(0) }
     }
 
-    fn place(&self, controller: Controller) -> Option<&Place> {
+    fn place(&self, controller: CgroupController) -> Option<&CgroupParent> {
         self.places.iter().find(|place| place.controllers.contains(&controller))
     }
 
     /// Whether groups with this controller can be created.
-    pub(crate) fn has(&self, controller: Controller) -> bool {
+    pub(crate) fn has(&self, controller: CgroupController) -> bool {
         self.place(controller).is_some()
     }
 
@@ -94,15 +94,15 @@ impl Groups {
     ///
     /// # Errors
     /// The system refuses. Nothing is left.
-    pub fn make(&self, limits: &GroupLimits) -> io::Result<Group> {
+    pub fn make(&self, limits: &GroupLimits) -> io::Result<TaskCgroup> {
         let name = format!("task-{}", self.next.fetch_add(1, Ordering::Relaxed));
-        let mut group = Group { parts: Vec::new() };
+        let mut group = TaskCgroup { parts: Vec::new() };
         for controller in limits.controllers() {
             let Some(place) = self.place(controller) else { continue };
             let dir = place.dir.join(&name);
             if group.parts.iter().all(|part| part.dir != dir) {
                 let dir = place.make(&name)?;
-                group.parts.push(Part { dir, version: place.version, controllers: Vec::new() });
+                group.parts.push(CgroupDir { dir, version: place.version, controllers: Vec::new() });
             }
             if let Some(part) = group.parts.iter_mut().find(|part| part.dir == dir) {
                 part.controllers.push(controller);
@@ -114,29 +114,29 @@ impl Groups {
 }
 
 #[derive(Debug)]
-struct Part {
+struct CgroupDir {
     dir: PathBuf,
-    version: Version,
-    controllers: Vec<Controller>,
+    version: CgroupVersion,
+    controllers: Vec<CgroupController>,
 }
 
-impl Part {
-    fn limit(&self, controller: Controller, limits: &GroupLimits) -> io::Result<()> {
+impl CgroupDir {
+    fn limit(&self, controller: CgroupController, limits: &GroupLimits) -> io::Result<()> {
         let put = |name: &str, value: String| fs::write(self.dir.join(name), value);
         match (controller, self.version) {
-            (Controller::Cpu, version) => {
+            (CgroupController::Cpu, version) => {
                 let percent = limits.cpu_percent.unwrap_or(0.0).clamp(0.0, 1e6);
                 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "clamped before")]
                 let quota = ((percent / 100.0 * PERIOD_MICROS as f64) as u64).max(QUOTA_MICROS_MIN);
-                if version == Version::Two {
+                if version == CgroupVersion::Two {
                     return put("cpu.max", format!("{quota} {PERIOD_MICROS}"));
                 }
                 put("cpu.cfs_period_us", PERIOD_MICROS.to_string())?;
                 put("cpu.cfs_quota_us", quota.to_string())
             }
-            (Controller::Memory, version) => {
+            (CgroupController::Memory, version) => {
                 let bytes = limits.memory_bytes.unwrap_or(0).to_string();
-                if version == Version::Two {
+                if version == CgroupVersion::Two {
                     put("memory.max", bytes)?;
                     // Excess memory must not go to swap instead. Fails on systems without swap accounting.
                     let _ = put("memory.swap.max", "0".to_owned());
@@ -147,7 +147,7 @@ impl Part {
                 let _ = put("memory.memsw.limit_in_bytes", bytes);
                 Ok(())
             }
-            (Controller::Processes, _) => put("pids.max", limits.processes.unwrap_or(0).to_string()),
+            (CgroupController::Processes, _) => put("pids.max", limits.processes.unwrap_or(0).to_string()),
         }
     }
 
@@ -176,32 +176,42 @@ impl MemoryKills {
 
 /// The group of one task. Dropping it removes the group if it is empty.
 #[derive(Debug)]
-pub struct Group {
-    parts: Vec<Part>,
+pub struct TaskCgroup {
+    parts: Vec<CgroupDir>,
 }
 
-impl Group {
+impl TaskCgroup {
     /// Opens the files to which a process writes in order to join the group.
     ///
     /// # Errors
     /// The system refuses.
-    pub fn doors(&self) -> io::Result<Vec<OwnedFd>> {
-        let open = |part: &Part| OpenOptions::new().write(true).open(part.dir.join("cgroup.procs")).map(OwnedFd::from);
+    pub fn procs_fds(&self) -> io::Result<Vec<OwnedFd>> {
+        let open =
+            |part: &CgroupDir| OpenOptions::new().write(true).open(part.dir.join("cgroup.procs")).map(OwnedFd::from);
         self.parts.iter().map(open).collect()
     }
 
-    fn part(&self, controller: Controller) -> Option<&Part> {
+    /// The former name of [`procs_fds`](Self::procs_fds).
+    ///
+    /// # Errors
+    /// The system refuses.
+    #[deprecated(since = "0.2.0", note = "use `procs_fds`")]
+    pub fn doors(&self) -> io::Result<Vec<OwnedFd>> {
+        self.procs_fds()
+    }
+
+    fn part(&self, controller: CgroupController) -> Option<&CgroupDir> {
         self.parts.iter().find(|part| part.controllers.contains(&controller))
     }
 
     /// Whether the group limits memory.
     pub fn limits_memory(&self) -> bool {
-        self.part(Controller::Memory).is_some()
+        self.part(CgroupController::Memory).is_some()
     }
 
     /// How often the task was throttled because it used up its CPU time.
     pub(crate) fn throttled(&self) -> u64 {
-        self.part(Controller::Cpu).and_then(|part| part.number("cpu.stat", "nr_throttled ")).unwrap_or(0)
+        self.part(CgroupController::Cpu).and_then(|part| part.number("cpu.stat", "nr_throttled ")).unwrap_or(0)
     }
 
     /// Number of processes that the kernel killed because the memory limit was reached.
@@ -211,13 +221,14 @@ impl Group {
 
     /// Counts these processes while the group exists.
     pub fn memory_kills(&self) -> MemoryKills {
-        let file = |part: &Part| if part.version == Version::Two { "memory.events" } else { "memory.oom_control" };
-        MemoryKills(self.part(Controller::Memory).map(|part| part.dir.join(file(part))))
+        let file =
+            |part: &CgroupDir| if part.version == CgroupVersion::Two { "memory.events" } else { "memory.oom_control" };
+        MemoryKills(self.part(CgroupController::Memory).map(|part| part.dir.join(file(part))))
     }
 
     /// Whether every part of the group has a process in it.
     pub(crate) fn has_processes(&self) -> bool {
-        let occupied = |part: &Part| fs::read(part.dir.join("cgroup.procs")).is_ok_and(|pids| !pids.is_empty());
+        let occupied = |part: &CgroupDir| fs::read(part.dir.join("cgroup.procs")).is_ok_and(|pids| !pids.is_empty());
         self.parts.iter().all(occupied)
     }
 
@@ -234,7 +245,7 @@ impl Group {
     }
 
     fn try_remove(&mut self) {
-        let stays = |part: &mut Part| match fs::remove_dir(&part.dir) {
+        let stays = |part: &mut CgroupDir| match fs::remove_dir(&part.dir) {
             Ok(()) => false,
             Err(error) => error.kind() != io::ErrorKind::NotFound,
         };
@@ -242,7 +253,7 @@ impl Group {
     }
 }
 
-impl Drop for Group {
+impl Drop for TaskCgroup {
     fn drop(&mut self) {
         self.try_remove();
     }

@@ -7,9 +7,9 @@ use super::ProcessLimits;
 use super::user::{TaskUser, drop_root};
 
 #[cfg(any(target_os = "linux", target_os = "android"))]
-pub(super) type Resource = libc::c_uint;
+pub(super) type RlimitResource = libc::c_uint;
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
-pub(super) type Resource = libc::c_int;
+pub(super) type RlimitResource = libc::c_int;
 
 /// Drops root if `user` is given, sets the limits and ties the process to `parent`, which forked it.
 pub(super) fn confine(
@@ -26,11 +26,11 @@ pub(super) fn confine(
     // Before the others, because a change of user resets the tie to the parent.
     user.map_or(Ok(()), drop_root)?;
     die_with(parent)?;
-    set(libc::RLIMIT_CORE as Resource, Some(0))?;
-    set(libc::RLIMIT_FSIZE as Resource, limits.file_bytes)?;
-    set(libc::RLIMIT_NOFILE as Resource, limits.open_files)?;
-    set(libc::RLIMIT_DATA as Resource, limits.memory_bytes)?;
-    set(libc::RLIMIT_STACK as Resource, limits.stack_bytes)?;
+    set(libc::RLIMIT_CORE as RlimitResource, Some(0))?;
+    set(libc::RLIMIT_FSIZE as RlimitResource, limits.file_bytes)?;
+    set(libc::RLIMIT_NOFILE as RlimitResource, limits.open_files)?;
+    set(libc::RLIMIT_DATA as RlimitResource, limits.memory_bytes)?;
+    set(libc::RLIMIT_STACK as RlimitResource, limits.stack_bytes)?;
     // Without the tag, processes left behind are harder to find, but the program can run.
     let _ = tag.map(set_tag);
     // SAFETY: umask cannot fail and touches nothing but this process.
@@ -41,7 +41,7 @@ pub(super) fn confine(
 /// The limit on CPU time of real-time threads. The number is that of all architectures but MIPS; `libc` has no name for
 /// it on Android.
 #[cfg(any(target_os = "linux", target_os = "android"))]
-const RLIMIT_RTTIME: Resource = 15;
+const RLIMIT_RTTIME: RlimitResource = 15;
 
 /// Tags this process and all its descendants with a number, stored as a limit on the CPU time of real-time threads,
 /// which tasks do not have. A limit that is already set stays as it is.
@@ -94,7 +94,7 @@ fn die_with(_: libc::pid_t) -> io::Result<()> {
 }
 
 /// Lowers a limit to `wanted`, or to the hard limit if that is lower.
-pub(super) fn set(resource: Resource, wanted: Option<u64>) -> io::Result<()> {
+pub(super) fn set(resource: RlimitResource, wanted: Option<u64>) -> io::Result<()> {
     let Some(wanted) = wanted else { return Ok(()) };
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: `limit` is a valid rlimit for the call to fill in.

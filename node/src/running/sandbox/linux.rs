@@ -18,7 +18,7 @@ mod wire;
 mod worker;
 
 pub(super) use self::landlock::guards_signals;
-pub(super) use client::{SpawnedProgram, Spawner};
+pub(super) use client::{SpawnedProgram, SpawnerClient};
 pub(super) use refusals::survive;
 pub(super) use server::serve;
 pub use worker::restrict_worker;

@@ -16,10 +16,10 @@ use rustix::process::Pid;
 use tokio::sync::oneshot;
 
 use super::limits::confine;
-use super::process::{Process, wait4};
-use super::survivors::{self, Tags};
+use super::process::{SandboxedProcess, wait4};
+use super::survivors::{self, ProcessTags};
 use super::user::TaskUser;
-use super::{LaunchError, Launcher, PRIVATE_UMASK, Program};
+use super::{LaunchError, PRIVATE_UMASK, ProcessLauncher, ProgramSpec};
 
 /// Pause between two checks for killed children that still need collecting.
 const REAP_INTERVAL: Duration = Duration::from_millis(20);
@@ -27,32 +27,32 @@ const REAP_INTERVAL: Duration = Duration::from_millis(20);
 /// A request to the thread. The queue is bounded by its senders: every launch waits in a task that has a slot, and
 /// every child is abandoned at most once.
 #[derive(Debug)]
-pub(super) enum Request {
-    Launch(Box<Launch>),
+pub(super) enum LauncherRequest {
+    Launch(Box<PlainLaunch>),
     /// A killed child that nobody waits for, and the tag of processes that it may have left.
     Collect(Pid, Option<u32>),
 }
 
 #[derive(Debug)]
-pub(super) struct Launch {
-    program: Program,
+pub(super) struct PlainLaunch {
+    program: ProgramSpec,
     /// The user to switch to, if the node runs as root.
     user: Option<TaskUser>,
     /// The tag that its descendants inherit.
     tag: Option<u32>,
     umask: u32,
-    reply: oneshot::Sender<io::Result<Process>>,
+    reply: oneshot::Sender<io::Result<SandboxedProcess>>,
     /// Lets the process ask to be collected.
-    requests: mpsc::Sender<Request>,
+    requests: mpsc::Sender<LauncherRequest>,
     runtime: tokio::runtime::Handle,
 }
 
 /// Starts processes with limits, each in its own group, that die with the node. No isolation: level 0.
 #[derive(Debug)]
 pub struct PlainLauncher {
-    requests: mpsc::Sender<Request>,
+    requests: mpsc::Sender<LauncherRequest>,
     /// Tags for programs that may leave processes behind.
-    tags: Option<Tags>,
+    tags: Option<ProcessTags>,
 }
 
 impl PlainLauncher {
@@ -74,7 +74,7 @@ impl PlainLauncher {
     pub(super) fn for_programs(work_root: &Path) -> io::Result<Self> {
         // Uses the full path, because two nodes may use the same relative one.
         let whole = work_root.canonicalize().unwrap_or_else(|_| work_root.to_owned());
-        let tags = Tags::of(whole.as_os_str().as_encoded_bytes());
+        let tags = ProcessTags::of(whole.as_os_str().as_encoded_bytes());
         tags.sweep(Path::new("/proc"));
         Ok(Self { tags: Some(tags), ..Self::new()? })
     }
@@ -85,25 +85,25 @@ impl PlainLauncher {
     /// leaves behind.
     pub(super) async fn launch_as(
         &self,
-        program: Program,
+        program: ProgramSpec,
         user: Option<TaskUser>,
         umask: u32,
-    ) -> Result<Process, LaunchError> {
-        self.start(program, user, self.tags.as_ref().map(Tags::next), umask).await
+    ) -> Result<SandboxedProcess, LaunchError> {
+        self.start(program, user, self.tags.as_ref().map(ProcessTags::next), umask).await
     }
 
     async fn start(
         &self,
-        program: Program,
+        program: ProgramSpec,
         user: Option<TaskUser>,
         tag: Option<u32>,
         umask: u32,
-    ) -> Result<Process, LaunchError> {
+    ) -> Result<SandboxedProcess, LaunchError> {
         let name = program.program.to_string_lossy().into_owned();
         let (reply, answer) = oneshot::channel();
         let (requests, runtime) = (self.requests.clone(), tokio::runtime::Handle::current());
-        let launch = Launch { program, user, tag, umask, reply, requests, runtime };
-        let request = Request::Launch(Box::new(launch));
+        let launch = PlainLaunch { program, user, tag, umask, reply, requests, runtime };
+        let request = LauncherRequest::Launch(Box::new(launch));
         self.requests.send(request).map_err(|_| LaunchError::Gone)?;
         let spawned = answer.await.map_err(|_| LaunchError::Gone)?;
         spawned.map_err(|source| LaunchError::Spawn { program: name, source })
@@ -111,14 +111,14 @@ impl PlainLauncher {
 }
 
 #[async_trait]
-impl Launcher for PlainLauncher {
-    async fn launch(&self, program: Program) -> Result<Process, LaunchError> {
+impl ProcessLauncher for PlainLauncher {
+    async fn launch(&self, program: ProgramSpec) -> Result<SandboxedProcess, LaunchError> {
         self.start(program, None, None, PRIVATE_UMASK).await
     }
 }
 
 /// Runs the thread until no launcher and no process is left that could send a request.
-fn serve(queue: &mpsc::Receiver<Request>) {
+fn serve(queue: &mpsc::Receiver<LauncherRequest>) {
     let mut orphans: Vec<Pid> = Vec::new();
     loop {
         orphans.retain(|pid| matches!(wait4(*pid), Ok(None)));
@@ -128,14 +128,15 @@ fn serve(queue: &mpsc::Receiver<Request>) {
             queue.recv_timeout(REAP_INTERVAL)
         };
         match request {
-            Ok(Request::Launch(launch)) => {
-                let Launch { program, user, tag, umask, reply, requests, runtime } = *launch;
+            Ok(LauncherRequest::Launch(launch)) => {
+                let PlainLaunch { program, user, tag, umask, reply, requests, runtime } = *launch;
                 let _entered = runtime.enter();
-                let process = spawn(program, user, tag, umask).and_then(|child| Process::new(child, tag, requests));
+                let process =
+                    spawn(program, user, tag, umask).and_then(|child| SandboxedProcess::new(child, tag, requests));
                 // If the caller has given up, the process is dropped, which kills it.
                 let _ = reply.send(process);
             }
-            Ok(Request::Collect(pid, tag)) => {
+            Ok(LauncherRequest::Collect(pid, tag)) => {
                 orphans.push(pid);
                 if tag.is_some() {
                     survivors::kill(Path::new("/proc"), tag, &[], &BTreeSet::new());
@@ -149,7 +150,12 @@ fn serve(queue: &mpsc::Receiver<Request>) {
     }
 }
 
-fn spawn(program: Program, user: Option<TaskUser>, tag: Option<u32>, umask: u32) -> io::Result<std::process::Child> {
+fn spawn(
+    program: ProgramSpec,
+    user: Option<TaskUser>,
+    tag: Option<u32>,
+    umask: u32,
+) -> io::Result<std::process::Child> {
     let parent = rustix::process::getpid().as_raw_nonzero().get();
     let mut command = Command::new(&program.program);
     command

@@ -10,23 +10,23 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, wa
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::plain::Request;
+use super::plain::LauncherRequest;
 use super::platform::SpawnedProgram;
 use super::sys::convert;
 use super::tree::{self, TreeUsage};
-use super::{Tier, survivors};
+use super::{SandboxTier, survivors};
 use crate::base::usage::ResourceUsage;
 
 /// How a process ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Exit {
+pub struct ProcessExit {
     /// Exit code or signal.
     pub status: ExitStatus,
     /// Resources used by the process and the children it waited for.
     pub usage: ResourceUsage,
 }
 
-impl Exit {
+impl ProcessExit {
     /// The code as a shell reports it: the exit code, or 128 plus the number of the signal that ended the process.
     pub fn code(&self) -> i32 {
         self.status.code().or_else(|| self.status.signal().map(|n| 128 + n)).unwrap_or(-1)
@@ -41,11 +41,11 @@ impl Exit {
 /// A process that leads its own group or runs in its own namespaces. Dropping it kills all of its processes; the
 /// launcher then collects their exit status.
 #[derive(Debug)]
-pub struct Process {
+pub struct SandboxedProcess {
     pid: Pid,
-    tier: Tier,
-    exit: Option<Exit>,
-    parent: Parent,
+    tier: SandboxTier,
+    exit: Option<ProcessExit>,
+    parent: ProcessParent,
     /// Standard input, if requested and not taken yet.
     pub stdin: Option<ChildStdin>,
     /// Standard output.
@@ -56,27 +56,27 @@ pub struct Process {
 
 /// The parent of the process.
 #[derive(Debug)]
-enum Parent {
+enum ProcessParent {
     /// The node. Has the channel to the thread that collects abandoned children, and the tag that finds processes
     /// outside the group.
-    Node(mpsc::Sender<Request>, Option<u32>),
+    Node(mpsc::Sender<LauncherRequest>, Option<u32>),
     /// The spawner process.
     Spawner(SpawnedProgram),
 }
 
-impl Process {
+impl SandboxedProcess {
     /// Takes over a program that the spawner started.
     #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has a spawner"))]
     pub(super) fn from_spawner(
         pid: i32,
-        tier: Tier,
+        tier: SandboxTier,
         program: SpawnedProgram,
         stdin: Option<ChildStdin>,
         stdout: ChildStdout,
         stderr: ChildStderr,
     ) -> io::Result<Self> {
         let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("the program has no process id"))?;
-        let parent = Parent::Spawner(program);
+        let parent = ProcessParent::Spawner(program);
         Ok(Self { pid, tier, exit: None, parent, stdin, stdout: Some(stdout), stderr: Some(stderr) })
     }
 
@@ -84,14 +84,15 @@ impl Process {
     pub(super) fn new(
         mut child: std::process::Child,
         tag: Option<u32>,
-        reaper: mpsc::Sender<Request>,
+        reaper: mpsc::Sender<LauncherRequest>,
     ) -> io::Result<Self> {
         let raw = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
         let pid = raw.ok_or_else(|| io::Error::other("the child has no process id"))?;
         let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
         // From here on, an error drops `process`, which kills the group.
-        let parent = Parent::Node(reaper, tag);
-        let mut process = Self { pid, tier: Tier::Limits, exit: None, parent, stdin: None, stdout: None, stderr: None };
+        let parent = ProcessParent::Node(reaper, tag);
+        let mut process =
+            Self { pid, tier: SandboxTier::Limits, exit: None, parent, stdin: None, stdout: None, stderr: None };
         process.stdin = stdin.map(ChildStdin::from_std).transpose()?;
         process.stdout = stdout.map(ChildStdout::from_std).transpose()?;
         process.stderr = stderr.map(ChildStderr::from_std).transpose()?;
@@ -99,16 +100,22 @@ impl Process {
     }
 
     /// How the process is isolated.
-    pub fn tier(&self) -> Tier {
+    pub fn tier(&self) -> SandboxTier {
         self.tier
     }
 
     /// Returns a function that measures what all processes of the task use at the moment. It returns `None` if they
-    /// have ended or cannot be seen, and takes a millisecond or more below [`Tier::Namespaces`]. Do not call it after
-    /// [`wait`](Self::wait) has returned.
-    pub fn looker(&self) -> impl FnOnce() -> Option<TreeUsage> + Clone + Send + 'static {
+    /// have ended or cannot be seen, and takes a millisecond or more below [`SandboxTier::Namespaces`]. Do not call it
+    /// after [`wait`](Self::wait) has returned.
+    pub fn usage_sampler(&self) -> impl FnOnce() -> Option<TreeUsage> + Clone + Send + 'static {
         let (pid, tier) = (self.id(), self.tier);
         move || tree::usage(Path::new("/proc"), pid, tier)
+    }
+
+    /// The former name of [`usage_sampler`](Self::usage_sampler).
+    #[deprecated(since = "0.2.0", note = "use `usage_sampler`")]
+    pub fn looker(&self) -> impl FnOnce() -> Option<TreeUsage> + Clone + Send + 'static {
+        self.usage_sampler()
     }
 
     /// Returns a function that suspends all processes of the task (`true`) or lets them go on, and returns whether that
@@ -128,8 +135,8 @@ impl Process {
     ///
     /// # Errors
     /// The system does not know the child, or the runtime cannot receive signals.
-    pub async fn wait(&mut self) -> io::Result<Exit> {
-        if let Parent::Spawner(program) = &mut self.parent {
+    pub async fn wait(&mut self) -> io::Result<ProcessExit> {
+        if let ProcessParent::Spawner(program) = &mut self.parent {
             let exit = program.wait().await?;
             self.exit = Some(exit);
             return Ok(exit);
@@ -146,7 +153,7 @@ impl Process {
         }
     }
 
-    fn try_wait(&mut self) -> io::Result<Option<Exit>> {
+    fn try_wait(&mut self) -> io::Result<Option<ProcessExit>> {
         if self.exit.is_none() {
             let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
             if waitid(WaitId::Pid(self.pid), look)?.is_none() {
@@ -162,9 +169,9 @@ impl Process {
     /// Kills the group and the processes that left it, as far as `/proc` shows them: descendants of the leader,
     /// processes with its tag, and those whose environment contains all of `marks` (`NAME=value`).
     pub async fn kill_tree(&self, marks: Vec<String>) {
-        if let Parent::Spawner(_) = self.parent {
+        if let ProcessParent::Spawner(_) = self.parent {
             self.signal_group(Signal::KILL);
-            if self.tier == Tier::Namespaces {
+            if self.tier == SandboxTier::Namespaces {
                 // No process can leave the namespace, and none outlives its init process.
                 return;
             }
@@ -181,7 +188,7 @@ impl Process {
         let walked = walk.await;
         self.signal_group(Signal::KILL);
         if let Ok((descendants, marks)) = walked {
-            let tag = if let Parent::Node(_, tag) = self.parent { tag } else { None };
+            let tag = if let ProcessParent::Node(_, tag) = self.parent { tag } else { None };
             let kill = move || survivors::kill(Path::new("/proc"), tag, &marks, &descendants);
             // An error means that the runtime is shutting down. The group is dead already.
             let _ = tokio::task::spawn_blocking(kill).await;
@@ -191,7 +198,7 @@ impl Process {
     /// Sends a signal to the whole group. Does nothing after the leader was collected, because the group's id may have
     /// been reused.
     pub fn signal_group(&self, signal: Signal) {
-        if let Parent::Spawner(program) = &self.parent {
+        if let ProcessParent::Spawner(program) = &self.parent {
             program.signal(signal.as_raw());
         } else if self.exit.is_none() {
             let _ = kill_process_group(self.pid, signal);
@@ -199,22 +206,22 @@ impl Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for SandboxedProcess {
     fn drop(&mut self) {
-        let Parent::Node(reaper, tag) = &self.parent else { return };
+        let ProcessParent::Node(reaper, tag) = &self.parent else { return };
         self.signal_group(Signal::KILL);
         if self.exit.is_none() {
             // If the launcher is gone, this process is about to end, and its parent collects the child.
-            let _ = reaper.send(Request::Collect(self.pid, *tag));
+            let _ = reaper.send(LauncherRequest::Collect(self.pid, *tag));
         }
     }
 }
 
 /// Collects the exit status of a child that has ended, without waiting.
-pub(super) fn wait4(pid: Pid) -> io::Result<Option<Exit>> {
+pub(super) fn wait4(pid: Pid) -> io::Result<Option<ProcessExit>> {
     let mut status = 0;
     // SAFETY: both pointers are to valid integers (rusage consists of them) that the call fills in. Nothing else
-    // collects this child: its `Child` was taken apart in `Process::new`, which does not wait.
+    // collects this child: its `Child` was taken apart in `SandboxedProcess::new`, which does not wait.
     let (pid, usage) = unsafe {
         let mut usage: libc::rusage = std::mem::zeroed();
         let pid = libc::wait4(pid.as_raw_nonzero().get(), &mut status, libc::WNOHANG, &mut usage);
@@ -223,6 +230,6 @@ pub(super) fn wait4(pid: Pid) -> io::Result<Option<Exit>> {
     match pid {
         -1 => Err(io::Error::last_os_error()),
         0 => Ok(None),
-        _ => Ok(Some(Exit { status: ExitStatus::from_raw(status), usage: convert(&usage) })),
+        _ => Ok(Some(ProcessExit { status: ExitStatus::from_raw(status), usage: convert(&usage) })),
     }
 }

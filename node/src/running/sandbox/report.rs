@@ -1,12 +1,12 @@
 //! Says how well a device isolates commands, why not better, and what its owner can do about it.
 
-use super::Tier;
+use super::SandboxTier;
 
 /// How well this device isolates commands, for people.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SandboxReport {
     /// How commands run; `None` if the device runs none.
-    pub tier: Option<Tier>,
+    pub tier: Option<SandboxTier>,
     /// Mechanisms that do not work, and why, one line each.
     pub shortfalls: Vec<String>,
     /// Advice for the owner on reaching a higher tier, if there is any.

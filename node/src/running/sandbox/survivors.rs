@@ -21,7 +21,7 @@ const ENVIRON_BYTES_MAX: u64 = 16 * 1024;
 /// Assigns a tag to each program: a part that identifies the launcher, also after a restart, and a counter. Fits into
 /// the limits of every system.
 #[derive(Debug)]
-pub(super) struct Tags {
+pub(super) struct ProcessTags {
     own: u32,
     next: AtomicU32,
 }
@@ -31,7 +31,7 @@ const TAG_BIT: u32 = 1 << 30;
 /// Number of bits that count programs.
 const COUNTER_BITS: u32 = 13;
 
-impl Tags {
+impl ProcessTags {
     /// The tags of the launcher that `key` identifies.
     pub(super) fn of(key: &[u8]) -> Self {
         let hash = blake3::hash(key);
@@ -138,10 +138,10 @@ mod tests {
         process("14", "");
         process("self", "Max realtime timeout      1073741825           1073741825           us        \n");
         assert_eq!(tagged(dir.path(), |tag| tag == 1_073_741_825), [10, 11].into());
-        let (own, other) = (Tags::of(b"own"), Tags::of(b"other"));
+        let (own, other) = (ProcessTags::of(b"own"), ProcessTags::of(b"other"));
         let (one, two) = (own.next(), own.next());
         assert!(one != two && (TAG_BIT..2 * TAG_BIT).contains(&one));
-        assert!(own.has(one) && own.has(two) && !other.has(one) && Tags::of(b"own").has(one));
+        assert!(own.has(one) && own.has(two) && !other.has(one) && ProcessTags::of(b"own").has(one));
         (0..1 << COUNTER_BITS).for_each(|_| assert!(own.has(own.next())));
         assert!(own.has(one) && !own.has(0) && !own.has(1_000_000), "limits set by others are not tags");
     }

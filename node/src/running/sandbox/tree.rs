@@ -1,6 +1,6 @@
 //! All processes of a task together, found in `/proc`: measures what they use, suspends them and lets them go on.
 
-use crate::base::processes::{PROCESSES_MAX, Stat, below};
+use crate::base::processes::{PROCESSES_MAX, ProcessStat, below};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::path::Path;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-use super::Tier;
+use super::SandboxTier;
 
 /// Usage of all processes of a task together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -23,12 +23,12 @@ pub struct TreeUsage {
 }
 
 /// Measures the processes of a task. `None` if there are none or they cannot be seen.
-pub(super) fn usage(proc: &Path, leader: i32, tier: Tier) -> Option<TreeUsage> {
+pub(super) fn usage(proc: &Path, leader: i32, tier: SandboxTier) -> Option<TreeUsage> {
     let members = members(proc, leader, tier);
     let mut sum = TreeUsage::default();
     for pid in members.into_iter().take(PROCESSES_MAX) {
         let dir = proc.join(pid.to_string());
-        if let Some(stat) = Stat::read(&dir) {
+        if let Some(stat) = ProcessStat::read(&dir) {
             sum.processes += 1;
             sum.cpu_micros = sum.cpu_micros.saturating_add(ticks_to_micros(stat.ticks));
             sum.memory_bytes = sum.memory_bytes.saturating_add(memory(&dir).unwrap_or(0));
@@ -39,11 +39,11 @@ pub(super) fn usage(proc: &Path, leader: i32, tier: Tier) -> Option<TreeUsage> {
 
 /// Sends a signal that stops processes or lets them go on to all processes of a task. Returns `false` if one of them
 /// cannot be signalled.
-pub(super) fn signal(proc: &Path, leader: i32, tier: Tier, signal: Signal) -> bool {
+pub(super) fn signal(proc: &Path, leader: i32, tier: SandboxTier, signal: Signal) -> bool {
     /// A process may fork between the search and its stop; the next round finds the child.
     const ROUNDS_MAX: usize = 20;
     let mut done = BTreeSet::new();
-    if tier != Tier::Namespaces
+    if tier != SandboxTier::Namespaces
         && let Some(group) = Pid::from_raw(leader)
     {
         // Where there is no `/proc`, this is all that can be done.
@@ -66,10 +66,10 @@ pub(super) fn signal(proc: &Path, leader: i32, tier: Tier, signal: Signal) -> bo
     true
 }
 
-fn members(proc: &Path, leader: i32, tier: Tier) -> BTreeSet<i32> {
+fn members(proc: &Path, leader: i32, tier: SandboxTier) -> BTreeSet<i32> {
     match tier {
-        Tier::Namespaces => below(proc, leader),
-        Tier::Limits | Tier::Filters => group(proc, leader),
+        SandboxTier::Namespaces => below(proc, leader),
+        SandboxTier::Limits | SandboxTier::Filters => group(proc, leader),
     }
 }
 
@@ -78,7 +78,7 @@ fn group(proc: &Path, leader: i32) -> BTreeSet<i32> {
     let mut found = below(proc, leader);
     let entries = fs::read_dir(proc).into_iter().flatten().flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    let in_group = |pid: &i32| Stat::read(&proc.join(pid.to_string())).is_some_and(|stat| stat.group == leader);
+    let in_group = |pid: &i32| ProcessStat::read(&proc.join(pid.to_string())).is_some_and(|stat| stat.group == leader);
     found.extend(pids.filter(in_group));
     found
 }
@@ -130,14 +130,14 @@ mod tests {
         process(12, "left", 10, 12, 94, 1000, "");
         process(13, "orphan", 1, 10, 0, 1, "");
         process(14, "stranger", 1, 14, 5000, 5000, "");
-        let tree = usage(dir.path(), 10, Tier::Namespaces).unwrap();
+        let tree = usage(dir.path(), 10, SandboxTier::Namespaces).unwrap();
         assert_eq!((tree.processes, tree.cpu_micros, tree.memory_bytes), (3, 1_300_000, 1113 * 1024));
-        let group = usage(dir.path(), 10, Tier::Filters).unwrap();
+        let group = usage(dir.path(), 10, SandboxTier::Filters).unwrap();
         assert_eq!((group.processes, group.memory_bytes), (4, 1115 * 1024));
-        assert_eq!(usage(dir.path(), 99, Tier::Namespaces), None);
+        assert_eq!(usage(dir.path(), 99, SandboxTier::Namespaces), None);
         // The same on a kernel that does not list children.
         (10..15).for_each(|pid| fs::remove_file(dir.path().join(format!("{pid}/task/{pid}/children"))).unwrap());
-        assert_eq!(usage(dir.path(), 10, Tier::Namespaces), Some(tree));
-        assert_eq!(usage(dir.path(), 10, Tier::Filters), Some(group));
+        assert_eq!(usage(dir.path(), 10, SandboxTier::Namespaces), Some(tree));
+        assert_eq!(usage(dir.path(), 10, SandboxTier::Filters), Some(group));
     }
 }

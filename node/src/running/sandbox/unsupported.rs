@@ -4,15 +4,15 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::limits::{Resource, set};
-use super::worker::{Restricted, WorkerGrants};
-use super::{Exit, Hold, LaunchError, Process, Program, Tier};
+use super::limits::{RlimitResource, set};
+use super::worker::{WorkerGrants, WorkerRestrictions};
+use super::{AccessPolicy, LaunchError, ProcessExit, ProgramSpec, SandboxTier, SandboxedProcess};
 
 /// Never exists on these systems.
 #[derive(Debug)]
-pub(super) enum Spawner {}
+pub(super) enum SpawnerClient {}
 
-impl Spawner {
+impl SpawnerClient {
     pub(super) fn start(_: &Path, _: bool) -> io::Result<Self> {
         Err(io::Error::other("rc-node has no sandbox for this operating system"))
     }
@@ -21,7 +21,14 @@ impl Spawner {
         match *self {}
     }
 
-    pub(super) async fn launch(&self, _: Program, _: &Hold, _: Tier, _: u64, _: u32) -> Result<Process, LaunchError> {
+    pub(super) async fn launch(
+        &self,
+        _: ProgramSpec,
+        _: &AccessPolicy,
+        _: SandboxTier,
+        _: u64,
+        _: u32,
+    ) -> Result<SandboxedProcess, LaunchError> {
         match *self {}
     }
 }
@@ -31,7 +38,7 @@ impl Spawner {
 pub(super) enum SpawnedProgram {}
 
 impl SpawnedProgram {
-    pub(super) async fn wait(&mut self) -> io::Result<Exit> {
+    pub(super) async fn wait(&mut self) -> io::Result<ProcessExit> {
         match *self {}
     }
 
@@ -59,10 +66,10 @@ pub(super) const fn guards_signals() -> bool {
 ///
 /// # Errors
 /// Files are granted, which cannot be enforced here.
-pub fn restrict_worker(grants: &WorkerGrants) -> io::Result<Restricted> {
+pub fn restrict_worker(grants: &WorkerGrants) -> io::Result<WorkerRestrictions> {
     if !grants.read.is_empty() || !grants.write.is_empty() {
         return Err(io::Error::other("this system cannot restrict a worker to the files it was granted"));
     }
-    set(libc::RLIMIT_FSIZE as Resource, Some(0))?;
-    Ok(Restricted { files: false, calls: false })
+    set(libc::RLIMIT_FSIZE as RlimitResource, Some(0))?;
+    Ok(WorkerRestrictions { files: false, calls: false })
 }

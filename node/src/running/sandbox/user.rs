@@ -106,12 +106,12 @@ pub(super) fn drop_root(user: TaskUser) -> io::Result<()> {
 pub(super) fn give_up_capabilities() -> io::Result<()> {
     /// From `linux/capability.h`: the header, and two sets of three words.
     #[repr(C)]
-    struct Header {
+    struct CapabilityHeader {
         version: u32,
         pid: i32,
     }
     const VERSION_3: u32 = 0x2008_0522;
-    let (header, none) = (Header { version: VERSION_3, pid: 0 }, [0_u32; 6]);
+    let (header, none) = (CapabilityHeader { version: VERSION_3, pid: 0 }, [0_u32; 6]);
     // SAFETY: structures of version 3, alive for the call.
     check(unsafe { libc::syscall(libc::SYS_capset, &raw const header, none.as_ptr()) }).map(drop)
 }

@@ -13,14 +13,14 @@ pub struct WorkerGrants {
 
 /// The restrictions that are in force. Those that are not are missing on this system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Restricted {
+pub struct WorkerRestrictions {
     /// Only granted files can be opened.
     pub files: bool,
     /// No sockets, programs, processes, signals to others, or kernel administration.
     pub calls: bool,
 }
 
-impl Restricted {
+impl WorkerRestrictions {
     /// Whether all restrictions are in force.
     pub fn is_full(self) -> bool {
         self.files && self.calls

@@ -2,13 +2,13 @@
 //! receives, so that others keep it as a peer. Beyond that it sends whatever a test wants.
 
 use super::super::support::{eventually, until};
-use rc_node::driver::Handle;
+use rc_node::driver::NodeHandle;
 use rc_node::identity::device_id;
 use rc_node::node::Node;
-use rc_p2p::{Client, Event, Events, PeerId, Ticket};
+use rc_p2p::{EventReceiver, JoinTicket, NetworkClient, NetworkEvent, PeerId};
 use rc_scheduler::{
-    Answer, Beat, Close, Closed, DeviceId, Epoch, Fact, Facts, Hello, Incarnation, Leased, Message, PROTOCOL_VERSION,
-    Released, Stored, Submitted, TaskId, TaskSpec, wire,
+    ClosedFact, DeviceId, Epoch, Fact, FactsFrame, Heartbeat, Incarnation, LeaseEnd, LeasedFact, PROTOCOL_VERSION,
+    PeerMessage, ReleaseReason, SessionHello, StoredAck, SubmittedFact, SyncReply, TaskId, TaskSpec, wire,
 };
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex};
 const INC: Incarnation = Incarnation { boots: 1, wakes: 0 };
 
 #[derive(Default)]
-struct Seen {
+struct ReceivedTraffic {
     lives: BTreeMap<DeviceId, Incarnation>,
     facts: BTreeMap<TaskId, Vec<Fact>>,
 }
@@ -25,9 +25,9 @@ struct Seen {
 /// The malicious member.
 pub(crate) struct Liar {
     pub(crate) id: DeviceId,
-    client: Client,
+    client: NetworkClient,
     peers: BTreeMap<DeviceId, PeerId>,
-    seen: Arc<Mutex<Seen>>,
+    seen: Arc<Mutex<ReceivedTraffic>>,
     guards: Arc<AtomicBool>,
     frames: AtomicU64,
     leases: AtomicU64,
@@ -36,9 +36,9 @@ pub(crate) struct Liar {
 impl Liar {
     /// Joins the cluster of these nodes and waits until it has a session with each.
     pub(crate) async fn join(nodes: &[&Node]) -> Self {
-        let ticket: Ticket = nodes[0].handle().invite().await.unwrap().parse().unwrap();
+        let ticket: JoinTicket = nodes[0].handle().invite().await.unwrap().parse().unwrap();
         let keypair = rc_p2p::identity::generate();
-        let mut config = rc_p2p::Config::new(keypair, ticket.secret().clone());
+        let mut config = rc_p2p::NetworkConfig::new(keypair, ticket.secret().clone());
         config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
         config.peers = nodes.iter().flat_map(|node| node.listening()).collect();
         config.mdns = false;
@@ -79,7 +79,10 @@ impl Liar {
         let wall_ms = 1_700_000_000_000;
         let task = TaskId::new(wall_ms, hasher.finalize().as_bytes());
         let payload = payload.into();
-        (task, Fact::Submitted(Submitted { by: self.id, by_inc: INC, number: nonce, nonce, wall_ms, spec, payload }))
+        (
+            task,
+            Fact::Submitted(SubmittedFact { by: self.id, by_inc: INC, number: nonce, nonce, wall_ms, spec, payload }),
+        )
     }
 
     /// A forged lease in the name of `by`.
@@ -87,7 +90,7 @@ impl Liar {
         let n = u32::try_from(self.leases.fetch_add(1, Ordering::Relaxed)).unwrap();
         let by_inc = if by == self.id { INC } else { self.life_of(by) };
         let (epoch, to_inc) = (Epoch::new(9, n, 1), self.life_of(to));
-        Fact::Leased(Leased { epoch, to, to_inc, by, by_inc, attempt: 1, losses: 0, score_ppm: 1, copy_of: None })
+        Fact::Leased(LeasedFact { epoch, to, to_inc, by, by_inc, attempt: 1, losses: 0, score_ppm: 1, copy_of: None })
     }
 
     /// Sends a task with a lease of it, as its coordinator would.
@@ -99,10 +102,10 @@ impl Liar {
 
     pub(crate) fn says_facts(&self, to: DeviceId, facts: Vec<(TaskId, Fact)>) {
         let frame = self.frames.fetch_add(1, Ordering::Relaxed) + 1;
-        self.says(to, &Message::Facts(Facts { frame, first: frame, facts }));
+        self.says(to, &PeerMessage::Facts(FactsFrame { frame, first: frame, facts }));
     }
 
-    pub(crate) fn says(&self, to: DeviceId, message: &Message) {
+    pub(crate) fn says(&self, to: DeviceId, message: &PeerMessage) {
         self.says_bytes(to, wire::encode(message)).expect("the frame is queued");
     }
 
@@ -115,11 +118,13 @@ impl Liar {
     }
 
     /// Waits until a device releases the lease of a task, and returns the reason.
-    pub(crate) async fn refusal(&self, task: TaskId, by: DeviceId) -> Released {
+    pub(crate) async fn refusal(&self, task: TaskId, by: DeviceId) -> ReleaseReason {
         let find = async || {
             self.seen.lock().unwrap().facts.get(&task)?.iter().find_map(|fact| match fact {
-                Fact::Closed(Closed { by: holder, close: Close::Released(why), .. }) if *holder == by => Some(*why),
-                Fact::Closed(Closed { by: holder, close: Close::Finished(outcome), .. }) if *holder == by => {
+                Fact::Closed(ClosedFact { by: holder, close: LeaseEnd::Released(why), .. }) if *holder == by => {
+                    Some(*why)
+                }
+                Fact::Closed(ClosedFact { by: holder, close: LeaseEnd::Finished(outcome), .. }) if *holder == by => {
                     panic!("it ran: {outcome:?}")
                 }
                 _ => None,
@@ -134,10 +139,15 @@ impl Liar {
 }
 
 /// Answers what keeps the sessions alive.
-async fn listen(client: Client, mut events: Events, seen: Arc<Mutex<Seen>>, guards: Arc<AtomicBool>) {
+async fn listen(
+    client: NetworkClient,
+    mut events: EventReceiver,
+    seen: Arc<Mutex<ReceivedTraffic>>,
+    guards: Arc<AtomicBool>,
+) {
     let me = device_id(&client.me());
     let hello = |known, reply| {
-        Message::Hello(Hello {
+        PeerMessage::Hello(SessionHello {
             incarnation: INC,
             protocol: PROTOCOL_VERSION,
             members_hash: 0,
@@ -149,24 +159,24 @@ async fn listen(client: Client, mut events: Events, seen: Arc<Mutex<Seen>>, guar
     let mut beats = 0;
     while let Some(event) = events.next().await {
         let (from, message) = match event {
-            Event::Up { peer, .. } => {
+            NetworkEvent::Up { peer, .. } => {
                 let _ = client.send(peer, wire::encode(&hello(None, true)));
                 continue;
             }
-            Event::Frame { from, bytes } => match wire::decode(&bytes) {
+            NetworkEvent::Frame { from, bytes } => match wire::decode(&bytes) {
                 Ok(message) => (from, message),
                 Err(_) => continue,
             },
             _ => continue,
         };
         let answer = match message {
-            Message::Hello(theirs) => {
+            PeerMessage::Hello(theirs) => {
                 seen.lock().unwrap().lives.insert(device_id(&from), theirs.incarnation);
                 theirs.reply.then(|| hello(Some(theirs.incarnation), false))
             }
-            Message::Beat(theirs) if !theirs.reply => {
+            PeerMessage::Beat(theirs) if !theirs.reply => {
                 beats += 1;
-                Some(Message::Beat(Beat {
+                Some(PeerMessage::Beat(Heartbeat {
                     incarnation: INC,
                     number: beats,
                     echo: theirs.number,
@@ -178,14 +188,16 @@ async fn listen(client: Client, mut events: Events, seen: Arc<Mutex<Seen>>, guar
                     held_hash: 0,
                 }))
             }
-            Message::Facts(frame) => {
+            PeerMessage::Facts(frame) => {
                 let mut seen = seen.lock().unwrap();
                 for (task, fact) in frame.facts {
                     seen.facts.entry(task).or_default().push(fact);
                 }
-                Some(Message::Stored(Stored { upto: frame.frame }))
+                Some(PeerMessage::Stored(StoredAck { upto: frame.frame }))
             }
-            Message::Ask(ask) => Some(Message::Answer(Answer { round: ask.round, heard: Vec::new(), term: (0, me) })),
+            PeerMessage::Ask(ask) => {
+                Some(PeerMessage::Answer(SyncReply { round: ask.round, heard: Vec::new(), term: (0, me) }))
+            }
             _ => None,
         };
         if let Some(answer) = answer {
@@ -195,7 +207,7 @@ async fn listen(client: Client, mut events: Events, seen: Arc<Mutex<Seen>>, guar
 }
 
 /// Waits until a device's history of the task has a row by `by` with this text.
-pub(crate) async fn told(handle: &Handle, task: TaskId, by: DeviceId, text: &str) {
+pub(crate) async fn told(handle: &NodeHandle, task: TaskId, by: DeviceId, text: &str) {
     let look = async || {
         let rows = handle.history(task).await.unwrap_or_default();
         if rows.iter().any(|row| row.by == Some(by) && row.text == text) { Ok(()) } else { Err(rows) }

@@ -1,8 +1,8 @@
 //! The nodes of `demo`: child processes that end with this one, in a temporary directory.
 
 use crate::cli::command::join;
-use crate::cli::error::{CliError, Exit};
-use crate::client::Client;
+use crate::cli::error::{CliError, ExitKind};
+use crate::client::ApiClient;
 use crate::config::paths;
 use crate::model::routes::{INVITE, SHUTDOWN};
 use std::fs::{self, File};
@@ -24,13 +24,13 @@ const NO_FILE: &str = if cfg!(windows) { "NUL" } else { "/dev/null" };
 const NEW_PROCESS_GROUP: u32 = 0x200;
 
 /// The running nodes and their directory.
-pub(super) struct Nodes {
+pub(super) struct DemoCluster {
     dir: PathBuf,
     children: Vec<Child>,
 }
 
 fn failed(what: &str, why: impl ToString) -> CliError {
-    CliError::new(Exit::Failed, what, why.to_string(), "")
+    CliError::new(ExitKind::Failed, what, why.to_string(), "")
 }
 
 /// Creates a directory that only this user can access.
@@ -41,7 +41,7 @@ fn create(dir: &Path) -> std::io::Result<()> {
     builder.recursive(false).create(dir)
 }
 
-impl Nodes {
+impl DemoCluster {
     /// Creates the directory; no node runs yet.
     pub(super) fn new() -> Result<Self, CliError> {
         let dir = std::env::temp_dir().join(format!("rc-node-demo-{}", std::process::id()));
@@ -58,10 +58,10 @@ impl Nodes {
         self.dir.join(format!("{}.log", NAMES[index]))
     }
 
-    pub(super) fn client(&self, index: usize) -> Client {
+    pub(super) fn client(&self, index: usize) -> ApiClient {
         let env = |name| std::env::var_os(name);
         let socket = paths::socket(&self.data_dir(index), &env);
-        Client::new(&socket.unwrap_or_else(|_| self.data_dir(index)))
+        ApiClient::new(&socket.unwrap_or_else(|_| self.data_dir(index)))
     }
 
     /// The first node's ticket.
@@ -127,7 +127,7 @@ impl Nodes {
         let text = String::from_utf8_lossy(&log);
         let lines: Vec<_> = text.lines().collect();
         let tail = lines[lines.len().saturating_sub(10)..].join("\n");
-        CliError::new(Exit::Failed, what, tail, "")
+        CliError::new(ExitKind::Failed, what, tail, "")
     }
 
     /// Stops all nodes, by request first and by force after a while, and removes their files.
@@ -149,7 +149,7 @@ impl Nodes {
     }
 }
 
-impl Drop for Nodes {
+impl Drop for DemoCluster {
     fn drop(&mut self) {
         for child in &mut self.children {
             let _ = child.start_kill();

@@ -1,8 +1,8 @@
 //! The devices of the cluster: clocks, versions, names, identities, membership, and those that are offline.
 
 use super::super::members::is_out;
-use super::facts::Facts;
-use super::finding::{Finding, names};
+use super::facts::DoctorInputs;
+use super::finding::{DoctorFinding, names};
 use crate::api::model::PeerView;
 use crate::base::units::show_duration;
 use rc_scheduler::shell_word;
@@ -20,7 +20,7 @@ pub(in crate::cli::command) const ONE_EACH: &str = "on all but one of them, or o
 /// A worker that no member certifies.
 pub(super) const WAITING: &str = "waiting";
 
-pub(super) fn check(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let mut found = clocks(facts);
     found.extend([approval(facts), offline(facts), versions(facts)].into_iter().flatten());
     found.extend(twins(facts));
@@ -33,7 +33,7 @@ fn shown<'a>(peers: impl IntoIterator<Item = &'a PeerView>) -> String {
 }
 
 /// Says whose clock is wrong: that of this device if most others agree against it.
-fn clocks(facts: &Facts) -> Vec<Finding> {
+fn clocks(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let ahead: Vec<_> =
         facts.answers().filter_map(|device| Some((device.device.as_str(), device.clock_ahead_seconds?))).collect();
     let (off, right): (Vec<_>, Vec<_>) = ahead.into_iter().partition(|(_, seconds)| seconds.abs() > CLOCK_SECONDS_MAX);
@@ -48,10 +48,10 @@ fn clocks(facts: &Facts) -> Vec<Finding> {
         let who = names(off.iter().map(|(name, _)| *name));
         let cause = format!("the clock of this device is {} that of {who}", say(*seconds));
         let advice = if off.len() == 1 { format!("on the device whose clock is wrong, {set}") } else { set.to_owned() };
-        return vec![Finding::problem("clock", cause, advice)];
+        return vec![DoctorFinding::problem("clock", cause, advice)];
     }
     let other = |(name, seconds): &(&str, f64)| {
-        Finding::note(
+        DoctorFinding::note(
             "clock",
             format!("the clock of {name} is {} that of this device", say(-seconds)),
             format!("there, {set}"),
@@ -61,7 +61,7 @@ fn clocks(facts: &Facts) -> Vec<Finding> {
 }
 
 /// This device still belongs to its certified cluster.
-pub(super) fn membership(facts: &Facts) -> Option<Finding> {
+pub(super) fn membership(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let me = facts.me()?;
     match me.membership.as_deref() {
         Some(WAITING) => {
@@ -70,18 +70,18 @@ pub(super) fn membership(facts: &Facts) -> Option<Finding> {
                 "on a device whose CLUSTER ROLE is member, run `rc-node peers approve {}`",
                 shell_word(me.shown_name())
             );
-            Some(Finding::problem("membership", cause, advice))
+            Some(DoctorFinding::problem("membership", cause, advice))
         }
         None if is_out(&facts.peers) => {
             let cause = "this device does not belong to the cluster any more: it was revoked, or has left";
             let advice = "to let it in again, delete what it stores with `rc-node leave --force`, then run `rc-node invite` on a device whose CLUSTER ROLE is member";
-            Some(Finding::problem("membership", cause, advice))
+            Some(DoctorFinding::problem("membership", cause, advice))
         }
         _ => None,
     }
 }
 
-fn approval(facts: &Facts) -> Option<Finding> {
+fn approval(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let waiting: Vec<_> = facts.others().filter(|peer| peer.membership.as_deref() == Some(WAITING)).collect();
     let first = waiting.first()?;
     let cause = format!(
@@ -92,11 +92,11 @@ fn approval(facts: &Facts) -> Option<Finding> {
         "if it is yours, run `rc-node peers approve {}` on a device whose CLUSTER ROLE is member",
         shell_word(first.shown_name())
     );
-    Some(Finding::note("approval", cause, advice))
+    Some(DoctorFinding::note("approval", cause, advice))
 }
 
 /// Some devices are offline. If all are, that is a matter of the network.
-fn offline(facts: &Facts) -> Option<Finding> {
+fn offline(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let offline: Vec<_> = facts.others().filter(|peer| !peer.answers()).collect();
     let first = offline.first().filter(|_| offline.len() < facts.others().count())?;
     let cause = format!("offline: {}", shown(offline.iter().copied()));
@@ -104,11 +104,11 @@ fn offline(facts: &Facts) -> Option<Finding> {
         "start the node there, or run `rc-node doctor` on it; if it is gone for good, run `rc-node peers forget {}`",
         shell_word(first.shown_name())
     );
-    Some(Finding::note("offline", cause, advice))
+    Some(DoctorFinding::note("offline", cause, advice))
 }
 
 /// The version of each device, if they differ.
-fn versions(facts: &Facts) -> Option<Finding> {
+fn versions(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let own = facts.status.version.as_str();
     let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for peer in facts.others() {
@@ -119,25 +119,25 @@ fn versions(facts: &Facts) -> Option<Finding> {
         by_version.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
     let cause = format!("this device runs rc-node {own}, and the others run {}", others.join("; "));
     let advice = "they work together; install the newest version on all of them when you can: `rc-node help upgrading`";
-    Some(Finding::note("version", cause, advice))
+    Some(DoctorFinding::note("version", cause, advice))
 }
 
-fn twins(facts: &Facts) -> impl Iterator<Item = Finding> {
+fn twins(facts: &DoctorInputs) -> impl Iterator<Item = DoctorFinding> {
     let is_told = facts.answers().any(|device| device.twins);
     facts.peers.iter().filter(move |peer| peer.twins || (peer.me && is_told)).map(|peer| {
         let who = if peer.me { "this device" } else { peer.shown_name() };
-        Finding::problem("identity", format!("{who} has {DUPLICATE}"), ONE_EACH)
+        DoctorFinding::problem("identity", format!("{who} has {DUPLICATE}"), ONE_EACH)
     })
 }
 
-fn namesakes(facts: &Facts) -> Vec<Finding> {
+fn namesakes(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let mut by_name: BTreeMap<&str, Vec<&PeerView>> = BTreeMap::new();
     for peer in facts.peers.iter().filter(|peer| peer.distinct_name.is_some()) {
         by_name.entry(&peer.name).or_default().push(peer);
     }
     let finding = |(name, peers): (&str, Vec<&PeerView>)| {
         let cause = format!("{} devices are named {name:?}; the lists call them {}", peers.len(), shown(peers));
-        Finding::note("name", cause, "to rename one, run `rc-node name NEW-NAME` on it")
+        DoctorFinding::note("name", cause, "to rename one, run `rc-node name NEW-NAME` on it")
     };
     by_name.into_iter().map(finding).collect()
 }

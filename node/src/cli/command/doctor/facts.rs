@@ -5,15 +5,15 @@ use crate::model::routes::{CheckedView, CheckupView};
 
 /// The answers of the running node.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Facts {
+pub(super) struct DoctorInputs {
     pub(super) status: ClusterView,
     pub(super) peers: Vec<PeerView>,
     pub(super) checkup: CheckupView,
     /// The firewall of this system, if it is one that is known.
-    pub(super) firewall: Option<Firewall>,
+    pub(super) firewall: Option<FirewallKind>,
 }
 
-impl Facts {
+impl DoctorInputs {
     pub(super) fn me(&self) -> Option<&PeerView> {
         self.peers.iter().find(|peer| peer.me)
     }
@@ -30,7 +30,7 @@ impl Facts {
 
 /// Programs that manage the firewall.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Firewall {
+pub(super) enum FirewallKind {
     Ufw,
     Firewalld,
     Nftables,
@@ -38,7 +38,7 @@ pub(super) enum Firewall {
     Windows,
 }
 
-impl Firewall {
+impl FirewallKind {
     /// The one of this system.
     pub(super) fn find() -> Option<Self> {
         if cfg!(windows) {

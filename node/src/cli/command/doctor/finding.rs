@@ -1,11 +1,11 @@
 //! A finding of `doctor`: what is wrong, and what to do about it.
 
-use crate::cli::output::{Paint, Style};
+use crate::cli::output::{ColourRole, OutputStyle};
 use serde::Serialize;
 
 /// One cause, with the way out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct Finding {
+pub(super) struct DoctorFinding {
     /// The area, as a word that stays the same: `firewall`, `clock`, …
     pub(super) check: &'static str,
     /// Whether it keeps this device from being seen or from getting work. Otherwise it is only worth knowing.
@@ -16,7 +16,7 @@ pub(super) struct Finding {
     pub(super) advice: String,
 }
 
-impl Finding {
+impl DoctorFinding {
     pub(super) fn problem(check: &'static str, cause: impl Into<String>, advice: impl Into<String>) -> Self {
         Self { check, problem: true, cause: cause.into(), advice: advice.into() }
     }
@@ -26,8 +26,8 @@ impl Finding {
     }
 
     /// The finding for people.
-    pub(super) fn text(&self, style: &Style) -> String {
-        let (word, paint) = if self.problem { ("problem", Paint::Bad) } else { ("note", Paint::Busy) };
+    pub(super) fn text(&self, style: &OutputStyle) -> String {
+        let (word, paint) = if self.problem { ("problem", ColourRole::Bad) } else { ("note", ColourRole::Busy) };
         let advice = if self.advice.is_empty() { String::new() } else { format!("  {}\n", self.advice) };
         // Names and errors may come from other devices.
         let plain = |text: &str| text.replace(|c: char| c.is_control() && c != '\n', "");

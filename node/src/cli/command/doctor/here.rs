@@ -1,8 +1,8 @@
 //! Checks that need no node: the disk, and what an installed node will need.
 
-use super::finding::Finding;
+use super::finding::DoctorFinding;
 use crate::base::disk_space::{BLOB_SPARE_BYTES, COMMAND_SPARE_BYTES, file_system_space};
-use crate::base::text::without_number;
+use crate::base::text::strip_os_error_code;
 use crate::base::units::show_size;
 use crate::device::identity::write_private;
 use std::io;
@@ -30,10 +30,10 @@ pub(super) fn free_bytes(data_dir: &Path) -> Option<u64> {
 }
 
 /// The disk takes new files, and has room.
-pub(super) fn disk(data_dir: &Path, written: io::Result<()>, free: Option<u64>) -> Option<Finding> {
+pub(super) fn disk(data_dir: &Path, written: io::Result<()>, free: Option<u64>) -> Option<DoctorFinding> {
     let dir = data_dir.display();
     if let Err(error) = written {
-        let cause = format!("the node cannot write to {dir}: {}", without_number(&error));
+        let cause = format!("the node cannot write to {dir}: {}", strip_os_error_code(&error));
         let advice = match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "free some space on this disk",
             io::ErrorKind::PermissionDenied => "give the user who runs the node the right to write there",
@@ -42,12 +42,12 @@ pub(super) fn disk(data_dir: &Path, written: io::Result<()>, free: Option<u64>) 
             }
             _ => "check the disk, or choose another directory with --data-dir",
         };
-        return Some(Finding::problem("disk", cause, advice));
+        return Some(DoctorFinding::problem("disk", cause, advice));
     }
     // The files of a command arrive and leave as blobs.
     let needed = BLOB_SPARE_BYTES.max(COMMAND_SPARE_BYTES);
     let free = free.filter(|free| *free < needed)?;
     let cause =
         format!("the disk with {dir} has only {} free, which leaves no room for the files of tasks", show_size(free));
-    Some(Finding::problem("disk", cause, format!("free some space: tasks need more than {}", show_size(needed))))
+    Some(DoctorFinding::problem("disk", cause, format!("free some space: tasks need more than {}", show_size(needed))))
 }

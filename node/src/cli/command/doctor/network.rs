@@ -1,10 +1,10 @@
 //! Whether this device and the others can find and reach each other.
 
 use super::devices::WAITING;
-use super::facts::{Facts, Firewall};
-use super::finding::{Finding, names};
+use super::facts::{DoctorInputs, FirewallKind};
+use super::finding::{DoctorFinding, names};
 use crate::api::model::PeerView;
-use crate::model::routes::Reached;
+use crate::model::routes::PortReachability;
 use std::net::SocketAddr;
 
 /// Devices announce themselves every 20 s, so a node that has just started may not have heard the others yet.
@@ -12,20 +12,20 @@ const HEARD_AFTER_S: u64 = 60;
 /// A device that was connected until then may be off: its last announcement is valid for some minutes.
 const ANNOUNCED_MS_MAX: u64 = 300_000;
 
-pub(super) fn check(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     [listens(facts), ports(facts), relayed(facts), connected(facts), multicast(facts)].into_iter().flatten().collect()
 }
 
-fn sockets(facts: &Facts) -> impl Iterator<Item = SocketAddr> {
+fn sockets(facts: &DoctorInputs) -> impl Iterator<Item = SocketAddr> {
     facts.status.listening.iter().filter_map(|address| crate::cli::output::address(address).parse().ok())
 }
 
 /// It has an address at which others can reach it.
-fn listens(facts: &Facts) -> Option<Finding> {
+fn listens(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let mut all = sockets(facts).peekable();
     if all.peek().is_none() {
         let advice = "connect it to the network; if it is connected, see the node's log, and check --listen";
-        return Some(Finding::problem(
+        return Some(DoctorFinding::problem(
             "listening",
             "this device has no address at which others could reach it",
             advice,
@@ -35,43 +35,43 @@ fn listens(facts: &Facts) -> Option<Finding> {
     (is_alone && all.all(|address| address.ip().is_loopback())).then(|| {
         let cause = "the node listens only for programs on this device, so that no other device can connect to it";
         let advice = "connect the device to the network, or start the node without a --listen that names 127.0.0.1";
-        Finding::problem("listening", cause, advice)
+        DoctorFinding::problem("listening", cause, advice)
     })
 }
 
 /// Others can connect to its ports.
-fn ports(facts: &Facts) -> Option<Finding> {
+fn ports(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let tried = facts.answers().filter(|device| !device.ports.is_empty());
     let (reach, fail): (Vec<_>, Vec<_>) =
-        tried.partition(|device| device.ports.values().any(|reached| *reached == Reached::Open));
+        tried.partition(|device| device.ports.values().any(|reached| *reached == PortReachability::Open));
     let (port, how) = fail.first()?.ports.iter().next()?;
     let who = names(fail.iter().map(|device| device.device.as_str()));
-    let how = if *how == Reached::Silent { "and nothing came back" } else { "and it was refused" };
+    let how = if *how == PortReachability::Silent { "and nothing came back" } else { "and it was refused" };
     if reach.is_empty() {
         let cause = format!("a firewall on this device blocks TCP port {port}: {who} tried to connect, {how}");
         let rule = || format!("it needs a rule that accepts TCP port {port}");
         let advice = format!("open the port: {}", facts.firewall.map_or_else(rule, |firewall| firewall.open(*port)));
-        return Some(Finding::problem("firewall", cause, advice));
+        return Some(DoctorFinding::problem("firewall", cause, advice));
     }
     let cause = format!("{who} cannot connect to this device: it tried TCP port {port}, {how}");
     let reach = names(reach.iter().map(|device| device.device.as_str()));
     let advice = format!("{reach} can, so look for a firewall or a separate network between this device and {who}");
-    Some(Finding::note("firewall", cause, advice))
+    Some(DoctorFinding::note("firewall", cause, advice))
 }
 
 /// Devices are connected directly.
-fn relayed(facts: &Facts) -> Option<Finding> {
+fn relayed(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let relayed: Vec<_> =
         facts.checkup.devices.iter().filter(|device| device.relayed).map(|device| device.device.as_str()).collect();
     let who = names(relayed.iter().copied());
     (!relayed.is_empty()).then(|| {
         let cause = format!("this device reaches {who} only through another device, which is slower");
-        Finding::note("direct", cause, blocked_between(facts, &who))
+        DoctorFinding::note("direct", cause, blocked_between(facts, &who))
     })
 }
 
 /// The two usual causes of a network that carries announcements but no connections.
-fn blocked_between(facts: &Facts, who: &str) -> String {
+fn blocked_between(facts: &DoctorInputs, who: &str) -> String {
     let port = sockets(facts).next().map_or_else(String::new, |address| format!(" {}", address.port()));
     format!(
         "either a firewall blocks the node's port (here{port}; run `rc-node doctor` on {who}, too), or the Wi-Fi \
@@ -80,7 +80,7 @@ fn blocked_between(facts: &Facts, who: &str) -> String {
 }
 
 /// Other members are online; if none is, says why.
-fn connected(facts: &Facts) -> Option<Finding> {
+fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
     // A device that waits for approval is not let in, whatever the network does.
     let others = || facts.others().filter(|peer| peer.membership.as_deref() != Some(WAITING));
     let offline: Vec<_> = others().filter(|peer| !peer.answers()).collect();
@@ -97,7 +97,7 @@ fn connected(facts: &Facts) -> Option<Finding> {
             "this device is not let in by {who}: that is another cluster, or one that removed this device, or that was certified after this device got its ticket"
         );
         let advice = "if it belongs there, run `rc-node invite` there, and `rc-node leave` (if it refuses: `--force`) and `rc-node join` here";
-        return Some(Finding::problem("rejected", cause, advice));
+        return Some(DoctorFinding::problem("rejected", cause, advice));
     }
     let is_heard = |peer: &PeerView| {
         let is_gone = peer.heard_ms_ago.is_some_and(|ms| ms < ANNOUNCED_MS_MAX);
@@ -107,7 +107,7 @@ fn connected(facts: &Facts) -> Option<Finding> {
     if !isolated.is_empty() {
         let who = names(isolated);
         let cause = format!("the announcements of {who} arrive here, but no connection is possible");
-        return Some(Finding::problem("isolation", cause, blocked_between(facts, &who)));
+        return Some(DoctorFinding::problem("isolation", cause, blocked_between(facts, &who)));
     }
     if facts.others().next().is_none() {
         return Some(alone(facts));
@@ -128,28 +128,28 @@ fn connected(facts: &Facts) -> Option<Finding> {
             advice
                 .push_str(&format!(". If a firewall is on here, open the node's port: {}", firewall.open(own.port())));
         }
-        Finding::problem("connection", cause, advice)
+        DoctorFinding::problem("connection", cause, advice)
     })
 }
 
 /// This device is the only member. Others that it hears may have been meant to join.
-fn alone(facts: &Facts) -> Finding {
+fn alone(facts: &DoctorInputs) -> DoctorFinding {
     let addresses: Vec<_> = facts.checkup.heard.iter().filter_map(|heard| heard.addresses.first()).collect();
     if addresses.is_empty() {
         let cause = "this device is the only one of its cluster";
-        return Finding::note("alone", cause, "to add another one, run `rc-node invite` and follow what it says");
+        return DoctorFinding::note("alone", cause, "to add another one, run `rc-node invite` and follow what it says");
     }
     let others = names(addresses.into_iter().map(String::as_str));
     let cause = format!("this device is alone in its cluster, and there is a device of another cluster: {others}");
     let advice = "if they belong together, run `rc-node invite` on one of them, and `rc-node join` on the other";
-    Finding::problem("alone", cause, advice)
+    DoctorFinding::problem("alone", cause, advice)
 }
 
 /// Multicast DNS works in both directions.
-fn multicast(facts: &Facts) -> Option<Finding> {
+fn multicast(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let advice = "new devices still join if they are given an address: `rc-node join --peer ADDRESS:PORT`";
     if let Some(problem) = &facts.checkup.multicast_problem {
-        return Some(Finding::note(
+        return Some(DoctorFinding::note(
             "multicast",
             format!("this system does not let the node look for devices: {problem}"),
             advice,
@@ -169,12 +169,12 @@ fn multicast(facts: &Facts) -> Option<Finding> {
         (true, false) => "this device does not hear the announcements of the others",
     };
     let why = "a Wi-Fi that isolates its devices does this, or a firewall that blocks UDP port 5353";
-    Some(Finding::note("multicast", format!("{cause}: {why}"), advice))
+    Some(DoctorFinding::note("multicast", format!("{cause}: {why}"), advice))
 }
 
 /// The advice for a device without a running node, which nobody can try to connect.
-pub(super) fn firewall_hint(firewall: Option<Firewall>, port: Option<u16>) -> Option<Finding> {
+pub(super) fn firewall_hint(firewall: Option<FirewallKind>, port: Option<u16>) -> Option<DoctorFinding> {
     let (firewall, port) = (firewall?, port?);
     let cause = format!("other devices will connect to TCP port {port} of this device");
-    Some(Finding::note("firewall", cause, format!("if a firewall is on, open it: {}", firewall.open(port))))
+    Some(DoctorFinding::note("firewall", cause, format!("if a firewall is on, open it: {}", firewall.open(port))))
 }

@@ -1,10 +1,10 @@
 //! Each cause is named, with its way out; a cluster in good health has none.
 
-use super::facts::{Facts, Firewall};
-use super::finding::Finding;
+use super::facts::{DoctorInputs, FirewallKind};
+use super::finding::DoctorFinding;
 use super::{findings, here, is_wrong, is_wrong_in};
 use crate::api::model::{ClusterView, PeerView};
-use crate::model::routes::Reached;
+use crate::model::routes::PortReachability;
 use crate::model::routes::{CheckedView, CheckupView, HeardView};
 use std::collections::BTreeSet;
 use std::io;
@@ -23,7 +23,7 @@ fn answer(name: &str) -> CheckedView {
         version: Some("1".to_owned()),
         clock_ahead_seconds: Some(0.2),
         hears: Some(true),
-        ports: [(PORT, Reached::Open)].into(),
+        ports: [(PORT, PortReachability::Open)].into(),
         ..CheckedView::default()
     }
 }
@@ -33,9 +33,9 @@ fn heard(name: &str) -> HeardView {
 }
 
 /// `attic` is this device; `pixel` and `nas` are connected.
-fn healthy() -> Facts {
+fn healthy() -> DoctorInputs {
     let me = PeerView { me: true, task_types: vec!["command".to_owned()], ..peer("attic") };
-    Facts {
+    DoctorInputs {
         status: ClusterView {
             name: "attic".to_owned(),
             version: "1".to_owned(),
@@ -55,12 +55,12 @@ fn healthy() -> Facts {
             rejected_by: BTreeSet::new(),
             devices: vec![answer("pixel"), answer("nas")],
         },
-        firewall: Some(Firewall::Ufw),
+        firewall: Some(FirewallKind::Ufw),
     }
 }
 
 /// The findings after this change to a healthy cluster.
-fn after(change: impl FnOnce(&mut Facts)) -> Vec<Finding> {
+fn after(change: impl FnOnce(&mut DoctorInputs)) -> Vec<DoctorFinding> {
     let mut facts = healthy();
     change(&mut facts);
     findings(&facts)
@@ -68,7 +68,7 @@ fn after(change: impl FnOnce(&mut Facts)) -> Vec<Finding> {
 
 /// The change leads to this finding alone, whose texts have these parts.
 #[track_caller]
-fn leads_to(check: &str, problem: bool, parts: &[&str], change: impl FnOnce(&mut Facts)) {
+fn leads_to(check: &str, problem: bool, parts: &[&str], change: impl FnOnce(&mut DoctorInputs)) {
     let found = after(change);
     let [only] = &found[..] else { panic!("expected one finding about {check}: {found:#?}") };
     assert_eq!((only.check, only.problem), (check, problem), "{only:?}");
@@ -85,10 +85,10 @@ fn a_healthy_cluster_has_no_findings() {
 #[test]
 fn a_blocked_port_is_found_from_outside() {
     leads_to("firewall", true, &["pixel and nas", "port 4001", "nothing came back", "ufw allow 4001/tcp"], |facts| {
-        facts.checkup.devices.iter_mut().for_each(|device| device.ports = [(PORT, Reached::Silent)].into());
+        facts.checkup.devices.iter_mut().for_each(|device| device.ports = [(PORT, PortReachability::Silent)].into());
     });
     leads_to("firewall", false, &["pixel cannot", "refused", "nas can"], |facts| {
-        facts.checkup.devices[0].ports = [(PORT, Reached::Refused)].into();
+        facts.checkup.devices[0].ports = [(PORT, PortReachability::Refused)].into();
     });
     leads_to("direct", false, &["pixel only through", "client isolation"], |facts| {
         facts.checkup.devices[0].relayed = true;
@@ -111,7 +111,7 @@ fn a_node_without_an_address_is_found() {
 
 #[test]
 fn isolation_is_told_from_devices_that_are_off() {
-    let offline = |facts: &mut Facts, heard: bool| {
+    let offline = |facts: &mut DoctorInputs, heard: bool| {
         facts.peers[1..].iter_mut().for_each(|peer| peer.state = "dead".to_owned());
         facts.checkup.devices.clear();
         if !heard {
@@ -151,7 +151,7 @@ fn a_lost_link_is_not_blamed_on_the_cluster_next_door() {
 
 #[test]
 fn a_device_in_a_cluster_of_its_own_is_told_to_join() {
-    let alone = |facts: &mut Facts| {
+    let alone = |facts: &mut DoctorInputs| {
         facts.peers.truncate(1);
         facts.checkup.devices.clear();
     };
@@ -227,7 +227,7 @@ fn devices_with_other_versions_identities_and_names_are_found() {
 
 #[test]
 fn a_device_that_lost_its_place_in_a_certified_cluster_is_told_so() {
-    let certified = |facts: &mut Facts, own: Option<&str>| {
+    let certified = |facts: &mut DoctorInputs, own: Option<&str>| {
         facts.peers.iter_mut().for_each(|peer| peer.membership = Some("member".to_owned()));
         facts.peers[0].membership = own.map(str::to_owned);
     };

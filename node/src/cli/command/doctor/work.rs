@@ -1,20 +1,20 @@
 //! Whether this device accepts work, and what limits the work that it gets.
 
-use super::facts::Facts;
-use super::finding::Finding;
+use super::facts::DoctorInputs;
+use super::finding::DoctorFinding;
 use rc_scheduler::{Blocked, shell_word};
 
 /// The strongest level of the sandbox.
 const LEVEL_MAX: u8 = 2;
 
-pub(super) fn check(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let mut found: Vec<_> = blocked(facts).collect();
     found.extend([role(facts), commands(facts), damage(facts)].into_iter().flatten());
     found
 }
 
 /// Each reason why it accepts no work.
-fn blocked(facts: &Facts) -> impl Iterator<Item = Finding> {
+fn blocked(facts: &DoctorInputs) -> impl Iterator<Item = DoctorFinding> {
     facts.me().into_iter().flat_map(|me| {
         me.blocked.iter().map(|by| {
             let why = me.blocked_why.get(by).map_or_else(String::new, |why| match by == Blocked::Paused.word() {
@@ -43,30 +43,30 @@ fn blocked(facts: &Facts) -> impl Iterator<Item = Finding> {
                 }
                 None => ("blocked", by.as_str(), String::new()),
             };
-            Finding::problem(check, format!("this device accepts no work: {cause}{why}"), advice)
+            DoctorFinding::problem(check, format!("this device accepts no work: {cause}{why}"), advice)
         })
     })
 }
 
 /// Its role in a certified cluster lets it run tasks.
-fn role(facts: &Facts) -> Option<Finding> {
+fn role(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let me = facts.me()?;
     me.only_submits().then(|| {
         let name = shell_word(me.shown_name());
         let advice = format!(
             "to let it run tasks, run `rc-node peers role {name} worker` on a device whose CLUSTER ROLE is member"
         );
-        Finding::problem("role", "this device gets no work: its role in the cluster is submit-only", advice)
+        DoctorFinding::problem("role", "this device gets no work: its role in the cluster is submit-only", advice)
     })
 }
 
 /// Commands run here, and how well they are isolated.
-fn commands(facts: &Facts) -> Option<Finding> {
+fn commands(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let Some(level) = facts.status.sandbox_level else {
         let offers = facts.me().is_some_and(|me| me.task_types.iter().any(|offered| offered == "command"));
         return (!offers).then(|| {
             let cause = "this device runs no commands, so `exec` and `map` use other devices";
-            Finding::note("commands", cause, "to let it run them, start its node with `rc-node --allow command`")
+            DoctorFinding::note("commands", cause, "to let it run them, start its node with `rc-node --allow command`")
         });
     };
     (level < LEVEL_MAX).then(|| {
@@ -75,15 +75,19 @@ fn commands(facts: &Facts) -> Option<Finding> {
         let cause =
             format!("the sandbox reaches level {level} of {LEVEL_MAX}, so tasks that need more go elsewhere{why}");
         let advice = facts.status.sandbox_advice.clone();
-        Finding::note("sandbox", cause, advice.unwrap_or_else(|| "`rc-node help sandbox` explains the levels".into()))
+        DoctorFinding::note(
+            "sandbox",
+            cause,
+            advice.unwrap_or_else(|| "`rc-node help sandbox` explains the levels".into()),
+        )
     })
 }
 
-fn damage(facts: &Facts) -> Option<Finding> {
+fn damage(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let found = &facts.status.storage_found;
     (!found.is_empty()).then(|| {
         let cause = format!("at its last start, the node found damage on its disk: {}", found.join("; "));
-        Finding::note(
+        DoctorFinding::note(
             "damage",
             cause,
             "the undamaged data is still used, and other devices have copies; if it happens again, replace the disk",

@@ -1,12 +1,12 @@
 //! Asks what Ctrl-C means for a command that runs on another device.
 
-use crate::cli::interrupt::Interrupt;
-use crate::cli::progress::Progress;
+use crate::cli::interrupt::InterruptListener;
+use crate::cli::progress::ProgressReporter;
 use tokio::sync::oneshot;
 
 /// The answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Choice {
+pub(super) enum InterruptChoice {
     /// End the command.
     Cancel,
     /// Leave it running, and end this program.
@@ -15,17 +15,17 @@ pub(super) enum Choice {
     GoOn,
 }
 
-fn read(line: &str) -> Choice {
+fn read(line: &str) -> InterruptChoice {
     match line.trim() {
-        "d" | "D" => Choice::Detach,
+        "d" | "D" => InterruptChoice::Detach,
         // Standard input has ended, and nobody can answer.
-        "" if line.is_empty() => Choice::Cancel,
-        _ => Choice::GoOn,
+        "" if line.is_empty() => InterruptChoice::Cancel,
+        _ => InterruptChoice::GoOn,
     }
 }
 
 /// Waits for an answer on the terminal. A second Ctrl-C cancels the command.
-pub(super) async fn ask(interrupt: &mut Interrupt, progress: &mut Progress) -> Choice {
+pub(super) async fn ask(interrupt: &mut InterruptListener, progress: &mut ProgressReporter) -> InterruptChoice {
     let keys = "press Ctrl-C again to cancel the command, Enter to keep watching it, or d and Enter to leave it in the background";
     progress.notice(&format!("\nrc-node: {keys}"));
     let (tell, line) = oneshot::channel();
@@ -38,8 +38,8 @@ pub(super) async fn ask(interrupt: &mut Interrupt, progress: &mut Progress) -> C
         let _ = tell.send(line);
     });
     tokio::select! {
-        () = interrupt.hit() => Choice::Cancel,
-        line = line => line.map_or(Choice::Cancel, |line| read(&line)),
+        () = interrupt.hit() => InterruptChoice::Cancel,
+        line = line => line.map_or(InterruptChoice::Cancel, |line| read(&line)),
     }
 }
 
@@ -50,6 +50,15 @@ mod tests {
     #[test]
     fn only_a_line_keeps_the_command() {
         let answers = ["d\n", " D \r\n", "\n", "what?\n", ""].map(read);
-        assert_eq!(answers, [Choice::Detach, Choice::Detach, Choice::GoOn, Choice::GoOn, Choice::Cancel]);
+        assert_eq!(
+            answers,
+            [
+                InterruptChoice::Detach,
+                InterruptChoice::Detach,
+                InterruptChoice::GoOn,
+                InterruptChoice::GoOn,
+                InterruptChoice::Cancel
+            ]
+        );
     }
 }

@@ -6,15 +6,15 @@ use crate::base::units::show_duration;
 use crate::cli::args::ExecArgs;
 use crate::cli::command::batch::send_batch;
 use crate::cli::command::result::command_output;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::files::{Saver, patterns};
-use crate::cli::interrupt::Interrupt;
-use crate::cli::output::{Format, Output};
-use crate::cli::progress::Progress;
-use crate::cli::request::Object;
-use crate::cli::session::{Place, Session};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::files::{FileSaver, patterns};
+use crate::cli::interrupt::InterruptListener;
+use crate::cli::output::{FormatPrinter, OutputFormat};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::request::RawObject;
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::cli::watch::{NO_FIT_AFTER, end_of};
-use crate::client::Client;
+use crate::client::ApiClient;
 use crate::model::reasons::words_or;
 use crate::model::routes::{CANCEL, CANCEL_BATCH, LOGS, LogsQuery, NOT_LIVE, SUBMIT_BATCH, TASK};
 use crate::plan::request::TaskRequest;
@@ -41,7 +41,7 @@ pub(super) fn apply(task: &mut TaskRequest, args: &ExecArgs) {
 }
 
 /// A device's end of the command.
-enum End {
+enum DeviceOutcome {
     /// The result, and whether all of the output was printed.
     Ended(Box<ResultView>, bool),
     /// The device went offline before the command started.
@@ -49,7 +49,7 @@ enum End {
 }
 
 /// Writes output line by line, with the device's name before each.
-struct Labelled<'a> {
+struct PrefixedWriter<'a> {
     name: &'a str,
     width: usize,
     /// The beginning of a line of standard output and of standard error.
@@ -58,7 +58,7 @@ struct Labelled<'a> {
     broken: &'a RefCell<Option<CliError>>,
 }
 
-impl Labelled<'_> {
+impl PrefixedWriter<'_> {
     fn write(&mut self, is_error: bool, bytes: &[u8]) {
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
             self.lines[usize::from(is_error)].extend_from_slice(piece);
@@ -90,7 +90,7 @@ impl Labelled<'_> {
 }
 
 /// Prints a task's output until it ends.
-async fn follow(client: &mut Client, task: &str, out: &mut Labelled<'_>) -> Result<End, CliError> {
+async fn follow(client: &mut ApiClient, task: &str, out: &mut PrefixedWriter<'_>) -> Result<DeviceOutcome, CliError> {
     let mut poll = client.another();
     let gone = async {
         loop {
@@ -127,33 +127,33 @@ async fn follow(client: &mut Client, task: &str, out: &mut Labelled<'_>) -> Resu
             out.write(true, &stderr);
         }
         [false, true].into_iter().for_each(|is_error| out.end_line(is_error));
-        Ok(End::Ended(Box::new(view), is_whole))
+        Ok(DeviceOutcome::Ended(Box::new(view), is_whole))
     };
     tokio::select! {
         ended = ended => ended,
-        gone = gone => gone.map(|()| End::Gone),
+        gone = gone => gone.map(|()| DeviceOutcome::Gone),
     }
 }
 
 pub(super) async fn run(
-    place: &Place,
-    session: &mut Session,
-    task: &Object,
+    place: &NodePaths,
+    session: &mut NodeSession,
+    task: &RawObject,
     args: &ExecArgs,
     began: std::time::SystemTime,
 ) -> Result<u8, CliError> {
     #[derive(Serialize)]
-    struct Batch<'a> {
-        tasks: [&'a Object; 1],
+    struct BatchTaskList<'a> {
+        tasks: [&'a RawObject; 1],
     }
-    let mut interrupt = Interrupt::arm()?;
+    let mut interrupt = InterruptListener::arm()?;
     let unsent = |error: serde_json::Error| CliError::usage(error.to_string(), "");
-    let body = serde_json::to_vec(&Batch { tasks: [task] }).map_err(unsent)?;
+    let body = serde_json::to_vec(&BatchTaskList { tasks: [task] }).map_err(unsent)?;
     let key = args.task.idempotency_key.as_deref();
     let accepted = send_batch(session, SUBMIT_BATCH.call().body(body), key, args.task.traceparent).await?;
     if args.detach {
-        Output::stdout(Format::Id).text(&format!("{}\n", accepted.batch_id))?;
-        return Ok(Exit::Ok.code());
+        FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", accepted.batch_id))?;
+        return Ok(ExitKind::Ok.code());
     }
     let now: Vec<_> = accepted.devices.iter().filter(|share| share.why.is_none()).collect();
     let width = now.iter().map(|share| share.device.width()).max().unwrap_or(0);
@@ -161,7 +161,7 @@ pub(super) async fn run(
     let each = now.iter().map(|share| {
         let (mut client, broken) = (session.client.another(), &broken);
         async move {
-            let mut out = Labelled { name: &share.device, width, lines: Default::default(), broken };
+            let mut out = PrefixedWriter { name: &share.device, width, lines: Default::default(), broken };
             let task = share.task_id.as_deref().unwrap_or_default();
             (*share, follow(&mut client, task, &mut out).await)
         }
@@ -169,26 +169,26 @@ pub(super) async fn run(
     let ends = tokio::select! {
         ends = join_all(each) => ends,
         () = interrupt.hit() => {
-            Progress::stderr().notice("rc-node: cancelling the command on all devices");
+            ProgressReporter::stderr().notice("rc-node: cancelling the command on all devices");
             session.client.call(CANCEL_BATCH.of(&accepted.batch_id)).await?;
             return Ok(interrupt.code());
         }
     };
     if let Some(error) = broken.into_inner() {
         session.client.call(CANCEL_BATCH.of(&accepted.batch_id)).await?;
-        return if error.exit == Exit::Ok { Ok(Exit::BrokenPipe.code()) } else { Err(error) };
+        return if error.exit == ExitKind::Ok { Ok(ExitKind::BrokenPipe.code()) } else { Err(error) };
     }
-    let mut summary = Summary::default();
+    let mut summary = EachDeviceSummary::default();
     let outs = patterns(&args.files.outs);
-    let saver = Saver::new(place, !args.backup.no_backup).of_own(&outs, began);
+    let saver = FileSaver::new(place, !args.backup.no_backup).of_own(&outs, began);
     for (share, end) in ends {
         match end? {
-            End::Gone => {
+            DeviceOutcome::Gone => {
                 let task = share.task_id.as_deref().unwrap_or_default();
                 session.client.call(CANCEL.of(task)).await?;
                 summary.offline.push(share.device.clone());
             }
-            End::Ended(view, is_whole) => {
+            DeviceOutcome::Ended(view, is_whole) => {
                 if !is_whole {
                     summary.cut.push(share.device.clone());
                 }
@@ -215,7 +215,7 @@ fn directory(device: &str) -> PathBuf {
 
 /// The devices by what became of the command there.
 #[derive(Debug, Default)]
-struct Summary {
+struct EachDeviceSummary {
     done: usize,
     failed: Vec<String>,
     /// Part of the output is missing.
@@ -227,7 +227,7 @@ struct Summary {
     untried: Vec<String>,
 }
 
-impl Summary {
+impl EachDeviceSummary {
     fn add(&mut self, device: &str, view: &ResultView) {
         match &view.error {
             None if view.status() == Some(Status::Completed) => self.done += 1,
@@ -249,7 +249,7 @@ impl Summary {
     }
 
     fn print(&self, args: &ExecArgs, accepted: &BatchAccepted) {
-        let mut progress = Progress::stderr();
+        let mut progress = ProgressReporter::stderr();
         let devices = if self.done == 1 { "1 device".to_owned() } else { format!("{} devices", self.done) };
         progress.notice(&format!("rc-node: done on {devices}"));
         let later = args.later.map_or_else(String::new, show_duration);
@@ -271,9 +271,9 @@ impl Summary {
     /// As for a batch. Devices that are offline or left out do not count.
     const fn code(&self) -> u8 {
         match (self.done, self.failed.is_empty() && self.cut.is_empty()) {
-            (_, true) => Exit::Ok.code(),
-            (0, _) => Exit::Failed.code(),
-            _ => Exit::SomeFailed.code(),
+            (_, true) => ExitKind::Ok.code(),
+            (0, _) => ExitKind::Failed.code(),
+            _ => ExitKind::SomeFailed.code(),
         }
     }
 }

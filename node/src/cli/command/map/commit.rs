@@ -1,18 +1,18 @@
 //! Carries over what the command has done to the files of one job, and notes it in the journal. A result is written only
 //! if the file that it replaces is still the one that the command got.
 
-use super::journal::{Digest, Entry, FileState, FileVersion, journal_path};
-use super::layout::{Layout, NamedFile};
-use super::template::Access;
+use super::journal::{FileState, FileVersion, JournalEntry, ShortHash, journal_path};
+use super::layout::{JobLayout, NamedFile};
+use super::template::FileAccess;
 use super::uploads::FileSnapshot;
-use super::work::{Work, delete_setting};
+use super::work::{MapContext, delete_setting};
 use crate::base::file_details::BytePath;
 use crate::cli::error::CliError;
 use crate::cli::files::{
-    Arrival, ArrivedDirectory, Basis, Destination, OutputFiles, SentFile, backup_notice, device_path, move_to_backup,
-    not_requested,
+    ArrivedDirectory, FetchedFile, FileDestination, OutputFiles, OverwriteBasis, SentFile, backup_notice, device_path,
+    move_to_backup, not_requested,
 };
-use crate::cli::notices::{Notice, NoticeKind};
+use crate::cli::notices::{NoticeKind, PendingNotice};
 use crate::cli::system::path_bytes;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,17 +34,17 @@ impl GivenFile {
 }
 
 /// The end of a commit.
-pub(super) enum Committed {
+pub(super) enum CommitOutcome {
     /// Nothing is written: the command for another file has changed this one meanwhile.
     Stale(PathBuf),
     /// `problem` makes the file count as failed.
-    Ended { notices: Vec<Notice>, problem: Option<String> },
+    Ended { notices: Vec<PendingNotice>, problem: Option<String> },
 }
 
 /// The decision about one result.
 #[derive(Clone, Copy)]
-enum Decision<'a> {
-    Write(Basis<'a>),
+enum ResultDecision<'a> {
+    Write(OverwriteBasis<'a>),
     /// Another file of `map` has a different result with this name.
     Taken,
     /// A later file of `watch` has a result with this name.
@@ -56,11 +56,11 @@ enum Decision<'a> {
 }
 
 /// The results of one command on their way into their places.
-pub(super) struct Commit<'a> {
-    work: &'a Work,
+pub(super) struct ResultCommit<'a> {
+    work: &'a MapContext,
     number: u64,
     name: &'a str,
-    layout: &'a Layout,
+    layout: &'a JobLayout,
     given: &'a [GivenFile],
     has_succeeded: bool,
     /// For each pattern of `--out`, whether it has matched.
@@ -70,27 +70,27 @@ pub(super) struct Commit<'a> {
     /// A result exists here already, and the command has not seen it. Here it might have stopped at that, and left other
     /// files alone.
     unseen: Option<PathBuf>,
-    notices: Vec<Notice>,
+    notices: Vec<PendingNotice>,
     problem: Option<String>,
-    entry: Entry,
+    entry: JournalEntry,
 }
 
 fn is_below_any(path: &Path, dirs: &[&Path]) -> bool {
     dirs.iter().any(|dir| path.starts_with(dir))
 }
 
-impl Work {
+impl MapContext {
     pub(super) fn snapshot(&self, path: &Path) -> FileSnapshot {
-        let stamp = Digest::stamp_at(path);
-        (stamp, stamp.and_then(|_| self.journal.borrow().owner(Digest::of_path(path))).map(|owner| owner.number))
+        let stamp = ShortHash::stamp_at(path);
+        (stamp, stamp.and_then(|_| self.journal.borrow().owner(ShortHash::of_path(path))).map(|owner| owner.number))
     }
 }
 
-impl<'a> Commit<'a> {
+impl<'a> ResultCommit<'a> {
     pub(super) fn new(
-        work: &'a Work,
+        work: &'a MapContext,
         (number, name): (u64, &'a str),
-        layout: &'a Layout,
+        layout: &'a JobLayout,
         given: &'a [GivenFile],
         has_succeeded: bool,
     ) -> Self {
@@ -102,8 +102,8 @@ impl<'a> Commit<'a> {
             given.named.path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"-"))
         };
         let is_absent =
-            |given: &&GivenFile| given.before.0.is_none() && given.named.access == Access::Any && !is_option(given);
-        let entry = Entry {
+            |given: &&GivenFile| given.before.0.is_none() && given.named.access == FileAccess::Any && !is_option(given);
+        let entry = JournalEntry {
             settings: work.command.settings(),
             absent: given
                 .iter()
@@ -111,7 +111,7 @@ impl<'a> Commit<'a> {
                 .map(|given| journal_path(&work.command.here, &given.named.path))
                 .collect(),
             read: given.iter().skip(1).filter_map(version).collect(),
-            ..Entry::new(layout.file(), given.first().and_then(|file| file.before.0), FileState::Failed)
+            ..JournalEntry::new(layout.file(), given.first().and_then(|file| file.before.0), FileState::Failed)
         };
         let (matched, notices) = (vec![false; layout.outs.len()], Vec::new());
         Self {
@@ -163,7 +163,7 @@ impl<'a> Commit<'a> {
     }
 
     /// Fetches the results that are wanted and differ from what was sent. Fails if one is for a directory that is `away`.
-    pub(super) async fn fetch(&mut self, left: &OutputFiles, away: &[&Path]) -> Result<Vec<Arrival>, CliError> {
+    pub(super) async fn fetch(&mut self, left: &OutputFiles, away: &[&Path]) -> Result<Vec<FetchedFile>, CliError> {
         let work = self.work;
         let mut router = |name: &Path, blob: Option<&str>| {
             let path = self.layout.back(name).ok_or_else(|| not_requested(name))?;
@@ -176,25 +176,25 @@ impl<'a> Commit<'a> {
                 None => (is_same && !(self.has_succeeded && self.layout.is_wanted(&path)), false),
             };
             Ok(match is_same && !is_replaced && given.is_some_and(GivenFile::is_in_place) {
-                _ if is_unchanged || !self.wants(&path) => Destination::Nowhere,
+                _ if is_unchanged || !self.wants(&path) => FileDestination::Nowhere,
                 _ if is_below_any(&path, away) => {
                     return Err(CliError::file("write", path.display(), &std::io::ErrorKind::NotFound.into()));
                 }
-                true => Destination::Known(path),
-                false => Destination::At(path),
+                true => FileDestination::Known(path),
+                false => FileDestination::At(path),
             })
         };
         let mut arrivals = left.fetch(&work.place, &mut router).await?;
         let sent = |path: &Path| self.given_at(path).and_then(|given| given.sent.as_ref());
         arrivals.retain(|arrival| !sent(&arrival.path).is_some_and(|sent| arrival.is_as_sent(sent)));
         // If a write fails, the command runs again. So appending comes late, and changing the file itself last.
-        let appends = |path: &Path| self.given_at(path).is_some_and(|given| given.named.access == Access::Appends);
+        let appends = |path: &Path| self.given_at(path).is_some_and(|given| given.named.access == FileAccess::Appends);
         arrivals.sort_by_key(|arrival| (arrival.path == self.layout.file(), appends(&arrival.path)));
         Ok(arrivals)
     }
 
     /// Whether writing the results would change something in one of these directories.
-    pub(super) fn touches(&self, dirs: &[&Path], arrivals: &[Arrival], left: &OutputFiles) -> bool {
+    pub(super) fn touches(&self, dirs: &[&Path], arrivals: &[FetchedFile], left: &OutputFiles) -> bool {
         let removed =
             left.details.iter().flat_map(|details| &details.removed).filter_map(|name| device_path(name).ok());
         let made = left.directories().into_iter().flatten().map(|(name, _)| name);
@@ -202,61 +202,62 @@ impl<'a> Commit<'a> {
         others.chain(arrivals.iter().map(|arrival| arrival.path.clone())).any(|path| is_below_any(&path, dirs))
     }
 
-    fn decide(&self, arrival: &Arrival) -> Decision<'a> {
+    fn decide(&self, arrival: &FetchedFile) -> ResultDecision<'a> {
         let (path, watches) = (&arrival.path, self.work.command.watches);
-        let unseen = Decision::Write(Basis::Unseen);
+        let unseen = ResultDecision::Write(OverwriteBasis::Unseen);
         let given = self.given_at(path).filter(|given| given.is_in_place());
         let access = given.map(|given| given.named.access);
-        if access == Some(Access::Appends) {
-            return Decision::Write(Basis::Appended);
+        if access == Some(FileAccess::Appends) {
+            return ResultDecision::Write(OverwriteBasis::Appended);
         }
         let now = self.work.snapshot(path);
-        let owner = now.0.and_then(|_| self.work.journal.borrow().owner(Digest::of_path(path)));
+        let owner = now.0.and_then(|_| self.work.journal.borrow().owner(ShortHash::of_path(path)));
         let is_own = path == self.layout.file();
         // Such as the archive that each command adds to.
-        let is_shared = given.is_some_and(|given| given.named.is_common && given.named.access == Access::Any);
+        let is_shared = given.is_some_and(|given| given.named.is_common && given.named.access == FileAccess::Any);
         match owner.filter(|owner| owner.file != self.entry.file && !is_own && !is_shared) {
-            Some(owner) if owner.content == Digest::of_blob(&arrival.content.blob) => return unseen,
-            Some(_) if !watches => return Decision::Taken,
-            Some(owner) if owner.number > self.number => return Decision::Overtaken,
+            Some(owner) if owner.content == ShortHash::of_blob(&arrival.content.blob) => return unseen,
+            Some(_) if !watches => return ResultDecision::Taken,
+            Some(owner) if owner.number > self.number => return ResultDecision::Overtaken,
             _ => {}
         }
         let Some(given) = given else { return unseen };
         let is_ours = owner.is_some_and(|owner| Some(owner.stamp) == now.0);
         match &given.sent {
             _ if now.0.is_none() && !is_own => unseen,
-            Some(sent) if now == given.before => Decision::Write(Basis::Seen(sent)),
-            None if given.named.access == Access::Truncates && (now == given.before || is_ours) => {
-                Decision::Write(Basis::Truncated)
+            Some(sent) if now == given.before => ResultDecision::Write(OverwriteBasis::Seen(sent)),
+            None if given.named.access == FileAccess::Truncates && (now == given.before || is_ours) => {
+                ResultDecision::Write(OverwriteBasis::Truncated)
             }
             None if now == given.before => unseen,
-            _ if is_ours => Decision::Stale,
-            _ => Decision::Edited,
+            _ if is_ours => ResultDecision::Stale,
+            _ => ResultDecision::Edited,
         }
     }
 
     /// Writes the results. `unprinted` is the task, if it has output. An error concerns all files.
     pub(super) fn write(
         mut self,
-        arrivals: Vec<Arrival>,
+        arrivals: Vec<FetchedFile>,
         left: &OutputFiles,
         unprinted: Option<String>,
-    ) -> Result<Committed, CliError> {
+    ) -> Result<CommitOutcome, CliError> {
         let mut decided: Vec<_> = arrivals.into_iter().map(|arrival| (self.decide(&arrival), arrival)).collect();
-        let is_stale = |decision: &Decision<'_>| matches!(decision, Decision::Stale);
+        let is_stale = |decision: &ResultDecision<'_>| matches!(decision, ResultDecision::Stale);
         if let Some((_, arrival)) =
             decided.iter().find(|(decision, _)| is_stale(decision) && self.work.command.may_repeat())
         {
-            return Ok(Committed::Stale(arrival.path.clone()));
+            return Ok(CommitOutcome::Stale(arrival.path.clone()));
         }
-        let is_in_conflict = |decision: &Decision<'_>| is_stale(decision) || matches!(decision, Decision::Edited);
+        let is_in_conflict =
+            |decision: &ResultDecision<'_>| is_stale(decision) || matches!(decision, ResultDecision::Edited);
         let has_conflict = decided.iter().any(|(decision, _)| is_in_conflict(decision));
         if has_conflict {
             // The next run has to find the files as this one did.
             decided.retain(|(decision, _)| is_in_conflict(decision));
         }
-        let is_unseen = |(decision, arrival): &&(Decision<'_>, Arrival)| {
-            matches!(decision, Decision::Write(Basis::Unseen)) && arrival.path.is_file()
+        let is_unseen = |(decision, arrival): &&(ResultDecision<'_>, FetchedFile)| {
+            matches!(decision, ResultDecision::Write(OverwriteBasis::Unseen)) && arrival.path.is_file()
         };
         self.unseen = decided.iter().find(is_unseen).map(|(_, arrival)| self.layout.shown(&arrival.path));
         let has_more =
@@ -281,16 +282,16 @@ impl<'a> Commit<'a> {
         } else {
             work.journal.borrow_mut().add(entry, number)?;
         }
-        Ok(Committed::Ended { notices: self.notices, problem: self.problem })
+        Ok(CommitOutcome::Ended { notices: self.notices, problem: self.problem })
     }
 
-    fn final_entry(&self) -> Entry {
+    fn final_entry(&self) -> JournalEntry {
         // A run with other patterns is another run, but a user who has mistyped all of them must see that again.
         let is_unmatched = !self.matched.is_empty() && !self.matched.contains(&true);
         let is_done = self.has_succeeded && self.problem.is_none() && !is_unmatched;
         let mut entry = self.entry.clone();
         entry.absent.retain(|path| !entry.made.contains(path) && entry.wrote.iter().all(|file| file.path != *path));
-        Entry { state: if is_done { FileState::Done } else { FileState::Failed }, ..entry }
+        JournalEntry { state: if is_done { FileState::Done } else { FileState::Failed }, ..entry }
     }
 
     fn directories(
@@ -334,53 +335,54 @@ impl<'a> Commit<'a> {
         }
     }
 
-    fn carry_out(&mut self, decision: Decision<'_>, mut arrival: Arrival) -> Result<(), CliError> {
+    fn carry_out(&mut self, decision: ResultDecision<'_>, mut arrival: FetchedFile) -> Result<(), CliError> {
         let (path, blob) = (arrival.path.clone(), arrival.content.blob.clone());
         let shown = self.layout.shown(&path);
         let why = match decision {
-            Decision::Write(basis) => {
+            ResultDecision::Write(basis) => {
                 let is_own = path == self.layout.file();
                 if is_own {
                     // Ahead of the change, so that no crash can hide it. If the change does not follow, the stamp does
                     // not fit.
                     let modified = *arrival.attributes.modified.get_or_insert_with(SystemTime::now);
-                    let stamp = arrival.content.bytes().map(|bytes| Digest::future_stamp(bytes, modified));
-                    let entry = Entry { stamp, is_changed: true, ..self.final_entry() };
+                    let stamp = arrival.content.bytes().map(|bytes| ShortHash::future_stamp(bytes, modified));
+                    let entry = JournalEntry { stamp, is_changed: true, ..self.final_entry() };
                     stamp.map(|_| self.work.journal.borrow_mut().add(entry, self.number)).transpose()?;
                 }
                 // Here a script might have moved the file away before `>` empties it.
-                let is_at_risk =
-                    self.unseen.is_some() || (matches!(basis, Basis::Truncated) && self.may_use_unnamed_files());
+                let is_at_risk = self.unseen.is_some()
+                    || (matches!(basis, OverwriteBasis::Truncated) && self.may_use_unnamed_files());
                 if let Some(backup) = arrival.write(basis, self.work.command.backs_up && is_at_risk)? {
                     self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
                 }
                 let is_shared = self.given_at(&path).is_some_and(|given| given.named.is_common);
-                if matches!(basis, Basis::Appended) || (is_shared && matches!(basis, Basis::Seen(_))) {
+                if matches!(basis, OverwriteBasis::Appended) || (is_shared && matches!(basis, OverwriteBasis::Seen(_)))
+                {
                     self.entry.added_to = Some(journal_path(&self.work.command.here, &path));
                 }
-                let stamp = Digest::stamp_at(&path);
+                let stamp = ShortHash::stamp_at(&path);
                 self.entry
                     .wrote
                     .extend(stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob)));
                 if is_own {
                     (self.entry.stamp, self.entry.is_changed) = (stamp, true);
-                    self.entry.content = Some(Digest::of_blob(&blob));
+                    self.entry.content = Some(ShortHash::of_blob(&blob));
                 }
                 return Ok(());
             }
-            Decision::Taken => "is already the result of another file",
-            Decision::Overtaken => "is the result of a newer file",
-            Decision::Stale => "was changed by the command for another file meanwhile (--jobs 1 prevents that)",
-            Decision::Edited => "was changed here while the command ran",
+            ResultDecision::Taken => "is already the result of another file",
+            ResultDecision::Overtaken => "is the result of a newer file",
+            ResultDecision::Stale => "was changed by the command for another file meanwhile (--jobs 1 prevents that)",
+            ResultDecision::Edited => "was changed here while the command ran",
         };
         self.is_complete = false;
         let kept =
             arrival.set_aside()?.map(|kept| format!("; this result is in {}", self.layout.shown(&kept).display()));
         let text = format!("{} {why}{}", shown.display(), kept.unwrap_or_default());
-        if matches!(decision, Decision::Overtaken) || self.problem.is_some() || !self.has_succeeded {
+        if matches!(decision, ResultDecision::Overtaken) || self.problem.is_some() || !self.has_succeeded {
             self.tell(NoticeKind::BackedUp, &text);
         }
-        if !matches!(decision, Decision::Overtaken) {
+        if !matches!(decision, ResultDecision::Overtaken) {
             self.problem.get_or_insert(text);
         }
         Ok(())

@@ -1,23 +1,23 @@
 //! Runs the command for one file: sends the files that it names, waits for the task's end, and has the results written.
 
-use super::commit::{Commit, Committed, GivenFile};
-use super::journal::{Digest, Entry, FileState};
-use super::layout::{Layout, NamedFile};
+use super::commit::{CommitOutcome, GivenFile, ResultCommit};
+use super::journal::{FileState, JournalEntry, ShortHash};
+use super::layout::{JobLayout, NamedFile};
 use super::presence::DirectoryMarks;
-use super::template::Access;
-use super::turns::Turn;
-use super::work::Work;
+use super::template::FileAccess;
+use super::turns::CommitTurn;
+use super::work::MapContext;
 use crate::api::model::ResultView;
 use crate::base::file_details::SINGLE_FILES_MAX;
-use crate::base::text::without_number;
+use crate::base::text::strip_os_error_code;
 use crate::cli::command::result::{CommandOutput, command_output};
-use crate::cli::error::{CliError, Exit};
+use crate::cli::error::{CliError, ExitKind};
 use crate::cli::files::{OutputFiles, SentFile};
-use crate::cli::notices::{Notice, NoticeKind};
-use crate::cli::progress::Progress;
+use crate::cli::notices::{NoticeKind, PendingNotice};
+use crate::cli::progress::ProgressReporter;
 use crate::cli::system::{has_other_names, open_current, path_bytes};
 use crate::cli::watch::end_of;
-use crate::client::{Client, TransferError};
+use crate::client::{ApiClient, TransferError};
 use crate::model::routes::{SUBMIT, SubmitQuery};
 use rc_scheduler::Status;
 use std::collections::HashSet;
@@ -37,13 +37,13 @@ const BACK_PAUSE: Duration = Duration::from_millis(500);
 
 /// Why the command did not succeed for a file.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(super) struct JobFailure {
     pub(super) why: String,
     /// The last lines that the command wrote about it.
     pub(super) lines: String,
 }
 
-impl Failure {
+impl JobFailure {
     pub(super) const fn new(why: String) -> Self {
         Self { why, lines: String::new() }
     }
@@ -57,21 +57,21 @@ impl Failure {
 
 /// The outcome for a file.
 #[derive(Debug, Default)]
-pub(super) struct Finished {
+pub(super) struct JobOutcome {
     /// The id of its task.
     pub(super) task: String,
     pub(super) output: Option<CommandOutput>,
-    pub(super) failure: Option<Failure>,
-    pub(super) notices: Vec<Notice>,
+    pub(super) failure: Option<JobFailure>,
+    pub(super) notices: Vec<PendingNotice>,
     /// The entry for the journal once the output is printed.
-    pub(super) when_printed: Option<Entry>,
+    pub(super) when_printed: Option<JournalEntry>,
     /// Its results wait with its task, because their directory is away.
     pub(super) is_postponed: bool,
 }
 
-impl Finished {
+impl JobOutcome {
     pub(super) fn failed(why: String) -> Self {
-        Self { failure: Some(Failure::new(why)), ..Self::default() }
+        Self { failure: Some(JobFailure::new(why)), ..Self::default() }
     }
 }
 
@@ -88,13 +88,13 @@ fn reason(error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::NotFound {
         "no such file".to_owned()
     } else {
-        without_number(error).to_lowercase()
+        strip_os_error_code(error).to_lowercase()
     }
 }
 
 /// The end of one run of the command.
 enum RunEnd {
-    Finished(Box<Finished>),
+    Finished(Box<JobOutcome>),
     /// It has to run again; if it may not, this is the reason for the failure.
     Again(String),
     /// No device has the task or its results any more.
@@ -102,35 +102,36 @@ enum RunEnd {
 }
 
 /// The work on one file.
-struct Job<'a> {
-    work: &'a Work,
-    client: &'a mut Client,
+struct MapJob<'a> {
+    work: &'a MapContext,
+    client: &'a mut ApiClient,
     number: u64,
     /// The file as it was typed.
     name: String,
-    layout: Layout,
+    layout: JobLayout,
     marks: DirectoryMarks,
-    turn: Turn<'a>,
+    turn: CommitTurn<'a>,
     given: Vec<GivenFile>,
     /// The blobs that it still uses.
     held: Vec<String>,
-    notices: Vec<Notice>,
+    notices: Vec<PendingNotice>,
 }
 
-impl Work {
+impl MapContext {
     /// Runs the command for a file. Poll these futures first in the order of their numbers. An error concerns all files.
-    pub(super) async fn run(&self, client: &mut Client, number: u64, typed: &OsStr) -> Result<Finished, CliError> {
+    pub(super) async fn run(&self, client: &mut ApiClient, number: u64, typed: &OsStr) -> Result<JobOutcome, CliError> {
         let command = &self.command;
-        let layout = match Layout::new(&command.here, typed, number, &command.template, &command.file_flags) {
+        let layout = match JobLayout::new(&command.here, typed, number, &command.template, &command.file_flags) {
             Ok(layout) => layout,
-            Err(error) => return Ok(Finished::failed(reason(&error))),
+            Err(error) => return Ok(JobOutcome::failed(reason(&error))),
         };
         // Lines can be appended in any order.
-        let ordered = layout.named.iter().filter(|named| named.access != Access::Appends);
+        let ordered = layout.named.iter().filter(|named| named.access != FileAccess::Appends);
         let turn = self.turns.enter(number, ordered.map(|named| named.path.clone()).collect());
         let (name, given, notices) = (typed.to_string_lossy().into_owned(), Vec::new(), Vec::new());
         let marks = if command.watches { DirectoryMarks::new(&layout) } else { DirectoryMarks::default() };
-        let mut job = Job { work: self, client, number, name, layout, marks, turn, given, held: Vec::new(), notices };
+        let mut job =
+            MapJob { work: self, client, number, name, layout, marks, turn, given, held: Vec::new(), notices };
         job.note_differences(typed);
         let mut again = 0;
         let mut finished = loop {
@@ -142,8 +143,8 @@ impl Work {
             match end? {
                 RunEnd::Finished(finished) => break *finished,
                 // With its key, `watch` would only get the same task again.
-                RunEnd::Lost(why) if self.command.watches => break Finished::failed(why),
-                RunEnd::Again(why) | RunEnd::Lost(why) if again == AGAIN_MAX => break Finished::failed(why),
+                RunEnd::Lost(why) if self.command.watches => break JobOutcome::failed(why),
+                RunEnd::Again(why) | RunEnd::Lost(why) if again == AGAIN_MAX => break JobOutcome::failed(why),
                 RunEnd::Again(_) | RunEnd::Lost(_) => again += 1,
             }
         };
@@ -152,9 +153,10 @@ impl Work {
     }
 
     /// Waits for a node that is started again, which continues with its tasks; fails with `error` if none is.
-    async fn wait_for_node(&self, client: &mut Client, error: CliError) -> Result<(), CliError> {
+    async fn wait_for_node(&self, client: &mut ApiClient, error: CliError) -> Result<(), CliError> {
         if !self.waits.replace(true) {
-            Progress::stderr().notice("rc-node: the node on this device has stopped; waiting for it to start again");
+            ProgressReporter::stderr()
+                .notice("rc-node: the node on this device has stopped; waiting for it to start again");
         }
         let began = Instant::now();
         while began.elapsed() < BACK_TIME_MAX {
@@ -168,7 +170,7 @@ impl Work {
     }
 }
 
-impl Job<'_> {
+impl MapJob<'_> {
     /// Notes what looks different to the command than it does here.
     fn note_differences(&mut self, typed: &OsStr) {
         let (layout, flags) = (&self.layout, &self.work.command.task_flags);
@@ -201,7 +203,7 @@ impl Job<'_> {
     async fn give(&mut self, named: NamedFile) -> Result<Result<u64, String>, CliError> {
         let work = self.work;
         let source = named.source.clone().unwrap_or_else(|| named.path.clone());
-        let (is_needed, goes) = (named.source.is_some(), named.access == Access::Any);
+        let (is_needed, goes) = (named.source.is_some(), named.access == FileAccess::Any);
         let before = work.snapshot(&source);
         let mut given = GivenFile { named, before, sent: None };
         let is_full = self.given.iter().filter(|given| given.sent.is_some()).count() >= SINGLE_FILES_MAX;
@@ -223,7 +225,7 @@ impl Job<'_> {
                 return Ok(Ok(0));
             }
         };
-        given.before.0 = Some(Digest::stamp(&about));
+        given.before.0 = Some(ShortHash::stamp(&about));
         let blob = loop {
             let stored = match (&file).rewind() {
                 Err(error) => Err(TransferError::Local(error)),
@@ -238,7 +240,7 @@ impl Job<'_> {
                     return Ok(Err(format!("cannot read {}: {}", shown.display(), reason(&error))));
                 }
                 Err(TransferError::Node(error)) => match CliError::from(error) {
-                    error if error.exit == Exit::NoDaemon => work.wait_for_node(self.client, error).await?,
+                    error if error.exit == ExitKind::NoDaemon => work.wait_for_node(self.client, error).await?,
                     // The node has no room for this one.
                     error => return Ok(Err(error.in_one_line())),
                 },
@@ -251,7 +253,7 @@ impl Job<'_> {
     }
 
     async fn run_once(&mut self) -> Result<RunEnd, CliError> {
-        let failed = |why| Ok(RunEnd::Finished(Box::new(Finished::failed(why))));
+        let failed = |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why))));
         let mut bytes = 0;
         for named in self.layout.named.clone() {
             match self.give(named).await? {
@@ -272,11 +274,11 @@ impl Job<'_> {
         loop {
             let ended = match end_of(self.client, &task).await {
                 Ok(view) => self.finish(&view).await,
-                Err(error) if error.exit == Exit::NotFound => Ok(RunEnd::Lost(error.in_one_line())),
+                Err(error) if error.exit == ExitKind::NotFound => Ok(RunEnd::Lost(error.in_one_line())),
                 Err(error) => Err(error),
             };
             match ended {
-                Err(error) if error.exit == Exit::NoDaemon => work.wait_for_node(self.client, error).await?,
+                Err(error) if error.exit == ExitKind::NoDaemon => work.wait_for_node(self.client, error).await?,
                 ended => return ended,
             }
         }
@@ -291,31 +293,32 @@ impl Job<'_> {
         };
         let mut failure = (view.status() != Some(Status::Completed)).then(|| {
             let lines = output.as_mut().map_or_else(String::new, |output| output.take_last_lines(LINES));
-            Failure { why: why(view), lines }
+            JobFailure { why: why(view), lines }
         });
         let left = OutputFiles::of(view.result.as_deref());
         self.notices.extend(left.older_device(view.device.as_deref()));
-        let mut commit = Commit::new(work, (self.number, &self.name), &self.layout, &self.given, failure.is_none());
+        let mut commit =
+            ResultCommit::new(work, (self.number, &self.name), &self.layout, &self.given, failure.is_none());
         let away = self.marks.away();
         let fetched = commit.fetch(&left, &away).await;
         match &fetched {
-            Err(error) if error.exit == Exit::NotFound => return Ok(RunEnd::Lost(error.in_one_line())),
-            Err(error) if error.exit == Exit::NoDaemon => return Err(error.clone()),
+            Err(error) if error.exit == ExitKind::NotFound => return Ok(RunEnd::Lost(error.in_one_line())),
+            Err(error) if error.exit == ExitKind::NoDaemon => return Err(error.clone()),
             _ => {}
         }
         work.uploads.put_back(self.client, self.held.drain(..)).await;
         for blob in left.blobs() {
             work.uploads.release(self.client, blob).await;
         }
-        let postponed = || Ok(RunEnd::Finished(Box::new(Finished { is_postponed: true, ..Finished::default() })));
+        let postponed = || Ok(RunEnd::Finished(Box::new(JobOutcome { is_postponed: true, ..JobOutcome::default() })));
         let arrivals = match fetched {
             Ok(arrivals) => arrivals,
             Err(_) if !self.marks.away().is_empty() || !away.is_empty() => return postponed(),
             Err(error) => {
-                return Ok(RunEnd::Finished(Box::new(Finished {
+                return Ok(RunEnd::Finished(Box::new(JobOutcome {
                     task,
                     output,
-                    ..Finished::failed(error.in_one_line())
+                    ..JobOutcome::failed(error.in_one_line())
                 })));
             }
         };
@@ -327,23 +330,23 @@ impl Job<'_> {
         let has_output = output.as_ref().is_some_and(|output| output.bytes() > 0) && !work.command.watches;
         // Nothing is awaited from here on, so no signal and no other file comes between results, journal and notices.
         let notices = match commit.write(arrivals, &left, has_output.then(|| task.clone()))? {
-            Committed::Stale(path) => {
+            CommitOutcome::Stale(path) => {
                 work.turns.contend(&path);
                 let path = self.layout.shown(&path);
                 let text = format!("several commands change {}, so they run one after the other", path.display());
                 self.notices.push((NoticeKind::Differs, text));
                 return Ok(RunEnd::Again(format!("other commands kept changing {}", path.display())));
             }
-            Committed::Ended { notices, problem } => {
-                failure = failure.or(problem.map(Failure::new));
+            CommitOutcome::Ended { notices, problem } => {
+                failure = failure.or(problem.map(JobFailure::new));
                 notices
             }
         };
         let missing = output.as_ref().and_then(|output| output.missing(&task));
-        let failure = failure.or(missing.map(|missing| Failure::new(missing.in_one_line())));
-        let printed = Entry::new(self.layout.file(), None, FileState::Printed);
+        let failure = failure.or(missing.map(|missing| JobFailure::new(missing.in_one_line())));
+        let printed = JournalEntry::new(self.layout.file(), None, FileState::Printed);
         let when_printed = (has_output && failure.is_none()).then_some(printed);
-        Ok(RunEnd::Finished(Box::new(Finished { task, output, failure, notices, when_printed, is_postponed: false })))
+        Ok(RunEnd::Finished(Box::new(JobOutcome { task, output, failure, notices, when_printed, is_postponed: false })))
     }
 }
 

@@ -4,10 +4,10 @@
 
 mod entry;
 
-pub(super) use entry::{Digest, Entry, FileState, FileVersion, journal_path};
+pub(super) use entry::{FileState, FileVersion, JournalEntry, ShortHash, journal_path};
 
 use crate::base::file_details::BytePath;
-use crate::cli::error::{CliError, Exit};
+use crate::cli::error::{CliError, ExitKind};
 use crate::cli::files::hash_of;
 use crate::cli::system::file_name;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -24,7 +24,7 @@ const OLD_ANEW: &[u8] = b"-";
 
 /// The journal's verdict on a file that is as it was left.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum JournalVerdict {
     /// With a result that something else has changed since.
     Done {
         altered: Option<BytePath>,
@@ -43,19 +43,19 @@ pub(super) enum Verdict {
     Superseded,
 }
 
-impl Verdict {
+impl JournalVerdict {
     pub(super) const DONE: Self = Self::Done { altered: None };
 }
 
 /// A file that the journal has.
 #[derive(Clone, Debug)]
 pub(super) struct KnownFile {
-    stamp: Option<Digest>,
-    pub(super) verdict: Verdict,
+    stamp: Option<ShortHash>,
+    pub(super) verdict: JournalVerdict,
     /// The command has changed or removed it, so doing it again would give another result.
     pub(super) is_changed: bool,
     /// Its content after that.
-    content: Option<Digest>,
+    content: Option<ShortHash>,
     /// Its task, if the output of that was not printed.
     pub(super) unprinted: Option<String>,
 }
@@ -64,24 +64,24 @@ pub(super) struct KnownFile {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ResultOwner {
     /// The file that it is a result of, and its number; 0 in an earlier run.
-    pub(super) file: Digest,
+    pub(super) file: ShortHash,
     pub(super) number: u64,
-    pub(super) stamp: Digest,
-    pub(super) content: Digest,
+    pub(super) stamp: ShortHash,
+    pub(super) content: ShortHash,
 }
 
 /// The files that a command has worked on.
 #[derive(Debug)]
-pub(super) struct Journal {
+pub(super) struct MapJournal {
     path: PathBuf,
     /// The directory that its paths start from.
     here: PathBuf,
     /// The variables and the input of this run, by their names for people.
-    settings: BTreeMap<String, Digest>,
-    files: HashMap<Digest, KnownFile>,
-    results: HashMap<Digest, ResultOwner>,
-    /// The files that an older version has done, by [`Digest::old_key`].
-    old: HashSet<Digest>,
+    settings: BTreeMap<String, ShortHash>,
+    files: HashMap<ShortHash, KnownFile>,
+    results: HashMap<ShortHash, ResultOwner>,
+    /// The files that an older version has done, by [`ShortHash::old_key`].
+    old: HashSet<ShortHash>,
     writer: Option<File>,
     /// The first entry ends the earlier runs.
     is_anew: bool,
@@ -91,8 +91,8 @@ fn is_in_subdirectory(file: &Path) -> bool {
     file.parent().is_some_and(|dir| !dir.as_os_str().is_empty())
 }
 
-impl Journal {
-    fn at(dir: &Path, words: &[Vec<u8>], here: &Path, settings: BTreeMap<String, Digest>) -> Result<Self, CliError> {
+impl MapJournal {
+    fn at(dir: &Path, words: &[Vec<u8>], here: &Path, settings: BTreeMap<String, ShortHash>) -> Result<Self, CliError> {
         fs::create_dir_all(dir).map_err(|error| CliError::file("create", dir.display(), &error))?;
         let mut hasher = blake3::Hasher::new();
         for word in words {
@@ -108,7 +108,7 @@ impl Journal {
         data_dir: &Path,
         words: &[Vec<u8>],
         here: &Path,
-        settings: BTreeMap<String, Digest>,
+        settings: BTreeMap<String, ShortHash>,
     ) -> Result<Self, CliError> {
         let mut journal = Self::at(&data_dir.join("map"), words, here, settings)?;
         journal.load(true)?;
@@ -129,8 +129,8 @@ impl Journal {
         words: &[Vec<u8>],
         (typed, dir): (&Path, &Path),
         here: &Path,
-        settings: BTreeMap<String, Digest>,
-        found: impl FnOnce() -> Vec<(PathBuf, Digest)>,
+        settings: BTreeMap<String, ShortHash>,
+        found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
     ) -> Result<Self, CliError> {
         let own = [words, &[dir.as_os_str().as_encoded_bytes().to_vec()]].concat();
         let mut journal = Self::at(&data_dir.join("watch"), &own, here, settings)?;
@@ -149,9 +149,9 @@ impl Journal {
             for (file, stamp) in found().into_iter().filter(|(file, _)| !is_in_subdirectory(file)) {
                 if !continues || was_done(&file) {
                     let state = if continues { FileState::Done } else { FileState::Found };
-                    let entry = Entry::of_real_path(&dir.join(file), Some(stamp), state);
+                    let entry = JournalEntry::of_real_path(&dir.join(file), Some(stamp), state);
                     lines.append(&mut entry.line());
-                    journal.note_file(entry, Verdict::DONE);
+                    journal.note_file(entry, JournalVerdict::DONE);
                 }
             }
             // With only some of them, the others would be new.
@@ -160,7 +160,7 @@ impl Journal {
         }
         if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
             let why = "both would write the results of each file";
-            return Err(CliError::new(Exit::Usage, "this command watches this directory already", why, ""));
+            return Err(CliError::new(ExitKind::Usage, "this command watches this directory already", why, ""));
         }
         if !is_first {
             journal.load(false)?;
@@ -173,15 +173,15 @@ impl Journal {
     pub(super) fn note_subdirectories(
         &mut self,
         dir: &Path,
-        found: impl FnOnce() -> Vec<(PathBuf, Digest)>,
+        found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
     ) -> Result<(), CliError> {
-        if self.known(Digest::of_real_path(dir), None).is_some() {
+        if self.known(ShortHash::of_real_path(dir), None).is_some() {
             return Ok(());
         }
         for (file, stamp) in found().into_iter().filter(|(file, _)| is_in_subdirectory(file)) {
-            self.add(Entry::of_real_path(&dir.join(file), Some(stamp), FileState::Found), 0)?;
+            self.add(JournalEntry::of_real_path(&dir.join(file), Some(stamp), FileState::Found), 0)?;
         }
-        self.add(Entry::of_real_path(dir, None, FileState::Found), 0)
+        self.add(JournalEntry::of_real_path(dir, None, FileState::Found), 0)
     }
 
     fn unwritten(&self) -> impl Fn(io::Error) -> CliError + use<> {
@@ -203,17 +203,17 @@ impl Journal {
     fn load(&mut self, needs_results: bool) -> Result<(), CliError> {
         let path = self.path.clone();
         // A crash may have cut the last line.
-        Self::read(&path, |line| match Entry::of_line(line) {
+        Self::read(&path, |line| match JournalEntry::of_line(line) {
             Some(entry) => self.note_results(&entry, 0),
             None if line == OLD_ANEW => self.old.clear(),
-            None => self.old.extend(Digest::of_hex(line)),
+            None => self.old.extend(ShortHash::of_hex(line)),
         })?;
         // Only now is it known which files are results.
         let mut hashes = HashMap::new();
         Self::read(&path, |line| {
-            let Some(entry) = Entry::of_line(line) else { return };
+            let Some(entry) = JournalEntry::of_line(line) else { return };
             let is_done = entry.state == FileState::Done;
-            let done = if is_done { self.judge(&entry, needs_results, &mut hashes) } else { Verdict::DONE };
+            let done = if is_done { self.judge(&entry, needs_results, &mut hashes) } else { JournalVerdict::DONE };
             self.note_file(entry, done);
         })
     }
@@ -223,13 +223,18 @@ impl Journal {
     }
 
     /// Whether the work of an entry still counts. `hashes` remembers the contents of files that many entries have read.
-    fn judge(&self, entry: &Entry, needs_results: bool, hashes: &mut HashMap<PathBuf, Option<Digest>>) -> Verdict {
-        let owner = |path: &Path| self.owner(Digest::of_path(path));
+    fn judge(
+        &self,
+        entry: &JournalEntry,
+        needs_results: bool,
+        hashes: &mut HashMap<PathBuf, Option<ShortHash>>,
+    ) -> JournalVerdict {
+        let owner = |path: &Path| self.owner(ShortHash::of_path(path));
         let mut has_changed = |file: &&FileVersion| {
             let path = self.full(&file.path);
-            let hash = |path: &PathBuf| hash_of(path).ok().map(|hash| Digest::of_blob(&hash));
+            let hash = |path: &PathBuf| hash_of(path).ok().map(|hash| ShortHash::of_blob(&hash));
             // The command itself changes files that it writes for several others.
-            Digest::stamp_at(&path) != Some(file.stamp)
+            ShortHash::stamp_at(&path) != Some(file.stamp)
                 && owner(&path).is_none()
                 && *hashes.entry(path).or_insert_with_key(hash) != Some(file.content)
         };
@@ -243,50 +248,54 @@ impl Journal {
             .or_else(|| entry.absent.iter().find(is_new).map(|path| format!("{path} is new")))
             .or_else(|| results.find(|path| !self.full(path).exists()).map(|path| format!("{path} is gone")));
         if let Some(why) = why {
-            return Verdict::Outdated { why, added_to: entry.added_to.clone().filter(|path| self.full(path).exists()) };
+            return JournalVerdict::Outdated {
+                why,
+                added_to: entry.added_to.clone().filter(|path| self.full(path).exists()),
+            };
         }
         let is_altered = |file: &&FileVersion| {
             let path = self.full(&file.path);
-            let last = owner(&path).filter(|_| needs_results && Digest::of_path(&path) != entry.file);
-            last.is_some_and(|last| Digest::stamp_at(&path) != Some(last.stamp))
+            let last = owner(&path).filter(|_| needs_results && ShortHash::of_path(&path) != entry.file);
+            last.is_some_and(|last| ShortHash::stamp_at(&path) != Some(last.stamp))
         };
         match &entry.unprinted {
             // Doing it again does no harm, and does not depend on the task being kept.
-            Some(_) if entry.wrote.is_empty() && !entry.is_changed => Verdict::Unfinished,
-            _ => Verdict::Done { altered: entry.wrote.iter().find(is_altered).map(|file| file.path.clone()) },
+            Some(_) if entry.wrote.is_empty() && !entry.is_changed => JournalVerdict::Unfinished,
+            _ => JournalVerdict::Done { altered: entry.wrote.iter().find(is_altered).map(|file| file.path.clone()) },
         }
     }
 
-    fn note_results(&mut self, entry: &Entry, number: u64) {
+    fn note_results(&mut self, entry: &JournalEntry, number: u64) {
         for result in &entry.wrote {
             let owner = ResultOwner { file: entry.file, number, stamp: result.stamp, content: result.content };
-            self.results.insert(Digest::of_path(&self.full(&result.path)), owner);
+            self.results.insert(ShortHash::of_path(&self.full(&result.path)), owner);
         }
     }
 
     /// `done` is the verdict if the entry says that the file is done.
-    fn note_file(&mut self, entry: Entry, done: Verdict) {
+    fn note_file(&mut self, entry: JournalEntry, done: JournalVerdict) {
         let verdict = match entry.state {
             FileState::Printed => {
                 let Some(known) = self.files.get_mut(&entry.file) else { return };
                 known.unprinted = None;
-                if known.verdict == Verdict::Unfinished {
-                    known.verdict = Verdict::DONE;
+                if known.verdict == JournalVerdict::Unfinished {
+                    known.verdict = JournalVerdict::DONE;
                 }
                 return;
             }
             FileState::Done => done,
-            FileState::Superseded => Verdict::Superseded,
-            FileState::Failed => Verdict::Failed,
-            FileState::Found => Verdict::Found,
+            FileState::Superseded => JournalVerdict::Superseded,
+            FileState::Failed => JournalVerdict::Failed,
+            FileState::Found => JournalVerdict::Found,
         };
-        let Entry { file, stamp, is_changed, content, unprinted, .. } = entry;
+        let JournalEntry { file, stamp, is_changed, content, unprinted, .. } = entry;
         self.files.insert(file, KnownFile { stamp, verdict, is_changed, content, unprinted });
     }
 
     /// The number of files that earlier runs have done.
     pub(super) fn earlier(&self) -> usize {
-        self.files.values().filter(|known| matches!(known.verdict, Verdict::Done { .. })).count() + self.old.len()
+        self.files.values().filter(|known| matches!(known.verdict, JournalVerdict::Done { .. })).count()
+            + self.old.len()
     }
 
     /// Whether it has no file at all.
@@ -301,23 +310,23 @@ impl Journal {
     }
 
     /// The file with this path, if it still has the stamp that it was left with; `None` is the stamp of a missing one.
-    pub(super) fn known(&self, path: Digest, stamp: Option<Digest>) -> Option<&KnownFile> {
+    pub(super) fn known(&self, path: ShortHash, stamp: Option<ShortHash>) -> Option<&KnownFile> {
         self.files.get(&path).filter(|known| known.stamp == stamp)
     }
 
     /// The file at `path`, if the command has changed it in place and it still has that content, whatever its date.
     pub(super) fn still_changed(&self, path: &Path) -> Option<&KnownFile> {
-        let is_same = |content| hash_of(path).is_ok_and(|hash| Digest::of_blob(&hash) == content);
-        self.files.get(&Digest::of_path(path)).filter(|known| known.content.is_some_and(is_same))
+        let is_same = |content| hash_of(path).is_ok_and(|hash| ShortHash::of_blob(&hash) == content);
+        self.files.get(&ShortHash::of_path(path)).filter(|known| known.content.is_some_and(is_same))
     }
 
     /// Whether an older version has done a file.
     pub(super) fn was_done_by_older(&self, typed: &OsStr, about: &Metadata) -> bool {
-        self.old.contains(&Digest::old_key(typed, about))
+        self.old.contains(&ShortHash::old_key(typed, about))
     }
 
     /// The last writer of the result with this path.
-    pub(super) fn owner(&self, path: Digest) -> Option<ResultOwner> {
+    pub(super) fn owner(&self, path: ShortHash) -> Option<ResultOwner> {
         self.results.get(&path).copied()
     }
 
@@ -336,26 +345,26 @@ impl Journal {
     }
 
     /// Notes an entry of the file with this number for this run only.
-    pub(super) fn remember(&mut self, entry: Entry, number: u64) {
+    pub(super) fn remember(&mut self, entry: JournalEntry, number: u64) {
         self.note_results(&entry, number);
-        self.note_file(Entry { unprinted: None, ..entry }, Verdict::DONE);
+        self.note_file(JournalEntry { unprinted: None, ..entry }, JournalVerdict::DONE);
     }
 
     /// Notes an entry of the file with this number.
-    pub(super) fn add(&mut self, entry: Entry, number: u64) -> Result<(), CliError> {
+    pub(super) fn add(&mut self, entry: JournalEntry, number: u64) -> Result<(), CliError> {
         let (mut lines, unwritten) = (Vec::new(), self.unwritten());
         if std::mem::take(&mut self.is_anew) {
             // `--resume` must never change a file twice, whatever has run in between.
             for (file, known) in self.files.drain().filter(|(_, known)| known.is_changed) {
                 let state = FileState::Superseded;
                 lines.extend(
-                    Entry {
+                    JournalEntry {
                         file,
                         stamp: known.stamp,
                         content: known.content,
                         state,
                         is_changed: true,
-                        ..Entry::default()
+                        ..JournalEntry::default()
                     }
                     .line(),
                 );

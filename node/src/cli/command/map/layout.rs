@@ -1,7 +1,7 @@
 //! Places a file, the current directory and all that the command names in the command's work directory, so that the
 //! same paths lead from one to the other there as here. Says where a result belongs here.
 
-use super::template::{Access, Mention, Template, assignment, quoted};
+use super::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
 use crate::base::file_details::{BytePath, FileDetails, MODE_BITS, glob_escaped, out_matches};
 use crate::cli::files::{SentFile, stand_in};
 use crate::cli::replacement::replaced_bytes;
@@ -26,14 +26,14 @@ pub(super) struct NamedFile {
     pub(super) path: PathBuf,
     /// The file that `--in` puts there.
     pub(super) source: Option<PathBuf>,
-    pub(super) access: Access,
+    pub(super) access: FileAccess,
     /// The command names it for every file.
     pub(super) is_common: bool,
 }
 
 /// The files and directories that belong to one file. All paths are those of this device.
 #[derive(Debug)]
-pub(super) struct Layout {
+pub(super) struct JobLayout {
     /// The directory that [`ROOT`] stands for.
     base: PathBuf,
     /// The current directory.
@@ -92,13 +92,13 @@ pub(super) fn real_file(here: &Path, typed: &Path) -> io::Result<PathBuf> {
     Ok(real(here, typed.parent().unwrap_or(Path::new("")))?.join(name))
 }
 
-impl Layout {
+impl JobLayout {
     /// `here` is the current directory, without links; `typed` is the file as it was typed.
     pub(super) fn new(
         here: &Path,
         typed: &OsStr,
         number: u64,
-        template: &Template,
+        template: &CommandTemplate,
         flags: &FileFlags,
     ) -> io::Result<Self> {
         let (typed, base) = (Path::new(typed), here.to_owned());
@@ -110,16 +110,16 @@ impl Layout {
         layout.name(NamedFile {
             source: Some(file.clone()),
             path: file.clone(),
-            access: Access::Any,
+            access: FileAccess::Any,
             is_common: false,
         });
         for (source, name) in &flags.common_ins {
             let source = Some(real_file(here, source)?);
-            layout.name(NamedFile { path: here.join(name), source, access: Access::Any, is_common: true });
+            layout.name(NamedFile { path: here.join(name), source, access: FileAccess::Any, is_common: true });
         }
         for text in &flags.own_ins {
             let path = real_file(here, Path::new(&file_name(replaced_bytes(text, &layout.word, number))))?;
-            layout.name(NamedFile { source: Some(path.clone()), path, access: Access::Any, is_common: false });
+            layout.name(NamedFile { source: Some(path.clone()), path, access: FileAccess::Any, is_common: false });
         }
         for mention in template.mentions(&layout.word, number) {
             layout.mention(mention, file.file_name().unwrap_or_default());
@@ -135,14 +135,14 @@ impl Layout {
         match self.named.iter_mut().find(|known| known.path == file.path) {
             Some(known) => {
                 known.is_common |= file.is_common;
-                known.access = if known.access == file.access { file.access } else { Access::Any };
+                known.access = if known.access == file.access { file.access } else { FileAccess::Any };
             }
             None => self.named.push(file),
         }
     }
 
     /// Takes in a word of the command. `own` is the name of the file.
-    fn mention(&mut self, Mention { path, access, is_common, may_list }: Mention, own: &OsStr) {
+    fn mention(&mut self, PathMention { path, access, is_common, may_list }: PathMention, own: &OsStr) {
         let path = PathBuf::from(file_name(path));
         // The device has a plain directory in place of a link.
         if path.ancestors().any(|up| up.ends_with("..") && self.here.join(up.parent().unwrap_or(up)).is_symlink()) {
@@ -157,16 +157,16 @@ impl Layout {
         } else if self.here.join(&path).is_dir() {
             let Ok(dir) = real(&self.here, &path) else { return };
             // `cp` and its like put the file there under its own name.
-            self.name(NamedFile { path: dir.join(own), source: None, access: Access::Any, is_common: false });
+            self.name(NamedFile { path: dir.join(own), source: None, access: FileAccess::Any, is_common: false });
             self.listed.extend(may_list.then_some(dir));
         } else if let Ok(path) = real_file(&self.here, &path) {
             // `>` fails on a file that cannot be written, so the command has to see it.
             let is_protected =
-                access != Access::Any && path.metadata().is_ok_and(|about| about.permissions().readonly());
+                access != FileAccess::Any && path.metadata().is_ok_and(|about| about.permissions().readonly());
             self.name(NamedFile {
                 path,
                 source: None,
-                access: if is_protected { Access::Any } else { access },
+                access: if is_protected { FileAccess::Any } else { access },
                 is_common,
             });
         }
@@ -232,7 +232,7 @@ impl Layout {
     }
 
     /// The script that runs the command in [`ROOT`].
-    pub(super) fn script(&self, template: &Template, number: u64, sent: &[SentFile]) -> String {
+    pub(super) fn script(&self, template: &CommandTemplate, number: u64, sent: &[SentFile]) -> String {
         // Older devices make no directories, and leave files whose names are no text under their stand-ins.
         let mut script = String::new();
         for dir in self.dirs.iter().filter(|dir| **dir != self.base) {

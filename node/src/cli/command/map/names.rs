@@ -1,7 +1,7 @@
 //! The names of the files: those of the command line, or as many as standard input has.
 
 use crate::base::text::decode;
-use crate::cli::error::{CliError, Exit};
+use crate::cli::error::{CliError, ExitKind};
 use crate::cli::replacement::is_in;
 use crate::cli::system::file_name;
 use std::ffi::OsString;
@@ -16,21 +16,21 @@ const AHEAD: usize = 100_000;
 
 /// The number of names so far, and whether there are no more.
 #[derive(Debug, Default)]
-pub(super) struct Count {
+pub(super) struct NameCount {
     names: AtomicUsize,
     complete: AtomicBool,
 }
 
 /// A source of names.
 #[derive(Debug)]
-pub(super) enum Names {
+pub(super) enum NameSource {
     /// The names on the command line.
     Typed { names: std::vec::IntoIter<OsString>, total: usize },
     /// The names on standard input.
-    Read { names: mpsc::Receiver<io::Result<OsString>>, count: Arc<Count> },
+    Read { names: mpsc::Receiver<io::Result<OsString>>, count: Arc<NameCount> },
 }
 
-/// The lines of a list, or with `null`, texts that end with a NUL character. A list in UTF-16 is read as a whole.
+/// The lines of a list, or with `null`, strings that end with a NUL character. A list in UTF-16 is read as a whole.
 fn lines(stdin: io::Stdin, null: bool) -> Box<dyn Iterator<Item = io::Result<Vec<u8>>>> {
     let mut input = BufReader::new(stdin);
     let is_utf16 = |begin: &[u8]| begin.starts_with(&[0xff, 0xfe]) || begin.starts_with(&[0xfe, 0xff]);
@@ -58,8 +58,8 @@ fn meant(line: Vec<u8>) -> OsString {
     }
 }
 
-impl Names {
-    /// `typed`, or without any, the lines of standard input; with `null`, texts that end with a NUL character.
+impl NameSource {
+    /// `typed`, or without any, the lines of standard input; with `null`, strings that end with a NUL character.
     pub(super) fn open(typed: Vec<OsString>, null: bool) -> Result<Self, CliError> {
         if !typed.is_empty() {
             // GNU parallel takes a command of several words, and the files after `:::`.
@@ -77,7 +77,7 @@ impl Names {
             return Err(CliError::usage("no files are given", hint));
         }
         let (tell, names) = mpsc::channel(AHEAD);
-        let count = Arc::new(Count::default());
+        let count = Arc::new(NameCount::default());
         let counted = Arc::clone(&count);
         // Ends with the process, if standard input does not end before.
         std::thread::spawn(move || {
@@ -101,11 +101,10 @@ impl Names {
     pub(super) async fn next(&mut self) -> Result<Option<OsString>, CliError> {
         match self {
             Self::Typed { names, .. } => Ok(names.next()),
-            Self::Read { names, .. } => names
-                .recv()
-                .await
-                .transpose()
-                .map_err(|error| CliError { exit: Exit::Failed, ..CliError::file("read", "standard input", &error) }),
+            Self::Read { names, .. } => names.recv().await.transpose().map_err(|error| CliError {
+                exit: ExitKind::Failed,
+                ..CliError::file("read", "standard input", &error)
+            }),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Notices that the directories of a command have gone away while it ran. Writing its results then would create them
 //! anew, or hide the results below a mount point.
 
-use super::layout::Layout;
+use super::layout::JobLayout;
 use crate::cli::system::{FileId, file_id};
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 pub(super) struct DirectoryMarks(Vec<(PathBuf, Option<FileId>)>);
 
 impl DirectoryMarks {
-    pub(super) fn new(layout: &Layout) -> Self {
+    pub(super) fn new(layout: &JobLayout) -> Self {
         let dirs = layout.file().parent().into_iter().chain(layout.dirs.iter().map(PathBuf::as_path));
         Self(dirs.map(|dir| (dir.to_owned(), dir.metadata().ok().and_then(|about| file_id(&about)))).collect())
     }

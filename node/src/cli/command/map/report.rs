@@ -1,14 +1,14 @@
 //! Prints what the commands print, reports progress, and counts.
 
-use super::job::Finished;
-use super::journal::Entry;
+use super::job::JobOutcome;
+use super::journal::JournalEntry;
 use crate::base::units::show_duration;
 use crate::cli::command::result::{CommandOutput, command_output, print_streams};
-use crate::cli::error::{CliError, Exit};
-use crate::cli::notices::{Notice, Notices};
-use crate::cli::output::{Format, Output, blocks};
-use crate::cli::progress::Progress;
-use crate::client::Client;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::notices::{NoticeLog, PendingNotice};
+use crate::cli::output::{FormatPrinter, OutputFormat, blocks};
+use crate::cli::progress::ProgressReporter;
+use crate::client::ApiClient;
 use crate::model::routes::RESULT;
 use std::collections::BTreeMap;
 use std::io::Stdout;
@@ -23,7 +23,7 @@ const NAMED_MAX: usize = 20;
 const COUNTED_MAX: usize = 100;
 
 /// Output that waits for that of earlier files.
-enum Held {
+enum HeldOutput {
     Nothing,
     Here(CommandOutput),
     /// It is with this task.
@@ -31,16 +31,16 @@ enum Held {
 }
 
 /// The state of all files.
-pub(super) struct Report {
-    pub(super) progress: Progress,
-    notices: Notices,
-    output: Output<Stdout>,
+pub(super) struct MapReport {
+    pub(super) progress: ProgressReporter,
+    notices: NoticeLog,
+    output: FormatPrinter<Stdout>,
     began: Instant,
     keep_order: bool,
     /// The file whose output is printed next.
     turn: u64,
     /// Each with the journal's entry for the time when it is printed.
-    held: BTreeMap<u64, (Held, Option<Entry>)>,
+    held: BTreeMap<u64, (HeldOutput, Option<JournalEntry>)>,
     held_bytes: usize,
     completed: usize,
     failed: usize,
@@ -49,12 +49,12 @@ pub(super) struct Report {
     named: Vec<String>,
 }
 
-impl Report {
+impl MapReport {
     pub(super) fn new(keep_order: bool) -> Self {
         Self {
-            progress: Progress::stderr(),
-            notices: Notices::default(),
-            output: Output::stdout(Format::Table),
+            progress: ProgressReporter::stderr(),
+            notices: NoticeLog::default(),
+            output: FormatPrinter::stdout(OutputFormat::Table),
             began: Instant::now(),
             keep_order,
             turn: 1,
@@ -95,7 +95,7 @@ impl Report {
     }
 
     /// Prints a notice, unless there were too many of its kind.
-    pub(super) fn notice(&mut self, notice: Notice) {
+    pub(super) fn notice(&mut self, notice: PendingNotice) {
         self.notices.tell(&mut self.progress, notice);
     }
 
@@ -103,10 +103,10 @@ impl Report {
     /// files whose output is printed now.
     pub(super) async fn skip(
         &mut self,
-        client: &mut Client,
+        client: &mut ApiClient,
         number: u64,
-        finished: Finished,
-    ) -> Result<Vec<Entry>, CliError> {
+        finished: JobOutcome,
+    ) -> Result<Vec<JournalEntry>, CliError> {
         self.skipped += 1;
         self.print(client, number, finished.output, finished.task, finished.when_printed).await
     }
@@ -114,12 +114,12 @@ impl Report {
     /// A file is finished. `name` is the file as it was typed. Returns the entries of files whose output is printed now.
     pub(super) async fn add(
         &mut self,
-        client: &mut Client,
+        client: &mut ApiClient,
         number: u64,
         name: &str,
-        finished: Finished,
-    ) -> Result<Vec<Entry>, CliError> {
-        let Finished { task, output, failure, notices, when_printed: done, .. } = finished;
+        finished: JobOutcome,
+    ) -> Result<Vec<JournalEntry>, CliError> {
+        let JobOutcome { task, output, failure, notices, when_printed: done, .. } = finished;
         notices.into_iter().for_each(|notice| self.notice(notice));
         match failure {
             None => self.completed += 1,
@@ -137,12 +137,12 @@ impl Report {
     /// Prints the output of a file, and of others that waited for it.
     async fn print(
         &mut self,
-        client: &mut Client,
+        client: &mut ApiClient,
         number: u64,
         output: Option<CommandOutput>,
         task: String,
-        done: Option<Entry>,
-    ) -> Result<Vec<Entry>, CliError> {
+        done: Option<JournalEntry>,
+    ) -> Result<Vec<JournalEntry>, CliError> {
         if !self.keep_order {
             self.write(output.as_ref())?;
             return Ok(done.into_iter().collect());
@@ -151,22 +151,22 @@ impl Report {
         let held = match output {
             Some(output) if bytes > 0 && (number == self.turn || self.held_bytes + bytes <= HELD_BYTES_MAX) => {
                 self.held_bytes += bytes;
-                Held::Here(output)
+                HeldOutput::Here(output)
             }
-            Some(_) if bytes > 0 => Held::There(task),
-            _ => Held::Nothing,
+            Some(_) if bytes > 0 => HeldOutput::There(task),
+            _ => HeldOutput::Nothing,
         };
         self.held.insert(number, (held, done));
         let mut printed = Vec::new();
         while let Some((held, done)) = self.held.remove(&self.turn) {
             self.turn += 1;
             match held {
-                Held::Nothing => {}
-                Held::Here(output) => {
+                HeldOutput::Nothing => {}
+                HeldOutput::Here(output) => {
                     self.held_bytes -= output.bytes();
                     self.write(Some(&output))?;
                 }
-                Held::There(task) => {
+                HeldOutput::There(task) => {
                     let view = client.call(RESULT.of(&task)).await?;
                     let output = match command_output(&view) {
                         Some(output) => Some(output.complete(client).await),
@@ -213,7 +213,7 @@ impl Report {
         }
         self.progress.notice(&text);
         match self.failed {
-            0 => Exit::Ok.code(),
+            0 => ExitKind::Ok.code(),
             // One more stands for all larger numbers.
             failed => u8::try_from(failed.min(COUNTED_MAX + 1)).unwrap_or(u8::MAX),
         }

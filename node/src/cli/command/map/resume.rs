@@ -1,13 +1,13 @@
 //! Decides for each file of `map` whether the command has to run.
 
-use super::job::{Finished, regular_file};
-use super::journal::{Digest, Entry, FileState, KnownFile, Verdict};
+use super::job::{JobOutcome, regular_file};
+use super::journal::{FileState, JournalEntry, JournalVerdict, KnownFile, ShortHash};
 use super::layout::real_file;
-use super::report::Report;
-use super::work::Work;
+use super::report::MapReport;
+use super::work::MapContext;
 use crate::cli::command::result::command_output;
 use crate::cli::notices::NoticeKind;
-use crate::client::Client;
+use crate::client::ApiClient;
 use crate::model::routes::RESULT;
 use std::ffi::OsStr;
 use std::path::Path;
@@ -21,46 +21,47 @@ pub(super) enum FilePlan {
         bytes: u64,
     },
     /// An earlier run has done it.
-    Skip(Finished),
-    Fail(Finished),
+    Skip(JobOutcome),
+    Fail(JobOutcome),
 }
 
 /// Decides about a file. Earlier runs count if this one `resumes` them.
 pub(super) async fn plan(
-    work: &Work,
-    client: &mut Client,
-    report: &mut Report,
+    work: &MapContext,
+    client: &mut ApiClient,
+    report: &mut MapReport,
     typed: &OsStr,
     resumes: bool,
 ) -> FilePlan {
     let (about, name) = (regular_file(Path::new(typed)), Path::new(typed).display());
     let path = real_file(&work.command.here, Path::new(typed)).unwrap_or_default();
     let known = resumes.then(|| {
-        let (journal, stamp) = (work.journal.borrow(), about.as_ref().ok().map(Digest::stamp));
-        journal.known(Digest::of_path(&path), stamp).or_else(|| journal.still_changed(&path)).cloned()
+        let (journal, stamp) = (work.journal.borrow(), about.as_ref().ok().map(ShortHash::stamp));
+        journal.known(ShortHash::of_path(&path), stamp).or_else(|| journal.still_changed(&path)).cloned()
     });
     let mut tell = |text: String| report.notice((NoticeKind::Resumed, text));
-    let refuse =
-        |more: &str| FilePlan::Fail(Finished::failed(format!("an earlier run has changed it in place{more}; {AGAIN}")));
+    let refuse = |more: &str| {
+        FilePlan::Fail(JobOutcome::failed(format!("an earlier run has changed it in place{more}; {AGAIN}")))
+    };
     match known.flatten() {
-        Some(KnownFile { verdict: Verdict::Done { altered }, unprinted, .. }) => {
+        Some(KnownFile { verdict: JournalVerdict::Done { altered }, unprinted, .. }) => {
             altered
                 .into_iter()
                 .for_each(|path| tell(format!("{path} stays, although it was changed after the command wrote it")));
             return match unprinted {
                 Some(task) => with_output(client, &path, task).await,
-                None => FilePlan::Skip(Finished::default()),
+                None => FilePlan::Skip(JobOutcome::default()),
             };
         }
-        Some(KnownFile { verdict: Verdict::Superseded, .. }) => {
+        Some(KnownFile { verdict: JournalVerdict::Superseded, .. }) => {
             tell(format!("{name} is skipped, because a run before the last one has changed it in place; {AGAIN}"));
-            return FilePlan::Skip(Finished::default());
+            return FilePlan::Skip(JobOutcome::default());
         }
-        Some(KnownFile { verdict: Verdict::Outdated { why, .. }, is_changed: true, .. }) => {
+        Some(KnownFile { verdict: JournalVerdict::Outdated { why, .. }, is_changed: true, .. }) => {
             return refuse(&format!(", and {why}"));
         }
         Some(KnownFile { is_changed: true, .. }) => return refuse(" and failed"),
-        Some(KnownFile { verdict: Verdict::Outdated { why, added_to }, .. }) => {
+        Some(KnownFile { verdict: JournalVerdict::Outdated { why, added_to }, .. }) => {
             let twice = added_to.map(|path| format!(", and adds to {path} a second time")).unwrap_or_default();
             tell(format!("{why}, so the command runs again{twice}"));
         }
@@ -68,26 +69,28 @@ pub(super) async fn plan(
     }
     match about {
         Ok(about) if resumes && work.journal.borrow().was_done_by_older(typed, &about) => {
-            FilePlan::Skip(Finished::default())
+            FilePlan::Skip(JobOutcome::default())
         }
         Ok(about) => FilePlan::Run { bytes: about.len() },
-        Err(why) => FilePlan::Fail(Finished::failed(why)),
+        Err(why) => FilePlan::Fail(JobOutcome::failed(why)),
     }
 }
 
 /// The plan for a file whose results are here, while its output is still with its task.
-async fn with_output(client: &mut Client, path: &Path, task: String) -> FilePlan {
+async fn with_output(client: &mut ApiClient, path: &Path, task: String) -> FilePlan {
     let output = match client.call(RESULT.of(&task)).await.ok().as_ref().and_then(command_output) {
         Some(output) => output.complete(client).await,
         None => {
-            return FilePlan::Fail(Finished::failed(format!("its results are here, but its output is gone; {AGAIN}")));
+            return FilePlan::Fail(JobOutcome::failed(format!(
+                "its results are here, but its output is gone; {AGAIN}"
+            )));
         }
     };
     match output.missing(&task) {
-        Some(missing) => FilePlan::Fail(Finished::failed(missing.in_one_line())),
+        Some(missing) => FilePlan::Fail(JobOutcome::failed(missing.in_one_line())),
         None => {
-            let when_printed = Some(Entry::new(path, None, FileState::Printed));
-            FilePlan::Skip(Finished { task, output: Some(output), when_printed, ..Finished::default() })
+            let when_printed = Some(JournalEntry::new(path, None, FileState::Printed));
+            FilePlan::Skip(JobOutcome { task, output: Some(output), when_printed, ..JobOutcome::default() })
         }
     }
 }

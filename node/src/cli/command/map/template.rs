@@ -1,10 +1,10 @@
 //! Turns a shell command with replacement strings into a script. A name never becomes part of the command's text: it is
 //! the value of a variable, so that the shell runs nothing that a name contains, whatever the quotes around it.
 
-use crate::base::shell::{Placeholder, Quoting, ShellLine, ShellWord, WordPiece, WordRole, takes_line};
+use crate::base::shell::{ShellLine, ShellPlaceholder, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
 use crate::cli::error::CliError;
 use crate::cli::files::COPIERS;
-use crate::cli::replacement::{Part, UnknownString};
+use crate::cli::replacement::{FileNamePart, UnknownString};
 use std::collections::BTreeSet;
 
 /// Variables that a command has on every device, or that say nothing there.
@@ -17,25 +17,25 @@ const LISTERS: [&str; 5] = ["ls", "du", "find", "tree", "make"];
 
 /// A replacement string in the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Used {
-    part: Part,
+struct ReplacementUse {
+    part: FileNamePart,
     /// It begins a word, which a program could take for an option.
     begins: bool,
 }
 
-impl Used {
-    fn of(found: &Placeholder<Part>) -> Self {
-        Self { part: found.value, begins: found.begins_word && found.value != Part::Number }
+impl ReplacementUse {
+    fn of(found: &ShellPlaceholder<FileNamePart>) -> Self {
+        Self { part: found.value, begins: found.begins_word && found.value != FileNamePart::Number }
     }
 
     fn variable(self) -> String {
         let name = match self.part {
-            Part::Whole => "rc_file",
-            Part::Stem => "rc_stem",
-            Part::Name => "rc_name",
-            Part::Dir => "rc_dir",
-            Part::NameStem => "rc_name_stem",
-            Part::Number => "rc_number",
+            FileNamePart::Whole => "rc_file",
+            FileNamePart::Stem => "rc_stem",
+            FileNamePart::Name => "rc_name",
+            FileNamePart::Dir => "rc_dir",
+            FileNamePart::NameStem => "rc_name_stem",
+            FileNamePart::Number => "rc_number",
         };
         if self.begins { format!("{name}_") } else { name.to_owned() }
     }
@@ -43,7 +43,7 @@ impl Used {
 
 /// The things that a command can do with a file that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Access {
+pub(super) enum FileAccess {
     Any,
     /// It stands after `>`.
     Truncates,
@@ -53,9 +53,9 @@ pub(super) enum Access {
 
 /// A word of the command for one file, which may be a path.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Mention {
+pub(super) struct PathMention {
     pub(super) path: Vec<u8>,
-    pub(super) access: Access,
+    pub(super) access: FileAccess,
     /// It is the same for all files.
     pub(super) is_common: bool,
     /// If it is a directory, the command may look at the files in it.
@@ -64,15 +64,15 @@ pub(super) struct Mention {
 
 /// A command for each of many files.
 #[derive(Debug)]
-pub(super) struct Template {
+pub(super) struct CommandTemplate {
     script: String,
-    used: BTreeSet<Used>,
-    line: ShellLine<Part>,
+    used: BTreeSet<ReplacementUse>,
+    line: ShellLine<FileNamePart>,
     /// Notices about replacement strings that stay as they are.
     left: Vec<String>,
 }
 
-impl Template {
+impl CommandTemplate {
     /// Reads a command. Without any replacement string, the file's name becomes its last word.
     pub(super) fn read(command: &str) -> Result<Self, CliError> {
         let command = command.trim_end();
@@ -88,22 +88,25 @@ impl Template {
         let line = ShellLine::read(command, |at, quoting| {
             match UnknownString::at(command, at) {
                 // Single quotes hold the code of other programs.
-                Some(string) if string.text == "{1}" && matches!(quoting, Quoting::Bare | Quoting::Double) => {
-                    return Some((Part::Whole, string.text.len()));
+                Some(string)
+                    if string.text == "{1}" && matches!(quoting, ShellQuoting::Bare | ShellQuoting::Double) =>
+                {
+                    return Some((FileNamePart::Whole, string.text.len()));
                 }
                 string => unknown.extend(string.map(|string| (string, quoting))),
             }
-            Part::at(&command[at..])
+            FileNamePart::at(&command[at..])
         });
         if let Some((string, _)) =
-            unknown.iter().find(|(string, quoting)| string.is_certain || *quoting == Quoting::Bare)
+            unknown.iter().find(|(string, quoting)| string.is_certain || *quoting == ShellQuoting::Bare)
         {
             return Err(string.refusal());
         }
         // The inner shell would read the name as a part of its command.
         let nested = line.words.windows(3).any(|words| {
-            let named =
-                |piece: &WordPiece<Part>| matches!(piece, WordPiece::Placeholder(part) if *part != Part::Number);
+            let named = |piece: &WordPiece<FileNamePart>| {
+                matches!(piece, WordPiece::Placeholder(part) if *part != FileNamePart::Number)
+            };
             let texts = words[0].text().zip(words[1].text());
             texts.is_some_and(|(program, option)| takes_line(program, option)) && words[2].pieces.iter().any(named)
         });
@@ -113,17 +116,17 @@ impl Template {
         }
         let (mut script, mut done) = (String::new(), 0);
         for found in &line.placeholders {
-            let value = format!("${{{}}}", Used::of(found).variable());
+            let value = format!("${{{}}}", ReplacementUse::of(found).variable());
             script.push_str(&command[done..found.range.start]);
             done = found.range.end;
             script.push_str(&match found.quoting {
-                Quoting::Document => {
+                ShellQuoting::Document => {
                     let hint = "write it with printf, and pass it on with a pipe";
                     return Err(CliError::usage("a here-document cannot contain the name of a file", hint));
                 }
-                Quoting::Single => format!("'\"{value}\"'"),
+                ShellQuoting::Single => format!("'\"{value}\"'"),
                 // Arithmetic takes no quotes, and a number needs none.
-                Quoting::Bare if found.value != Part::Number => format!("\"{value}\""),
+                ShellQuoting::Bare if found.value != FileNamePart::Number => format!("\"{value}\""),
                 _ => value,
             });
         }
@@ -132,7 +135,7 @@ impl Template {
             // Every process of a command ends with it.
             script.push_str("\nwait $! && wait");
         }
-        let used = line.placeholders.iter().map(Used::of).collect();
+        let used = line.placeholders.iter().map(ReplacementUse::of).collect();
         Ok(Self { script, used, line, left: unknown.into_iter().map(|(string, _)| string.notice()).collect() })
     }
 
@@ -150,7 +153,7 @@ impl Template {
     }
 
     /// Whether the command has this replacement string.
-    pub(super) fn uses(&self, part: Part) -> bool {
+    pub(super) fn uses(&self, part: FileNamePart) -> bool {
         self.used.iter().any(|used| used.part == part)
     }
 
@@ -167,14 +170,15 @@ impl Template {
         self.line.programs().any(|named| named == program)
     }
 
-    fn program_of(&self, word: &ShellWord<Part>) -> &str {
-        let is_it = |other: &&ShellWord<Part>| other.command == word.command && other.role == WordRole::Program;
+    fn program_of(&self, word: &ShellWord<FileNamePart>) -> &str {
+        let is_it = |other: &&ShellWord<FileNamePart>| other.command == word.command && other.role == WordRole::Program;
         self.line.words.iter().find(is_it).and_then(ShellWord::text).unwrap_or_default()
     }
 
     /// Whether a program looks at the current directory without naming it.
-    fn lists_here(&self, program: &ShellWord<Part>) -> bool {
-        let is_own = |word: &&ShellWord<Part>| word.command == program.command && word.role == WordRole::Argument;
+    fn lists_here(&self, program: &ShellWord<FileNamePart>) -> bool {
+        let is_own =
+            |word: &&ShellWord<FileNamePart>| word.command == program.command && word.role == WordRole::Argument;
         let mut arguments = self.line.words.iter().filter(is_own);
         program.text().is_some_and(|name| LISTERS.contains(&name))
             && arguments.all(|word| word.text().is_some_and(|text| text.starts_with('-')))
@@ -182,7 +186,7 @@ impl Template {
 
     /// The words of the command for one file. An option's value counts as a word, and so does the directory before a
     /// part that only the shell knows.
-    pub(super) fn mentions(&self, name: &[u8], number: u64) -> Vec<Mention> {
+    pub(super) fn mentions(&self, name: &[u8], number: u64) -> Vec<PathMention> {
         let mut all = Vec::new();
         for (at, word) in self.line.words.iter().enumerate() {
             let known = word.pieces.iter().map_while(|piece| match piece {
@@ -197,25 +201,30 @@ impl Template {
             }
             let access = match word.role {
                 WordRole::Program if self.lists_here(word) => {
-                    all.push(Mention { path: b".".to_vec(), access: Access::Any, is_common: true, may_list: true });
+                    all.push(PathMention {
+                        path: b".".to_vec(),
+                        access: FileAccess::Any,
+                        is_common: true,
+                        may_list: true,
+                    });
                     continue;
                 }
                 WordRole::Program | WordRole::Keyword if !path.contains(&b'/') => continue,
                 // After `set -C`, the shell looks whether the file exists.
-                WordRole::Truncated if !self.runs("set") => Access::Truncates,
-                WordRole::Appended => Access::Appends,
-                _ => Access::Any,
+                WordRole::Truncated if !self.runs("set") => FileAccess::Truncates,
+                WordRole::Appended => FileAccess::Appends,
+                _ => FileAccess::Any,
             };
             let is_common = !word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(_)));
             let is_argument =
-                |other: &ShellWord<Part>| other.command == word.command && other.role == WordRole::Argument;
+                |other: &ShellWord<FileNamePart>| other.command == word.command && other.role == WordRole::Argument;
             let program = self.program_of(word);
             let is_target = COPIERS.contains(&program) && !self.line.words[at + 1..].iter().any(is_argument);
             let may_list = is_whole && is_argument(word) && !is_target && !BLIND_TO_CONTENT.contains(&program);
-            if let Some(equals) = path.iter().position(|byte| *byte == b'=').filter(|_| access == Access::Any) {
-                all.push(Mention { path: path[equals + 1..].to_vec(), access, is_common, may_list: false });
+            if let Some(equals) = path.iter().position(|byte| *byte == b'=').filter(|_| access == FileAccess::Any) {
+                all.push(PathMention { path: path[equals + 1..].to_vec(), access, is_common, may_list: false });
             }
-            all.push(Mention { path, access, is_common, may_list });
+            all.push(PathMention { path, access, is_common, may_list });
         }
         all.retain(|mention| !mention.path.is_empty());
         all
@@ -251,12 +260,13 @@ impl Template {
                         .to_owned(),
                 );
             }
-            let has_backslash = |piece: &WordPiece<Part>| matches!(piece, WordPiece::Text(text) if text.contains('\\'));
+            let has_backslash =
+                |piece: &WordPiece<FileNamePart>| matches!(piece, WordPiece::Text(text) if text.contains('\\'));
             if !self.needs_bash() && self.program_of(word) == "echo" && word.pieces.iter().any(has_backslash) {
                 all.push("a backslash after `echo` means something else in sh than in bash; use printf".to_owned());
             }
         }
-        let tests_computed = |pair: &[ShellWord<Part>]| {
+        let tests_computed = |pair: &[ShellWord<FileNamePart>]| {
             let is_test = pair[0].text().is_some_and(|text| ["-e", "-f", "-d", "-s", "-r"].contains(&text));
             is_test && pair[1].pieces.contains(&WordPiece::Computed) && TESTS.contains(&self.program_of(&pair[0]))
         };

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 /// The commands under way.
 #[derive(Debug, Default)]
-pub(super) struct Turns {
+pub(super) struct CommitOrder {
     /// The files that each one names, by its number.
     named: RefCell<BTreeMap<u64, Vec<PathBuf>>>,
     /// Files that more than one command changes.
@@ -17,16 +17,16 @@ pub(super) struct Turns {
 }
 
 /// A command's place in the order. Dropping it lets later ones go on.
-pub(super) struct Turn<'a> {
-    turns: &'a Turns,
+pub(super) struct CommitTurn<'a> {
+    turns: &'a CommitOrder,
     number: u64,
 }
 
-impl Turns {
+impl CommitOrder {
     /// Adds a command. Call it in the order of the numbers.
-    pub(super) fn enter(&self, number: u64, named: Vec<PathBuf>) -> Turn<'_> {
+    pub(super) fn enter(&self, number: u64, named: Vec<PathBuf>) -> CommitTurn<'_> {
         self.named.borrow_mut().insert(number, named);
-        Turn { turns: self, number }
+        CommitTurn { turns: self, number }
     }
 
     /// From now on, a command that names this file starts only after the earlier ones that do.
@@ -35,7 +35,7 @@ impl Turns {
     }
 }
 
-impl Turn<'_> {
+impl CommitTurn<'_> {
     /// Waits until no earlier command names a file that `matters`.
     pub(super) async fn wait_for(&self, matters: impl Fn(&Path) -> bool) {
         let must_wait =
@@ -54,7 +54,7 @@ impl Turn<'_> {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for CommitTurn<'_> {
     fn drop(&mut self) {
         self.turns.named.borrow_mut().remove(&self.number);
         self.turns.ended.notify_waiters();

@@ -1,9 +1,9 @@
 //! Stores the files of the commands under way as blobs, and releases each blob when no command needs it any more.
 
-use super::journal::Digest;
-use crate::cli::session::Place;
+use super::journal::ShortHash;
+use crate::cli::session::NodePaths;
 use crate::cli::stored::store;
-use crate::client::{Client, TransferError};
+use crate::client::{ApiClient, TransferError};
 use crate::model::routes::RELEASE_BLOB;
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -18,32 +18,37 @@ const FRESH: Duration = Duration::from_secs(3_600);
 
 /// The state of a file: its stamp if it exists, and the number of the last command that wrote it. Dates alone move too
 /// slowly to tell two writers apart.
-pub(super) type FileSnapshot = (Option<Digest>, Option<u64>);
+pub(super) type FileSnapshot = (Option<ShortHash>, Option<u64>);
 
 /// The blobs in use.
 #[derive(Debug, Default)]
-pub(super) struct Uploads {
+pub(super) struct UploadTracker {
     /// The number of users of each. Two files may have the same content.
     users: RefCell<HashMap<String, usize>>,
     /// The files that all commands name. Each counts as a user of its blob.
     common: Mutex<HashMap<PathBuf, (FileSnapshot, String, Instant)>>,
 }
 
-impl Uploads {
+impl UploadTracker {
     fn hold(&self, blob: &str) -> String {
         *self.users.borrow_mut().entry(blob.to_owned()).or_default() += 1;
         blob.to_owned()
     }
 
     /// Stores a file for one command, and returns its blob.
-    pub(super) async fn store(&self, place: &Place, file: &File, about: &Metadata) -> Result<String, TransferError> {
+    pub(super) async fn store(
+        &self,
+        place: &NodePaths,
+        file: &File,
+        about: &Metadata,
+    ) -> Result<String, TransferError> {
         Ok(self.hold(&store(place, file, about).await?.blob))
     }
 
     /// The same for a file that all commands name: it is stored once for each of its states.
     pub(super) async fn store_common(
         &self,
-        (place, client): (&Place, &mut Client),
+        (place, client): (&NodePaths, &mut ApiClient),
         (path, snapshot): (&Path, FileSnapshot),
         file: &File,
         about: &Metadata,
@@ -60,7 +65,7 @@ impl Uploads {
     }
 
     /// Ends one use of each blob.
-    pub(super) async fn put_back(&self, client: &mut Client, blobs: impl IntoIterator<Item = String>) {
+    pub(super) async fn put_back(&self, client: &mut ApiClient, blobs: impl IntoIterator<Item = String>) {
         for blob in blobs {
             let count = self.users.borrow_mut().remove(&blob);
             match count {
@@ -71,7 +76,7 @@ impl Uploads {
     }
 
     /// Tells the node that a blob is not needed, unless it is in use. It goes by itself, only later, if that fails.
-    pub(super) async fn release(&self, client: &mut Client, blob: &str) {
+    pub(super) async fn release(&self, client: &mut ApiClient, blob: &str) {
         if !self.users.borrow().contains_key(blob) {
             let call = RELEASE_BLOB.of(blob);
             drop(client.request(call.method, &call.uri, None).await);

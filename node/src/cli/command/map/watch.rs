@@ -7,22 +7,22 @@ mod inbox;
 mod notifier;
 mod tree;
 
-use super::job::Finished;
-use super::journal::{Digest, Entry, FileState, Journal, Verdict};
+use super::job::JobOutcome;
+use super::journal::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
 use super::template::quoted;
-use super::work::{FileCommand, Work, delete_setting};
+use super::work::{FileCommand, MapContext, delete_setting};
 use super::{ours, shown, slots};
 use crate::cli::args::WatchArgs;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::interrupt::Interrupt;
-use crate::cli::notices::{NoticeKind, Notices};
-use crate::cli::output::{Format, Output};
-use crate::cli::progress::Progress;
-use crate::cli::replacement::Part;
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::interrupt::InterruptListener;
+use crate::cli::notices::{NoticeKind, NoticeLog};
+use crate::cli::output::{FormatPrinter, OutputFormat};
+use crate::cli::progress::ProgressReporter;
+use crate::cli::replacement::FileNamePart;
 use crate::cli::request;
-use crate::cli::session::{Place, Session};
+use crate::cli::session::{NodePaths, NodeSession};
 use crate::cli::system::file_id;
-use crate::client::Client;
+use crate::client::ApiClient;
 use filter::NameFilter;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use inbox::WatchInbox;
@@ -46,13 +46,13 @@ fn command(words: &[String]) -> String {
     }
 }
 
-pub(in crate::cli::command) async fn watch(place: &Place, args: WatchArgs) -> Result<u8, CliError> {
+pub(in crate::cli::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Result<u8, CliError> {
     let mut command = FileCommand::new(&command(&args.argv), args.each, true)?;
-    if command.template.uses(Part::Number) {
+    if command.template.uses(FileNamePart::Number) {
         return Err(CliError::usage("{#} has no meaning here", "the files have no numbers"));
     }
     let filter = NameFilter::new(args.recursive, &args.include, &args.exclude)?;
-    let mut session = Session::daemon(place).await.map_err(ours)?;
+    let mut session = NodeSession::daemon(place).await.map_err(ours)?;
     command.input.upload(place).await.map_err(ours)?;
     let unread = |error| CliError::file("read", args.dir.display(), &error);
     let real = args.dir.canonicalize().map_err(unread)?;
@@ -65,21 +65,26 @@ pub(in crate::cli::command) async fn watch(place: &Place, args: WatchArgs) -> Re
     settings.extend([delete_setting(command.deletes)]);
     let dir = (&*args.dir, &*real);
     let mut journal =
-        Journal::of_watch(&place.data_dir, &command.identity, dir, &command.here, settings, || tree.unfiltered())?;
+        MapJournal::of_watch(&place.data_dir, &command.identity, dir, &command.here, settings, || tree.unfiltered())?;
     if args.recursive {
         journal.note_subdirectories(&real, || tree.unfiltered())?;
     }
     let inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
-    let work = Work::new(place, command, journal);
+    let work = MapContext::new(place, command, journal);
     run(&work, &mut session, inbox, args.jobs.map(usize::from)).await.map_err(ours)
 }
 
 /// Runs the command for each new file until a signal arrives.
-async fn run(work: &Work, session: &mut Session, mut inbox: WatchInbox, jobs: Option<usize>) -> Result<u8, CliError> {
-    let mut interrupt = Interrupt::arm()?;
-    let (mut progress, mut output) = (Progress::stderr(), Output::stdout(Format::Table));
+async fn run(
+    work: &MapContext,
+    session: &mut NodeSession,
+    mut inbox: WatchInbox,
+    jobs: Option<usize>,
+) -> Result<u8, CliError> {
+    let mut interrupt = InterruptListener::arm()?;
+    let (mut progress, mut output) = (ProgressReporter::stderr(), FormatPrinter::stdout(OutputFormat::Table));
     let (mut running, mut jobs_max) = (FuturesUnordered::new(), jobs.unwrap_or(JOBS_MIN));
-    let (mut clients, mut notices, mut number) = (Vec::<Client>::new(), Notices::default(), 0);
+    let (mut clients, mut notices, mut number) = (Vec::<ApiClient>::new(), NoticeLog::default(), 0);
     let trace = request::trace_of(work.command.task_flags.traceparent);
     let mut tick = tokio::time::interval(LOOK_EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -119,7 +124,7 @@ async fn run(work: &Work, session: &mut Session, mut inbox: WatchInbox, jobs: Op
             }
             Some((file, stamp, finished, client)) = running.next(), if !running.is_empty() => {
                 clients.push(client);
-                let Finished { output: printed, failure, notices: told, is_postponed, .. } = finished?;
+                let JobOutcome { output: printed, failure, notices: told, is_postponed, .. } = finished?;
                 let is_still_new = is_postponed || (failure.is_some() && !note_failure(work, &inbox.real.join(&file), stamp));
                 inbox.put_back(&file, is_still_new);
                 let name = inbox.typed.join(file);
@@ -138,7 +143,7 @@ async fn run(work: &Work, session: &mut Session, mut inbox: WatchInbox, jobs: Op
                 if let Some(printed) = printed {
                     match crate::cli::command::result::print_streams(&mut output, &printed) {
                         // The reader of the output is gone; end as a program does on a closed pipe.
-                        Err(error) if error.exit == Exit::Ok => return Ok(Exit::BrokenPipe.code()),
+                        Err(error) if error.exit == ExitKind::Ok => return Ok(ExitKind::BrokenPipe.code()),
                         printed => printed?,
                     }
                 }
@@ -149,12 +154,13 @@ async fn run(work: &Work, session: &mut Session, mut inbox: WatchInbox, jobs: Op
 
 /// Keeps a file whose command has failed from being tried again in this run. Returns `false` if the file is not there,
 /// which may be the reason for the failure.
-fn note_failure(work: &Work, path: &Path, stamp: Digest) -> bool {
-    let (mut journal, now) = (work.journal.borrow_mut(), Digest::stamp_at(path));
-    let is_noted = journal.known(Digest::of_real_path(path), now).is_some_and(|known| known.verdict == Verdict::Failed);
+fn note_failure(work: &MapContext, path: &Path, stamp: ShortHash) -> bool {
+    let (mut journal, now) = (work.journal.borrow_mut(), ShortHash::stamp_at(path));
+    let is_noted =
+        journal.known(ShortHash::of_real_path(path), now).is_some_and(|known| known.verdict == JournalVerdict::Failed);
     if now.is_some() && !is_noted {
         // The command has not run to its end, so the next start tries again.
-        journal.remember(Entry::new(path, Some(stamp), FileState::Failed), 0);
+        journal.remember(JournalEntry::new(path, Some(stamp), FileState::Failed), 0);
     }
     now.is_some()
 }

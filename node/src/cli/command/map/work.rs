@@ -1,20 +1,20 @@
 //! The parts of `map` and `watch` that all files have in common, and the request for one file.
 
-use super::journal::{Digest, Journal};
-use super::layout::{FileFlags, Layout, ROOT};
-use super::template::Template;
-use super::turns::Turns;
-use super::uploads::Uploads;
+use super::journal::{MapJournal, ShortHash};
+use super::layout::{FileFlags, JobLayout, ROOT};
+use super::template::CommandTemplate;
+use super::turns::CommitOrder;
+use super::uploads::UploadTracker;
 use crate::api::model::GB_BYTES;
 use crate::base::file_details::{BytePath, FileDetails};
 use crate::cli::args::{CommandFlags, EachFileFlags, TaskFlags};
 use crate::cli::command::exec::awaited_command;
 use crate::cli::error::CliError;
-use crate::cli::files::{Files, NO_HASH, SentFile, list_files, patterns};
-use crate::cli::notices::{Notice, NoticeKind};
+use crate::cli::files::{CommandFiles, NO_HASH, SentFile, list_files, patterns};
+use crate::cli::notices::{NoticeKind, PendingNotice};
 use crate::cli::replacement::{is_in, left_in};
-use crate::cli::request::{self, Body};
-use crate::cli::session::Place;
+use crate::cli::request::{self, RequestBody};
+use crate::cli::session::NodePaths;
 use crate::model::command_payload::CommandPayload;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -30,11 +30,11 @@ const NAME_CHARS_MAX: usize = 60;
 pub(super) struct FileCommand {
     /// The current directory, without links.
     pub(super) here: PathBuf,
-    pub(super) template: Template,
+    pub(super) template: CommandTemplate,
     pub(super) file_flags: FileFlags,
     pub(super) task_flags: TaskFlags,
     /// Standard input and variables.
-    pub(super) input: Files,
+    pub(super) input: CommandFiles,
     pub(super) deletes: bool,
     pub(super) backs_up: bool,
     /// It runs for `watch`: the cluster keeps the files with the task, so that it ends without this program, and the
@@ -43,39 +43,39 @@ pub(super) struct FileCommand {
     /// The parts that make two runs the same: directory, command, and the flags that change what it does.
     pub(super) identity: Vec<Vec<u8>>,
     /// Notices about the command as a whole.
-    pub(super) differences: Vec<Notice>,
+    pub(super) differences: Vec<PendingNotice>,
 }
 
 /// A run of the command for many files.
-pub(super) struct Work {
-    pub(super) place: Place,
+pub(super) struct MapContext {
+    pub(super) place: NodePaths,
     pub(super) command: FileCommand,
-    pub(super) journal: RefCell<Journal>,
-    pub(super) turns: Turns,
-    pub(super) uploads: Uploads,
+    pub(super) journal: RefCell<MapJournal>,
+    pub(super) turns: CommitOrder,
+    pub(super) uploads: UploadTracker,
     /// The tasks that have not ended, by the number of their file.
     pub(super) tasks: RefCell<BTreeMap<u64, String>>,
-    /// The node is gone, and the user knows.
+    /// The outage of the node was reported already.
     pub(super) waits: Cell<bool>,
 }
 
-impl Work {
-    pub(super) fn new(place: &Place, command: FileCommand, journal: Journal) -> Self {
+impl MapContext {
+    pub(super) fn new(place: &NodePaths, command: FileCommand, journal: MapJournal) -> Self {
         let (turns, uploads, tasks, waits) = Default::default();
         Self { place: place.clone(), command, journal: RefCell::new(journal), turns, uploads, tasks, waits }
     }
 }
 
 /// `--delete` for the journal. It counts only for files whose command has removed something.
-pub(super) fn delete_setting(deletes: bool) -> (String, Digest) {
-    ("the option --delete".to_owned(), Digest::of(&[deletes.into()]))
+pub(super) fn delete_setting(deletes: bool) -> (String, ShortHash) {
+    ("the option --delete".to_owned(), ShortHash::of(&[deletes.into()]))
 }
 
 impl FileCommand {
     /// Checks the command and its flags; nothing is sent yet.
     pub(super) fn new(line: &str, flags: EachFileFlags, watches: bool) -> Result<Self, CliError> {
         let EachFileFlags { delete, files, backup, task } = flags;
-        let template = Template::read(line)?;
+        let template = CommandTemplate::read(line)?;
         if task.idempotency_key.is_some() {
             let hint = "`map --resume` and `watch` skip the files that they have done";
             return Err(CliError::usage("--idempotency-key is for a single task", hint));
@@ -99,7 +99,7 @@ impl FileCommand {
         let is_own = |text: &OsString| text.to_str().is_some_and(is_in) && !std::path::Path::new(text).exists();
         let (own_ins, ins): (Vec<_>, _) = files.ins.into_iter().partition(is_own);
         let mut input =
-            Files::open(&CommandFlags { ins, outs: Vec::new(), stdin: files.stdin, env: files.env }, false)?;
+            CommandFiles::open(&CommandFlags { ins, outs: Vec::new(), stdin: files.stdin, env: files.env }, false)?;
         let own_ins = own_ins.into_iter().filter_map(|text| text.into_string().ok()).collect();
         let file_flags = FileFlags { common_ins: input.take_ins(), own_ins, outs: patterns(&files.outs) };
         let (deletes, backs_up) = (delete, !backup.no_backup);
@@ -121,7 +121,7 @@ impl FileCommand {
     /// Checks the request for some file.
     fn check(&self) -> Result<(), CliError> {
         // The directories of `--in '{}…'` depend on the file.
-        let Ok(layout) = Layout::new(&self.here, "rc-file".as_ref(), 1, &self.template, &self.file_flags) else {
+        let Ok(layout) = JobLayout::new(&self.here, "rc-file".as_ref(), 1, &self.template, &self.file_flags) else {
             return Ok(());
         };
         let file = |path| {
@@ -134,8 +134,8 @@ impl FileCommand {
     }
 
     /// The variables and the input, for the journal. Call it once the input is uploaded.
-    pub(super) fn settings(&self) -> BTreeMap<String, Digest> {
-        self.input.settings().map(|(name, value)| (name, Digest::of(value.as_bytes()))).collect()
+    pub(super) fn settings(&self) -> BTreeMap<String, ShortHash> {
+        self.input.settings().map(|(name, value)| (name, ShortHash::of(value.as_bytes()))).collect()
     }
 
     /// Whether running the command once more changes nothing but its files.
@@ -147,12 +147,12 @@ impl FileCommand {
     /// The request for one file, with the files that go along, which have this many `bytes`.
     pub(super) fn request(
         &self,
-        layout: &Layout,
+        layout: &JobLayout,
         number: u64,
         name: &str,
         sent: &[SentFile],
         bytes: u64,
-    ) -> Result<Body, CliError> {
+    ) -> Result<RequestBody, CliError> {
         let script = layout.script(&self.template, number, sent);
         let mut payload = match self.template.needs_bash() {
             true => CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script]),
@@ -174,7 +174,7 @@ impl FileCommand {
             // After a restart the same request finds its task again; if anything has changed, it is another one.
             let request =
                 [&request::of_object(&task)?.bytes[..], layout.file().as_os_str().as_encoded_bytes()].concat();
-            task.set("idempotency_key", format!("watch-{}", String::from(Digest::of(&request))))?;
+            task.set("idempotency_key", format!("watch-{}", String::from(ShortHash::of(&request))))?;
         }
         request::of_object(&task)
     }

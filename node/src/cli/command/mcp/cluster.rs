@@ -1,9 +1,9 @@
 //! The connection to the cluster: through the node of this device, or through one in this process if none runs.
 
-use super::folders::Folders;
+use super::folders::AllowedFolders;
 use crate::cli::error::CliError;
-use crate::cli::session::{Place, Session};
-use crate::client::{Client, ClientError};
+use crate::cli::session::{NodePaths, NodeSession};
+use crate::client::{ApiClient, ClientError};
 use crate::model::routes::CANCEL;
 use std::collections::BTreeSet;
 use std::io;
@@ -14,27 +14,27 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio_util::sync::CancellationToken;
 
 /// The state that all calls share.
-pub(super) struct Cluster {
-    pub(super) place: Place,
-    pub(super) folders: Folders,
+pub(super) struct ToolContext {
+    pub(super) place: NodePaths,
+    pub(super) folders: AllowedFolders,
     read_only: bool,
     /// The node in this process, once it was needed.
-    own: tokio::sync::Mutex<Option<Session>>,
+    own: tokio::sync::Mutex<Option<NodeSession>>,
     /// Tasks that a call waits for.
     awaited: Mutex<BTreeSet<String>>,
     ended: CancellationToken,
 }
 
-impl Cluster {
-    pub(super) fn new(place: Place, folders: Folders, read_only: bool) -> Self {
+impl ToolContext {
+    pub(super) fn new(place: NodePaths, folders: AllowedFolders, read_only: bool) -> Self {
         let (own, awaited) = (tokio::sync::Mutex::default(), Mutex::default());
         Self { place, folders, read_only, own, awaited, ended: CancellationToken::new() }
     }
 
     /// A connection for one call. Starts a node in this process if none runs on this device.
-    pub(super) async fn client(&self) -> Result<Client, CliError> {
+    pub(super) async fn client(&self) -> Result<ApiClient, CliError> {
         let mut own = self.own.lock().await;
-        let mut client = Client::new(&self.place.socket);
+        let mut client = ApiClient::new(&self.place.socket);
         match client.connect().await {
             Ok(()) => return Ok(client),
             Err(ClientError::NoDaemon { .. }) => {}
@@ -43,7 +43,7 @@ impl Cluster {
         if let Some(gone) = own.take() {
             gone.close();
         }
-        let session = Session::for_assistant(&self.place, !self.read_only).await?;
+        let session = NodeSession::for_assistant(&self.place, !self.read_only).await?;
         let client = session.client.another();
         *own = Some(session);
         Ok(client)
@@ -68,7 +68,7 @@ impl Cluster {
     /// process.
     pub(super) async fn close(&self) {
         let awaited = std::mem::take(&mut *self.awaited.lock().unwrap_or_else(PoisonError::into_inner));
-        let mut client = Client::new(&self.place.socket);
+        let mut client = ApiClient::new(&self.place.socket);
         for id in awaited {
             // Without the node, there is nothing to cancel.
             drop(client.call(CANCEL.of(&id)).await);
@@ -80,18 +80,18 @@ impl Cluster {
 }
 
 /// Standard input, which tells when it has ended: calls must not go on waiting then.
-pub(super) struct Ending<R> {
+pub(super) struct EofNotifier<R> {
     input: R,
     ended: CancellationToken,
 }
 
-impl<R> Ending<R> {
+impl<R> EofNotifier<R> {
     pub(super) const fn new(input: R, ended: CancellationToken) -> Self {
         Self { input, ended }
     }
 }
 
-impl<R: AsyncRead + Unpin> AsyncRead for Ending<R> {
+impl<R: AsyncRead + Unpin> AsyncRead for EofNotifier<R> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let read = ready!(Pin::new(&mut self.input).poll_read(cx, buf));

@@ -1,23 +1,23 @@
 //! The local files that an assistant may send to tasks, and where it may save files: below the directories that the
 //! user named, and nowhere without any.
 
-use crate::cli::error::{CliError, Exit};
+use crate::cli::error::{CliError, ExitKind};
 use crate::cli::system;
 use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 
 /// Directories without symbolic links in their paths.
-pub(super) struct Folders(Vec<PathBuf>);
+pub(super) struct AllowedFolders(Vec<PathBuf>);
 
 /// A file to send.
-pub(super) struct Local {
+pub(super) struct FileToSend {
     pub(super) file: File,
     pub(super) name: String,
     pub(super) bytes: u64,
     pub(super) executable: bool,
 }
 
-impl Folders {
+impl AllowedFolders {
     pub(super) fn open(named: &[PathBuf]) -> Result<Self, CliError> {
         let open = |dir: &PathBuf| {
             let whole = dir.canonicalize().map_err(|error| CliError::file("read", dir.display(), &error))?;
@@ -28,7 +28,7 @@ impl Folders {
     }
 
     /// Opens a file below one of the directories. A relative path starts in the first.
-    pub(super) fn read(&self, path: &str) -> Result<Local, CliError> {
+    pub(super) fn read(&self, path: &str) -> Result<FileToSend, CliError> {
         let unreadable = |error| CliError::file("read", path, &error);
         // Links are followed first, so that none leads out.
         let whole = self.place(path)?.canonicalize().map_err(unreadable)?;
@@ -42,7 +42,7 @@ impl Folders {
             ));
         }
         let name = whole.file_name().and_then(|name| name.to_str()).unwrap_or("file").to_owned();
-        Ok(Local { file, name, bytes: about.len(), executable: system::is_executable(&about) })
+        Ok(FileToSend { file, name, bytes: about.len(), executable: system::is_executable(&about) })
     }
 
     /// Creates a file below one of the directories, and returns its path.
@@ -63,7 +63,7 @@ impl Folders {
         match self.0.first() {
             Some(first) => Ok(first.join(path)),
             None => Err(CliError::new(
-                Exit::NotAllowed,
+                ExitKind::NotAllowed,
                 "this server may use no local files",
                 "it was started without --files",
                 "ask the user to start it with --files DIR, or pass text in `files`",
@@ -77,7 +77,7 @@ impl Folders {
         }
         let dirs: Vec<_> = self.0.iter().map(|dir| dir.display().to_string()).collect();
         let why = format!("only files below {} are", dirs.join(" and "));
-        Err(CliError::new(Exit::NotAllowed, format!("{path} is not open to this server"), why, ""))
+        Err(CliError::new(ExitKind::NotAllowed, format!("{path} is not open to this server"), why, ""))
     }
 }
 
@@ -96,18 +96,18 @@ mod tests {
         fs::write(at("secret"), "s").unwrap();
         symlink(at("secret"), at("open/link")).unwrap();
         symlink(dir.path(), at("open/up")).unwrap();
-        let folders = Folders::open(&[at("open")]).unwrap();
+        let folders = AllowedFolders::open(&[at("open")]).unwrap();
         assert_eq!(folders.read("a.txt").map(|local| (local.name, local.bytes)).unwrap(), ("a.txt".to_owned(), 1));
         assert!(folders.read(at("open/a.txt").to_str().unwrap()).is_ok());
         for path in ["../secret", "link", "up/secret", at("secret").to_str().unwrap()] {
-            assert_eq!(folders.read(path).err().map(|error| error.exit), Some(Exit::NotAllowed), "{path}");
+            assert_eq!(folders.read(path).err().map(|error| error.exit), Some(ExitKind::NotAllowed), "{path}");
         }
         assert!(folders.create("sub/new").is_ok() && at("open/sub/new").exists());
         for path in ["a.txt", "link", "../new", "up/new", "..", "missing/new"] {
             assert!(folders.create(path).is_err(), "{path}");
         }
         assert_eq!(fs::read_to_string(at("secret")).unwrap(), "s");
-        let none = Folders::open(&[]).unwrap();
+        let none = AllowedFolders::open(&[]).unwrap();
         assert!(none.read("a.txt").is_err() && none.create("b").is_err());
     }
 }

@@ -10,7 +10,7 @@ pub(super) const BYTES_MAX: usize = 16_000;
 
 /// Keeps a part of a stream of bytes.
 #[derive(Debug)]
-pub(super) struct Window {
+pub(super) struct ByteWindow {
     /// The first byte that is wanted; a negative number counts from the end.
     from: i64,
     start: u64,
@@ -19,7 +19,7 @@ pub(super) struct Window {
     total: u64,
 }
 
-impl Window {
+impl ByteWindow {
     pub(super) const fn new(from: i64) -> Self {
         Self { from, start: 0, bytes: Vec::new(), total: 0 }
     }
@@ -77,20 +77,20 @@ pub(super) fn bounded(mut text: String, rest: &str) -> String {
 }
 
 /// Receives a file and stops the transfer when it has the part.
-pub(super) struct Reader {
-    pub(super) window: Window,
+pub(super) struct WindowReceiver {
+    pub(super) window: ByteWindow,
     at: u64,
     /// Whether there is more behind the part.
     pub(super) more: bool,
 }
 
-impl Reader {
+impl WindowReceiver {
     pub(super) const fn new(from: i64) -> Self {
-        Self { window: Window::new(from), at: 0, more: false }
+        Self { window: ByteWindow::new(from), at: 0, more: false }
     }
 }
 
-impl AsyncWrite for Reader {
+impl AsyncWrite for WindowReceiver {
     fn poll_write(mut self: Pin<&mut Self>, _: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         if self.window.bytes.len() == BYTES_MAX && self.window.from >= 0 {
             self.more = true;
@@ -116,8 +116,8 @@ impl AsyncWrite for Reader {
 mod tests {
     use super::*;
 
-    fn part(from: i64, chunks: &[&[u8]]) -> Window {
-        let mut window = Window::new(from);
+    fn part(from: i64, chunks: &[&[u8]]) -> ByteWindow {
+        let mut window = ByteWindow::new(from);
         let mut at = 0;
         for chunk in chunks {
             window.put(at, chunk);

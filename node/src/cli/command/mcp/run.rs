@@ -1,15 +1,15 @@
 //! The tools that run something: submit a task, wait for a while, and report what came of it.
 
-use super::cluster::Cluster;
-use super::look::TaskArgs;
+use super::cluster::ToolContext;
 use super::part::{BYTES_MAX, bounded};
-use super::{Reply, look};
+use super::read_tools::TaskToolArgs;
+use super::{ToolReply, read_tools};
 use crate::api::model::{CancelledView, ResultView};
 use crate::cli::command::exec::awaited_command;
 use crate::cli::command::result::command_output;
-use crate::cli::error::{CliError, Exit};
+use crate::cli::error::{CliError, ExitKind};
 use crate::cli::watch::{NO_FIT_AFTER, is_end};
-use crate::client::{Client, upload};
+use crate::client::{ApiClient, upload};
 use crate::model::command_payload::{CommandFile, CommandPayload};
 use crate::model::command_result::{ResultArchive, ResultFiles};
 use crate::model::reasons::optional_words;
@@ -31,7 +31,7 @@ const WAIT_MAX: f64 = 3_600.0;
 /// How often a task that does not run yet is looked at, because no device may ever be suitable.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-type Requirements = Map<String, Value>;
+type RequirementsJson = Map<String, Value>;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -50,7 +50,7 @@ pub(super) struct CommandArgs {
     #[serde(default)]
     network: bool,
     #[serde(default)]
-    requirements: Requirements,
+    requirements: RequirementsJson,
     #[serde(default)]
     timeout_seconds: Option<f64>,
     #[serde(default)]
@@ -62,7 +62,7 @@ pub(super) struct CommandArgs {
 pub(super) struct PythonArgs {
     code: String,
     #[serde(default)]
-    requirements: Requirements,
+    requirements: RequirementsJson,
     #[serde(default)]
     timeout_seconds: Option<f64>,
     #[serde(default)]
@@ -71,13 +71,17 @@ pub(super) struct PythonArgs {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct WaitArgs {
+pub(super) struct WaitToolArgs {
     task_id: String,
     #[serde(default)]
     wait_seconds: Option<f64>,
 }
 
-pub(super) async fn command(cluster: &Cluster, args: CommandArgs, call: &CancellationToken) -> Result<Reply, CliError> {
+pub(super) async fn command(
+    cluster: &ToolContext,
+    args: CommandArgs,
+    call: &CancellationToken,
+) -> Result<ToolReply, CliError> {
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
     let mut payload = CommandPayload::of_line(args.command);
@@ -91,7 +95,11 @@ pub(super) async fn command(cluster: &Cluster, args: CommandArgs, call: &Cancell
     submit(cluster, &mut client, &task, patience, call).await
 }
 
-pub(super) async fn python(cluster: &Cluster, args: PythonArgs, call: &CancellationToken) -> Result<Reply, CliError> {
+pub(super) async fn python(
+    cluster: &ToolContext,
+    args: PythonArgs,
+    call: &CancellationToken,
+) -> Result<ToolReply, CliError> {
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
     let task = TaskRequest::new("python_eval", &json!({ "expression": args.code }));
@@ -99,7 +107,11 @@ pub(super) async fn python(cluster: &Cluster, args: PythonArgs, call: &Cancellat
     submit(cluster, &mut client, &task, patience, call).await
 }
 
-pub(super) async fn wait_for(cluster: &Cluster, args: WaitArgs, call: &CancellationToken) -> Result<Reply, CliError> {
+pub(super) async fn wait_for(
+    cluster: &ToolContext,
+    args: WaitToolArgs,
+    call: &CancellationToken,
+) -> Result<ToolReply, CliError> {
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
     let ended = cluster.ended();
@@ -112,17 +124,17 @@ pub(super) async fn wait_for(cluster: &Cluster, args: WaitArgs, call: &Cancellat
     Ok(report(&view))
 }
 
-pub(super) async fn cancel(cluster: &Cluster, args: TaskArgs) -> Result<Reply, CliError> {
+pub(super) async fn cancel(cluster: &ToolContext, args: TaskToolArgs) -> Result<ToolReply, CliError> {
     let done = stop(&mut cluster.client().await?, &args.task_id).await?;
-    Ok(Reply::new(format!("task {} is {}", done.task_id, done.status)))
+    Ok(ToolReply::new(format!("task {} is {}", done.task_id, done.status)))
 }
 
-async fn stop(client: &mut Client, id: &str) -> Result<CancelledView, CliError> {
+async fn stop(client: &mut ApiClient, id: &str) -> Result<CancelledView, CliError> {
     Ok(client.call(CANCEL.of(id)).await?)
 }
 
 fn given_up() -> CliError {
-    CliError::new(Exit::Interrupted, "the call was cancelled", "", "")
+    CliError::new(ExitKind::Interrupted, "the call was cancelled", "", "")
 }
 
 fn patience(seconds: Option<f64>) -> Result<Duration, CliError> {
@@ -132,7 +144,7 @@ fn patience(seconds: Option<f64>) -> Result<Duration, CliError> {
 }
 
 /// The request as JSON. The requirements stay as the assistant wrote them: the node checks them.
-fn with_requirements(task: &TaskRequest, mut given: Requirements, timeout_seconds: Option<f64>) -> Value {
+fn with_requirements(task: &TaskRequest, mut given: RequirementsJson, timeout_seconds: Option<f64>) -> Value {
     if let Some(seconds) = timeout_seconds {
         given.insert("timeout_seconds".to_owned(), seconds.into());
     }
@@ -143,7 +155,7 @@ fn with_requirements(task: &TaskRequest, mut given: Requirements, timeout_second
 
 /// Stores the files for a command, and returns them as its payload names them.
 async fn files(
-    cluster: &Cluster,
+    cluster: &ToolContext,
     texts: BTreeMap<String, String>,
     paths: &[String],
 ) -> Result<Vec<CommandFile>, CliError> {
@@ -172,12 +184,12 @@ async fn files(
 
 /// Submits a task and waits for it. If the call is cancelled meanwhile, so is the task.
 async fn submit(
-    cluster: &Cluster,
-    client: &mut Client,
+    cluster: &ToolContext,
+    client: &mut ApiClient,
     task: &Value,
     patience: Duration,
     call: &CancellationToken,
-) -> Result<Reply, CliError> {
+) -> Result<ToolReply, CliError> {
     let id = client.call(SUBMIT.call().body(task.to_string().into_bytes())).await?.task_id;
     let mut other = client.another();
     cluster.awaits(&id, true);
@@ -190,9 +202,9 @@ async fn submit(
     cluster.awaits(&id, false);
     match settled {
         Some(Ok((_, true))) => {
-            let why = look::explanation(&mut other, &id).await?;
+            let why = read_tools::explanation(&mut other, &id).await?;
             stop(&mut other, &id).await?;
-            Ok(Reply { text: format!("no device can run this now, so it was cancelled\n{why}"), is_error: true })
+            Ok(ToolReply { text: format!("no device can run this now, so it was cancelled\n{why}"), is_error: true })
         }
         Some(Ok((view, false))) => Ok(report(&view)),
         Some(Err(error)) => Err(error.while_waiting(&format!("task {id}"), "call wait_for_task")),
@@ -209,7 +221,7 @@ fn fits_nowhere(view: &ResultView) -> bool {
 
 /// Waits for a task's end, at most for `patience`, and returns its state. Also returns when no device has been suitable
 /// for a while, and says so.
-async fn settle(client: &mut Client, id: &str, patience: Duration) -> Result<(ResultView, bool), CliError> {
+async fn settle(client: &mut ApiClient, id: &str, patience: Duration) -> Result<(ResultView, bool), CliError> {
     let until = Instant::now() + patience;
     let (mut id, mut unfit_since) = (id.to_owned(), None);
     loop {
@@ -230,7 +242,7 @@ async fn settle(client: &mut Client, id: &str, patience: Duration) -> Result<(Re
 }
 
 /// Describes a task's result as text.
-fn report(view: &ResultView) -> Reply {
+fn report(view: &ResultView) -> ToolReply {
     let id = &view.task_id;
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
     if !is_end(view.status()) {
@@ -238,7 +250,7 @@ fn report(view: &ResultView) -> Reply {
             .map_or_else(String::new, |why| format!(": {why}"));
         let next = "it goes on; wait_for_task waits for it, read_output shows what it has printed, explain_task says \
                     where it is and why, cancel_task stops it";
-        return Reply::new(format!("task {id} is {}{on}{why}\n{next}", view.status));
+        return ToolReply::new(format!("task {id} is {}{on}{why}\n{next}", view.status));
     }
     let mut text = format!("task {id} {}{on}", view.status);
     if let Some(error) = &view.error {
@@ -261,7 +273,7 @@ fn report(view: &ResultView) -> Reply {
         text.push_str(&stream(view, name, given.as_deref().unwrap_or_default(), is_binary));
     }
     text.push_str(&left_files(view));
-    Reply { text, is_error: view.status() != Some(Status::Completed) }
+    ToolReply { text, is_error: view.status() != Some(Status::Completed) }
 }
 
 /// One of the two output streams; empty if nothing was printed.

@@ -1,7 +1,7 @@
 //! Writes and removes the file that starts the service. Its second line names `install` as the author and holds a hash
 //! of the other lines, so that a file that somebody has written or changed is never replaced or removed by accident.
 
-use super::unit::Unit;
+use super::unit::ServiceUnit;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -12,7 +12,7 @@ const HASH_CHARS: usize = 16;
 
 /// The state of the service's file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum ServiceFileState {
     /// No file.
     Nothing,
     /// The file as `install` wrote it, and the number of directories that it made for it.
@@ -22,20 +22,22 @@ pub(super) enum Found {
 }
 
 /// Looks at the file.
-pub(super) fn find(path: &Path) -> io::Result<Found> {
+pub(super) fn find(path: &Path) -> io::Result<ServiceFileState> {
     match fs::read(path) {
-        Ok(bytes) => Ok(String::from_utf8(bytes).ok().and_then(|text| read(&text)).unwrap_or(Found::Changed)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Found::Nothing),
+        Ok(bytes) => {
+            Ok(String::from_utf8(bytes).ok().and_then(|text| read(&text)).unwrap_or(ServiceFileState::Changed))
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(ServiceFileState::Nothing),
         Err(error) => Err(error),
     }
 }
 
-fn read(text: &str) -> Option<Found> {
+fn read(text: &str) -> Option<ServiceFileState> {
     let (first, rest) = text.split_once('\n')?;
     let (mark, rest) = rest.split_once('\n')?;
     let (hash, directories) = mark.split_once(MARK)?.1.split_once(')')?.0.split_once(", ")?;
     let directories = directories.split(' ').next()?.parse().ok()?;
-    (hash == hash_of(&format!("{first}\n{rest}"))).then_some(Found::Own { directories })
+    (hash == hash_of(&format!("{first}\n{rest}"))).then_some(ServiceFileState::Own { directories })
 }
 
 fn hash_of(text: &str) -> String {
@@ -43,7 +45,7 @@ fn hash_of(text: &str) -> String {
 }
 
 /// The unit's text with the line that marks it.
-fn marked(unit: &Unit, directories: usize) -> String {
+fn marked(unit: &ServiceUnit, directories: usize) -> String {
     let (first, rest) = unit.text.split_once('\n').unwrap_or((unit.text.as_str(), ""));
     let (open, close) = unit.comment;
     let hash = hash_of(&format!("{first}\n{rest}"));
@@ -51,12 +53,12 @@ fn marked(unit: &Unit, directories: usize) -> String {
 }
 
 /// Writes the file in place of what was found, and makes the directories that are missing.
-pub(super) fn write(unit: &Unit, found: Found) -> io::Result<()> {
+pub(super) fn write(unit: &ServiceUnit, found: ServiceFileState) -> io::Result<()> {
     let dir = unit.file.parent().unwrap_or(Path::new("/"));
     let missing = dir.ancestors().take_while(|dir| !dir.exists()).count();
-    let made_before = if let Found::Own { directories } = found { directories } else { 0 };
+    let made_before = if let ServiceFileState::Own { directories } = found { directories } else { 0 };
     fs::create_dir_all(dir)?;
-    if found != Found::Nothing {
+    if found != ServiceFileState::Nothing {
         // It may be a link to somebody else's file.
         fs::remove_file(&unit.file)?;
     }
@@ -71,9 +73,9 @@ pub(super) fn write(unit: &Unit, found: Found) -> io::Result<()> {
 }
 
 /// Removes the file, and the directories that were made for it unless they are in use.
-pub(super) fn remove(path: &Path, found: Found) -> io::Result<()> {
+pub(super) fn remove(path: &Path, found: ServiceFileState) -> io::Result<()> {
     fs::remove_file(path)?;
-    if let Found::Own { directories } = found {
+    if let ServiceFileState::Own { directories } = found {
         for dir in path.ancestors().skip(1).take(directories) {
             if fs::remove_dir(dir).is_err() {
                 break;

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 /// The device and its user.
 #[derive(Debug, Clone)]
-pub(super) struct Host {
+pub(super) struct ServiceHost {
     /// The directory of the system's files.
     pub(super) root: PathBuf,
     pub(super) home: PathBuf,
@@ -17,7 +17,7 @@ pub(super) struct Host {
     path: Vec<PathBuf>,
 }
 
-impl Host {
+impl ServiceHost {
     /// This device; `None` if the user has no home directory.
     pub(super) fn new() -> Option<Self> {
         let text = |name| std::env::var(name).ok().filter(|text| !text.is_empty());

@@ -1,10 +1,10 @@
 //! The service with launchd, on macOS: an agent that starts when the user logs in, or a daemon of the system.
 
-use super::host::Host;
-use super::unit::{Log, NAME, Needs, Start, Unit, may, must, words};
+use super::host::ServiceHost;
+use super::unit::{BootPrerequisite, NAME, ServiceLaunch, ServiceLog, ServiceUnit, may, must, words};
 use std::path::PathBuf;
 
-pub(super) fn unit(host: &Host, system: bool, start: &Start) -> Unit {
+pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> ServiceUnit {
     let dir = if system { host.root.join("Library/LaunchDaemons") } else { host.home.join("Library/LaunchAgents") };
     let file = dir.join(format!("{NAME}.plist"));
     let domain = if system { "system".to_owned() } else { format!("gui/{}", host.uid) };
@@ -12,7 +12,7 @@ pub(super) fn unit(host: &Host, system: bool, start: &Start) -> Unit {
     // A daemon's user may not write to the data directory of the one who installs it.
     let log = system.then(|| PathBuf::from("/Library/Logs/rc-node.log"));
     let log_text = log.as_ref().map_or_else(|| start.log.clone(), |log| log.display().to_string());
-    Unit {
+    ServiceUnit {
         manager: "launchd",
         is_executable: false,
         comment: ("<!-- ", " -->"),
@@ -25,11 +25,11 @@ pub(super) fn unit(host: &Host, system: bool, start: &Start) -> Unit {
         stop: vec![may(&["launchctl", "bootout", &service])],
         forget: Vec::new(),
         is_running: Some(words(&["launchctl", "print", &service])),
-        log: Log::File(log),
+        log: ServiceLog::File(log),
         needs: if system {
-            Needs::Nothing
+            BootPrerequisite::Nothing
         } else {
-            Needs::Always(
+            BootPrerequisite::Always(
                 "it starts when you log in; to start at boot, run `rc-node service remove`, then install it with sudo",
             )
         },
@@ -37,7 +37,7 @@ pub(super) fn unit(host: &Host, system: bool, start: &Start) -> Unit {
     }
 }
 
-fn text(start: &Start, log: &str) -> String {
+fn text(start: &ServiceLaunch, log: &str) -> String {
     let string = |text: &str| format!("<string>{}</string>", escaped(text));
     let key = |name: &str, value: &str| format!("  <key>{name}</key>\n  {value}\n");
     let command = std::iter::once(&start.program).chain(&start.args);

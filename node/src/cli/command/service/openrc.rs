@@ -1,15 +1,15 @@
 //! The service with OpenRC, e.g. on Alpine and postmarketOS. It has services of the system only.
 
-use super::host::Host;
-use super::unit::{Log, NAME, Needs, Start, Unit, may, must, shell_line, words};
+use super::host::ServiceHost;
+use super::unit::{BootPrerequisite, NAME, ServiceLaunch, ServiceLog, ServiceUnit, may, must, shell_line, words};
 use rc_scheduler::shell_word;
 use std::path::PathBuf;
 
 const LOG: &str = "/var/log/rc-node.log";
 const RUNLEVEL: &str = "default";
 
-pub(super) fn unit(host: &Host, _system: bool, start: &Start) -> Unit {
-    Unit {
+pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> ServiceUnit {
+    ServiceUnit {
         manager: "OpenRC",
         file: host.root.join("etc/init.d").join(NAME),
         is_executable: true,
@@ -19,14 +19,14 @@ pub(super) fn unit(host: &Host, _system: bool, start: &Start) -> Unit {
         stop: vec![must(&["rc-service", NAME, "stop"]), may(&["rc-update", "del", NAME, RUNLEVEL])],
         forget: Vec::new(),
         is_running: Some(words(&["rc-service", NAME, "status"])),
-        log: Log::File(Some(PathBuf::from(LOG))),
-        needs: Needs::Nothing,
+        log: ServiceLog::File(Some(PathBuf::from(LOG))),
+        needs: BootPrerequisite::Nothing,
     }
 }
 
-fn text(start: &Start) -> String {
+fn text(start: &ServiceLaunch) -> String {
     // OpenRC reads these values as shell text, so they are quoted twice.
-    let program = Start { program: start.program.clone(), ..Start::default() };
+    let program = ServiceLaunch { program: start.program.clone(), ..ServiceLaunch::default() };
     let arguments: Vec<_> = start.args.iter().map(|word| shell_word(word)).collect();
     let mut text = format!(
         "#!/sbin/openrc-run\n\

@@ -1,11 +1,11 @@
 //! The service with systemd: a unit file, for the system or for the user's own manager.
 
-use super::host::Host;
-use super::unit::{Log, Needs, Start, Unit, may, must, words};
+use super::host::ServiceHost;
+use super::unit::{BootPrerequisite, ServiceLaunch, ServiceLog, ServiceUnit, may, must, words};
 
 const FILE: &str = "rc-node.service";
 
-pub(super) fn unit(host: &Host, system: bool, start: &Start) -> Unit {
+pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> ServiceUnit {
     let dir = if system { host.root.join("etc/systemd/system") } else { host.home.join(".config/systemd/user") };
     let call = |words: &[&'static str]| {
         let user = (!system).then_some("--user");
@@ -14,7 +14,7 @@ pub(super) fn unit(host: &Host, system: bool, start: &Start) -> Unit {
     let journal = if system { ["journalctl", "--unit", FILE] } else { ["journalctl", "--user-unit", FILE] };
     let uid = host.uid.to_string();
     let linger = words(&["loginctl", "show-user", "--property=Linger", "--value", &uid]);
-    Unit {
+    ServiceUnit {
         manager: "systemd",
         file: dir.join(FILE),
         is_executable: false,
@@ -29,16 +29,19 @@ pub(super) fn unit(host: &Host, system: bool, start: &Start) -> Unit {
         stop: vec![must(&call(&["disable", "--now", FILE]))],
         forget: vec![may(&call(&["daemon-reload"]))],
         is_running: Some(words(&call(&["is-active", "--quiet", FILE]))),
-        log: Log::Command(words(&journal)),
+        log: ServiceLog::Command(words(&journal)),
         needs: if system {
-            Needs::Nothing
+            BootPrerequisite::Nothing
         } else {
-            Needs::Unless(linger, "it runs only while you are logged in; to change that, run: loginctl enable-linger")
+            BootPrerequisite::Unless(
+                linger,
+                "it runs only while you are logged in; to change that, run: loginctl enable-linger",
+            )
         },
     }
 }
 
-fn text(system: bool, start: &Start) -> String {
+fn text(system: bool, start: &ServiceLaunch) -> String {
     let mut text = String::from("[Unit]\nDescription=Node of an rc-node cluster\n");
     if system {
         text.push_str("Wants=network-online.target\nAfter=network-online.target\n");
@@ -46,7 +49,7 @@ fn text(system: bool, start: &Start) -> String {
     let command =
         std::iter::once(quoted(&start.program, false)).chain(start.args.iter().map(|word| quoted(word, true)));
     text.push_str(&format!("\n[Service]\nExecStart={}\n", command.collect::<Vec<_>>().join(" ")));
-    // Lets the node limit the memory and processor time of tasks, and end its tasks itself.
+    // Lets the node limit the memory and CPU time of tasks, and end its tasks itself.
     text.push_str("Delegate=yes\nKillMode=mixed\nRestart=on-failure\nRestartSec=10\n");
     if let Some(user) = &start.user {
         text.push_str(&format!("User={user}\n"));

@@ -1,15 +1,15 @@
 //! The service on a phone: a script that the app Termux:Boot runs after the phone has started.
 
-use super::host::Host;
-use super::unit::{Log, NAME, Needs, Start, Unit, must, shell_line};
+use super::host::ServiceHost;
+use super::unit::{BootPrerequisite, NAME, ServiceLaunch, ServiceLog, ServiceUnit, must, shell_line};
 use rc_scheduler::shell_word;
 
-pub(super) fn unit(host: &Host, _system: bool, start: &Start) -> Unit {
+pub(super) fn unit(host: &ServiceHost, _system: bool, start: &ServiceLaunch) -> ServiceUnit {
     let file = host.home.join(".termux/boot").join(NAME);
     let shell = host.program("sh").map_or_else(|| "/system/bin/sh".to_owned(), |shell| shell.display().to_string());
     // Runs without the terminal, as at boot.
     let start_now = "nohup \"$0\" >/dev/null 2>&1 </dev/null &";
-    Unit {
+    ServiceUnit {
         manager: "Termux:Boot",
         is_executable: true,
         comment: ("# ", ""),
@@ -19,8 +19,8 @@ pub(super) fn unit(host: &Host, _system: bool, start: &Start) -> Unit {
         stop: Vec::new(),
         forget: Vec::new(),
         is_running: None,
-        log: Log::File(None),
-        needs: Needs::Always(
+        log: ServiceLog::File(None),
+        needs: BootPrerequisite::Always(
             "it starts at boot once the app Termux:Boot is installed and has been opened; \
              see `rc-node help phone` for battery settings",
         ),
@@ -28,7 +28,7 @@ pub(super) fn unit(host: &Host, _system: bool, start: &Start) -> Unit {
     }
 }
 
-fn text(shell: &str, start: &Start) -> String {
+fn text(shell: &str, start: &ServiceLaunch) -> String {
     format!(
         "#!{shell}\n\
          # Keeps the phone from sleeping while the node runs.\n\

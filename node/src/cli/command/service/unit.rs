@@ -1,7 +1,7 @@
 //! A service as data: its file, the commands that start and stop it, and where its log is. Each service manager has a
 //! module that makes one; nothing here reads or runs anything.
 
-use super::host::Host;
+use super::host::ServiceHost;
 use super::{launchd, openrc, systemd, termux};
 use rc_scheduler::shell_word;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ pub(super) const NAME: &str = "rc-node";
 
 /// How the service starts the node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Start {
+pub(super) struct ServiceLaunch {
     /// The program's path.
     pub(super) program: String,
     /// Its arguments.
@@ -26,7 +26,7 @@ pub(super) struct Start {
 
 /// A command of a service manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Step {
+pub(super) struct ManagerCommand {
     pub(super) words: Vec<String>,
     /// Whether the operation fails with it.
     pub(super) must_succeed: bool,
@@ -34,7 +34,7 @@ pub(super) struct Step {
 
 /// Where the node's output goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Log {
+pub(super) enum ServiceLog {
     /// A command prints it. It takes the options `-n` and `-f`.
     Command(Vec<String>),
     /// To this file; `None` is the service's own in the data directory.
@@ -43,7 +43,7 @@ pub(super) enum Log {
 
 /// The step that is left to the owner so that the service starts at boot.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Needs {
+pub(super) enum BootPrerequisite {
     /// Nothing.
     Nothing,
     /// This one, unless the command prints `yes`.
@@ -54,7 +54,7 @@ pub(super) enum Needs {
 
 /// The service with one service manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Unit {
+pub(super) struct ServiceUnit {
     /// The service manager's name.
     pub(super) manager: &'static str,
     /// The only file that `install` writes.
@@ -65,23 +65,23 @@ pub(super) struct Unit {
     /// The text of the file.
     pub(super) text: String,
     /// Run after the file is written.
-    pub(super) start: Vec<Step>,
+    pub(super) start: Vec<ManagerCommand>,
     /// Run before the file is removed.
-    pub(super) stop: Vec<Step>,
+    pub(super) stop: Vec<ManagerCommand>,
     /// Run after the file is removed.
-    pub(super) forget: Vec<Step>,
+    pub(super) forget: Vec<ManagerCommand>,
     /// Succeeds while the service runs; `None` if only the node can tell.
     pub(super) is_running: Option<Vec<String>>,
-    pub(super) log: Log,
-    pub(super) needs: Needs,
+    pub(super) log: ServiceLog,
+    pub(super) needs: BootPrerequisite,
 }
 
 /// Makes the service of one service manager, for the system or for the user.
-type Make = fn(&Host, system: bool, &Start) -> Unit;
+type UnitFactory = fn(&ServiceHost, system: bool, &ServiceLaunch) -> ServiceUnit;
 
 /// Service managers, each with a program that only its systems have. Termux comes first, because it can also have
 /// programs of the others.
-const MANAGERS: [(&str, Make); 4] = [
+const MANAGERS: [(&str, UnitFactory); 4] = [
     ("termux-wake-lock", termux::unit),
     ("launchctl", launchd::unit),
     ("systemctl", systemd::unit),
@@ -89,7 +89,7 @@ const MANAGERS: [(&str, Make); 4] = [
 ];
 
 /// The service on this device; `None` without a known service manager.
-pub(super) fn unit(host: &Host, system: bool, start: &Start) -> Option<Unit> {
+pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> Option<ServiceUnit> {
     let (_, make) = MANAGERS.iter().find(|(program, _)| host.program(program).is_some())?;
     Some(make(host, system, start))
 }
@@ -100,17 +100,17 @@ pub(super) fn words(words: &[&str]) -> Vec<String> {
 }
 
 /// A command that must succeed.
-pub(super) fn must(command: &[&str]) -> Step {
-    Step { words: words(command), must_succeed: true }
+pub(super) fn must(command: &[&str]) -> ManagerCommand {
+    ManagerCommand { words: words(command), must_succeed: true }
 }
 
 /// A command that may fail.
-pub(super) fn may(command: &[&str]) -> Step {
-    Step { words: words(command), must_succeed: false }
+pub(super) fn may(command: &[&str]) -> ManagerCommand {
+    ManagerCommand { words: words(command), must_succeed: false }
 }
 
 /// A command line as a shell reads it back.
-pub(super) fn shell_line(start: &Start) -> String {
+pub(super) fn shell_line(start: &ServiceLaunch) -> String {
     let words = std::iter::once(&start.program).chain(&start.args);
     words.map(|word| shell_word(word)).collect::<Vec<_>>().join(" ")
 }

@@ -1,7 +1,7 @@
 //! Compares the defaults in the help and in the table of settings with those in effect.
 
 use super::{read, root};
-use crate::config::{Http, Layer, Settings};
+use crate::config::{HttpSetting, NodeSettings, SettingsLayer};
 use clap::{Args, Command, FromArgMatches};
 use std::path::PathBuf;
 
@@ -24,9 +24,9 @@ const COMPOUND: [&str; 4] = ["internet_probe", "max_concurrent_tasks", "max_task
 #[test]
 fn the_help_and_the_manual_show_the_defaults_in_effect() {
     let manual = read(&root().join("node/docs/configuration.md"));
-    let resolve = |layer| Settings::resolve(layer, PathBuf::from("/d"), None);
-    let defaults = resolve(Layer::default()).unwrap();
-    let command = Layer::augment_args(Command::new("run"));
+    let resolve = |layer| NodeSettings::resolve(layer, PathBuf::from("/d"), None);
+    let defaults = resolve(SettingsLayer::default()).unwrap();
+    let command = SettingsLayer::augment_args(Command::new("run"));
     for arg in command.get_arguments() {
         let (key, flag) = (arg.get_id().as_str(), format!("--{}", arg.get_long().unwrap()));
         let row = manual.lines().find(|line| line.starts_with(&format!("| `{flag}` |")));
@@ -41,10 +41,10 @@ fn the_help_and_the_manual_show_the_defaults_in_effect() {
         assert_eq!(cells[3], shown, "the default of {flag}");
         if !shown.is_empty() && !COMPOUND.contains(&key) {
             let typed = command.clone().try_get_matches_from(["run", &flag, shown]).unwrap();
-            assert_eq!(resolve(Layer::from_arg_matches(&typed).unwrap()).unwrap(), defaults, "{flag} {shown}");
+            assert_eq!(resolve(SettingsLayer::from_arg_matches(&typed).unwrap()).unwrap(), defaults, "{flag} {shown}");
         }
     }
-    assert_eq!(defaults.http, Http::On { address: "127.0.0.1:8081".parse().unwrap(), chosen: false });
+    assert_eq!(defaults.http, HttpSetting::On { address: "127.0.0.1:8081".parse().unwrap(), chosen: false });
     assert_eq!((defaults.bandwidth_mbps, defaults.max_task_time, defaults.max_task_disk), (None, None, None));
     assert!(defaults.mdns && !defaults.tasks_without_token && defaults.otlp.is_none());
     assert!(defaults.sensors.is_empty() && defaults.listen.is_empty() && defaults.page_cert.is_empty());

@@ -1,8 +1,8 @@
 //! Reads a blob from this disk group by group and checks each group, so that disk damage is detected before the data is
 //! used.
 
-use super::{BlobError, LIST_ENDING, Store};
-use crate::data::blobs::tree::{self, GROUP_BYTES, Tree};
+use super::{BlobError, BlobStore, LIST_ENDING};
+use crate::data::blobs::tree::{self, GROUP_BYTES, HashTree};
 use rc_scheduler::BlobRef;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -10,22 +10,22 @@ use std::sync::Arc;
 
 /// An open blob. It stays readable even if the blob is removed meanwhile.
 #[derive(Debug)]
-pub(in crate::data::blobs) struct Opened {
-    store: Arc<Store>,
+pub(in crate::data::blobs) struct OpenBlob {
+    store: Arc<BlobStore>,
     file: File,
-    tree: Tree,
+    tree: HashTree,
     at: u64,
 }
 
-impl Opened {
-    pub(super) fn open(store: &Arc<Store>, blob: BlobRef) -> Result<Self, BlobError> {
+impl OpenBlob {
+    pub(super) fn open(store: &Arc<BlobStore>, blob: BlobRef) -> Result<Self, BlobError> {
         let path = store.path(&blob.hash);
         let file = File::open(&path)?;
         let list = match fs::read(path.with_extension(LIST_ENDING)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             list => list?,
         };
-        match Tree::read(blob, &list) {
+        match HashTree::read(blob, &list) {
             Some(tree) => Ok(Self { store: Arc::clone(store), file, tree, at: 0 }),
             None => Err(damaged(store, blob)),
         }
@@ -63,7 +63,7 @@ impl Opened {
 }
 
 /// Removes the damaged blob; it is fetched again if a record names it.
-fn damaged(store: &Store, blob: BlobRef) -> BlobError {
+fn damaged(store: &BlobStore, blob: BlobRef) -> BlobError {
     tracing::error!(blob = %blob.hash, bytes = blob.bytes, "removed a blob that was damaged on this disk");
     store.remove(&blob.hash);
     BlobError::Damaged(blob.hash)

@@ -1,8 +1,8 @@
 //! A blob being fetched: groups are written in order, each checked first. After a restart the fetch continues from the
 //! groups on disk, which are checked again against the list.
 
-use super::{BlobError, LIST_ENDING, Reserved, Store, Worth, put_in_place};
-use crate::data::blobs::tree::{self, GROUP_BYTES, Tree};
+use super::{BlobError, BlobStore, LIST_ENDING, RetentionClass, SpaceReservation, put_in_place};
+use crate::data::blobs::tree::{self, GROUP_BYTES, HashTree};
 use rc_scheduler::BlobRef;
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -11,21 +11,21 @@ use std::sync::Arc;
 
 /// A blob being fetched.
 #[derive(Debug)]
-pub(in crate::data::blobs) struct Partial {
-    store: Arc<Store>,
+pub(in crate::data::blobs) struct PartialBlob {
+    store: Arc<BlobStore>,
     blob: BlobRef,
     path: PathBuf,
     file: File,
     /// The list, once a peer has sent the right one or an earlier run stored it.
-    tree: Option<Tree>,
+    tree: Option<HashTree>,
     /// Groups that are on disk and checked.
     done: u64,
-    reserved: Option<Reserved>,
+    reserved: Option<SpaceReservation>,
 }
 
-impl Partial {
+impl PartialBlob {
     /// Fails before anything is written if there is no space.
-    pub(super) fn open(store: &Arc<Store>, blob: BlobRef) -> Result<Self, BlobError> {
+    pub(super) fn open(store: &Arc<BlobStore>, blob: BlobRef) -> Result<Self, BlobError> {
         let reserved = store.reserve(blob.bytes)?;
         let path = store.partial_path(&blob.hash);
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path)?;
@@ -35,7 +35,7 @@ impl Partial {
             blob,
             path,
             file,
-            tree: Tree::read(blob, &list),
+            tree: HashTree::read(blob, &list),
             done: 0,
             reserved: Some(reserved),
         };
@@ -70,7 +70,7 @@ impl Partial {
 
     /// Accepts a list from a peer; `false` if it does not belong to this blob.
     pub(in crate::data::blobs) fn learn(&mut self, list: &[u8]) -> Result<bool, BlobError> {
-        let Some(tree) = Tree::read(self.blob, list) else { return Ok(false) };
+        let Some(tree) = HashTree::read(self.blob, list) else { return Ok(false) };
         if !list.is_empty() {
             fs::write(self.path.with_extension(LIST_ENDING), list)?;
         }
@@ -103,7 +103,7 @@ impl Partial {
         // The list is no longer needed; if this fails, a later cleanup removes it.
         let _ = fs::remove_file(self.path.with_extension(LIST_ENDING));
         if let Some(reserved) = self.reserved.take() {
-            self.store.placed(self.blob, reserved, Worth::Copy);
+            self.store.placed(self.blob, reserved, RetentionClass::Copy);
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Decides which blobs give way to others. Only those go that no task names and nothing uses.
 
-use super::{REMOVAL_DELAY, Store, weight};
+use super::{BlobStore, REMOVAL_DELAY, weight};
 use rc_scheduler::BlobHash;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -12,7 +12,7 @@ const RECENT_COPY: Duration = Duration::from_secs(60);
 
 /// The worth of a blob that no task names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Worth {
+pub(super) enum RetentionClass {
     /// Nobody else may have it.
     Original,
     /// It was fetched from a device that has it.
@@ -23,7 +23,7 @@ pub(super) enum Worth {
     Released,
 }
 
-impl Worth {
+impl RetentionClass {
     const fn stays(self) -> Duration {
         match self {
             Self::Original | Self::Awaited => RECENT,
@@ -33,7 +33,7 @@ impl Worth {
     }
 }
 
-impl Store {
+impl BlobStore {
     /// Removes unnamed blobs, the least recently used first.
     pub(super) fn make_room(&self, mut bytes: u64) {
         let now = Instant::now();
@@ -59,7 +59,7 @@ impl Store {
     pub(in crate::data::blobs) fn release(&self, hash: &BlobHash) -> bool {
         let mut index = self.index();
         let Some(kept) = index.blobs.get_mut(hash) else { return false };
-        kept.worth = Worth::Released;
+        kept.worth = RetentionClass::Released;
         kept.until = Instant::now() + REMOVAL_DELAY.min(self.limits.grace);
         true
     }
@@ -67,15 +67,15 @@ impl Store {
     /// Notes that a blob waits for one reader, unless another device has it already.
     pub(in crate::data::blobs) fn await_reader(&self, hash: &BlobHash) {
         if let Some(kept) = self.index().blobs.get_mut(hash)
-            && kept.worth == Worth::Original
+            && kept.worth == RetentionClass::Original
         {
-            kept.worth = Worth::Awaited;
+            kept.worth = RetentionClass::Awaited;
         }
     }
 
     /// Another device has all of a blob.
     pub(in crate::data::blobs) fn delivered(&self, hash: &BlobHash) {
-        let awaited = self.index().blobs.get(hash).is_some_and(|kept| kept.worth == Worth::Awaited);
+        let awaited = self.index().blobs.get(hash).is_some_and(|kept| kept.worth == RetentionClass::Awaited);
         if awaited {
             self.release(hash);
         }

@@ -10,7 +10,7 @@ fn limits(bytes_max: u64) -> StoreLimits {
     StoreLimits { bytes_max, grace: Duration::from_secs(3600), ..StoreLimits::default() }
 }
 
-fn put(store: &Arc<Store>, data: &[u8], announce: bool) -> Result<BlobRef, BlobError> {
+fn put(store: &Arc<BlobStore>, data: &[u8], announce: bool) -> Result<BlobRef, BlobError> {
     let mut writer = store.create(announce.then_some(data.len() as u64))?;
     for part in data.chunks(100_001) {
         writer.write(part)?;
@@ -18,7 +18,7 @@ fn put(store: &Arc<Store>, data: &[u8], announce: bool) -> Result<BlobRef, BlobE
     writer.finish()
 }
 
-fn read(store: &Arc<Store>, hash: &BlobHash) -> Result<Vec<u8>, BlobError> {
+fn read(store: &Arc<BlobStore>, hash: &BlobHash) -> Result<Vec<u8>, BlobError> {
     let mut opened = store.read(hash)?;
     (0..opened.groups()).map(|group| opened.group(group)).collect::<Result<Vec<_>, _>>().map(|parts| parts.concat())
 }
@@ -37,7 +37,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 #[test]
 fn blobs_are_read_back_and_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path(), limits(64 << 20)).unwrap();
+    let store = BlobStore::open(dir.path(), limits(64 << 20)).unwrap();
     let mut used = 0;
     for bytes in [0, 1, GROUP_BYTES, GROUP_BYTES + 1, 5 * GROUP_BYTES + 3] {
         for announce in [false, true] {
@@ -51,7 +51,7 @@ fn blobs_are_read_back_and_survive_a_restart() {
     }
     let rows = store.rows(100);
     drop(store);
-    let store = Store::open(dir.path(), limits(64 << 20)).unwrap();
+    let store = BlobStore::open(dir.path(), limits(64 << 20)).unwrap();
     assert_eq!((store.usage().used, store.rows(100)), (used, rows.clone()));
     for row in rows {
         assert_eq!(*blake3::hash(&read(&store, &row.blob.hash).unwrap()).as_bytes(), row.blob.hash.0);
@@ -62,7 +62,7 @@ fn blobs_are_read_back_and_survive_a_restart() {
 fn a_full_store_refuses_and_leaves_nothing_behind() {
     let dir = tempfile::tempdir().unwrap();
     let limit = 20 << 20;
-    let store = Store::open(dir.path(), limits(limit)).unwrap();
+    let store = BlobStore::open(dir.path(), limits(limit)).unwrap();
     let first = put(&store, &data(3 << 20, 1), true).unwrap();
     let used = store.usage().used;
     // With an announced length it is refused at once, otherwise when the limit is reached.
@@ -81,7 +81,7 @@ fn a_full_store_refuses_and_leaves_nothing_behind() {
 #[tokio::test(start_paused = true)]
 async fn unnamed_blobs_make_room_unless_used_recently() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
     let named = put(&store, &data(4 << 20, 1), true).unwrap();
     store.refer(TaskId([1; 16]), &[named]);
     let idle = put(&store, &data(4 << 20, 2), true).unwrap();
@@ -94,7 +94,7 @@ async fn unnamed_blobs_make_room_unless_used_recently() {
 #[tokio::test(start_paused = true)]
 async fn a_blob_gives_way_early_once_another_device_has_it_or_nobody_needs_it() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
     let [awaited, original] = [1, 2].map(|n| put(&store, &data(4 << 20, n), true).unwrap());
     let third = |seed| put(&store, &data(4 << 20, seed), true);
     store.await_reader(&awaited.hash);
@@ -117,7 +117,7 @@ async fn a_blob_gives_way_early_once_another_device_has_it_or_nobody_needs_it() 
 #[tokio::test(start_paused = true)]
 async fn blobs_are_removed_after_their_last_task_and_unnamed_ones_after_the_grace_period() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
     let [one, two] = [1, 2].map(|n| TaskId([n; 16]));
     let [shared, own, loose] = [1, 2, 3].map(|n| put(&store, &data(100_000 + n, n), false).unwrap());
     store.refer(one, &[shared, own]);
@@ -141,7 +141,7 @@ async fn blobs_are_removed_after_their_last_task_and_unnamed_ones_after_the_grac
 #[tokio::test(start_paused = true)]
 async fn pinned_blobs_stay() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path(), limits(6 << 20)).unwrap();
+    let store = BlobStore::open(dir.path(), limits(6 << 20)).unwrap();
     let blob = put(&store, &data(4 << 20, 1), true).unwrap();
     let pins = [store.pin([blob.hash]), store.pin([blob.hash])];
     let grace = Duration::from_secs(3601);
@@ -162,7 +162,7 @@ async fn pinned_blobs_stay() {
 #[test]
 fn a_damaged_blob_is_detected_and_counts_as_missing() {
     let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
     for (seed, hurt) in [(1, "flip"), (2, "cut"), (3, "list"), (4, "no list")] {
         let blob = put(&store, &data(3 * GROUP_BYTES, seed), false).unwrap();
         store.refer(TaskId([seed as u8; 16]), &[blob]);
@@ -189,12 +189,12 @@ fn a_fetch_continues_after_a_restart_from_the_valid_groups() {
     let dir = tempfile::tempdir().unwrap();
     let elsewhere = tempfile::tempdir().unwrap();
     let bytes = data(6 * GROUP_BYTES + 5, 1);
-    let source = Store::open(elsewhere.path(), limits(10 << 20)).unwrap();
+    let source = BlobStore::open(elsewhere.path(), limits(10 << 20)).unwrap();
     let blob = put(&source, &bytes, false).unwrap();
     let list = source.read(&blob.hash).unwrap().list();
     let parts: Vec<_> = bytes.chunks(GROUP_BYTES).collect();
 
-    let store = Store::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
     let mut partial = store.partial(blob).unwrap();
     assert!(!partial.write(parts[0]).unwrap(), "without the list nothing can be checked");
     assert!(!partial.learn(&list[1..]).unwrap());
@@ -212,7 +212,7 @@ fn a_fetch_continues_after_a_restart_from_the_valid_groups() {
     torn[last] ^= 1;
     fs::write(&path, torn).unwrap();
 
-    let store = Store::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
     let mut partial = store.partial(blob).unwrap();
     assert!(partial.has_tree());
     assert_eq!(partial.next(), 3);

@@ -1,7 +1,7 @@
 //! Writes a blob whose hash is only known at the end. An unfinished blob leaves nothing behind.
 
-use super::{BlobError, Reserved, Store, Worth, put_in_place, weight};
-use crate::data::blobs::tree::{Builder, GROUP_BYTES};
+use super::{BlobError, BlobStore, RetentionClass, SpaceReservation, put_in_place, weight};
+use crate::data::blobs::tree::{GROUP_BYTES, HashTreeBuilder};
 use rc_scheduler::BlobRef;
 use std::fs::{self, File};
 use std::io::Write;
@@ -15,18 +15,18 @@ const STEP_BYTES: u64 = 1 << 20;
 /// A blob that is being written.
 #[derive(Debug)]
 pub(in crate::data::blobs) struct BlobWriter {
-    store: Arc<Store>,
+    store: Arc<BlobStore>,
     file: File,
     path: PathBuf,
-    builder: Builder,
+    builder: HashTreeBuilder,
     group: Vec<u8>,
-    reserved: Vec<Reserved>,
+    reserved: Vec<SpaceReservation>,
     room: u64,
     placed: bool,
 }
 
 impl BlobWriter {
-    pub(super) fn new(store: &Arc<Store>, bytes: Option<u64>) -> Result<Self, BlobError> {
+    pub(super) fn new(store: &Arc<BlobStore>, bytes: Option<u64>) -> Result<Self, BlobError> {
         static NUMBER: AtomicU64 = AtomicU64::new(0);
         let room = bytes.unwrap_or(0);
         let reserved = store.reserve(room)?;
@@ -36,7 +36,7 @@ impl BlobWriter {
             store: Arc::clone(store),
             file,
             path,
-            builder: Builder::default(),
+            builder: HashTreeBuilder::default(),
             group: Vec::new(),
             reserved: vec![reserved],
             room,
@@ -96,7 +96,7 @@ impl BlobWriter {
             self.store.index().used += short;
             all.bytes += short;
         }
-        self.store.placed(blob, all, Worth::Original);
+        self.store.placed(blob, all, RetentionClass::Original);
         Ok(blob)
     }
 }

@@ -3,15 +3,15 @@
 use std::fs;
 
 use super::*;
-use crate::data::storage::{LimitError, OpenError, VALUE_BYTES_MAX};
+use crate::data::storage::{LimitError, StorageOpenError, VALUE_BYTES_MAX};
 
-const SMALL: Options = Options { segment_bytes: 8 << 10, bytes_max: u64::MAX };
+const SMALL: StorageOptions = StorageOptions { segment_bytes: 8 << 10, bytes_max: u64::MAX };
 
 #[test]
 fn committed_entries_survive_reopening() {
     let dir = tempfile::tempdir().expect("dir");
     let mut storage = open_intact(dir.path());
-    let mut batch = Batch::new();
+    let mut batch = WriteBatch::new();
     batch.put(task(1), b"b", b"two").expect("put");
     batch.put(task(1), b"a", b"one").expect("put");
     batch.put(task(2), b"", b"").expect("put");
@@ -41,7 +41,7 @@ fn deleted_entries_removed_tasks_and_deleted_cells_stay_away() {
         put(&mut storage, n, "a", b"1");
         put(&mut storage, n, "b", b"2");
     }
-    let mut batch = Batch::new();
+    let mut batch = WriteBatch::new();
     batch.delete(task(0), b"a").expect("delete");
     batch.remove_task(task(1)).expect("remove");
     batch.put(task(1), b"c", b"new life").expect("put");
@@ -62,7 +62,7 @@ fn deleted_entries_removed_tasks_and_deleted_cells_stay_away() {
 
 #[test]
 fn limits_are_checked_before_anything_is_written() {
-    let mut batch = Batch::new();
+    let mut batch = WriteBatch::new();
     assert_eq!(batch.put(task(1), &[0; 65], b""), Err(LimitError::Key(65)));
     let large = vec![0; VALUE_BYTES_MAX + 1];
     assert_eq!(batch.put(task(1), b"k", &large), Err(LimitError::Value(VALUE_BYTES_MAX + 1)));
@@ -81,8 +81,8 @@ fn limits_are_checked_before_anything_is_written() {
 fn a_second_open_is_refused_and_names_the_holder() {
     let dir = tempfile::tempdir().expect("dir");
     let first = open_intact(dir.path());
-    let error = Storage::open(dir.path(), Options::default()).expect_err("in use");
-    assert!(matches!(error, OpenError::InUse { .. }), "{error}");
+    let error = LogStore::open(dir.path(), StorageOptions::default()).expect_err("in use");
+    assert!(matches!(error, StorageOpenError::InUse { .. }), "{error}");
     assert!(error.to_string().contains(&format!("process {}", std::process::id())), "{error}");
     drop(first);
     open_intact(dir.path());
@@ -92,7 +92,7 @@ fn a_second_open_is_refused_and_names_the_holder() {
 fn compaction_keeps_live_records_and_frees_the_rest() {
     let dir = ram_dir();
     let mut storage = open_with(dir.path(), SMALL).0;
-    let mut batch = Batch::new();
+    let mut batch = WriteBatch::new();
     batch.put_cell("old", b"never written again").expect("put");
     storage.commit(&batch).expect("commit");
     for n in 0..2000 {

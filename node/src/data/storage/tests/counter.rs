@@ -4,13 +4,13 @@
 use std::fs;
 
 use super::*;
-use crate::data::storage::{Counter, OpenError};
+use crate::data::storage::{DurableCounter, StorageOpenError};
 
 /// A counter raised to 1, then to 2.
 const VERSION_1: &str = "counter1";
 
-fn counter(dir: &Path) -> Counter {
-    Counter::open(dir).expect("open")
+fn counter(dir: &Path) -> DurableCounter {
+    DurableCounter::open(dir).expect("open")
 }
 
 #[test]
@@ -69,8 +69,8 @@ fn a_counter_of_version_1_still_opens_and_a_later_one_is_refused_by_name() {
     let sum = crc32fast::hash(&bytes[..28]);
     bytes[28..32].copy_from_slice(&sum.to_le_bytes());
     fs::write(&path, &bytes).expect("write");
-    let error = Counter::open(dir.path()).expect_err("a later version");
-    assert!(matches!(error, OpenError::Version { found: 9, supported: 1, .. }), "{error}");
+    let error = DurableCounter::open(dir.path()).expect_err("a later version");
+    assert!(matches!(error, StorageOpenError::Version { found: 9, supported: 1, .. }), "{error}");
     assert_eq!(fs::read(&path).expect("read"), bytes);
 }
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs};
 
 use super::*;
-use crate::data::storage::Damaged;
+use crate::data::storage::DamageKind;
 
 /// Makes the last byte of each commit non-zero: a commit torn within trailing zeros and followed by zeros would be
 /// complete.
@@ -14,7 +14,7 @@ fn build(dir: &Path) -> Vec<u64> {
     let mut storage = open_intact(dir);
     let mut ends = Vec::new();
     for n in 0..9u64 {
-        let mut batch = Batch::new();
+        let mut batch = WriteBatch::new();
         batch.put(task(n), b"a", &[n as u8; 40]).expect("put");
         batch.put(task(n / 2), b"b", &[0xb0 | n as u8; 20]).expect("put");
         batch.put_cell("count", &(n | MARK).to_le_bytes()).expect("put");
@@ -43,7 +43,7 @@ fn states(ends: &[u64], bytes: &[u8]) -> Vec<(BTreeMap<TaskKey, Entries>, Option
         .collect()
 }
 
-fn count(storage: &Storage) -> Option<u64> {
+fn count(storage: &LogStore) -> Option<u64> {
     storage.cell("count").map(|value| u64::from_le_bytes(value.try_into().expect("8 bytes")))
 }
 
@@ -155,11 +155,11 @@ fn each_flipped_bit_is_harmless_or_reported() {
             found.values().flatten().all(|entry| written.contains(entry)),
             "bit {bit} returned data that was never written"
         );
-        if report.damage.iter().any(|damage| damage.what == Damaged::HeaderCopy) {
+        if report.damage.iter().any(|damage| damage.what == DamageKind::HeaderCopy) {
             assert_eq!((&found, &count(&storage)), (right, right_count), "one header is enough");
         }
         for damage in &report.damage {
-            if let Damaged::Entry { task, key } = &damage.what {
+            if let DamageKind::Entry { task, key } = &damage.what {
                 named += 1;
                 // The damaged entry may be an older version under an intact one; then nothing is missing.
                 let found: Vec<_> = found.get(task).into_iter().flatten().collect();
@@ -187,7 +187,7 @@ fn damage_found_by_a_read_is_named_and_the_rest_is_served() {
     let record = storage.get_task(&task(2)).expect("readable").expect("there");
     assert_eq!(record.entries, vec![entry("b", &[0xb5; 20])]);
     assert_eq!(record.damage.len(), 1);
-    assert_eq!(record.damage[0].what, Damaged::Entry { task: task(2), key: b"a".to_vec() });
+    assert_eq!(record.damage[0].what, DamageKind::Entry { task: task(2), key: b"a".to_vec() });
     assert!(record.damage[0].to_string().contains("entry a"), "{}", record.damage[0]);
 }
 
@@ -205,7 +205,7 @@ fn a_damaged_link_does_not_hide_older_entries() {
     fs::write(log(dir.path()), &bytes).expect("write");
     let (mut storage, report) = open(dir.path());
     assert_eq!(report.damage_count, 1);
-    assert_eq!(report.damage[0].what, Damaged::Unknown);
+    assert_eq!(report.damage[0].what, DamageKind::Unknown);
     assert_eq!(get(&mut storage, 1), Some(vec![entry("first", b"1"), entry("third", b"3")]));
 }
 
@@ -232,7 +232,7 @@ fn bytes_of_a_log_inside_a_value_are_not_taken_for_frames() {
 #[test]
 fn an_unreadable_segment_is_set_aside_and_a_missing_one_is_named() {
     let dir = ram_dir();
-    let options = Options { segment_bytes: 4 << 10, ..Options::default() };
+    let options = StorageOptions { segment_bytes: 4 << 10, ..StorageOptions::default() };
     let mut storage = open_with(dir.path(), options).0;
     for n in 0..200 {
         put(&mut storage, n, "a", &[7; 100]);
@@ -245,7 +245,7 @@ fn an_unreadable_segment_is_set_aside_and_a_missing_one_is_named() {
     fs::remove_file(dir.path().join("0000000004.log")).expect("remove");
     let (mut storage, report) = open_with(dir.path(), options);
     let what: Vec<_> = report.damage.iter().map(|damage| (damage.segment, &damage.what)).collect();
-    assert_eq!(what, vec![(4, &Damaged::MissingSegment), (2, &Damaged::Segment)]);
+    assert_eq!(what, vec![(4, &DamageKind::MissingSegment), (2, &DamageKind::Segment)]);
     assert!(dir.path().join("0000000002.damaged").exists());
     assert!(all(&mut storage).len() > 100);
 }

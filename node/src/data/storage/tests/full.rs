@@ -6,7 +6,7 @@ use super::*;
 use crate::data::storage::CommitError;
 
 /// Fills the store, then checks everything that must still work. Returns the number of records that fitted.
-fn fill_and_recover(dir: &Path, options: Options) -> u64 {
+fn fill_and_recover(dir: &Path, options: StorageOptions) -> u64 {
     let mut storage = open_with(dir, options).0;
     let mut fitted = 0;
     let refused = loop {
@@ -42,7 +42,7 @@ fn fill_and_recover(dir: &Path, options: Options) -> u64 {
 #[test]
 fn the_configured_limit_refuses_like_a_full_disk() {
     let dir = tempfile::tempdir().expect("dir");
-    let options = Options { segment_bytes: 256 << 10, bytes_max: 2 << 20 };
+    let options = StorageOptions { segment_bytes: 256 << 10, bytes_max: 2 << 20 };
     assert!(fill_and_recover(dir.path(), options) > 100);
 }
 
@@ -80,7 +80,7 @@ fn child_on_a_small_disk() {
     let Some(dir) = env::var_os("RC_FULL_DIR") else {
         return;
     };
-    let options = Options { segment_bytes: 512 << 10, ..Options::default() };
+    let options = StorageOptions { segment_bytes: 512 << 10, ..StorageOptions::default() };
     assert!(fill_and_recover(Path::new(&dir), options) > 100);
 }
 
@@ -113,7 +113,7 @@ fn after_a_failed_sync_nothing_is_written_and_everything_is_readable() {
 }
 
 /// Opens the files as a crash would leave them now, copied to `copy`.
-fn open_copy(dir: &Path, copy: &tempfile::TempDir) -> Storage {
+fn open_copy(dir: &Path, copy: &tempfile::TempDir) -> LogStore {
     for file in fs::read_dir(dir).expect("dir") {
         let file = file.expect("file");
         fs::copy(file.path(), copy.path().join(file.file_name())).expect("copy");

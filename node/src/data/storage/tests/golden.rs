@@ -3,18 +3,18 @@
 use std::fs;
 
 use super::*;
-use crate::data::storage::OpenError;
+use crate::data::storage::StorageOpenError;
 
 const VERSION_1: &str = "version1.log";
 
 /// Writes the content of `golden/version1.log`.
-fn write_sample(storage: &mut Storage) {
-    let mut batch = Batch::new();
+fn write_sample(storage: &mut LogStore) {
+    let mut batch = WriteBatch::new();
     batch.put(task(1), b"submitted", b"{\"task_type\":\"echo\"}").expect("put");
     batch.put(task(2), b"submitted", &[0, 255, 10]).expect("put");
     batch.put_cell("incarnation", &3u64.to_le_bytes()).expect("put");
     storage.commit(&batch).expect("commit");
-    let mut batch = Batch::new();
+    let mut batch = WriteBatch::new();
     batch.put(task(1), b"leased/1", b"device").expect("put");
     batch.delete(task(2), b"submitted").expect("delete");
     batch.put(task(2), b"settled", b"").expect("put");
@@ -22,7 +22,7 @@ fn write_sample(storage: &mut Storage) {
     batch.put_cell("peers", b"p").expect("put");
     storage.commit(&batch).expect("commit");
     remove(storage, 3);
-    let mut batch = Batch::new();
+    let mut batch = WriteBatch::new();
     batch.delete_cell("peers").expect("delete");
     storage.commit(&batch).expect("commit");
 }
@@ -53,8 +53,8 @@ fn a_store_of_a_later_version_is_refused_and_left_alone() {
         copy[28..].copy_from_slice(&sum.to_le_bytes());
     }
     fs::write(&path, &bytes).expect("write");
-    let error = Storage::open(dir.path(), Options::default()).expect_err("a later version");
-    assert!(matches!(error, OpenError::Version { found: 9, supported: 1, .. }), "{error}");
+    let error = LogStore::open(dir.path(), StorageOptions::default()).expect_err("a later version");
+    assert!(matches!(error, StorageOpenError::Version { found: 9, supported: 1, .. }), "{error}");
     assert_eq!(fs::read(&path).expect("read"), bytes);
 }
 

@@ -10,12 +10,12 @@ use std::{
 };
 
 use super::*;
-use crate::data::storage::{Event, SubmitError, Writer};
+use crate::data::storage::{StorageWriter, SubmitError, WriterEvent};
 
 /// Default number of kills.
 const ROUNDS: u64 = 12;
 /// Small, so that kills also hit rotation and compaction.
-const OPTIONS: Options = Options { segment_bytes: 64 << 10, bytes_max: u64::MAX };
+const OPTIONS: StorageOptions = StorageOptions { segment_bytes: 64 << 10, bytes_max: u64::MAX };
 /// A task is removed after this many newer ones.
 const KEPT: u64 = 200;
 
@@ -29,7 +29,7 @@ fn expected(highest: u64) -> BTreeMap<TaskKey, Entries> {
     live.map(|n| (task(n), vec![entry("a", &value(n)), entry("b", &value(n + 1))])).collect()
 }
 
-fn highest(storage: &Storage) -> u64 {
+fn highest(storage: &LogStore) -> u64 {
     storage.cell("highest").map_or(0, |cell| u64::from_le_bytes(cell.try_into().expect("8 bytes")))
 }
 
@@ -88,8 +88,8 @@ fn child_under_load() {
     let Some(dir) = env::var_os("RC_KILL_DIR") else { return };
     let (storage, _) = open_with(Path::new(&dir), OPTIONS);
     let from = highest(&storage) + 1;
-    let writer = Writer::start(storage, 32, |event| match event {
-        Event::Durable { upto } => {
+    let writer = StorageWriter::start(storage, 32, |event| match event {
+        WriterEvent::Durable { upto } => {
             // One write per line, so that the parent never reads part of a number.
             let _ = std::io::stdout().write_all(format!("durable {upto}\n").as_bytes());
         }

@@ -6,7 +6,7 @@ use std::fs;
 use super::*;
 use crate::data::storage::CommitError;
 
-const OPTIONS: Options = Options { segment_bytes: 4 << 10, bytes_max: 64 << 10 };
+const OPTIONS: StorageOptions = StorageOptions { segment_bytes: 4 << 10, bytes_max: 64 << 10 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Model {
@@ -15,7 +15,7 @@ struct Model {
 }
 
 impl Model {
-    fn of(storage: &mut Storage) -> Model {
+    fn of(storage: &mut LogStore) -> Model {
         let tasks = all(storage).into_iter().map(|(task, entries)| (task, entries.into_iter().collect()));
         Model { tasks: tasks.collect(), cells: cells(storage) }
     }
@@ -30,8 +30,8 @@ impl Random {
     }
 
     /// Returns up to eight changes, and the model after them.
-    fn batch(&mut self, model: &Model) -> (Batch, Model) {
-        let mut batch = Batch::new();
+    fn batch(&mut self, model: &Model) -> (WriteBatch, Model) {
+        let mut batch = WriteBatch::new();
         let mut model = model.clone();
         for _ in 0..1 + self.below(8) {
             let of = task(self.below(40));

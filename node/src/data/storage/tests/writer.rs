@@ -3,14 +3,14 @@
 use std::sync::mpsc;
 
 use super::*;
-use crate::data::storage::{CommitError, Event, SubmitError, Writer};
+use crate::data::storage::{CommitError, StorageWriter, SubmitError, WriterEvent};
 
 #[test]
 fn everything_submitted_is_durable_when_the_writer_is_closed() {
     let dir = tempfile::tempdir().expect("dir");
     let (tell, told) = mpsc::channel();
     let writer =
-        Writer::start(open_intact(dir.path()), 64, move |event| tell.send(event).expect("open")).expect("start");
+        StorageWriter::start(open_intact(dir.path()), 64, move |event| tell.send(event).expect("open")).expect("start");
     let mut waiting = Vec::new();
     for n in 1..=500u64 {
         let mut batches = vec![(n, put_batch(n, "a", &n.to_le_bytes()))];
@@ -29,11 +29,11 @@ fn everything_submitted_is_durable_when_the_writer_is_closed() {
     let mut loaded = false;
     for event in waiting {
         match event {
-            Event::Durable { upto } => {
+            WriterEvent::Durable { upto } => {
                 assert!(upto > highest, "numbers rise");
                 highest = upto;
             }
-            Event::Loaded { task: of, record } => {
+            WriterEvent::Loaded { task: of, record } => {
                 assert_eq!((of, highest), (task(500), 500), "a load sees what was submitted before");
                 assert!(record.expect("readable").is_some());
                 loaded = true;
@@ -49,15 +49,18 @@ fn everything_submitted_is_durable_when_the_writer_is_closed() {
 #[test]
 fn a_refused_batch_is_returned_and_smaller_ones_are_written() {
     let dir = tempfile::tempdir().expect("dir");
-    let options = Options { bytes_max: 1 << 20, ..Options::default() };
+    let options = StorageOptions { bytes_max: 1 << 20, ..StorageOptions::default() };
     let (tell, told) = mpsc::channel();
-    let writer = Writer::start(open_with(dir.path(), options).0, 8, move |event| tell.send(event).expect("open"))
-        .expect("start");
+    let writer =
+        StorageWriter::start(open_with(dir.path(), options).0, 8, move |event| tell.send(event).expect("open"))
+            .expect("start");
     let large = put_batch(1, "a", &vec![1; 2 << 20]);
     writer.submit(vec![(1, large.clone()), (2, put_batch(2, "a", b"small"))]).expect("queued");
     drop(writer);
-    let events: Vec<Event> = told.iter().collect();
-    let [Event::Refused { upto: 1, batch, error: CommitError::Full }, Event::Durable { upto: 2 }] = &events[..] else {
+    let events: Vec<WriterEvent> = told.iter().collect();
+    let [WriterEvent::Refused { upto: 1, batch, error: CommitError::Full }, WriterEvent::Durable { upto: 2 }] =
+        &events[..]
+    else {
         panic!("{events:?}");
     };
     assert_eq!(*batch, large);

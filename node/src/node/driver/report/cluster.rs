@@ -1,15 +1,15 @@
 //! Lists the members as this device sees them.
 
-use super::super::peers::Peers;
+use super::super::peers::PeerDirectory;
 use crate::observe::reports::PeerReport;
 use crate::observe::states::DeviceState;
-use rc_scheduler::{Blocked, DeviceId, DeviceRecord, Liveness, Mono, PeerView, View};
+use rc_scheduler::{Blocked, DeviceId, DeviceRecord, Liveness, MonoTime, PeerSnapshot, SchedulerView};
 
 /// This device first, then the others ordered by id.
 pub(in crate::node::driver) fn peers(
-    view: View<'_>,
-    now: Mono,
-    network: &Peers,
+    view: SchedulerView<'_>,
+    now: MonoTime,
+    network: &PeerDirectory,
     waits: impl Fn(DeviceId) -> bool,
 ) -> Vec<PeerReport> {
     let is_running = view.running().next().is_some();
@@ -25,7 +25,7 @@ pub(in crate::node::driver) fn peers(
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         twins: false,
     };
-    let other = |peer: PeerView<'_>| PeerReport {
+    let other = |peer: PeerSnapshot<'_>| PeerReport {
         id: peer.device,
         me: false,
         record: peer.record.cloned(),
@@ -48,7 +48,8 @@ pub(in crate::node::driver) fn peers(
     };
     let left = |device| view.members().has_left(device);
     // A device that has left is shown as long as it is online, because tasks may run there.
-    let is_shown = |peer: &PeerView<'_>| peer.liveness == Liveness::Online || !left(peer.device) || waits(peer.device);
+    let is_shown =
+        |peer: &PeerSnapshot<'_>| peer.liveness == Liveness::Online || !left(peer.device) || waits(peer.device);
     std::iter::once(me).chain(view.peers().filter(is_shown).map(other)).collect()
 }
 

@@ -4,10 +4,11 @@
 
 use super::status_now::StatusNow;
 use super::{attempts, error, status_now};
-use crate::model::explanation::{Explanation, Placed};
+use crate::model::explanation::{DecidedPlacement, TaskExplanation};
 use crate::model::reasons::ReasonKind;
 use rc_scheduler::{
-    ErrorClass, Fact, Leased, LiveState, NewTask, Reason, Record, State, Status, TaskId, TaskSpec, View,
+    ErrorClass, Fact, FactRecord, LeasedFact, LiveState, NewTask, Reason, ResolvedState, SchedulerView, Status, TaskId,
+    TaskSpec,
 };
 use std::collections::BTreeMap;
 
@@ -16,7 +17,12 @@ use std::collections::BTreeMap;
 pub(crate) type DependencyEnds = BTreeMap<TaskId, Option<Status>>;
 
 /// Explains an existing task; `None` if its specification is unknown.
-pub(crate) fn explain(view: View<'_>, task: TaskId, record: &Record, live: Option<LiveState>) -> Option<Explanation> {
+pub(crate) fn explain(
+    view: SchedulerView<'_>,
+    task: TaskId,
+    record: &FactRecord,
+    live: Option<LiveState>,
+) -> Option<TaskExplanation> {
     let spec = view.spec(task).cloned().or_else(|| super::spec_of(record))?;
     let explained = view.explain(task, &spec, record);
     let state = record.resolve();
@@ -30,7 +36,7 @@ pub(crate) fn explain(view: View<'_>, task: TaskId, record: &Record, live: Optio
         status_now.cause = Some(ReasonKind::WaitsForRetry.into());
     }
     let has_begun = status_now.status == Status::Running;
-    Some(Explanation {
+    Some(TaskExplanation {
         task: Some(task),
         task_type: spec.task_type.clone(),
         submitter: spec.submitter.clone(),
@@ -49,7 +55,7 @@ pub(crate) fn explain(view: View<'_>, task: TaskId, record: &Record, live: Optio
 }
 
 /// Explains a planned task; `ended` has the results of the tasks it depends on.
-pub(crate) fn plan(view: View<'_>, task: &NewTask, ended: &DependencyEnds) -> Explanation {
+pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEnds) -> TaskExplanation {
     let spec = &task.spec;
     let explained = view.plan(spec);
     let missing = spec.after.iter().filter(|task| ended.get(*task) != Some(&Some(Status::Completed)));
@@ -63,11 +69,11 @@ pub(crate) fn plan(view: View<'_>, task: &NewTask, ended: &DependencyEnds) -> Ex
         (ErrorClass::DependencyFailed, message)
     });
     let of_request = || StatusNow::waits(Status::Pending, Reason::WaitingDependency, ReasonKind::WaitsForRequest);
-    let status_now = status_now::dependencies(&Record::default(), Some(&missing))
+    let status_now = status_now::dependencies(&FactRecord::default(), Some(&missing))
         .or_else(|| (!task.after_new.is_empty()).then(of_request))
         .unwrap_or_else(|| status_now::waits(Status::Pending, &explained.rows));
     let fails = error.is_some();
-    Explanation {
+    TaskExplanation {
         task: None,
         task_type: spec.task_type.clone(),
         submitter: spec.submitter.clone(),
@@ -86,7 +92,7 @@ pub(crate) fn plan(view: View<'_>, task: &NewTask, ended: &DependencyEnds) -> Ex
 }
 
 /// The end of the pause after the failed attempt.
-fn not_before(task: TaskId, state: &State<'_>, spec: &TaskSpec) -> Option<u64> {
+fn not_before(task: TaskId, state: &ResolvedState<'_>, spec: &TaskSpec) -> Option<u64> {
     // While a copy is still running, no new attempt follows.
     let (_, outcome) = state.failure().filter(|_| state.status() == Status::Retrying)?;
     let again = state.settled.is_none() && !status_now::is_last(state, Some(spec));
@@ -95,10 +101,10 @@ fn not_before(task: TaskId, state: &State<'_>, spec: &TaskSpec) -> Option<u64> {
 }
 
 /// The lease that counts: the one chosen as the result, otherwise the last.
-fn placed(record: &Record, state: &State<'_>) -> Option<Placed> {
+fn placed(record: &FactRecord, state: &ResolvedState<'_>) -> Option<DecidedPlacement> {
     let decided = state.settled.and_then(|settled| settled.verdict.epoch());
     let all = attempts::attempts(record, state, None);
-    let lease = |epoch| -> Option<&Leased> {
+    let lease = |epoch| -> Option<&LeasedFact> {
         record.facts().find_map(|fact| match fact {
             Fact::Leased(lease) if lease.epoch == epoch => Some(lease),
             _ => None,
@@ -106,7 +112,7 @@ fn placed(record: &Record, state: &State<'_>) -> Option<Placed> {
     };
     let lease = decided.and_then(lease).or(state.lease)?;
     let attempt = all.into_iter().find(|attempt| attempt.epoch == lease.epoch)?;
-    Some(Placed {
+    Some(DecidedPlacement {
         device: lease.to,
         guardian: lease.by,
         epoch: lease.epoch,

@@ -4,13 +4,16 @@ use super::attempts::{attempts, holder, is_late};
 use crate::model::reasons::{AttemptEnd, CodedReason, ReasonKind};
 use crate::observe::reports::{AttemptReport, HistoryRow};
 use crate::observe::states::OpenAttempt;
-use rc_scheduler::{Close, Closed, DeviceId, Epoch, Fact, Outcome, Record, Reopened, Settled, State, Verdict};
+use rc_scheduler::{
+    AttemptOutcome, ClosedFact, DeviceId, Epoch, Fact, FactRecord, LeaseEnd, ReopenedFact, ResolvedState, SettledFact,
+    TaskVerdict,
+};
 
 /// All facts, in causal order as far as they show it.
-pub(crate) fn history(record: &Record) -> Vec<HistoryRow> {
+pub(crate) fn history(record: &FactRecord) -> Vec<HistoryRow> {
     let state = record.resolve();
     let mut facts: Vec<_> = record.facts().collect();
-    let rounds = Rounds::of(&facts);
+    let rounds = RoundBounds::of(&facts);
     facts.sort_by_key(|fact| (rounds.place(fact), fact.key()));
     // Several devices may have replaced the same result.
     facts.dedup_by(|one, other| match (one, other) {
@@ -33,8 +36,8 @@ pub(crate) fn history(record: &Record) -> Vec<HistoryRow> {
 }
 
 /// Whether a round began because a later attempt overtook a result, and not because somebody retried the task.
-fn overtakes(reopened: &Reopened, record: &Record) -> bool {
-    record.outcome(reopened.epoch).is_some_and(Outcome::is_ok)
+fn overtakes(reopened: &ReopenedFact, record: &FactRecord) -> bool {
+    record.outcome(reopened.epoch).is_some_and(AttemptOutcome::is_ok)
         && record.resolve().fence.is_some_and(|lease| lease.epoch > reopened.epoch)
 }
 
@@ -54,20 +57,20 @@ fn loss(attempt: &AttemptReport) -> HistoryRow {
 }
 
 /// The beginning and end of a task's rounds, as far as its facts show them.
-struct Rounds<'a> {
+struct RoundBounds<'a> {
     /// For each retry, its round and the highest epoch before it.
     begins: Vec<(u32, Epoch)>,
     /// All settlements.
-    ends: Vec<&'a Settled>,
+    ends: Vec<&'a SettledFact>,
     /// For each copy, its lease and the lease it is a copy of.
     copies: Vec<(Epoch, Epoch)>,
 }
 
 /// The sort key of a fact: round, epoch or end of a term, order among facts of the same epoch, and for several ends
 /// their time.
-type Place = (u32, u64, u8, u64);
+type HistorySortKey = (u32, u64, u8, u64);
 
-impl<'a> Rounds<'a> {
+impl<'a> RoundBounds<'a> {
     fn of(facts: &[&'a Fact]) -> Self {
         let mut this = Self { begins: Vec::new(), ends: Vec::new(), copies: Vec::new() };
         for fact in facts {
@@ -90,16 +93,16 @@ impl<'a> Rounds<'a> {
 
     /// The position of a lease's end. An end without a time comes last: the attempt was lost, or stopped because the
     /// other one had ended.
-    fn end(&self, epoch: Epoch, at_wall_ms: Option<u64>) -> Place {
+    fn end(&self, epoch: Epoch, at_wall_ms: Option<u64>) -> HistorySortKey {
         let (round, first) = self.attempt(epoch);
         (round, first, 2, at_wall_ms.unwrap_or(u64::MAX))
     }
 
     /// Attempts are ordered by epoch, and an epoch starts with its term. The leases of an attempt and its copy come
     /// before their ends. A settlement follows the leases of its term, and those of the term in which the chosen lease
-    /// was granted, because a holder settles outside of any term (`Settled::BY_HOLDER`).
-    fn place(&self, fact: &Fact) -> Place {
-        let end_of = |settled: &Settled| {
+    /// was granted, because a holder settles outside of any term (`SettledFact::BY_HOLDER`).
+    fn place(&self, fact: &Fact) -> HistorySortKey {
+        let end_of = |settled: &SettledFact| {
             let term = settled.verdict.epoch().map_or(settled.term, |epoch| settled.term.max(epoch.term()));
             (u64::from(term) << 32) | u64::from(u32::MAX)
         };
@@ -119,7 +122,8 @@ impl<'a> Rounds<'a> {
             }
             Fact::Settled(f) => (f.round, end_of(f), 1, 0),
             Fact::Committed(f) => {
-                let marked = |settled: &&&Settled| (settled.round, settled.term, settled.by) == (f.round, f.term, f.by);
+                let marked =
+                    |settled: &&&SettledFact| (settled.round, settled.term, settled.by) == (f.round, f.term, f.by);
                 (f.round, self.ends.iter().find(marked).map_or(u64::MAX, |settled| end_of(settled)), 2, 0)
             }
             Fact::Unknown { .. } => (u32::MAX, 0, 0, 0),
@@ -128,14 +132,14 @@ impl<'a> Rounds<'a> {
 }
 
 /// When an attempt ended by itself.
-fn ended_wall_ms(closed: &Closed) -> Option<u64> {
+fn ended_wall_ms(closed: &ClosedFact) -> Option<u64> {
     match &closed.close {
-        Close::Finished(outcome) => Some(outcome.finished_wall_ms).filter(|ms| *ms > 0),
-        Close::Released(_) => None,
+        LeaseEnd::Finished(outcome) => Some(outcome.finished_wall_ms).filter(|ms| *ms > 0),
+        LeaseEnd::Released(_) => None,
     }
 }
 
-fn row(fact: &Fact, record: &Record, state: &State<'_>) -> HistoryRow {
+fn row(fact: &Fact, record: &FactRecord, state: &ResolvedState<'_>) -> HistoryRow {
     let decided = state.settled.and_then(|settled| settled.verdict.epoch());
     let (name, by, epoch, text, superseded): (_, Option<DeviceId>, Option<Epoch>, _, _) = match fact {
         Fact::Submitted(f) => ("submitted", Some(f.by), None, format!("{} bytes of payload", f.payload.len()), false),
@@ -149,11 +153,11 @@ fn row(fact: &Fact, record: &Record, state: &State<'_>) -> HistoryRow {
         }
         Fact::Closed(f) => {
             let text = match &f.close {
-                Close::Finished(outcome) => match &outcome.error {
+                LeaseEnd::Finished(outcome) => match &outcome.error {
                     None => format!("completed in {} ms", outcome.run.as_ms()),
                     Some((class, message)) => format!("{class}: {message}"),
                 },
-                Close::Released(why) => AttemptEnd::from(*why).outcome().to_owned(),
+                LeaseEnd::Released(why) => AttemptEnd::from(*why).outcome().to_owned(),
             };
             ("closed", Some(f.by), Some(f.epoch), text, is_late(f, state))
         }
@@ -167,7 +171,7 @@ fn row(fact: &Fact, record: &Record, state: &State<'_>) -> HistoryRow {
         Fact::DepDone(f) => ("dep_done", Some(f.by), None, format!("{} {}", f.dep, f.status), false),
         Fact::Settled(f) => {
             let text = match &f.verdict {
-                Verdict::Failed { class, message, .. } => format!("failed, {class}: {message}"),
+                TaskVerdict::Failed { class, message, .. } => format!("failed, {class}: {message}"),
                 verdict => verdict.status().to_string(),
             };
             ("settled", Some(f.by), f.verdict.epoch(), text, state.settled != Some(f))
@@ -208,7 +212,7 @@ fn cause(fact: &Fact) -> Option<ReasonKind> {
         Fact::Leased(f) => {
             Some(ReasonKind::Assigned { attempt: f.attempt, is_copy: f.copy_of.is_some(), score_ppm: f.score_ppm })
         }
-        Fact::Closed(Closed { close: Close::Released(why), .. }) => {
+        Fact::Closed(ClosedFact { close: LeaseEnd::Released(why), .. }) => {
             Some(ReasonKind::AttemptEnded { how: (*why).into() })
         }
         Fact::Committed(f) => Some(ReasonKind::Stored { disks: f.disks }),

@@ -3,8 +3,9 @@
 
 use crate::model::reasons::{CodedReason, ReasonKind};
 use rc_scheduler::{
-    Blocked, DeviceFault, DeviceId, DeviceWait, Fact, LiveState, Liveness, Now, Reason, Record, Row, State, Status,
-    TaskId, TaskSpec, Unmet, View, dependency_groups, nearest, why_it_waits,
+    Blocked, ClockTimes, DeviceFault, DeviceId, DeviceWait, ExplanationRow, Fact, FactRecord, LiveState, Liveness,
+    Reason, ResolvedState, SchedulerView, Status, TaskId, TaskSpec, UnmetRequirement, dependency_groups, nearest,
+    why_it_waits,
 };
 
 /// The status of a task, with a reason.
@@ -37,12 +38,12 @@ impl StatusNow {
 
 /// The current status.
 pub(super) fn of(
-    view: View<'_>,
+    view: SchedulerView<'_>,
     id: TaskId,
-    record: &Record,
+    record: &FactRecord,
     live: Option<&LiveState>,
     spec: Option<&TaskSpec>,
-    now: Now,
+    now: ClockTimes,
 ) -> StatusNow {
     let state = record.resolve();
     let pause = || backoff(id, &state, spec, now);
@@ -50,24 +51,24 @@ pub(super) fn of(
 }
 
 /// Whether this device has declared another one dead.
-fn is_offline(view: View<'_>, device: DeviceId) -> bool {
+fn is_offline(view: SchedulerView<'_>, device: DeviceId) -> bool {
     view.peers().any(|peer| peer.device == device && peer.liveness == Liveness::Offline)
 }
 
 /// Returns whether live information belongs to an attempt that still counts.
-pub(super) fn is_current(state: &State<'_>, live: &LiveState) -> bool {
+pub(super) fn is_current(state: &ResolvedState<'_>, live: &LiveState) -> bool {
     [state.lease, state.copy].into_iter().flatten().any(|lease| lease.epoch == live.epoch)
 }
 
 /// The same without a clock. `pause` tells whether the task waits after a failed attempt; `rows` is only called if
 /// the task waits for a device.
 pub(super) fn by_facts(
-    view: View<'_>,
-    record: &Record,
+    view: SchedulerView<'_>,
+    record: &FactRecord,
     live: Option<&LiveState>,
     spec: Option<&TaskSpec>,
     pause: impl FnOnce() -> Option<StatusNow>,
-    rows: impl FnOnce(&TaskSpec) -> Vec<Row>,
+    rows: impl FnOnce(&TaskSpec) -> Vec<ExplanationRow>,
 ) -> StatusNow {
     let state = record.resolve();
     let status = state.status();
@@ -96,7 +97,7 @@ pub(super) fn by_facts(
 }
 
 /// The status of a task that waits for its dependencies.
-pub(super) fn dependencies(record: &Record, spec: Option<&TaskSpec>) -> Option<StatusNow> {
+pub(super) fn dependencies(record: &FactRecord, spec: Option<&TaskSpec>) -> Option<StatusNow> {
     let ended = |dep: &TaskId| record.facts().any(|fact| matches!(fact, Fact::DepDone(done) if done.dep == *dep));
     // When all tasks of a group have ended, a single fact under the first one's id records it.
     let open = dependency_groups(spec?).into_iter().filter(|group| !group.tasks.first().is_some_and(ended));
@@ -107,7 +108,7 @@ pub(super) fn dependencies(record: &Record, spec: Option<&TaskSpec>) -> Option<S
 }
 
 /// The status of a task that waits for a device with its data.
-fn data_is_away(view: View<'_>, state: &State<'_>) -> Option<StatusNow> {
+fn data_is_away(view: SchedulerView<'_>, state: &ResolvedState<'_>) -> Option<StatusNow> {
     let outcome = state.data_wait()?;
     let is_online = |device| view.peers().any(|peer| peer.device == device && peer.liveness == Liveness::Online);
     let is_away = |device| device != view.me() && !is_online(device) && !view.members().has_left(device);
@@ -120,13 +121,13 @@ fn data_is_away(view: View<'_>, state: &State<'_>) -> Option<StatusNow> {
 }
 
 /// The status of a task that waits for a device: queued if a suitable one exists, otherwise pending.
-pub(super) fn waits(status: Status, rows: &[Row]) -> StatusNow {
+pub(super) fn waits(status: Status, rows: &[ExplanationRow]) -> StatusNow {
     let word = |other| if status == Status::Retrying { status } else { other };
     let fit = rows.iter().filter(|row| may_wait_there(row)).count();
     if fit > 0 {
         // A device with a free slot may not have been asked yet, may be emptying itself for an exclusive task, or may
         // be slow.
-        let has_slot = |row: &&Row| row.unmet.is_empty() && row.active_tasks < row.max_concurrent_tasks;
+        let has_slot = |row: &&ExplanationRow| row.unmet.is_empty() && row.active_tasks < row.max_concurrent_tasks;
         let free = rows.iter().filter(has_slot).count();
         let (detail, cause) = (Some(why_it_waits(fit, free).to_owned()), Some(DeviceWait::of(fit, free).into()));
         return StatusNow { status: word(Status::Queued), reason: Some(Reason::Resources), detail, cause };
@@ -142,7 +143,7 @@ pub(super) fn waits(status: Status, rows: &[Row]) -> StatusNow {
 
 /// The status of a task that may only run on devices that have left. It fails within seconds, unless a device of an
 /// older version coordinates it. A device that was forgotten and has come back has a row.
-fn all_left(view: View<'_>, spec: &TaskSpec, rows: &[Row]) -> Option<StatusNow> {
+fn all_left(view: SchedulerView<'_>, spec: &TaskSpec, rows: &[ExplanationRow]) -> Option<StatusNow> {
     let only = &spec.requirements.only_devices;
     let has_left = |device: &DeviceId| view.members().has_left(*device) && rows.iter().all(|row| row.device != *device);
     (!only.is_empty() && only.iter().all(has_left))
@@ -150,7 +151,7 @@ fn all_left(view: View<'_>, spec: &TaskSpec, rows: &[Row]) -> Option<StatusNow> 
 }
 
 /// The status of a task whose device went offline before it reported an end.
-fn went_offline(device: DeviceId, rows: &[Row]) -> StatusNow {
+fn went_offline(device: DeviceId, rows: &[ExplanationRow]) -> StatusNow {
     let name = rows.iter().find(|row| row.device == device && !row.name.is_empty());
     let name = name.map_or_else(|| device.to_string(), |row| row.name.clone());
     if rows.iter().any(|row| row.device != device && may_wait_there(row)) {
@@ -160,12 +161,12 @@ fn went_offline(device: DeviceId, rows: &[Row]) -> StatusNow {
 }
 
 /// Whether the only obstacle on this device is its current load, which will end.
-fn may_wait_there(row: &Row) -> bool {
-    row.unmet.iter().all(|unmet| matches!(unmet, Unmet::Blocked { by: Blocked::Busy, .. }))
+fn may_wait_there(row: &ExplanationRow) -> bool {
+    row.unmet.iter().all(|unmet| matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. }))
 }
 
 /// Returns whether no attempt follows the failed one. The task counts as failed only once that has been recorded.
-pub(super) fn is_last(state: &State<'_>, spec: Option<&TaskSpec>) -> bool {
+pub(super) fn is_last(state: &ResolvedState<'_>, spec: Option<&TaskSpec>) -> bool {
     let (Some((_, outcome)), Some(lease), Some(spec)) = (state.failure(), state.lease, spec) else { return false };
     let is_final = outcome.error.as_ref().is_some_and(|(class, _)| !spec.retry.retries(*class))
         || outcome.is_over_own_limit()
@@ -175,7 +176,7 @@ pub(super) fn is_last(state: &State<'_>, spec: Option<&TaskSpec>) -> bool {
 }
 
 /// The status of a task that waits before its next attempt.
-fn backoff(id: TaskId, state: &State<'_>, spec: Option<&TaskSpec>, now: Now) -> Option<StatusNow> {
+fn backoff(id: TaskId, state: &ResolvedState<'_>, spec: Option<&TaskSpec>, now: ClockTimes) -> Option<StatusNow> {
     let (_, outcome) = state.failure()?;
     let attempt = state.lease?.attempt;
     let until = outcome.finished_wall_ms.saturating_add(spec?.retry.delay(id, attempt).as_ms());

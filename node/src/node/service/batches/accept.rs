@@ -3,7 +3,7 @@
 use super::large::LargeBatchWriter;
 use super::submission::{BatchTaskCounter, PlaceError, answer, is_barrier, place_in, refusal};
 use crate::api::model::{BatchAccepted, BatchHead, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::base::blocking::compute;
 use crate::base::clock;
 use crate::node::api::NodeApi;
@@ -13,7 +13,7 @@ use crate::node::service::each_device::spread;
 use crate::node::service::earlier_releases::{OldMembers, as_first_release, exist, without_barriers, without_timeout};
 use crate::node::service::submit::SubmitOptions;
 use crate::node::service::unfit::RequirementGroups;
-use crate::observe::trace::Trace;
+use crate::observe::trace::TaskTrace;
 use crate::plan::request::links::{DEPENDENCIES_MAX, dependencies};
 use rc_scheduler::NewTask;
 
@@ -24,7 +24,7 @@ pub(in crate::node::service) async fn accept_batch<N: NodeApi>(
     head: BatchHead,
     options: &SubmitOptions<'_>,
     of: PlaceError<'_>,
-) -> Result<BatchAccepted, Problem> {
+) -> Result<BatchAccepted, ApiProblem> {
     let mut spread = spread(service, requests, of).await?;
     let (mut requests, origins) = (std::mem::take(&mut spread.requests), std::mem::take(&mut spread.origins));
     let of = &|error, index: usize| of(error, origins.get(index).copied().unwrap_or(index));
@@ -77,7 +77,7 @@ async fn in_earlier_form<N: NodeApi>(
     is_flow: bool,
     options: &SubmitOptions<'_>,
     of: PlaceError<'_>,
-) -> Result<Option<Vec<NewTask>>, Problem> {
+) -> Result<Option<Vec<NewTask>>, ApiProblem> {
     let bytes = size_of_val(requests);
     let Some(direct) = options.key.and_then(|_| compute(bytes, || without_barriers(requests))) else { return Ok(None) };
     let places: Vec<_> = (0..requests.len()).filter(|at| requests[*at].marks.barrier.is_none()).collect();
@@ -102,9 +102,9 @@ async fn submit_whole<N: NodeApi>(
     mut tasks: Vec<NewTask>,
     head: BatchHead,
     options: &SubmitOptions<'_>,
-) -> Result<BatchAccepted, Problem> {
+) -> Result<BatchAccepted, ApiProblem> {
     service.node().trace(&mut tasks, options.trace);
-    let trace = tasks.first().and_then(|task| Trace::told(&task.spec));
+    let trace = tasks.first().and_then(|task| TaskTrace::from_spec(&task.spec));
     let batch = tasks.first().and_then(|task| Some(task.spec.batch?.batch)).unwrap_or_default();
     let is_users: Vec<_> = tasks.iter().map(|task| !is_barrier(task)).collect();
     let mut kinds = RequirementGroups::default();

@@ -9,20 +9,20 @@ use super::parts::{LargeBatchManifest, PART_BYTES, PartSize, never_run, pack, st
 use super::release::submit_part;
 use super::state::BatchState;
 use super::submission::{PlaceError, answer, is_barrier, place_in, refusal};
-use crate::api::model::{BatchAccepted, BatchHead, Invalid, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
-use crate::api::problem::{Code, Problem};
+use crate::api::model::{BatchAccepted, BatchHead, InvalidRequest, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::base::blocking::compute;
 use crate::base::clock;
-use crate::data::blobs::{Blobs, Pinned};
+use crate::data::blobs::{BlobService, PinGuard};
 use crate::model::catalog::BATCH_PART_KEPT_AS;
 use crate::node::api::NodeApi;
-use crate::node::driver::{Accepted, stage};
+use crate::node::driver::{AcceptedTasks, stage};
 use crate::node::service::ClusterService;
 use crate::node::service::convert::convert;
 use crate::node::service::submit::SubmitOptions;
 use crate::node::service::unfit::RequirementGroups;
 use crate::observe::reports::DriverError;
-use rc_scheduler::{BLOBS_PER_TASK_MAX, BatchId, BlobRef, NewTask, Refusal, TaskId, TaskSpec};
+use rc_scheduler::{BLOBS_PER_TASK_MAX, BatchId, BlobRef, CommandRefusal, NewTask, TaskId, TaskSpec};
 
 /// Most parts: their sizes must fit into the manifest's payload.
 const PARTS_MAX: usize = 2_000;
@@ -30,7 +30,7 @@ const PARTS_MAX: usize = 2_000;
 /// Takes the requests of a large batch, and holds at most one part of them in memory.
 pub(super) struct LargeBatchWriter<'a, N> {
     service: &'a ClusterService<N>,
-    blobs: &'a Blobs,
+    blobs: &'a BlobService,
     head: BatchHead,
     options: &'a SubmitOptions<'a>,
     of: PlaceError<'a>,
@@ -43,10 +43,10 @@ pub(super) struct LargeBatchWriter<'a, N> {
     first_ids: Vec<TaskId>,
     sizes: Vec<PartSize>,
     /// The task that keeps each part.
-    keepers: Vec<NewTask>,
+    system_tasks: Vec<NewTask>,
     /// The number of parts up to the last one with more blobs than a task can keep; they cannot wait.
     due_now: usize,
-    pins: Vec<Pinned>,
+    pins: Vec<PinGuard>,
     kinds: RequirementGroups,
 }
 
@@ -56,12 +56,14 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         head: BatchHead,
         options: &'a SubmitOptions<'a>,
         of: PlaceError<'a>,
-    ) -> Result<Self, Problem> {
-        let blobs =
-            service.node().blobs().ok_or_else(|| Invalid::new("tasks", "has too many for a node without blobs"))?;
+    ) -> Result<Self, ApiProblem> {
+        let blobs = service
+            .node()
+            .blobs()
+            .ok_or_else(|| InvalidRequest::new("tasks", "has too many for a node without blobs"))?;
         // The ids of the first tasks depend on that of the batch, so it cannot depend on all tasks.
         let batch = new_batch_id(options.key.map(|key| (key, &[][..])), clock::now().wall_ms).with_part(0);
-        let (next, ids, first_ids, sizes, keepers, pins, kinds) = Default::default();
+        let (next, ids, first_ids, sizes, system_tasks, pins, kinds) = Default::default();
         Ok(Self {
             service,
             blobs,
@@ -73,7 +75,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
             ids,
             first_ids,
             sizes,
-            keepers,
+            system_tasks,
             due_now: 1,
             pins,
             kinds,
@@ -85,13 +87,13 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
     }
 
     /// Adds requests that are numbered, and whose dependencies are resolved.
-    pub(super) async fn add(&mut self, requests: Vec<TaskRequest>) -> Result<(), Problem> {
+    pub(super) async fn add(&mut self, requests: Vec<TaskRequest>) -> Result<(), ApiProblem> {
         let (before, of) = (self.ids.len() + self.next.0.len(), self.of);
         let of = |error, index| of(error, before + index);
         for (index, mut task) in convert(self.service, requests, &of).await?.into_iter().enumerate() {
             if self.options.key.is_none() && task.spec.idempotency_key.replace(self.key(before + index)).is_some() {
                 let why = "cannot be set for a task of a batch this large; give the batch a key";
-                return Err(of(Invalid::new("idempotency_key", why), index).into());
+                return Err(of(InvalidRequest::new("idempotency_key", why), index).into());
             }
             self.next.1 += stored_bytes(&task);
             self.next.0.push(task);
@@ -102,10 +104,12 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         Ok(())
     }
 
-    async fn store_part(&mut self) -> Result<(), Problem> {
+    async fn store_part(&mut self) -> Result<(), ApiProblem> {
         let (mut tasks, _) = std::mem::take(&mut self.next);
         if self.sizes.len() == PARTS_MAX {
-            return Err(Invalid::new("tasks", format!("has more than {PARTS_MAX} parts of {PART_BYTES} bytes")).into());
+            return Err(
+                InvalidRequest::new("tasks", format!("has more than {PARTS_MAX} parts of {PART_BYTES} bytes")).into()
+            );
         }
         let (mut blobs, pins) = stage(self.blobs, &mut tasks).await?;
         let packed = compute(usize::MAX, || self.seal(&mut tasks).map(|()| pack(&tasks)))?;
@@ -117,18 +121,19 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         let blobs: Vec<BlobRef> = [part].into_iter().chain(blobs).collect();
         let idempotency_key = Some(self.key(format_args!("part-{}", self.sizes.len())));
         let spec = TaskSpec { blobs, idempotency_key, ..never_run(BATCH_PART_KEPT_AS) };
-        self.keepers.push(NewTask::new(spec, b"{}"[..].into()));
+        self.system_tasks.push(NewTask::new(spec, b"{}"[..].into()));
         Ok(())
     }
 
     /// Completes the tasks of the next part, so that their ids are known.
-    fn seal(&mut self, tasks: &mut [NewTask]) -> Result<(), Invalid> {
+    fn seal(&mut self, tasks: &mut [NewTask]) -> Result<(), InvalidRequest> {
         place_in(self.batch.with_part(self.sizes.len() as u16 + 1), tasks);
         let mut size = PartSize(0, 0);
         for task in tasks {
             task.spec.after.extend(task.after_new.drain(..).filter_map(|place| self.ids.get(place as usize)));
-            let id =
-                task.keyed_id().map_err(|error| (self.of)(Invalid::new("task", error.to_string()), self.ids.len()));
+            let id = task
+                .keyed_id()
+                .map_err(|error| (self.of)(InvalidRequest::new("task", error.to_string()), self.ids.len()));
             let id = id?.unwrap_or_default();
             self.ids.push(id);
             if is_barrier(task) {
@@ -144,7 +149,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
     }
 
     /// Submits the batch, and the tasks of its first part or of all.
-    pub(super) async fn submit(mut self, all_now: bool) -> Result<BatchAccepted, Problem> {
+    pub(super) async fn submit(mut self, all_now: bool) -> Result<BatchAccepted, ApiProblem> {
         if !self.next.0.is_empty() {
             self.store_part().await?;
         }
@@ -155,19 +160,19 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         let mut first = manifest.task();
         first.spec.idempotency_key = Some(self.key("batch"));
         first.spec.extra = self.head.encode_sorted();
-        let mut keepers: Vec<_> = [first].into_iter().chain(std::mem::take(&mut self.keepers)).collect();
-        place_in(self.batch, &mut keepers);
+        let mut system_tasks: Vec<_> = [first].into_iter().chain(std::mem::take(&mut self.system_tasks)).collect();
+        place_in(self.batch, &mut system_tasks);
         let due_now = if all_now { self.sizes.len() } else { self.due_now };
         self.first_ids.truncate(self.sizes[..due_now].iter().map(|size| size.0 as usize).sum());
         let exists = self.exists(&manifest).await?;
-        keepers.truncate(if exists { 1 } else { usize::MAX });
-        let accepted = self.service.node().submit(keepers, self.options.disks).await?;
+        system_tasks.truncate(if exists { 1 } else { usize::MAX });
+        let accepted = self.service.node().submit(system_tasks, self.options.disks).await?;
         for number in 1..=if exists { 0 } else { due_now } {
-            let (manifest, keeper) = (accepted.tasks[0], accepted.tasks[number]);
+            let (manifest, system_task) = (accepted.tasks[0], accepted.tasks[number]);
             let part = self.batch.with_part(number as u16);
-            if let Err(problem) = submit_part(self.service, manifest, keeper, part, self.options.disks).await {
+            if let Err(problem) = submit_part(self.service, manifest, system_task, part, self.options.disks).await {
                 // A repeated request would get the cancelled batch, so this one stays, and its parts follow later.
-                if self.options.key.is_some() && Code::from_word(&problem.code) != Some(Code::KeyConflict) {
+                if self.options.key.is_some() && ErrorCode::from_word(&problem.code) != Some(ErrorCode::KeyConflict) {
                     self.first_ids.clear();
                     break;
                 }
@@ -175,18 +180,18 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
                 return Err(problem);
             }
         }
-        let accepted = Accepted { tasks: self.first_ids, ..accepted };
+        let accepted = AcceptedTasks { tasks: self.first_ids, ..accepted };
         Ok(answer(self.service, self.batch, self.head, accepted, &self.kinds, None).await)
     }
 
     /// Whether the batch was submitted before under its key; an error if that one has other tasks.
-    async fn exists(&self, manifest: &LargeBatchManifest) -> Result<bool, Problem> {
+    async fn exists(&self, manifest: &LargeBatchManifest) -> Result<bool, ApiProblem> {
         let Some(_) = self.options.key else { return Ok(false) };
         match BatchState::first_task(self.service, self.batch).await {
             Ok(first) if LargeBatchManifest::of(&first).as_ref() == Some(manifest) => Ok(true),
-            Ok(first) => Err(refusal(DriverError::Refused(Refusal::KeyConflict { earlier: first.id }))),
+            Ok(first) => Err(refusal(DriverError::Refused(CommandRefusal::KeyConflict { earlier: first.id }))),
             // A device that does not answer may have it. Then this one submits the same tasks again.
-            Err(problem) if Code::from_word(&problem.code) != Some(Code::Stopping) => Ok(false),
+            Err(problem) if ErrorCode::from_word(&problem.code) != Some(ErrorCode::Stopping) => Ok(false),
             Err(problem) => Err(problem),
         }
     }

@@ -2,7 +2,7 @@
 //! them. They are counted like a batch, among the newest tasks.
 
 use crate::api::model::{BatchHead, BatchTaskView, BatchView, DeviceNames, TaskView, input, noted_batch, shorten};
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::base::clock;
 use crate::node::api::NodeApi;
 use crate::node::service::ClusterService;
@@ -19,7 +19,7 @@ pub(super) async fn view<N: NodeApi>(
     noted: &str,
     which: &[Status],
     limit: usize,
-) -> Result<Option<BatchView>, Problem> {
+) -> Result<Option<BatchView>, ApiProblem> {
     let (mut tasks, silent) = service.node().list(TASKS_SOUGHT, Vec::new()).await?;
     let names_it = |task: &TaskReport| task.spec.as_ref().and_then(noted_batch).is_some_and(|batch| batch == noted);
     tasks.retain(names_it);

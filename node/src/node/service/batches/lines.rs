@@ -6,10 +6,10 @@ use super::large::LargeBatchWriter;
 use super::parts::PART_BYTES;
 use super::submission::BatchTaskCounter;
 use crate::api::model::{
-    BATCH_BYTES_MAX, BatchAccepted, BatchHead, Invalid, LARGE_BATCH_TASKS_MAX, TASKS_PER_REQUEST_MAX, TaskRequest,
-    parse_line,
+    BATCH_BYTES_MAX, BatchAccepted, BatchHead, InvalidRequest, LARGE_BATCH_TASKS_MAX, TASKS_PER_REQUEST_MAX,
+    TaskRequest, parse_line,
 };
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::base::blocking::compute;
 use crate::base::clock;
 use crate::base::units::show_size;
@@ -32,7 +32,7 @@ struct HeadLine {
 }
 
 /// The bytes of a batch, in pieces of any length.
-pub(crate) type LineStream = dyn Stream<Item = Result<Bytes, Problem>> + Send + Unpin;
+pub(crate) type LineStream = dyn Stream<Item = Result<Bytes, ApiProblem>> + Send + Unpin;
 
 /// Splits a body into lines, and parses them as tasks.
 struct TaskLines<'a> {
@@ -51,7 +51,7 @@ impl<N: NodeApi> ClusterService<N> {
         &self,
         body: &mut LineStream,
         options: &SubmitOptions<'_>,
-    ) -> Result<BatchAccepted, Problem> {
+    ) -> Result<BatchAccepted, ApiProblem> {
         let (buffer, linker) = Default::default();
         let mut lines =
             TaskLines { body, buffer, payload_bytes_max: self.payload_bytes_max(), bytes: 0, tasks: 0, linker };
@@ -63,27 +63,30 @@ async fn accept_lines<N: NodeApi>(
     service: &ClusterService<N>,
     lines: &mut TaskLines<'_>,
     options: &SubmitOptions<'_>,
-) -> Result<BatchAccepted, Problem> {
-    let why = |error: Invalid| format!("must begin with a line such as {{}} or {{\"name\": \"sweep\"}}: {error}");
-    let head: HeadLine =
-        parse_line(&lines.next().await?.unwrap_or_default()).map_err(|error| Invalid::new("body", why(error)))?;
+) -> Result<BatchAccepted, ApiProblem> {
+    let why =
+        |error: InvalidRequest| format!("must begin with a line such as {{}} or {{\"name\": \"sweep\"}}: {error}");
+    let head: HeadLine = parse_line(&lines.next().await?.unwrap_or_default())
+        .map_err(|error| InvalidRequest::new("body", why(error)))?;
     let head = BatchHead::new(head.name, head.description, false)?;
     let (mut requests, mut next) = (lines.next_lot().await?, lines.next_lot().await?);
     if requests.is_empty() {
-        return Err(Invalid::new("tasks", "has no tasks").into());
+        return Err(InvalidRequest::new("tasks", "has no tasks").into());
     }
     if next.is_empty() {
-        return accept_batch(service, requests, head, options, &Invalid::of_tasks).await;
+        return accept_batch(service, requests, head, options, &InvalidRequest::of_tasks).await;
     }
     requests[0].set_head(head.clone());
     clock::confirmed().await;
     let (mut writer, mut numbering) =
-        (LargeBatchWriter::new(service, head, options, &Invalid::of_tasks)?, BatchTaskCounter::default());
+        (LargeBatchWriter::new(service, head, options, &InvalidRequest::of_tasks)?, BatchTaskCounter::default());
     while !requests.is_empty() {
         for request in &mut requests {
             let index = numbering.tasks as usize;
             if request.each_device.is_some() {
-                return Err(Invalid::new("each_device", "cannot be set in a batch this large").of_tasks(index).into());
+                return Err(InvalidRequest::new("each_device", "cannot be set in a batch this large")
+                    .of_tasks(index)
+                    .into());
             }
             numbering.add(request, options.key).map_err(|error| error.of_tasks(index))?;
         }
@@ -95,7 +98,7 @@ async fn accept_lines<N: NodeApi>(
 
 impl TaskLines<'_> {
     /// The next line that is not blank.
-    async fn next(&mut self) -> Result<Option<Vec<u8>>, Problem> {
+    async fn next(&mut self) -> Result<Option<Vec<u8>>, ApiProblem> {
         let mut searched = 0;
         loop {
             let (buffer, used) = &mut self.buffer;
@@ -114,7 +117,7 @@ impl TaskLines<'_> {
                 _ if searched.saturating_sub(REST_BYTES_MAX) as u64 > self.payload_bytes_max => {
                     let limit = show_size(self.payload_bytes_max);
                     let why = format!("has too long a line; the limit for a payload is {limit} (--payload-max-bytes)");
-                    return Err(Invalid::too_large("body", why).into());
+                    return Err(InvalidRequest::too_large("body", why).into());
                 }
                 Some(data) => buffer.extend_from_slice(&data?),
                 None if buffer.is_empty() => return Ok(None),
@@ -123,13 +126,13 @@ impl TaskLines<'_> {
             self.bytes += buffer.len() - searched;
             if self.bytes > BATCH_BYTES_MAX {
                 let why = format!("is longer than {}", show_size(BATCH_BYTES_MAX as u64));
-                return Err(Invalid::too_large("body", why).into());
+                return Err(InvalidRequest::too_large("body", why).into());
             }
         }
     }
 
     /// The next tasks, as many as fit into a part; none at the end.
-    async fn next_lot(&mut self) -> Result<Vec<TaskRequest>, Problem> {
+    async fn next_lot(&mut self) -> Result<Vec<TaskRequest>, ApiProblem> {
         let (mut lines, mut bytes) = (Vec::new(), 0);
         while lines.len() < TASKS_PER_REQUEST_MAX
             && bytes < PART_BYTES
@@ -141,14 +144,16 @@ impl TaskLines<'_> {
         let first = self.tasks;
         self.tasks += lines.len();
         if self.tasks > LARGE_BATCH_TASKS_MAX {
-            return Err(
-                Invalid::new("tasks", format!("has more than {LARGE_BATCH_TASKS_MAX} entries, the limit")).into()
-            );
+            return Err(InvalidRequest::new(
+                "tasks",
+                format!("has more than {LARGE_BATCH_TASKS_MAX} entries, the limit"),
+            )
+            .into());
         }
         compute(bytes, || {
             let parse = |(index, line): (usize, &Vec<u8>)| parse_line(line).map_err(|error| error.of_tasks(index));
             let mut requests: Vec<_> = (first..).zip(&lines).map(parse).collect::<Result<_, _>>()?;
-            self.linker.link(&mut requests, &Invalid::of_tasks)?;
+            self.linker.link(&mut requests, &InvalidRequest::of_tasks)?;
             Ok(requests)
         })
     }

@@ -3,11 +3,11 @@
 
 use super::parts::{LargeBatchManifest, stored_bytes, unpack};
 use super::state::is_open;
-use crate::api::model::Invalid;
-use crate::api::problem::Problem;
+use crate::api::model::InvalidRequest;
+use crate::api::problem::ApiProblem;
 use crate::base::blocking::compute;
 use crate::node::api::NodeApi;
-use crate::node::driver::Handle;
+use crate::node::driver::NodeHandle;
 use crate::node::service::ClusterService;
 use crate::node::service::accept::devices_up;
 use crate::node::service::concurrently::each;
@@ -27,7 +27,7 @@ const LOT_BYTES: usize = 256 * 1024;
 /// How often a lot is submitted while it reaches no second disk; each submit waits for two seconds.
 const TRIES_MAX: usize = 30;
 
-/// The memory of a device about a batch.
+/// State of a batch that this device watches.
 struct WatchedBatch {
     due: Instant,
     pause: Duration,
@@ -37,7 +37,7 @@ struct WatchedBatch {
     seen: Option<(u16, usize)>,
 }
 
-impl ClusterService<Handle> {
+impl ClusterService<NodeHandle> {
     /// Submits the parts of the large batches that this device stores, until the node stops.
     pub(in crate::node::service) async fn run_large_batches(self) {
         let mut watched = BTreeMap::new();
@@ -73,11 +73,12 @@ impl WatchedBatch {
         kept_as: TaskId,
         manifest: &LargeBatchManifest,
         is_first_in_line: bool,
-    ) -> Result<(), Problem> {
-        let (keepers, silent) = service.node().batch(manifest.batch, Status::ALL.to_vec()).await?;
-        let keeper = |number: u16| keepers.tasks.iter().find(|(at, _)| *at == u32::from(number)).map(|(_, id)| *id);
-        let status = |number: u16| keepers.statuses.get(usize::from(number)).copied().flatten();
-        let Some(first) = keeper(0) else { return Ok(()) };
+    ) -> Result<(), ApiProblem> {
+        let (system_tasks, silent) = service.node().batch(manifest.batch, Status::ALL.to_vec()).await?;
+        let system_task =
+            |number: u16| system_tasks.tasks.iter().find(|(at, _)| *at == u32::from(number)).map(|(_, id)| *id);
+        let status = |number: u16| system_tasks.statuses.get(usize::from(number)).copied().flatten();
+        let Some(first) = system_task(0) else { return Ok(()) };
         if !is_open(status(0)) {
             service.node().cancel(kept_as).await?;
             return Ok(());
@@ -101,14 +102,14 @@ impl WatchedBatch {
                 count => open += count as f64 / part.len() as f64,
             }
         }
-        match keeper(next) {
-            Some(keeper) if open < 1.0 => {
+        match system_task(next) {
+            Some(system_task) if open < 1.0 => {
                 let part = manifest.batch.with_part(next);
                 let seen = (next, statuses(service, part).await.iter().flatten().count());
                 self.pause = PAUSE_MIN;
                 // Otherwise another device may be at work on it.
                 if self.seen.replace(seen) == Some(seen) || (is_first_in_line && seen.1 == 0) {
-                    submit_part(service, first, keeper, part, None).await?;
+                    submit_part(service, first, system_task, part, None).await?;
                 }
             }
             None if next > parts && open == 0.0 => {
@@ -125,18 +126,23 @@ async fn statuses<N: NodeApi>(service: &ClusterService<N>, part: BatchId) -> Vec
     service.node().batch(part, Vec::new()).await.map(|(found, _)| found.statuses).unwrap_or_default()
 }
 
-/// Submits the tasks of a part that do not exist yet, and removes `keeper`, the task that stores them. Stops if the
-/// batch, whose first task is `manifest`, is cancelled.
+/// Submits the tasks of a part that do not exist yet, and removes `system_task`, the task that stores them. Stops if
+/// the batch, whose first task is `manifest`, is cancelled.
 pub(super) async fn submit_part<N: NodeApi>(
     service: &ClusterService<N>,
     manifest: TaskId,
-    keeper: TaskId,
+    system_task: TaskId,
     part: BatchId,
     disks: Option<usize>,
-) -> Result<(), Problem> {
-    let damaged = || Invalid::new("batch", format!("cannot be read from task {keeper}"));
-    let blob =
-        service.node().task(keeper).await?.spec.and_then(|spec| spec.blobs.first().copied()).ok_or_else(damaged)?;
+) -> Result<(), ApiProblem> {
+    let damaged = || InvalidRequest::new("batch", format!("cannot be read from task {system_task}"));
+    let blob = service
+        .node()
+        .task(system_task)
+        .await?
+        .spec
+        .and_then(|spec| spec.blobs.first().copied())
+        .ok_or_else(damaged)?;
     let packed = service.node().blobs().ok_or_else(damaged)?.load(blob, blob.bytes).await?;
     let mut tasks = compute(usize::MAX, || unpack(&packed)).ok_or_else(damaged)?;
     let known = statuses(service, part).await;
@@ -155,7 +161,7 @@ pub(super) async fn submit_part<N: NodeApi>(
             return Ok(());
         }
     }
-    service.node().cancel(keeper).await?;
+    service.node().cancel(system_task).await?;
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 use super::parts::{LargeBatchManifest, PartSize};
 use crate::api::model::{BatchHead, BatchView, DeviceNames, batch_wall_ms, began_again, eta_seconds};
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::base::clock;
 use crate::node::api::NodeApi;
 use crate::node::service::ClusterService;
@@ -48,7 +48,7 @@ pub(in crate::node::service) struct BatchState {
 /// A part of a large batch that was not submitted in full.
 pub(super) struct UnsubmittedPart {
     /// The task that stores it.
-    pub(super) keeper: TaskId,
+    pub(super) system_task: TaskId,
     /// The number of the user's tasks that exist only there.
     pub(super) tasks: usize,
     /// Otherwise it was cancelled.
@@ -64,9 +64,9 @@ async fn query<N: NodeApi>(
     service: &ClusterService<N>,
     batch: BatchId,
     which: &[Status],
-) -> Result<(BatchFound, Vec<DeviceId>), Problem> {
+) -> Result<(BatchFound, Vec<DeviceId>), ApiProblem> {
     service.node().batch(batch, which.to_vec()).await.map_err(|error| match error {
-        DriverError::NotFound => Problem::new(Code::NoBatch, format!("no device has a task of batch {batch}"))
+        DriverError::NotFound => ApiProblem::new(ErrorCode::NoBatch, format!("no device has a task of batch {batch}"))
             .hint("`rc-node batch ls` lists the cluster's batches"),
         error => error.into(),
     })
@@ -104,18 +104,19 @@ impl JoinedParts<'_> {
         self.found.rounds.extend(part.rounds);
     }
 
-    /// Adds the parts of a large batch, whose own tasks are `keepers`. Returns those that are not submitted in full.
+    /// Adds the parts of a large batch, whose own tasks are `system_tasks`. Returns those that are not submitted in
+    /// full.
     async fn add_parts<N: NodeApi>(
         &mut self,
         service: &ClusterService<N>,
-        keepers: &BatchFound,
+        system_tasks: &BatchFound,
         manifest: &LargeBatchManifest,
     ) -> Vec<UnsubmittedPart> {
-        let keeper = |number: u16| keepers.statuses.get(usize::from(number)).copied().flatten();
+        let system_task = |number: u16| system_tasks.statuses.get(usize::from(number)).copied().flatten();
         let ask = |number, which: &[Status]| service.node().batch(manifest.batch.with_part(number), which.to_vec());
         // Parts are submitted in order.
         let count = manifest.parts.len() as u16;
-        let begun = (1..=count).find(|number| is_open(keeper(*number))).unwrap_or(count);
+        let begun = (1..=count).find(|number| is_open(system_task(*number))).unwrap_or(count);
         let mut counted = stream::iter(1..=begun).map(|number| ask(number, &[])).buffered(PARTS_AT_ONCE);
         let mut unsubmitted = Vec::new();
         for (number, &PartSize(tasks, _)) in (1..).zip(&manifest.parts) {
@@ -130,24 +131,24 @@ impl JoinedParts<'_> {
             {
                 part = ask(number, self.filter.which).await.ok();
             }
-            let keeper = keeper(number);
+            let system_task = system_task(number);
             let none =
                 || (BatchFound { batch, statuses: Vec::new(), rounds: Vec::new(), tasks: Vec::new() }, Vec::new());
             let (part, silent) = part.unwrap_or_else(none);
             self.silent.extend(silent);
             self.add(part, tasks);
             // The task of a part is purged before the tasks in it, so these have never been submitted.
-            let stands_for = match keeper {
-                _ if is_open(keeper) => Status::Pending,
-                Some(_) if self.silent.is_empty() || !is_open(keepers.statuses[0]) => Status::Cancelled,
+            let stands_for = match system_task {
+                _ if is_open(system_task) => Status::Pending,
+                Some(_) if self.silent.is_empty() || !is_open(system_tasks.statuses[0]) => Status::Cancelled,
                 _ => continue,
             };
             let missing = self.found.statuses[first..].iter_mut().filter(|status| status.is_none());
             let missing = missing.map(|status| *status = Some(stands_for)).count();
-            if missing > 0 || is_open(keeper) {
-                let is_waiting = is_open(keeper);
-                let part = |keeper| UnsubmittedPart { keeper, tasks: missing, is_waiting };
-                unsubmitted.extend(id_at(keepers, number.into()).map(part));
+            if missing > 0 || is_open(system_task) {
+                let is_waiting = is_open(system_task);
+                let part = |system_task| UnsubmittedPart { system_task, tasks: missing, is_waiting };
+                unsubmitted.extend(id_at(system_tasks, number.into()).map(part));
             }
         }
         unsubmitted
@@ -159,7 +160,7 @@ impl BatchState {
     pub(super) async fn first_task<N: NodeApi>(
         service: &ClusterService<N>,
         batch: BatchId,
-    ) -> Result<TaskReport, Problem> {
+    ) -> Result<TaskReport, ApiProblem> {
         let first = id_at(&query(service, batch, &[]).await?.0, 0).ok_or(DriverError::NotFound)?;
         Ok(service.node().task(first).await?)
     }
@@ -168,7 +169,7 @@ impl BatchState {
         service: &ClusterService<N>,
         batch: BatchId,
         filter: TaskFilter<'_>,
-    ) -> Result<Self, Problem> {
+    ) -> Result<Self, ApiProblem> {
         let is_large = batch.part().is_some();
         let (own, silent) = query(service, batch, if is_large { Status::ALL } else { filter.which }).await?;
         let first = match id_at(&own, 0) {

@@ -1,19 +1,19 @@
 //! The steps that every batch takes when it is submitted, whatever its size: options, keys, places, and the answer.
 
-use crate::api::model::{BatchAccepted, BatchHead, DeviceNames, Invalid, TaskRequest};
-use crate::api::problem::Problem;
+use crate::api::model::{BatchAccepted, BatchHead, DeviceNames, InvalidRequest, TaskRequest};
+use crate::api::problem::ApiProblem;
 use crate::node::api::NodeApi;
-use crate::node::driver::Accepted;
+use crate::node::driver::AcceptedTasks;
 use crate::node::service::ClusterService;
 use crate::node::service::accept::devices_up;
 use crate::node::service::unfit::{RequirementGroups, unfit};
 use crate::observe::reports::DriverError;
-use crate::observe::trace::Trace;
+use crate::observe::trace::TaskTrace;
 use crate::plan::request::head::BarrierMarks;
-use rc_scheduler::{BatchId, BatchPlace, NewTask, Refusal, Status};
+use rc_scheduler::{BatchId, BatchPlace, CommandRefusal, NewTask, Status};
 
 /// Adds the place of a request to an error.
-pub(in crate::node::service) type PlaceError<'a> = &'a (dyn Fn(Invalid, usize) -> Invalid + Sync);
+pub(in crate::node::service) type PlaceError<'a> = &'a (dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync);
 
 /// Counts the user's tasks and the barriers of a batch, and gives them their idempotency keys.
 #[derive(Clone, Copy, Default)]
@@ -23,7 +23,7 @@ pub(super) struct BatchTaskCounter {
 }
 
 impl BatchTaskCounter {
-    pub(super) fn add(&mut self, request: &mut TaskRequest, key: Option<&str>) -> Result<(), Invalid> {
+    pub(super) fn add(&mut self, request: &mut TaskRequest, key: Option<&str>) -> Result<(), InvalidRequest> {
         let (count, kind) = match &mut request.marks.barrier {
             Some(before) => {
                 *before = self.tasks;
@@ -50,11 +50,11 @@ pub(super) fn place_in(batch: BatchId, tasks: &mut [NewTask]) {
 }
 
 /// The problem for a refused batch. Its tasks differ from those of another batch even where they are the same command.
-pub(super) fn refusal(error: DriverError) -> Problem {
-    let DriverError::Refused(Refusal::KeyConflict { earlier }) = error else { return error.into() };
+pub(super) fn refusal(error: DriverError) -> ApiProblem {
+    let DriverError::Refused(CommandRefusal::KeyConflict { earlier }) = error else { return error.into() };
     let detail =
         format!("the batch of task {earlier} was submitted with this key, and has other tasks than the request");
-    Problem { detail: detail.into(), ..error.into() }.hint("use a new key for a new batch")
+    ApiProblem { detail: detail.into(), ..error.into() }.hint("use a new key for a new batch")
 }
 
 /// The answer about a batch; `accepted` has the ids of the user's tasks, or of the first ones.
@@ -62,12 +62,12 @@ pub(super) async fn answer<N: NodeApi>(
     service: &ClusterService<N>,
     batch: BatchId,
     head: BatchHead,
-    accepted: Accepted,
+    accepted: AcceptedTasks,
     kinds: &RequirementGroups,
-    trace: Option<Trace>,
+    trace: Option<TaskTrace>,
 ) -> BatchAccepted {
     let first = accepted.tasks.first().copied().unwrap_or_default();
-    let trace = trace.unwrap_or_else(|| Trace::of(first, None));
+    let trace = trace.unwrap_or_else(|| TaskTrace::of(first, None));
     let known = service.names().await;
     BatchAccepted {
         batch_id: batch.to_string(),

@@ -1,6 +1,6 @@
 //! Reads and writes the logs of the runs of schedules.
 
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::model::catalog::{CatalogEntry, NewEntry, ScheduleEntry, ScheduleLogKind, ScheduleRun, StoredScheduleLog};
 use crate::node::api::NodeApi;
 use crate::node::service::ClusterService;
@@ -21,7 +21,7 @@ pub(super) struct ScheduleLog {
 }
 
 /// The logs of all schedules, by the schedule's id.
-pub(super) async fn logs<N: NodeApi>(service: &ClusterService<N>) -> Result<BTreeMap<String, ScheduleLog>, Problem> {
+pub(super) async fn logs<N: NodeApi>(service: &ClusterService<N>) -> Result<BTreeMap<String, ScheduleLog>, ApiProblem> {
     let mut logs: BTreeMap<String, ScheduleLog> = BTreeMap::new();
     for CatalogEntry { stored_as, metadata: stored, .. } in service.catalog().versions::<ScheduleLogKind>().await? {
         let log = logs.entry(stored.schedule).or_default();
@@ -50,7 +50,7 @@ impl ScheduleLog {
         service: &ClusterService<N>,
         schedule: &ScheduleEntry,
         run: ScheduleRun,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), ApiProblem> {
         self.done_ms = self.done_ms.max(run.due_ms.unwrap_or(0));
         self.runs.push(run);
         self.tidy();

@@ -4,15 +4,15 @@
 use super::log::{ScheduleLog, logs};
 use super::work::submit;
 use crate::api::model::ScheduledWork;
-use crate::api::problem::{Code, Problem};
+use crate::api::problem::{ApiProblem, ErrorCode};
 use crate::base::clock;
 use crate::model::catalog::{CatalogKind, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries};
 use crate::node::api::NodeApi;
 use crate::node::service::ClusterService;
 use crate::node::service::batches::{batch_status, cancel_all};
 use crate::observe::states::SkippedRun;
-use rc_scheduler::schedule::{SETTLE_MS, Sight, Step};
-use rc_scheduler::{Span, TaskId};
+use rc_scheduler::schedule::{SETTLE_MS, ScheduleState, ScheduleStep};
+use rc_scheduler::{TaskId, TimeSpan};
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ const PAUSE_MS_MIN: u64 = 5;
 /// Pause after an error, and while this device has not learned what the others did.
 const PAUSE_MS_AGAIN: u64 = 2_000;
 /// A pause that took this much longer means that the device was suspended.
-const OVERSLEPT: Span = Span::from_secs(5);
+const OVERSLEPT: TimeSpan = TimeSpan::from_secs(5);
 
 /// The runner's knowledge of a schedule, in milliseconds since 1970.
 #[derive(Default)]
@@ -69,7 +69,7 @@ impl<N: NodeApi> ClusterService<N> {
                 }));
             }
             let pause_ms = next_ms.saturating_sub(clock::now().wall_ms).clamp(PAUSE_MS_MIN, PAUSE_MS_MAX);
-            let until = clock::now().mono + Span::from_ms(pause_ms);
+            let until = clock::now().mono + TimeSpan::from_ms(pause_ms);
             tokio::select! {
                 () = tokio::time::sleep(Duration::from_millis(pause_ms)) => {}
                 () = self.0.schedule_signals.stored.notified() => {}
@@ -88,10 +88,10 @@ impl ScheduleRunner {
         &mut self,
         service: &ClusterService<N>,
         schedule: &ScheduleEntry,
-        work: &(dyn Fn() -> Result<ScheduledWork, Problem> + Sync),
+        work: &(dyn Fn() -> Result<ScheduledWork, ApiProblem> + Sync),
         turn: usize,
         logs_now: &mut Option<BTreeMap<String, ScheduleLog>>,
-    ) -> Result<u64, Problem> {
+    ) -> Result<u64, ApiProblem> {
         let now_ms = clock::now().wall_ms;
         let spec = &schedule.metadata;
         // A later version may have stored it, or this device does not know the time zone. Others do.
@@ -103,7 +103,7 @@ impl ScheduleRunner {
         if next_ms > now_ms {
             return Ok(next_ms);
         }
-        let mut sight = Sight {
+        let mut sight = ScheduleState {
             now_ms,
             due_ms: times.last(now_ms).unwrap_or(next_ms).max(next_ms),
             done_ms,
@@ -115,7 +115,7 @@ impl ScheduleRunner {
             overlap: spec.overlap(),
         };
         let following_ms = times.next(sight.due_ms);
-        if let Step::Wait(until_ms) = sight.step_before(following_ms) {
+        if let ScheduleStep::Wait(until_ms) = sight.step_before(following_ms) {
             return Ok(until_ms);
         }
         // Only now is it worth asking the other devices.
@@ -142,19 +142,19 @@ impl ScheduleRunner {
             none: Some((status.word().to_owned(), why.to_owned())),
         };
         let run = match step {
-            Step::Done => return Ok(now_ms),
-            Step::Wait(until_ms) => return Ok(until_ms),
-            Step::SkipMissed => none(SkippedRun::Missed, "no device was online"),
-            Step::SkipBusy => none(SkippedRun::Busy, "the previous run was still going"),
-            Step::Submit | Step::Replace => {
-                if let Some(before) = before.filter(|_| step == Step::Replace) {
+            ScheduleStep::Done => return Ok(now_ms),
+            ScheduleStep::Wait(until_ms) => return Ok(until_ms),
+            ScheduleStep::SkipMissed => none(SkippedRun::Missed, "no device was online"),
+            ScheduleStep::SkipBusy => none(SkippedRun::Busy, "the previous run was still going"),
+            ScheduleStep::Submit | ScheduleStep::Replace => {
+                if let Some(before) = before.filter(|_| step == ScheduleStep::Replace) {
                     stop(service, &before).await?;
                 }
                 let key = format!("schedule/{}/{}", spec.id, due_ms / 1_000);
                 match submit(service, &schedule.name, &work()?, Some(&key)).await {
                     Ok(submitted) => submitted.run(Some(due_ms)),
                     // No device would accept it, and trying again would not help.
-                    Err(problem) if Code::from_word(&problem.code) == Some(Code::InvalidRequest) => {
+                    Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::InvalidRequest) => {
                         none(SkippedRun::Refused, &problem.detail)
                     }
                     Err(problem) => return Err(problem),
@@ -179,7 +179,7 @@ async fn is_open<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) -> 
     }
 }
 
-async fn stop<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) -> Result<(), Problem> {
+async fn stop<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) -> Result<(), ApiProblem> {
     if let Some(Ok(task)) = run.task.as_ref().map(|task| task.parse()) {
         service.node().cancel(task).await?;
     } else if let Some(Ok(batch)) = run.batch.as_ref().map(|batch| batch.parse()) {

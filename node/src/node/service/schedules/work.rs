@@ -1,9 +1,10 @@
 //! Turns the work of a schedule into the tasks of a run.
 
 use crate::api::model::{
-    BatchHead, Invalid, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_flow, parse_tasks, shorten,
+    BatchHead, InvalidRequest, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_flow, parse_tasks,
+    shorten,
 };
-use crate::api::problem::Problem;
+use crate::api::problem::ApiProblem;
 use crate::base::clock;
 use crate::model::catalog::ScheduleRun;
 use crate::node::api::NodeApi;
@@ -11,7 +12,7 @@ use crate::node::service::ClusterService;
 use crate::node::service::batches::accept_batch;
 use crate::node::service::convert::convert;
 use crate::node::service::submit::SubmitOptions;
-use crate::plan::flow::Refused;
+use crate::plan::flow::FlowFileError;
 use rc_scheduler::BlobRef;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,16 +40,16 @@ impl SubmittedRun {
     }
 }
 
-fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, Invalid> {
+fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, InvalidRequest> {
     let named = || Some(name.to_owned());
     match (&work.task, &work.flow) {
         (Some(task), None) => {
-            let within = |error: Invalid| Invalid { field: format!("task.{}", error.field), ..error };
+            let within = |error: InvalidRequest| InvalidRequest { field: format!("task.{}", error.field), ..error };
             let TaskRequests::One(mut task) = parse_tasks(task.get().as_bytes()).map_err(within)? else {
-                return Err(Invalid::new("task", "is a list; several tasks are a flow"));
+                return Err(InvalidRequest::new("task", "is a list; several tasks are a flow"));
             };
             if task.idempotency_key.is_some() {
-                return Err(Invalid::new("task.idempotency_key", "cannot be set: each run has its own"));
+                return Err(InvalidRequest::new("task.idempotency_key", "cannot be set: each run has its own"));
             }
             task.name.get_or_insert_with(|| name.to_owned());
             let head = task.each_device.is_some().then(|| BatchHead::new(named(), None, false)).transpose()?;
@@ -57,13 +58,14 @@ fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, Invalid> {
         (None, Some(flow)) => {
             let within = |field: &str| format!("flow:{}", field.trim_start_matches("body:"));
             let plan = parse_flow(flow.get().as_bytes());
-            let plan = plan.map_err(|error| Invalid { field: within(&error.field), ..error })?;
-            let refused = |refused: Refused| Invalid::new(within(&refused.place.to_string()), refused.message);
+            let plan = plan.map_err(|error| InvalidRequest { field: within(&error.field), ..error })?;
+            let refused =
+                |refused: FlowFileError| InvalidRequest::new(within(&refused.place.to_string()), refused.message);
             let tasks = flow_tasks(&plan).map_err(refused)?;
             let head = BatchHead::new(plan.name.clone().or_else(named), plan.description.clone(), true)?;
             Ok(RunRequests { tasks, head: Some(head) })
         }
-        _ => Err(Invalid::new("task", "or `flow` is required, but not both")),
+        _ => Err(InvalidRequest::new("task", "or `flow` is required, but not both")),
     }
 }
 
@@ -72,15 +74,17 @@ pub(super) async fn check<N: NodeApi>(
     service: &ClusterService<N>,
     name: &str,
     work: &ScheduledWork,
-) -> Result<(Vec<BlobRef>, String), Problem> {
+) -> Result<(Vec<BlobRef>, String), ApiProblem> {
     let RunRequests { mut tasks, head } = requests(name, work)?;
     if tasks.iter().any(|task| !task.links.ids.is_empty()) {
-        return Err(Invalid::new("after", "cannot name a task that exists already: each run would wait for it").into());
+        return Err(
+            InvalidRequest::new("after", "cannot name a task that exists already: each run would wait for it").into()
+        );
     }
     tasks.iter_mut().for_each(|task| task.each_device = None);
     let is_flow = head.as_ref().is_some_and(|head| head.flow);
-    let at = |error: Invalid, index: usize| {
-        if is_flow { error.of_tasks(index) } else { Invalid { field: format!("task.{}", error.field), ..error } }
+    let at = |error: InvalidRequest, index: usize| {
+        if is_flow { error.of_tasks(index) } else { InvalidRequest { field: format!("task.{}", error.field), ..error } }
     };
     let tasks = convert(service, tasks, &at).await?;
     let blobs: BTreeSet<_> = tasks.iter().flat_map(|task| task.spec.all_blobs()).collect();
@@ -103,7 +107,7 @@ pub(super) async fn devices<N: NodeApi>(
     service: &ClusterService<N>,
     name: &str,
     work: &ScheduledWork,
-) -> Result<BTreeMap<String, String>, Problem> {
+) -> Result<BTreeMap<String, String>, ApiProblem> {
     let (tasks, names) = (requests(name, work)?.tasks, service.names_now().await);
     let id = |name: &str| Some((name.to_owned(), names.find(name).ok()?.to_string()));
     Ok(tasks.iter().flat_map(TaskRequest::devices_named).filter_map(id).collect())
@@ -115,12 +119,12 @@ pub(super) async fn submit<N: NodeApi>(
     name: &str,
     work: &ScheduledWork,
     key: Option<&str>,
-) -> Result<SubmittedRun, Problem> {
+) -> Result<SubmittedRun, ApiProblem> {
     let RunRequests { mut tasks, head } = requests(name, work)?;
     tasks.iter_mut().for_each(|task| task.fix_devices(&work.devices));
     if let Some(head) = head {
         let options = SubmitOptions { key, is_scheduled: true, ..SubmitOptions::default() };
-        let accepted = accept_batch(service, tasks, head, &options, &Invalid::of_tasks).await?;
+        let accepted = accept_batch(service, tasks, head, &options, &InvalidRequest::of_tasks).await?;
         return Ok(SubmittedRun::Batch(accepted.batch_id));
     }
     if let Some(key) = key {

@@ -3,15 +3,15 @@
 #[cfg(not(feature = "http"))]
 mod plain;
 
-use super::spans::Span;
+use super::spans::TraceSpan;
 use crate::base::boxed;
-use crate::base::outgoing::{Answer, jittered};
-use crate::config::telemetry::Collector;
+use crate::base::outgoing::{PostResponse, jittered};
+use crate::config::telemetry::CollectorAddress;
 #[cfg(feature = "http")]
-use crate::running::handlers::http::Poster;
+use crate::running::handlers::http::HttpPoster;
 use bytes::Bytes;
 #[cfg(not(feature = "http"))]
-use plain::Poster;
+use plain::HttpPoster;
 use rc_scheduler::DeviceId;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -36,27 +36,27 @@ const PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(4), D
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
 
 #[cfg(feature = "http")]
-fn poster(Collector { secure, host, port, path, .. }: &Collector) -> Result<Poster, String> {
-    Poster::new(&format!("{}://{host}:{port}{path}", if *secure { "https" } else { "http" }))
+fn poster(CollectorAddress { secure, host, port, path, .. }: &CollectorAddress) -> Result<HttpPoster, String> {
+    HttpPoster::new(&format!("{}://{host}:{port}{path}", if *secure { "https" } else { "http" }))
 }
 
 #[cfg(not(feature = "http"))]
-fn poster(collector: &Collector) -> Result<Poster, String> {
-    Ok(Poster(collector.clone()))
+fn poster(collector: &CollectorAddress) -> Result<HttpPoster, String> {
+    Ok(HttpPoster(collector.clone()))
 }
 
 /// Queues spans for export; cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Exporter {
-    queue: mpsc::Sender<Vec<Span>>,
+pub struct SpanExporter {
+    queue: mpsc::Sender<Vec<TraceSpan>>,
     dropped: Arc<AtomicU64>,
 }
 
-impl Exporter {
+impl SpanExporter {
     /// Starts exporting to `collector`, until all clones are dropped. Requires a tokio runtime. `name` may change while
     /// it runs.
     #[must_use]
-    pub fn start(collector: Collector, device: DeviceId, name: impl Display + Send + Sync + 'static) -> Self {
+    pub fn start(collector: CollectorAddress, device: DeviceId, name: impl Display + Send + Sync + 'static) -> Self {
         let (queue, queued) = mpsc::channel(QUEUE_MAX);
         let dropped = Arc::<AtomicU64>::default();
         match poster(&collector) {
@@ -68,7 +68,7 @@ impl Exporter {
     }
 
     /// Queues spans without waiting; drops them if the queue is full.
-    pub(crate) fn take(&self, spans: Vec<Span>) {
+    pub(crate) fn take(&self, spans: Vec<TraceSpan>) {
         let count = spans.len() as u64;
         if count > 0 && self.queue.try_send(spans).is_err() {
             self.dropped.fetch_add(count, Ordering::Relaxed);
@@ -84,7 +84,7 @@ impl Exporter {
 
 /// The collector's decision about a batch.
 #[derive(Debug, PartialEq, Eq)]
-enum Fate {
+enum ExportOutcome {
     /// The collector has it. It may have rejected some of the spans, or have a warning.
     Accepted { rejected: u64, message: String },
     /// It may be sent again, after the pause that the collector asks for.
@@ -102,9 +102,9 @@ struct PartialSuccess {
     error_message: String,
 }
 
-impl Fate {
+impl ExportOutcome {
     /// Only these errors may be retried, says the specification of OTLP.
-    fn of(answer: Result<Answer, String>) -> Self {
+    fn of(answer: Result<PostResponse, String>) -> Self {
         match answer {
             Ok(answer) if answer.is_success() => {
                 let mut body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
@@ -114,22 +114,24 @@ impl Fate {
                 let rejected = rejected.or_else(|| part.rejected_spans.as_str()?.parse().ok());
                 Self::Accepted { rejected: rejected.unwrap_or(0), message: part.error_message }
             }
-            Ok(Answer { status: status @ (429 | 502 | 503 | 504), retry_after, .. }) => {
+            Ok(PostResponse { status: status @ (429 | 502 | 503 | 504), retry_after, .. }) => {
                 Self::Retry { why: format!("HTTP status {status}"), after: retry_after }
             }
-            Ok(Answer { status, .. }) => Self::Refused { why: format!("HTTP status {status}") },
+            Ok(PostResponse { status, .. }) => Self::Refused { why: format!("HTTP status {status}") },
             Err(why) => Self::Retry { why, after: None },
         }
     }
 }
 
 /// Sends a batch, with retries. Also returns how long the collector wants no further request.
-async fn deliver(poster: &Poster, body: &Bytes) -> (Fate, Duration) {
+async fn deliver(poster: &HttpPoster, body: &Bytes) -> (ExportOutcome, Duration) {
     let mut pauses = PAUSES.into_iter();
     loop {
         let answer = timeout(TIME_MAX, poster.ask(body.clone(), ANSWER_BYTES_MAX)).await;
-        let fate = Fate::of(answer.unwrap_or_else(|late| Err(late.to_string())));
-        let (Fate::Retry { after, .. }, Some(pause)) = (&fate, pauses.next()) else { return (fate, Duration::ZERO) };
+        let fate = ExportOutcome::of(answer.unwrap_or_else(|late| Err(late.to_string())));
+        let (ExportOutcome::Retry { after, .. }, Some(pause)) = (&fate, pauses.next()) else {
+            return (fate, Duration::ZERO);
+        };
         if pauses.len() == 0 {
             let after = after.unwrap_or_default();
             return (fate, after);
@@ -139,11 +141,11 @@ async fn deliver(poster: &Poster, body: &Bytes) -> (Fate, Duration) {
 }
 
 async fn send(
-    poster: Poster,
-    to: Collector,
+    poster: HttpPoster,
+    to: CollectorAddress,
     device: DeviceId,
     name: impl Display,
-    mut queued: mpsc::Receiver<Vec<Span>>,
+    mut queued: mpsc::Receiver<Vec<TraceSpan>>,
     dropped: Arc<AtomicU64>,
 ) {
     let (mut silent, mut warned) = (false, false);
@@ -157,7 +159,7 @@ async fn send(
         let body = Bytes::from(body(&spans, device, &name.to_string()));
         let (fate, pause) = deliver(&poster, &body).await;
         match fate {
-            Fate::Accepted { rejected, message } => {
+            ExportOutcome::Accepted { rejected, message } => {
                 dropped.fetch_add(rejected.min(spans.len() as u64), Ordering::Relaxed);
                 if std::mem::take(&mut silent) {
                     let dropped = dropped.load(Ordering::Relaxed);
@@ -169,7 +171,7 @@ async fn send(
                 }
                 warned = warns;
             }
-            Fate::Retry { why, .. } | Fate::Refused { why } => {
+            ExportOutcome::Retry { why, .. } | ExportOutcome::Refused { why } => {
                 dropped.fetch_add(spans.len() as u64, Ordering::Relaxed);
                 if !std::mem::replace(&mut silent, true) {
                     tracing::warn!(
@@ -185,14 +187,14 @@ async fn send(
     }
 }
 
-fn body(spans: &[Span], device: DeviceId, name: &str) -> Vec<u8> {
+fn body(spans: &[TraceSpan], device: DeviceId, name: &str) -> Vec<u8> {
     let attribute = |key: &str, value: String| json!({"key": key, "value": {"stringValue": value}});
     let resource = [
         attribute("service.name", "rc-node".to_owned()),
         attribute("service.instance.id", device.to_string()),
         attribute("host.name", name.to_owned()),
     ];
-    let spans: Vec<_> = spans.iter().map(Span::json).collect();
+    let spans: Vec<_> = spans.iter().map(TraceSpan::json).collect();
     let scope = json!({"name": "rc-node", "version": env!("CARGO_PKG_VERSION")});
     let all = json!({"resourceSpans": [{
         "resource": {"attributes": resource},

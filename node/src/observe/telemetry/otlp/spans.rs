@@ -1,8 +1,8 @@
 //! Creates the spans of a task, and their OTLP form in JSON.
 
 use crate::base::clock::are_comparable;
-use crate::observe::trace::{SpanId, Trace, TraceId};
-use rc_scheduler::{Close, DeviceId, Fact, Record, Status, TaskId, TaskSpec};
+use crate::observe::trace::{SpanId, TaskTrace, TraceId};
+use rc_scheduler::{DeviceId, Fact, FactRecord, LeaseEnd, Status, TaskId, TaskSpec};
 use serde_json::{Value, json};
 
 /// The OTLP span kind for internal operations.
@@ -10,7 +10,7 @@ const KIND_INTERNAL: u8 = 1;
 
 /// A span.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Span {
+pub struct TraceSpan {
     pub(super) trace: TraceId,
     pub(super) id: SpanId,
     pub(super) parent: Option<SpanId>,
@@ -23,7 +23,7 @@ pub struct Span {
     pub(super) error: Option<String>,
 }
 
-impl Span {
+impl TraceSpan {
     pub(super) fn json(&self) -> Value {
         let nanos = |ms: u64| (u128::from(ms) * 1_000_000).to_string();
         let attribute = |(key, value): &(&str, String)| json!({"key": key, "value": {"stringValue": value}});
@@ -49,8 +49,13 @@ impl Span {
 }
 
 /// The spans of a submission: the whole request, and the wait until enough disks have stored the tasks.
-pub(crate) fn of_submit(task: TaskId, trace: Trace, disks: usize, [begun, staged, ended]: [u64; 3]) -> Vec<Span> {
-    let span = |name, start_wall_ms, end_wall_ms, attributes| Span {
+pub(crate) fn of_submit(
+    task: TaskId,
+    trace: TaskTrace,
+    disks: usize,
+    [begun, staged, ended]: [u64; 3],
+) -> Vec<TraceSpan> {
+    let span = |name, start_wall_ms, end_wall_ms, attributes| TraceSpan {
         trace: trace.id,
         id: SpanId::of(task, name, 0),
         parent: Some(SpanId::of(task, "task", 0)),
@@ -68,14 +73,20 @@ pub(crate) fn of_submit(task: TaskId, trace: Trace, disks: usize, [begun, staged
 
 /// The spans of an ended task and its attempts. Empty if its trace is not sampled, or if another device accepted the
 /// task.
-pub(crate) fn of_task(me: DeviceId, task: TaskId, record: &Record, spec: Option<&TaskSpec>, now_ms: u64) -> Vec<Span> {
-    let trace = Trace::of(task, spec);
+pub(crate) fn of_task(
+    me: DeviceId,
+    task: TaskId,
+    record: &FactRecord,
+    spec: Option<&TaskSpec>,
+    now_ms: u64,
+) -> Vec<TraceSpan> {
+    let trace = TaskTrace::of(task, spec);
     let state = record.resolve();
     let Some(submitted) = state.submitted.filter(|submitted| submitted.by == me && trace.sampled) else {
         return Vec::new();
     };
     let root = SpanId::of(task, "task", 0);
-    let span = |name, epoch, start_wall_ms, end_wall_ms| Span {
+    let span = |name, epoch, start_wall_ms, end_wall_ms| TraceSpan {
         trace: trace.id,
         id: SpanId::of(task, name, epoch),
         parent: Some(root),
@@ -88,7 +99,7 @@ pub(crate) fn of_task(me: DeviceId, task: TaskId, record: &Record, spec: Option<
     let status = state.status();
     // Before this device's clock was set, it recorded a time in 1970.
     let submitted_ms = if are_comparable(submitted.wall_ms, now_ms) { submitted.wall_ms } else { now_ms };
-    let mut whole = Span { parent: trace.parent, ..span("task", 0, submitted_ms, now_ms) };
+    let mut whole = TraceSpan { parent: trace.parent, ..span("task", 0, submitted_ms, now_ms) };
     whole.attributes = vec![("rcnode.task.id", task.to_string()), ("rcnode.task.status", status.word().to_owned())];
     whole.attributes.extend(spec.map(|spec| ("rcnode.task.type", spec.task_type.clone())));
     whole.error = (status != Status::Completed).then(|| status.word().to_owned());
@@ -97,8 +108,8 @@ pub(crate) fn of_task(me: DeviceId, task: TaskId, record: &Record, spec: Option<
         .facts()
         .filter_map(|fact| match fact {
             Fact::Closed(closed) => match &closed.close {
-                Close::Finished(outcome) => Some((closed.epoch, closed.by, outcome)),
-                Close::Released(_) => None,
+                LeaseEnd::Finished(outcome) => Some((closed.epoch, closed.by, outcome)),
+                LeaseEnd::Released(_) => None,
             },
             _ => None,
         })

@@ -1,10 +1,10 @@
 //! Resolves the names that the tasks of a flow wait for. Where many tasks wait for many, a barrier stands between them:
 //! a task that does nothing, so that the flow has a dependency for each task and not for each pair.
 
-use super::{AFTER_MAX, Filled, Planner, USES_MAX};
-use crate::base::near::suggestion;
-use crate::plan::flow::definition::Named;
-use crate::plan::flow::tree::{Field, Kind, Node, Refused};
+use super::{AFTER_MAX, FlowPlanner, InterpolatedTask, USES_MAX};
+use crate::base::suggest::suggestion;
+use crate::plan::flow::definition::LocatedName;
+use crate::plan::flow::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError};
 use rc_scheduler::TaskId;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ pub(super) struct FlowNames {
 
 /// The tasks of a flow, followed by its barriers, with the dependencies of each.
 pub(super) struct FlowGraph<'a> {
-    pub(super) tasks: Vec<Filled<'a>>,
+    pub(super) tasks: Vec<InterpolatedTask<'a>>,
     pub(super) after: Vec<BTreeSet<usize>>,
     /// The index of the first barrier.
     pub(super) barriers_from: usize,
@@ -35,11 +35,15 @@ struct SharedWait {
     later: Vec<usize>,
 }
 
-impl<'a> Planner<'a> {
+impl<'a> FlowPlanner<'a> {
     /// Finds the dependencies of each task, and adds barriers.
-    pub(super) fn graph(&self, mut tasks: Vec<Filled<'a>>, names: &FlowNames) -> Result<FlowGraph<'a>, Refused> {
+    pub(super) fn graph(
+        &self,
+        mut tasks: Vec<InterpolatedTask<'a>>,
+        names: &FlowNames,
+    ) -> Result<FlowGraph<'a>, FlowFileError> {
         let mut waits: BTreeMap<Vec<&str>, SharedWait> = BTreeMap::new();
-        let mut wait = |named: &[&'a Named], later: &[usize], who: &str| {
+        let mut wait = |named: &[&'a LocatedName], later: &[usize], who: &str| {
             let key: Vec<_> = named.iter().map(|(name, _)| name.as_str()).collect();
             if let Some(known) = waits.get_mut(&key) {
                 known.later.extend(later);
@@ -50,7 +54,7 @@ impl<'a> Planner<'a> {
                 earlier.extend(self.tasks_named(named, names, who)?);
             }
             waits.insert(key, SharedWait { earlier, later: later.to_vec() });
-            Ok::<_, Refused>(())
+            Ok::<_, FlowFileError>(())
         };
         let mut first = 0;
         // The tasks that `each` has made of one.
@@ -70,7 +74,7 @@ impl<'a> Planner<'a> {
                 let task = alike[0].task;
                 let message =
                     format!("task `{}` waits for {} task ids; the limit is {AFTER_MAX}", task.name, ids.len());
-                return Err(Refused::new(task.place, message));
+                return Err(FlowFileError::new(task.place, message));
             }
             alike.iter_mut().for_each(|task| task.ids.clone_from(&ids));
         }
@@ -100,19 +104,27 @@ impl<'a> Planner<'a> {
     }
 
     /// The tasks whose results a task uses.
-    fn used(&self, task: &Filled<'_>, all: &[Filled<'_>], names: &FlowNames) -> Result<BTreeSet<usize>, Refused> {
+    fn used(
+        &self,
+        task: &InterpolatedTask<'_>,
+        all: &[InterpolatedTask<'_>],
+        names: &FlowNames,
+    ) -> Result<BTreeSet<usize>, FlowFileError> {
         let mut used = BTreeSet::new();
         for named in &task.uses {
             if let Some(members) = names.groups.get(&named.0) {
                 let first = members.first().map(|at| format!(", e.g. `{}`", all[*at].name)).unwrap_or_default();
-                return Err(Refused::new(named.1, format!("`{}` is a group; name one of its tasks{first}", named.0)));
+                return Err(FlowFileError::new(
+                    named.1,
+                    format!("`{}` is a group; name one of its tasks{first}", named.0),
+                ));
             }
             used.extend(self.tasks_named(named, names, "a placeholder")?);
         }
         if used.len() > USES_MAX {
             let message =
                 format!("task `{}` uses the results of {} tasks; the limit is {USES_MAX}", task.name, used.len());
-            return Err(Refused::new(task.task.place, message));
+            return Err(FlowFileError::new(task.task.place, message));
         }
         Ok(used)
     }
@@ -120,10 +132,10 @@ impl<'a> Planner<'a> {
     /// The task with this name, or the tasks of the group with this name.
     pub(super) fn tasks_named<'n>(
         &self,
-        (name, place): &Named,
+        (name, place): &LocatedName,
         names: &'n FlowNames,
         who: &str,
-    ) -> Result<&'n [usize], Refused> {
+    ) -> Result<&'n [usize], FlowFileError> {
         if let Some(at) = names.tasks.get(name) {
             return Ok(std::slice::from_ref(at));
         }
@@ -132,7 +144,7 @@ impl<'a> Planner<'a> {
         }
         let hint = suggestion(name, names.tasks.keys().chain(names.groups.keys()).map(String::as_str));
         let message = format!("{who} refers to `{name}`, but the flow has no task or group with that name{hint}");
-        Err(Refused { is_open: self.has_open_list, ..Refused::new(*place, message) })
+        Err(FlowFileError { is_open: self.has_open_list, ..FlowFileError::new(*place, message) })
     }
 }
 
@@ -144,13 +156,18 @@ impl FlowGraph<'_> {
             let shares: Vec<_> = (1..).zip(earlier.chunks(BARRIER_AFTER_MAX)).map(share).collect();
             return self.barrier(name, &shares, model);
         }
-        let Filled { task, request, .. } = &self.tasks[model];
+        let InterpolatedTask { task, request, .. } = &self.tasks[model];
         let place = task.place;
         let own = [("task_type", "echo"), ("name", name)];
-        let own = own.map(|(field, text)| Field { place, name: field.to_owned(), value: Node::at(place, text.into()) });
+        let own = own.map(|(field, text)| DocumentField {
+            place,
+            name: field.to_owned(),
+            value: DocumentNode::at(place, text.into()),
+        });
         let inherited = request.fields().iter().filter(|field| INHERITED.contains(&field.name.as_str()));
-        let request = Node { place, kind: Kind::Map(own.into_iter().chain(inherited.cloned()).collect()) };
-        self.tasks.push(Filled { task, name: name.to_owned(), request, uses: Vec::new(), ids: Vec::new() });
+        let request =
+            DocumentNode { place, kind: DocumentValue::Map(own.into_iter().chain(inherited.cloned()).collect()) };
+        self.tasks.push(InterpolatedTask { task, name: name.to_owned(), request, uses: Vec::new(), ids: Vec::new() });
         self.after.push(earlier.iter().copied().collect());
         self.tasks.len() - 1
     }

@@ -1,20 +1,20 @@
 use super::*;
-use crate::plan::flow::graph::{Picture, draw};
-use crate::plan::flow::tree::Format;
+use crate::plan::flow::graph::{DiagramFormat, draw};
+use crate::plan::flow::tree::FlowFormat;
 use serde_json::json;
 
-fn plan_with(text: &str, set: &[(&str, &str)]) -> Result<Plan, Refused> {
-    let root = Node::read(Format::of("-", text), text)?;
+fn plan_with(text: &str, set: &[(&str, &str)]) -> Result<FlowPlan, FlowFileError> {
+    let root = DocumentNode::read(FlowFormat::of("-", text), text)?;
     let pairs: Vec<_> = set.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    Plan::new(&Definition::new(&root)?, &set_of(&pairs))
+    FlowPlan::new(&FlowDefinition::new(&root)?, &set_of(&pairs))
 }
 
-fn plan(text: &str) -> Plan {
+fn plan(text: &str) -> FlowPlan {
     plan_with(text, &[]).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
 /// Each task as `name < after`, with a star at tasks whose results it uses.
-fn edges(plan: &Plan) -> Vec<String> {
+fn edges(plan: &FlowPlan) -> Vec<String> {
     let name = |at: &usize| plan.tasks[*at].name.as_str();
     plan.tasks
         .iter()
@@ -290,10 +290,10 @@ fn expanding_variables_are_limited() {
 fn pictures() {
     let plan = plan(SOME);
     let text = "   1  left     echo\n      shard-0  echo\n      shard-1  echo\n   2  join     echo  after left*, shard-0, shard-1\n* its result is used\n";
-    assert_eq!(draw(&plan, Picture::Text), text);
-    let dot = draw(&plan, Picture::Dot);
+    assert_eq!(draw(&plan, DiagramFormat::Text), text);
+    let dot = draw(&plan, DiagramFormat::Dot);
     assert!(dot.contains("\"left\" -> \"join\";") && dot.contains("\"shard-0\" -> \"join\" [style=dashed];"), "{dot}");
-    let mermaid = draw(&plan, Picture::Mermaid);
+    let mermaid = draw(&plan, DiagramFormat::Mermaid);
     assert!(mermaid.starts_with("graph LR\n") && mermaid.contains("  t0 --> t3\n  t1 -.-> t3\n"), "{mermaid}");
 }
 
@@ -306,7 +306,7 @@ fn variables_are_filled_into_the_names_of_fields() {
 }
 
 /// The name of each task, and the numbers of the tasks that it waits for, directly or through barriers.
-fn waits_of(plan: &Plan) -> Vec<(&str, BTreeSet<usize>)> {
+fn waits_of(plan: &FlowPlan) -> Vec<(&str, BTreeSet<usize>)> {
     let mut waits: Vec<BTreeSet<usize>> = Vec::new();
     let mut numbers = Vec::new();
     for task in &plan.tasks {

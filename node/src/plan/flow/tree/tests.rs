@@ -1,12 +1,12 @@
 use super::*;
 use serde_json::json;
 
-fn value(format: Format, text: &str) -> Value {
-    Node::read(format, text).unwrap_or_else(|error| panic!("{text}: {error}")).to_value()
+fn value(format: FlowFormat, text: &str) -> Value {
+    DocumentNode::read(format, text).unwrap_or_else(|error| panic!("{text}: {error}")).to_value()
 }
 
-fn error(format: Format, text: &str) -> String {
-    Node::read(format, text).expect_err(text).to_string()
+fn error(format: FlowFormat, text: &str) -> String {
+    DocumentNode::read(format, text).expect_err(text).to_string()
 }
 
 #[test]
@@ -17,42 +17,45 @@ fn all_formats_give_the_same_tree() {
     let json = "{\"name\": \"x\", \"tasks\": {\"a\": {\"n\": [1, 2.5, true],\n\"when\": \"2026-01-31\"}, \"b\": {\"after\": [\"a\"]}}}";
     let expected =
         json!({"name": "x", "tasks": {"a": {"n": [1, 2.5, true], "when": "2026-01-31"}, "b": {"after": ["a"]}}});
-    for (format, text) in [(Format::Toml, toml), (Format::Yaml, yaml), (Format::Json, json)] {
+    for (format, text) in [(FlowFormat::Toml, toml), (FlowFormat::Yaml, yaml), (FlowFormat::Json, json)] {
         assert_eq!(value(format, text), expected, "{text}");
-        assert_eq!(Format::of("-", text), format, "{text}");
+        assert_eq!(FlowFormat::of("-", text), format, "{text}");
     }
-    let node = Node::read(Format::Toml, toml).unwrap();
+    let node = DocumentNode::read(FlowFormat::Toml, toml).unwrap();
     let tasks = node.get("tasks").unwrap();
     let places: Vec<_> = tasks.fields().iter().map(|field| (field.name.as_str(), field.place.to_string())).collect();
     assert_eq!(places, [("a", "2:8".to_owned()), ("b", "5:8".to_owned())]);
     assert_eq!(tasks.get("b").unwrap().get("after").unwrap().place.to_string(), "6:9");
-    let yaml = Node::read(Format::Yaml, yaml).unwrap();
+    let yaml = DocumentNode::read(FlowFormat::Yaml, yaml).unwrap();
     assert_eq!(yaml.get("tasks").unwrap().fields()[1].place.to_string(), "6:3");
-    let json = Node::read(Format::Json, json).unwrap();
+    let json = DocumentNode::read(FlowFormat::Json, json).unwrap();
     assert_eq!(json.get("tasks").unwrap().get("a").unwrap().get("when").unwrap().place.to_string(), "2:9");
 }
 
 #[test]
 fn file_names_take_precedence_over_content() {
-    for (name, format) in
-        [("a.toml", Format::Toml), ("b.YML", Format::Yaml), ("c.yaml", Format::Yaml), ("d.json", Format::Json)]
-    {
-        assert_eq!(Format::of(name, "{"), format);
+    for (name, format) in [
+        ("a.toml", FlowFormat::Toml),
+        ("b.YML", FlowFormat::Yaml),
+        ("c.yaml", FlowFormat::Yaml),
+        ("d.json", FlowFormat::Json),
+    ] {
+        assert_eq!(FlowFormat::of(name, "{"), format);
     }
 }
 
 #[test]
 fn errors_have_a_position() {
-    assert!(error(Format::Toml, "a = 1\nb = = 2\n").starts_with("2:5: is not TOML: "));
-    assert!(error(Format::Toml, "a = 1\na = 2\n").starts_with("2:1: is not TOML: "));
-    assert!(error(Format::Yaml, "a: [1\nb: 2\n").contains(": is not YAML: "));
-    assert_eq!(error(Format::Yaml, "a: 1\nb: 2\na: 3\n"), "3:1: `a` is defined twice");
-    assert_eq!(error(Format::Yaml, "a: 1\n---\nb: 1\n"), "2:1: only one YAML document is allowed");
-    assert!(error(Format::Json, "{\"a\": 1,\n \"b\": }").starts_with("2:7: is not JSON: "));
-    assert_eq!(error(Format::Json, "{\"a\": 1,\n \"a\": 2}"), "2:7: `a` is defined twice");
-    assert!(error(Format::Yaml, "a:\n\u{a0}\u{a0}b: 1").starts_with("2:1: has a no-break space"));
-    assert!(error(Format::Toml, "a =\u{a0}1").ends_with("line 1 has a no-break space in place of a space"));
-    assert!(error(Format::Toml, "a = 99999999999999999999").contains("out of range"));
+    assert!(error(FlowFormat::Toml, "a = 1\nb = = 2\n").starts_with("2:5: is not TOML: "));
+    assert!(error(FlowFormat::Toml, "a = 1\na = 2\n").starts_with("2:1: is not TOML: "));
+    assert!(error(FlowFormat::Yaml, "a: [1\nb: 2\n").contains(": is not YAML: "));
+    assert_eq!(error(FlowFormat::Yaml, "a: 1\nb: 2\na: 3\n"), "3:1: `a` is defined twice");
+    assert_eq!(error(FlowFormat::Yaml, "a: 1\n---\nb: 1\n"), "2:1: only one YAML document is allowed");
+    assert!(error(FlowFormat::Json, "{\"a\": 1,\n \"b\": }").starts_with("2:7: is not JSON: "));
+    assert_eq!(error(FlowFormat::Json, "{\"a\": 1,\n \"a\": 2}"), "2:7: `a` is defined twice");
+    assert!(error(FlowFormat::Yaml, "a:\n\u{a0}\u{a0}b: 1").starts_with("2:1: has a no-break space"));
+    assert!(error(FlowFormat::Toml, "a =\u{a0}1").ends_with("line 1 has a no-break space in place of a space"));
+    assert!(error(FlowFormat::Toml, "a = 99999999999999999999").contains("out of range"));
 }
 
 #[test]
@@ -78,9 +81,9 @@ fn scalars_of_yaml() {
         "-x",
         "on"
     ]);
-    assert_eq!(value(Format::Yaml, text), expected);
+    assert_eq!(value(FlowFormat::Yaml, text), expected);
     assert_eq!(
-        value(Format::Yaml, "base: &b {x: 1}\nmore: [*b, *b]\n"),
+        value(FlowFormat::Yaml, "base: &b {x: 1}\nmore: [*b, *b]\n"),
         json!({"base": {"x": 1}, "more": [{"x": 1}, {"x": 1}]})
     );
 }
@@ -91,11 +94,14 @@ fn merge_keys_are_expanded() {
     let text = "- &center {x: 1, y: 2}\n- &left {x: 0, y: 2}\n- &big {r: 10}\n- &small {r: 1}\n\
                 - {x: 1, y: 2, r: 10}\n- {r: 10, <<: *center}\n- <<: [*center, *big]\n\
                 - <<: [*big, *left, *small]\n  x: 1\n- {'<<': *big}\n";
-    let read = value(Format::Yaml, text);
+    let read = value(FlowFormat::Yaml, text);
     assert!((4..8).all(|at| read[at] == json!({"x": 1, "y": 2, "r": 10})), "{read}");
     assert_eq!(read[8], json!({"<<": {"r": 10}}), "in quotes it is a name");
-    assert_eq!(error(Format::Yaml, "<<: usual"), "1:5: `<<` merges tables, not a string");
-    assert_eq!(error(Format::Yaml, "a: !include {b: 1}").split_once(' ').unwrap().1, "custom tags are not supported");
+    assert_eq!(error(FlowFormat::Yaml, "<<: usual"), "1:5: `<<` merges tables, not a string");
+    assert_eq!(
+        error(FlowFormat::Yaml, "a: !include {b: 1}").split_once(' ').unwrap().1,
+        "custom tags are not supported"
+    );
 }
 
 #[test]
@@ -105,29 +111,29 @@ fn expanding_and_deep_files_are_rejected() {
         let many = vec![format!("*a{}", n - 1); 10].join(", ");
         bomb.push_str(&format!("a{n}: &a{n} [{many}]\n"));
     }
-    assert!(error(Format::Yaml, &bomb).contains("aliases expanded, the file is larger than 64 MiB"));
+    assert!(error(FlowFormat::Yaml, &bomb).contains("aliases expanded, the file is larger than 64 MiB"));
     let long = |count: usize| format!("[&a {}{}]", "x".repeat(1 << 20), ", *a".repeat(count));
-    assert!(error(Format::Yaml, &long(30_000)).contains("larger than 64 MiB"));
-    assert!(Node::read(Format::Yaml, &long(3)).is_ok());
+    assert!(error(FlowFormat::Yaml, &long(30_000)).contains("larger than 64 MiB"));
+    assert!(DocumentNode::read(FlowFormat::Yaml, &long(3)).is_ok());
     let deep = |open: &str, close: &str| format!("{}{}", open.repeat(100), close.repeat(100));
-    assert!(error(Format::Yaml, &deep("[", "]")).contains("nested deeper"));
-    assert!(error(Format::Json, &deep("[", "]")).contains("nested deeper"));
-    let toml = error(Format::Toml, &format!("a = {}", deep("[", "]")));
+    assert!(error(FlowFormat::Yaml, &deep("[", "]")).contains("nested deeper"));
+    assert!(error(FlowFormat::Json, &deep("[", "]")).contains("nested deeper"));
+    let toml = error(FlowFormat::Toml, &format!("a = {}", deep("[", "]")));
     assert!(toml.contains("nested deeper") || toml.contains("is not TOML"), "{toml}");
-    assert!(error(Format::Yaml, "a: &a [*a]").contains("alias"));
+    assert!(error(FlowFormat::Yaml, "a: &a [*a]").contains("alias"));
 }
 
 #[test]
 fn positions_match_a_simple_count() {
     let text = format!("{}\n\n{}\nü", "aüb€c".repeat(200), "x".repeat(MARK_EVERY * 2 - 1));
-    let lines = Lines::new(&text);
+    let lines = LineIndex::new(&text);
     for (byte, _) in text.char_indices().chain([(text.len(), ' ')]) {
         let before = &text[..byte];
         let line = before.rsplit('\n').next().unwrap_or(before);
-        let expected = Place { line: before.matches('\n').count() + 1, column: line.chars().count() + 1 };
+        let expected = SourcePosition { line: before.matches('\n').count() + 1, column: line.chars().count() + 1 };
         assert_eq!(lines.of(byte), expected, "{byte}");
     }
-    assert_eq!(Lines::new("").of(0), Place { line: 1, column: 1 });
+    assert_eq!(LineIndex::new("").of(0), SourcePosition { line: 1, column: 1 });
     let full = "y".repeat(MARK_EVERY);
-    assert_eq!(Lines::new(&full).of(MARK_EVERY), Place { line: 1, column: MARK_EVERY + 1 });
+    assert_eq!(LineIndex::new(&full).of(MARK_EVERY), SourcePosition { line: 1, column: MARK_EVERY + 1 });
 }

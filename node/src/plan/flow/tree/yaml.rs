@@ -1,7 +1,7 @@
 //! Parses YAML 1.2 into a tree: one document, with scalars as in the core schema. Aliases and merge keys (`<<`) are
 //! expanded within limits, and custom tags are rejected.
 
-use super::{Budget, Field, Kind, Node, Place, Refused, check_duplicates};
+use super::{DocumentField, DocumentNode, DocumentValue, FlowFileError, SourcePosition, ValueBudget, check_duplicates};
 use crate::base::parse_error::{has_false_space, pasted};
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span};
 use serde_json::Value;
@@ -12,9 +12,9 @@ const REPEATED_BYTES_MAX: usize = 64 << 20;
 /// The key whose tables are merged into the table that has it.
 const MERGE: &str = "<<";
 
-pub(super) fn read(text: &str) -> Result<Node, Refused> {
+pub(super) fn read(text: &str) -> Result<DocumentNode, FlowFileError> {
     let anchors = used_anchors(text)?;
-    let mut reader = Reader { text, events: Parser::new_from_str(text), budget: Budget::default(), anchors };
+    let mut reader = YamlReader { text, events: Parser::new_from_str(text), budget: ValueBudget::default(), anchors };
     let mut document = None;
     loop {
         let (event, span) = reader.next()?;
@@ -25,17 +25,17 @@ pub(super) fn read(text: &str) -> Result<Node, Refused> {
                 document = Some(reader.node(first, 0)?);
             }
             Event::DocumentStart(_) => {
-                return Err(Refused::new(place(&span.start), "only one YAML document is allowed"));
+                return Err(FlowFileError::new(place(&span.start), "only one YAML document is allowed"));
             }
             Event::StreamEnd => break,
-            _ => return Err(Refused::new(place(&span.start), "is not YAML")),
+            _ => return Err(FlowFileError::new(place(&span.start), "is not YAML")),
         }
     }
-    document.ok_or_else(|| Refused::new(Place { line: 1, column: 1 }, "the file is empty"))
+    document.ok_or_else(|| FlowFileError::new(SourcePosition { line: 1, column: 1 }, "the file is empty"))
 }
 
 /// The anchors that aliases refer to, without their values. Measures what the aliases repeat before any of it is built.
-fn used_anchors(text: &str) -> Result<BTreeMap<usize, Option<Node>>, Refused> {
+fn used_anchors(text: &str) -> Result<BTreeMap<usize, Option<DocumentNode>>, FlowFileError> {
     let (mut used, mut sizes, mut open) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     let (mut bytes, mut repeated) = (0, 0);
     if !text.contains('&') {
@@ -46,13 +46,13 @@ fn used_anchors(text: &str) -> Result<BTreeMap<usize, Option<Node>>, Refused> {
         let ended = match event {
             Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) => {
                 open.push((anchor, bytes));
-                bytes += size_of::<Node>();
+                bytes += size_of::<DocumentNode>();
                 None
             }
             Event::SequenceEnd | Event::MappingEnd => open.pop(),
             Event::Scalar(text, _, anchor, _) => {
                 let before = bytes;
-                bytes += size_of::<Node>() + text.len();
+                bytes += size_of::<DocumentNode>() + text.len();
                 Some((anchor, before))
             }
             Event::Alias(anchor) => {
@@ -66,66 +66,69 @@ fn used_anchors(text: &str) -> Result<BTreeMap<usize, Option<Node>>, Refused> {
         sizes.extend(ended.filter(|(anchor, _)| *anchor > 0).map(|(anchor, before)| (anchor, bytes - before)));
         if repeated > REPEATED_BYTES_MAX {
             let why = format!("with its aliases expanded, the file is larger than {} MiB", REPEATED_BYTES_MAX >> 20);
-            return Err(Refused::new(place(&span.start), why));
+            return Err(FlowFileError::new(place(&span.start), why));
         }
     }
     Ok(used)
 }
 
 /// The fields that the value of a merge key stands for: those of a table, or of a list of tables.
-fn merged(value: Node) -> Result<Vec<Field>, Refused> {
-    let fields = |table: Node| match table.kind {
-        Kind::Map(fields) => Ok(fields),
-        _ => Err(Refused::new(table.place, format!("`{MERGE}` merges tables, not {}", table.word()))),
+fn merged(value: DocumentNode) -> Result<Vec<DocumentField>, FlowFileError> {
+    let fields = |table: DocumentNode| match table.kind {
+        DocumentValue::Map(fields) => Ok(fields),
+        _ => Err(FlowFileError::new(table.place, format!("`{MERGE}` merges tables, not {}", table.word()))),
     };
     match value.kind {
-        Kind::List(tables) => {
+        DocumentValue::List(tables) => {
             Ok(tables.into_iter().map(fields).collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
         }
         _ => fields(value),
     }
 }
 
-fn place(mark: &Marker) -> Place {
-    Place { line: mark.line().max(1), column: mark.col() + 1 }
+fn place(mark: &Marker) -> SourcePosition {
+    SourcePosition { line: mark.line().max(1), column: mark.col() + 1 }
 }
 
-struct Reader<'a> {
+struct YamlReader<'a> {
     text: &'a str,
     events: Parser<'a, saphyr_parser::StrInput<'a>>,
-    budget: Budget,
-    anchors: BTreeMap<usize, Option<Node>>,
+    budget: ValueBudget,
+    anchors: BTreeMap<usize, Option<DocumentNode>>,
 }
 
-impl<'a> Reader<'a> {
-    fn next(&mut self) -> Result<(Event<'a>, Span), Refused> {
+impl<'a> YamlReader<'a> {
+    fn next(&mut self) -> Result<(Event<'a>, Span), FlowFileError> {
         let text = self.text;
         let broken = |error: ScanError| {
-            Refused::new(place(error.marker()), format!("is not YAML: {}{}", error.info(), pasted(text)))
+            FlowFileError::new(place(error.marker()), format!("is not YAML: {}{}", error.info(), pasted(text)))
         };
         match self.events.next() {
             // It would make a name or a text of what looks like a nested field.
             Some(Ok((Event::Scalar(word, ScalarStyle::Plain, ..), span))) if has_false_space(&word) => {
-                Err(Refused::new(place(&span.start), "has a no-break space; write a space, or put the text in quotes"))
+                Err(FlowFileError::new(
+                    place(&span.start),
+                    "has a no-break space; write a space, or put the text in quotes",
+                ))
             }
             Some(event) => event.map_err(broken),
-            None => Err(Refused::new(Place { line: 1, column: 1 }, "the file ends unexpectedly")),
+            None => Err(FlowFileError::new(SourcePosition { line: 1, column: 1 }, "the file ends unexpectedly")),
         }
     }
 
-    fn node(&mut self, (event, span): (Event<'a>, Span), depth: usize) -> Result<Node, Refused> {
+    fn node(&mut self, (event, span): (Event<'a>, Span), depth: usize) -> Result<DocumentNode, FlowFileError> {
         let at = place(&span.start);
         self.budget.take(at, depth)?;
         let (kind, anchor) = match event {
             Event::Scalar(.., Some(tag)) | Event::SequenceStart(_, Some(tag)) | Event::MappingStart(_, Some(tag))
                 if !tag.is_yaml_core_schema() =>
             {
-                return Err(Refused::new(at, "custom tags are not supported"));
+                return Err(FlowFileError::new(at, "custom tags are not supported"));
             }
             Event::Scalar(text, style, anchor, tag) => {
                 let text_tag = tag.is_some_and(|tag| tag.suffix == "str");
                 let plain = style == ScalarStyle::Plain && !text_tag;
-                (if plain { scalar(&text) } else { Kind::Text(text.into_owned()) }, anchor)
+                (if plain { scalar(&text) } else { DocumentValue::Text(text.into_owned()) }, anchor)
             }
             Event::SequenceStart(anchor, _) => {
                 let mut items = Vec::new();
@@ -135,25 +138,26 @@ impl<'a> Reader<'a> {
                         item => items.push(self.node(item, depth + 1)?),
                     }
                 }
-                (Kind::List(items), anchor)
+                (DocumentValue::List(items), anchor)
             }
             Event::MappingStart(anchor, _) => (self.map(depth)?, anchor),
             Event::Alias(anchor) => {
                 let known = self.anchors.get(&anchor).cloned().flatten();
-                let node = known.ok_or_else(|| Refused::new(at, "the alias is used before or inside its anchor"))?;
+                let node =
+                    known.ok_or_else(|| FlowFileError::new(at, "the alias is used before or inside its anchor"))?;
                 self.repeat(&node, at, depth)?;
-                return Ok(Node { place: at, ..node });
+                return Ok(DocumentNode { place: at, ..node });
             }
-            _ => return Err(Refused::new(at, "is not YAML")),
+            _ => return Err(FlowFileError::new(at, "is not YAML")),
         };
-        let node = Node { place: at, kind };
+        let node = DocumentNode { place: at, kind };
         if let Some(used) = self.anchors.get_mut(&anchor) {
             *used = Some(node.clone());
         }
         Ok(node)
     }
 
-    fn map(&mut self, depth: usize) -> Result<Kind, Refused> {
+    fn map(&mut self, depth: usize) -> Result<DocumentValue, FlowFileError> {
         let (mut fields, mut inherited) = (Vec::new(), Vec::new());
         loop {
             let (event, span) = self.next()?;
@@ -167,13 +171,16 @@ impl<'a> Reader<'a> {
                 }
                 Event::Scalar(name, ..) => name.into_owned(),
                 Event::MappingStart(..) => {
-                    return Err(Refused::new(at, "a table stands in place of a field's name; put `{{…}}` in quotes"));
+                    return Err(FlowFileError::new(
+                        at,
+                        "a table stands in place of a field's name; put `{{…}}` in quotes",
+                    ));
                 }
-                _ => return Err(Refused::new(at, "field names must be strings")),
+                _ => return Err(FlowFileError::new(at, "field names must be strings")),
             };
             let value = self.next()?;
             let value = self.node(value, depth + 1)?;
-            fields.push(Field { place: at, name, value });
+            fields.push(DocumentField { place: at, name, value });
         }
         check_duplicates(&fields)?;
         if !inherited.is_empty() {
@@ -182,23 +189,23 @@ impl<'a> Reader<'a> {
             inherited.retain(|field| names.insert(field.name.clone()));
             fields.splice(..0, inherited);
         }
-        Ok(Kind::Map(fields))
+        Ok(DocumentValue::Map(fields))
     }
 
     /// Counts the values of an alias as if they were written again.
-    fn repeat(&mut self, node: &Node, at: Place, depth: usize) -> Result<(), Refused> {
+    fn repeat(&mut self, node: &DocumentNode, at: SourcePosition, depth: usize) -> Result<(), FlowFileError> {
         self.budget.take(at, depth)?;
         match &node.kind {
-            Kind::List(items) => items.iter().try_for_each(|item| self.repeat(item, at, depth + 1)),
-            Kind::Map(fields) => fields.iter().try_for_each(|field| self.repeat(&field.value, at, depth + 1)),
-            Kind::Scalar(_) | Kind::Written(..) | Kind::Text(_) => Ok(()),
+            DocumentValue::List(items) => items.iter().try_for_each(|item| self.repeat(item, at, depth + 1)),
+            DocumentValue::Map(fields) => fields.iter().try_for_each(|field| self.repeat(&field.value, at, depth + 1)),
+            DocumentValue::Scalar(_) | DocumentValue::Written(..) | DocumentValue::Text(_) => Ok(()),
         }
     }
 }
 
 /// The value of an unquoted scalar in the core schema of YAML 1.2. Infinity and NaN become strings, because JSON has no
 /// numbers for them.
-fn scalar(text: &str) -> Kind {
+fn scalar(text: &str) -> DocumentValue {
     let value = match text {
         "" | "~" | "null" | "Null" | "NULL" => Some(Value::Null),
         "true" | "True" | "TRUE" => Some(Value::Bool(true)),
@@ -206,9 +213,9 @@ fn scalar(text: &str) -> Kind {
         _ => number(text),
     };
     match value {
-        Some(value @ (Value::Number(_) | Value::Bool(_))) => Kind::written(value, text),
-        Some(value) => Kind::Scalar(value),
-        None => Kind::Text(text.to_owned()),
+        Some(value @ (Value::Number(_) | Value::Bool(_))) => DocumentValue::written(value, text),
+        Some(value) => DocumentValue::Scalar(value),
+        None => DocumentValue::Text(text.to_owned()),
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::super::{ErrorClass, TaskContext, TaskError};
 use super::watch::DISK_LIMIT;
-use crate::base::archive::{self, Entry};
+use crate::base::archive::{self, ArchiveEntry};
 use crate::base::disk_space::COMMAND_SPARE_BYTES;
 use crate::base::file_details::{MODE_BITS, from_nanoseconds, to_nanoseconds};
 use crate::base::units::show_size;
@@ -26,7 +26,7 @@ const OLDER: Duration = Duration::from_secs(1);
 
 /// The properties that change when a file is written or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Mark {
+struct FileFingerprint {
     inode: i128,
     bytes: i128,
     mode: u32,
@@ -34,7 +34,7 @@ struct Mark {
     changed: (i128, i128),
 }
 
-impl Mark {
+impl FileFingerprint {
     fn of(file: &Stat) -> Self {
         Self {
             inode: file.st_ino.into(),
@@ -59,34 +59,34 @@ pub(super) fn modified_ns_of(file: &Stat) -> i64 {
 
 /// A file as the command found it.
 #[derive(Debug)]
-pub(super) struct Copied {
+pub(super) struct CopiedInput {
     /// `None` for a file from an archive.
     pub(super) blob: Option<BlobRef>,
-    mark: Mark,
+    mark: FileFingerprint,
     /// While the file is open, no new one gets its inode.
     _open: Option<File>,
 }
 
-impl Copied {
+impl CopiedInput {
     pub(super) fn is_unchanged(&self, now: &Stat) -> bool {
-        self.mark == Mark::of(now)
+        self.mark == FileFingerprint::of(now)
     }
 
     /// Whether its name belongs to another file now.
     pub(super) fn is_replaced(&self, now: &Stat) -> bool {
-        self.mark.inode != Mark::of(now).inode
+        self.mark.inode != FileFingerprint::of(now).inode
     }
 }
 
 /// A work directory as the command found it. Paths are below it.
 #[derive(Debug)]
-pub(super) struct Inputs {
+pub(super) struct WorkDirSnapshot {
     pub(super) work: PathBuf,
     user: Option<TaskUser>,
     pub(super) umask: u32,
     /// When the directory was made, by the clock for files, in nanoseconds since 1970.
     pub(super) began_ns: i64,
-    pub(super) files: BTreeMap<PathBuf, Copied>,
+    pub(super) files: BTreeMap<PathBuf, CopiedInput>,
     /// With their modes.
     pub(super) directories: BTreeMap<PathBuf, u32>,
     bytes: u64,
@@ -104,8 +104,8 @@ pub(super) async fn copy_inputs(
     payload: &CheckedCommand,
     user: Option<TaskUser>,
     umask: u32,
-) -> Result<Inputs, TaskError> {
-    let mut inputs = Inputs::new(work, user, umask).map_err(not_copied)?;
+) -> Result<WorkDirSnapshot, TaskError> {
+    let mut inputs = WorkDirSnapshot::new(work, user, umask).map_err(not_copied)?;
     for (path, mode) in &payload.directories {
         inputs.make_directories(path, *mode).map_err(not_copied)?;
     }
@@ -123,7 +123,7 @@ pub(super) async fn copy_inputs(
     Ok(inputs)
 }
 
-impl Inputs {
+impl WorkDirSnapshot {
     pub(super) fn new(work: &Path, user: Option<TaskUser>, umask: u32) -> io::Result<Self> {
         let began_ns = to_nanoseconds(fs::metadata(work)?.modified()?).unwrap_or(0);
         let (files, directories) = (BTreeMap::new(), BTreeMap::new());
@@ -178,12 +178,12 @@ impl Inputs {
     }
 
     /// Gives a file that is written its mode and date, and notes it.
-    fn finish(&mut self, path: &Path, file: &File, mode: u32, modified: SystemTime) -> io::Result<&mut Copied> {
+    fn finish(&mut self, path: &Path, file: &File, mode: u32, modified: SystemTime) -> io::Result<&mut CopiedInput> {
         // Some file systems keep no dates.
         drop(file.set_modified(modified));
         // The node has to read it afterwards.
         self.hand_over(&self.work.join(path), mode & MODE_BITS | 0o400)?;
-        let copied = Copied { blob: None, mark: Mark::of(&rustix::fs::fstat(file)?), _open: None };
+        let copied = CopiedInput { blob: None, mark: FileFingerprint::of(&rustix::fs::fstat(file)?), _open: None };
         Ok(self.files.entry(path.to_owned()).or_insert(copied))
     }
 
@@ -196,13 +196,13 @@ impl Inputs {
         // A program that is open for writing cannot be started.
         let open = input.details.linked.then(|| File::open(self.work.join(&input.path))).transpose()?;
         let copied = self.finish(&input.path, &file, mode, modified)?;
-        *copied = Copied { blob: Some(BlobRef { hash: input.blob, bytes }), mark: copied.mark, _open: open };
+        *copied = CopiedInput { blob: Some(BlobRef { hash: input.blob, bytes }), mark: copied.mark, _open: open };
         Ok(())
     }
 
     async fn unpack(&mut self, blob: &Path) -> io::Result<()> {
         let mut source = BufReader::new(tokio::fs::File::open(blob).await?);
-        while let Some(Entry { path, bytes, mode, modified_ns }) = Entry::read(&mut source).await? {
+        while let Some(ArchiveEntry { path, bytes, mode, modified_ns }) = ArchiveEntry::read(&mut source).await? {
             let path =
                 path_below(&path).ok_or_else(|| io::Error::other("its archive has a path that leads outside"))?;
             let mut file = tokio::fs::File::from_std(self.create(&path)?);
@@ -244,15 +244,16 @@ mod tests {
             ("longer", false, &|file| fs::write(file, "text and more").unwrap()),
             ("private", false, &|file| fs::set_permissions(file, PermissionsExt::from_mode(0o600)).unwrap()),
             ("dated back", false, &|file| {
-                let (before, date) = (Mark::of(&stat(file)), fs::metadata(file).unwrap().modified().unwrap());
+                let (before, date) =
+                    (FileFingerprint::of(&stat(file)), fs::metadata(file).unwrap().modified().unwrap());
                 // Until the file system's clock moves on, the change leaves no trace.
-                while Mark::of(&stat(file)).changed == before.changed {
+                while FileFingerprint::of(&stat(file)).changed == before.changed {
                     fs::write(file, "next").unwrap();
                     File::options().write(true).open(file).unwrap().set_modified(date).unwrap();
                 }
             }),
         ];
-        let mut inputs = Inputs::new(&work, None, 0o022).unwrap();
+        let mut inputs = WorkDirSnapshot::new(&work, None, 0o022).unwrap();
         for (what, replaces, change) in changes {
             let details = FileDetails { linked: true, ..FileDetails::default() };
             let file =

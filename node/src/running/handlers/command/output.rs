@@ -13,9 +13,9 @@ use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::super::{Stream, TaskContext};
-use super::whole::{Keeper, Whole};
-use crate::running::sandbox::{PIPE_GRACE, Process};
+use super::super::{OutputStream, TaskContext};
+use super::output_spill::{OutputSpill, StreamSpill};
+use crate::running::sandbox::{PIPE_GRACE, SandboxedProcess};
 
 /// Small, because up to a thousand chunks may wait for a live reader.
 const CHUNK_BYTES: usize = 8 * 1024;
@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(2);
 
 /// Data for a process's stdin.
 #[derive(Debug)]
-pub(super) enum Feed {
+pub(super) enum StdinFeed {
     Bytes(Vec<u8>),
     File(PathBuf),
 }
@@ -36,31 +36,35 @@ async fn feed(path: &Path, pipe: &mut (impl AsyncWrite + Unpin)) -> io::Result<(
 }
 
 /// The tasks that move data through the pipes. Dropping this aborts them.
-pub(super) struct Pumps {
+pub(super) struct PipePumps {
     readers: Vec<JoinHandle<()>>,
     /// Set when the process has ended. What is left in the pipes is little, so it is read without waiting for live
     /// readers.
     ended: Arc<AtomicBool>,
     writer: Option<JoinHandle<()>>,
-    whole: Whole,
+    whole: OutputSpill,
 }
 
-impl Pumps {
+impl PipePumps {
     /// Takes the pipes of a process and moves data until they close.
-    pub(super) fn start(ctx: &TaskContext, process: &mut Process, input: Option<Feed>) -> Self {
+    pub(super) fn start(ctx: &TaskContext, process: &mut SandboxedProcess, input: Option<StdinFeed>) -> Self {
         let mut readers = Vec::with_capacity(2);
         let ended = Arc::new(AtomicBool::new(false));
         let (out, err) = (process.stdout.take(), process.stderr.take());
-        let whole = Whole::default();
+        let whole = OutputSpill::default();
         let (ctx, last) = (|| ctx.clone(), || Arc::clone(&ended));
-        readers.extend(out.map(|pipe| boxed::spawn(read(ctx(), Stream::Stdout, pipe, last(), whole.stdout.clone()))));
-        readers.extend(err.map(|pipe| boxed::spawn(read(ctx(), Stream::Stderr, pipe, last(), whole.stderr.clone()))));
+        readers.extend(
+            out.map(|pipe| boxed::spawn(read(ctx(), OutputStream::Stdout, pipe, last(), whole.stdout.clone()))),
+        );
+        readers.extend(
+            err.map(|pipe| boxed::spawn(read(ctx(), OutputStream::Stderr, pipe, last(), whole.stderr.clone()))),
+        );
         let writer = process.stdin.take().zip(input).map(|(mut pipe, input)| {
             boxed::spawn(async move {
                 // An error means that the process closed its stdin early, which it may do.
                 let _ = match input {
-                    Feed::Bytes(bytes) => pipe.write_all(&bytes).await,
-                    Feed::File(path) => feed(&path, &mut pipe).await,
+                    StdinFeed::Bytes(bytes) => pipe.write_all(&bytes).await,
+                    StdinFeed::File(path) => feed(&path, &mut pipe).await,
                 };
             })
         });
@@ -68,7 +72,7 @@ impl Pumps {
     }
 
     /// Reads until the pipes close, for at most [`PIPE_GRACE`]. Returns whether they closed, and long output.
-    pub(super) async fn finish(mut self) -> (bool, Whole) {
+    pub(super) async fn finish(mut self) -> (bool, OutputSpill) {
         self.ended.store(true, Ordering::Relaxed);
         let until = Instant::now() + PIPE_GRACE;
         let mut closed = true;
@@ -79,7 +83,7 @@ impl Pumps {
     }
 }
 
-impl Drop for Pumps {
+impl Drop for PipePumps {
     fn drop(&mut self) {
         self.readers.iter().chain(&self.writer).for_each(JoinHandle::abort);
     }
@@ -87,14 +91,14 @@ impl Drop for Pumps {
 
 async fn read(
     ctx: TaskContext,
-    stream: Stream,
+    stream: OutputStream,
     mut pipe: impl AsyncRead + Unpin,
     ended: Arc<AtomicBool>,
-    keeper: Arc<Mutex<Keeper>>,
+    spill: Arc<Mutex<StreamSpill>>,
 ) {
     let mut chunk = vec![0; CHUNK_BYTES];
     while let Ok(n @ 1..) = pipe.read(&mut chunk).await {
-        keeper.lock().await.write(&ctx, stream, &chunk[..n]).await;
+        spill.lock().await.write(&ctx, stream, &chunk[..n]).await;
         ctx.output(stream, &chunk[..n]);
         // Slows the process down to the speed of its live readers, so that slightly slow readers lose nothing.
         while !ended.load(Ordering::Relaxed) && !ctx.has_room() {

@@ -7,9 +7,9 @@ use std::path::Path;
 use rustix::fs::Stat;
 
 use super::super::{ErrorClass, TaskContext, TaskError};
-use super::files::{Inputs, mode_of, modified_ns_of};
+use super::files::{WorkDirSnapshot, mode_of, modified_ns_of};
 use super::search::{open, search};
-use crate::base::archive::{self, Entry};
+use crate::base::archive::{self, ArchiveEntry};
 use crate::base::file_details::{FileDetails, SINGLE_FILES_MAX};
 use crate::model::command_payload::CommandFile;
 use crate::model::command_result::{ResultArchive, ResultFiles};
@@ -21,7 +21,7 @@ const PIPE_BYTES: usize = 256 * 1024;
 /// blobs already.
 pub(super) async fn store_outputs(
     ctx: &TaskContext,
-    inputs: Inputs,
+    inputs: WorkDirSnapshot,
     globs: Vec<String>,
     result: &mut ResultFiles,
 ) -> Result<(), TaskError> {
@@ -70,7 +70,7 @@ pub(super) async fn store_outputs(
             for path in packed {
                 let (file, about) = open(&root, &path)?;
                 whole(ctx, &path, &about)?;
-                let entry = Entry {
+                let entry = ArchiveEntry {
                     path: path.into_os_string().into_encoded_bytes(),
                     bytes: u64::try_from(about.st_size).unwrap_or(0),
                     mode: mode_of(&about),

@@ -13,7 +13,7 @@ use std::time::SystemTime;
 
 use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat, fstat, openat, statat};
 
-use super::files::{Inputs, mode_of, modified_ns_of};
+use super::files::{WorkDirSnapshot, mode_of, modified_ns_of};
 use crate::base::file_details::{BytePath, FileDetails, OutputDetails, out_matches, to_nanoseconds};
 
 /// Most directory entries that are searched.
@@ -25,7 +25,7 @@ const NAMED_MAX: usize = 10;
 
 /// The findings in a work directory.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct FoundOutputs {
     /// Relative paths of the regular files that match, in order.
     pub(super) files: Vec<PathBuf>,
     /// Matches that are not stored, with the reason.
@@ -36,22 +36,23 @@ pub(super) struct Found {
     pub(super) details: OutputDetails,
 }
 
-struct Search<'a> {
-    inputs: &'a Inputs,
+struct OutputSearch<'a> {
+    inputs: &'a WorkDirSnapshot,
     globs: &'a [String],
     /// The inputs that were not met yet.
     unmet: BTreeSet<&'a Path>,
     entries: usize,
-    found: Found,
+    found: FoundOutputs,
 }
 
 /// Returns the open work directory, and the findings for the patterns of `out`.
-pub(super) fn search(inputs: &Inputs, globs: &[String]) -> io::Result<(OwnedFd, Found)> {
+pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(OwnedFd, FoundOutputs)> {
     let root = openat(CWD, &inputs.work, DIRECTORY, Mode::empty())?;
     let ran_ns = (inputs.began_ns, to_nanoseconds(SystemTime::now()).unwrap_or(i64::MAX));
     let details = OutputDetails { umask: inputs.umask, ran_ns, unmatched: globs.to_vec(), ..OutputDetails::default() };
     let unmet = inputs.files.keys().chain(inputs.directories.keys()).map(PathBuf::as_path).collect();
-    let mut search = Search { inputs, globs, unmet, entries: 0, found: Found { details, ..Found::default() } };
+    let mut search =
+        OutputSearch { inputs, globs, unmet, entries: 0, found: FoundOutputs { details, ..FoundOutputs::default() } };
     search.walk(&root, Path::new(""), 0)?;
     if search.found.limit.is_none() {
         // The deepest first, so that a reader can remove them in this order.
@@ -96,7 +97,7 @@ fn why_not(about: &Stat) -> Option<&'static str> {
     }
 }
 
-impl Search<'_> {
+impl OutputSearch<'_> {
     /// The names in a directory, in order.
     fn names(&mut self, dir: &OwnedFd) -> io::Result<Vec<OsString>> {
         let mut names = Vec::new();
@@ -231,7 +232,7 @@ mod tests {
         fs::hard_link(outside.join("secret.txt"), work.join("hard.txt")).unwrap();
         #[cfg(target_os = "linux")]
         rustix::fs::mknodat(CWD, work.join("pipe.txt"), FileType::Fifo, Mode::RWXU, 0).unwrap();
-        let inputs = Inputs::new(&work, None, 0o022).unwrap();
+        let inputs = WorkDirSnapshot::new(&work, None, 0o022).unwrap();
         let found = |globs: &[&str]| -> Vec<String> {
             let globs: Vec<_> = globs.iter().map(ToString::to_string).collect();
             let (root, found) = search(&inputs, &globs).unwrap();

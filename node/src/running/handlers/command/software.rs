@@ -36,9 +36,9 @@ pub(super) fn choose_shell(argv: &mut [String], path: &OsStr) {
 
 /// Files and directories that all commands may read.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Software(Vec<PathBuf>);
+pub(super) struct SoftwarePaths(Vec<PathBuf>);
 
-impl Software {
+impl SoftwarePaths {
     /// Leaves out what commands cannot read, because none could start with it.
     pub(super) fn new(paths: &[PathBuf], user: Option<TaskUser>) -> Self {
         Self(paths.iter().filter(|path| !is_closed(path, user)).cloned().collect())
@@ -105,7 +105,7 @@ mod tests {
         }
         symlink(root.join("venv"), root.join("link")).unwrap();
         let paths = ["link", "home/bin", "lib", "missing"].map(|name| root.join(name));
-        let software = Software::new(&paths, None);
+        let software = SoftwarePaths::new(&paths, None);
         let present: Vec<_> = software.present().collect();
         assert_eq!(present, ["venv", "link", "home/bin", "lib"].map(|name| root.join(name)));
         let path = software.in_path(OsStr::new("/usr/bin:/bin"));

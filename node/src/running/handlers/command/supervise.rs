@@ -5,20 +5,20 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::super::{ErrorClass, ResourceUsage, TaskContext, TaskError};
-use super::output::{Feed, Pumps};
-use super::watch::{Bounds, ExceededLimit, Peak, watch};
-use super::whole::Whole;
-use crate::running::sandbox::{Exit, Process, Tier};
+use super::output::{PipePumps, StdinFeed};
+use super::output_spill::OutputSpill;
+use super::watch::{ExceededLimit, PeakUsage, UsageLimits, watch};
+use crate::running::sandbox::{ProcessExit, SandboxTier, SandboxedProcess};
 
 /// How the command's main process ended.
-pub(super) struct Ended {
-    pub(super) exit: Exit,
-    pub(super) why: Why,
-    pub(super) whole: Whole,
+pub(super) struct CommandEnd {
+    pub(super) exit: ProcessExit,
+    pub(super) why: CommandEndCause,
+    pub(super) whole: OutputSpill,
 }
 
 /// The reason for the end.
-pub(super) enum Why {
+pub(super) enum CommandEndCause {
     Exited,
     Stopped,
     TimedOut(Duration),
@@ -28,21 +28,21 @@ pub(super) enum Why {
 /// Runs a process to its end: feeds its stdin, collects its output, stops it when needed and kills all its descendants.
 pub(super) async fn supervise(
     ctx: &TaskContext,
-    mut process: Process,
-    stdin: Option<Feed>,
+    mut process: SandboxedProcess,
+    stdin: Option<StdinFeed>,
     timeout: Option<Duration>,
-    bounds: Bounds,
-) -> Result<Ended, TaskError> {
+    bounds: UsageLimits,
+) -> Result<CommandEnd, TaskError> {
     let marks = marks(ctx);
-    let mut peak = Peak::default();
-    let measure = process.looker();
-    let report = |peak: &Peak| {
+    let mut peak = PeakUsage::default();
+    let measure = process.usage_sampler();
+    let report = |peak: &PeakUsage| {
         let (cpu_micros, memory_bytes_max) =
             (Some(peak.cpu_micros), Some(peak.memory_bytes).filter(|bytes| *bytes > 0));
         ctx.seen_usage(ResourceUsage { cpu_micros, memory_bytes_max });
     };
     let suspensions = ctx.suspension().follow(process.suspender());
-    let pumps = Pumps::start(ctx, &mut process, stdin);
+    let pumps = PipePumps::start(ctx, &mut process, stdin);
     let time_up = async {
         match timeout {
             Some(timeout) => tokio::time::sleep(timeout).await,
@@ -51,11 +51,11 @@ pub(super) async fn supervise(
     };
     let why = tokio::select! {
         biased;
-        exit = process.wait() => exit.map(|_| Why::Exited),
-        () = ctx.cancelled() => Ok(Why::Stopped),
-        () = time_up => Ok(Why::TimedOut(timeout.unwrap_or_default())),
-        what = watch(|| Box::new(measure.clone()), bounds, &mut peak, report) => Ok(Why::OverLimit(what)),
-        () = suspensions => Ok(Why::Stopped),
+        exit = process.wait() => exit.map(|_| CommandEndCause::Exited),
+        () = ctx.cancelled() => Ok(CommandEndCause::Stopped),
+        () = time_up => Ok(CommandEndCause::TimedOut(timeout.unwrap_or_default())),
+        what = watch(|| Box::new(measure.clone()), bounds, &mut peak, report) => Ok(CommandEndCause::OverLimit(what)),
+        () = suspensions => Ok(CommandEndCause::Stopped),
     };
     let why = match why {
         Ok(why) => why,
@@ -64,9 +64,9 @@ pub(super) async fn supervise(
             return Err(wait_failed(error));
         }
     };
-    let whole = if matches!(why, Why::Exited) {
+    let whole = if matches!(why, CommandEndCause::Exited) {
         let (closed, whole) = pumps.finish().await;
-        if !closed || process.tier() == Tier::Limits {
+        if !closed || process.tier() == SandboxTier::Limits {
             // A process that left the group still holds a pipe, or may have closed it: search for it.
             process.kill_tree(marks).await;
         }
@@ -74,7 +74,7 @@ pub(super) async fn supervise(
     } else {
         // A process over its limits gets no grace time in which it could use even more, and a suspended one could not
         // use it.
-        if !matches!(why, Why::OverLimit(_)) && !ctx.suspension().is_wanted() {
+        if !matches!(why, CommandEndCause::OverLimit(_)) && !ctx.suspension().is_wanted() {
             process.signal_group(Signal::TERM);
             // Whether it ended or not, all remaining processes are killed next.
             let _ = tokio::time::timeout(ctx.stop_grace(), process.wait()).await;
@@ -89,7 +89,7 @@ pub(super) async fn supervise(
         cpu_micros: most(exit.usage.cpu_micros, peak.cpu_micros),
         memory_bytes_max: most(exit.usage.memory_bytes_max, peak.memory_bytes),
     });
-    Ok(Ended { exit, why, whole })
+    Ok(CommandEnd { exit, why, whole })
 }
 
 /// Environment variables that identify the processes of this attempt.

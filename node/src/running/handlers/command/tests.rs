@@ -7,10 +7,10 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::eventually::eventually;
 use crate::running::handlers::{TaskInfo, TaskLimits};
-use crate::running::sandbox::ShelterConfig;
+use crate::running::sandbox::SandboxConfig;
 
 struct Fixture {
-    handler: Command,
+    handler: CommandHandler,
     root: PathBuf,
 }
 
@@ -18,9 +18,9 @@ impl Fixture {
     /// `name` gives tests that run at the same time separate directories.
     async fn new(name: &str) -> Self {
         let root = std::env::temp_dir().join(format!("rc-node-command-{}-{name}", std::process::id()));
-        let config = ShelterConfig { program: "".into(), work_root: root.clone(), tier_max: Tier::Limits };
-        let shelter = Arc::new(Shelter::new(config).await.unwrap());
-        Self { handler: Command::new(shelter, root.clone(), CommandGrants::default()), root }
+        let config = SandboxConfig { program: "".into(), work_root: root.clone(), tier_max: SandboxTier::Limits };
+        let shelter = Arc::new(Sandbox::new(config).await.unwrap());
+        Self { handler: CommandHandler::new(shelter, root.clone(), CommandGrants::default()), root }
     }
 
     fn ctx(&self, limits: TaskLimits) -> TaskContext {
@@ -258,7 +258,7 @@ async fn only_what_another_device_may_do_better_is_this_ones_fault() {
         assert_eq!(ctx.device_fault(), fault, "{shown}: {error}");
     }
     fixture.shell("no-such-program-here || true").await.expect("the line expects it");
-    let sandbox = crate::running::handlers::SandboxAsk { allowed_paths: vec!["/srv".into()], ..Default::default() };
+    let sandbox = crate::running::handlers::SandboxOptions { allowed_paths: vec!["/srv".into()], ..Default::default() };
     let ctx = fixture.ctx(TaskLimits { sandbox, ..TaskLimits::default() });
     let error = fixture.handler.execute(ctx.clone(), json!({"argv": ["true"]})).await.unwrap_err();
     assert_eq!(ctx.device_fault(), unable, "another owner may grant it: {error}");

@@ -12,7 +12,7 @@ use crate::running::sandbox::{MemoryKills, TreeUsage};
 const FIRST: Duration = Duration::from_millis(60);
 /// Time between two measurements.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// Measuring uses at most one part in this many of the processor time of one core.
+/// Measuring uses at most one part in this many of the CPU time of one core.
 const SHARE: u32 = 20;
 /// Most files and directories of one program. Too many are as harmful as too many bytes.
 const FILES_MAX: u64 = 100_000;
@@ -21,7 +21,7 @@ pub(super) const DISK_LIMIT: &str = "is the most that the device's owner allows 
 
 /// Limits for one program.
 #[derive(Debug, Clone)]
-pub(super) struct Bounds {
+pub(super) struct UsageLimits {
     pub(super) memory_bytes: Option<u64>,
     pub(super) disk_bytes: u64,
     pub(super) work: PathBuf,
@@ -48,7 +48,7 @@ pub(super) enum ExceededLimit {
 
 /// The highest values measured.
 #[derive(Debug, Default, Clone, Copy)]
-pub(super) struct Peak {
+pub(super) struct PeakUsage {
     pub(super) memory_bytes: u64,
     pub(super) cpu_micros: u64,
 }
@@ -56,10 +56,10 @@ pub(super) struct Peak {
 /// Measures until a limit is exceeded, and returns which one. Otherwise it never returns. `report` receives each
 /// measurement.
 pub(super) async fn watch(
-    measure: impl Fn() -> Measure,
-    bounds: Bounds,
-    peak: &mut Peak,
-    report: impl Fn(&Peak),
+    measure: impl Fn() -> UsageProbe,
+    bounds: UsageLimits,
+    peak: &mut PeakUsage,
+    report: impl Fn(&PeakUsage),
 ) -> ExceededLimit {
     let mut pause = FIRST;
     loop {
@@ -90,7 +90,7 @@ pub(super) async fn watch(
     }
 }
 
-/// Processor time of this thread. The time on the clock would include waiting for a processor, and on a busy machine
+/// CPU time of this thread. The time on the clock would include waiting for a CPU, and on a busy machine
 /// measurements would become so rare that limits are not enforced.
 fn used() -> Duration {
     use rustix::time::{ClockId, clock_gettime};
@@ -98,9 +98,9 @@ fn used() -> Duration {
 }
 
 /// Takes one measurement; `None` if it fails.
-pub(super) type Measure = Box<dyn FnOnce() -> Option<TreeUsage> + Send>;
+pub(super) type UsageProbe = Box<dyn FnOnce() -> Option<TreeUsage> + Send>;
 
-fn excess_on_disk(bounds: &Bounds) -> Option<ExceededLimit> {
+fn excess_on_disk(bounds: &UsageLimits) -> Option<ExceededLimit> {
     let (mut bytes, mut files) = (0_u64, 0_u64);
     if !add_up(&bounds.work, &mut bytes, &mut files, bounds.disk_bytes) {
         return Some(ExceededLimit::Depth);

@@ -10,7 +10,7 @@ use cap_std::fs::{Dir, DirBuilder, File, FileType, OpenOptions};
 use data_encoding::BASE64;
 use serde_json::{Value, json};
 
-use super::roots::{Place, too_long};
+use super::roots::{ResolvedPath, too_long};
 use crate::running::handlers::TaskContext;
 use crate::running::handlers::removal::remove_tree;
 
@@ -20,7 +20,7 @@ const ENTRIES_MAX: usize = 10_000;
 const CHUNK_BYTES: usize = 64 * 1024;
 
 /// The result of reading a file.
-pub(super) enum Read {
+pub(super) enum FileReadResult {
     Content {
         content: String,
         size: u64,
@@ -33,7 +33,12 @@ pub(super) enum Read {
     },
 }
 
-pub(super) fn read(place: &Place<'_>, content_max: u64, bytes_max: u64, base64: bool) -> io::Result<Read> {
+pub(super) fn read(
+    place: &ResolvedPath<'_>,
+    content_max: u64,
+    bytes_max: u64,
+    base64: bool,
+) -> io::Result<FileReadResult> {
     let mut file = place.open_read()?;
     let size = file.metadata()?.len();
     if size > bytes_max {
@@ -50,22 +55,22 @@ pub(super) fn read(place: &Place<'_>, content_max: u64, bytes_max: u64, base64: 
         (true, false) => String::from_utf8(bytes).ok(),
     };
     match content {
-        Some(content) => Ok(Read::Content { content, size: size_read, hash }),
+        Some(content) => Ok(FileReadResult::Content { content, size: size_read, hash }),
         None => {
             file.rewind()?;
-            Ok(Read::Large { file: file.into_std(), size: size.max(size_read) })
+            Ok(FileReadResult::Large { file: file.into_std(), size: size.max(size_read) })
         }
     }
 }
 
 /// A temporary file that gets its final name once it is complete. If dropped earlier, it is removed.
-struct Draft<'a> {
+struct TempFile<'a> {
     dir: &'a Dir,
     name: Option<PathBuf>,
     file: File,
 }
 
-impl<'a> Draft<'a> {
+impl<'a> TempFile<'a> {
     fn new(dir: &'a Dir) -> io::Result<Self> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         loop {
@@ -110,7 +115,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-impl Drop for Draft<'_> {
+impl Drop for TempFile<'_> {
     fn drop(&mut self) {
         if let Some(name) = self.name.take() {
             // If this fails, the file stays under its temporary name.
@@ -149,24 +154,29 @@ fn check_target(dir: &Dir, name: &Path, overwrite: bool) -> io::Result<()> {
 }
 
 /// The directory and the name of a destination. Errors of an operation name its source, so this one says where it was.
-fn destination(to: &Place<'_>) -> io::Result<(Dir, PathBuf)> {
+fn destination(to: &ResolvedPath<'_>) -> io::Result<(Dir, PathBuf)> {
     to.parent().map_err(|error| {
-        let why = crate::base::text::without_number(&error);
+        let why = crate::base::text::strip_os_error_code(&error);
         io::Error::new(error.kind(), format!("the directory of the destination: {why}"))
     })
 }
 
-pub(super) fn write(place: &Place<'_>, source: &mut dyn io::Read, ctx: &TaskContext) -> io::Result<Value> {
+pub(super) fn write(place: &ResolvedPath<'_>, source: &mut dyn io::Read, ctx: &TaskContext) -> io::Result<Value> {
     let (dir, name) = place.parent()?;
     check_target(&dir, &name, true)?;
-    let mut draft = Draft::new(&dir)?;
+    let mut draft = TempFile::new(&dir)?;
     let (bytes, hash) = draft.fill(source, ctx)?;
     draft.keep(&name)?;
     Ok(json!({"bytes_written": bytes, "hash": hash}))
 }
 
 /// Appends `bytes` of the source. Checks the limit first: what is written may stand before another task's lines.
-pub(super) fn append(place: &Place<'_>, source: &mut dyn io::Read, bytes: u64, ctx: &TaskContext) -> io::Result<Value> {
+pub(super) fn append(
+    place: &ResolvedPath<'_>,
+    source: &mut dyn io::Read,
+    bytes: u64,
+    ctx: &TaskContext,
+) -> io::Result<Value> {
     let bytes_max = ctx.limits().file_bytes_max;
     place.parent()?;
     let mut file = place.open(OpenOptions::new().append(true).create(true))?;
@@ -188,7 +198,7 @@ fn kind(of: FileType) -> &'static str {
     }
 }
 
-pub(super) fn list(place: &Place<'_>) -> io::Result<Value> {
+pub(super) fn list(place: &ResolvedPath<'_>) -> io::Result<Value> {
     let mut entries = Vec::new();
     let mut truncated = false;
     for entry in place.root.read_dir(&place.path)? {
@@ -215,7 +225,7 @@ pub(super) fn list(place: &Place<'_>) -> io::Result<Value> {
     Ok(json!({"entries": shown, "truncated": truncated}))
 }
 
-pub(super) fn stat(place: &Place<'_>) -> io::Result<Value> {
+pub(super) fn stat(place: &ResolvedPath<'_>) -> io::Result<Value> {
     let about = place.root.symlink_metadata(&place.path)?;
     let modified = about.modified().ok().and_then(|time| {
         let since = time.into_std().duration_since(std::time::UNIX_EPOCH).ok()?;
@@ -225,7 +235,7 @@ pub(super) fn stat(place: &Place<'_>) -> io::Result<Value> {
     Ok(json!({"type": kind(about.file_type()), "size": size, "modified": modified}))
 }
 
-pub(super) fn exists(place: &Place<'_>) -> io::Result<Value> {
+pub(super) fn exists(place: &ResolvedPath<'_>) -> io::Result<Value> {
     match place.root.symlink_metadata(&place.path) {
         Ok(_) => Ok(json!({"exists": true})),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
@@ -235,7 +245,7 @@ pub(super) fn exists(place: &Place<'_>) -> io::Result<Value> {
     }
 }
 
-pub(super) fn mkdir(place: &Place<'_>, recursive: bool) -> io::Result<Value> {
+pub(super) fn mkdir(place: &ResolvedPath<'_>, recursive: bool) -> io::Result<Value> {
     if recursive {
         let created = place.root.symlink_metadata(&place.path).is_err();
         place.root.create_dir_with(&place.path, DirBuilder::new().recursive(true))?;
@@ -245,17 +255,27 @@ pub(super) fn mkdir(place: &Place<'_>, recursive: bool) -> io::Result<Value> {
     Ok(json!({"created": true}))
 }
 
-pub(super) fn copy(from: &Place<'_>, to: &Place<'_>, overwrite: bool, ctx: &TaskContext) -> io::Result<Value> {
+pub(super) fn copy(
+    from: &ResolvedPath<'_>,
+    to: &ResolvedPath<'_>,
+    overwrite: bool,
+    ctx: &TaskContext,
+) -> io::Result<Value> {
     let mut source = from.open_read()?;
     let (dir, name) = destination(to)?;
     check_target(&dir, &name, overwrite)?;
-    let mut draft = Draft::new(&dir)?;
+    let mut draft = TempFile::new(&dir)?;
     let (bytes, hash) = draft.fill(&mut source, ctx)?;
     draft.keep(&name)?;
     Ok(json!({"bytes": bytes, "hash": hash}))
 }
 
-pub(super) fn rename(from: &Place<'_>, to: &Place<'_>, overwrite: bool, ctx: &TaskContext) -> io::Result<Value> {
+pub(super) fn rename(
+    from: &ResolvedPath<'_>,
+    to: &ResolvedPath<'_>,
+    overwrite: bool,
+    ctx: &TaskContext,
+) -> io::Result<Value> {
     let (old, old_name) = from.parent()?;
     let (new, new_name) = destination(to)?;
     check_target(&new, &new_name, overwrite)?;
@@ -274,7 +294,7 @@ pub(super) fn rename(from: &Place<'_>, to: &Place<'_>, overwrite: bool, ctx: &Ta
     }
 }
 
-pub(super) fn delete(place: &Place<'_>, recursive: bool) -> io::Result<Value> {
+pub(super) fn delete(place: &ResolvedPath<'_>, recursive: bool) -> io::Result<Value> {
     let (dir, name) = place.parent()?;
     // `symlink_metadata`, so that a symbolic link is removed and not its target.
     if !dir.symlink_metadata(&name)?.is_dir() {
@@ -287,7 +307,7 @@ pub(super) fn delete(place: &Place<'_>, recursive: bool) -> io::Result<Value> {
     Ok(json!({"deleted": true}))
 }
 
-pub(super) fn hash(place: &Place<'_>, ctx: &TaskContext) -> io::Result<Value> {
+pub(super) fn hash(place: &ResolvedPath<'_>, ctx: &TaskContext) -> io::Result<Value> {
     let mut file = place.open_read()?;
     let mut hasher = blake3::Hasher::new();
     let mut chunk = vec![0; CHUNK_BYTES];

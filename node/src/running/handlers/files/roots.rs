@@ -13,10 +13,10 @@ const PATH_BYTES_MAX: usize = 4096;
 
 /// Directories that tasks may work in.
 #[derive(Debug)]
-pub struct Roots(Vec<Root>);
+pub struct FileRoots(Vec<FileRoot>);
 
 #[derive(Debug)]
-struct Root {
+struct FileRoot {
     path: PathBuf,
     dir: Dir,
     /// If set, the only allowed file in the directory.
@@ -33,13 +33,13 @@ pub struct RootsError {
 
 /// A resolved path: a name below an open directory.
 #[derive(Debug)]
-pub(super) struct Place<'a> {
+pub(super) struct ResolvedPath<'a> {
     pub(super) root: &'a Dir,
     /// Relative to `root`, without `..`; `.` is the root itself.
     pub(super) path: PathBuf,
 }
 
-impl Roots {
+impl FileRoots {
     /// Opens the directory to which relative paths refer.
     ///
     /// # Errors
@@ -60,7 +60,7 @@ impl Roots {
             let only = if real.is_dir() { None } else { real.file_name().map(PathBuf::from) };
             let dir = if only.is_none() { real.as_path() } else { real.parent().unwrap_or(&real) };
             let dir = Dir::open_ambient_dir(dir, ambient_authority())?;
-            Ok(Root { path: real, dir, only })
+            Ok(FileRoot { path: real, dir, only })
         };
         self.0.push(open().map_err(|source| RootsError { path: path.to_owned(), source })?);
         Ok(())
@@ -76,7 +76,7 @@ impl Roots {
                     true => (place.root.open_dir(&place.path)?, None),
                     false => place.parent().map(|(dir, name)| (dir, Some(name)))?,
                 };
-                Ok(Root { path: path.clone(), dir, only })
+                Ok(FileRoot { path: path.clone(), dir, only })
             };
             open().map_err(|error: io::Error| failed(text, &error))
         };
@@ -84,7 +84,7 @@ impl Roots {
     }
 
     /// Resolves a path: relative to the first directory, or absolute and below an allowed one.
-    pub(super) fn place(&self, text: &str) -> Result<Place<'_>, TaskError> {
+    pub(super) fn place(&self, text: &str) -> Result<ResolvedPath<'_>, TaskError> {
         let path = Path::new(text);
         if text.is_empty() || text.len() > PATH_BYTES_MAX || text.contains('\0') {
             return Err(TaskError::invalid(format!(
@@ -94,7 +94,7 @@ impl Roots {
         if path.components().any(|part| part == Component::ParentDir) {
             return Err(refused(text, "the path must not contain `..`"));
         }
-        let below = |root: &Root| path.strip_prefix(&root.path).ok().map(Path::to_owned);
+        let below = |root: &FileRoot| path.strip_prefix(&root.path).ok().map(Path::to_owned);
         let (root, rest) = if path.is_absolute() {
             // The innermost one, because allowed directories may contain each other.
             let found = self.0.iter().filter_map(|root| below(root).map(|rest| (root, rest)));
@@ -112,7 +112,7 @@ impl Roots {
             None if rest.as_os_str().is_empty() => PathBuf::from("."),
             None => rest,
         };
-        Ok(Place { root: &root.dir, path })
+        Ok(ResolvedPath { root: &root.dir, path })
     }
 
     /// Reads a whole file of at most `bytes_max` bytes, for handlers of other task types.
@@ -155,7 +155,7 @@ pub(super) fn too_long(bytes_max: u64, by: &str) -> io::Error {
     io::Error::new(io::ErrorKind::FileTooLarge, message)
 }
 
-impl Place<'_> {
+impl ResolvedPath<'_> {
     /// The parent directory, and the name in it.
     pub(super) fn parent(&self) -> io::Result<(Dir, PathBuf)> {
         let name = self.path.file_name().filter(|_| self.path != Path::new("."));

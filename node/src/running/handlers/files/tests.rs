@@ -21,7 +21,7 @@ impl Rig {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("in")).unwrap();
         fs::write(dir.path().join("secret"), "secret").unwrap();
-        let handler = FileOperation::new(Arc::new(Roots::new(&dir.path().join("in")).unwrap()));
+        let handler = FileOperation::new(Arc::new(FileRoots::new(&dir.path().join("in")).unwrap()));
         Self { dir, handler }
     }
 
@@ -230,7 +230,7 @@ async fn an_owner_allows_more_directories_and_single_files() {
     let (share, single) = (rig.dir.path().join("share"), rig.dir.path().join("single"));
     fs::create_dir(&share).unwrap();
     fs::write(&single, "one").unwrap();
-    let mut roots = Roots::new(&rig.inside("")).unwrap();
+    let mut roots = FileRoots::new(&rig.inside("")).unwrap();
     roots.allow(&share).unwrap();
     roots.allow(&single).unwrap();
     assert!(roots.allow(&rig.dir.path().join("missing")).is_err());

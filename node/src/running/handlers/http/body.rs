@@ -21,13 +21,13 @@ const BODY_BYTES_MAX: u64 = 1 << 30;
 
 /// A response body.
 #[derive(Debug)]
-pub(super) enum Content {
+pub(super) enum ResponseContent {
     Text(String),
     Blob(BlobRef),
 }
 
 /// Reads a body to its end.
-pub(super) async fn read(ctx: &TaskContext, body: &mut Incoming) -> Result<Content, TaskError> {
+pub(super) async fn read(ctx: &TaskContext, body: &mut Incoming) -> Result<ResponseContent, TaskError> {
     let mut chunks = Box::pin(chunks(body).fuse());
     let mut start = Vec::new();
     while start.len() <= TEXT_BYTES_MAX {
@@ -35,7 +35,7 @@ pub(super) async fn read(ctx: &TaskContext, body: &mut Incoming) -> Result<Conte
             Some(chunk) => start.extend_from_slice(&chunk.map_err(broken)?),
             None if start.len() as u64 > ctx.limits().file_bytes_max => break,
             None => match String::from_utf8(start) {
-                Ok(text) => return Ok(Content::Text(text)),
+                Ok(text) => return Ok(ResponseContent::Text(text)),
                 Err(other) => {
                     start = other.into_bytes();
                     break;
@@ -62,7 +62,7 @@ pub(super) async fn read(ctx: &TaskContext, body: &mut Incoming) -> Result<Conte
         })
     });
     let stored = ctx.put_blob(StreamReader::new(Box::pin(bounded))).await;
-    stored.map(Content::Blob).map_err(|error| failed.get().cloned().unwrap_or(error))
+    stored.map(ResponseContent::Blob).map_err(|error| failed.get().cloned().unwrap_or(error))
 }
 
 fn chunks(body: &mut Incoming) -> impl Stream<Item = Result<Bytes, hyper::Error>> + Send + '_ {

@@ -29,16 +29,16 @@ const ADDRESSES_MAX: usize = 8;
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Resolves a host name and port to addresses.
-pub(super) type Lookup = fn(String, u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
+pub(super) type HostResolver = fn(String, u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
 
 fn system(name: String, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
     Box::pin(async move { Ok(tokio::net::lookup_host((name.as_str(), port)).await?.take(ADDRESSES_MAX).collect()) })
 }
 
-pub(super) struct Dialler {
+pub(super) struct HttpDialler {
     allowed: Vec<AllowedTarget>,
     is_member: IsMember,
-    pub(super) lookup: Lookup,
+    pub(super) lookup: HostResolver,
     /// Created when first needed, because loading the certificate authorities takes time.
     tls: OnceLock<Arc<ClientConfig>>,
     roots: Option<RootCertStore>,
@@ -46,12 +46,12 @@ pub(super) struct Dialler {
 
 /// A connection to a server.
 #[derive(Debug)]
-pub(super) enum Connection {
+pub(super) enum HttpConnection {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-impl Dialler {
+impl HttpDialler {
     pub(super) fn new(allowed: Vec<AllowedTarget>, is_member: IsMember) -> Self {
         Self { allowed, is_member, lookup: system, tls: OnceLock::new(), roots: None }
     }
@@ -63,12 +63,12 @@ impl Dialler {
     }
 
     /// Connects to the host of a URL.
-    pub(super) async fn dial(&self, url: &Url) -> Result<Connection, TaskError> {
+    pub(super) async fn dial(&self, url: &Url) -> Result<HttpConnection, TaskError> {
         let port = url.port_or_known_default().unwrap_or(80);
         let host = url.host().ok_or_else(|| TaskError::invalid("`url` has no host"))?;
         let stream = self.connect(&host, port).await?;
         if url.scheme() == "http" {
-            return Ok(Connection::Plain(stream));
+            return Ok(HttpConnection::Plain(stream));
         }
         let name = match &host {
             Host::Domain(name) => ServerName::try_from((*name).to_owned())
@@ -79,7 +79,7 @@ impl Dialler {
         let tls = TlsConnector::from(Arc::clone(self.tls()?)).connect(name, stream).await;
         let failed =
             |e: io::Error| TaskError::new(ErrorClass::NetworkError, format!("cannot connect to {host} with TLS: {e}"));
-        Ok(Connection::Tls(Box::new(tls.map_err(failed)?)))
+        Ok(HttpConnection::Tls(Box::new(tls.map_err(failed)?)))
     }
 
     async fn connect(&self, host: &Host<&str>, port: u16) -> Result<TcpStream, TaskError> {
@@ -164,11 +164,11 @@ impl Dialler {
 macro_rules! forward {
     ($self:ident, $stream:ident => $call:expr) => {
         match $self.get_mut() {
-            Connection::Plain($stream) => {
+            HttpConnection::Plain($stream) => {
                 let $stream = Pin::new($stream);
                 $call
             }
-            Connection::Tls($stream) => {
+            HttpConnection::Tls($stream) => {
                 let $stream = Pin::new($stream);
                 $call
             }
@@ -176,13 +176,13 @@ macro_rules! forward {
     };
 }
 
-impl AsyncRead for Connection {
+impl AsyncRead for HttpConnection {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         forward!(self, stream => stream.poll_read(cx, buf))
     }
 }
 
-impl AsyncWrite for Connection {
+impl AsyncWrite for HttpConnection {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         forward!(self, stream => stream.poll_write(cx, buf))
     }

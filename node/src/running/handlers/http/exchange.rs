@@ -1,7 +1,7 @@
 //! Sends a request, follows redirects and returns the last response. Each redirect opens a new connection and passes
 //! the same checks as the first.
 
-use crate::base::boxed::{self, Duplex};
+use crate::base::boxed::{self, DuplexIo};
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use url::{Position, Url};
 
 use super::body;
-use super::dial::Dialler;
+use super::dial::HttpDialler;
 use crate::model::task_types::http::{HttpPayload, check_url};
 use crate::running::handlers::{DeviceFault, ErrorClass, TaskContext, TaskError};
 
@@ -29,7 +29,7 @@ const HEADER_BYTES_MAX: usize = 64 * 1024;
 const HEADERS_MAX: usize = 200;
 
 /// One request of a chain of redirects.
-struct Hop {
+struct RedirectHop {
     url: Url,
     method: Method,
     headers: HeaderMap,
@@ -37,24 +37,28 @@ struct Hop {
 }
 
 /// A response whose body is still arriving. `driver` runs the connection and is aborted with it.
-struct Answer {
+struct StreamingResponse {
     response: Response<Incoming>,
     driver: JoinHandle<()>,
 }
 
-impl Drop for Answer {
+impl Drop for StreamingResponse {
     fn drop(&mut self) {
         self.driver.abort();
     }
 }
 
-pub(super) async fn exchange(ctx: &TaskContext, dialler: &Dialler, payload: HttpPayload) -> Result<Value, TaskError> {
+pub(super) async fn exchange(
+    ctx: &TaskContext,
+    dialler: &HttpDialler,
+    payload: HttpPayload,
+) -> Result<Value, TaskError> {
     let HttpPayload { url, method, mut headers, body, .. } = payload;
     // Lets the server continue the trace, unless the task sets its own header.
     if let Some(Ok(trace)) = ctx.traceparent().map(HeaderValue::from_str) {
         headers.entry("traceparent").or_insert(trace);
     }
-    let mut hop = Hop { url, method, headers, body };
+    let mut hop = RedirectHop { url, method, headers, body };
     for number in 0..=REDIRECTS_MAX {
         let connection = dialler.dial(&hop.url).await.inspect_err(|error| {
             // Owners allow different addresses. After a redirect, a server has already received the request.
@@ -76,14 +80,14 @@ pub(super) async fn exchange(ctx: &TaskContext, dialler: &Dialler, payload: Http
 
 /// Sends one request and returns the response with the first `bytes_max` bytes of its body.
 pub(super) async fn ask(
-    dialler: &Dialler,
+    dialler: &HttpDialler,
     url: &Url,
     method: Method,
     headers: HeaderMap,
     body: Bytes,
     bytes_max: usize,
 ) -> Result<Response<Bytes>, TaskError> {
-    let hop = Hop { url: url.clone(), method, headers, body };
+    let hop = RedirectHop { url: url.clone(), method, headers, body };
     let mut answer = hop.send(dialler).await?;
     let mut read = BytesMut::new();
     while read.len() < bytes_max
@@ -99,14 +103,14 @@ pub(super) async fn ask(
     Ok(response)
 }
 
-async fn finish(ctx: &TaskContext, url: &Url, answer: &mut Answer) -> Result<Value, TaskError> {
+async fn finish(ctx: &TaskContext, url: &Url, answer: &mut StreamingResponse) -> Result<Value, TaskError> {
     let status = answer.response.status();
     let headers = headers_to_json(answer.response.headers());
     let content = body::read(ctx, answer.response.body_mut()).await?;
     let mut result = json!({"status_code": status.as_u16(), "headers": headers, "content": null, "url": url.as_str()});
     match content {
-        body::Content::Text(text) => result["content"] = text.into(),
-        body::Content::Blob(blob) => {
+        body::ResponseContent::Text(text) => result["content"] = text.into(),
+        body::ResponseContent::Blob(blob) => {
             result["blob"] = blob.hash.to_string().into();
             result["bytes"] = blob.bytes.into();
         }
@@ -128,12 +132,12 @@ fn network(error: impl std::fmt::Display) -> TaskError {
     TaskError::new(ErrorClass::NetworkError, error.to_string())
 }
 
-impl Hop {
-    async fn send(&self, dialler: &Dialler) -> Result<Answer, TaskError> {
+impl RedirectHop {
+    async fn send(&self, dialler: &HttpDialler) -> Result<StreamingResponse, TaskError> {
         self.send_on(Box::new(dialler.dial(&self.url).await?)).await
     }
 
-    async fn send_on(&self, connection: Box<dyn Duplex>) -> Result<Answer, TaskError> {
+    async fn send_on(&self, connection: Box<dyn DuplexIo>) -> Result<StreamingResponse, TaskError> {
         let mut builder = http1::Builder::new();
         builder.max_buf_size(HEADER_BYTES_MAX).max_headers(HEADERS_MAX);
         let (mut sender, driver) = builder.handshake(TokioIo::new(connection)).await.map_err(network)?;
@@ -145,7 +149,7 @@ impl Hop {
             Err(error) => Err(error),
         };
         match sent {
-            Ok(response) => Ok(Answer { response, driver }),
+            Ok(response) => Ok(StreamingResponse { response, driver }),
             Err(error) => {
                 driver.abort();
                 Err(error)
@@ -222,7 +226,7 @@ pub(crate) fn fuzz_response(bytes: &[u8]) {
     thread_local!(static RUNTIME: Option<tokio::runtime::Runtime> =
         tokio::runtime::Builder::new_current_thread().enable_time().build().ok());
     let Ok(url) = Url::parse("http://example.org/") else { return };
-    let hop = Hop { url, method: Method::GET, headers: HeaderMap::new(), body: Bytes::new() };
+    let hop = RedirectHop { url, method: Method::GET, headers: HeaderMap::new(), body: Bytes::new() };
     RUNTIME.with(|runtime| {
         runtime.as_ref().map(|runtime| {
             runtime.block_on(async {

@@ -2,9 +2,9 @@
 //! and redirects are not followed.
 
 use super::address::AllowedTarget;
-use super::dial::Dialler;
+use super::dial::HttpDialler;
 use super::exchange::ask;
-use crate::base::outgoing::{Answer, Post};
+use crate::base::outgoing::{PostResponse, PostSender};
 use crate::model::task_types::http::check_url;
 use bytes::Bytes;
 use hyper::Method;
@@ -13,19 +13,19 @@ use std::sync::Arc;
 use url::Url;
 
 /// The URL, and the means to connect to it.
-pub(crate) struct Poster {
+pub(crate) struct HttpPoster {
     url: Url,
-    dialler: Dialler,
+    dialler: HttpDialler,
 }
 
-impl Poster {
+impl HttpPoster {
     /// Checks the URL.
     pub(crate) fn new(url: &str) -> Result<Self, String> {
         let url = Url::parse(url).map_err(|error| error.to_string())?;
         check_url(&url)?;
         let everything = ["0.0.0.0/0", "[::]/0"].map(str::parse::<AllowedTarget>);
         let everything = everything.into_iter().collect::<Result<_, _>>().map_err(|error| error.to_string())?;
-        Ok(Self { url, dialler: Dialler::new(everything, Arc::new(|_| false)) })
+        Ok(Self { url, dialler: HttpDialler::new(everything, Arc::new(|_| false)) })
     }
 
     /// Trusts only these certificate authorities.
@@ -35,12 +35,12 @@ impl Poster {
     }
 }
 
-impl Poster {
+impl HttpPoster {
     /// Posts JSON and returns the whole answer, with at most `bytes_max` bytes of its body.
-    pub(crate) async fn ask(&self, body: Bytes, bytes_max: usize) -> Result<Answer, String> {
+    pub(crate) async fn ask(&self, body: Bytes, bytes_max: usize) -> Result<PostResponse, String> {
         let answered = ask(&self.dialler, &self.url, Method::POST, json_headers(), body, bytes_max).await;
         let (head, body) = answered.map_err(|error| error.message)?.into_parts();
-        Ok(Answer::new(head.status.as_u16(), &head.headers, body))
+        Ok(PostResponse::new(head.status.as_u16(), &head.headers, body))
     }
 }
 
@@ -48,8 +48,8 @@ fn json_headers() -> HeaderMap {
     HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))])
 }
 
-impl Post for Poster {
-    async fn post(&self, body: Vec<u8>) -> Result<Answer, String> {
+impl PostSender for HttpPoster {
+    async fn post(&self, body: Vec<u8>) -> Result<PostResponse, String> {
         self.ask(Bytes::from(body), 0).await
     }
 }

@@ -12,7 +12,7 @@ use monty_types::{
 };
 use serde_json::{Map, Number, Value};
 
-use super::message::{Evaluated, Failure};
+use super::message::{EvalFailure, EvalValue};
 
 /// Largest result, in bytes of memory or text. Results are copied to several devices.
 const RESULT_BYTES_MAX: usize = 1 << 20;
@@ -67,7 +67,7 @@ fn half_a_character(code: &str) -> Option<&str> {
 
 /// Limits of one evaluation.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
+pub(super) struct EvalLimits {
     pub(super) time: Duration,
     /// Largest single value, bytes.
     pub(super) memory_bytes: usize,
@@ -82,7 +82,7 @@ const SEND_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Collects printed text up to a cap, and sends it to the node while the expression runs. The reply carries all of the
 /// text, including what was not sent.
-pub(super) struct Printed {
+pub(super) struct PrintCollector {
     pub(super) text: String,
     pub(super) more: bool,
     bytes_max: usize,
@@ -92,7 +92,7 @@ pub(super) struct Printed {
     send_part: SendPart,
 }
 
-impl Printed {
+impl PrintCollector {
     pub(super) fn new(bytes_max: usize, send_part: SendPart) -> Self {
         let (text, last) = (String::new(), Instant::now());
         Self { text, more: false, bytes_max, sent: 0, at_once: LINES_AT_ONCE, last, send_part }
@@ -124,7 +124,7 @@ impl Printed {
     }
 }
 
-impl PrintWriterCallback for Printed {
+impl PrintWriterCallback for PrintCollector {
     fn stdout_write(&mut self, output: Cow<'_, str>) -> Result<(), MontyException> {
         self.push(&output);
         self.send(output.ends_with('\n'));
@@ -141,16 +141,16 @@ impl PrintWriterCallback for Printed {
 /// Evaluates one expression, or statements of which the last is an expression.
 pub(super) fn evaluate(
     expression: &str,
-    limits: Limits,
-    printed: &mut Printed,
-) -> Result<Evaluated, (Failure, String)> {
+    limits: EvalLimits,
+    printed: &mut PrintCollector,
+) -> Result<EvalValue, (EvalFailure, String)> {
     if expression.contains(MISFOLDED) {
         let text = format!("AttributeError: `{MISFOLDED}` is not supported; use `lower`");
-        return Err((Failure::Raised, format!("{text}{SUBSET_NOTE}")));
+        return Err((EvalFailure::Raised, format!("{text}{SUBSET_NOTE}")));
     }
     if let Some(half) = half_a_character(expression) {
         let text = format!("UnicodeError: `{half}` is half a character, which is not supported; write the whole one");
-        return Err((Failure::Raised, format!("{text}{SUBSET_NOTE}")));
+        return Err((EvalFailure::Raised, format!("{text}{SUBSET_NOTE}")));
     }
     // Trims a single line, because leading spaces would be an indentation error.
     let code = if expression.contains('\n') { expression.to_owned() } else { expression.trim().to_owned() };
@@ -166,7 +166,7 @@ pub(super) fn evaluate(
         return Err(too_large());
     }
     match json(&value, 0) {
-        Some(result) => Ok(Evaluated { result, repr: None }),
+        Some(result) => Ok(EvalValue { result, repr: None }),
         None => {
             let repr = match value {
                 MontyObject::Repr(repr) => repr,
@@ -175,23 +175,23 @@ pub(super) fn evaluate(
             if repr.len() > RESULT_BYTES_MAX {
                 return Err(too_large());
             }
-            Ok(Evaluated { result: Value::Null, repr: Some(repr) })
+            Ok(EvalValue { result: Value::Null, repr: Some(repr) })
         }
     }
 }
 
-fn too_large() -> (Failure, String) {
-    (Failure::TooLarge, format!("the result is larger than {RESULT_BYTES_MAX} bytes"))
+fn too_large() -> (EvalFailure, String) {
+    (EvalFailure::TooLarge, format!("the result is larger than {RESULT_BYTES_MAX} bytes"))
 }
 
-fn failure(error: &MontyException, time_is_up: bool) -> (Failure, String) {
+fn failure(error: &MontyException, time_is_up: bool) -> (EvalFailure, String) {
     let text = error.to_string();
     let kind = match error.exc_type() {
         // Code can raise these exceptions itself, so the type alone does not prove that a limit was exceeded.
-        ExcType::TimeoutError if time_is_up => Failure::TimeUp,
-        ExcType::MemoryError if text.contains("memory limit exceeded") => Failure::OutOfMemory,
-        ExcType::MemoryError => Failure::TooLarge,
-        _ => Failure::Raised,
+        ExcType::TimeoutError if time_is_up => EvalFailure::TimeUp,
+        ExcType::MemoryError if text.contains("memory limit exceeded") => EvalFailure::OutOfMemory,
+        ExcType::MemoryError => EvalFailure::TooLarge,
+        _ => EvalFailure::Raised,
     };
     let text = text.trim_end();
     // Keeps the end of a long traceback, which says the most.

@@ -12,8 +12,8 @@ use wasmi::{
 };
 use wasmi_core::LimiterError;
 
-use super::message::{Bounds, End, Failure};
-use super::wasi::{self, TimeUp, Wasi};
+use super::message::{WasmFailure, WasmLimits, WasmOutcome};
+use super::wasi::{self, TimeUp, WasiContext};
 use crate::model::task_types::wasm::WasmCall;
 
 /// Fuel between two checks of the clock: one or two milliseconds.
@@ -34,18 +34,18 @@ const START: &str = "_start";
 const OUT_OF_FUEL: &str = "the module used up its fuel (`fuel` in its payload)";
 
 /// The data of a running module that its imports can reach.
-pub(super) struct State {
-    pub(super) wasi: Wasi,
-    limits: Limits,
+pub(super) struct WasmHostState {
+    pub(super) wasi: WasiContext,
+    limits: WasmLimiter,
 }
 
 /// The limits of a run. Remembers a refusal, because a module may fail long after it.
-struct Limits {
+struct WasmLimiter {
     store: StoreLimits,
     memory_refused: bool,
 }
 
-impl ResourceLimiter for Limits {
+impl ResourceLimiter for WasmLimiter {
     fn memory_growing(&mut self, now: usize, wanted: usize, own_max: Option<usize>) -> Result<bool, LimiterError> {
         let allowed = self.store.memory_growing(now, wanted, own_max)?;
         // A module may also have a maximum of its own.
@@ -71,21 +71,21 @@ impl ResourceLimiter for Limits {
 }
 
 /// The engine and the imports, which all runs share.
-pub(super) struct Interpreter {
+pub(super) struct WasmInterpreter {
     engine: Engine,
-    linker: Linker<State>,
+    linker: Linker<WasmHostState>,
 }
 
 /// A failed run, with a message.
-struct Failed(Failure, String);
+struct WasmRunError(WasmFailure, String);
 
-impl Failed {
+impl WasmRunError {
     fn unfit(message: impl Into<String>) -> Self {
-        Self(Failure::Unfit, message.into())
+        Self(WasmFailure::Unfit, message.into())
     }
 }
 
-impl Interpreter {
+impl WasmInterpreter {
     pub(super) fn new() -> Self {
         let mut config = Config::default();
         config.consume_fuel(true).ignore_custom_sections(true).set_max_recursion_depth(CALLS_DEEP_MAX);
@@ -97,10 +97,13 @@ impl Interpreter {
     }
 
     /// Validates and translates a module.
-    pub(super) fn load(&self, bytes: &[u8]) -> Result<Module, End> {
+    pub(super) fn load(&self, bytes: &[u8]) -> Result<Module, WasmOutcome> {
         Module::new(&self.engine, bytes).map_err(|error| {
             let text = short(&error.to_string());
-            End::Failed(Failure::Unfit, format!("`module` is not a WebAssembly module that the device can run: {text}"))
+            WasmOutcome::Failed(
+                WasmFailure::Unfit,
+                format!("`module` is not a WebAssembly module that the device can run: {text}"),
+            )
         })
     }
 
@@ -109,7 +112,7 @@ impl Interpreter {
     pub(super) fn check(&self, bytes: &[u8], function: Option<&str>, fields: usize) -> Result<(), String> {
         let module = match self.load(bytes) {
             Ok(module) => module,
-            Err(End::Failed(_, why)) => return Err(why),
+            Err(WasmOutcome::Failed(_, why)) => return Err(why),
             Err(_) => return Ok(()),
         };
         let name = function.unwrap_or(START);
@@ -122,8 +125,15 @@ impl Interpreter {
         Ok(())
     }
 
-    /// Runs a module. The returned [`Wasi`] holds its output; the last value says whether it was refused more memory.
-    pub(super) fn run(&self, module: &Module, call: &WasmCall, bounds: Bounds, wasi: Wasi) -> (End, Wasi, bool) {
+    /// Runs a module. The returned [`WasiContext`] holds its output; the last value says whether it was refused more
+    /// memory.
+    pub(super) fn run(
+        &self,
+        module: &Module,
+        call: &WasmCall,
+        bounds: WasmLimits,
+        wasi: WasiContext,
+    ) -> (WasmOutcome, WasiContext, bool) {
         let store = StoreLimitsBuilder::new()
             .memory_size(bounds.memory_bytes)
             .table_elements(TABLE_ELEMENTS_MAX)
@@ -131,30 +141,37 @@ impl Interpreter {
             .tables(16)
             .memories(1)
             .build();
-        let limits = Limits { store, memory_refused: false };
-        let mut store = Store::new(&self.engine, State { wasi, limits });
+        let limits = WasmLimiter { store, memory_refused: false };
+        let mut store = Store::new(&self.engine, WasmHostState { wasi, limits });
         store.limiter(|state| &mut state.limits);
-        let mut run = Run {
+        let mut run = WasmRun {
             deadline: Instant::now() + Duration::from_millis(bounds.time_ms),
             fuel: bounds.fuel.unwrap_or(u64::MAX),
             store: &mut store,
         };
-        let end = run.start(&self.linker, module, call).unwrap_or_else(|Failed(why, text)| End::Failed(why, text));
-        let State { wasi, limits } = store.into_data();
+        let end = run
+            .start(&self.linker, module, call)
+            .unwrap_or_else(|WasmRunError(why, text)| WasmOutcome::Failed(why, text));
+        let WasmHostState { wasi, limits } = store.into_data();
         (end, wasi, limits.memory_refused)
     }
 }
 
 /// One run.
-struct Run<'a> {
-    store: &'a mut Store<State>,
+struct WasmRun<'a> {
+    store: &'a mut Store<WasmHostState>,
     deadline: Instant,
     /// Remaining fuel, without the slice in the store.
     fuel: u64,
 }
 
-impl Run<'_> {
-    fn start(&mut self, linker: &Linker<State>, module: &Module, call: &WasmCall) -> Result<End, Failed> {
+impl WasmRun<'_> {
+    fn start(
+        &mut self,
+        linker: &Linker<WasmHostState>,
+        module: &Module,
+        call: &WasmCall,
+    ) -> Result<WasmOutcome, WasmRunError> {
         check_imports(module)?;
         self.store.data_mut().wasi.set_deadline(self.deadline);
         // The start function runs without checks of the clock. If it takes too long, the pool kills this worker.
@@ -177,32 +194,37 @@ impl Run<'_> {
                 let start = self.export(&instance, module, START)?;
                 let ty = start.ty(&*self.store);
                 if !ty.params().is_empty() || !ty.results().is_empty() {
-                    return Err(Failed::unfit("the module's `_start` must not have parameters or results"));
+                    return Err(WasmRunError::unfit("the module's `_start` must not have parameters or results"));
                 }
-                Ok(self.call(start, &[], &mut [])?.err().unwrap_or(End::Exited(0)))
+                Ok(self.call(start, &[], &mut [])?.err().unwrap_or(WasmOutcome::Exited(0)))
             }
             WasmCall::Function(name, args) => {
                 let function = self.export(&instance, module, name)?;
                 let ty = function.ty(&*self.store);
                 let inputs = parameters(name, ty.params(), args)?;
                 if let Some(strange) = ty.results().iter().find(|ty| !is_number(**ty)) {
-                    return Err(Failed::unfit(format!(
+                    return Err(WasmRunError::unfit(format!(
                         "`{name}` returns a {strange:?}, but only numbers are supported"
                     )));
                 }
                 let mut outputs: Vec<Val> = ty.results().iter().map(|ty| Val::default_for_ty(*ty)).collect();
                 let called = self.call(function, &inputs, &mut outputs)?;
-                Ok(called.err().unwrap_or_else(|| End::Returned(outputs.iter().map(number).collect())))
+                Ok(called.err().unwrap_or_else(|| WasmOutcome::Returned(outputs.iter().map(number).collect())))
             }
         }
     }
 
-    fn export(&self, instance: &Instance, module: &Module, name: &str) -> Result<Func, Failed> {
-        instance.get_func(&*self.store, name).ok_or_else(|| Failed::unfit(no_function(module, name)))
+    fn export(&self, instance: &Instance, module: &Module, name: &str) -> Result<Func, WasmRunError> {
+        instance.get_func(&*self.store, name).ok_or_else(|| WasmRunError::unfit(no_function(module, name)))
     }
 
     /// Calls a function, slice by slice. `Ok(Err(end))` means that the module ended the run itself.
-    fn call(&mut self, function: Func, inputs: &[Val], outputs: &mut [Val]) -> Result<Result<(), End>, Failed> {
+    fn call(
+        &mut self,
+        function: Func,
+        inputs: &[Val],
+        outputs: &mut [Val],
+    ) -> Result<Result<(), WasmOutcome>, WasmRunError> {
         self.refuel(0)?;
         let mut called = function.call_resumable(&mut *self.store, inputs, outputs);
         loop {
@@ -210,7 +232,7 @@ impl Run<'_> {
                 Ok(ResumableCall::Finished) => return Ok(Ok(())),
                 Ok(ResumableCall::OutOfFuel(paused)) => {
                     if Instant::now() >= self.deadline {
-                        return Err(Failed(Failure::TimeUp, "the module did not finish in time".to_owned()));
+                        return Err(WasmRunError(WasmFailure::TimeUp, "the module did not finish in time".to_owned()));
                     }
                     self.refuel(paused.required_fuel())?;
                     called = paused.resume(&mut *self.store, outputs);
@@ -222,34 +244,34 @@ impl Run<'_> {
     }
 
     /// Moves a slice of fuel into the store, at least `required`.
-    fn refuel(&mut self, required: u64) -> Result<(), Failed> {
+    fn refuel(&mut self, required: u64) -> Result<(), WasmRunError> {
         self.fuel = self.fuel.saturating_add(self.store.get_fuel().unwrap_or(0));
         let slice = SLICE_FUEL.max(required).min(self.fuel);
         if slice == 0 || slice < required {
-            return Err(Failed(Failure::Trapped, OUT_OF_FUEL.to_owned()));
+            return Err(WasmRunError(WasmFailure::Trapped, OUT_OF_FUEL.to_owned()));
         }
         self.fuel -= slice;
         self.set_fuel(slice)
     }
 
-    fn set_fuel(&mut self, fuel: u64) -> Result<(), Failed> {
-        self.store.set_fuel(fuel).map_err(|error| Failed(Failure::Broken, error.to_string()))
+    fn set_fuel(&mut self, fuel: u64) -> Result<(), WasmRunError> {
+        self.store.set_fuel(fuel).map_err(|error| WasmRunError(WasmFailure::Broken, error.to_string()))
     }
 
     /// Converts an error of the interpreter to the end of the run.
-    fn ended(&mut self, error: Error) -> Result<End, Failed> {
+    fn ended(&mut self, error: Error) -> Result<WasmOutcome, WasmRunError> {
         if let Some(code) = error.i32_exit_status() {
-            return Ok(End::Exited(code));
+            return Ok(WasmOutcome::Exited(code));
         }
         if error.downcast_ref::<TimeUp>().is_some() {
-            return Err(Failed(Failure::TimeUp, "the module did not finish in time".to_owned()));
+            return Err(WasmRunError(WasmFailure::TimeUp, "the module did not finish in time".to_owned()));
         }
         let text = match error.as_trap_code() {
             Some(TrapCode::OutOfFuel) => OUT_OF_FUEL.to_owned(),
             Some(TrapCode::StackOverflow) => "the module trapped: its calls nest too deeply".to_owned(),
             _ => format!("the module trapped: {}", short(&error.to_string())),
         };
-        Err(Failed(Failure::Trapped, text))
+        Err(WasmRunError(WasmFailure::Trapped, text))
     }
 }
 
@@ -268,12 +290,12 @@ fn no_function(module: &Module, name: &str) -> String {
 }
 
 /// Rejects a module with an import that is not available, and names the import.
-fn check_imports(module: &Module) -> Result<(), Failed> {
+fn check_imports(module: &Module) -> Result<(), WasmRunError> {
     for import in module.imports() {
         if import.module() != wasi::MODULE || !wasi::offers(import.name()) {
             let (from, name) = (short(import.module()), short(import.name()));
             let offered = format!("only functions of `{}` are available", wasi::MODULE);
-            return Err(Failed::unfit(format!("the module imports `{name}` from `{from}`; {offered}")));
+            return Err(WasmRunError::unfit(format!("the module imports `{name}` from `{from}`; {offered}")));
         }
     }
     Ok(())
@@ -284,11 +306,11 @@ fn is_number(ty: ValType) -> bool {
 }
 
 /// Converts `args` to the parameter types of a function. Integers may be signed or unsigned.
-fn parameters(name: &str, types: &[ValType], args: &[Value]) -> Result<Vec<Val>, Failed> {
+fn parameters(name: &str, types: &[ValType], args: &[Value]) -> Result<Vec<Val>, WasmRunError> {
     let name = short(name);
     if types.len() != args.len() {
         let message = format!("`{name}` takes {} parameters, and `args` has {}", types.len(), args.len());
-        return Err(Failed::unfit(message));
+        return Err(WasmRunError::unfit(message));
     }
     let one = |(index, (ty, arg)): (usize, (&ValType, &Value))| {
         let integer = || arg.as_i64().or_else(|| arg.as_u64().map(u64::cast_signed));
@@ -303,7 +325,7 @@ fn parameters(name: &str, types: &[ValType], args: &[Value]) -> Result<Vec<Val>,
             ValType::F64 => arg.as_f64().map(|x| Val::F64(x.into())),
             _ => None,
         };
-        let wrong = || Failed::unfit(format!("`args[{index}]` of `{name}` must be of type {ty:?}"));
+        let wrong = || WasmRunError::unfit(format!("`args[{index}]` of `{name}` must be of type {ty:?}"));
         value.ok_or_else(wrong)
     };
     types.iter().zip(args).enumerate().map(one).collect()

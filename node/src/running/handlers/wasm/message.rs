@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// A request to run a module.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Request {
+pub(super) struct WasmRequest {
     /// blake3 hash of the module, by which the worker caches its translation.
     pub(super) module: [u8; 32],
     /// Length of the module in the tail.
@@ -15,7 +15,7 @@ pub(super) struct Request {
     pub(super) call: WasmCall,
     /// Environment variables of the program.
     pub(super) env: Vec<(String, String)>,
-    pub(super) bounds: Bounds,
+    pub(super) bounds: WasmLimits,
     /// Seed of the bytes that `random_get` returns.
     pub(super) seed: [u8; 32],
     /// Whether clocks count calls instead of time, so that the run depends only on the request.
@@ -24,7 +24,7 @@ pub(super) struct Request {
 
 /// Limits of one run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Bounds {
+pub(super) struct WasmLimits {
     pub(super) time_ms: u64,
     /// Size of the linear memory, bytes.
     pub(super) memory_bytes: usize,
@@ -36,8 +36,8 @@ pub(super) struct Bounds {
 
 /// The result of a run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Reply {
-    pub(super) end: End,
+pub(super) struct WasmReply {
+    pub(super) end: WasmOutcome,
     /// Length of stdout in the tail.
     pub(super) stdout_bytes: usize,
     /// Whether output beyond the cap was dropped.
@@ -52,18 +52,18 @@ pub(super) struct Reply {
 
 /// How a run ended.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) enum End {
+pub(super) enum WasmOutcome {
     /// The function returned.
     Returned(Vec<Value>),
     /// The program ended, with its exit code.
     Exited(i32),
     /// The run failed, with a message.
-    Failed(Failure, String),
+    Failed(WasmFailure, String),
 }
 
 /// Why a run failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Failure {
+pub(super) enum WasmFailure {
     /// The request can never work: the module is invalid, or the function or its parameters do not fit.
     Unfit,
     /// The module trapped, or used up its fuel.

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use wasmi::{Caller, Engine, Error, FuncType, Linker, Val, ValType};
 
-use super::engine::State;
-use guest::Guest;
+use super::engine::WasmHostState;
+use guest::GuestMemory;
 use live::LiveOutput;
 pub(super) use live::parse_part;
 
@@ -32,7 +32,7 @@ const NOSYS: i32 = 52;
 const SPIPE: i32 = 70;
 
 /// The result of a call: a WASI error number, or an error that ends the run.
-type Errno = Result<i32, Error>;
+type WasiResult = Result<i32, Error>;
 
 /// Ends a run whose time is up during a call.
 #[derive(Debug)]
@@ -48,37 +48,37 @@ impl wasmi::errors::HostError for TimeUp {}
 
 /// Output of a program, up to a cap.
 #[derive(Debug, Default)]
-pub(super) struct Written {
+pub(super) struct CappedOutput {
     pub(super) bytes: Vec<u8>,
     pub(super) more: bool,
 }
 
 /// The state of one program's imports.
-pub(super) struct Wasi {
+pub(super) struct WasiContext {
     /// The first one is the program's name.
     args: Vec<Vec<u8>>,
     /// `NAME=value`.
     env: Vec<Vec<u8>>,
     stdin: Vec<u8>,
     read: usize,
-    pub(super) stdout: Written,
-    pub(super) stderr: Written,
+    pub(super) stdout: CappedOutput,
+    pub(super) stderr: CappedOutput,
     output_bytes_max: usize,
     random: blake3::OutputReader,
-    clock: Clock,
+    clock: WasiClock,
     deadline: Instant,
     live: Option<LiveOutput>,
 }
 
 /// The source of time.
-enum Clock {
+enum WasiClock {
     /// The system's clocks; monotonic ones start at the given time.
     Real(Instant),
     /// Nanoseconds that advance with each query and sleep, for reproducible runs.
     Counted(u64),
 }
 
-impl Wasi {
+impl WasiContext {
     pub(super) fn new(
         args: &[String],
         env: &[(String, String)],
@@ -94,11 +94,11 @@ impl Wasi {
             env: env.iter().map(|(name, value)| format!("{name}={value}").into_bytes()).collect(),
             stdin,
             read: 0,
-            stdout: Written::default(),
-            stderr: Written::default(),
+            stdout: CappedOutput::default(),
+            stderr: CappedOutput::default(),
             output_bytes_max,
             random: blake3::Hasher::new_keyed(seed).finalize_xof(),
-            clock: if reproducible { Clock::Counted(0) } else { Clock::Real(now) },
+            clock: if reproducible { WasiClock::Counted(0) } else { WasiClock::Real(now) },
             deadline: now,
             live: None,
         }
@@ -113,9 +113,9 @@ impl Wasi {
     fn now(&mut self, clock: u32) -> u64 {
         let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         match &mut self.clock {
-            Clock::Real(_) if clock == 0 => SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, nanos),
-            Clock::Real(start) => nanos(start.elapsed()),
-            Clock::Counted(now) => {
+            WasiClock::Real(_) if clock == 0 => SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, nanos),
+            WasiClock::Real(start) => nanos(start.elapsed()),
+            WasiClock::Counted(now) => {
                 *now = now.saturating_add(1_000);
                 *now
             }
@@ -206,7 +206,7 @@ pub(super) fn offers(name: &str) -> bool {
 }
 
 /// The imports for all modules.
-pub(super) fn linker(engine: &Engine) -> Linker<State> {
+pub(super) fn linker(engine: &Engine) -> Linker<WasmHostState> {
     let mut linker = Linker::new(engine);
     let made = define(&mut linker);
     // Fails only if a name is defined twice, which every test that runs a module would notice.
@@ -214,66 +214,94 @@ pub(super) fn linker(engine: &Engine) -> Linker<State> {
     linker
 }
 
-fn define(linker: &mut Linker<State>) -> Result<(), wasmi::errors::LinkerError> {
+fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::LinkerError> {
     for (name, params, errno) in REFUSED {
         let params: Vec<_> = params.chars().map(|c| if c == 'I' { ValType::I64 } else { ValType::I32 }).collect();
-        let refuse = move |_: Caller<'_, State>, _: &[Val], out: &mut [Val]| {
+        let refuse = move |_: Caller<'_, WasmHostState>, _: &[Val], out: &mut [Val]| {
             out.iter_mut().for_each(|out| *out = Val::I32(errno));
             Ok(())
         };
         linker.func_new(MODULE, name, FuncType::new(params, [ValType::I32]), refuse)?;
     }
     linker.func_wrap(MODULE, "proc_exit", |code: i32| -> Result<(), Error> { Err(Error::i32_exit(code)) })?;
-    linker.func_wrap(MODULE, "args_sizes_get", |mut c: Caller<'_, State>, count: u32, bytes: u32| -> Errno {
-        with(&mut c, |guest, wasi| sizes(guest, &wasi.args, count, bytes))
-    })?;
-    linker.func_wrap(MODULE, "args_get", |mut c: Caller<'_, State>, list: u32, text: u32| -> Errno {
+    linker.func_wrap(
+        MODULE,
+        "args_sizes_get",
+        |mut c: Caller<'_, WasmHostState>, count: u32, bytes: u32| -> WasiResult {
+            with(&mut c, |guest, wasi| sizes(guest, &wasi.args, count, bytes))
+        },
+    )?;
+    linker.func_wrap(MODULE, "args_get", |mut c: Caller<'_, WasmHostState>, list: u32, text: u32| -> WasiResult {
         with(&mut c, |guest, wasi| texts(guest, &wasi.args, list, text))
     })?;
-    linker.func_wrap(MODULE, "environ_sizes_get", |mut c: Caller<'_, State>, count: u32, bytes: u32| -> Errno {
-        with(&mut c, |guest, wasi| sizes(guest, &wasi.env, count, bytes))
-    })?;
-    linker.func_wrap(MODULE, "environ_get", |mut c: Caller<'_, State>, list: u32, text: u32| -> Errno {
-        with(&mut c, |guest, wasi| texts(guest, &wasi.env, list, text))
-    })?;
-    linker.func_wrap(MODULE, "clock_res_get", |mut c: Caller<'_, State>, clock: u32, out: u32| -> Errno {
-        with(&mut c, |guest, _| if clock > 3 { Err(INVAL) } else { guest.put_u64(out, 1_000) })
-    })?;
-    linker.func_wrap(MODULE, "clock_time_get", |mut c: Caller<'_, State>, clock: u32, _: u64, out: u32| -> Errno {
-        with(&mut c, |guest, wasi| if clock > 3 { Err(INVAL) } else { guest.put_u64(out, wasi.now(clock)) })
-    })?;
-    linker.func_wrap(MODULE, "random_get", |mut c: Caller<'_, State>, at: u32, bytes: u32| -> Errno {
+    linker.func_wrap(
+        MODULE,
+        "environ_sizes_get",
+        |mut c: Caller<'_, WasmHostState>, count: u32, bytes: u32| -> WasiResult {
+            with(&mut c, |guest, wasi| sizes(guest, &wasi.env, count, bytes))
+        },
+    )?;
+    linker.func_wrap(
+        MODULE,
+        "environ_get",
+        |mut c: Caller<'_, WasmHostState>, list: u32, text: u32| -> WasiResult {
+            with(&mut c, |guest, wasi| texts(guest, &wasi.env, list, text))
+        },
+    )?;
+    linker.func_wrap(
+        MODULE,
+        "clock_res_get",
+        |mut c: Caller<'_, WasmHostState>, clock: u32, out: u32| -> WasiResult {
+            with(&mut c, |guest, _| if clock > 3 { Err(INVAL) } else { guest.put_u64(out, 1_000) })
+        },
+    )?;
+    linker.func_wrap(
+        MODULE,
+        "clock_time_get",
+        |mut c: Caller<'_, WasmHostState>, clock: u32, _: u64, out: u32| -> WasiResult {
+            with(&mut c, |guest, wasi| if clock > 3 { Err(INVAL) } else { guest.put_u64(out, wasi.now(clock)) })
+        },
+    )?;
+    linker.func_wrap(MODULE, "random_get", |mut c: Caller<'_, WasmHostState>, at: u32, bytes: u32| -> WasiResult {
         with(&mut c, |guest, wasi| {
             wasi.random.fill(guest.slice_mut(at, bytes)?);
             Ok(())
         })
     })?;
-    linker.func_wrap(MODULE, "fd_read", |mut c: Caller<'_, State>, fd: u32, list: u32, n: u32, out: u32| -> Errno {
-        with(&mut c, |guest, wasi| read(guest, wasi, fd, list, n, out))
-    })?;
+    linker.func_wrap(
+        MODULE,
+        "fd_read",
+        |mut c: Caller<'_, WasmHostState>, fd: u32, list: u32, n: u32, out: u32| -> WasiResult {
+            with(&mut c, |guest, wasi| read(guest, wasi, fd, list, n, out))
+        },
+    )?;
     linker.func_wrap(
         MODULE,
         "fd_write",
-        |mut c: Caller<'_, State>, fd: u32, list: u32, n: u32, out: u32| -> Errno {
+        |mut c: Caller<'_, WasmHostState>, fd: u32, list: u32, n: u32, out: u32| -> WasiResult {
             with(&mut c, |guest, wasi| write(guest, wasi, fd, list, n, out))
         },
     )?;
-    linker.func_wrap(MODULE, "fd_fdstat_get", |mut c: Caller<'_, State>, fd: u32, out: u32| -> Errno {
+    linker.func_wrap(MODULE, "fd_fdstat_get", |mut c: Caller<'_, WasmHostState>, fd: u32, out: u32| -> WasiResult {
         // Reported as a character device, like a terminal, so that programs flush their output after each line.
         with(&mut c, |guest, _| guest.put_stream(fd, out, 24, 0))
     })?;
-    linker.func_wrap(MODULE, "fd_filestat_get", |mut c: Caller<'_, State>, fd: u32, out: u32| -> Errno {
-        with(&mut c, |guest, _| guest.put_stream(fd, out, 64, 16))
-    })?;
+    linker.func_wrap(
+        MODULE,
+        "fd_filestat_get",
+        |mut c: Caller<'_, WasmHostState>, fd: u32, out: u32| -> WasiResult {
+            with(&mut c, |guest, _| guest.put_stream(fd, out, 64, 16))
+        },
+    )?;
     linker.func_wrap(
         MODULE,
         "poll_oneoff",
-        |mut c: Caller<'_, State>, list: u32, events: u32, n: u32, out: u32| -> Errno {
+        |mut c: Caller<'_, WasmHostState>, list: u32, events: u32, n: u32, out: u32| -> WasiResult {
             let polled = inside(&mut c, |guest, wasi| poll::poll(guest, wasi, list, events, n, out));
             match polled {
-                Ok(poll::Slept) => Ok(SUCCESS),
-                Err(poll::Stop::Errno(errno)) => Ok(errno),
-                Err(poll::Stop::TimeUp) => Err(Error::host(TimeUp)),
+                Ok(poll::PollCompleted) => Ok(SUCCESS),
+                Err(poll::PollFailure::Errno(errno)) => Ok(errno),
+                Err(poll::PollFailure::TimeUp) => Err(Error::host(TimeUp)),
             }
         },
     )?;
@@ -281,18 +309,24 @@ fn define(linker: &mut Linker<State>) -> Result<(), wasmi::errors::LinkerError> 
 }
 
 /// Gives `act` access to the module's memory. Without a memory, every pointer is invalid.
-fn inside<T>(caller: &mut Caller<'_, State>, act: impl FnOnce(&mut Guest<'_>, &mut Wasi) -> T) -> T {
+fn inside<T>(
+    caller: &mut Caller<'_, WasmHostState>,
+    act: impl FnOnce(&mut GuestMemory<'_>, &mut WasiContext) -> T,
+) -> T {
     let memory = caller.get_export("memory").and_then(|export| export.into_memory());
     match memory {
         Some(memory) => {
             let (bytes, state) = memory.data_and_store_mut(caller);
-            act(&mut Guest::new(bytes), &mut state.wasi)
+            act(&mut GuestMemory::new(bytes), &mut state.wasi)
         }
-        None => act(&mut Guest::new(&mut []), &mut caller.data_mut().wasi),
+        None => act(&mut GuestMemory::new(&mut []), &mut caller.data_mut().wasi),
     }
 }
 
-fn with(caller: &mut Caller<'_, State>, act: impl FnOnce(&mut Guest<'_>, &mut Wasi) -> Result<(), i32>) -> Errno {
+fn with(
+    caller: &mut Caller<'_, WasmHostState>,
+    act: impl FnOnce(&mut GuestMemory<'_>, &mut WasiContext) -> Result<(), i32>,
+) -> WasiResult {
     Ok(inside(caller, act).err().unwrap_or(SUCCESS))
 }
 
@@ -300,14 +334,14 @@ fn length(bytes: usize) -> Result<u32, i32> {
     u32::try_from(bytes).map_err(|_| INVAL)
 }
 
-/// Writes the number of texts, and their total length with a terminating zero each.
-fn sizes(guest: &mut Guest<'_>, texts: &[Vec<u8>], count: u32, bytes: u32) -> Result<(), i32> {
+/// Writes the number of strings, and their total length with a terminating zero each.
+fn sizes(guest: &mut GuestMemory<'_>, texts: &[Vec<u8>], count: u32, bytes: u32) -> Result<(), i32> {
     guest.put_u32(count, length(texts.len())?)?;
     guest.put_u32(bytes, length(texts.iter().map(|text| text.len() + 1).sum())?)
 }
 
-/// Writes the texts, and a list of pointers to them.
-fn texts(guest: &mut Guest<'_>, texts: &[Vec<u8>], list: u32, mut at: u32) -> Result<(), i32> {
+/// Writes the strings, and a list of pointers to them.
+fn texts(guest: &mut GuestMemory<'_>, texts: &[Vec<u8>], list: u32, mut at: u32) -> Result<(), i32> {
     let mut entry = list;
     for text in texts {
         guest.put_u32(entry, at)?;
@@ -321,7 +355,7 @@ fn texts(guest: &mut Guest<'_>, texts: &[Vec<u8>], list: u32, mut at: u32) -> Re
     Ok(())
 }
 
-fn read(guest: &mut Guest<'_>, wasi: &mut Wasi, fd: u32, list: u32, n: u32, out: u32) -> Result<(), i32> {
+fn read(guest: &mut GuestMemory<'_>, wasi: &mut WasiContext, fd: u32, list: u32, n: u32, out: u32) -> Result<(), i32> {
     if fd != 0 {
         return Err(BADF);
     }
@@ -341,7 +375,7 @@ fn read(guest: &mut Guest<'_>, wasi: &mut Wasi, fd: u32, list: u32, n: u32, out:
     guest.put_u32(out, length(total)?)
 }
 
-fn write(guest: &mut Guest<'_>, wasi: &mut Wasi, fd: u32, list: u32, n: u32, out: u32) -> Result<(), i32> {
+fn write(guest: &mut GuestMemory<'_>, wasi: &mut WasiContext, fd: u32, list: u32, n: u32, out: u32) -> Result<(), i32> {
     if !(1..=2).contains(&fd) {
         return Err(BADF);
     }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// Longest head, bytes. Leaves room for texts in which JSON escapes every byte.
+/// Longest head, bytes. Leaves room for strings in which JSON escapes every byte.
 const HEAD_BYTES_MAX: usize = 16 << 20;
 
 /// Longest tail, bytes.
@@ -25,7 +25,7 @@ const PREFIX_BYTES: usize = 9;
 
 /// A message with its raw bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::running::handlers) struct Frame {
+pub(in crate::running::handlers) struct WorkerFrame {
     head: Vec<u8>,
     pub(in crate::running::handlers) tail: Vec<u8>,
     /// In a reply: the worker must be replaced.
@@ -34,13 +34,13 @@ pub(in crate::running::handlers) struct Frame {
     pub(super) part: bool,
 }
 
-struct Prefix {
+struct WorkerFramePrefix {
     flag: u8,
     head: usize,
     tail: usize,
 }
 
-impl Frame {
+impl WorkerFrame {
     /// # Errors
     /// The message exceeds the size limits.
     pub(in crate::running::handlers) fn new<T: Serialize>(head: &T, tail: Vec<u8>) -> io::Result<Self> {
@@ -84,7 +84,7 @@ impl Frame {
     pub(super) async fn read_async(input: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
         let mut prefix = [0; PREFIX_BYTES];
         input.read_exact(&mut prefix).await?;
-        let prefix = Prefix::parse(prefix)?;
+        let prefix = WorkerFramePrefix::parse(prefix)?;
         let mut bytes = Vec::new();
         input.take((prefix.head + prefix.tail) as u64).read_to_end(&mut bytes).await?;
         prefix.frame(bytes)
@@ -93,21 +93,21 @@ impl Frame {
     /// Reads a frame in the worker; `None` at the end of the input.
     ///
     /// # Errors
-    /// As for [`Frame::read_async`].
+    /// As for [`WorkerFrame::read_async`].
     pub(super) fn read(input: &mut impl Read) -> io::Result<Option<Self>> {
         let mut prefix = [0; PREFIX_BYTES];
         match input.read_exact(&mut prefix) {
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
             read => read?,
         }
-        let prefix = Prefix::parse(prefix)?;
+        let prefix = WorkerFramePrefix::parse(prefix)?;
         let mut bytes = Vec::new();
         input.take((prefix.head + prefix.tail) as u64).read_to_end(&mut bytes)?;
         prefix.frame(bytes).map(Some)
     }
 }
 
-impl Prefix {
+impl WorkerFramePrefix {
     fn parse(bytes: [u8; PREFIX_BYTES]) -> io::Result<Self> {
         let [flag, h0, h1, h2, h3, t0, t1, t2, t3] = bytes;
         if flag > PART {
@@ -119,12 +119,12 @@ impl Prefix {
         Ok(Self { flag, head, tail })
     }
 
-    fn frame(self, mut head: Vec<u8>) -> io::Result<Frame> {
+    fn frame(self, mut head: Vec<u8>) -> io::Result<WorkerFrame> {
         if head.len() != self.head + self.tail {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         let tail = head.split_off(self.head);
-        Ok(Frame { head, tail, spoilt: self.flag == SPOILT, part: self.flag == PART })
+        Ok(WorkerFrame { head, tail, spoilt: self.flag == SPOILT, part: self.flag == PART })
     }
 }
 
@@ -135,10 +135,10 @@ fn check(head: usize, tail: usize) -> io::Result<()> {
 
 /// Fuzz target: reads frames, and their heads as JSON.
 pub(crate) fn fuzz_frames(mut bytes: &[u8]) {
-    while let Ok(Some(frame)) = Frame::read(&mut bytes) {
+    while let Ok(Some(frame)) = WorkerFrame::read(&mut bytes) {
         drop(frame.message::<serde_json::Value>());
         // A frame that was read must encode to the same frame.
-        let again = frame.to_bytes().ok().and_then(|bytes| Frame::read(&mut &bytes[..]).ok()?);
+        let again = frame.to_bytes().ok().and_then(|bytes| WorkerFrame::read(&mut &bytes[..]).ok()?);
         assert_eq!(again, Some(frame), "a frame is what it was");
     }
 }
@@ -149,22 +149,22 @@ mod tests {
 
     #[tokio::test]
     async fn frames_round_trip_and_damaged_ones_are_errors() {
-        let sent = Frame { spoilt: true, ..Frame::new(&"head", vec![0, 1, 2]).unwrap() };
+        let sent = WorkerFrame { spoilt: true, ..WorkerFrame::new(&"head", vec![0, 1, 2]).unwrap() };
         let bytes = sent.to_bytes().unwrap();
-        assert_eq!(Frame::read_async(&mut &bytes[..]).await.unwrap(), sent);
-        assert_eq!(Frame::read(&mut &bytes[..]).unwrap().unwrap(), sent);
+        assert_eq!(WorkerFrame::read_async(&mut &bytes[..]).await.unwrap(), sent);
+        assert_eq!(WorkerFrame::read(&mut &bytes[..]).unwrap().unwrap(), sent);
         assert_eq!(sent.message::<String>().unwrap(), "head");
         assert!(sent.message::<u8>().is_err());
-        let part = Frame::part(b"ab".to_vec()).unwrap();
-        assert_eq!(Frame::read_async(&mut &part.to_bytes().unwrap()[..]).await.unwrap(), part);
-        assert_eq!(Frame::read(&mut &[][..]).unwrap(), None);
+        let part = WorkerFrame::part(b"ab".to_vec()).unwrap();
+        assert_eq!(WorkerFrame::read_async(&mut &part.to_bytes().unwrap()[..]).await.unwrap(), part);
+        assert_eq!(WorkerFrame::read(&mut &[][..]).unwrap(), None);
         for cut in 1..bytes.len() {
-            assert!(Frame::read_async(&mut &bytes[..cut]).await.is_err(), "{cut}");
+            assert!(WorkerFrame::read_async(&mut &bytes[..cut]).await.is_err(), "{cut}");
         }
         let hostile: [[u8; PREFIX_BYTES]; 3] =
             [[3, 0, 0, 0, 0, 0, 0, 0, 0], [0, 255, 255, 255, 255, 0, 0, 0, 0], [0, 0, 0, 0, 0, 255, 255, 255, 255]];
         for prefix in hostile {
-            let error = Frame::read_async(&mut &prefix[..]).await.unwrap_err();
+            let error = WorkerFrame::read_async(&mut &prefix[..]).await.unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::InvalidData);
         }
     }

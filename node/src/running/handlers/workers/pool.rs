@@ -16,11 +16,11 @@ use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::frame::Frame;
+use super::frame::WorkerFrame;
 use super::memory_limit;
 use crate::base::units::show_limit;
 use crate::running::handlers::{ErrorClass, TaskError};
-use crate::running::sandbox::{Launcher, Process, ProcessLimits, Program};
+use crate::running::sandbox::{ProcessLauncher, ProcessLimits, ProgramSpec, SandboxedProcess};
 
 /// Extra time that the pool gives a worker, so that the worker's own limit fires first and gives the better error.
 const DEADLINE_SLACK: Duration = Duration::from_millis(250);
@@ -55,8 +55,8 @@ impl Default for PoolLimits {
     }
 }
 
-struct Worker {
-    process: Process,
+struct WorkerProcess {
+    process: SandboxedProcess,
     stdin: ChildStdin,
     stdout: BufReader<ChildStdout>,
     requests: u32,
@@ -66,7 +66,7 @@ struct Worker {
 }
 
 /// Why a worker did not reply.
-enum Break {
+enum WorkerFailure {
     /// The worker was gone before it got the request, so another one can take it.
     Unreached,
     /// The worker ended or sent an invalid reply while it had the request.
@@ -74,33 +74,38 @@ enum Break {
 }
 
 #[derive(Default)]
-struct Idle {
-    workers: Vec<Worker>,
+struct IdleWorkers {
+    workers: Vec<WorkerProcess>,
     /// Whether a task that removes idle workers is running.
     swept: bool,
 }
 
-struct Inner {
+struct WorkerPoolInner {
     kind: &'static str,
-    launcher: Arc<dyn Launcher>,
+    launcher: Arc<dyn ProcessLauncher>,
     executable: PathBuf,
     limits: PoolLimits,
-    idle: Mutex<Idle>,
+    idle: Mutex<IdleWorkers>,
     permits: Semaphore,
 }
 
 /// A pool of workers of one kind.
 pub struct WorkerPool {
-    inner: Arc<Inner>,
+    inner: Arc<WorkerPoolInner>,
 }
 
 impl WorkerPool {
     /// A pool without workers yet. Runs `executable __worker KIND`, which must call
     /// [`worker_main`](crate::worker_main). Usually this is the node itself, see
     /// [`own_executable`](Self::own_executable).
-    pub fn new(kind: &'static str, launcher: Arc<dyn Launcher>, executable: PathBuf, limits: PoolLimits) -> Self {
+    pub fn new(
+        kind: &'static str,
+        launcher: Arc<dyn ProcessLauncher>,
+        executable: PathBuf,
+        limits: PoolLimits,
+    ) -> Self {
         let permits = Semaphore::new(limits.workers_max.max(1));
-        let inner = Inner { kind, launcher, executable, limits, idle: Mutex::default(), permits };
+        let inner = WorkerPoolInner { kind, launcher, executable, limits, idle: Mutex::default(), permits };
         Self { inner: Arc::new(inner) }
     }
 
@@ -137,10 +142,10 @@ impl WorkerPool {
         &self,
         memory_bytes: u64,
         cpu_percent: Option<f64>,
-        request: &Frame,
+        request: &WorkerFrame,
         limit: Duration,
         part: &mut (dyn FnMut(&[u8]) + Send),
-    ) -> Result<Frame, TaskError> {
+    ) -> Result<WorkerFrame, TaskError> {
         let inner = &self.inner;
         let memory_bytes = memory_bytes.min(inner.limits.memory_bytes);
         // A worker with less memory serves one task only: what an earlier one left in it might decide whether it fits.
@@ -160,7 +165,7 @@ impl WorkerPool {
                     inner.put_back(worker, reply.spoilt || !usual);
                     return Ok(reply);
                 }
-                Ok(Err(Break::Unreached)) if warm => {}
+                Ok(Err(WorkerFailure::Unreached)) if warm => {}
                 Ok(Err(_)) => return Err(worker.explain_exit(inner).await),
                 Err(_) => {
                     let message = format!("the task did not finish within {limit:?}");
@@ -171,14 +176,14 @@ impl WorkerPool {
     }
 }
 
-impl Inner {
+impl WorkerPoolInner {
     /// No code that can panic runs under the lock.
-    fn idle(&self) -> MutexGuard<'_, Idle> {
+    fn idle(&self) -> MutexGuard<'_, IdleWorkers> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn start(&self, memory_bytes: u64) -> Result<Worker, TaskError> {
-        let program = Program {
+    async fn start(&self, memory_bytes: u64) -> Result<WorkerProcess, TaskError> {
+        let program = ProgramSpec {
             program: self.executable.clone().into(),
             args: vec!["__worker".into(), self.kind.into()],
             env: Vec::new(),
@@ -199,10 +204,10 @@ impl Inner {
         // Nobody reads the worker's stderr. Closed, it cannot block the worker.
         process.stderr = None;
         let (stdout, idle_since) = (BufReader::new(stdout), Instant::now());
-        Ok(Worker { process, stdin, stdout, requests: 0, memory_bytes, idle_since })
+        Ok(WorkerProcess { process, stdin, stdout, requests: 0, memory_bytes, idle_since })
     }
 
-    fn put_back(self: &Arc<Self>, mut worker: Worker, spoilt: bool) {
+    fn put_back(self: &Arc<Self>, mut worker: WorkerProcess, spoilt: bool) {
         worker.requests += 1;
         if spoilt || worker.requests >= self.limits.requests_max {
             return;
@@ -227,7 +232,7 @@ impl Inner {
 }
 
 /// Removes idle workers until none are left.
-async fn sweep(pool: std::sync::Weak<Inner>, idle_max: Duration) {
+async fn sweep(pool: std::sync::Weak<WorkerPoolInner>, idle_max: Duration) {
     let mut next = Instant::now() + idle_max;
     loop {
         tokio::time::sleep_until(next).await;
@@ -240,7 +245,7 @@ async fn sweep(pool: std::sync::Weak<Inner>, idle_max: Duration) {
 
 /// Stops and continues a process so that it runs for `percent` of the time. Unlike a control group, this works on every
 /// device.
-async fn throttle(process: &Process, percent: f64) -> Infallible {
+async fn throttle(process: &SandboxedProcess, percent: f64) -> Infallible {
     let share = percent.max(1.0) / 100.0;
     loop {
         let began = Instant::now();
@@ -252,18 +257,18 @@ async fn throttle(process: &Process, percent: f64) -> Infallible {
     }
 }
 
-impl Worker {
+impl WorkerProcess {
     async fn ask(
         &mut self,
         request: &[u8],
         cpu_percent: Option<f64>,
         part: &mut (dyn FnMut(&[u8]) + Send),
-    ) -> Result<Frame, Break> {
+    ) -> Result<WorkerFrame, WorkerFailure> {
         let Self { process, stdin, stdout, .. } = self;
         let exchange = async {
-            stdin.write_all(request).await.map_err(|_| Break::Unreached)?;
+            stdin.write_all(request).await.map_err(|_| WorkerFailure::Unreached)?;
             loop {
-                let frame = Frame::read_async(stdout).await.map_err(|_| Break::Midway)?;
+                let frame = WorkerFrame::read_async(stdout).await.map_err(|_| WorkerFailure::Midway)?;
                 if !frame.part {
                     return Ok(frame);
                 }
@@ -281,7 +286,7 @@ impl Worker {
     }
 
     /// Explains why a request failed whose worker ended.
-    async fn explain_exit(mut self, pool: &Inner) -> TaskError {
+    async fn explain_exit(mut self, pool: &WorkerPoolInner) -> TaskError {
         let kind = pool.kind;
         let killed = Signal::KILL;
         self.process.signal_group(killed);

@@ -4,7 +4,7 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use super::frame::Frame;
+use super::frame::WorkerFrame;
 use crate::running::sandbox::{WorkerGrants, restrict_worker};
 
 /// Sends a partial result before the reply.
@@ -14,15 +14,15 @@ use crate::running::sandbox::{WorkerGrants, restrict_worker};
 pub(in crate::running::handlers) fn send_part(part: Vec<u8>) -> io::Result<()> {
     // `serve` holds this lock on the same thread; it is re-entrant.
     let mut output = io::stdout().lock();
-    output.write_all(&Frame::part(part)?.to_bytes()?)?;
+    output.write_all(&WorkerFrame::part(part)?.to_bytes()?)?;
     output.flush()
 }
 
 /// Serves requests until stdin closes. If a reply cannot be sent, the worker exits, which the pool notices.
-pub(in crate::running::handlers) fn serve(mut answer: impl FnMut(Frame) -> io::Result<Frame>) -> ExitCode {
+pub(in crate::running::handlers) fn serve(mut answer: impl FnMut(WorkerFrame) -> io::Result<WorkerFrame>) -> ExitCode {
     let mut serve = || -> io::Result<()> {
         let (mut input, mut output) = (io::stdin().lock(), io::stdout().lock());
-        while let Some(request) = Frame::read(&mut input)? {
+        while let Some(request) = WorkerFrame::read(&mut input)? {
             output.write_all(&answer(request)?.to_bytes()?)?;
             output.flush()?;
         }

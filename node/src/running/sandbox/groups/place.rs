@@ -4,27 +4,27 @@ use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use super::Controller;
+use super::CgroupController;
 
 /// Most processes in the node's control group for it to count as the node's own. The node has only just started.
 const OWN_PROCESSES_MAX: usize = 8;
 
 /// Version of the control group interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Version {
+pub(super) enum CgroupVersion {
     One,
     Two,
 }
 
 /// A directory of this node, in which one directory for each task is created.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct CgroupParent {
     pub(super) dir: PathBuf,
-    pub(super) version: Version,
-    pub(super) controllers: Vec<Controller>,
+    pub(super) version: CgroupVersion,
+    pub(super) controllers: Vec<CgroupController>,
 }
 
-impl Place {
+impl CgroupParent {
     /// Creates a group for a task. Recreates the node's directory if needed: a node in another PID namespace may have
     /// removed it as a leftover.
     pub(super) fn make(&self, name: &str) -> io::Result<PathBuf> {
@@ -41,10 +41,10 @@ impl Place {
     }
 
     fn enable_controllers(&self) -> io::Result<()> {
-        let on = |controller: &Controller| {
+        let on = |controller: &CgroupController| {
             fs::write(self.dir.join("cgroup.subtree_control"), format!("+{}", controller.name()))
         };
-        if self.version == Version::Two { self.controllers.iter().try_for_each(on) } else { Ok(()) }
+        if self.version == CgroupVersion::Two { self.controllers.iter().try_for_each(on) } else { Ok(()) }
     }
 }
 
@@ -73,7 +73,7 @@ fn sweep(parent: &Path, proc: &Path, key: &str) {
     }
 }
 
-impl Drop for Place {
+impl Drop for CgroupParent {
     fn drop(&mut self) {
         // Fails while it contains a task's group; the next start then removes both.
         let _ = fs::remove_dir(&self.dir);
@@ -96,7 +96,7 @@ fn directory(mount: &Path, path: &str) -> PathBuf {
     if dir.is_dir() { dir } else { mount.to_owned() }
 }
 
-pub(super) fn find(proc: &Path, sys: &Path, key: &str) -> Vec<Place> {
+pub(super) fn find(proc: &Path, sys: &Path, key: &str) -> Vec<CgroupParent> {
     let text = fs::read_to_string(proc.join("self/cgroup")).unwrap_or_default();
     let mut places = Vec::new();
     for (controllers, path) in lines(&text) {
@@ -110,12 +110,14 @@ pub(super) fn find(proc: &Path, sys: &Path, key: &str) -> Vec<Place> {
             }
             continue;
         }
-        for controller in Controller::ALL.into_iter().filter(|controller| controllers.contains(&controller.name())) {
+        for controller in
+            CgroupController::ALL.into_iter().filter(|controller| controllers.contains(&controller.name()))
+        {
             let parent = directory(&sys.join(controller.name()), path);
             sweep(&parent, proc, key);
             let dir = parent.join(name(key));
             match make(&dir) {
-                Ok(()) => places.push(Place { dir, version: Version::One, controllers: vec![controller] }),
+                Ok(()) => places.push(CgroupParent { dir, version: CgroupVersion::One, controllers: vec![controller] }),
                 Err(error) => tracing::debug!(%error, dir = %dir.display(), "cannot use control groups version 1"),
             }
         }
@@ -137,10 +139,10 @@ fn make(dir: &Path) -> io::Result<()> {
 /// Creates a place below the node's own group. A group that delegates controllers must not contain processes itself
 /// (except the root group), so the node moves into a group beside those of its tasks. That is only right if the node
 /// has the group to itself, as a service manager sets it up.
-fn version_two(own: &Path, mount: &Path, key: &str) -> Result<Place, String> {
+fn version_two(own: &Path, mount: &Path, key: &str) -> Result<CgroupParent, String> {
     let text = |path: PathBuf| fs::read_to_string(path).unwrap_or_default();
     let offered = text(own.join("cgroup.controllers"));
-    let wanted: Vec<_> = Controller::ALL
+    let wanted: Vec<_> = CgroupController::ALL
         .into_iter()
         .filter(|controller| offered.split_whitespace().any(|name| name == controller.name()))
         .collect();
@@ -150,7 +152,7 @@ fn version_two(own: &Path, mount: &Path, key: &str) -> Result<Place, String> {
     let failed = |what: &str, error: io::Error| format!("{what} {}: {error}", own.display());
     let dir = own.join(name(key));
     make(&dir).map_err(|error| failed("cannot create a group in", error))?;
-    let mut place = Place { dir, version: Version::Two, controllers: Vec::new() };
+    let mut place = CgroupParent { dir, version: CgroupVersion::Two, controllers: Vec::new() };
     if own != mount || own.join("cgroup.type").exists() {
         let pids = text(own.join("cgroup.procs"));
         if pids.split_whitespace().count() > OWN_PROCESSES_MAX || !only_own_processes(&pids) {

@@ -13,8 +13,8 @@ fn fixture(files: &[(&str, &str)]) -> tempfile::TempDir {
     dir
 }
 
-fn groups(dir: &tempfile::TempDir) -> Groups {
-    Groups::find(&dir.path().join("proc"), &dir.path().join("sys"), "k")
+fn groups(dir: &tempfile::TempDir) -> CgroupFactory {
+    CgroupFactory::find(&dir.path().join("proc"), &dir.path().join("sys"), "k")
 }
 
 const ALL: GroupLimits = GroupLimits { cpu_percent: Some(50.0), memory_bytes: Some(1 << 20), processes: Some(9) };
@@ -33,7 +33,7 @@ fn version_2_is_used_where_the_subtree_is_the_nodes_own() {
     let node = format!("rc-node-{me}-k");
     let read = |path: &str| fs::read_to_string(own.join(path.replace("NODE", &node))).unwrap();
     let groups = groups(&dir);
-    assert!(Controller::ALL.into_iter().all(|controller| groups.has(controller)));
+    assert!(CgroupController::ALL.into_iter().all(|controller| groups.has(controller)));
     assert_eq!(read("NODE-self/cgroup.procs"), me, "the node left the group that hands controllers on");
     assert_eq!(read("cgroup.subtree_control"), "+pids");
     assert_eq!(read("NODE/cgroup.subtree_control"), "+pids");
@@ -46,7 +46,7 @@ fn version_2_is_used_where_the_subtree_is_the_nodes_own() {
     assert_eq!((group.out_of_memory(), group.throttled()), (3, 5));
     fs::write(own.join(format!("{node}/task-0/cgroup.procs")), "").unwrap();
     assert!(!group.has_processes());
-    assert_eq!(group.doors().unwrap().len(), 1);
+    assert_eq!(group.procs_fds().unwrap().len(), 1);
 }
 
 #[test]
@@ -59,13 +59,13 @@ fn version_2_is_not_used_in_shared_groups_or_without_controllers() {
             ("sys/session.scope/cgroup.procs", procs),
         ]);
         let groups = groups(&dir);
-        assert!(!groups.has(Controller::Cpu), "{procs:?} {controllers:?}");
+        assert!(!groups.has(CgroupController::Cpu), "{procs:?} {controllers:?}");
         let left = fs::read_dir(dir.path().join("sys/session.scope")).unwrap().flatten();
         assert!(left.into_iter().all(|entry| !entry.file_name().to_string_lossy().starts_with("rc-node")));
         assert!(groups.make(&ALL).unwrap().parts.is_empty());
     }
     let none = fixture(&[("proc/self/cgroup", "nonsense\n4:cpu\n")]);
-    assert!(!groups(&none).has(Controller::Cpu));
+    assert!(!groups(&none).has(CgroupController::Cpu));
 }
 
 #[test]
@@ -86,7 +86,11 @@ fn version_1_has_a_directory_for_each_controller_and_old_ones_are_swept() {
     let there = |name: &str| sys.join("cpu").join(name).exists();
     assert!(!there("rc-node-88-k") && !there("rc-node-77-other"));
     assert!(there("rc-node-88-other/task-1") && there("stranger-1"));
-    assert!(groups.has(Controller::Cpu) && groups.has(Controller::Memory) && !groups.has(Controller::Processes));
+    assert!(
+        groups.has(CgroupController::Cpu)
+            && groups.has(CgroupController::Memory)
+            && !groups.has(CgroupController::Processes)
+    );
     let group = groups.make(&GroupLimits { cpu_percent: Some(0.1), ..ALL }).unwrap();
     let node = format!("rc-node-{}-k", std::process::id());
     let read = |controller: &str, file: &str| {
@@ -100,16 +104,16 @@ fn version_1_has_a_directory_for_each_controller_and_old_ones_are_swept() {
 #[tokio::test]
 async fn the_kernels_own_groups_are_made_limited_and_removed() {
     let key = format!("test-{}", std::process::id());
-    let groups = Groups::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key);
-    if !groups.has(Controller::Memory) {
+    let groups = CgroupFactory::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key);
+    if !groups.has(CgroupController::Memory) {
         eprintln!("SKIPPED: no control groups can be made here");
         return;
     }
     let group = groups.make(&GroupLimits { memory_bytes: Some(64 << 20), ..GroupLimits::default() }).unwrap();
-    let (dir, doors) = (group.parts[0].dir.clone(), group.doors().unwrap());
+    let (dir, fds) = (group.parts[0].dir.clone(), group.procs_fds().unwrap());
     let mut child = std::process::Command::new("sleep").arg("600").spawn().unwrap();
-    for door in &doors {
-        rustix::io::write(door, child.id().to_string().as_bytes()).unwrap();
+    for fd in &fds {
+        rustix::io::write(fd, child.id().to_string().as_bytes()).unwrap();
     }
     assert!(group.has_processes());
     child.kill().unwrap();

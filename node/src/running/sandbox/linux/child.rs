@@ -11,27 +11,27 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use super::super::WORK;
-use super::super::limits::{Resource, set};
+use super::super::limits::{RlimitResource, set};
 use super::super::sys::check;
 use super::super::user::{TaskUser, give_up_capabilities};
-use super::landlock::{Enforced, confine, forbids_moves};
+use super::landlock::{LandlockSupport, confine, forbids_moves};
 use super::privilege::{die_with_parent, no_new_privileges};
-use super::seccomp::{Filter, install};
-use super::wire::{Launch, Limits, Step, Text};
+use super::seccomp::{SeccompProfile, install};
+use super::wire::{LaunchLimits, LaunchMessage, LaunchStep, OsBytes};
 use super::{
     root,
-    view::{self, Piece},
+    view::{self, VisiblePath},
 };
 
 /// Gives programs a lower CPU priority than the node.
 const NICE: i32 = 10;
 
 /// The step that failed, and the error.
-pub(super) type Failure = (Step, io::Error);
+pub(super) type LaunchFailure = (LaunchStep, io::Error);
 
 /// Everything needed to start a program, prepared before the fork.
-pub(super) struct Start {
-    pub(super) launch: Launch,
+pub(super) struct PreparedLaunch {
+    pub(super) launch: LaunchMessage,
     /// Closed by a successful exec. An error written to it before says why there was none.
     pub(super) exec_pipe: OwnedFd,
     pub(super) report: OwnedFd,
@@ -42,16 +42,16 @@ pub(super) struct Start {
     pub(super) groups: Vec<OwnedFd>,
     pub(super) user: TaskUser,
     /// Parts of the device that the program sees, if it has its own file system.
-    pub(super) shown: Rc<[(PathBuf, Piece)]>,
+    pub(super) shown: Rc<[(PathBuf, VisiblePath)]>,
     /// Paths to try for the program, in this order.
     pub(super) candidates: Vec<CString>,
     pub(super) argv: Vec<CString>,
     pub(super) env: Vec<CString>,
 }
 
-impl Start {
+impl PreparedLaunch {
     /// Reports an error and ends the process.
-    pub(super) fn fail(&self, (step, error): &Failure) -> ! {
+    pub(super) fn fail(&self, (step, error): &LaunchFailure) -> ! {
         let mut bytes = [0; 8];
         bytes[..4].copy_from_slice(&(*step as u32).to_le_bytes());
         bytes[4..].copy_from_slice(&error.raw_os_error().unwrap_or(libc::EIO).to_le_bytes());
@@ -62,55 +62,55 @@ impl Start {
     }
 
     /// Joins the control groups, so that they limit everything that follows.
-    pub(super) fn join_groups(&self) -> Result<(), Failure> {
+    pub(super) fn join_groups(&self) -> Result<(), LaunchFailure> {
         let join = |group: &OwnedFd| rustix::io::write(group, b"0").map(drop);
-        self.groups.iter().try_for_each(join).map_err(|error| (Step::ControlGroup, error.into()))
+        self.groups.iter().try_for_each(join).map_err(|error| (LaunchStep::ControlGroup, error.into()))
     }
 
     /// Runs the program in this process.
     pub(super) fn execute(&self) -> ! {
         match self.prepare() {
-            Ok(()) => self.fail(&(Step::Execute, self.exec())),
+            Ok(()) => self.fail(&(LaunchStep::Execute, self.exec())),
             Err(failure) => self.fail(&failure),
         }
     }
 
-    fn prepare(&self) -> Result<(), Failure> {
+    fn prepare(&self) -> Result<(), LaunchFailure> {
         let launch = &self.launch;
-        die_with_parent().map_err(at(Step::Limits))?;
+        die_with_parent().map_err(at(LaunchStep::Limits))?;
         // SAFETY: plain integers; this process does not lead a group yet.
-        check(unsafe { libc::setpgid(0, 0) }).map_err(at(Step::Limits))?;
-        self.enter_directory().map_err(at(Step::Directory))?;
-        limit(&launch.limits).map_err(at(Step::Limits))?;
+        check(unsafe { libc::setpgid(0, 0) }).map_err(at(LaunchStep::Limits))?;
+        self.enter_directory().map_err(at(LaunchStep::Directory))?;
+        limit(&launch.limits).map_err(at(LaunchStep::Limits))?;
         for (from, to) in [(&self.stdin, 0), (&self.stdout, 1), (&self.stderr, 2)] {
             // SAFETY: both are numbers of open files; the copy stays open across the exec.
-            check(unsafe { libc::dup2(from.as_raw_fd(), to) }).map_err(at(Step::Limits))?;
+            check(unsafe { libc::dup2(from.as_raw_fd(), to) }).map_err(at(LaunchStep::Limits))?;
         }
-        default_signals().map_err(at(Step::Limits))?;
-        no_new_privileges().map_err(at(Step::Limits))?;
+        default_signals().map_err(at(LaunchStep::Limits))?;
+        no_new_privileges().map_err(at(LaunchStep::Limits))?;
         if self.user.uid == 0 {
             // There is no other user here.
-            give_up_capabilities().map_err(at(Step::Limits))?;
+            give_up_capabilities().map_err(at(LaunchStep::Limits))?;
         }
         let enforced = if launch.namespaces && forbids_moves() {
             // The namespaces isolate the program without it, and many tools move files between directories.
-            Enforced::default()
+            LandlockSupport::default()
         } else {
             let (read, write) = self.granted();
             let enforced = confine(read.iter().map(PathBuf::as_path), write.iter().map(PathBuf::as_path));
-            enforced.map_err(at(Step::Landlock))?
+            enforced.map_err(at(LaunchStep::Landlock))?
         };
         if !launch.namespaces && !enforced.changes {
             // Neither namespaces nor landlock would isolate the program.
-            return Err((Step::Landlock, io::Error::from_raw_os_error(libc::EOPNOTSUPP)));
+            return Err((LaunchStep::Landlock, io::Error::from_raw_os_error(libc::EOPNOTSUPP)));
         }
-        let filter = Filter::Command {
+        let filter = SeccompProfile::Command {
             internet: launch.network,
             local: launch.namespaces && enforced.scopes,
             groups: launch.namespaces,
             everybody: launch.namespaces || enforced.scopes,
         };
-        install(filter).map_err(at(Step::Filter))
+        install(filter).map_err(at(LaunchStep::Filter))
     }
 
     fn enter_directory(&self) -> io::Result<()> {
@@ -127,7 +127,8 @@ impl Start {
 
     /// Paths that the program may read, and those that it may also change.
     fn granted(&self) -> (Vec<PathBuf>, Vec<PathBuf>) {
-        let paths = |texts: &[Text]| texts.iter().map(|text| OsStr::from_bytes(text).into()).collect::<Vec<PathBuf>>();
+        let paths =
+            |texts: &[OsBytes]| texts.iter().map(|text| OsStr::from_bytes(text).into()).collect::<Vec<PathBuf>>();
         let (mut read, mut write) = (paths(&self.launch.read), paths(&self.launch.write));
         if self.launch.namespaces {
             // Its file system contains nothing else.
@@ -173,17 +174,17 @@ impl Start {
 }
 
 /// Adds the step to an error.
-pub(super) fn at(step: Step) -> impl Fn(io::Error) -> Failure {
+pub(super) fn at(step: LaunchStep) -> impl Fn(io::Error) -> LaunchFailure {
     move |error| (step, error)
 }
 
-fn limit(limits: &Limits) -> io::Result<()> {
-    set(libc::RLIMIT_CORE as Resource, Some(0))?;
-    set(libc::RLIMIT_FSIZE as Resource, limits.file_bytes)?;
-    set(libc::RLIMIT_NOFILE as Resource, limits.open_files)?;
-    set(libc::RLIMIT_DATA as Resource, limits.memory_bytes)?;
-    set(libc::RLIMIT_STACK as Resource, limits.stack_bytes)?;
-    set(libc::RLIMIT_NPROC as Resource, limits.processes)?;
+fn limit(limits: &LaunchLimits) -> io::Result<()> {
+    set(libc::RLIMIT_CORE as RlimitResource, Some(0))?;
+    set(libc::RLIMIT_FSIZE as RlimitResource, limits.file_bytes)?;
+    set(libc::RLIMIT_NOFILE as RlimitResource, limits.open_files)?;
+    set(libc::RLIMIT_DATA as RlimitResource, limits.memory_bytes)?;
+    set(libc::RLIMIT_STACK as RlimitResource, limits.stack_bytes)?;
+    set(libc::RLIMIT_NPROC as RlimitResource, limits.processes)?;
     // SAFETY: plain integers. A lower priority is not required, so its error is ignored.
     unsafe {
         libc::umask(limits.umask);
@@ -207,11 +208,11 @@ fn default_signals() -> io::Result<()> {
 
 /// Runs the init process of a namespace: builds the file system, starts the program, collects orphaned processes, and
 /// exits with the program. The kernel then kills all other processes in the namespace.
-pub(super) fn run_init(start: &Start) -> ! {
+pub(super) fn run_init(start: &PreparedLaunch) -> ! {
     let ready = die_with_parent()
-        .map_err(at(Step::Identity))
+        .map_err(at(LaunchStep::Identity))
         .and_then(|()| start.join_groups())
-        .and_then(|()| root::map_user(start.user).map_err(at(Step::Identity)))
+        .and_then(|()| root::map_user(start.user).map_err(at(LaunchStep::Identity)))
         .and_then(|()| root::build(start));
     if let Err(failure) = ready {
         start.fail(&failure);
@@ -219,14 +220,14 @@ pub(super) fn run_init(start: &Start) -> ! {
     forward_terminations();
     // SAFETY: this process has one thread.
     match unsafe { libc::fork() } {
-        -1 => start.fail(&(Step::Fork, io::Error::last_os_error())),
+        -1 => start.fail(&(LaunchStep::Fork, io::Error::last_os_error())),
         0 => start.execute(),
         program => watch(start, program),
     }
 }
 
 /// Waits for the program. Closes all inherited files but the report, so that pipes close when the program closes them.
-fn watch(start: &Start, program: libc::pid_t) -> ! {
+fn watch(start: &PreparedLaunch, program: libc::pid_t) -> ! {
     let keep = start.report.as_fd().as_raw_fd();
     // SAFETY: nothing in this process uses these files again, and it never returns to the code that owns them.
     unsafe {
@@ -244,7 +245,7 @@ fn watch(start: &Start, program: libc::pid_t) -> ! {
         // SAFETY: an integer to fill in.
         let ended = unsafe { libc::waitpid(-1, &mut status, 0) };
         if ended == program {
-            let record = super::wire::Record::Ended(status).encode();
+            let record = super::wire::ProgramReport::Ended(status).encode();
             let _ = rustix::io::write(&start.report, &record);
             // SAFETY: ends this process at once, and the namespace with it.
             unsafe { libc::_exit(0) }
@@ -256,7 +257,7 @@ fn watch(start: &Start, program: libc::pid_t) -> ! {
     }
 }
 
-impl Start {
+impl PreparedLaunch {
     fn all_files(&self) -> impl Iterator<Item = i32> {
         [&self.exec_pipe, &self.stdout, &self.stderr, &self.work, &self.stdin]
             .into_iter()

@@ -18,9 +18,12 @@ use rustix::pipe::{PipeFlags, pipe_with};
 use tokio::net::unix::pipe::Receiver;
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 
-use super::super::process::{Exit, Process};
-use super::super::{Hold, LaunchError, Program, SPAWNER_KIND, Tier};
-use super::wire::{Hello, Launch, Limits, Message, RECORD_BYTES, Record, Step, Text, receive, send};
+use super::super::process::{ProcessExit, SandboxedProcess};
+use super::super::{AccessPolicy, LaunchError, ProgramSpec, SPAWNER_KIND, SandboxTier};
+use super::wire::{
+    LaunchLimits, LaunchMessage, LaunchStep, OsBytes, ProgramReport, RECORD_BYTES, SpawnerHello, SpawnerMessage,
+    receive, send,
+};
 use crate::base::usage::ResourceUsage;
 
 /// Time that the spawner has to get ready.
@@ -28,20 +31,20 @@ const HELLO_TIME_MAX: Duration = Duration::from_secs(5);
 /// Time that a program has to start. Enough for slow storage.
 const START_TIME_MAX: Duration = Duration::from_secs(20);
 
-struct Order {
-    message: Message,
+struct SpawnerOrder {
+    message: SpawnerMessage,
     files: Vec<OwnedFd>,
 }
 
 /// A running spawner. Dropping it ends the process and everything that it started.
 #[derive(Debug)]
-pub(in crate::running::sandbox) struct Spawner {
-    orders: mpsc::Sender<Order>,
+pub(in crate::running::sandbox) struct SpawnerClient {
+    orders: mpsc::Sender<SpawnerOrder>,
     next: AtomicU64,
     own_network: bool,
 }
 
-impl Spawner {
+impl SpawnerClient {
     /// Starts a spawner: another process of the node's own program. Blocks until it is ready.
     ///
     /// # Errors
@@ -58,9 +61,9 @@ impl Spawner {
         let hello = (|| {
             ours.set_read_timeout(Some(HELLO_TIME_MAX))?;
             ours.set_write_timeout(Some(HELLO_TIME_MAX))?;
-            send(&mut ours, &Message::Configure { network }, &[])?;
+            send(&mut ours, &SpawnerMessage::Configure { network }, &[])?;
             let (hello, _) =
-                receive::<Hello>(&mut ours)?.ok_or_else(|| io::Error::other("the process exited at once"))?;
+                receive::<SpawnerHello>(&mut ours)?.ok_or_else(|| io::Error::other("the process exited at once"))?;
             ours.set_write_timeout(None)?;
             match hello.trouble {
                 Some(trouble) => Err(io::Error::other(trouble)),
@@ -91,24 +94,24 @@ impl Spawner {
     /// The program could not be started. Nothing of it is left running.
     pub(in crate::running::sandbox) async fn launch(
         &self,
-        program: Program,
-        hold: &Hold,
-        tier: Tier,
+        program: ProgramSpec,
+        hold: &AccessPolicy,
+        tier: SandboxTier,
         processes_max: u64,
         umask: u32,
-    ) -> Result<Process, LaunchError> {
+    ) -> Result<SandboxedProcess, LaunchError> {
         let name = program.program.to_string_lossy().into_owned();
         let failed = |source: io::Error| LaunchError::Spawn { program: name.clone(), source };
         let work = rustix::fs::open(&hold.work, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
         let work = work.map_err(|error| LaunchError::Hold(format!("cannot open the work directory: {error}")))?;
-        let made = Pipes::make(program.stdin).map_err(failed)?;
+        let made = ProgramPipes::make(program.stdin).map_err(failed)?;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let launch = launch_message(id, program, hold, tier, processes_max, umask);
-        let Pipes { mut exec_pipe, report, stdout, stderr, stdin, theirs } = made;
+        let ProgramPipes { mut exec_pipe, report, stdout, stderr, stdin, theirs } = made;
         let mut files = theirs;
         files.insert(4, work);
         files.extend(hold.groups.iter().filter_map(|group| group.try_clone().ok()));
-        let order = Order { message: Message::Launch(Box::new(launch)), files };
+        let order = SpawnerOrder { message: SpawnerMessage::Launch(Box::new(launch)), files };
         self.orders.send(order).map_err(|_| LaunchError::Gone)?;
         // From here on, dropping `spawned` kills the program.
         let mut spawned = SpawnedProgram::new(id, report, self.orders.clone());
@@ -117,33 +120,41 @@ impl Spawner {
             Ok(Err(error)) => return Err(failed(error)),
             Ok(Ok(None)) => {}
             Ok(Ok(Some((step, error)))) => {
-                spawned.exit = Some(Exit { status: ExitStatus::from_raw(126 << 8), usage: ResourceUsage::default() });
+                spawned.exit =
+                    Some(ProcessExit { status: ExitStatus::from_raw(126 << 8), usage: ResourceUsage::default() });
                 return Err(match step {
-                    Step::Execute => failed(error),
-                    Step::Directory => LaunchError::Directory(error),
-                    Step::Clone | Step::Fork => failed(error),
+                    LaunchStep::Execute => failed(error),
+                    LaunchStep::Directory => LaunchError::Directory(error),
+                    LaunchStep::Clone | LaunchStep::Fork => failed(error),
                     step => LaunchError::Hold(format!("cannot {}: {error}", step.text())),
                 });
             }
         }
         let pid = spawned.pid().await.map_err(|_| LaunchError::Gone)?;
-        Process::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed)
+        SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed)
     }
 }
 
 /// Waits until the program has started. `Some` says which step failed, and why.
-async fn started(exec_pipe: &mut Receiver) -> io::Result<Option<(Step, io::Error)>> {
+async fn started(exec_pipe: &mut Receiver) -> io::Result<Option<(LaunchStep, io::Error)>> {
     use tokio::io::AsyncReadExt;
     let mut bytes = Vec::with_capacity(8);
     exec_pipe.take(8).read_to_end(&mut bytes).await?;
     let Ok(bytes) = <[u8; 8]>::try_from(bytes) else { return Ok(None) };
     let number = |at: usize| [bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]];
-    let step = Step::of(u32::from_le_bytes(number(0))).unwrap_or(Step::Clone);
+    let step = LaunchStep::of(u32::from_le_bytes(number(0))).unwrap_or(LaunchStep::Clone);
     Ok(Some((step, io::Error::from_raw_os_error(i32::from_le_bytes(number(4))))))
 }
 
-fn launch_message(id: u64, program: Program, hold: &Hold, tier: Tier, processes_max: u64, umask: u32) -> Launch {
-    let text = |text: &OsStr| Text::from(text.as_bytes());
+fn launch_message(
+    id: u64,
+    program: ProgramSpec,
+    hold: &AccessPolicy,
+    tier: SandboxTier,
+    processes_max: u64,
+    umask: u32,
+) -> LaunchMessage {
+    let text = |text: &OsStr| OsBytes::from(text.as_bytes());
     let paths = |paths: &[PathBuf]| paths.iter().map(|path| text(path.as_os_str())).collect();
     let argv = std::iter::once(&program.program).chain(&program.args).map(|arg| text(arg)).collect();
     // The last of two variables with the same name counts.
@@ -154,9 +165,9 @@ fn launch_message(id: u64, program: Program, hold: &Hold, tier: Tier, processes_
         line.push(value);
         text(&line)
     };
-    Launch {
+    LaunchMessage {
         id,
-        namespaces: tier == Tier::Namespaces,
+        namespaces: tier == SandboxTier::Namespaces,
         argv,
         env: env.into_iter().map(variable).collect(),
         cwd: text(program.cwd.as_os_str()),
@@ -164,7 +175,7 @@ fn launch_message(id: u64, program: Program, hold: &Hold, tier: Tier, processes_
         network: hold.network,
         read: paths(&hold.read),
         write: paths(&hold.write),
-        limits: Limits {
+        limits: LaunchLimits {
             memory_bytes: program.limits.memory_bytes,
             file_bytes: program.limits.file_bytes,
             open_files: program.limits.open_files,
@@ -176,7 +187,7 @@ fn launch_message(id: u64, program: Program, hold: &Hold, tier: Tier, processes_
 }
 
 /// The pipes of a program, with both ends.
-struct Pipes {
+struct ProgramPipes {
     exec_pipe: Receiver,
     report: Receiver,
     stdout: ChildStdout,
@@ -186,7 +197,7 @@ struct Pipes {
     theirs: Vec<OwnedFd>,
 }
 
-impl Pipes {
+impl ProgramPipes {
     fn make(stdin: bool) -> io::Result<Self> {
         let pipe = || pipe_with(PipeFlags::CLOEXEC);
         let (exec_pipe, exec_pipe_in) = pipe()?;
@@ -225,12 +236,12 @@ pub(in crate::running::sandbox) struct SpawnedProgram {
     read: Vec<u8>,
     pid: Option<i32>,
     ended: Option<i32>,
-    exit: Option<Exit>,
-    orders: mpsc::Sender<Order>,
+    exit: Option<ProcessExit>,
+    orders: mpsc::Sender<SpawnerOrder>,
 }
 
 impl SpawnedProgram {
-    fn new(id: u64, report: Receiver, orders: mpsc::Sender<Order>) -> Self {
+    fn new(id: u64, report: Receiver, orders: mpsc::Sender<SpawnerOrder>) -> Self {
         Self { id, report, read: Vec::new(), pid: None, ended: None, exit: None, orders }
     }
 
@@ -238,7 +249,7 @@ impl SpawnedProgram {
     ///
     /// # Errors
     /// The spawner has died.
-    pub(in crate::running::sandbox) async fn wait(&mut self) -> io::Result<Exit> {
+    pub(in crate::running::sandbox) async fn wait(&mut self) -> io::Result<ProcessExit> {
         loop {
             if let Some(exit) = self.exit {
                 return Ok(exit);
@@ -270,13 +281,13 @@ impl SpawnedProgram {
             let mut record = [0; RECORD_BYTES];
             record.copy_from_slice(&self.read[..RECORD_BYTES]);
             self.read.drain(..RECORD_BYTES);
-            match Record::decode(record) {
-                Some(Record::Pid(pid)) => self.pid = Some(pid),
-                Some(Record::Ended(status)) => self.ended = Some(status),
-                Some(Record::Over { status, cpu_micros, memory_bytes }) => {
+            match ProgramReport::decode(record) {
+                Some(ProgramReport::Pid(pid)) => self.pid = Some(pid),
+                Some(ProgramReport::Ended(status)) => self.ended = Some(status),
+                Some(ProgramReport::Over { status, cpu_micros, memory_bytes }) => {
                     let status = ExitStatus::from_raw(self.ended.unwrap_or(status));
                     let usage = ResourceUsage { cpu_micros: Some(cpu_micros), memory_bytes_max: Some(memory_bytes) };
-                    self.exit = Some(Exit { status, usage });
+                    self.exit = Some(ProcessExit { status, usage });
                 }
                 None => return Err(io::Error::other("the spawner process sent an invalid record")),
             }
@@ -288,7 +299,9 @@ impl SpawnedProgram {
     pub(in crate::running::sandbox) fn signal(&self, signal: i32) {
         if self.exit.is_none() {
             // If the spawner is gone, its programs are dead too.
-            let _ = self.orders.send(Order { message: Message::Signal { id: self.id, signal }, files: Vec::new() });
+            let _ = self
+                .orders
+                .send(SpawnerOrder { message: SpawnerMessage::Signal { id: self.id, signal }, files: Vec::new() });
         }
     }
 }
@@ -300,8 +313,8 @@ impl Drop for SpawnedProgram {
 }
 
 /// Writes orders to the spawner until all senders are dropped. Runs in its own thread, because writing may block.
-fn forward(mut socket: UnixStream, mut child: Child, queue: &mpsc::Receiver<Order>) {
-    while let Ok(Order { message, files }) = queue.recv() {
+fn forward(mut socket: UnixStream, mut child: Child, queue: &mpsc::Receiver<SpawnerOrder>) {
+    while let Ok(SpawnerOrder { message, files }) = queue.recv() {
         let beside: Vec<BorrowedFd<'_>> = files.iter().map(AsFd::as_fd).collect();
         if let Err(error) = send(&mut socket, &message, &beside) {
             // An oversized message is not sent at all. Its files are dropped, so whoever waits for the program sees the

@@ -14,7 +14,7 @@ const KNOWN: ABI = ABI::V7;
 
 /// The restrictions that this kernel enforces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Enforced {
+pub(super) struct LandlockSupport {
     /// Only granted paths can be opened.
     pub(super) files: bool,
     /// Other files cannot be changed in any way. The first versions let a program empty every file by its name.
@@ -31,7 +31,7 @@ pub(super) struct Enforced {
 pub(super) fn confine<'a>(
     read: impl IntoIterator<Item = &'a Path>,
     write: impl IntoIterator<Item = &'a Path>,
-) -> io::Result<Enforced> {
+) -> io::Result<LandlockSupport> {
     let restricted = (|| {
         Ruleset::default()
             .set_compatibility(CompatLevel::BestEffort)
@@ -47,8 +47,8 @@ pub(super) fn confine<'a>(
             .restrict_self()
     })();
     let status = restricted.map_err(io::Error::other)?.landlock;
-    let LandlockStatus::Available { effective_abi, .. } = status else { return Ok(Enforced::default()) };
-    Ok(Enforced {
+    let LandlockStatus::Available { effective_abi, .. } = status else { return Ok(LandlockSupport::default()) };
+    Ok(LandlockSupport {
         files: effective_abi >= ABI::V1,
         changes: effective_abi >= ABI::V3,
         scopes: effective_abi >= ABI::V6,

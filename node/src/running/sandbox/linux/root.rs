@@ -14,10 +14,10 @@ use rustix::fs::{Mode, OFlags};
 use super::super::WORK;
 use super::super::sys::check;
 use super::super::user::TaskUser;
-use super::child::{Failure, Start, at};
+use super::child::{LaunchFailure, PreparedLaunch, at};
 use super::remount::remount;
-use super::view::{self, Piece};
-use super::wire::{Step, Text};
+use super::view::{self, VisiblePath};
+use super::wire::{LaunchStep, OsBytes};
 
 /// Where the new file system is built. It hides what was there, and is not visible under this path afterwards.
 const STAGING: &str = "/tmp";
@@ -34,19 +34,19 @@ pub(super) fn map_user(user: TaskUser) -> io::Result<()> {
 }
 
 /// Builds the file system and makes it the root. Expects the work directory to be the current directory.
-pub(super) fn build(start: &Start) -> Result<(), Failure> {
-    assemble(start).map_err(at(Step::Root))?;
+pub(super) fn build(start: &PreparedLaunch) -> Result<(), LaunchFailure> {
+    assemble(start).map_err(at(LaunchStep::Root))?;
     let (proc, flags) = (staged("/proc"), libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC);
-    make_dir(&proc).map_err(at(Step::Proc))?;
-    mount(c"proc", &proc, Some(c"proc"), flags, None).map_err(at(Step::Proc))?;
-    enter(start).map_err(at(Step::Root))
+    make_dir(&proc).map_err(at(LaunchStep::Proc))?;
+    mount(c"proc", &proc, Some(c"proc"), flags, None).map_err(at(LaunchStep::Proc))?;
+    enter(start).map_err(at(LaunchStep::Root))
 }
 
-fn assemble(start: &Start) -> io::Result<()> {
+fn assemble(start: &PreparedLaunch) -> io::Result<()> {
     let launch = &start.launch;
     mount(c"none", Path::new("/"), None, libc::MS_REC | libc::MS_PRIVATE, None)?;
     // Opens the granted paths first, because mounting on the staging directory may hide them.
-    let open = |text: &Text| {
+    let open = |text: &OsBytes| {
         let path = PathBuf::from(OsStr::from_bytes(text));
         rustix::fs::open(&path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).map(|file| (path, file))
     };
@@ -100,7 +100,7 @@ fn assemble(start: &Start) -> io::Result<()> {
 }
 
 /// Makes the new file system the root, read-only except for what is granted.
-fn enter(start: &Start) -> io::Result<()> {
+fn enter(start: &PreparedLaunch) -> io::Result<()> {
     rustix::process::chdir(STAGING)?;
     // SAFETY: NUL-terminated strings. `pivot_root` mounts the old root on top of the new one, and `umount2` removes it.
     unsafe {
@@ -121,16 +121,16 @@ fn enter(start: &Start) -> io::Result<()> {
 }
 
 /// Mounts or links a part of the device at its own path.
-fn show(path: &Path, piece: &Piece) -> io::Result<()> {
+fn show(path: &Path, piece: &VisiblePath) -> io::Result<()> {
     let target = staged_path(path);
     match piece {
-        Piece::Link(to) => {
+        VisiblePath::Link(to) => {
             if let Some(parent) = target.parent().filter(|parent| *parent != Path::new(STAGING)) {
                 make_dir(parent)?;
             }
             std::os::unix::fs::symlink(to, target)
         }
-        Piece::Real { path, is_dir } => {
+        VisiblePath::Real { path, is_dir } => {
             make_mount_point(&target, *is_dir)?;
             bind(path.as_os_str(), &target, libc::MS_REC)
         }
@@ -193,14 +193,14 @@ const ATTR_NODEV: u64 = 4;
 fn set_attributes(path: &Path, on: u64, off: u64, below_too: bool) -> io::Result<()> {
     /// `struct mount_attr`.
     #[repr(C)]
-    struct Attributes {
+    struct MountAttributes {
         on: u64,
         off: u64,
         propagation: u64,
         user_namespace: u64,
     }
     let name = CString::new(path.as_os_str().as_bytes())?;
-    let attributes = Attributes { on, off, propagation: 0, user_namespace: 0 };
+    let attributes = MountAttributes { on, off, propagation: 0, user_namespace: 0 };
     let flags = if below_too { libc::AT_RECURSIVE } else { 0 };
     // SAFETY: a NUL-terminated string, and a structure whose size is passed along.
     let set = check(unsafe {
@@ -210,7 +210,7 @@ fn set_attributes(path: &Path, on: u64, off: u64, below_too: bool) -> io::Result
             name.as_ptr(),
             flags,
             &raw const attributes,
-            size_of::<Attributes>(),
+            size_of::<MountAttributes>(),
         )
     });
     match set {

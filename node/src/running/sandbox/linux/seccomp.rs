@@ -10,7 +10,7 @@ use libc::{c_long, sock_filter};
 
 /// The kind of filter, and what it allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Filter {
+pub(super) enum SeccompProfile {
     /// For untrusted programs.
     Command {
         /// Allow IPv4 and IPv6 sockets.
@@ -212,7 +212,7 @@ const FILES_ARCH: &[c_long] = &[];
 ///
 /// # Errors
 /// The kernel does not support filters, or `no_new_privs` is not set.
-pub(super) fn install(filter: Filter) -> io::Result<()> {
+pub(super) fn install(filter: SeccompProfile) -> io::Result<()> {
     let mut program = build(filter);
     let length = u16::try_from(program.len()).map_err(|_| io::Error::other("the filter is too long"))?;
     let handed = libc::sock_fprog { len: length, filter: program.as_mut_ptr() };
@@ -221,8 +221,8 @@ pub(super) fn install(filter: Filter) -> io::Result<()> {
     if done != 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-fn build(filter: Filter) -> Vec<sock_filter> {
-    let mut out = Program::default();
+fn build(filter: SeccompProfile) -> Vec<sock_filter> {
+    let mut out = BpfProgram::default();
     out.load(ARCHITECTURE);
     out.unless_equal(ARCH, |out| out.answer(libc::SECCOMP_RET_KILL_PROCESS));
     out.load(NUMBER);
@@ -234,7 +234,7 @@ fn build(filter: Filter) -> Vec<sock_filter> {
     // A filter cannot check the flags of `clone3`, which are in memory. On ENOSYS, programs use `clone`.
     out.refuse_all(&[libc::SYS_clone3], libc::ENOSYS);
     match filter {
-        Filter::Command { internet, local, groups, everybody } => {
+        SeccompProfile::Command { internet, local, groups, everybody } => {
             if !everybody {
                 out.no_signal_to_everybody();
             }
@@ -247,7 +247,7 @@ fn build(filter: Filter) -> Vec<sock_filter> {
             out.no_new_namespaces(0);
             out.no_terminal_input();
         }
-        Filter::Worker { files } => {
+        SeccompProfile::Worker { files } => {
             out.refuse_all(REFUSED_TO_WORKERS, libc::EACCES);
             #[cfg(target_arch = "x86")]
             out.refuse_all(&[libc::SYS_socketcall, libc::SYS_ipc], libc::EACCES);
@@ -268,9 +268,9 @@ fn build(filter: Filter) -> Vec<sock_filter> {
 
 /// BPF instructions. Between two method calls, the accumulator holds the number of the system call.
 #[derive(Default)]
-struct Program(Vec<sock_filter>);
+struct BpfProgram(Vec<sock_filter>);
 
-impl Program {
+impl BpfProgram {
     fn push(&mut self, code: u32, k: u32, jt: u8, jf: u8) {
         // The codes are small constants, so the cast is lossless.
         self.0.push(sock_filter { code: code as u16, jt, jf, k });

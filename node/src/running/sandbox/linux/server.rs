@@ -17,10 +17,10 @@ use rustix::fs::{Mode, OFlags};
 
 use super::super::sys::{check, convert};
 use super::super::user::{TaskUser, drop_root, task_user};
-use super::child::{Start, run_init};
+use super::child::{PreparedLaunch, run_init};
 use super::root::map_user;
-use super::view::{Piece, system_pieces};
-use super::wire::{Hello, Launch, Message, Record, Step, receive, send};
+use super::view::{VisiblePath, system_pieces};
+use super::wire::{LaunchMessage, LaunchStep, ProgramReport, SpawnerHello, SpawnerMessage, receive, send};
 
 /// Gives all programs together a lower CPU priority than the node, on kernels that schedule by session.
 const AUTOGROUP_NICE: &str = "5";
@@ -28,18 +28,18 @@ const AUTOGROUP_NICE: &str = "5";
 const OOM_SCORE_ADJ: &str = "500";
 
 /// A program that is still running.
-struct Child {
+struct RunningChild {
     id: u64,
     namespaces: bool,
     report: OwnedFd,
 }
 
-struct Spawner {
+struct SpawnerServer {
     socket: UnixStream,
     user: TaskUser,
     nothing: OwnedFd,
-    shown: Rc<[(PathBuf, Piece)]>,
-    children: HashMap<libc::pid_t, Child>,
+    shown: Rc<[(PathBuf, VisiblePath)]>,
+    children: HashMap<libc::pid_t, RunningChild>,
 }
 
 /// Serves the node at the other end of standard input until the node closes it.
@@ -59,7 +59,7 @@ pub(in crate::running::sandbox) fn serve() -> ExitCode {
 }
 
 /// Takes the socket from standard input, sets up this process and reports to the node.
-fn begin() -> io::Result<Spawner> {
+fn begin() -> io::Result<SpawnerServer> {
     close_inherited_files_on_exec();
     let nothing = rustix::fs::open("/dev/null", OFlags::RDWR | OFlags::CLOEXEC, Mode::empty())?;
     // SAFETY: standard input is open and nothing else in this process owns it. Afterwards another file replaces it.
@@ -70,14 +70,14 @@ fn begin() -> io::Result<Spawner> {
         OwnedFd::from_raw_fd(socket)
     };
     let mut socket = UnixStream::from(socket);
-    let Some((Message::Configure { network }, _)) = receive(&mut socket)? else {
+    let Some((SpawnerMessage::Configure { network }, _)) = receive(&mut socket)? else {
         return Err(io::Error::other("the first message is not the configuration"));
     };
     let user = task_user();
     let (hello, user) = set_up(user, network);
     send(&mut socket, &hello, &[])?;
     let shown = system_pieces(network).into();
-    Ok(Spawner { socket, user, nothing, shown, children: HashMap::new() })
+    Ok(SpawnerServer { socket, user, nothing, shown, children: HashMap::new() })
 }
 
 /// Keeps files that the node has inherited from its shell or service manager out of the programs, where /proc lists
@@ -92,7 +92,7 @@ fn close_inherited_files_on_exec() {
 }
 
 /// Sets up this process, so that all programs inherit the same environment. Returns the user's ids from then on.
-fn set_up(user: TaskUser, network: bool) -> (Hello, TaskUser) {
+fn set_up(user: TaskUser, network: bool) -> (SpawnerHello, TaskUser) {
     let prepared = (|| {
         // These three only improve priorities, and some systems refuse them.
         let _ = rustix::process::setsid();
@@ -113,14 +113,14 @@ fn set_up(user: TaskUser, network: bool) -> (Hello, TaskUser) {
         io::Result::Ok(())
     })();
     if let Err(error) = prepared {
-        return (Hello { own_network: false, trouble: Some(error.to_string()) }, user);
+        return (SpawnerHello { own_network: false, trouble: Some(error.to_string()) }, user);
     }
     if network {
-        return (Hello { own_network: false, trouble: None }, user);
+        return (SpawnerHello { own_network: false, trouble: None }, user);
     }
     // All programs share one network namespace, because creating one takes as long as all other namespaces together.
     let own_network = can_enter_empty_network(user) && enter_empty_network(user).is_ok();
-    (Hello { own_network, trouble: None }, if own_network { user.within_namespace() } else { user })
+    (SpawnerHello { own_network, trouble: None }, if own_network { user.within_namespace() } else { user })
 }
 
 /// Moves this process into an empty network namespace.
@@ -144,7 +144,7 @@ fn can_enter_empty_network(user: TaskUser) -> bool {
     }
 }
 
-impl Spawner {
+impl SpawnerServer {
     fn serve(&mut self) -> io::Result<()> {
         let ended = child_signals()?;
         loop {
@@ -166,15 +166,15 @@ impl Spawner {
             if waits[0].revents != 0 {
                 match receive(&mut self.socket)? {
                     None => return Ok(()),
-                    Some((Message::Launch(launch), files)) => self.launch(*launch, files)?,
-                    Some((Message::Signal { id, signal }, _)) => self.signal(id, signal),
-                    Some((Message::Configure { .. }, _)) => return Err(io::Error::other("configured twice")),
+                    Some((SpawnerMessage::Launch(launch), files)) => self.launch(*launch, files)?,
+                    Some((SpawnerMessage::Signal { id, signal }, _)) => self.signal(id, signal),
+                    Some((SpawnerMessage::Configure { .. }, _)) => return Err(io::Error::other("configured twice")),
                 }
             }
         }
     }
 
-    fn launch(&mut self, launch: Launch, files: Vec<OwnedFd>) -> io::Result<()> {
+    fn launch(&mut self, launch: LaunchMessage, files: Vec<OwnedFd>) -> io::Result<()> {
         let start = match self.prepare(launch, files) {
             Ok(start) => start,
             Err(error) => {
@@ -191,13 +191,13 @@ impl Spawner {
             },
             Ok(pid) => {
                 // An error means that the node has closed its end; it then also sends a signal.
-                let _ = rustix::io::write(&start.report, &Record::Pid(pid).encode());
+                let _ = rustix::io::write(&start.report, &ProgramReport::Pid(pid).encode());
                 let (id, namespaces) = (start.launch.id, start.launch.namespaces);
-                self.children.insert(pid, Child { id, namespaces, report: start.report });
+                self.children.insert(pid, RunningChild { id, namespaces, report: start.report });
             }
             Err(error) => {
                 let mut bytes = [0; 8];
-                bytes[..4].copy_from_slice(&(Step::Clone as u32).to_le_bytes());
+                bytes[..4].copy_from_slice(&(LaunchStep::Clone as u32).to_le_bytes());
                 bytes[4..].copy_from_slice(&error.raw_os_error().unwrap_or(libc::EIO).to_le_bytes());
                 let _ = rustix::io::write(&start.exec_pipe, &bytes);
             }
@@ -205,23 +205,37 @@ impl Spawner {
         Ok(())
     }
 
-    fn prepare(&self, launch: Launch, files: Vec<OwnedFd>) -> io::Result<Start> {
+    fn prepare(&self, launch: LaunchMessage, files: Vec<OwnedFd>) -> io::Result<PreparedLaunch> {
         let mut files = files.into_iter();
         let mut next = || files.next().ok_or_else(|| io::Error::other("a file is missing"));
         let (exec_pipe, report, stdout, stderr, work) = (next()?, next()?, next()?, next()?, next()?);
         let stdin = if launch.stdin { next()? } else { self.nothing.try_clone()? };
-        let text = |text: &super::wire::Text| CString::new(text.to_vec()).map_err(io::Error::other);
+        let text = |text: &super::wire::OsBytes| CString::new(text.to_vec()).map_err(io::Error::other);
         let argv: Vec<CString> = launch.argv.iter().map(text).collect::<Result<_, _>>()?;
         let env: Vec<CString> = launch.env.iter().map(text).collect::<Result<_, _>>()?;
         let program = launch.argv.first().ok_or_else(|| io::Error::other("no program"))?;
         let candidates = candidates(program, &launch.env)?;
         let groups = files.collect();
         let (user, shown) = (self.user, Rc::clone(&self.shown));
-        Ok(Start { launch, exec_pipe, report, stdout, stderr, work, stdin, groups, user, shown, candidates, argv, env })
+        Ok(PreparedLaunch {
+            launch,
+            exec_pipe,
+            report,
+            stdout,
+            stderr,
+            work,
+            stdin,
+            groups,
+            user,
+            shown,
+            candidates,
+            argv,
+            env,
+        })
     }
 
     /// Forks this process, into new namespaces if requested. Returns 0 in the child.
-    fn clone_process(&self, start: &Start) -> io::Result<libc::pid_t> {
+    fn clone_process(&self, start: &PreparedLaunch) -> io::Result<libc::pid_t> {
         let namespaces = if start.launch.namespaces {
             // The working directory is the only one that a new mount namespace inherits independent of its path.
             rustix::process::fchdir(&start.work)?;
@@ -275,7 +289,7 @@ impl Spawner {
             };
             if let Some(child) = child {
                 let (cpu_micros, memory_bytes) = (usage.cpu_micros.unwrap_or(0), usage.memory_bytes_max.unwrap_or(0));
-                let record = Record::Over { status, cpu_micros, memory_bytes };
+                let record = ProgramReport::Over { status, cpu_micros, memory_bytes };
                 let _ = rustix::io::write(&child.report, &record.encode());
             }
         }
@@ -315,7 +329,7 @@ fn child_signals() -> io::Result<OwnedFd> {
 }
 
 /// Paths at which a program may be found: its own if it contains a slash, otherwise one in each directory of `PATH`.
-fn candidates(program: &[u8], env: &[super::wire::Text]) -> io::Result<Vec<CString>> {
+fn candidates(program: &[u8], env: &[super::wire::OsBytes]) -> io::Result<Vec<CString>> {
     let text = |bytes: Vec<u8>| CString::new(bytes).map_err(io::Error::other);
     if program.contains(&b'/') {
         return Ok(vec![text(program.to_vec())?]);

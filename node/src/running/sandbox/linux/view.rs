@@ -37,7 +37,7 @@ pub(super) fn etc(network: bool) -> impl Iterator<Item = &'static str> {
 
 /// A part of the device that programs see at the same path.
 #[derive(Debug)]
-pub(super) enum Piece {
+pub(super) enum VisiblePath {
     /// A symbolic link into another part.
     Link(PathBuf),
     /// A file or directory to mount.
@@ -45,17 +45,17 @@ pub(super) enum Piece {
 }
 
 /// Finds the parts that exist on this device. Called once, because it takes as long as all the mounts of a program.
-pub(super) fn system_pieces(network: bool) -> Vec<(PathBuf, Piece)> {
+pub(super) fn system_pieces(network: bool) -> Vec<(PathBuf, VisiblePath)> {
     let etc = etc_own(network).map(|name| Path::new("/etc").join(name));
     let all = SYSTEM.iter().map(PathBuf::from).chain(etc);
     all.filter_map(|path| {
         let (seen, real) = (fs::symlink_metadata(&path).ok()?, fs::canonicalize(&path).ok()?);
         let shown = SYSTEM.iter().any(|shown| real.starts_with(shown));
         let piece = if seen.is_symlink() && shown {
-            Piece::Link(fs::read_link(&path).ok()?)
+            VisiblePath::Link(fs::read_link(&path).ok()?)
         } else {
             let is_dir = real.is_dir();
-            Piece::Real { path: real, is_dir }
+            VisiblePath::Real { path: real, is_dir }
         };
         Some((path, piece))
     })

@@ -20,17 +20,17 @@ const BODY_BYTES_MAX: usize = 32 << 20;
 pub(super) const FILES_MAX: usize = 12;
 
 /// A string as the system defines it: any bytes but NUL.
-pub(super) type Text = serde_bytes::ByteBuf;
+pub(super) type OsBytes = serde_bytes::ByteBuf;
 
 /// A message from the node to the spawner.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Message {
+pub(super) enum SpawnerMessage {
     /// Always the first message, sent once.
     Configure {
         /// Whether programs of this spawner may get network access.
         network: bool,
     },
-    Launch(Box<Launch>),
+    Launch(Box<LaunchMessage>),
     /// Sends a signal to all processes of a program. Ignored if it has ended.
     Signal {
         id: u64,
@@ -41,26 +41,26 @@ pub(super) enum Message {
 /// A program to start. Attached files: exec pipe, report, stdout, stderr, work directory, stdin if there is one, then
 /// the control groups to join.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Launch {
+pub(super) struct LaunchMessage {
     /// Chosen by the node and never reused.
     pub(super) id: u64,
     /// Whether to create namespaces, or only to use filters.
     pub(super) namespaces: bool,
-    pub(super) argv: Vec<Text>,
+    pub(super) argv: Vec<OsBytes>,
     /// `NAME=value`.
-    pub(super) env: Vec<Text>,
+    pub(super) env: Vec<OsBytes>,
     /// Absolute, or relative to the work directory.
-    pub(super) cwd: Text,
+    pub(super) cwd: OsBytes,
     pub(super) stdin: bool,
     pub(super) network: bool,
-    pub(super) read: Vec<Text>,
-    pub(super) write: Vec<Text>,
-    pub(super) limits: Limits,
+    pub(super) read: Vec<OsBytes>,
+    pub(super) write: Vec<OsBytes>,
+    pub(super) limits: LaunchLimits,
 }
 
 /// Limits on each process of a program.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct Limits {
+pub(super) struct LaunchLimits {
     pub(super) memory_bytes: Option<u64>,
     pub(super) file_bytes: Option<u64>,
     pub(super) open_files: Option<u64>,
@@ -71,7 +71,7 @@ pub(super) struct Limits {
 
 /// The spawner's only message, sent when it is ready.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Hello {
+pub(super) struct SpawnerHello {
     /// Whether it runs in an empty network namespace.
     pub(super) own_network: bool,
     /// Why the spawner cannot serve.
@@ -125,7 +125,7 @@ pub(super) fn receive<T: for<'de> Deserialize<'de>>(socket: &mut UnixStream) -> 
 
 /// Reports the progress of a program, over a pipe that transfers each record as a whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Record {
+pub(super) enum ProgramReport {
     /// The program runs under this process id, as the node sees it.
     Pid(i32),
     /// The program has ended with this status. Processes that it left are being killed.
@@ -136,7 +136,7 @@ pub(super) enum Record {
 
 pub(super) const RECORD_BYTES: usize = 24;
 
-impl Record {
+impl ProgramReport {
     pub(super) fn encode(self) -> [u8; RECORD_BYTES] {
         let (kind, value, cpu, memory) = match self {
             Self::Pid(pid) => (1_u32, pid, 0, 0),
@@ -169,7 +169,7 @@ impl Record {
 /// The steps of starting a program, to say which one failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u32)]
-pub(super) enum Step {
+pub(super) enum LaunchStep {
     Clone = 1,
     Identity,
     ControlGroup,
@@ -183,7 +183,7 @@ pub(super) enum Step {
     Execute,
 }
 
-impl Step {
+impl LaunchStep {
     const ALL: [Self; 11] = [
         Self::Clone,
         Self::Identity,

@@ -3,12 +3,12 @@
 use std::io;
 use std::path::PathBuf;
 
-use super::super::limits::{Resource, set};
+use super::super::limits::{RlimitResource, set};
 use super::super::user::{drop_root, task_user};
-use super::super::worker::{Restricted, WorkerGrants};
+use super::super::worker::{WorkerGrants, WorkerRestrictions};
 use super::landlock::confine;
 use super::privilege::{die_with_parent, hide_memory, no_new_privileges};
-use super::seccomp::{Filter, install};
+use super::seccomp::{SeccompProfile, install};
 
 /// Takes from the calling process everything that a computation does not need: files except those granted, sockets, new
 /// programs and processes, signals to other processes, tracing, and root. It keeps its open files (pipes), memory and
@@ -22,7 +22,7 @@ use super::seccomp::{Filter, install};
 ///
 /// # Errors
 /// The process is only partly restricted and must exit without serving requests.
-pub fn restrict_worker(grants: &WorkerGrants) -> io::Result<Restricted> {
+pub fn restrict_worker(grants: &WorkerGrants) -> io::Result<WorkerRestrictions> {
     drop_root(task_user())?;
     die_with_parent()?;
     no_new_privileges()?;
@@ -36,16 +36,16 @@ pub fn restrict_worker(grants: &WorkerGrants) -> io::Result<Restricted> {
     }
     if grants.write.is_empty() {
         // Not set at the start: glibc reads `/proc/self/maps` before `main`, for which QEMU's emulation writes a file,
-        // and SIGXFSZ ends the process. No real kernel does that, on any processor: the limit is for files on a file
+        // and SIGXFSZ ends the process. No real kernel does that, on any CPU: the limit is for files on a file
         // system (`generic_write_checks` in Linux), not for pipes.
-        set(libc::RLIMIT_FSIZE as Resource, Some(0))?;
+        set(libc::RLIMIT_FSIZE as RlimitResource, Some(0))?;
     }
-    let calls = match install(Filter::Worker { files: named }) {
+    let calls = match install(SeccompProfile::Worker { files: named }) {
         Ok(()) => true,
         Err(error) if matches!(error.raw_os_error(), Some(libc::ENOSYS | libc::EINVAL)) => false,
         Err(error) => return Err(error),
     };
-    Ok(Restricted { files: landlocked || (calls && !named), calls })
+    Ok(WorkerRestrictions { files: landlocked || (calls && !named), calls })
 }
 
 #[cfg(test)]

@@ -12,15 +12,15 @@ use std::time::SystemTime;
 /// A short hash: of a path, of a content, or of a file's length and date, which is called its stamp.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct Digest([u8; 16]);
+pub(crate) struct ShortHash([u8; 16]);
 
-impl From<Digest> for String {
-    fn from(digest: Digest) -> Self {
+impl From<ShortHash> for String {
+    fn from(digest: ShortHash) -> Self {
         format!("{:032x}", u128::from_be_bytes(digest.0))
     }
 }
 
-impl TryFrom<String> for Digest {
+impl TryFrom<String> for ShortHash {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
@@ -28,7 +28,7 @@ impl TryFrom<String> for Digest {
     }
 }
 
-impl Digest {
+impl ShortHash {
     pub(crate) fn of(bytes: &[u8]) -> Self {
         Self(blake3::hash(bytes).as_bytes().first_chunk().copied().unwrap_or_default())
     }
@@ -103,33 +103,33 @@ pub(crate) fn journal_path(here: &Path, path: &Path) -> BytePath {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct FileVersion {
     pub(crate) path: BytePath,
-    pub(super) stamp: Digest,
-    pub(super) content: Digest,
+    pub(super) stamp: ShortHash,
+    pub(super) content: ShortHash,
 }
 
 impl FileVersion {
-    pub(crate) fn new(here: &Path, path: &Path, stamp: Digest, blob: &str) -> Self {
-        Self { path: journal_path(here, path), stamp, content: Digest::of_blob(blob) }
+    pub(crate) fn new(here: &Path, path: &Path, stamp: ShortHash, blob: &str) -> Self {
+        Self { path: journal_path(here, path), stamp, content: ShortHash::of_blob(blob) }
     }
 }
 
 /// The work of a command on one file. A later entry of the file replaces it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Entry {
+pub(crate) struct JournalEntry {
     /// The digest of its path.
-    pub(crate) file: Digest,
+    pub(crate) file: ShortHash,
     /// After the command; `None` if the file is gone.
-    pub(crate) stamp: Option<Digest>,
+    pub(crate) stamp: Option<ShortHash>,
     pub(crate) state: FileState,
     /// The command has changed or removed the file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_changed: bool,
     /// Its content after that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) content: Option<Digest>,
+    pub(crate) content: Option<ShortHash>,
     /// The variables and the input of the command.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) settings: BTreeMap<String, Digest>,
+    pub(crate) settings: BTreeMap<String, ShortHash>,
     /// The other files that went along.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) read: Vec<FileVersion>,
@@ -150,14 +150,14 @@ pub(crate) struct Entry {
     pub(crate) unprinted: Option<String>,
 }
 
-impl Entry {
-    pub(crate) fn new(path: &Path, stamp: Option<Digest>, state: FileState) -> Self {
-        Self { file: Digest::of_path(path), stamp, state, ..Self::default() }
+impl JournalEntry {
+    pub(crate) fn new(path: &Path, stamp: Option<ShortHash>, state: FileState) -> Self {
+        Self { file: ShortHash::of_path(path), stamp, state, ..Self::default() }
     }
 
     /// As [`Self::new`], if no link leads to the file's directory.
-    pub(super) fn of_real_path(path: &Path, stamp: Option<Digest>, state: FileState) -> Self {
-        Self { file: Digest::of_real_path(path), stamp, state, ..Self::default() }
+    pub(super) fn of_real_path(path: &Path, stamp: Option<ShortHash>, state: FileState) -> Self {
+        Self { file: ShortHash::of_real_path(path), stamp, state, ..Self::default() }
     }
 
     pub(super) fn of_line(line: &[u8]) -> Option<Self> {

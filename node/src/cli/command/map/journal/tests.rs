@@ -10,41 +10,46 @@ impl Dir {
 
     fn put(&self, name: &str, text: &str) -> FileVersion {
         fs::write(self.path(name), text).unwrap();
-        let stamp = Digest::stamp_at(&self.path(name)).unwrap();
+        let stamp = ShortHash::stamp_at(&self.path(name)).unwrap();
         FileVersion::new(self.0.path(), &self.path(name), stamp, &hash_of(&self.path(name)).unwrap())
     }
 
-    fn done(&self, name: &str) -> Entry {
-        Entry::new(&self.path(name), Some(self.put(name, name).stamp), FileState::Done)
+    fn done(&self, name: &str) -> JournalEntry {
+        JournalEntry::new(&self.path(name), Some(self.put(name, name).stamp), FileState::Done)
     }
 
-    fn open(&self) -> Journal {
-        Journal::of_map(self.0.path(), &[b"wc".to_vec()], self.0.path(), BTreeMap::new()).unwrap()
+    fn open(&self) -> MapJournal {
+        MapJournal::of_map(self.0.path(), &[b"wc".to_vec()], self.0.path(), BTreeMap::new()).unwrap()
     }
 
-    fn verdict(&self, name: &str) -> Option<Verdict> {
-        Some(self.open().known(Digest::of_path(&self.path(name)), Digest::stamp_at(&self.path(name)))?.verdict.clone())
+    fn verdict(&self, name: &str) -> Option<JournalVerdict> {
+        Some(
+            self.open()
+                .known(ShortHash::of_path(&self.path(name)), ShortHash::stamp_at(&self.path(name)))?
+                .verdict
+                .clone(),
+        )
     }
 
-    fn watch(&self, names: &[&str]) -> Result<Journal, CliError> {
-        let found = || names.iter().map(|name| (name.into(), Digest::stamp_at(&self.path(name)).unwrap())).collect();
+    fn watch(&self, names: &[&str]) -> Result<MapJournal, CliError> {
+        let found = || names.iter().map(|name| (name.into(), ShortHash::stamp_at(&self.path(name)).unwrap())).collect();
         let dir = self.0.path();
-        Journal::of_watch(dir, &[b"wc".to_vec()], (Path::new(""), dir), dir, BTreeMap::new(), found)
+        MapJournal::of_watch(dir, &[b"wc".to_vec()], (Path::new(""), dir), dir, BTreeMap::new(), found)
     }
 }
 
 #[test]
 fn a_file_is_done_while_all_that_it_depends_on_is_the_same() {
     let dir = Dir(tempfile::tempdir().unwrap());
-    let outdated = |why: &str| Some(Verdict::Outdated { why: why.to_owned(), added_to: None });
+    let outdated = |why: &str| Some(JournalVerdict::Outdated { why: why.to_owned(), added_to: None });
     let (read, wrote) = (vec![dir.put("tool", "1"), dir.put("all", "1")], vec![dir.put("a.out", "1")]);
     let mut journal = dir.open();
-    journal.add(Entry { read, wrote, ..dir.done("a") }, 1).unwrap();
-    journal.add(Entry { wrote: vec![dir.put("all", "12")], ..dir.done("b") }, 2).unwrap();
+    journal.add(JournalEntry { read, wrote, ..dir.done("a") }, 1).unwrap();
+    journal.add(JournalEntry { wrote: vec![dir.put("all", "12")], ..dir.done("b") }, 2).unwrap();
     // As after a crash in the middle of a line.
     journal.writer().unwrap().write_all(b"{\"file\":\"02").unwrap();
     File::open(dir.path("tool")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
-    assert_eq!(dir.verdict("a"), Some(Verdict::DONE));
+    assert_eq!(dir.verdict("a"), Some(JournalVerdict::DONE));
     fs::remove_file(dir.path("a.out")).unwrap();
     assert_eq!(dir.verdict("a"), outdated("a.out is gone"));
     dir.put("tool", "2");
@@ -53,12 +58,12 @@ fn a_file_is_done_while_all_that_it_depends_on_is_the_same() {
     assert_eq!(dir.verdict("a"), None);
 
     let mut anew = dir.open();
-    anew.add(Entry { is_changed: true, ..dir.done("c") }, 1).unwrap();
+    anew.add(JournalEntry { is_changed: true, ..dir.done("c") }, 1).unwrap();
     anew.begin_anew();
-    assert_eq!(dir.verdict("b"), Some(Verdict::DONE), "nothing was done since");
+    assert_eq!(dir.verdict("b"), Some(JournalVerdict::DONE), "nothing was done since");
     anew.add(dir.done("d"), 1).unwrap();
-    assert_eq!((dir.verdict("b"), dir.verdict("d")), (None, Some(Verdict::DONE)));
-    assert_eq!(dir.verdict("c"), Some(Verdict::Superseded), "it must not be changed twice");
+    assert_eq!((dir.verdict("b"), dir.verdict("d")), (None, Some(JournalVerdict::DONE)));
+    assert_eq!(dir.verdict("c"), Some(JournalVerdict::Superseded), "it must not be changed twice");
 }
 
 #[test]
@@ -75,7 +80,7 @@ fn journals_of_older_versions_are_continued() {
     assert_eq!(["a", "b"].map(was_done), [true, false]);
     let watch = dir.watch(&["a", "b"]).unwrap();
     let is_new =
-        |name: &str| watch.known(Digest::of_path(&dir.path(name)), Digest::stamp_at(&dir.path(name))).is_none();
+        |name: &str| watch.known(ShortHash::of_path(&dir.path(name)), ShortHash::stamp_at(&dir.path(name))).is_none();
     assert_eq!(["a", "b"].map(is_new), [false, true]);
     assert!(dir.watch(&[]).unwrap_err().what.contains("already"));
 }
@@ -90,7 +95,7 @@ fn watch_forgets_nothing_however_long_it_has_rested() {
     dir.put("new", "1");
     let watch = dir.watch(&["old", "new"]).unwrap();
     let is_new =
-        |name: &str| watch.known(Digest::of_path(&dir.path(name)), Digest::stamp_at(&dir.path(name))).is_none();
+        |name: &str| watch.known(ShortHash::of_path(&dir.path(name)), ShortHash::stamp_at(&dir.path(name))).is_none();
     assert_eq!(["old", "new"].map(is_new), [false, true]);
 }
 
@@ -99,7 +104,7 @@ fn digests_are_written_as_in_the_journals_of_earlier_versions() {
     // Some of these begin with a zero.
     for bytes in &Vec::from_iter((0..100).map(|byte| [byte])) {
         let text = &blake3::hash(bytes).to_hex()[..32];
-        assert_eq!(String::from(Digest::of(bytes)), text);
-        assert_eq!(Digest::of_hex(text.as_bytes()), Some(Digest::of(bytes)));
+        assert_eq!(String::from(ShortHash::of(bytes)), text);
+        assert_eq!(ShortHash::of_hex(text.as_bytes()), Some(ShortHash::of(bytes)));
     }
 }

@@ -1,9 +1,9 @@
 use super::*;
 use std::fs;
 
-fn layout(here: &Path, typed: &str, command: &str, outs: &[&str]) -> Layout {
+fn layout(here: &Path, typed: &str, command: &str, outs: &[&str]) -> JobLayout {
     let flags = FileFlags { outs: outs.iter().map(ToString::to_string).collect(), ..FileFlags::default() };
-    Layout::new(here, typed.as_ref(), 1, &Template::read(command).unwrap(), &flags).unwrap()
+    JobLayout::new(here, typed.as_ref(), 1, &CommandTemplate::read(command).unwrap(), &flags).unwrap()
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn the_same_paths_lead_to_file_and_results() {
     }
 
     let is_wanted =
-        |layout: &Layout, path: &str| layout.back(Path::new(path)).is_some_and(|path| layout.is_wanted(&path));
+        |layout: &JobLayout, path: &str| layout.back(Path::new(path)).is_some_and(|path| layout.is_wanted(&path));
     let up = layout(&here, "in/a.jpg", "x {} ../small/{/} >.log", &[]);
     assert!(is_wanted(&up, "files/small/a.jpg") && is_wanted(&up, "files/project/.log"));
     for other in ["files/other/a.jpg", "files/project/.git/hooks/x", "files/a", "elsewhere/a"] {

@@ -18,7 +18,7 @@ const NAMES: [&[u8]; 9] = [
 
 /// The output of a real shell for a command and a file's name.
 fn printed(command: &str, name: &[u8]) -> Vec<u8> {
-    let template = Template::read(command).unwrap_or_else(|error| panic!("{command}: {error:?}"));
+    let template = CommandTemplate::read(command).unwrap_or_else(|error| panic!("{command}: {error:?}"));
     let dir = tempfile::tempdir().unwrap();
     let said = Command::new("sh").args(["-c", &template.script(name, 7)]).current_dir(dir.path()).output().unwrap();
     assert!(said.status.success() && said.stderr.is_empty(), "{command} {name:?}: {said:?}");
@@ -58,10 +58,10 @@ fn names_reach_the_command_as_they_are_whatever_the_quotes() {
 #[test]
 fn a_command_that_would_run_a_name_is_refused() {
     for command in ["sh -c 'wc -l {}'", "ls; /bin/bash -ec \"wc {/}\"", "cat <<END\n{}\nEND", "", "  "] {
-        assert!(Template::read(command).is_err(), "{command}");
+        assert!(CommandTemplate::read(command).is_err(), "{command}");
     }
     for command in ["sh -c 'wc -l \"$1\"' sh {}", "cat <<< {}", "sh -c 'exit {#}'", "cat <<END >{/}\nx\nEND"] {
-        assert!(Template::read(command).is_ok(), "{command}");
+        assert!(CommandTemplate::read(command).is_ok(), "{command}");
     }
 }
 
@@ -69,9 +69,9 @@ fn a_command_that_would_run_a_name_is_refused() {
 fn a_string_of_gnu_parallel_is_filled_in_refused_or_named() {
     assert_eq!(printed("printf '%s|' {1} \"{1}\" {1.} '{1/}' {-1/.}", b"d/a.b"), b"d/a.b|d/a.b|d/a|a.b|a|");
     for command in ["echo {%}", "echo '{%}'", "cp {} {2}", "echo {= s/a/b/ =}", "echo {..}", "echo {%.gz}"] {
-        assert!(Template::read(command).unwrap_err().what.contains("GNU parallel"), "{command}");
+        assert!(CommandTemplate::read(command).unwrap_err().what.contains("GNU parallel"), "{command}");
     }
-    let differences = |command: &str| Template::read(command).unwrap().differences(&["CARGO"]).join("\n");
+    let differences = |command: &str| CommandTemplate::read(command).unwrap().differences(&["CARGO"]).join("\n");
     for (command, told) in [
         ("grep -E 'a{2}' {}", "{2} stays as it is"),
         ("cp {} ~/", "do not come back"),
@@ -92,16 +92,16 @@ fn a_string_of_gnu_parallel_is_filled_in_refused_or_named() {
 #[test]
 fn words_that_may_be_paths_are_found() {
     let paths = |command: &str| {
-        let shown = |mention: Mention| {
+        let shown = |mention: PathMention| {
             let mark = match mention.access {
-                Access::Any if mention.may_list => "?",
-                Access::Any => "",
-                Access::Truncates => ">",
-                Access::Appends => ">>",
+                FileAccess::Any if mention.may_list => "?",
+                FileAccess::Any => "",
+                FileAccess::Truncates => ">",
+                FileAccess::Appends => ">>",
             };
             format!("{mark}{}", String::from_utf8(mention.path).unwrap())
         };
-        Template::read(command).unwrap().mentions(b"in/a b.jpg", 1).into_iter().map(shown).collect::<Vec<_>>()
+        CommandTemplate::read(command).unwrap().mentions(b"in/a b.jpg", 1).into_iter().map(shown).collect::<Vec<_>>()
     };
     assert_eq!(paths("cp {} 'my out/'{/}"), ["?in/a b.jpg", "my out/a b.jpg"]);
     assert_eq!(paths("./x<{}>out/{/.}.txt 2>>log"), ["./x", "in/a b.jpg", ">out/a b.txt", ">>log"]);

@@ -1,8 +1,8 @@
 //! Decides which files of the watched directory are new and complete, and in which order they are worked on.
 
 use super::tree::WatchedTree;
-use crate::base::text::without_number;
-use crate::cli::command::map::journal::{Digest, Journal, Verdict};
+use crate::base::text::strip_os_error_code;
+use crate::cli::command::map::journal::{JournalVerdict, MapJournal, ShortHash};
 use crate::cli::system::open_current;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -21,21 +21,21 @@ pub(super) struct WatchInbox {
     takes_old: bool,
     quiet: Duration,
     /// The new files, each with its stamp and the time when that was first seen, the earliest first.
-    waiting: VecDeque<(PathBuf, Digest, Instant)>,
+    waiting: VecDeque<(PathBuf, ShortHash, Instant)>,
     /// The files that are worked on, and whether each was due once more meanwhile.
     under_way: HashMap<PathBuf, bool>,
 }
 
 /// Whether a file still has this stamp, whatever a share has cached.
-fn is_unchanged(path: &Path, stamp: Digest) -> io::Result<bool> {
+fn is_unchanged(path: &Path, stamp: ShortHash) -> io::Result<bool> {
     // Opening a pipe would wait for its writer.
-    if Digest::stamp_at(path) != Some(stamp) {
+    if ShortHash::stamp_at(path) != Some(stamp) {
         return Ok(false);
     }
     let (mut file, about) = open_current(path)?;
     // Some shares give an old length even for an open file, but let it be read beyond that.
     file.seek(SeekFrom::Start(about.len()))?;
-    Ok(Digest::stamp(&about) == stamp && file.read(&mut [0])? == 0)
+    Ok(ShortHash::stamp(&about) == stamp && file.read(&mut [0])? == 0)
 }
 
 impl WatchInbox {
@@ -44,18 +44,23 @@ impl WatchInbox {
     }
 
     /// Why a file is not new.
-    fn verdict(&self, journal: &Journal, file: &Path, stamp: Digest) -> Option<Verdict> {
-        let path = Digest::of_real_path(&self.real.join(file));
+    fn verdict(&self, journal: &MapJournal, file: &Path, stamp: ShortHash) -> Option<JournalVerdict> {
+        let path = ShortHash::of_real_path(&self.real.join(file));
         match journal.known(path, Some(stamp)) {
             // A result.
-            _ if journal.owner(path).is_some_and(|owner| owner.stamp == stamp) => Some(Verdict::DONE),
-            Some(known) if self.takes_old && matches!(known.verdict, Verdict::Found | Verdict::Outdated { .. }) => None,
+            _ if journal.owner(path).is_some_and(|owner| owner.stamp == stamp) => Some(JournalVerdict::DONE),
+            Some(known)
+                if self.takes_old
+                    && matches!(known.verdict, JournalVerdict::Found | JournalVerdict::Outdated { .. }) =>
+            {
+                None
+            }
             known => known.map(|known| known.verdict.clone()),
         }
     }
 
     /// Queues the changed files that are new, in the order of their names, and calls `skipped` for the others.
-    fn queue(&mut self, journal: &Journal, mut skipped: impl FnMut(Verdict)) {
+    fn queue(&mut self, journal: &MapJournal, mut skipped: impl FnMut(JournalVerdict)) {
         let (mut changes, now) = (std::mem::take(&mut self.tree.changes), Instant::now());
         changes.sort_by(|(one, _), (other, _)| one.as_os_str().cmp(other.as_os_str()));
         for (file, stamp) in changes {
@@ -67,13 +72,13 @@ impl WatchInbox {
     }
 
     /// Queues the files that are there at the start. Returns notices about those that are skipped.
-    pub(super) fn begin(&mut self, journal: &Journal) -> Vec<String> {
+    pub(super) fn begin(&mut self, journal: &MapJournal) -> Vec<String> {
         let (mut counts, takes_old) = (BTreeMap::<String, usize>::new(), self.takes_old);
         self.queue(journal, |verdict| {
             let why = match verdict {
-                Verdict::Found => "were there at the first start; --existing includes them".to_owned(),
-                Verdict::Outdated { why, .. } => format!("were done before {why}; --existing does them again"),
-                Verdict::Failed => "have failed before; `touch` them to try again".to_owned(),
+                JournalVerdict::Found => "were there at the first start; --existing includes them".to_owned(),
+                JournalVerdict::Outdated { why, .. } => format!("were done before {why}; --existing does them again"),
+                JournalVerdict::Failed => "have failed before; `touch` them to try again".to_owned(),
                 _ if takes_old => "were done before; --existing does not repeat them".to_owned(),
                 _ => return,
             };
@@ -85,7 +90,7 @@ impl WatchInbox {
     }
 
     /// Looks for new files. Returns notices about directories that have gone or come back.
-    pub(super) fn look(&mut self, journal: &Journal) -> Vec<String> {
+    pub(super) fn look(&mut self, journal: &MapJournal) -> Vec<String> {
         self.tree.look();
         // A link to the directory may lead elsewhere by now.
         if !self.tree.changes.is_empty()
@@ -96,7 +101,7 @@ impl WatchInbox {
         self.queue(journal, drop);
         let notice = |(dir, outage): (PathBuf, io::Result<()>)| {
             let dir: PathBuf = self.typed.join(dir).components().collect();
-            match outage.map_err(|error| without_number(&error).to_lowercase()) {
+            match outage.map_err(|error| strip_os_error_code(&error).to_lowercase()) {
                 Ok(()) => format!("{} is back", dir.display()),
                 Err(why) => format!("cannot read {}: {why}; waiting for it", dir.display()),
             }
@@ -110,7 +115,7 @@ impl WatchInbox {
     }
 
     /// The next new, complete file with its stamp. It is under way until [`Self::put_back`].
-    pub(super) fn take(&mut self, journal: &Journal) -> Option<(PathBuf, Digest)> {
+    pub(super) fn take(&mut self, journal: &MapJournal) -> Option<(PathBuf, ShortHash)> {
         while self.has_due() {
             let (file, stamp, _) = self.waiting.pop_front()?;
             // With another stamp, it is further back in the queue.
@@ -152,13 +157,13 @@ mod tests {
     use super::super::filter::NameFilter;
     use super::super::notifier::ChangeNotifier;
     use super::*;
-    use crate::cli::command::map::journal::{Entry, FileState};
+    use crate::cli::command::map::journal::{FileState, JournalEntry};
     use std::fs;
 
     #[tokio::test(start_paused = true)]
     async fn a_file_is_complete_when_it_has_not_changed_for_a_while() {
         let (dir, data) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let mut journal = Journal::of_map(data.path(), &[], dir.path(), BTreeMap::new()).unwrap();
+        let mut journal = MapJournal::of_map(data.path(), &[], dir.path(), BTreeMap::new()).unwrap();
         let (quiet, real) = (Duration::from_secs(2), dir.path().canonicalize().unwrap());
         let file = real.join("a");
         fs::write(&file, "1").unwrap();
@@ -173,9 +178,9 @@ mod tests {
         assert_eq!(inbox.take(&journal), None, "it was still being written");
         inbox.look(&journal);
         tokio::time::advance(quiet).await;
-        let stamp = Digest::stamp_at(&file).unwrap();
+        let stamp = ShortHash::stamp_at(&file).unwrap();
         assert_eq!([inbox.take(&journal), inbox.take(&journal)], [Some(("a".into(), stamp)), None]);
-        journal.add(Entry::new(&file, Some(stamp), FileState::Done), 1).unwrap();
+        journal.add(JournalEntry::new(&file, Some(stamp), FileState::Done), 1).unwrap();
         inbox.put_back(Path::new("a"), true);
         inbox.look(&journal);
         tokio::time::advance(quiet).await;

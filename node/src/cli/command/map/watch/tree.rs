@@ -7,7 +7,7 @@
 use super::budget::{CostMeter, IDLE_PAUSE, PollBudget};
 use super::filter::NameFilter;
 use super::notifier::{ChangeNotifier, WatchId};
-use crate::cli::command::map::journal::Digest;
+use crate::cli::command::map::journal::ShortHash;
 use crate::cli::system::{FileId, changed_at, file_id, open_current};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -27,7 +27,7 @@ const COARSE_STEP: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct DirectoryStamp {
     id: Option<FileId>,
-    stamp: Digest,
+    stamp: ShortHash,
     changed: SystemTime,
 }
 
@@ -35,7 +35,7 @@ impl DirectoryStamp {
     fn at(path: &Path) -> io::Result<Self> {
         // With the dot, nothing but a directory is opened. Windows opens none.
         let about = open_current(&path.join(".")).map(|(_, about)| about).or_else(|_| fs::metadata(path))?;
-        Ok(Self { id: file_id(&about), stamp: Digest::stamp(&about), changed: changed_at(&about) })
+        Ok(Self { id: file_id(&about), stamp: ShortHash::stamp(&about), changed: changed_at(&about) })
     }
 
     /// Whether a further change might get the same date.
@@ -47,9 +47,9 @@ impl DirectoryStamp {
 }
 
 #[derive(Debug, Default)]
-struct Directory {
+struct WatchedDirectory {
     /// The stamp of each file, and whether the listing under way has named it.
-    files: BTreeMap<OsString, (Digest, bool)>,
+    files: BTreeMap<OsString, (ShortHash, bool)>,
     /// Before the last listing; `None` if that has failed.
     stamp: Option<DirectoryStamp>,
     /// The last listing may lack a name although the stamp fits.
@@ -72,7 +72,7 @@ pub(super) struct WatchedTree {
     notifier: ChangeNotifier,
     /// A directory was dropped or replaced, and is still watched.
     has_spare_watches: bool,
-    dirs: BTreeMap<PathBuf, Directory>,
+    dirs: BTreeMap<PathBuf, WatchedDirectory>,
     /// The directories that have to be listed.
     stale: BTreeSet<PathBuf>,
     /// The last directory of the round.
@@ -80,7 +80,7 @@ pub(super) struct WatchedTree {
     /// The directory of the sweep, and its last file there.
     sweep: (PathBuf, Option<OsString>, PollBudget),
     /// The files that are new or have changed, with their stamps. The caller takes them.
-    pub(super) changes: Vec<(PathBuf, Digest)>,
+    pub(super) changes: Vec<(PathBuf, ShortHash)>,
     /// The directories that have become unreadable, or readable again. The caller takes them.
     pub(super) outages: Vec<(PathBuf, io::Result<()>)>,
     /// How often a listing has named a file that the filter does not take.
@@ -134,7 +134,7 @@ impl WatchedTree {
     }
 
     /// The last known stamp of a file.
-    pub(super) fn stamp(&self, path: &Path) -> Option<Digest> {
+    pub(super) fn stamp(&self, path: &Path) -> Option<ShortHash> {
         Some(self.dirs.get(path.parent()?)?.files.get(path.file_name()?)?.0)
     }
 
@@ -142,7 +142,7 @@ impl WatchedTree {
     pub(super) fn forget(&mut self, path: &Path) {
         let dir = path.parent().and_then(|dir| self.dirs.get_mut(dir));
         if let Some((stamp, _)) = dir.zip(path.file_name()).and_then(|(dir, name)| dir.files.get_mut(name)) {
-            *stamp = Digest::default();
+            *stamp = ShortHash::default();
         }
     }
 
@@ -153,7 +153,7 @@ impl WatchedTree {
         let full = self.root.join(path);
         let about = fs::metadata(&full).ok().filter(|about| file_id(about).is_none_or(|id| !self.own.contains(&id)));
         if let Some(about) = about.as_ref().filter(|about| about.is_file() && self.filter.takes(path)) {
-            let stamp = Digest::stamp(about);
+            let stamp = ShortHash::stamp(about);
             if dir.files.insert(name.to_owned(), (stamp, false)).is_none_or(|(before, _)| before != stamp) {
                 self.changes.push((path.to_owned(), stamp));
             }
@@ -261,7 +261,7 @@ impl WatchedTree {
     }
 
     /// Drops the files that are gone. Returns the names that need a visit: all, if the directory is not the same.
-    fn new_names(&mut self, path: &Path, dir: &mut Directory) -> io::Result<Vec<OsString>> {
+    fn new_names(&mut self, path: &Path, dir: &mut WatchedDirectory) -> io::Result<Vec<OsString>> {
         let (full, before) = (self.root.join(path), dir.stamp.take());
         dir.is_doubtful = false;
         if path.parent().is_some() && full.is_symlink() {
@@ -298,7 +298,7 @@ impl WatchedTree {
     }
 
     /// All files with their stamps, also those that the patterns of the filter leave out.
-    pub(super) fn unfiltered(&self) -> Vec<(PathBuf, Digest)> {
+    pub(super) fn unfiltered(&self) -> Vec<(PathBuf, ShortHash)> {
         if let Some(filter) = self.filter.without_patterns() {
             return Self::new(self.root.clone(), filter, self.own.clone(), ChangeNotifier::default()).changes;
         }

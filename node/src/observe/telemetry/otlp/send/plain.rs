@@ -1,8 +1,8 @@
 //! Posts to a collector without TLS, in a build that has no `http_request` task type and thus not its client.
 
-use super::Collector;
-use crate::base::boxed::{self, Duplex};
-use crate::base::outgoing::Answer;
+use super::CollectorAddress;
+use crate::base::boxed::{self, DuplexIo};
+use crate::base::outgoing::PostResponse;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::Request;
@@ -12,15 +12,15 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
 /// Stands for the client of `http_request`.
-pub(super) struct Poster(pub(super) Collector);
+pub(super) struct HttpPoster(pub(super) CollectorAddress);
 
-impl Poster {
+impl HttpPoster {
     /// Posts JSON and returns the whole answer.
-    pub(super) async fn ask(&self, body: Bytes, bytes_max: usize) -> Result<Answer, String> {
+    pub(super) async fn ask(&self, body: Bytes, bytes_max: usize) -> Result<PostResponse, String> {
         let Self(to) = self;
         let text = |error: &dyn std::fmt::Display| error.to_string();
         let stream = TcpStream::connect((to.host.trim_matches(['[', ']']), to.port)).await.map_err(|e| text(&e))?;
-        let stream: Box<dyn Duplex> = Box::new(stream);
+        let stream: Box<dyn DuplexIo> = Box::new(stream);
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|e| text(&e))?;
         // Errors of the connection reach the request.
         boxed::spawn(async move { drop(connection.await) });
@@ -28,6 +28,6 @@ impl Poster {
         let request = request.header(CONTENT_TYPE, "application/json").body(Full::new(body)).map_err(|e| text(&e))?;
         let (head, body) = sender.send_request(request).await.map_err(|e| text(&e))?.into_parts();
         let body = Limited::new(body, bytes_max).collect().await.map_err(|e| text(&e))?.to_bytes();
-        Ok(Answer::new(head.status.as_u16(), &head.headers, body))
+        Ok(PostResponse::new(head.status.as_u16(), &head.headers, body))
     }
 }

@@ -6,7 +6,7 @@ use super::*;
 async fn an_answer_counts_even_if_the_server_then_closes_the_connection() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let to: Collector = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
+    let to: CollectorAddress = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
     let poster = poster(&to).unwrap();
     let answers = [
         ("HTTP/1.0 200 OK\r\n\r\n{}", true),
@@ -24,8 +24,8 @@ async fn an_answer_counts_even_if_the_server_then_closes_the_connection() {
             stream.write_all(answer.as_bytes()).await.unwrap();
         };
         let (result, ()) = tokio::join!(poster.ask(Bytes::from_static(b"spans"), ANSWER_BYTES_MAX), serve);
-        let accepted = Fate::Accepted { rejected: 0, message: String::new() };
-        assert_eq!(Fate::of(result) == accepted, good, "{answer:?}");
+        let accepted = ExportOutcome::Accepted { rejected: 0, message: String::new() };
+        assert_eq!(ExportOutcome::of(result) == accepted, good, "{answer:?}");
     }
 }
 
@@ -58,7 +58,7 @@ async fn spans_are_sent_over_tls_only_to_a_trusted_collector() {
             return String::from_utf8_lossy(&request).into_owned();
         }
     });
-    let to: Collector = format!("https://localhost:{port}").parse().unwrap();
+    let to: CollectorAddress = format!("https://localhost:{port}").parse().unwrap();
     let body = Bytes::from_static(b"spans of a task");
     let mut poster = poster(&to).unwrap();
     let error = poster.ask(body.clone(), 0).await.unwrap_err();
@@ -74,7 +74,7 @@ async fn spans_are_sent_over_tls_only_to_a_trusted_collector() {
 #[test]
 fn only_the_errors_that_the_standard_names_are_retried() {
     let answer = |status, body: &'static str| {
-        Fate::of(Ok(Answer {
+        ExportOutcome::of(Ok(PostResponse {
             status,
             retry_after: Some(Duration::from_secs(7)),
             body: Bytes::from_static(body.as_bytes()),
@@ -82,14 +82,14 @@ fn only_the_errors_that_the_standard_names_are_retried() {
     };
     for status in [429, 502, 503, 504] {
         let why = format!("HTTP status {status}");
-        assert_eq!(answer(status, ""), Fate::Retry { why, after: Some(Duration::from_secs(7)) });
+        assert_eq!(answer(status, ""), ExportOutcome::Retry { why, after: Some(Duration::from_secs(7)) });
     }
     for status in [301, 400, 401, 404, 413, 500, 501] {
-        assert_eq!(answer(status, ""), Fate::Refused { why: format!("HTTP status {status}") });
+        assert_eq!(answer(status, ""), ExportOutcome::Refused { why: format!("HTTP status {status}") });
     }
-    let lost = Fate::of(Err("reset".to_owned()));
-    assert_eq!(lost, Fate::Retry { why: "reset".to_owned(), after: None });
-    let accepted = |rejected, message: &str| Fate::Accepted { rejected, message: message.to_owned() };
+    let lost = ExportOutcome::of(Err("reset".to_owned()));
+    assert_eq!(lost, ExportOutcome::Retry { why: "reset".to_owned(), after: None });
+    let accepted = |rejected, message: &str| ExportOutcome::Accepted { rejected, message: message.to_owned() };
     for (body, expected) in [
         ("{}", accepted(0, "")),
         ("", accepted(0, "")),
@@ -103,7 +103,7 @@ fn only_the_errors_that_the_standard_names_are_retried() {
 }
 
 /// Answers each request with the next text, and returns the requests' times.
-async fn collector(answers: &'static [&'static str]) -> (Collector, tokio::task::JoinHandle<Vec<Instant>>) {
+async fn collector(answers: &'static [&'static str]) -> (CollectorAddress, tokio::task::JoinHandle<Vec<Instant>>) {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let to = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
@@ -129,12 +129,12 @@ async fn a_throttled_batch_waits_as_long_as_the_collector_says() {
     let (to, serving) =
         collector(&["HTTP/1.0 429 Slow down\r\nRetry-After: 2\r\n\r\n", "HTTP/1.0 200 OK\r\n\r\n{}"]).await;
     let (fate, pause) = deliver(&poster(&to).unwrap(), &body).await;
-    assert_eq!((fate, pause), (Fate::Accepted { rejected: 0, message: String::new() }, Duration::ZERO));
+    assert_eq!((fate, pause), (ExportOutcome::Accepted { rejected: 0, message: String::new() }, Duration::ZERO));
     let times = serving.await.unwrap();
     assert!(times[1] - times[0] >= Duration::from_secs(2), "{times:?}");
 
     let (to, serving) = collector(&["HTTP/1.0 400 Bad Request\r\n\r\n"]).await;
     let (fate, _) = deliver(&poster(&to).unwrap(), &body).await;
-    assert_eq!(fate, Fate::Refused { why: "HTTP status 400".to_owned() });
+    assert_eq!(fate, ExportOutcome::Refused { why: "HTTP status 400".to_owned() });
     assert_eq!(serving.await.unwrap().len(), 1, "asked once");
 }

@@ -8,12 +8,12 @@ fn ignore(_: Vec<u8>) -> std::io::Result<()> {
     Ok(())
 }
 
-fn limits(time: Duration) -> Limits {
-    Limits { time, memory_bytes: 64 << 20 }
+fn limits(time: Duration) -> EvalLimits {
+    EvalLimits { time, memory_bytes: 64 << 20 }
 }
 
-fn run(expression: &str) -> Result<Evaluated, (Failure, String)> {
-    let mut printed = Printed::new(100, ignore);
+fn run(expression: &str) -> Result<EvalValue, (EvalFailure, String)> {
+    let mut printed = PrintCollector::new(100, ignore);
     evaluate(expression, limits(Duration::from_secs(200)), &mut printed)
 }
 
@@ -78,7 +78,7 @@ fn everyday_expressions_give_what_python_gives() {
         ("x = 1", json!(null)),
     ];
     for (expression, value) in table {
-        assert_eq!(run(expression), Ok(Evaluated { result: value, repr: None }), "{expression}");
+        assert_eq!(run(expression), Ok(EvalValue { result: value, repr: None }), "{expression}");
     }
 }
 
@@ -95,7 +95,7 @@ fn values_without_json_form_have_a_repr() {
         ("range(3)", "range(0, 3)"),
     ];
     for (expression, repr) in table {
-        let expected = Evaluated { result: Value::Null, repr: Some(repr.to_owned()) };
+        let expected = EvalValue { result: Value::Null, repr: Some(repr.to_owned()) };
         assert_eq!(run(expression), Ok(expected), "{expression}");
     }
 }
@@ -103,14 +103,14 @@ fn values_without_json_form_have_a_repr() {
 #[test]
 fn failures_say_what_python_says() {
     let table = [
-        ("1 / 0", Failure::Raised, "ZeroDivisionError: division by zero"),
-        ("undefined_name", Failure::Raised, "NameError: name 'undefined_name' is not defined"),
-        ("1 +", Failure::Raised, "SyntaxError"),
-        ("open('/etc/passwd').read()", Failure::Raised, "Error"),
-        ("import os\nos.environ['HOME']", Failure::Raised, "Error"),
-        ("import socket", Failure::Raised, "ModuleNotFoundError"),
-        ("raise TimeoutError('mine')", Failure::Raised, "TimeoutError: mine"),
-        ("'x' * (1 << 21)", Failure::TooLarge, "larger than 1048576 bytes"),
+        ("1 / 0", EvalFailure::Raised, "ZeroDivisionError: division by zero"),
+        ("undefined_name", EvalFailure::Raised, "NameError: name 'undefined_name' is not defined"),
+        ("1 +", EvalFailure::Raised, "SyntaxError"),
+        ("open('/etc/passwd').read()", EvalFailure::Raised, "Error"),
+        ("import os\nos.environ['HOME']", EvalFailure::Raised, "Error"),
+        ("import socket", EvalFailure::Raised, "ModuleNotFoundError"),
+        ("raise TimeoutError('mine')", EvalFailure::Raised, "TimeoutError: mine"),
+        ("'x' * (1 << 21)", EvalFailure::TooLarge, "larger than 1048576 bytes"),
     ];
     for (expression, failure, text) in table {
         let (got, message) = run(expression).unwrap_err();
@@ -125,14 +125,14 @@ fn failures_say_what_python_says() {
 #[test]
 fn the_time_limit_cannot_be_caught() {
     let code = "while True:\n    try:\n        while True:\n            pass\n    except BaseException:\n        pass";
-    let mut printed = Printed::new(100, ignore);
+    let mut printed = PrintCollector::new(100, ignore);
     let (failure, message) = evaluate(code, limits(Duration::from_millis(50)), &mut printed).unwrap_err();
-    assert_eq!(failure, Failure::TimeUp, "{message}");
+    assert_eq!(failure, EvalFailure::TimeUp, "{message}");
 }
 
 #[test]
 fn prints_are_kept_up_to_the_cap() {
-    let mut printed = Printed::new(8, ignore);
+    let mut printed = PrintCollector::new(8, ignore);
     evaluate("print('a', 1)\nprint('üüüü')", limits(Duration::from_secs(200)), &mut printed).unwrap();
     assert_eq!((printed.text.as_str(), printed.more), ("a 1\nüü", true));
 }

@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::*;
 
-const BOUNDS: Bounds = Bounds { time_ms: 200_000, memory_bytes: 16 << 20, fuel: None, output_bytes_max: 1000 };
+const BOUNDS: WasmLimits = WasmLimits { time_ms: 200_000, memory_bytes: 16 << 20, fuel: None, output_bytes_max: 1000 };
 
 /// Small functions that compute, loop, grow memory and recurse.
 const NUMBERS: &str = r#"(module
@@ -51,13 +51,13 @@ const PROGRAM: &str = r#"(module
         (drop (call $sizes (i32.const 16) (i32.const 20)))
         (call $exit (i32.load (i32.const 16)))))"#;
 
-fn wasi(stdin: &[u8], reproducible: bool) -> Wasi {
+fn wasi(stdin: &[u8], reproducible: bool) -> WasiContext {
     let (args, env) = (["first".to_owned()], [("A".to_owned(), "b".to_owned())]);
-    Wasi::new(&args, &env, stdin.to_vec(), BOUNDS.output_bytes_max, &[7; 32], reproducible)
+    WasiContext::new(&args, &env, stdin.to_vec(), BOUNDS.output_bytes_max, &[7; 32], reproducible)
 }
 
-fn run(text: &str, call: &WasmCall, bounds: Bounds, wasi: Wasi) -> (End, Wasi) {
-    let interpreter = Interpreter::new();
+fn run(text: &str, call: &WasmCall, bounds: WasmLimits, wasi: WasiContext) -> (WasmOutcome, WasiContext) {
+    let interpreter = WasmInterpreter::new();
     match interpreter.load(&wat::parse_str(text).unwrap()) {
         Ok(module) => {
             let (end, wasi, _) = interpreter.run(&module, call, bounds, wasi);
@@ -67,18 +67,18 @@ fn run(text: &str, call: &WasmCall, bounds: Bounds, wasi: Wasi) -> (End, Wasi) {
     }
 }
 
-fn call(name: &str, args: serde_json::Value, bounds: Bounds) -> End {
+fn call(name: &str, args: serde_json::Value, bounds: WasmLimits) -> WasmOutcome {
     let args = args.as_array().unwrap().clone();
     run(NUMBERS, &WasmCall::Function(name.to_owned(), args), bounds, wasi(b"", true)).0
 }
 
-fn returned(values: serde_json::Value) -> End {
-    End::Returned(values.as_array().unwrap().clone())
+fn returned(values: serde_json::Value) -> WasmOutcome {
+    WasmOutcome::Returned(values.as_array().unwrap().clone())
 }
 
-fn failed(end: End) -> (Failure, String) {
+fn failed(end: WasmOutcome) -> (WasmFailure, String) {
     match end {
-        End::Failed(failure, text) => (failure, text),
+        WasmOutcome::Failed(failure, text) => (failure, text),
         other => panic!("{other:?}"),
     }
 }
@@ -91,9 +91,9 @@ fn functions_take_and_give_numbers_of_their_types() {
     assert_eq!(call("div", json!([1, 4]), BOUNDS), returned(json!([0.25])));
     assert_eq!(call("div", json!([0, 0]), BOUNDS), returned(json!(["NaN"])));
     assert_eq!(call("single", json!([0.5]), BOUNDS), returned(json!([0.5])));
-    assert_eq!(call("spin", json!([]), Bounds { time_ms: 0, ..BOUNDS }).clone(), {
+    assert_eq!(call("spin", json!([]), WasmLimits { time_ms: 0, ..BOUNDS }).clone(), {
         let text = "the module did not finish in time".to_owned();
-        End::Failed(Failure::TimeUp, text)
+        WasmOutcome::Failed(WasmFailure::TimeUp, text)
     });
     let unfit = [
         ("add", json!([1]), "`add` takes 2 parameters, and `args` has 1"),
@@ -107,43 +107,43 @@ fn functions_take_and_give_numbers_of_their_types() {
     ];
     for (name, args, words) in unfit {
         let (failure, text) = failed(call(name, args, BOUNDS));
-        assert!(failure == Failure::Unfit && text.contains(words), "{text}");
+        assert!(failure == WasmFailure::Unfit && text.contains(words), "{text}");
     }
 }
 
 #[test]
 fn fuel_time_memory_and_depth_are_bounded() {
-    let fuel = |fuel| Bounds { fuel: Some(fuel), ..BOUNDS };
+    let fuel = |fuel| WasmLimits { fuel: Some(fuel), ..BOUNDS };
     assert_eq!(call("fib", json!([22]), BOUNDS), returned(json!([17711])));
     assert_eq!(call("fib", json!([22]), fuel(5_000_000)), returned(json!([17711])), "several slices");
     for bounds in [fuel(0), fuel(10), fuel(SLICE_FUEL - 1), fuel(SLICE_FUEL), fuel(SLICE_FUEL + 1)] {
         let (failure, text) = failed(call("spin", json!([]), bounds));
-        assert_eq!((failure, text.as_str()), (Failure::Trapped, OUT_OF_FUEL));
+        assert_eq!((failure, text.as_str()), (WasmFailure::Trapped, OUT_OF_FUEL));
     }
-    let (failure, _) = failed(call("spin", json!([]), Bounds { time_ms: 50, ..BOUNDS }));
-    assert_eq!(failure, Failure::TimeUp);
+    let (failure, _) = failed(call("spin", json!([]), WasmLimits { time_ms: 50, ..BOUNDS }));
+    assert_eq!(failure, WasmFailure::TimeUp);
     assert_eq!(call("grow", json!([255]), BOUNDS), returned(json!([1])), "16 MiB are 256 pages");
     assert_eq!(call("grow", json!([256]), BOUNDS), returned(json!([-1])));
     let (failure, text) = failed(call("deep", json!([0]), BOUNDS));
-    assert!(failure == Failure::Trapped && text.contains("nest too deeply"), "{text}");
+    assert!(failure == WasmFailure::Trapped && text.contains("nest too deeply"), "{text}");
     for name in ["trap", "beyond"] {
-        assert_eq!(failed(call(name, json!([]), BOUNDS)).0, Failure::Trapped);
+        assert_eq!(failed(call(name, json!([]), BOUNDS)).0, WasmFailure::Trapped);
     }
     let large = "(module (memory 60000) (func (export \"f\")))";
     let (failure, _) = failed(run(large, &WasmCall::Function("f".into(), vec![]), BOUNDS, wasi(b"", true)).0);
-    assert_eq!(failure, Failure::Trapped, "memory that it wants at once");
+    assert_eq!(failure, WasmFailure::Trapped, "memory that it wants at once");
     let table = "(module (table 100000000 funcref) (func (export \"f\")))";
     let (failure, _) = failed(run(table, &WasmCall::Function("f".into(), vec![]), BOUNDS, wasi(b"", true)).0);
-    assert_eq!(failure, Failure::Trapped, "a table of millions");
+    assert_eq!(failure, WasmFailure::Trapped, "a table of millions");
     let start = "(module (func $s (loop br 0)) (start $s) (func (export \"f\")))";
     let end = run(start, &WasmCall::Function("f".into(), vec![]), fuel(1_000_000), wasi(b"", true)).0;
-    assert_eq!(failed(end).0, Failure::Trapped, "a start function");
+    assert_eq!(failed(end).0, WasmFailure::Trapped, "a start function");
 }
 
 #[test]
 fn a_program_has_its_streams_arguments_and_variables() {
     let (end, wasi) = run(PROGRAM, &WasmCall::Program(vec![]), BOUNDS, wasi("grüße".as_bytes(), true));
-    assert_eq!(end, End::Exited(2));
+    assert_eq!(end, WasmOutcome::Exited(2));
     assert_eq!(wasi.stdout.bytes, "grüße".as_bytes());
     assert_eq!(wasi.stderr.bytes, b"firstA=b");
     assert!(!wasi.stdout.more);
@@ -157,18 +157,18 @@ fn output_beyond_the_cap_is_counted_and_dropped() {
 
 #[test]
 fn invalid_modules_and_imports_are_rejected() {
-    let interpreter = Interpreter::new();
+    let interpreter = WasmInterpreter::new();
     let whole = wat::parse_str(NUMBERS).unwrap();
     for cut in 0..whole.len() {
         if let Err(end) = interpreter.load(&whole[..cut]) {
-            assert_eq!(failed(end).0, Failure::Unfit, "{cut}");
+            assert_eq!(failed(end).0, WasmFailure::Unfit, "{cut}");
         }
     }
     for index in 0..whole.len() {
         let mut bent = whole.clone();
         bent[index] ^= 1 << (index % 8);
         if let Ok(module) = interpreter.load(&bent) {
-            let bounds = Bounds { fuel: Some(100_000), ..BOUNDS };
+            let bounds = WasmLimits { fuel: Some(100_000), ..BOUNDS };
             interpreter.run(&module, &WasmCall::Function("fib".into(), vec![json!(5)]), bounds, wasi(b"", true));
         }
     }
@@ -182,10 +182,13 @@ fn invalid_modules_and_imports_are_rejected() {
         ("(module)", "it exports none"),
     ] {
         let (failure, message) = failed(run(text, &main(), BOUNDS, wasi(b"", true)).0);
-        assert!(failure == Failure::Unfit && message.contains(words), "{message}");
+        assert!(failure == WasmFailure::Unfit && message.contains(words), "{message}");
     }
     let wrong = "(module (import \"wasi_snapshot_preview1\" \"fd_write\" (func)) (func (export \"_start\")))";
-    assert!(matches!(run(wrong, &main(), BOUNDS, wasi(b"", true)).0, End::Failed(..)), "an import of another type");
+    assert!(
+        matches!(run(wrong, &main(), BOUNDS, wasi(b"", true)).0, WasmOutcome::Failed(..)),
+        "an import of another type"
+    );
 }
 
 /// Calls every import with invalid pointers, lengths and numbers.
@@ -219,7 +222,7 @@ fn bad_pointers_are_errors_of_the_call() {
              (func (export \"f\") (param {list}) (result i32){gets} call $f))",
             wasi::MODULE
         );
-        let interpreter = Interpreter::new();
+        let interpreter = WasmInterpreter::new();
         let module = interpreter.load(&wat::parse_str(&text).unwrap()).unwrap();
         for round in 0..100_usize {
             // Over the rounds, each pair of neighbouring parameters gets every combination of extreme values.
@@ -227,7 +230,7 @@ fn bad_pointers_are_errors_of_the_call() {
             let args = (0..types.len()).map(|n| json!(pick(n))).collect();
             let call = WasmCall::Function("f".into(), args);
             let (end, ..) = interpreter.run(&module, &call, BOUNDS, wasi(b"input", true));
-            let End::Returned(values) = end else { panic!("{name}: {end:?}") };
+            let WasmOutcome::Returned(values) = end else { panic!("{name}: {end:?}") };
             assert!(values[0].as_i64().is_some_and(|errno| (0..77).contains(&errno)), "{name}: {values:?}");
         }
     }
@@ -260,18 +263,18 @@ const ORACLE: &str = r#"(module
 fn a_reproducible_run_sees_no_time_and_the_random_bytes_of_its_seed() {
     let once = |wasi| {
         let (end, wasi) = run(ORACLE, &WasmCall::Program(vec![]), BOUNDS, wasi);
-        assert_eq!(end, End::Exited(0));
+        assert_eq!(end, WasmOutcome::Exited(0));
         wasi.stdout.bytes
     };
     let first = once(wasi(b"", true));
     assert_eq!((first.len(), &first), (32, &once(wasi(b"", true))));
-    let other = once(Wasi::new(&[], &[], Vec::new(), 1000, &[8; 32], true));
+    let other = once(WasiContext::new(&[], &[], Vec::new(), 1000, &[8; 32], true));
     assert_ne!(first[..16], other[..16]);
 }
 
 #[test]
 fn a_sleep_ends_with_the_time_of_the_run() {
-    let bounds = Bounds { time_ms: 30, ..BOUNDS };
+    let bounds = WasmLimits { time_ms: 30, ..BOUNDS };
     let (end, _) = run(ORACLE, &WasmCall::Program(vec![]), bounds, wasi(b"", false));
-    assert_eq!(failed(end).0, Failure::TimeUp);
+    assert_eq!(failed(end).0, WasmFailure::TimeUp);
 }

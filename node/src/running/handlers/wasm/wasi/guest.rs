@@ -3,11 +3,11 @@
 use super::{BADF, FAULT};
 
 /// The linear memory of a module.
-pub(super) struct Guest<'a> {
+pub(super) struct GuestMemory<'a> {
     bytes: &'a mut [u8],
 }
 
-impl<'a> Guest<'a> {
+impl<'a> GuestMemory<'a> {
     pub(super) fn new(bytes: &'a mut [u8]) -> Self {
         Self { bytes }
     }

@@ -4,7 +4,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::running::handlers::Stream;
+use crate::running::handlers::OutputStream;
 
 /// Shortest time between two sends.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -43,10 +43,10 @@ impl LiveOutput {
 }
 
 /// Reads a part of the output; `None` if it is invalid.
-pub(in crate::running::handlers::wasm) fn parse_part(part: &[u8]) -> Option<(Stream, &[u8])> {
+pub(in crate::running::handlers::wasm) fn parse_part(part: &[u8]) -> Option<(OutputStream, &[u8])> {
     match part.split_first()? {
-        (0, bytes) => Some((Stream::Stdout, bytes)),
-        (1, bytes) => Some((Stream::Stderr, bytes)),
+        (0, bytes) => Some((OutputStream::Stdout, bytes)),
+        (1, bytes) => Some((OutputStream::Stderr, bytes)),
         _ => None,
     }
 }

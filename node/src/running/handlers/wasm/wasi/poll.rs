@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::guest::Guest;
-use super::{Clock, FAULT, INVAL, Wasi};
+use super::guest::GuestMemory;
+use super::{FAULT, INVAL, WasiClock, WasiContext};
 
 /// Most subscriptions of one call.
 const SUBSCRIPTIONS_MAX: u32 = 64;
@@ -14,22 +14,22 @@ const EVENT_BYTES: u32 = 32;
 const LONG_SLEEP_NANOS: u64 = 20_000_000;
 
 /// The call succeeded.
-pub(super) struct Slept;
+pub(super) struct PollCompleted;
 
 /// Why the call failed.
-pub(super) enum Stop {
+pub(super) enum PollFailure {
     Errno(i32),
     TimeUp,
 }
 
-impl From<i32> for Stop {
+impl From<i32> for PollFailure {
     fn from(errno: i32) -> Self {
         Self::Errno(errno)
     }
 }
 
 /// A subscription to a clock or a stream.
-struct Subscription {
+struct PollSubscription {
     userdata: u64,
     kind: u8,
     /// Time until the event; 0 for a stream.
@@ -37,13 +37,13 @@ struct Subscription {
 }
 
 pub(super) fn poll(
-    guest: &mut Guest<'_>,
-    wasi: &mut Wasi,
+    guest: &mut GuestMemory<'_>,
+    wasi: &mut WasiContext,
     list: u32,
     events: u32,
     n: u32,
     out: u32,
-) -> Result<Slept, Stop> {
+) -> Result<PollCompleted, PollFailure> {
     if n == 0 || n > SUBSCRIPTIONS_MAX {
         return Err(INVAL.into());
     }
@@ -64,10 +64,10 @@ pub(super) fn poll(
         count += 1;
     }
     guest.put_u32(out, count)?;
-    Ok(Slept)
+    Ok(PollCompleted)
 }
 
-fn read(guest: &Guest<'_>, wasi: &mut Wasi, list: u32, index: u32) -> Result<Subscription, i32> {
+fn read(guest: &GuestMemory<'_>, wasi: &mut WasiContext, list: u32, index: u32) -> Result<PollSubscription, i32> {
     /// Flag: the time is a point in time instead of a duration.
     const ABSOLUTE: u16 = 1;
     let at = list.checked_add(index * SUBSCRIPTION_BYTES).ok_or(FAULT)?;
@@ -84,18 +84,18 @@ fn read(guest: &Guest<'_>, wasi: &mut Wasi, list: u32, index: u32) -> Result<Sub
         1 | 2 => 0,
         _ => return Err(INVAL),
     };
-    Ok(Subscription { userdata, kind, nanos })
+    Ok(PollSubscription { userdata, kind, nanos })
 }
 
-fn sleep(wasi: &mut Wasi, nanos: u64) -> Result<(), Stop> {
+fn sleep(wasi: &mut WasiContext, nanos: u64) -> Result<(), PollFailure> {
     match &mut wasi.clock {
-        Clock::Counted(now) => *now = now.saturating_add(nanos),
-        Clock::Real(_) => {
+        WasiClock::Counted(now) => *now = now.saturating_add(nanos),
+        WasiClock::Real(_) => {
             let left = wasi.deadline.saturating_duration_since(Instant::now());
             let wanted = Duration::from_nanos(nanos);
             std::thread::sleep(wanted.min(left));
             if wanted >= left {
-                return Err(Stop::TimeUp);
+                return Err(PollFailure::TimeUp);
             }
         }
     }

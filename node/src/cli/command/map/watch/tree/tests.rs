@@ -8,13 +8,13 @@ use std::process::Command;
 const ROUNDS: usize = 40;
 
 /// The files below `root` that `find` chooses with the same rules as the filter of the test.
-fn found(root: &Path) -> BTreeMap<PathBuf, Digest> {
+fn found(root: &Path) -> BTreeMap<PathBuf, ShortHash> {
     let rules = ". -mindepth 1 ( -name .* -o -name c ) -prune -o -type f -name *.jpg -print";
     let Ok(output) = Command::new("find").args(rules.split(' ')).current_dir(root).output() else {
         return BTreeMap::new();
     };
     let paths = std::str::from_utf8(&output.stdout).unwrap().lines().map(|line| PathBuf::from(&line[2..]));
-    paths.map(|path| (path.clone(), Digest::stamp_at(&root.join(path)).unwrap())).collect()
+    paths.map(|path| (path.clone(), ShortHash::stamp_at(&root.join(path)).unwrap())).collect()
 }
 
 /// Looks, without the pauses that the budget asks for.

@@ -2,7 +2,7 @@
 //! wrong value.
 
 use super::run;
-use crate::running::handlers::python::message::Failure;
+use crate::running::handlers::python::message::EvalFailure;
 use serde_json::Value;
 
 /// Topic, code, and CPython's value as JSON.
@@ -175,7 +175,7 @@ fn everyday_snippets_give_what_python_gives_or_say_what_is_missing() {
             None => assert_eq!(got.map(|value| value.result), Ok(expected), "{name}: {code}"),
             Some((_, words)) => {
                 let (failure, message) = got.unwrap_err();
-                assert_eq!(failure, Failure::Raised, "{name}");
+                assert_eq!(failure, EvalFailure::Raised, "{name}");
                 assert!(message.contains(words) && message.contains("a subset of Python"), "{name}: {message}");
             }
         }

@@ -1,13 +1,13 @@
 //! The tools that change nothing in the cluster.
 
-use super::Reply;
-use super::cluster::Cluster;
-use super::part::{Reader, Window, bounded};
+use super::ToolReply;
+use super::cluster::ToolContext;
+use super::part::{ByteWindow, WindowReceiver, bounded};
 use crate::api::model::LogView;
 use crate::cli::command::explain;
-use crate::cli::error::{CliError, Exit};
-use crate::cli::output::{Format, Output, Style};
-use crate::client::{Client, TransferError, download};
+use crate::cli::error::{CliError, ExitKind};
+use crate::cli::output::{FormatPrinter, OutputFormat, OutputStyle};
+use crate::client::{ApiClient, TransferError, download};
 use crate::model::routes::{EXPLAIN, LOGS, PEERS, TASKS, TaskListQuery};
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -62,17 +62,17 @@ pub(super) struct TasksArgs {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct OutputArgs {
+pub(super) struct OutputToolArgs {
     task_id: String,
     #[serde(default)]
-    stream: Stream,
+    stream: StreamChoice,
     #[serde(default)]
     offset: i64,
 }
 
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Stream {
+enum StreamChoice {
     #[default]
     Stdout,
     Stderr,
@@ -98,7 +98,7 @@ fn lines(rows: &[Map<String, Value>], fields: &[&str]) -> String {
     rows.iter().map(line).collect()
 }
 
-pub(super) async fn devices(cluster: &Cluster, args: DevicesArgs) -> Result<Reply, CliError> {
+pub(super) async fn devices(cluster: &ToolContext, args: DevicesArgs) -> Result<ToolReply, CliError> {
     let mut devices: Vec<Map<String, Value>> = cluster.client().await?.get(&PEERS.call().uri).await?;
     if let Some(name) = &args.name {
         let is_named = |device: &Map<String, Value>| {
@@ -107,7 +107,7 @@ pub(super) async fn devices(cluster: &Cluster, args: DevicesArgs) -> Result<Repl
         devices.retain(is_named);
         if devices.is_empty() {
             return Err(CliError::new(
-                Exit::NotFound,
+                ExitKind::NotFound,
                 format!("no device is called {name}"),
                 "",
                 "list_devices lists all",
@@ -120,43 +120,43 @@ pub(super) async fn devices(cluster: &Cluster, args: DevicesArgs) -> Result<Repl
             device.insert("name".to_owned(), distinct);
         }
     }
-    Ok(Reply::new(bounded(lines(&devices, &OF_DEVICES), "for one device, give its `name`")))
+    Ok(ToolReply::new(bounded(lines(&devices, &OF_DEVICES), "for one device, give its `name`")))
 }
 
-pub(super) async fn tasks(cluster: &Cluster, args: TasksArgs) -> Result<Reply, CliError> {
+pub(super) async fn tasks(cluster: &ToolContext, args: TasksArgs) -> Result<ToolReply, CliError> {
     let (status, device, limit) = (args.status, args.device, args.limit.or(Some(TASKS_DEFAULT)));
     let call = TASKS.call().query(&TaskListQuery { limit, status, device, ..TaskListQuery::default() });
     let tasks: Vec<Map<String, Value>> = cluster.client().await?.get(&call.uri).await?;
     if tasks.is_empty() {
-        return Ok(Reply::new("there are no such tasks"));
+        return Ok(ToolReply::new("there are no such tasks"));
     }
-    Ok(Reply::new(bounded(lines(&tasks, &OF_TASKS), "give a smaller `limit`, a `status` or a `device`")))
+    Ok(ToolReply::new(bounded(lines(&tasks, &OF_TASKS), "give a smaller `limit`, a `status` or a `device`")))
 }
 
-pub(super) async fn explain(cluster: &Cluster, args: TaskArgs) -> Result<Reply, CliError> {
-    explanation(&mut cluster.client().await?, &args.task_id).await.map(Reply::new)
+pub(super) async fn explain(cluster: &ToolContext, args: TaskToolArgs) -> Result<ToolReply, CliError> {
+    explanation(&mut cluster.client().await?, &args.task_id).await.map(ToolReply::new)
 }
 
 /// Why a task is where it is, in the words of `rc-node explain`.
-pub(super) async fn explanation(client: &mut Client, id: &str) -> Result<String, CliError> {
+pub(super) async fn explanation(client: &mut ApiClient, id: &str) -> Result<String, CliError> {
     let view = client.call(EXPLAIN.of(id)).await?;
     let mut text = Vec::new();
-    explain::print(&mut Output::new(Format::Table, Style::of_stdout(), &mut text), &view)?;
+    explain::print(&mut FormatPrinter::new(OutputFormat::Table, OutputStyle::of_stdout(), &mut text), &view)?;
     Ok(bounded(String::from_utf8_lossy(&text).into_owned(), "list_devices shows each device"))
 }
 
-pub(super) async fn output(cluster: &Cluster, args: OutputArgs) -> Result<Reply, CliError> {
+pub(super) async fn output(cluster: &ToolContext, args: OutputToolArgs) -> Result<ToolReply, CliError> {
     let name = match args.stream {
-        Stream::Stdout => "stdout",
-        Stream::Stderr => "stderr",
+        StreamChoice::Stdout => "stdout",
+        StreamChoice::Stderr => "stderr",
     };
-    let mut window = Window::new(args.offset);
+    let mut window = ByteWindow::new(args.offset);
     let (mut status, mut is_cut, mut invalid) = (None, false, None);
     let logs = LOGS.of(&args.task_id);
     let line = |line: &[u8]| {
         match serde_json::from_slice::<LogView>(line) {
             // Each attempt begins its output from the start.
-            Ok(LogView::Attempt { .. }) => window = Window::new(args.offset),
+            Ok(LogView::Attempt { .. }) => window = ByteWindow::new(args.offset),
             Ok(LogView::Ended { status: end, truncated }) => {
                 status = Some(end);
                 is_cut |= truncated;
@@ -176,13 +176,13 @@ pub(super) async fn output(cluster: &Cluster, args: OutputArgs) -> Result<Reply,
     };
     cluster.client().await?.get_lines(&logs.uri, line).await?;
     if let Some(why) = invalid {
-        return Err(CliError::new(Exit::Failed, "cannot read the task's output", why, "try again"));
+        return Err(CliError::new(ExitKind::Failed, "cannot read the task's output", why, "try again"));
     }
     let state =
         status.map_or_else(|| "the task has not ended".to_owned(), |status| format!("the task has ended: {status}"));
     let Some((text, next, total)) = window.text() else {
         return Err(CliError::new(
-            Exit::Failed,
+            ExitKind::Failed,
             format!("{name} is not text"),
             "",
             "write it to a file, and name it in `out`",
@@ -195,10 +195,10 @@ pub(super) async fn output(cluster: &Cluster, args: OutputArgs) -> Result<Reply,
     if is_cut {
         reply.push_str("[it printed more than a result keeps: write it to a file and name it in `out`]\n");
     }
-    Ok(Reply::new(reply))
+    Ok(ToolReply::new(reply))
 }
 
-pub(super) async fn file(cluster: &Cluster, args: FileArgs) -> Result<Reply, CliError> {
+pub(super) async fn file(cluster: &ToolContext, args: FileArgs) -> Result<ToolReply, CliError> {
     // A node in this process may have to start first.
     cluster.client().await?;
     let socket = &cluster.place.socket;
@@ -211,9 +211,9 @@ pub(super) async fn file(cluster: &Cluster, args: FileArgs) -> Result<Reply, Cli
             drop(std::fs::remove_file(&whole));
             return Err(CliError::transfer(error, unwritten));
         }
-        return Ok(Reply::new(format!("saved {}", whole.display())));
+        return Ok(ToolReply::new(format!("saved {}", whole.display())));
     }
-    let mut reader = Reader::new(args.offset);
+    let mut reader = WindowReceiver::new(args.offset);
     match download(socket, &args.blob, &mut reader).await {
         // The reader ends the transfer when it has its part.
         Err(TransferError::Local(_)) | Ok(()) => {}
@@ -221,14 +221,14 @@ pub(super) async fn file(cluster: &Cluster, args: FileArgs) -> Result<Reply, Cli
     }
     let Some((text, next, _)) = reader.window.text() else {
         let hint = "save it with `save_as`, or let a command read it";
-        return Err(CliError::new(Exit::Failed, "the file is not text", "", hint));
+        return Err(CliError::new(ExitKind::Failed, "the file is not text", "", hint));
     };
     let more = if reader.more { format!("\n[for more: offset={next}]\n") } else { String::new() };
-    Ok(Reply::new(format!("{text}{more}")))
+    Ok(ToolReply::new(format!("{text}{more}")))
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct TaskArgs {
+pub(crate) struct TaskToolArgs {
     pub(crate) task_id: String,
 }

@@ -1,7 +1,7 @@
 //! Keeps numbers as they were typed where a payload holds text: `3.10` as an argument must not become `3.1`. Devices
 //! read payloads as values and would write such a number in their own way, so it becomes text before that.
 
-use crate::base::pairs::{Pairs, spliced};
+use crate::base::pairs::{OrderedFields, spliced};
 use crate::model::task_types::built_in;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 /// that a repeated request is the same request.
 const NUMBERS_TOO: [&str; 2] = ["argv", "env"];
 
-/// Whether a field of this type's payload holds text, a list of texts or an object of texts.
+/// Whether a field of this type's payload holds a string, a list of strings or an object of strings.
 #[must_use]
 pub fn holds_text(task_type: &str, field: &str) -> bool {
     built_in(task_type).is_some_and(|known| known.texts.contains(&field) || known.text_lists.contains(&field))
@@ -21,11 +21,16 @@ pub fn holds_text(task_type: &str, field: &str) -> bool {
 pub fn keep_spelling(task_type: &str, payload: &str) -> Option<String> {
     built_in(task_type).filter(|known| !known.texts.is_empty())?;
     let mut found = Vec::new();
-    let Pairs(fields) = serde_json::from_str(payload).ok()?;
+    let OrderedFields(fields) = serde_json::from_str(payload).ok()?;
     for (name, value) in fields.iter().filter(|(name, _)| holds_text(task_type, name)) {
         let parts: Vec<&RawValue> = match value.get().as_bytes().first()? {
             b'[' => serde_json::from_str(value.get()).ok()?,
-            b'{' => serde_json::from_str::<Pairs<'_>>(value.get()).ok()?.0.into_iter().map(|(_, part)| part).collect(),
+            b'{' => serde_json::from_str::<OrderedFields<'_>>(value.get())
+                .ok()?
+                .0
+                .into_iter()
+                .map(|(_, part)| part)
+                .collect(),
             _ => vec![value],
         };
         let stays = |text: &str| NUMBERS_TOO.contains(&&**name) && !is_respelled(text);

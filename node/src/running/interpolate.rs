@@ -3,7 +3,9 @@
 //! A placeholder that is the whole string becomes the JSON value; within a longer string it becomes text. All other
 //! parts of the JSON text stay unchanged, byte for byte, so that no number loses digits.
 
-use super::placeholder::{Malformed, Part, Reference, Step, escaped, original, parts, portable};
+use super::placeholder::{
+    MalformedPlaceholder, PathStep, ResultReference, StringPart, escaped, original, parts, portable,
+};
 use crate::base::pairs::spliced;
 use crate::model::task_metadata::TaskMetadata;
 use rc_scheduler::TaskSpec;
@@ -12,23 +14,26 @@ use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
+// The names of earlier releases.
+pub use self::InterpolationError as FillError;
+
 /// Why placeholders cannot be filled.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum FillError {
+pub enum InterpolationError {
     /// A placeholder is invalid.
     #[error("{0}")]
-    Malformed(#[from] Malformed),
+    Malformed(#[from] MalformedPlaceholder),
     /// There is no such variable.
     #[error("`{{{{{0}}}}}`: there is no such variable")]
     Variable(String),
     /// The referenced task is not a dependency.
     #[error("`{{{{{0}}}}}`: this task does not wait for a task named `{task}`", task = .0.task)]
-    Task(Reference),
+    Task(ResultReference),
     /// The other task's output does not have this value.
     #[error("`{{{{{reference}}}}}`: {why}")]
     Missing {
         /// The reference.
-        reference: Reference,
+        reference: ResultReference,
         /// The step that failed, and what exists there.
         why: String,
     },
@@ -38,7 +43,7 @@ pub enum FillError {
          in `out` (--out), and use `{{{{tasks.{task}.result.files[0].blob}}}}`, e.g. as `stdin_blob`",
         task = .0.task
     )]
-    Cut(Reference),
+    Cut(ResultReference),
     /// The text is not valid JSON.
     #[error("is not JSON: {0}")]
     Json(String),
@@ -72,16 +77,16 @@ fn texts(json: &str) -> Vec<std::ops::Range<usize>> {
 ///
 /// # Errors
 /// The text refers to a result but also has an invalid placeholder.
-pub fn references(json: &str) -> Result<Vec<Reference>, FillError> {
+pub fn references(json: &str) -> Result<Vec<ResultReference>, InterpolationError> {
     let (mut all, mut wrong) = (Vec::new(), None);
     for range in texts(json) {
         match text(&json[range]).and_then(|text| Ok(parts(&text)?)) {
             Ok(parts) => {
                 for part in parts {
                     match part {
-                        Part::Result(reference) => all.push(reference),
-                        Part::Text(_) => {}
-                        Part::Variable(name) => wrong = wrong.or(Some(FillError::Variable(name))),
+                        StringPart::Result(reference) => all.push(reference),
+                        StringPart::Text(_) => {}
+                        StringPart::Variable(name) => wrong = wrong.or(Some(InterpolationError::Variable(name))),
                     }
                 }
             }
@@ -94,51 +99,55 @@ pub fn references(json: &str) -> Result<Vec<Reference>, FillError> {
     }
 }
 
-fn text(json: &str) -> Result<String, FillError> {
-    serde_json::from_str(json).map_err(|error| FillError::Json(error.to_string()))
+fn text(json: &str) -> Result<String, InterpolationError> {
+    serde_json::from_str(json).map_err(|error| InterpolationError::Json(error.to_string()))
 }
 
 /// Fills all placeholders. `left` holds the JSON output of the referenced tasks by name.
 ///
 /// # Errors
 /// Names the placeholder that cannot be filled, and why. The result may have at most `bytes_max` bytes.
-pub fn fill(json: &str, left: &BTreeMap<String, String>, bytes_max: usize) -> Result<String, FillError> {
+pub fn fill(json: &str, left: &BTreeMap<String, String>, bytes_max: usize) -> Result<String, InterpolationError> {
     let (mut out, mut done) = (String::with_capacity(json.len()), 0);
     for range in texts(json) {
         out.push_str(&json[done..range.start]);
         done = range.end;
         let parts = parts(&text(&json[range])?)?;
         match &parts[..] {
-            [Part::Result(reference)] => out.push_str(value(reference, left)?.get()),
+            [StringPart::Result(reference)] => out.push_str(value(reference, left)?.get()),
             _ => {
                 let mut whole = String::new();
                 for part in &parts {
                     match part {
-                        Part::Text(text) => whole.push_str(text),
-                        Part::Variable(name) => return Err(FillError::Variable(name.clone())),
-                        Part::Result(reference) => whole.push_str(&as_text(value(reference, left)?)?),
+                        StringPart::Text(text) => whole.push_str(text),
+                        StringPart::Variable(name) => return Err(InterpolationError::Variable(name.clone())),
+                        StringPart::Result(reference) => whole.push_str(&as_text(value(reference, left)?)?),
                     }
                     if whole.len() > bytes_max {
-                        return Err(FillError::TooLong(bytes_max));
+                        return Err(InterpolationError::TooLong(bytes_max));
                     }
                 }
-                out.push_str(&serde_json::to_string(&whole).map_err(|error| FillError::Json(error.to_string()))?);
+                out.push_str(
+                    &serde_json::to_string(&whole).map_err(|error| InterpolationError::Json(error.to_string()))?,
+                );
             }
         }
         if out.len() > bytes_max {
-            return Err(FillError::TooLong(bytes_max));
+            return Err(InterpolationError::TooLong(bytes_max));
         }
     }
     out.push_str(&json[done..]);
-    if out.len() > bytes_max { Err(FillError::TooLong(bytes_max)) } else { Ok(out) }
+    if out.len() > bytes_max { Err(InterpolationError::TooLong(bytes_max)) } else { Ok(out) }
 }
 
 /// A payload whose placeholders name their tasks as [`portable`] does; `None` if it has no valid ones.
 pub(crate) fn with_portable_names(json: &str) -> Option<String> {
-    let written = |part: Part| match part {
-        Part::Text(text) => escaped(&text),
-        Part::Variable(name) => format!("{{{{{name}}}}}"),
-        Part::Result(Reference { task, path }) => format!("{{{{{}}}}}", Reference { task: portable(&task), path }),
+    let written = |part: StringPart| match part {
+        StringPart::Text(text) => escaped(&text),
+        StringPart::Variable(name) => format!("{{{{{name}}}}}"),
+        StringPart::Result(ResultReference { task, path }) => {
+            format!("{{{{{}}}}}", ResultReference { task: portable(&task), path })
+        }
     };
     let edit = |old| {
         let new: String = parts(&text(old).ok()?).ok()?.into_iter().map(written).collect();
@@ -148,19 +157,22 @@ pub(crate) fn with_portable_names(json: &str) -> Option<String> {
 }
 
 /// Strings as plain text, everything else as JSON.
-fn as_text(value: &RawValue) -> Result<String, FillError> {
+fn as_text(value: &RawValue) -> Result<String, InterpolationError> {
     if value.get().starts_with('"') { text(value.get()) } else { Ok(value.get().to_owned()) }
 }
 
 /// The value that a reference points to.
-fn value<'a>(reference: &Reference, left: &'a BTreeMap<String, String>) -> Result<&'a RawValue, FillError> {
-    let body = left.get(&reference.task).ok_or_else(|| FillError::Task(reference.clone()))?;
-    let missing = |why: String| FillError::Missing { reference: reference.clone(), why };
+fn value<'a>(
+    reference: &ResultReference,
+    left: &'a BTreeMap<String, String>,
+) -> Result<&'a RawValue, InterpolationError> {
+    let body = left.get(&reference.task).ok_or_else(|| InterpolationError::Task(reference.clone()))?;
+    let missing = |why: String| InterpolationError::Missing { reference: reference.clone(), why };
     let mut value: &RawValue =
         serde_json::from_str(body).map_err(|error| missing(format!("the task's output is not JSON: {error}")))?;
-    let output: Body<'_> = serde_json::from_str(body).unwrap_or_default();
+    let output: DependencyOutput<'_> = serde_json::from_str(body).unwrap_or_default();
     if output.touches(&reference.path, &|name| output.is_cut(name)) {
-        return Err(FillError::Cut(reference.clone()));
+        return Err(InterpolationError::Cut(reference.clone()));
     }
     if output.touches(&reference.path, &|name| output.is_binary(name)) {
         let task = &reference.task;
@@ -179,8 +191,8 @@ fn value<'a>(reference: &Reference, left: &'a BTreeMap<String, String>) -> Resul
             return Err(missing(format!("is null, because JSON cannot hold it here; use `{instead}` beside it")));
         }
         seen = match step {
-            Step::Field(name) => format!("`{name}`"),
-            Step::Place(place) => format!("`[{place}]`"),
+            PathStep::Field(name) => format!("`{name}`"),
+            PathStep::Place(place) => format!("`[{place}]`"),
         };
     }
     Ok(value)
@@ -195,7 +207,7 @@ fn held_elsewhere(object: &RawValue) -> Option<&'static str> {
 /// The parts that the output of a task names.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Body<'a> {
+struct DependencyOutput<'a> {
     truncated: bool,
     cut: Vec<String>,
     stdout_base64: Option<IgnoredAny>,
@@ -204,7 +216,7 @@ struct Body<'a> {
     result: Option<&'a RawValue>,
 }
 
-impl Body<'_> {
+impl DependencyOutput<'_> {
     const STREAMS: [&'static str; 2] = ["stdout", "stderr"];
 
     /// Whether a part was truncated. Older versions do not report which streams were.
@@ -223,10 +235,10 @@ impl Body<'_> {
 
     /// Whether the value at `path`, or a part of it, has the flaw. The output of commands and programs also appears
     /// within their result.
-    fn touches(&self, path: &[Step], has_flaw: &dyn Fn(&str) -> bool) -> bool {
+    fn touches(&self, path: &[PathStep], has_flaw: &dyn Fn(&str) -> bool) -> bool {
         match path {
-            [Step::Field(root), rest @ ..] if root == "result" && !has_flaw(root) => match rest {
-                [Step::Field(name), ..] => has_flaw(name),
+            [PathStep::Field(root), rest @ ..] if root == "result" && !has_flaw(root) => match rest {
+                [PathStep::Field(name), ..] => has_flaw(name),
                 [] => {
                     let fields =
                         self.result.and_then(|raw| serde_json::from_str::<BTreeMap<String, &RawValue>>(raw.get()).ok());
@@ -234,23 +246,23 @@ impl Body<'_> {
                         Self::STREAMS.iter().any(|name| fields.contains_key(*name) && has_flaw(name))
                     })
                 }
-                [Step::Place(_), ..] => false,
+                [PathStep::Place(_), ..] => false,
             },
-            [Step::Field(root), ..] => has_flaw(root),
+            [PathStep::Field(root), ..] => has_flaw(root),
             _ => false,
         }
     }
 }
 
-fn step_into<'a>(value: &'a RawValue, step: &Step) -> Result<&'a RawValue, String> {
+fn step_into<'a>(value: &'a RawValue, step: &PathStep) -> Result<&'a RawValue, String> {
     /// Most field names that an error lists.
     const NAMED: usize = 12;
     let place = match step {
-        Step::Place(place) => Some(*place),
-        Step::Field(name) => name.parse().ok(),
+        PathStep::Place(place) => Some(*place),
+        PathStep::Field(name) => name.parse().ok(),
     };
     match (value.get().as_bytes().first(), step) {
-        (Some(b'{'), Step::Field(name)) => {
+        (Some(b'{'), PathStep::Field(name)) => {
             let fields: BTreeMap<String, &RawValue> =
                 serde_json::from_str(value.get()).map_err(|error| error.to_string())?;
             fields.get(name).copied().ok_or_else(|| {
@@ -266,7 +278,7 @@ fn step_into<'a>(value: &'a RawValue, step: &Step) -> Result<&'a RawValue, Strin
             let items: Vec<&RawValue> = serde_json::from_str(value.get()).map_err(|error| error.to_string())?;
             items.get(place).copied().ok_or_else(|| format!("has no `[{place}]`; its length is {}", items.len()))
         }
-        (Some(b'{'), Step::Place(_)) => Err("is an object; use a field name instead of an index".to_owned()),
+        (Some(b'{'), PathStep::Place(_)) => Err("is an object; use a field name instead of an index".to_owned()),
         _ => {
             let shown: String = value.get().chars().take(40).collect();
             Err(format!("is {shown}, which has no fields"))
@@ -379,10 +391,13 @@ mod tests {
             assert!(fill(&format!("\"{{{{tasks.a.{whole}}}}}\""), &of_stdout, 1_000).is_ok(), "{whole}");
         }
         // Older versions do not report which stream was truncated.
-        assert!(matches!(fill("\"{{tasks.a.stdout}}\"", &body(""), 1_000), Err(FillError::Cut(_))));
+        assert!(matches!(fill("\"{{tasks.a.stdout}}\"", &body(""), 1_000), Err(InterpolationError::Cut(_))));
         assert_eq!(fill("\"{{tasks.a.result.return_code}}\"", &body(""), 1_000).as_deref(), Ok("0"));
         let of_result = body(r#","cut":["result"]"#);
-        assert!(matches!(fill("\"{{tasks.a.result.return_code}}\"", &of_result, 1_000), Err(FillError::Cut(_))));
+        assert!(matches!(
+            fill("\"{{tasks.a.result.return_code}}\"", &of_result, 1_000),
+            Err(InterpolationError::Cut(_))
+        ));
         assert!(fill("\"{{tasks.a.stdout}}\"", &of_result, 1_000).is_ok());
     }
 
@@ -405,8 +420,8 @@ mod tests {
         let json = r#"["{{tasks.one.result.list}}","{{tasks.one.result.list}} "]"#;
         let long = fill(json, &left(), 1_000).unwrap().len();
         assert!(fill(json, &left(), long).is_ok());
-        assert_eq!(fill(json, &left(), long - 1), Err(FillError::TooLong(long - 1)));
-        assert_eq!(fill(json, &left(), 20), Err(FillError::TooLong(20)));
+        assert_eq!(fill(json, &left(), long - 1), Err(InterpolationError::TooLong(long - 1)));
+        assert_eq!(fill(json, &left(), 20), Err(InterpolationError::TooLong(20)));
     }
 
     #[test]

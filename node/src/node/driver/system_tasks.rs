@@ -1,31 +1,31 @@
 //! Tells the tasks of users from those that the product creates for itself to store something, such as templates. The
 //! latter are part of no count, event, metric, trace or alert.
 
-use crate::model::catalog::is_keeper;
-use rc_scheduler::{Event, TaskId, View};
+use crate::model::catalog::is_system_task;
+use rc_scheduler::{SchedulerEvent, SchedulerView, TaskId};
 use std::collections::BTreeSet;
 
 /// Tasks with a record here that only store something. After a restart, those that had ended are missing: their
 /// specifications are on disk only.
 #[derive(Debug, Default)]
-pub(super) struct Keepers(BTreeSet<TaskId>);
+pub(super) struct SystemTasks(BTreeSet<TaskId>);
 
 /// How many of a device's tasks are not its users'.
-pub(super) struct KeeperCounts {
+pub(super) struct SystemTaskCounts {
     pub(super) open: usize,
     pub(super) kept: usize,
     /// Ended, with the record on disk only.
     pub(super) resting: usize,
 }
 
-impl Keepers {
+impl SystemTasks {
     /// Looks through the tasks that the last run of the node left.
-    pub(super) fn of(view: View<'_>) -> Self {
+    pub(super) fn of(view: SchedulerView<'_>) -> Self {
         Self(view.tasks().filter(|task| !is_users(view, *task)).collect())
     }
 
     /// Adds a task if it only stores something; returns whether it is new here.
-    pub(super) fn note(&mut self, view: View<'_>, task: TaskId) -> bool {
+    pub(super) fn note(&mut self, view: SchedulerView<'_>, task: TaskId) -> bool {
         !is_users(view, task) && self.0.insert(task)
     }
 
@@ -39,14 +39,18 @@ impl Keepers {
     }
 
     /// The tasks of one type, as far as their specifications are in memory.
-    pub(super) fn of_type<'a>(&'a self, view: View<'a>, task_type: &'a str) -> impl Iterator<Item = TaskId> + 'a {
+    pub(super) fn of_type<'a>(
+        &'a self,
+        view: SchedulerView<'a>,
+        task_type: &'a str,
+    ) -> impl Iterator<Item = TaskId> + 'a {
         let is_one = move |task: &TaskId| view.spec(*task).is_some_and(|spec| spec.task_type == task_type);
         self.0.iter().copied().filter(is_one)
     }
 
-    pub(super) fn counts(&self, view: View<'_>) -> KeeperCounts {
+    pub(super) fn counts(&self, view: SchedulerView<'_>) -> SystemTaskCounts {
         let count = |is: &dyn Fn(TaskId) -> bool| self.0.iter().filter(|task| is(**task)).count();
-        KeeperCounts {
+        SystemTaskCounts {
             open: count(&|task| view.record(task).is_some_and(|record| !record.resolve().is_reportable())),
             kept: count(&|task| view.keeps(task)),
             resting: count(&|task| view.keeps(task) && view.record(task).is_none()),
@@ -55,27 +59,27 @@ impl Keepers {
 }
 
 /// The task that an event is about. Contradictory records concern people whatever the task is for.
-pub(super) const fn task_of(event: &Event) -> Option<TaskId> {
+pub(super) const fn task_of(event: &SchedulerEvent) -> Option<TaskId> {
     match event {
-        Event::Submitted { task }
-        | Event::Leased { task, .. }
-        | Event::Speculated { task, .. }
-        | Event::Started { task, .. }
-        | Event::Progress { task, .. }
-        | Event::Closed { task, .. }
-        | Event::Settled { task }
-        | Event::Alert { task, .. } => Some(*task),
+        SchedulerEvent::Submitted { task }
+        | SchedulerEvent::Leased { task, .. }
+        | SchedulerEvent::Speculated { task, .. }
+        | SchedulerEvent::Started { task, .. }
+        | SchedulerEvent::Progress { task, .. }
+        | SchedulerEvent::Closed { task, .. }
+        | SchedulerEvent::Settled { task }
+        | SchedulerEvent::Alert { task, .. } => Some(*task),
         _ => None,
     }
 }
 
 /// Whether a user submitted the task, as far as is known.
-pub(super) fn is_users(view: View<'_>, task: TaskId) -> bool {
-    view.spec(task).is_none_or(|spec| !is_keeper(&spec.task_type))
+pub(super) fn is_users(view: SchedulerView<'_>, task: TaskId) -> bool {
+    view.spec(task).is_none_or(|spec| !is_system_task(&spec.task_type))
 }
 
 /// The newest task that a user submitted here, as far as it is known after a start.
-pub(super) fn newest_of_user(view: View<'_>) -> Option<TaskId> {
+pub(super) fn newest_of_user(view: SchedulerView<'_>) -> Option<TaskId> {
     let is_mine = |task: &TaskId| {
         let submitted = view.record(*task).and_then(|record| record.resolve().submitted);
         submitted.is_some_and(|submitted| submitted.by == view.me()) && is_users(view, *task)

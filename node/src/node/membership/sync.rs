@@ -8,11 +8,11 @@
 //! | 2 | the hash of all statements, 32 bytes | 1: has them; 0: lacks some. Then these follow, with their length, and are answered with 1 |
 //! | 3 | | 1: has signed the sender out |
 
-use super::Registrar;
+use super::MembershipRegistrar;
 use crate::base::boxed;
 use crate::base::side_protocol::{FrameFormat, StreamKind, within};
-use rc_p2p::statements::{Key, Statements};
-use rc_p2p::{Client, PeerId, Stream};
+use rc_p2p::statements::{StatementSet, VerificationKey};
+use rc_p2p::{NetworkClient, PeerId, Stream};
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -31,7 +31,11 @@ const STATEMENTS_FRAME: FrameFormat = FrameFormat::Long { bytes_max: 4 << 20 };
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Opens a stream and sends the request.
-async fn ask(client: &Client, peer: PeerId, request: &[u8]) -> io::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
+async fn ask(
+    client: &NetworkClient,
+    peer: PeerId,
+    request: &[u8],
+) -> io::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
     let mut stream = client.open(peer).await.map_err(io::Error::other)?.compat();
     StreamKind::Membership.begin(&mut stream, request).await?;
     Ok(stream)
@@ -43,14 +47,14 @@ async fn in_time<T>(answer: impl Future<Output = io::Result<T>>) -> Option<T> {
 }
 
 /// Asks a device to agree to this root key; `None` if it does not answer.
-pub(super) async fn agree(client: &Client, peer: PeerId, root: Key) -> Option<bool> {
+pub(super) async fn agree(client: &NetworkClient, peer: PeerId, root: VerificationKey) -> Option<bool> {
     let request = [&[AGREE], &root.0[..]].concat();
     in_time(async { Ok(ask(client, peer, &request).await?.read_u8().await? == 1) }).await
 }
 
 /// Tells a device all statements; returns whether it has them.
-pub(super) async fn statements(client: &Client, peer: PeerId) -> bool {
-    let Some(hash) = client.statements().as_ref().map(Statements::hash) else { return false };
+pub(super) async fn statements(client: &NetworkClient, peer: PeerId) -> bool {
+    let Some(hash) = client.statements().as_ref().map(StatementSet::hash) else { return false };
     let told = async {
         let mut stream = ask(client, peer, &[&[STATEMENTS], &hash[..]].concat()).await?;
         if stream.read_u8().await? == 1 {
@@ -63,17 +67,17 @@ pub(super) async fn statements(client: &Client, peer: PeerId) -> bool {
 }
 
 /// Asks a member to sign this device out.
-pub(super) async fn sign_out(client: &Client, peer: PeerId) -> bool {
+pub(super) async fn sign_out(client: &NetworkClient, peer: PeerId) -> bool {
     in_time(async { Ok(ask(client, peer, &[SIGN_OUT]).await?.read_u8().await? == 1) }).await.unwrap_or(false)
 }
 
 /// Answers one request of a device; the kind has already been read.
-pub(crate) async fn serve(registrar: Registrar, peer: PeerId, stream: tokio_util::compat::Compat<Stream>) {
+pub(crate) async fn serve(registrar: MembershipRegistrar, peer: PeerId, stream: tokio_util::compat::Compat<Stream>) {
     in_time(answer(&registrar, peer, stream)).await;
 }
 
 async fn answer(
-    registrar: &Registrar,
+    registrar: &MembershipRegistrar,
     peer: PeerId,
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
 ) -> io::Result<()> {
@@ -85,7 +89,7 @@ async fn answer(
             let agrees = !registrar.0.asks.load(Ordering::SeqCst) && !registrar.is_certified();
             if agrees {
                 tracing::info!(%peer, "another device certifies the cluster; this one agrees");
-                client.promise(Key(root));
+                client.promise(VerificationKey(root));
             }
             agrees
         }
@@ -137,11 +141,11 @@ pub(crate) fn fuzz(bytes: &[u8]) {
     // Tasks that it starts need a runtime, and end with it.
     let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_time().build() else { return };
     let _entered = runtime.enter();
-    let registrar = Registrar::new(client(), Some(key(1)));
+    let registrar = MembershipRegistrar::new(client(), Some(key(1)));
     let stream = tokio::io::join(bytes, tokio::io::sink());
     let done = answer(&registrar, peer(2), stream).now_or_never();
     assert!(done.is_some(), "it waited for more input");
     // Only the recovery phrase makes members.
     let roles = registrar.roles();
-    assert!(roles.values().filter(|(role, _)| *role == Some(super::Membership::Member)).count() <= 1);
+    assert!(roles.values().filter(|(role, _)| *role == Some(super::MembershipRole::Member)).count() <= 1);
 }

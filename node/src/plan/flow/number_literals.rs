@@ -2,18 +2,18 @@
 //! has no `007` and no `0x1F`, and whose numbers devices write in their own way. Such a number becomes text where a task
 //! needs text, and stays a number where it is used as one.
 
-use super::tree::{Field, Format, Kind, Node, Refused};
+use super::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, FlowFormat};
 use crate::base::names::composed;
 use crate::model::task_types::built_in;
-use crate::running::placeholder::{Part, parts};
-use crate::running::spelling::holds_text;
+use crate::running::number_literals::holds_text;
+use crate::running::placeholder::{StringPart, parts};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Variables whose value is used as a whole, with its type.
 #[derive(Default)]
-struct Typed {
+struct TypedVariables {
     /// Used where only a number will do, for example as the seconds of `sleep`.
     numbers: BTreeSet<String>,
     /// Used where any value will do.
@@ -22,10 +22,10 @@ struct Typed {
     texts: BTreeSet<String>,
 }
 
-impl Typed {
+impl TypedVariables {
     /// Turns the value of a variable into text where its spelling matters. `all`: all its numbers are text, unless they are
     /// used as numbers.
-    fn keep(&self, name: &str, value: &mut Node, all: bool) {
+    fn keep(&self, name: &str, value: &mut DocumentNode, all: bool) {
         if self.numbers.contains(name) {
             return;
         }
@@ -46,32 +46,32 @@ const WORDS: [&str; 5] = ["name", "labels", "submitter", "idempotency_key", "aft
 /// Reads a flow, with the spelling of its numbers kept.
 ///
 /// # Errors
-/// As for [`Node::read`].
-pub fn read(format: Format, text: &str) -> Result<Node, Refused> {
+/// As for [`DocumentNode::read`].
+pub fn read(format: FlowFormat, text: &str) -> Result<DocumentNode, FlowFileError> {
     // Programs write JSON, and mean a number by `1e+16`.
-    Ok(keep(Node::read(format, text)?, format != Format::Json).0)
+    Ok(keep(DocumentNode::read(format, text)?, format != FlowFormat::Json).0)
 }
 
 /// The values of variables as somebody typed them for this flow, with the spelling of their numbers kept.
 #[must_use]
-pub fn kept_set(root: &Node, mut set: BTreeMap<String, Node>) -> BTreeMap<String, Node> {
+pub fn kept_set(root: &DocumentNode, mut set: BTreeMap<String, DocumentNode>) -> BTreeMap<String, DocumentNode> {
     let (_, typed) = keep(root.clone(), true);
     set.iter_mut().for_each(|(name, value)| typed.keep(name, value, true));
     set
 }
 
 /// Also returns the variables that are used with their type. `by_hand`: a person wrote the numbers.
-fn keep(mut root: Node, by_hand: bool) -> (Node, Typed) {
+fn keep(mut root: DocumentNode, by_hand: bool) -> (DocumentNode, TypedVariables) {
     let default_type = root.get("defaults").and_then(|defaults| type_of(defaults)).map(str::to_owned);
-    let mut typed = Typed::default();
+    let mut typed = TypedVariables::default();
     for field in fields_of(&mut root) {
         match field.name.as_str() {
             "name" | "description" | "chains" => to_words(&mut field.value),
             "defaults" => keep_task(&mut field.value, None, by_hand, &mut typed),
             "tasks" => {
-                let tasks: Vec<&mut Node> = match &mut field.value.kind {
-                    Kind::Map(tasks) => tasks.iter_mut().map(|task| &mut task.value).collect(),
-                    Kind::List(tasks) => tasks.iter_mut().collect(),
+                let tasks: Vec<&mut DocumentNode> = match &mut field.value.kind {
+                    DocumentValue::Map(tasks) => tasks.iter_mut().map(|task| &mut task.value).collect(),
+                    DocumentValue::List(tasks) => tasks.iter_mut().collect(),
                     _ => Vec::new(),
                 };
                 tasks.into_iter().for_each(|task| keep_task(task, default_type.as_deref(), by_hand, &mut typed));
@@ -87,30 +87,30 @@ fn keep(mut root: Node, by_hand: bool) -> (Node, Typed) {
     (root, typed)
 }
 
-fn fields_of(node: &mut Node) -> &mut [Field] {
+fn fields_of(node: &mut DocumentNode) -> &mut [DocumentField] {
     match &mut node.kind {
-        Kind::Map(fields) => fields,
+        DocumentValue::Map(fields) => fields,
         _ => &mut [],
     }
 }
 
-fn type_of(task: &Node) -> Option<&str> {
+fn type_of(task: &DocumentNode) -> Option<&str> {
     match &task.get("task_type")?.kind {
-        Kind::Text(text) => Some(text),
+        DocumentValue::Text(text) => Some(text),
         _ => None,
     }
 }
 
-fn keep_task(task: &mut Node, default_type: Option<&str>, by_hand: bool, typed: &mut Typed) {
+fn keep_task(task: &mut DocumentNode, default_type: Option<&str>, by_hand: bool, typed: &mut TypedVariables) {
     let task_type = type_of(task).or(default_type).unwrap_or_default().to_owned();
     fields_of(task).iter_mut().filter(|field| is_word(&field.name)).for_each(|field| to_words(&mut field.value));
     let takes_anything = built_in(&task_type).is_none_or(|known| known.name == MESSAGE.0);
-    let mut own = Typed::default();
+    let mut own = TypedVariables::default();
     for field in fields_of(task).iter_mut().filter(|field| field.name != "each" && !is_word(&field.name)) {
         if field.name == "metadata" {
             codes_to_text(&mut field.value);
         }
-        if field.name != "payload" || !matches!(field.value.kind, Kind::Map(_)) {
+        if field.name != "payload" || !matches!(field.value.kind, DocumentValue::Map(_)) {
             let is_any = field.name == "payload" && takes_anything;
             find_typed(&field.value, if is_any { &mut own.any } else { &mut own.numbers });
             find_parts(&field.value, &mut own.texts);
@@ -122,7 +122,7 @@ fn keep_task(task: &mut Node, default_type: Option<&str>, by_hand: bool, typed: 
                 to_text(&mut part.value, true);
                 find_typed(&part.value, &mut own.texts);
             } else if (task_type.as_str(), part.name.as_str()) == MESSAGE {
-                if matches!(part.value.kind, Kind::Written(Value::Number(_), _)) {
+                if matches!(part.value.kind, DocumentValue::Written(Value::Number(_), _)) {
                     to_text(&mut part.value, by_hand);
                 }
             } else if takes_anything {
@@ -151,53 +151,57 @@ fn keep_task(task: &mut Node, default_type: Option<&str>, by_hand: bool, typed: 
 }
 
 /// Collects the variables that are part of a longer string.
-fn find_parts(node: &Node, found: &mut BTreeSet<String>) {
+fn find_parts(node: &DocumentNode, found: &mut BTreeSet<String>) {
     match &node.kind {
-        Kind::Text(text) => {
+        DocumentValue::Text(text) => {
             let parts = parts(text).unwrap_or_default();
             let names = parts.iter().filter_map(|part| match part {
-                Part::Variable(name) if parts.len() > 1 => Some(name.clone()),
+                StringPart::Variable(name) if parts.len() > 1 => Some(name.clone()),
                 _ => None,
             });
             found.extend(names);
         }
-        Kind::List(items) => items.iter().for_each(|item| find_parts(item, found)),
-        Kind::Map(fields) => fields.iter().for_each(|field| find_parts(&field.value, found)),
-        Kind::Scalar(_) | Kind::Written(..) => {}
+        DocumentValue::List(items) => items.iter().for_each(|item| find_parts(item, found)),
+        DocumentValue::Map(fields) => fields.iter().for_each(|field| find_parts(&field.value, found)),
+        DocumentValue::Scalar(_) | DocumentValue::Written(..) => {}
     }
 }
 
 /// Collects the variables that are the whole of a string.
-fn find_typed(node: &Node, found: &mut BTreeSet<String>) {
+fn find_typed(node: &DocumentNode, found: &mut BTreeSet<String>) {
     match &node.kind {
-        Kind::Text(text) => {
+        DocumentValue::Text(text) => {
             // Errors are reported when the flow is planned.
-            if let Ok([Part::Variable(name)]) = parts(text).as_deref() {
+            if let Ok([StringPart::Variable(name)]) = parts(text).as_deref() {
                 found.insert(name.clone());
             }
         }
-        Kind::List(items) => items.iter().for_each(|item| find_typed(item, found)),
-        Kind::Map(fields) => fields.iter().for_each(|field| find_typed(&field.value, found)),
-        Kind::Scalar(_) | Kind::Written(..) => {}
+        DocumentValue::List(items) => items.iter().for_each(|item| find_typed(item, found)),
+        DocumentValue::Map(fields) => fields.iter().for_each(|field| find_typed(&field.value, found)),
+        DocumentValue::Scalar(_) | DocumentValue::Written(..) => {}
     }
 }
 
 /// Turns numbers and booleans with a spelling of their own into text: `all` of them, or those that JSON cannot hold.
-fn to_text(node: &mut Node, all: bool) {
+fn to_text(node: &mut DocumentNode, all: bool) {
     match &mut node.kind {
-        Kind::Written(_, text) if all || !is_json(text) => node.kind = Kind::Text(std::mem::take(text)),
-        Kind::List(items) => items.iter_mut().for_each(|item| to_text(item, all)),
-        Kind::Map(fields) => fields.iter_mut().for_each(|field| to_text(&mut field.value, all)),
+        DocumentValue::Written(_, text) if all || !is_json(text) => {
+            node.kind = DocumentValue::Text(std::mem::take(text))
+        }
+        DocumentValue::List(items) => items.iter_mut().for_each(|item| to_text(item, all)),
+        DocumentValue::Map(fields) => fields.iter_mut().for_each(|field| to_text(&mut field.value, all)),
         _ => {}
     }
 }
 
 /// Turns codes into text where any value will do: the postcode `01234` and the phone number `+4930123` are no numbers.
-fn codes_to_text(node: &mut Node) {
+fn codes_to_text(node: &mut DocumentNode) {
     match &mut node.kind {
-        Kind::Written(Value::Number(_), text) if is_code(text) => node.kind = Kind::Text(std::mem::take(text)),
-        Kind::List(items) => items.iter_mut().for_each(codes_to_text),
-        Kind::Map(fields) => fields.iter_mut().for_each(|field| codes_to_text(&mut field.value)),
+        DocumentValue::Written(Value::Number(_), text) if is_code(text) => {
+            node.kind = DocumentValue::Text(std::mem::take(text))
+        }
+        DocumentValue::List(items) => items.iter_mut().for_each(codes_to_text),
+        DocumentValue::Map(fields) => fields.iter_mut().for_each(|field| codes_to_text(&mut field.value)),
         _ => {}
     }
 }
@@ -217,13 +221,15 @@ pub(super) fn is_word(field: &str) -> bool {
 }
 
 /// Turns all numbers and booleans into text.
-pub(super) fn to_words(node: &mut Node) {
+pub(super) fn to_words(node: &mut DocumentNode) {
     match &mut node.kind {
-        Kind::Scalar(value @ (Value::Number(_) | Value::Bool(_))) => node.kind = Kind::Text(value.to_string()),
-        Kind::Written(_, text) => node.kind = Kind::Text(std::mem::take(text)),
-        Kind::List(items) => items.iter_mut().for_each(to_words),
-        Kind::Map(fields) => fields.iter_mut().for_each(|field| to_words(&mut field.value)),
-        Kind::Scalar(_) | Kind::Text(_) => {}
+        DocumentValue::Scalar(value @ (Value::Number(_) | Value::Bool(_))) => {
+            node.kind = DocumentValue::Text(value.to_string())
+        }
+        DocumentValue::Written(_, text) => node.kind = DocumentValue::Text(std::mem::take(text)),
+        DocumentValue::List(items) => items.iter_mut().for_each(to_words),
+        DocumentValue::Map(fields) => fields.iter_mut().for_each(|field| to_words(&mut field.value)),
+        DocumentValue::Scalar(_) | DocumentValue::Text(_) => {}
     }
 }
 
@@ -231,16 +237,16 @@ pub(super) fn to_words(node: &mut Node) {
 const MESSAGE: (&str, &str) = ("echo", "message");
 
 /// Keeps a message such as `3.10` of an `echo` task as it is written.
-pub(super) fn keep_message(task: &mut Node) {
+pub(super) fn keep_message(task: &mut DocumentNode) {
     if type_of(task) != Some(MESSAGE.0) {
         return;
     }
     let payload = fields_of(task).iter_mut().filter(|field| field.name == "payload");
     for message in payload.flat_map(|field| fields_of(&mut field.value)).filter(|field| field.name == MESSAGE.1) {
-        if let Kind::Written(Value::Number(_), text) = &mut message.value.kind
+        if let DocumentValue::Written(Value::Number(_), text) = &mut message.value.kind
             && !text.contains(['e', 'E'])
         {
-            message.value.kind = Kind::Text(std::mem::take(text));
+            message.value.kind = DocumentValue::Text(std::mem::take(text));
         }
     }
 }
@@ -256,7 +262,7 @@ mod tests {
 
     /// The flow as it travels.
     fn sent(text: &str) -> String {
-        serde_json::to_string(&read(Format::Yaml, text).unwrap()).unwrap()
+        serde_json::to_string(&read(FlowFormat::Yaml, text).unwrap()).unwrap()
     }
 
     #[test]
@@ -304,17 +310,17 @@ mod tests {
         let text = "tasks:\n  a: {task_type: echo, payload: {message: \"{{commit}}\"}}\n  \
                     b: {task_type: sleep, payload: {duration: \"{{pause}}\"}}\n";
         let pairs = [("commit", "1234e56"), ("pause", "1e0")].map(|(name, value)| (name.to_owned(), value.to_owned()));
-        for format in [Format::Yaml, Format::Json] {
+        for format in [FlowFormat::Yaml, FlowFormat::Json] {
             // A template is stored as JSON.
-            let root = read(Format::Yaml, text).unwrap();
-            let text = if format == Format::Json { serde_json::to_string(&root).unwrap() } else { text.to_owned() };
+            let root = read(FlowFormat::Yaml, text).unwrap();
+            let text = if format == FlowFormat::Json { serde_json::to_string(&root).unwrap() } else { text.to_owned() };
             let set = kept_set(&read(format, &text).unwrap(), set_of(&pairs));
             assert_eq!(serde_json::to_string(&set).unwrap(), r#"{"commit":"1234e56","pause":1e0}"#);
         }
         let written = "tasks: {a: {task_type: echo, payload: {message: 1234e56}}}";
         assert!(sent(written).contains(r#"{"message":"1234e56"}"#), "{}", sent(written));
         let program = r#"{"tasks": {"a": {"task_type": "echo", "payload": {"message": 1e+16}}}}"#;
-        let root = read(Format::Json, program).unwrap();
+        let root = read(FlowFormat::Json, program).unwrap();
         assert!(serde_json::to_string(&root).unwrap().contains(r#"{"message":1e+16}"#), "a program's number");
     }
 }

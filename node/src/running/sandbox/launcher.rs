@@ -8,12 +8,14 @@ use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
 
 use super::WORK;
-use super::groups::{Controller, Group, GroupLimits, Groups};
-use super::platform::{Spawner, guards_signals};
+use super::groups::{CgroupController, CgroupFactory, GroupLimits, TaskCgroup};
+use super::platform::{SpawnerClient, guards_signals};
 use super::report::{SandboxReport, advice};
 use super::tree;
 use super::user::{TaskUser, task_user};
-use super::{Hold, LaunchError, PRIVATE_UMASK, PlainLauncher, Process, ProcessLimits, Program, Tier};
+use super::{
+    AccessPolicy, LaunchError, PRIVATE_UMASK, PlainLauncher, ProcessLimits, ProgramSpec, SandboxTier, SandboxedProcess,
+};
 
 /// Time limit for testing a tier.
 const TRIAL_TIME_MAX: Duration = Duration::from_secs(10);
@@ -30,36 +32,36 @@ const THROTTLE_PAUSE: Duration = Duration::from_millis(5);
 
 /// Settings of a shelter.
 #[derive(Debug, Clone)]
-pub struct ShelterConfig {
+pub struct SandboxConfig {
     /// The program to start as the spawner. It must call [`crate::worker_main`].
     pub program: PathBuf,
     /// The directory for work directories. The user that programs run as must be able to reach it by its path.
     pub work_root: PathBuf,
     /// The highest tier to use. Lower it for tests and measurements.
-    pub tier_max: Tier,
+    pub tier_max: SandboxTier,
 }
 
 /// One spawner for programs without network access, and one for those with it.
 #[derive(Default)]
-struct Spawners {
-    offline: Option<Arc<Spawner>>,
-    online: Option<Arc<Spawner>>,
+struct SpawnerPair {
+    offline: Option<Arc<SpawnerClient>>,
+    online: Option<Arc<SpawnerClient>>,
 }
 
 /// Starts programs on the highest tier that works on this device.
-pub struct Shelter {
-    config: ShelterConfig,
+pub struct Sandbox {
+    config: SandboxConfig,
     plain: Arc<PlainLauncher>,
-    tier: Tier,
+    tier: SandboxTier,
     /// Why higher tiers do not work, one line each.
     shortfalls: Vec<String>,
     own_network: bool,
     user: TaskUser,
-    spawners: Mutex<Spawners>,
+    spawners: Mutex<SpawnerPair>,
     /// Number of the user's processes, and when they were counted.
     counted: Mutex<Option<(Instant, u64)>>,
     /// The control groups that work here, and what they limit.
-    groups: Option<(Groups, GroupSupport)>,
+    groups: Option<(CgroupFactory, GroupSupport)>,
 }
 
 /// Limits that control groups can enforce on this device.
@@ -69,28 +71,28 @@ struct GroupSupport {
     memory: bool,
 }
 
-impl Shelter {
-    /// Tests the tiers, the highest first. Where none works, programs run on [`Tier::Limits`].
+impl Sandbox {
+    /// Tests the tiers, the highest first. Where none works, programs run on [`SandboxTier::Limits`].
     ///
     /// # Errors
     /// No thread can be created.
-    pub async fn new(config: ShelterConfig) -> io::Result<Self> {
+    pub async fn new(config: SandboxConfig) -> io::Result<Self> {
         // Runs on a blocking thread, because it looks at all processes.
         let root = config.work_root.clone();
         let plain = tokio::task::spawn_blocking(move || PlainLauncher::for_programs(&root)).await;
         let plain = Arc::new(plain.map_err(io::Error::other)??);
-        let (tier, shortfalls, spawners) = (Tier::Limits, Vec::new(), Mutex::default());
+        let (tier, shortfalls, spawners) = (SandboxTier::Limits, Vec::new(), Mutex::default());
         let (user, counted) = (task_user(), Mutex::default());
         let (own_network, groups) = (false, None);
         let mut shelter = Self { config, plain, tier, shortfalls, own_network, user, spawners, counted, groups };
-        if shelter.config.tier_max == Tier::Limits {
+        if shelter.config.tier_max == SandboxTier::Limits {
             return Ok(shelter);
         }
         match shelter.spawner(false).await {
             Err(error) => shelter.shortfalls.push(format!("cannot start the spawner process: {error}")),
             Ok(spawner) => {
                 shelter.own_network = spawner.own_network();
-                for tier in [Tier::Namespaces, Tier::Filters] {
+                for tier in [SandboxTier::Namespaces, SandboxTier::Filters] {
                     if tier > shelter.config.tier_max {
                         continue;
                     }
@@ -104,20 +106,21 @@ impl Shelter {
                 }
             }
         }
-        if shelter.tier == Tier::Limits {
-            *shelter.spawners() = Spawners::default();
+        if shelter.tier == SandboxTier::Limits {
+            *shelter.spawners() = SpawnerPair::default();
         }
-        if shelter.tier == Tier::Filters && !shelter.guards_signals() {
+        if shelter.tier == SandboxTier::Filters && !shelter.guards_signals() {
             let why = "filters: a command can end other programs of its user; Linux 6.12 and newer prevent that";
             shelter.shortfalls.push(why.to_owned());
         }
         Ok(shelter)
     }
 
-    /// Tests which limits control groups can enforce, and uses those from then on. Does nothing on [`Tier::Limits`].
-    pub async fn use_groups(&mut self, groups: Groups) {
-        let (cpu, memory) = (groups.has(Controller::Cpu), groups.has(Controller::Memory));
-        if self.tier == Tier::Limits || !(cpu || memory) {
+    /// Tests which limits control groups can enforce, and uses those from then on. Does nothing on
+    /// [`SandboxTier::Limits`].
+    pub async fn use_groups(&mut self, groups: CgroupFactory) {
+        let (cpu, memory) = (groups.has(CgroupController::Cpu), groups.has(CgroupController::Memory));
+        if self.tier == SandboxTier::Limits || !(cpu || memory) {
             return;
         }
         match self.try_groups(&groups, GroupSupport { cpu, memory }).await {
@@ -135,7 +138,7 @@ impl Shelter {
     ///
     /// # Errors
     /// The system refuses.
-    pub fn group(&self, limits: GroupLimits) -> io::Result<Option<Group>> {
+    pub fn group(&self, limits: GroupLimits) -> io::Result<Option<TaskCgroup>> {
         let Some((groups, supported)) = &self.groups else { return Ok(None) };
         let limits = GroupLimits {
             cpu_percent: limits.cpu_percent.filter(|_| supported.cpu),
@@ -149,7 +152,7 @@ impl Shelter {
     }
 
     /// Runs a program that uses all the CPU time it gets, in a group with a low limit.
-    async fn try_groups(&self, groups: &Groups, mut supported: GroupSupport) -> Result<GroupSupport, String> {
+    async fn try_groups(&self, groups: &CgroupFactory, mut supported: GroupSupport) -> Result<GroupSupport, String> {
         let limits = GroupLimits {
             cpu_percent: supported.cpu.then_some(5.0),
             memory_bytes: supported.memory.then_some(64 << 20),
@@ -159,8 +162,8 @@ impl Shelter {
         let work = self.config.work_root.join(format!("trial-{}-groups", std::process::id()));
         let tried = async {
             make_work(&work, self.other_user()).map_err(|error| error.to_string())?;
-            let groups = group.doors().map_err(|error| error.to_string())?;
-            let hold = Hold { groups, ..trial_hold(work.clone()) };
+            let groups = group.procs_fds().map_err(|error| error.to_string())?;
+            let hold = AccessPolicy { groups, ..trial_hold(work.clone()) };
             let mut process = self.launch(trial_program(SPIN), &hold).await.map_err(|error| error.to_string())?;
             let until = Instant::now() + THROTTLE_TIME_MAX;
             while !group.has_processes() || (supported.cpu && group.throttled() == 0) {
@@ -185,7 +188,7 @@ impl Shelter {
     }
 
     /// The tier on which programs run.
-    pub fn tier(&self) -> Tier {
+    pub fn tier(&self) -> SandboxTier {
         self.tier
     }
 
@@ -196,18 +199,18 @@ impl Shelter {
 
     /// Whether programs can signal no process outside.
     pub fn guards_signals(&self) -> bool {
-        self.tier == Tier::Namespaces || (self.tier == Tier::Filters && guards_signals())
+        self.tier == SandboxTier::Namespaces || (self.tier == SandboxTier::Filters && guards_signals())
     }
 
     /// Describes this device's isolation for people.
     pub fn report(&self) -> SandboxReport {
-        let advice = if self.tier < Tier::Namespaces { advice(Path::new("/")) } else { None };
+        let advice = if self.tier < SandboxTier::Namespaces { advice(Path::new("/")) } else { None };
         SandboxReport { tier: Some(self.tier), shortfalls: self.shortfalls.clone(), advice }
     }
 
     /// Whether programs without network access run in an empty network namespace, besides being refused sockets.
     pub fn own_network(&self) -> bool {
-        self.tier > Tier::Limits && self.own_network
+        self.tier > SandboxTier::Limits && self.own_network
     }
 
     /// The launcher for the node's own worker processes.
@@ -217,7 +220,7 @@ impl Shelter {
 
     /// The path under which a program sees its work directory.
     pub fn work_seen(&self, work: &Path) -> PathBuf {
-        if self.tier == Tier::Namespaces { WORK.into() } else { work.to_owned() }
+        if self.tier == SandboxTier::Namespaces { WORK.into() } else { work.to_owned() }
     }
 
     /// The directory in which work directories are created.
@@ -234,19 +237,19 @@ impl Shelter {
     ///
     /// # Errors
     /// The program could not be started or isolated. Nothing of it is left running.
-    pub async fn launch(&self, program: Program, hold: &Hold) -> Result<Process, LaunchError> {
+    pub async fn launch(&self, program: ProgramSpec, hold: &AccessPolicy) -> Result<SandboxedProcess, LaunchError> {
         self.launch_with_umask(program, hold, PRIVATE_UMASK).await
     }
 
     /// As [`launch`](Self::launch), with the umask for the program.
     pub(crate) async fn launch_with_umask(
         &self,
-        program: Program,
-        hold: &Hold,
+        program: ProgramSpec,
+        hold: &AccessPolicy,
         umask: u32,
-    ) -> Result<Process, LaunchError> {
-        if self.tier == Tier::Limits {
-            let program = Program { cwd: hold.work.join(&program.cwd), ..program };
+    ) -> Result<SandboxedProcess, LaunchError> {
+        if self.tier == SandboxTier::Limits {
+            let program = ProgramSpec { cwd: hold.work.join(&program.cwd), ..program };
             if !program.cwd.is_dir() {
                 return Err(LaunchError::Directory(io::ErrorKind::NotFound.into()));
             }
@@ -268,8 +271,8 @@ impl Shelter {
 
     /// The kernel's limit on the user's processes that lets this program have `processes_max`. Only a namespace has its
     /// own count; elsewhere all other processes of the user count too.
-    async fn processes_max(&self, hold: &Hold) -> u64 {
-        if self.tier == Tier::Namespaces {
+    async fn processes_max(&self, hold: &AccessPolicy) -> u64 {
+        if self.tier == SandboxTier::Namespaces {
             return hold.processes_max;
         }
         let known = *self.counted.lock().unwrap_or_else(PoisonError::into_inner);
@@ -287,7 +290,7 @@ impl Shelter {
         others.saturating_add(hold.processes_max)
     }
 
-    async fn spawner(&self, network: bool) -> io::Result<Arc<Spawner>> {
+    async fn spawner(&self, network: bool) -> io::Result<Arc<SpawnerClient>> {
         let known = {
             let spawners = self.spawners();
             if network { spawners.online.clone() } else { spawners.offline.clone() }
@@ -296,7 +299,7 @@ impl Shelter {
             return Ok(spawner);
         }
         let program = self.config.program.clone();
-        let started = tokio::task::spawn_blocking(move || Spawner::start(&program, network)).await;
+        let started = tokio::task::spawn_blocking(move || SpawnerClient::start(&program, network)).await;
         let started = Arc::new(started.map_err(io::Error::other)??);
         let mut spawners = self.spawners();
         let place = if network { &mut spawners.online } else { &mut spawners.offline };
@@ -304,9 +307,9 @@ impl Shelter {
         Ok(Arc::clone(place.get_or_insert(started)))
     }
 
-    fn forget(&self, gone: &Arc<Spawner>) {
+    fn forget(&self, gone: &Arc<SpawnerClient>) {
         let mut spawners = self.spawners();
-        let Spawners { offline, online } = &mut *spawners;
+        let SpawnerPair { offline, online } = &mut *spawners;
         for place in [offline, online] {
             if place.as_ref().is_some_and(|known| Arc::ptr_eq(known, gone)) {
                 *place = None;
@@ -315,12 +318,12 @@ impl Shelter {
     }
 
     /// The content is only replaced as a whole, so a poisoned lock is still usable.
-    fn spawners(&self) -> MutexGuard<'_, Spawners> {
+    fn spawners(&self) -> MutexGuard<'_, SpawnerPair> {
         self.spawners.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Runs the test program on a tier.
-    async fn test_tier(&self, spawner: &Spawner, tier: Tier) -> Result<(), String> {
+    async fn test_tier(&self, spawner: &SpawnerClient, tier: SandboxTier) -> Result<(), String> {
         let work = self.config.work_root.join(format!("trial-{}-{}", std::process::id(), tier as u8));
         let made = make_work(&work, self.other_user());
         let tried = match made {
@@ -343,8 +346,8 @@ fn make_work(path: &Path, user: Option<TaskUser>) -> io::Result<()> {
     user.map_or(Ok(()), |user| std::os::unix::fs::chown(path, Some(user.uid), Some(user.gid)))
 }
 
-fn trial_program(script: &str) -> Program {
-    Program {
+fn trial_program(script: &str) -> ProgramSpec {
+    ProgramSpec {
         program: "/bin/sh".into(),
         args: vec!["-c".into(), script.into()],
         env: Vec::new(),
@@ -354,11 +357,11 @@ fn trial_program(script: &str) -> Program {
     }
 }
 
-fn trial_hold(work: PathBuf) -> Hold {
-    Hold { work, network: false, read: Vec::new(), write: Vec::new(), processes_max: 16, groups: Vec::new() }
+fn trial_hold(work: PathBuf) -> AccessPolicy {
+    AccessPolicy { work, network: false, read: Vec::new(), write: Vec::new(), processes_max: 16, groups: Vec::new() }
 }
 
-async fn trial(spawner: &Spawner, tier: Tier, work: PathBuf) -> Result<(), String> {
+async fn trial(spawner: &SpawnerClient, tier: SandboxTier, work: PathBuf) -> Result<(), String> {
     let hold = trial_hold(work);
     let mut process = spawner
         .launch(trial_program(TRIAL), &hold, tier, u64::MAX, PRIVATE_UMASK)
@@ -382,15 +385,15 @@ async fn trial(spawner: &Spawner, tier: Tier, work: PathBuf) -> Result<(), Strin
     Err(format!("a test program exited with code {} and printed {:?}", exit.code(), stderr.trim()))
 }
 
-impl Drop for Shelter {
+impl Drop for Sandbox {
     fn drop(&mut self) {
         // Only succeeds if it is empty. The next start removes the rest.
         let _ = std::fs::remove_dir(&self.config.work_root);
     }
 }
 
-impl std::fmt::Debug for Shelter {
+impl std::fmt::Debug for Sandbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Shelter").field("tier", &self.tier).field("user", &self.user).finish_non_exhaustive()
+        f.debug_struct("Sandbox").field("tier", &self.tier).field("user", &self.user).finish_non_exhaustive()
     }
 }

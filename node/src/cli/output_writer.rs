@@ -15,7 +15,7 @@ const WAITING_BYTES_MAX: usize = 32 << 20;
 const PATIENCE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
-struct State {
+struct OutputQueue {
     /// Output with the name of its stream: standard error if `true`.
     waiting: VecDeque<(bool, Vec<u8>)>,
     /// Bytes that are not written yet.
@@ -25,21 +25,21 @@ struct State {
 }
 
 #[derive(Debug, Default)]
-struct Shared {
-    state: Mutex<State>,
+struct OutputWriterInner {
+    state: Mutex<OutputQueue>,
     changed: Condvar,
     news: Notify,
 }
 
 /// Standard output and standard error.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Outlet {
-    shared: Arc<Shared>,
+pub(super) struct OutputWriter {
+    shared: Arc<OutputWriterInner>,
     has_thread: bool,
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl OutputWriterInner {
+    fn lock(&self) -> MutexGuard<'_, OutputQueue> {
         // Nothing panics while it is locked.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -47,7 +47,7 @@ impl Shared {
     /// Writes what comes, until this process ends or nothing can be written any more.
     fn serve(&self) {
         loop {
-            let empty = |state: &mut State| state.waiting.is_empty();
+            let empty = |state: &mut OutputQueue| state.waiting.is_empty();
             let mut state = self.changed.wait_while(self.lock(), empty).unwrap_or_else(PoisonError::into_inner);
             let Some((is_error, bytes)) = state.waiting.pop_front() else { continue };
             drop(state);
@@ -65,7 +65,7 @@ impl Shared {
         }
     }
 
-    async fn until(&self, reached: impl Fn(&State) -> bool) {
+    async fn until(&self, reached: impl Fn(&OutputQueue) -> bool) {
         loop {
             let news = self.news.notified();
             tokio::pin!(news);
@@ -92,7 +92,7 @@ fn write(is_error: bool, bytes: &[u8]) -> Result<(), CliError> {
     written.map_err(|error| CliError::output("standard output", &error))
 }
 
-impl Outlet {
+impl OutputWriter {
     /// Writes to one of the streams. Returns why nothing can be written any more.
     pub(super) fn write(&mut self, is_error: bool, bytes: &[u8]) -> Option<CliError> {
         if bytes.is_empty() {
@@ -102,8 +102,8 @@ impl Outlet {
             let shared = Arc::clone(&self.shared);
             std::thread::spawn(move || shared.serve());
         }
-        let Shared { changed, .. } = &*self.shared;
-        let full = |state: &mut State| state.broken.is_none() && state.bytes > WAITING_BYTES_MAX;
+        let OutputWriterInner { changed, .. } = &*self.shared;
+        let full = |state: &mut OutputQueue| state.broken.is_none() && state.bytes > WAITING_BYTES_MAX;
         let mut state = changed.wait_while(self.shared.lock(), full).unwrap_or_else(PoisonError::into_inner);
         let is_behind = state.bytes > 0;
         if state.broken.is_none() {
@@ -112,15 +112,15 @@ impl Outlet {
             changed.notify_all();
         }
         if !is_behind {
-            let busy = |state: &mut State| state.broken.is_none() && state.bytes > 0;
+            let busy = |state: &mut OutputQueue| state.broken.is_none() && state.bytes > 0;
             let waited = changed.wait_timeout_while(state, PATIENCE, busy);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
         state.broken.clone()
     }
 
-    /// Why nothing can be written any more; an error with [`Exit::Ok`](super::error::Exit::Ok) means that the reader of
-    /// standard output is gone.
+    /// Why nothing can be written any more; an error with [`ExitKind::Ok`](super::error::ExitKind::Ok) means that the
+    /// reader of standard output is gone.
     pub(super) fn broken(&self) -> Option<CliError> {
         self.shared.lock().broken.clone()
     }

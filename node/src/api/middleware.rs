@@ -2,8 +2,8 @@
 //! middleware layer, because a layer is cloned and boxed for each request.
 
 use super::hints::explain;
-use super::problem::{Code, Problem};
-use super::state::App;
+use super::problem::{ApiProblem, ErrorCode};
+use super::state::AppState;
 use crate::node::api::NodeApi;
 use axum::Router;
 use axum::extract::Request;
@@ -14,13 +14,13 @@ use percent_encoding::percent_decode_str;
 
 /// The API behind one of its listeners.
 #[derive(Clone)]
-pub struct Door<N> {
-    app: App<N>,
+pub struct ApiService<N> {
+    app: AppState<N>,
     routes: TowerToHyperService<Router>,
 }
 
-impl<N: NodeApi> Door<N> {
-    pub(super) fn new(app: App<N>, routes: Router<App<N>>) -> Self {
+impl<N: NodeApi> ApiService<N> {
+    pub(super) fn new(app: AppState<N>, routes: Router<AppState<N>>) -> Self {
         let routes = TowerToHyperService::new(routes.with_state(app.clone()));
         Self { app, routes }
     }
@@ -29,11 +29,11 @@ impl<N: NodeApi> Door<N> {
     pub async fn answer(&self, request: Request) -> Response {
         let path = request.uri().path().to_owned();
         if !is_text(&path) {
-            return Problem::new(Code::InvalidRequest, "the path is not UTF-8 after decoding its %-escapes")
+            return ApiProblem::new(ErrorCode::InvalidRequest, "the path is not UTF-8 after decoding its %-escapes")
                 .into_response();
         }
         let Ok(response) = self.routes.call(request).await;
-        match response.extensions().get::<Problem>().cloned() {
+        match response.extensions().get::<ApiProblem>().cloned() {
             Some(problem) => explain(&self.app, &path, problem).await.unwrap_or(response),
             None => response,
         }

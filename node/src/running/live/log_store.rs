@@ -1,17 +1,17 @@
 //! All journals of a device: of attempts that run here, and copies of those that run elsewhere. Limited in number and
 //! bytes: copies and journals of ended attempts are dropped first, then the oldest output of the largest journals.
 
-use super::journal::{Journal, Piece};
-use super::log_event::LiveState;
-use super::readers::Readers;
-use crate::running::handlers::Stream;
+use super::journal::{OutputBuffer, OutputChunk};
+use super::log_event::AttemptProgress;
+use super::readers::ReaderPositions;
+use crate::running::handlers::OutputStream;
 use foldhash::HashMap;
 use rc_scheduler::{DeviceId, Epoch, TaskId};
 use std::time::Duration;
 use tokio::sync::watch;
 
 /// Identifies an attempt.
-pub(super) type Key = (TaskId, Epoch);
+pub(super) type AttemptKey = (TaskId, Epoch);
 
 /// A journal may be this many times as large while a reader is behind, because the pipes of a command that has ended are
 /// emptied without waiting; and for an announced reader, who asks again for what was lost with its connection.
@@ -19,7 +19,7 @@ const READER_FACTOR: usize = 4;
 
 /// Limits of a book.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Bounds {
+pub(super) struct LiveLogLimits {
     /// Memory of one attempt, in bytes.
     pub(super) attempt_bytes: usize,
     /// Memory of all attempts together, in bytes.
@@ -28,16 +28,16 @@ pub(super) struct Bounds {
     pub(super) attempts: usize,
 }
 
-impl Default for Bounds {
+impl Default for LiveLogLimits {
     fn default() -> Self {
         Self { attempt_bytes: 256 << 10, bytes: 4 << 20, attempts: 1024 }
     }
 }
 
 #[derive(Debug, Default)]
-struct Attempt {
-    journal: Journal,
-    state: LiveState,
+struct AttemptLog {
+    journal: OutputBuffer,
+    state: AttemptProgress,
     /// The attempt runs on this device.
     own: bool,
     ended: bool,
@@ -50,10 +50,10 @@ struct Attempt {
     copies: Option<Vec<(DeviceId, u64)>>,
     /// The devices for `copies` are being determined.
     asked: bool,
-    readers: Readers,
+    readers: ReaderPositions,
 }
 
-impl Attempt {
+impl AttemptLog {
     fn copied_to(&self) -> Vec<DeviceId> {
         self.copies.iter().flatten().map(|(device, _)| *device).collect()
     }
@@ -72,35 +72,35 @@ impl Attempt {
 
 /// A part of an attempt's live data.
 #[derive(Debug)]
-pub(super) struct Reading {
-    pub(super) pieces: Vec<Piece>,
+pub(super) struct LiveLogSlice {
+    pub(super) pieces: Vec<OutputChunk>,
     /// Position after the last byte written so far.
     pub(super) end: u64,
     pub(super) ended: bool,
-    pub(super) state: LiveState,
+    pub(super) state: AttemptProgress,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Book {
-    bounds: Bounds,
-    attempts: HashMap<Key, Attempt>,
+pub(super) struct LiveLogStore {
+    bounds: LiveLogLimits,
+    attempts: HashMap<AttemptKey, AttemptLog>,
     /// The present names of attempts on this device that go on under a later lease.
-    later: HashMap<Key, Key>,
+    later: HashMap<AttemptKey, AttemptKey>,
     cost: usize,
     touches: u64,
 }
 
-impl Book {
+impl LiveLogStore {
     /// An attempt begins on this device. With `patience`, it waits that long for a reader that was announced.
-    pub(super) fn begin(&mut self, key: Key, patience: Option<Duration>) {
+    pub(super) fn begin(&mut self, key: AttemptKey, patience: Option<Duration>) {
         self.make_room();
-        let readers = patience.map(Readers::announced).unwrap_or_default();
-        self.attempts.insert(key, Attempt { own: true, readers, ..Attempt::default() });
+        let readers = patience.map(ReaderPositions::announced).unwrap_or_default();
+        self.attempts.insert(key, AttemptLog { own: true, readers, ..AttemptLog::default() });
     }
 
     /// An attempt wrote output. Returns the devices that get a copy, and whether the caller must determine those
     /// devices.
-    pub(super) fn write(&mut self, key: Key, stream: Stream, chunk: &[u8]) -> (Vec<DeviceId>, bool) {
+    pub(super) fn write(&mut self, key: AttemptKey, stream: OutputStream, chunk: &[u8]) -> (Vec<DeviceId>, bool) {
         let Some(attempt) = self.attempts.get_mut(&key).filter(|attempt| attempt.own && !attempt.ended) else {
             return (Vec::new(), false);
         };
@@ -114,12 +114,12 @@ impl Book {
     }
 
     /// The present name of an attempt that began under this one.
-    pub(super) fn name(&self, key: Key) -> Key {
+    pub(super) fn name(&self, key: AttemptKey) -> AttemptKey {
         self.later.get(&key).copied().unwrap_or(key)
     }
 
     /// An attempt goes on under another name. Returns the devices that get a copy under that name.
-    pub(super) fn rename(&mut self, began: Key, later: Key) -> Vec<DeviceId> {
+    pub(super) fn rename(&mut self, began: AttemptKey, later: AttemptKey) -> Vec<DeviceId> {
         let Some(mut attempt) = self.attempts.remove(&self.name(began)) else { return Vec::new() };
         // Followers of the earlier name notice that its signal is gone.
         attempt.signal = None;
@@ -132,14 +132,14 @@ impl Book {
     }
 
     /// Sets the devices that get a copy of an attempt's output.
-    pub(super) fn copy_to(&mut self, key: Key, devices: &[DeviceId]) {
+    pub(super) fn copy_to(&mut self, key: AttemptKey, devices: &[DeviceId]) {
         if let Some(attempt) = self.attempts.get_mut(&key).filter(|attempt| attempt.own) {
             attempt.copies = Some(devices.iter().map(|device| (*device, 0)).collect());
         }
     }
 
     /// Adds output of an attempt on another device.
-    pub(super) fn take(&mut self, key: Key, piece: Piece) {
+    pub(super) fn take(&mut self, key: AttemptKey, piece: OutputChunk) {
         if !self.attempts.contains_key(&key) {
             self.make_room();
         }
@@ -153,7 +153,7 @@ impl Book {
     }
 
     /// Accounts for added output and enforces the limits.
-    fn written(&mut self, key: Key, cost_before: usize) {
+    fn written(&mut self, key: AttemptKey, cost_before: usize) {
         self.touches += 1;
         let Some(attempt) = self.attempts.get_mut(&key) else { return };
         attempt.touched = self.touches;
@@ -175,7 +175,7 @@ impl Book {
     }
 
     /// Changes the state of an attempt on this device. `at_once` notifies followers of changes they should see at once.
-    pub(super) fn update_state(&mut self, key: Key, change: impl FnOnce(&mut LiveState), at_once: bool) {
+    pub(super) fn update_state(&mut self, key: AttemptKey, change: impl FnOnce(&mut AttemptProgress), at_once: bool) {
         if let Some(attempt) = self.attempts.get_mut(&key).filter(|attempt| attempt.own) {
             change(&mut attempt.state);
             if at_once {
@@ -185,7 +185,7 @@ impl Book {
     }
 
     /// An attempt has ended. Returns the devices to inform.
-    pub(super) fn end(&mut self, key: Key, own: bool) -> Vec<DeviceId> {
+    pub(super) fn end(&mut self, key: AttemptKey, own: bool) -> Vec<DeviceId> {
         self.later.retain(|_, later| *later != key);
         let Some(attempt) = self.attempts.get_mut(&key).filter(|attempt| attempt.own == own) else { return Vec::new() };
         attempt.ended = true;
@@ -199,9 +199,9 @@ impl Book {
     }
 
     /// Reads from a position on.
-    pub(super) fn read(&self, key: Key, from: u64, bytes_max: usize) -> Option<Reading> {
+    pub(super) fn read(&self, key: AttemptKey, from: u64, bytes_max: usize) -> Option<LiveLogSlice> {
         let attempt = self.attempts.get(&key)?;
-        Some(Reading {
+        Some(LiveLogSlice {
             pieces: attempt.journal.read(from, bytes_max),
             end: attempt.journal.end(),
             ended: attempt.ended,
@@ -210,18 +210,18 @@ impl Book {
     }
 
     /// A signal that fires when there is more to read, and closes when there never will be.
-    pub(super) fn signal(&mut self, key: Key) -> Option<watch::Receiver<()>> {
+    pub(super) fn signal(&mut self, key: AttemptKey) -> Option<watch::Receiver<()>> {
         let attempt = self.attempts.get_mut(&key)?;
         Some(attempt.signal.get_or_insert_with(|| watch::channel(()).0).subscribe())
     }
 
     /// Number of bytes sent to a device that gets copies.
-    pub(super) fn sent(&self, key: Key, device: DeviceId) -> Option<u64> {
+    pub(super) fn sent(&self, key: AttemptKey, device: DeviceId) -> Option<u64> {
         self.attempts.get(&key)?.copies.iter().flatten().find(|(copy, _)| *copy == device).map(|(_, sent)| *sent)
     }
 
     /// Records the number of bytes sent.
-    pub(super) fn set_sent(&mut self, key: Key, device: DeviceId, sent: u64) {
+    pub(super) fn set_sent(&mut self, key: AttemptKey, device: DeviceId, sent: u64) {
         let attempt = self.attempts.get_mut(&key);
         if let Some(copy) =
             attempt.and_then(|attempt| attempt.copies.iter_mut().flatten().find(|(copy, _)| *copy == device))
@@ -237,21 +237,21 @@ impl Book {
     }
 
     /// Records the position of a reader, identified by its own id.
-    pub(super) fn reader_at(&mut self, key: Key, reader: u64, place: u64) {
+    pub(super) fn reader_at(&mut self, key: AttemptKey, reader: u64, place: u64) {
         if let Some(attempt) = self.attempts.get_mut(&key) {
             attempt.readers.at(reader, place);
         }
     }
 
     /// Removes a reader.
-    pub(super) fn reader_left(&mut self, key: Key, reader: u64) {
+    pub(super) fn reader_left(&mut self, key: AttemptKey, reader: u64) {
         if let Some(attempt) = self.attempts.get_mut(&key) {
             attempt.readers.remove(reader);
         }
     }
 
     /// Returns whether all readers keep up. A stalled reader is ignored.
-    pub(super) fn keeps_up(&self, key: Key) -> bool {
+    pub(super) fn keeps_up(&self, key: AttemptKey) -> bool {
         self.attempts.get(&key).is_none_or(|attempt| attempt.keeps_up(self.bounds.attempt_bytes))
     }
 
@@ -260,8 +260,8 @@ impl Book {
     }
 
     /// Drops the least recently written attempt that has ended or is a copy, and that no reader needs.
-    fn drop_one(&mut self, but: Option<Key>) -> bool {
-        let may = |(key, attempt): &(&Key, &Attempt)| {
+    fn drop_one(&mut self, but: Option<AttemptKey>) -> bool {
+        let may = |(key, attempt): &(&AttemptKey, &AttemptLog)| {
             let is_read = attempt.readers.slowest().is_none_or(|place| place >= attempt.journal.end());
             (attempt.ended || !attempt.own) && is_read && Some(**key) != but
         };

@@ -18,7 +18,7 @@ pub(crate) fn nearest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>)
 }
 
 /// Advice in place of an unknown word: the known one that was probably meant, or else all that are allowed.
-pub(crate) fn instead(typed: &str, known: &[&str]) -> String {
+pub(crate) fn did_you_mean(typed: &str, known: &[&str]) -> String {
     match nearest(typed, known.iter().copied()) {
         Some(meant) => format!("did you mean {meant:?}?"),
         None => match known.split_last() {

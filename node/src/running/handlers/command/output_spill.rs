@@ -10,7 +10,7 @@ use tokio::io::{AsyncWriteExt, DuplexStream};
 use tokio::sync::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::super::{Stream, TaskContext, TaskError};
+use super::super::{OutputStream, TaskContext, TaskError};
 use crate::model::command_result::ResultOutput;
 use crate::model::handler::STREAM_BYTES_MAX;
 
@@ -18,21 +18,21 @@ use crate::model::handler::STREAM_BYTES_MAX;
 const PIPE_BYTES: usize = 64 * 1024;
 
 /// A blob that is being written. Dropping it discards the blob: the first field is dropped first.
-struct Draft {
+struct SpillBlob {
     stored: AbortOnDropHandle<Result<BlobRef, TaskError>>,
     pipe: DuplexStream,
 }
 
 /// One stream, from its beginning.
 #[derive(Default)]
-pub(super) struct Keeper {
+pub(super) struct StreamSpill {
     bytes: u64,
-    draft: Option<Draft>,
+    draft: Option<SpillBlob>,
 }
 
-impl Keeper {
+impl StreamSpill {
     /// Takes the next output, before the context does. Cancelling it discards the blob.
-    pub(super) async fn write(&mut self, ctx: &TaskContext, stream: Stream, chunk: &[u8]) {
+    pub(super) async fn write(&mut self, ctx: &TaskContext, stream: OutputStream, chunk: &[u8]) {
         let kept_max = ctx.limits().output_bytes_max as u64;
         let before = self.bytes;
         self.bytes += chunk.len() as u64;
@@ -44,7 +44,7 @@ impl Keeper {
             Some(draft) => (draft, Vec::new()),
             None if before <= kept_max && ctx.blobs().is_some_and(|blobs| blobs.has_plenty()) => {
                 let (stdout, stderr) = ctx.captured();
-                (Draft::new(ctx.clone()), if stream == Stream::Stdout { stdout.bytes } else { stderr.bytes })
+                (SpillBlob::new(ctx.clone()), if stream == OutputStream::Stdout { stdout.bytes } else { stderr.bytes })
             }
             // It is not stored, or could not be.
             None => return,
@@ -60,13 +60,13 @@ impl Keeper {
 
     /// The blob with all of the stream; `None` if the stream was short, too long, or could not be stored.
     async fn finish(&mut self) -> Option<BlobRef> {
-        let Draft { stored, pipe } = self.draft.take()?;
+        let SpillBlob { stored, pipe } = self.draft.take()?;
         drop(pipe);
         stored.await.ok()?.ok()
     }
 }
 
-impl Draft {
+impl SpillBlob {
     fn new(ctx: TaskContext) -> Self {
         let (pipe, source) = tokio::io::duplex(PIPE_BYTES);
         let stored = tokio::spawn(async move { ctx.put_blob(source).await });
@@ -76,23 +76,23 @@ impl Draft {
 
 /// Both streams of a command.
 #[derive(Clone, Default)]
-pub(super) struct Whole {
-    pub(super) stdout: Arc<Mutex<Keeper>>,
-    pub(super) stderr: Arc<Mutex<Keeper>>,
+pub(super) struct OutputSpill {
+    pub(super) stdout: Arc<Mutex<StreamSpill>>,
+    pub(super) stderr: Arc<Mutex<StreamSpill>>,
 }
 
-impl Whole {
+impl OutputSpill {
     /// Adds the blobs of long streams to the result.
     pub(super) async fn store(&self, result: &mut ResultOutput) {
-        for (hash, keeper) in [(&mut result.stdout_blob, &self.stdout), (&mut result.stderr_blob, &self.stderr)] {
-            *hash = keeper.lock().await.finish().await.map(|blob| blob.hash.to_string());
+        for (hash, spill) in [(&mut result.stdout_blob, &self.stdout), (&mut result.stderr_blob, &self.stderr)] {
+            *hash = spill.lock().await.finish().await.map(|blob| blob.hash.to_string());
         }
     }
 
     /// Adds the lengths of the long streams that the result has no blob of. Does not wait.
     pub(super) fn add_lengths(&self, ctx: &TaskContext, result: &mut ResultOutput) {
-        let length = |keeper: &Mutex<Keeper>, blob: &Option<String>| {
-            let bytes = keeper.try_lock().map_or(0, |keeper| keeper.bytes);
+        let length = |spill: &Mutex<StreamSpill>, blob: &Option<String>| {
+            let bytes = spill.try_lock().map_or(0, |spill| spill.bytes);
             (bytes > ctx.limits().output_bytes_max as u64 && blob.is_none()).then_some(bytes)
         };
         result.stdout_length = length(&self.stdout, &result.stdout_blob);
