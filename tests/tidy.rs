@@ -1,5 +1,6 @@
 //! Style as a test: what a reviewer would otherwise have to say again and again.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -213,4 +214,42 @@ fn comments_open_with_their_subject() {
         }
     }
     complain("comments that hide their subject", late);
+}
+
+/// The names of the types that a file defines, apart from those of its tests.
+fn type_names(text: &str) -> impl Iterator<Item = &str> {
+    let code = text.split("\nmod tests {").next().unwrap_or_default();
+    code.lines().filter_map(|line| {
+        let mut words = line.split_whitespace().skip_while(|word| word.starts_with("pub"));
+        // An indented `type` belongs to a trait, which chose its name.
+        let is_type = match words.next()? {
+            "struct" | "enum" | "trait" => true,
+            "type" => !line.starts_with(' '),
+            _ => false,
+        };
+        let name = words.next()?.split(|c: char| !c.is_alphanumeric()).next()?;
+        (is_type && name.starts_with(char::is_uppercase)).then_some(name)
+    })
+}
+
+#[test]
+fn few_types_are_named_by_one_word() {
+    // A single word explains itself outside its file only if it is a term of the field, such as `Scheduler`.
+    const PERCENT_MAX: usize = 20;
+    let sources = sources();
+    let mut crates: BTreeMap<&Path, Vec<&str>> = BTreeMap::new();
+    for (name, text) in &sources {
+        let is_test = name.contains("/tests") || (name.starts_with("tests/") && !name.starts_with("tests/sim/src/"));
+        if !is_test && !name.ends_with("deprecated.rs") {
+            let dir = Path::new(name).ancestors().find(|dir| root().join(dir).join("Cargo.toml").is_file());
+            crates.entry(dir.expect("the root has a manifest")).or_default().extend(type_names(text));
+        }
+    }
+    assert!(crates[Path::new("scheduler")].contains(&"Scheduler"), "the types were not found");
+    let too_many = |(dir, names): (&&Path, &Vec<&str>)| {
+        let short: Vec<_> = names.iter().filter(|name| name.matches(char::is_uppercase).count() == 1).collect();
+        let is_over = !short.is_empty() && short.len() * 100 >= names.len() * PERCENT_MAX;
+        is_over.then(|| format!("{}: {} of {}: {short:?}", dir.display(), short.len(), names.len()))
+    };
+    complain("too many types with a name of one word", crates.iter().filter_map(too_many).collect());
 }
