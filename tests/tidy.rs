@@ -1,5 +1,8 @@
 //! Style as a test: what a reviewer would otherwise have to say again and again.
 
+#[path = "tidy/crates.rs"]
+mod crates;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -86,19 +89,9 @@ fn has_word(line: &str, word: &str) -> bool {
 }
 
 #[test]
-fn unsafe_stays_in_the_sandbox() {
-    let unsafe_elsewhere = |(name, text): &(String, String)| {
-        let there = name.starts_with("node/src/running/sandbox") || name == "tests/tidy.rs";
-        let keyword = ["unsafe {", "unsafe fn", "unsafe impl"];
-        (!there && keyword.iter().any(|keyword| text.contains(keyword))).then(|| name.clone())
-    };
-    complain("unsafe code", sources().iter().filter_map(unsafe_elsewhere).collect());
-}
-
-#[test]
 fn nothing_knows_whose_machine_it_was_written_on() {
     // The socket of a data directory with a long path has to go somewhere that every system has.
-    let may = |name: &str| name.contains("/tests") || name.starts_with("tests/") || name == "node/src/config/paths.rs";
+    let may = |name: &str| name.contains("/tests") || name.starts_with("tests/") || name == "node/config/src/paths.rs";
     let knows = |(name, text): &(String, String)| {
         let places = ["\"/root/", "\"/home/", "\"/tmp/"];
         let place = places.iter().find(|place| !may(name) && text.contains(**place));
@@ -115,14 +108,16 @@ fn paths_of_routes_stand_in_their_table() {
     };
     let repeats = |(name, text): &(String, String)| {
         // Traces go to other programs, which have routes of their own.
-        let may = name == "node/src/api/routes.rs" || name.starts_with("node/src/observe/telemetry/");
-        if may || !name.starts_with("node/src/") || name.ends_with("tests.rs") {
+        let may = name.starts_with("node/model/src/routes/")
+            || name == "node/model/src/endpoint.rs"
+            || name.contains("/src/telemetry");
+        if may || !(name.starts_with("node/") && name.contains("/src/")) || name.ends_with("tests.rs") {
             return None;
         }
         let code = text.split("#[cfg(test)]").next().unwrap_or_default();
         code.lines().find(is_route).map(|line| format!("{name}: {}", line.trim()))
     };
-    let what = "call the endpoint of node/src/api/routes.rs instead of writing its path";
+    let what = "call the endpoint of node/model/src/routes instead of writing its path";
     complain(what, sources().iter().filter_map(repeats).collect());
 }
 

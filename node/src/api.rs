@@ -1,33 +1,44 @@
 //! The node's HTTP API, on a unix socket for this device's own commands, and on a TCP port for programs that have the
 //! token. Reaches the node only through [`NodeApi`] and decides nothing about tasks.
 
-mod body;
-mod guard;
-mod hints;
-mod large;
-mod middleware;
-pub mod model;
-mod page;
-pub(crate) mod problem;
-mod recorder;
-mod route_table;
-pub(crate) mod routes;
-mod series;
-mod serve;
-mod state;
-mod token;
-
-pub use crate::config::paths::TOKEN_FILE;
-pub use crate::node::api::NodeApi;
-pub use middleware::ApiService;
-pub use problem::{ApiProblem, ErrorCode};
-pub use routes::{door_http, door_socket};
-pub use serve::{HttpServer, SocketServer, TlsCertificate, serve_http, serve_https, serve_socket};
-pub use state::AppState;
-pub use token::{ApiToken, TokenError};
+pub use rc_node_config::paths::TOKEN_FILE;
+pub use rc_node_engine::node::api::NodeApi;
+pub use rc_node_model::problem::{ApiProblem, ErrorCode};
+pub use rc_node_server::{
+    ApiService, ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, TokenError, door_http, door_socket,
+    serve_http, serve_https, serve_socket,
+};
 
 // The names of earlier releases.
-pub use self::{
-    ApiProblem as Problem, ApiService as Door, ApiToken as Token, AppState as App, ErrorCode as Code,
-    TlsCertificate as Certificate,
-};
+pub use rc_node_model::problem::{ApiProblem as Problem, ErrorCode as Code};
+pub use rc_node_server::{ApiService as Door, ApiToken as Token, AppState as App, TlsCertificate as Certificate};
+
+/// The JSON types of the API: task requests coming in; tasks, results and devices going out. Knows the scheduler's
+/// words and limits, but nothing about HTTP, sockets or terminals.
+pub mod model {
+    pub use rc_node_base::parse_error::without_place;
+    pub use rc_node_base::timestamp::{parse_rfc3339, rfc3339};
+    pub use rc_node_model::api::{
+        AcceptedView, AttemptEnd, AttemptView, BUILT_IN_TYPES, BatchAccepted, BatchDone, BatchHead, BatchPlaceView,
+        BatchRequest, BatchTaskView, BatchView, BlobView, BlobsView, CancelledView, ClusterView, CodedReason,
+        ContentionView, DecidedView, DeviceNames, DeviceSeriesView, DeviceShareView, DeviceState, ErrorView, EventView,
+        ExplainRowView, ExplainView, ExplainedView, ExtraRequest, FORGOTTEN, FlowTaskView, FlowView, ForecastView,
+        GB_BYTES, HistoryView, InvalidRequest, JSON_DEPTH_MAX, LimitView, LogLines, LogPlace, LogView, MODULE_KEPT_AS,
+        MeasureView, NO_TIMEOUT, OFFLINE, OpenAttempt, PURE_TASK_TYPES, PauseRequest, PeerView, PercentilesView,
+        PlacementView, PolicyView, QueueView, REQUIREMENT_WORDS, ReadingsView, ReasonKind, ReasonView,
+        RegisteredModule, ResultView, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, SECONDS_MAX, ScheduleRequest,
+        ScheduleRunView, ScheduleView, ScheduledWork, SeriesView, SimulateRequest, SimulateView, SkippedRun,
+        StatsRowView, StatsView, TASKS_PER_REQUEST_MAX, TEMPLATE_KEPT_AS, TaskDetail, TaskForecastView, TaskLinks,
+        TaskRequest, TaskRequests, TaskView, TermsView, UnfitView, UsageView, WAITING, WouldRunView, batch_tasks,
+        batch_wall_ms, began_again, check_template, check_type, check_types, current_name, distinct, eta_seconds,
+        extra_name, flow_tasks, holds_text, is_bad_end, is_meant_as_text, is_system_task, keep_spelling, matching,
+        mistyped, new_batch_id, noted_batch, parse_batch, parse_flow, parse_limits, parse_pause, parse_priority,
+        parse_tasks, status_filter, task_fields, unseen_device, used_names,
+    };
+
+    // The names of earlier releases.
+    pub use rc_node_model::api::{
+        InvalidRequest as Invalid, RegisteredModule as Registered, TaskLinks as Links, UsageView as Usage,
+        is_system_task as is_keeper,
+    };
+}

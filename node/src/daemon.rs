@@ -1,15 +1,15 @@
 //! Joins the parts of the program: runs a node together with its unix socket and HTTP port, for the command line.
 
-use crate::api::{
+use futures_util::future::LocalBoxFuture;
+use rc_node_base::text::strip_os_error_code;
+use rc_node_cli::launcher::{EngineError, NodeLaunchError, NodeLauncher, RunningNode};
+use rc_node_config::{DaemonConfig, HttpSetting, LogFormat, paths};
+use rc_node_engine::driver::NodeHandle;
+use rc_node_engine::node::{Node, NodeError};
+use rc_node_model::reports::NodeStatus;
+use rc_node_server::{
     ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, door_http, door_socket, serve_https, serve_socket,
 };
-use crate::base::text::strip_os_error_code;
-use crate::cli::launcher::{EngineError, NodeLaunchError, NodeLauncher, RunningNode};
-use crate::config::{DaemonConfig, HttpSetting, LogFormat, paths};
-use crate::node::driver::NodeHandle;
-use crate::node::{Node, NodeError};
-use crate::observe::reports::NodeStatus;
-use futures_util::future::LocalBoxFuture;
 use rc_p2p::StartError;
 use std::io::Read;
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ const GOODBYE_TIME_MAX: Duration = Duration::from_secs(10);
 /// Runs the program with the process's arguments.
 #[must_use]
 pub fn main() -> ExitCode {
-    crate::cli::run_with(&DaemonLauncher)
+    rc_node_cli::run_with(&DaemonLauncher)
 }
 
 #[derive(Debug)]
@@ -40,12 +40,12 @@ impl NodeLauncher for DaemonLauncher {
     }
 
     fn start_logging(&self, format: LogFormat) {
-        crate::observe::telemetry::init(format);
+        rc_node_engine::telemetry::init(format);
     }
 
     #[cfg(all(unix, feature = "wasm"))]
     fn check_module(&self, module: &mut dyn Read, function: Option<&str>, fields: usize) -> Result<(), String> {
-        crate::running::handlers::wasm::check_module(module, function, fields)
+        rc_node_runner::handlers::wasm::check_module(module, function, fields)
     }
 
     #[cfg(not(all(unix, feature = "wasm")))]

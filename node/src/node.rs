@@ -1,107 +1,27 @@
 //! Starts and stops a whole node in this process: identity, log, network, executor and scheduler.
-//!
-//! [`Node::start`] is all a program needs to take part in a cluster; the daemon is one such program. Knows neither HTTP
-//! nor the command line.
 
-mod allowed;
-pub(crate) mod api;
-mod boot;
-pub(crate) mod checkup;
-#[cfg(unix)]
-mod command;
-pub mod driver;
-mod error;
-mod hooks;
-pub mod invitations;
-mod local_device;
-pub mod membership;
-mod multicast;
-pub(crate) mod service;
-mod services;
-mod start;
-mod streams;
-mod types;
-
-use crate::base::boxed;
-pub use crate::config::{INTERNET_PROBE_DEFAULT, NodeConfig, PolicySources, TaskHooks};
-use driver::NodeHandle;
-pub use error::NodeError;
-use rc_p2p::Multiaddr;
-use rc_scheduler::DeviceId;
-pub use service::ClusterService;
-use start::AssembledNode;
-use std::time::Duration;
-use tokio::sync::watch;
+pub use rc_node_config::{INTERNET_PROBE_DEFAULT, NodeConfig, PolicySources, TaskHooks};
+pub use rc_node_engine::node::{ClusterService, Node, NodeError};
 
 // The names of earlier releases.
-pub use self::{PolicySources as OwnerSays, TaskHooks as Hooks};
+pub use crate::driver;
+pub use rc_node_config::{PolicySources as OwnerSays, TaskHooks as Hooks};
 
-/// Longest wait for the first listen address at the start.
-const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);
+/// Invitations with words that people can say to each other: a device that knows them is given a ticket.
+pub mod invitations {
+    pub use rc_node_engine::node::invitations::InvitationService;
+    pub use rc_node_model::routes::InvitationReport;
 
-/// A running node. Dropping it and all its handles also stops it, but without waiting until it has stopped.
-#[derive(Debug)]
-pub struct Node {
-    handle: NodeHandle,
-    id: DeviceId,
-    name: String,
-    listening: watch::Receiver<Vec<Multiaddr>>,
+    // The names of earlier releases.
+    pub use rc_node_engine::node::invitations::InvitationService as Invitations;
 }
 
-impl Node {
-    /// Starts a node, within a tokio runtime with all its features.
-    ///
-    /// # Errors
-    /// See [`NodeError`]; nothing is left running then.
-    pub async fn start(mut config: NodeConfig) -> Result<Self, NodeError> {
-        let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config).await?;
-        if let Some(hooks) = config.hooks.take() {
-            boxed::spawn(hooks::tell(hooks, handle.clone()));
-        }
-        let runners = service::spawn_runners(&handle);
-        boxed::spawn(async move {
-            driver.run().await;
-            drop(runners);
-        });
-        // Only waits to know the addresses; the node also works if its listeners open later.
-        let _ = tokio::time::timeout(LISTEN_TIME_MAX, listening.wait_for(|list| !list.is_empty())).await;
-        tracing::info!(%id, name = config.name, "started");
-        Ok(Self { handle, id, name: config.name, listening })
-    }
+/// Certified clusters: signs who belongs to the cluster, and tells the other devices.
+pub mod membership {
+    pub use rc_node_engine::node::membership::{MembershipError, MembershipRegistrar, PropagationStatus};
+    pub use rc_node_model::member_role::MembershipRole;
 
-    /// A handle to the node.
-    #[must_use]
-    pub fn handle(&self) -> NodeHandle {
-        self.handle.clone()
-    }
-
-    /// Manages the cluster's schedules. Like a handle, the service keeps the node running.
-    #[must_use]
-    pub fn service(&self) -> ClusterService<NodeHandle> {
-        ClusterService::new(self.handle())
-    }
-
-    /// The id of this device.
-    #[must_use]
-    pub const fn id(&self) -> DeviceId {
-        self.id
-    }
-
-    /// The name with which this device was started; [`NodeHandle::name`] tells the present one.
-    #[must_use]
-    pub fn name(&self) -> &str {
-        &self.name
-    }
-
-    /// The addresses on which the node listens now.
-    #[must_use]
-    pub fn listening(&self) -> Vec<Multiaddr> {
-        self.listening.borrow().clone()
-    }
-
-    /// Stops the node: accepts no new requests, gives running attempts back, writes everything to disk and disconnects.
-    /// Takes up to some seconds.
-    pub async fn stop(self) {
-        self.handle.shutdown().await;
-    }
+    // The names of earlier releases.
+    pub use rc_node_engine::node::membership::{MembershipRegistrar as Registrar, PropagationStatus as Heard};
+    pub use rc_node_model::member_role::MembershipRole as Membership;
 }

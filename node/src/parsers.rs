@@ -17,18 +17,18 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("attempt_frames", attempt_frames),
     ("stats_share", stats_share),
     ("alias_search", alias_search),
-    ("membership_stream", crate::node::membership::fuzz),
-    ("log_frames", crate::data::storage::fuzz_decode),
+    ("membership_stream", rc_node_engine::node::membership::fuzz),
+    ("log_frames", rc_node_store::storage::fuzz_decode),
     #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
-    ("worker_reply", crate::running::handlers::workers::fuzz_frames),
-    ("payloads", crate::model::task_types::fuzz_payloads),
+    ("worker_reply", rc_node_runner::handlers::workers::fuzz_frames),
+    ("payloads", rc_node_model::task_types::fuzz_payloads),
     #[cfg(all(unix, feature = "wasm"))]
-    ("wasm_module", crate::running::handlers::wasm::fuzz_module),
+    ("wasm_module", rc_node_runner::handlers::wasm::fuzz_module),
     #[cfg(feature = "http")]
-    ("http_answer", crate::running::handlers::http::fuzz_response),
+    ("http_answer", rc_node_runner::handlers::http::fuzz_response),
     ("http_allow", http_allow),
     ("task_request", task_request),
-    ("batch_part", |bytes| drop(crate::node::service::batches::unpack_part(bytes))),
+    ("batch_part", |bytes| drop(rc_node_engine::service::batches::unpack_part(bytes))),
     ("outcome_body", outcome_body),
     ("units", units),
     ("configuration", configuration),
@@ -42,45 +42,45 @@ const BLOB_BYTES_MAX: u64 = 1 << 30;
 
 fn blob_stream(bytes: &[u8]) {
     // All bytes are available, so the parser never waits.
-    let done = crate::data::blobs::fuzz_decode(&mut &bytes[..], BLOB_BYTES_MAX).now_or_never();
+    let done = rc_node_store::blobs::fuzz_decode(&mut &bytes[..], BLOB_BYTES_MAX).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 /// All bytes are available, so the parser never waits.
 fn device_order(bytes: &[u8]) {
-    let done = crate::device::policy::fuzz_decode_order(&mut &bytes[..]).now_or_never();
+    let done = rc_node_device::policy::fuzz_decode_order(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 fn checkup(bytes: &[u8]) {
-    let done = crate::node::checkup::fuzz_decode(&mut &bytes[..]).now_or_never();
+    let done = rc_node_engine::node::checkup::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 fn attempt_frames(bytes: &[u8]) {
-    let done = crate::running::live::fuzz_decode(&mut &bytes[..]).now_or_never();
+    let done = rc_node_runner::live::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 fn stats_share(bytes: &[u8]) {
-    let done = crate::observe::stats::fuzz_decode(&mut &bytes[..]).now_or_never();
+    let done = rc_node_engine::stats::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 fn alias_search(bytes: &[u8]) {
-    let done = crate::observe::aliases::fuzz_decode(&mut &bytes[..]).now_or_never();
+    let done = rc_node_engine::aliases::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 
 fn http_allow(bytes: &[u8]) {
     #[cfg(feature = "http")]
-    drop(String::from_utf8_lossy(bytes).parse::<crate::running::handlers::http::AllowedTarget>());
+    drop(String::from_utf8_lossy(bytes).parse::<rc_node_runner::handlers::http::AllowedTarget>());
     let _ = bytes;
 }
 
 /// A request with tasks. An accepted task must survive encoding and decoding unchanged.
 fn task_request(bytes: &[u8]) {
-    use crate::api::model::{TaskRequests, parse_tasks};
+    use rc_node_model::api::{TaskRequests, parse_tasks};
     let Ok(requests) = parse_tasks(bytes) else { return };
     let requests = match requests {
         TaskRequests::One(one) => vec![*one],
@@ -91,25 +91,25 @@ fn task_request(bytes: &[u8]) {
         let spec = rc_scheduler::wire::encode_spec(&task.spec);
         let back: Result<rc_scheduler::TaskSpec, _> = ciborium::from_reader(&spec[..]);
         assert_eq!(back.ok().as_ref(), Some(&task.spec), "the task changed");
-        crate::running::handlers::SandboxOptions::of(&task.spec.extra).needs();
+        rc_node_model::task_limits::SandboxOptions::of(&task.spec.extra).needs();
     }
 }
 
 fn outcome_body(bytes: &[u8]) {
-    let _ = crate::data::blobs::BodyBlobs::of(bytes);
-    crate::running::handlers::SandboxOptions::of(bytes).tighten(crate::running::handlers::TaskLimits::default());
+    let _ = rc_node_store::blobs::BodyBlobs::of(bytes);
+    rc_node_model::task_limits::SandboxOptions::of(bytes).tighten(rc_node_model::task_limits::TaskLimits::default());
 }
 
 /// A flow in each file format. An accepted flow must survive conversion to JSON.
 fn flow_file(bytes: &[u8]) {
-    use crate::plan::flow::{DocumentNode, FlowDefinition, FlowFormat, FlowPlan, graph};
+    use rc_node_model::flow::{DocumentNode, FlowDefinition, FlowFormat, FlowPlan, graph};
     let text = String::from_utf8_lossy(bytes);
     for format in [FlowFormat::Toml, FlowFormat::Yaml, FlowFormat::Json] {
         let Ok(root) = DocumentNode::read(format, &text) else { continue };
         let Ok(definition) = FlowDefinition::new(&root) else { continue };
         let Ok(plan) = FlowPlan::new(&definition, &std::collections::BTreeMap::new()) else { continue };
-        let _ = crate::api::model::flow_tasks(&plan);
-        let back = crate::api::model::parse_flow(root.to_value().to_string().as_bytes());
+        let _ = rc_node_model::api::flow_tasks(&plan);
+        let back = rc_node_model::api::parse_flow(root.to_value().to_string().as_bytes());
         assert_eq!(back.map(|back| back.tasks.len()).ok(), Some(plan.tasks.len()), "the flow changed");
         for picture in [graph::DiagramFormat::Text, graph::DiagramFormat::Dot, graph::DiagramFormat::Mermaid] {
             let _ = graph::draw(&plan, picture);
@@ -119,7 +119,7 @@ fn flow_file(bytes: &[u8]) {
 
 /// A payload with placeholders and the results that fill them. Filled JSON must still be JSON.
 fn placeholders(bytes: &[u8]) {
-    use crate::running::interpolate::{fill, references};
+    use rc_node_model::interpolate::{fill, references};
     let text = String::from_utf8_lossy(bytes);
     let (payload, body) =
         text.split_once("---").unwrap_or((&text, "{\"result\": {\"a\": [1, \"x\"]}, \"stdout\": \"y\"}"));
@@ -129,19 +129,19 @@ fn placeholders(bytes: &[u8]) {
     if let Ok(filled) = fill(payload, &left, 1 << 20) {
         let is = serde_json::from_str::<&serde_json::value::RawValue>(&filled).is_ok();
         assert!(is || !was, "{payload:?} became {filled:?}");
-        drop(crate::running::passed_files::with_passed_files("command", payload, filled, &left));
+        drop(rc_node_runner::passed_files::with_passed_files("command", payload, filled, &left));
     }
 }
 
 /// A line for the shell. The placeholders in it must be where they are reported.
 fn shell_line(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    let line = crate::base::shell::ShellLine::read(&text, |at, _| text[at..].starts_with("{}").then_some(((), 2)));
+    let line = rc_node_base::shell::ShellLine::read(&text, |at, _| text[at..].starts_with("{}").then_some(((), 2)));
     assert!(line.placeholders.iter().all(|found| &text[found.range.clone()] == "{}"), "{text:?}");
 }
 
 fn units(bytes: &[u8]) {
-    use crate::base::units::{parse_duration, parse_size, show_duration, show_size};
+    use rc_node_base::units::{parse_duration, parse_size, show_duration, show_size};
     let text = String::from_utf8_lossy(bytes);
     if let Ok(duration) = parse_duration(&text) {
         let _ = show_duration(duration);
@@ -150,19 +150,19 @@ fn units(bytes: &[u8]) {
         let _ = show_size(size);
     }
     let _ = (parse_duration(&text).map_err(|why| why.to_string()), parse_size(&text).map_err(|why| why.to_string()));
-    if let Ok(windows) = text.parse::<crate::device::policy::WorkingHours>() {
+    if let Ok(windows) = text.parse::<rc_node_device::policy::WorkingHours>() {
         assert_eq!(windows.to_string().parse(), Ok(windows), "{text:?}");
     }
-    if let Ok(when) = crate::plan::schedule::canonical(&text)
-        && crate::plan::schedule::DueTimes::read(&when, "UTC", 0).is_ok()
+    if let Ok(when) = rc_node_model::schedule::canonical(&text)
+        && rc_node_model::schedule::DueTimes::read(&when, "UTC", 0).is_ok()
     {
-        assert_eq!(crate::plan::schedule::canonical(&when).as_ref(), Ok(&when), "{text:?}");
+        assert_eq!(rc_node_model::schedule::canonical(&when).as_ref(), Ok(&when), "{text:?}");
     }
-    let _ = crate::api::model::parse_rfc3339(&text);
+    let _ = rc_node_base::timestamp::parse_rfc3339(&text);
     let _ = text.parse::<rc_scheduler::TaskId>();
     let _ = text.parse::<rc_scheduler::DeviceId>();
 }
 
 fn configuration(bytes: &[u8]) {
-    drop(toml::from_str::<crate::config::SettingsLayer>(&String::from_utf8_lossy(bytes)));
+    drop(toml::from_str::<rc_node_config::SettingsLayer>(&String::from_utf8_lossy(bytes)));
 }

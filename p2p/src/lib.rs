@@ -7,6 +7,8 @@
 //! The crate does not know tasks, device records or leases, and it writes nothing to disk: the caller saves
 //! [`NetworkEvent::Addresses`] and passes them to the next run in [`NetworkConfig::known`].
 
+#![forbid(unsafe_code)]
+
 mod behaviour;
 mod client;
 mod command;

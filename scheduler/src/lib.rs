@@ -5,6 +5,7 @@
 //! [`SchedulerInput`] with its time, and goes out as an [`Effect`]. `PROTOCOL.md` beside this crate states the rules;
 //! the code names them by number.
 #![no_std]
+#![forbid(unsafe_code)]
 
 extern crate alloc;
 

@@ -6,6 +6,8 @@
 //!
 //! Reads no clock, knows no network and no disk, and has no opinion about which devices are online.
 
+#![forbid(unsafe_code)]
+
 mod deprecated;
 mod rules;
 mod statement;

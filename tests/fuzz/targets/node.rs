@@ -209,7 +209,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let found = r#"[{"is_key":true,"submitted_wall_ms":7,"task":"01arz3ndektsv4rrffq69g5fav"}]"#;
             vec![[framed(r#"{"text":"web","of_batch":false}"#), framed(found)].concat()]
         },
-        "log_frames" => || vec![include_bytes!("../../../node/src/data/storage/tests/golden/version1.log").to_vec()],
+        "log_frames" => || vec![include_bytes!("../../../node/store/src/storage/tests/golden/version1.log").to_vec()],
         "worker_reply" => || {
             let head = br#"{"value":{"Ok":{"result":1,"repr":null}},"printed":"","printed_more":false}"#;
             vec![[&[0][..], &(head.len() as u32).to_be_bytes(), &3_u32.to_be_bytes(), head, b"out"].concat()]

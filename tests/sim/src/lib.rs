@@ -5,6 +5,8 @@
 //! clients were told and what was on disk, as recorded by the [`oracle`]. The simulator knows the scheduler and no
 //! other part of the node.
 
+#![forbid(unsafe_code)]
+
 pub mod balance;
 pub mod class;
 pub mod clock;

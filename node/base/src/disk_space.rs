@@ -1,0 +1,30 @@
+//! Total and available bytes of the file system that contains a path, and how many of them a node leaves free.
+
+use std::path::Path;
+
+/// Free space that large data leaves for the task log.
+pub const BLOB_SPARE_BYTES: u64 = 256 << 20;
+/// Free space that must remain on the file system of a command's work directory, whichever program filled it.
+pub const COMMAND_SPARE_BYTES: u64 = 64 << 20;
+/// A command whose files take more than this must leave [`LARGE_COMMAND_SPARE_BYTES`].
+pub const COMMAND_LARGE_BYTES: u64 = 1_000_000_000;
+/// Free space that a command with large files leaves to the device's other users.
+pub const LARGE_COMMAND_SPARE_BYTES: u64 = 1 << 30;
+
+#[cfg(unix)]
+pub fn file_system_space(path: &Path) -> Option<(u64, u64)> {
+    let stat = rustix::fs::statvfs(path).ok()?;
+    let bytes = |blocks: u64| blocks.checked_mul(stat.f_frsize);
+    let (total, available) = (bytes(stat.f_blocks)?, bytes(stat.f_bavail)?);
+    (total > 0 && available <= total).then_some((total, available))
+}
+
+/// The disk whose mount point is the longest prefix of the path.
+#[cfg(not(unix))]
+pub fn file_system_space(path: &Path) -> Option<(u64, u64)> {
+    let path = path.canonicalize().ok()?;
+    let disks = sysinfo::Disks::new_with_refreshed_list().ok()?;
+    let holding = disks.iter().filter(|disk| path.starts_with(disk.mount_point()));
+    let disk = holding.max_by_key(|disk| disk.mount_point().as_os_str().len())?;
+    Some((disk.total_space(), disk.available_space())).filter(|(total, available)| available <= total)
+}

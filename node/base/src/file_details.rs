@@ -1,0 +1,196 @@
+//! The details of a command's files besides their content: modes, dates, directories and removals. Whoever submits the
+//! command and the device that runs it share these types. Readers ignore fields that they do not know.
+
+use serde::{Deserialize, Serialize};
+use std::time::{Duration, SystemTime};
+
+/// The variable in a payload's `env` that holds [`InputDetails`] as JSON. Older versions refuse a payload with a field
+/// that they do not know, but take any variable. The command does not see it.
+pub const DETAILS_VARIABLE: &str = "RCNODE_FILES";
+/// The permissions that travel. Set-user-ID and its like do not.
+pub const MODE_BITS: u32 = 0o777;
+/// Most files in `in`, and most that a result lists one by one. A task can have few blobs.
+pub const SINGLE_FILES_MAX: usize = 48;
+
+/// A path as bytes. In JSON it is a string if it is UTF-8, otherwise a list of numbers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "PathJson", into = "PathJson")]
+pub struct BytePath(pub Vec<u8>);
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum PathJson {
+    Text(String),
+    Bytes(Vec<u8>),
+}
+
+impl From<PathJson> for BytePath {
+    fn from(json: PathJson) -> Self {
+        match json {
+            PathJson::Text(text) => Self(text.into_bytes()),
+            PathJson::Bytes(bytes) => Self(bytes),
+        }
+    }
+}
+
+impl From<BytePath> for PathJson {
+    fn from(path: BytePath) -> Self {
+        String::from_utf8(path.0).map_or_else(|error| Self::Bytes(error.into_bytes()), Self::Text)
+    }
+}
+
+impl std::fmt::Display for BytePath {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&String::from_utf8_lossy(&self.0))
+    }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// The details of one file or directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FileDetails {
+    /// Below the work directory. A file has it only if `in` cannot hold its path.
+    #[serde(skip_serializing_if = "is_default")]
+    pub path: Option<BytePath>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub mode: Option<u32>,
+    /// Nanoseconds since 1970.
+    #[serde(skip_serializing_if = "is_default")]
+    pub modified_ns: Option<i64>,
+    /// The submitter's file is a link, so it matters whether the command writes to the file or replaces it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub linked: bool,
+}
+
+/// The details that go with a command.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct InputDetails {
+    /// The submitter's umask.
+    #[serde(skip_serializing_if = "is_default")]
+    pub umask: Option<u32>,
+    /// In the order of `in`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub files: Vec<FileDetails>,
+    /// Directories to create.
+    #[serde(skip_serializing_if = "is_default")]
+    pub directories: Vec<FileDetails>,
+    /// The blob of an archive with further files.
+    #[serde(skip_serializing_if = "is_default")]
+    pub archive: Option<String>,
+}
+
+/// The field `files_details` of a command's result.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OutputDetails {
+    /// The command's umask.
+    pub umask: u32,
+    /// When the command began and ended by the device's clock, in nanoseconds since 1970.
+    pub ran_ns: (i64, i64),
+    /// In the order of `files`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub files: Vec<FileDetails>,
+    /// Directories that match `out` and are new and empty, or were given a mode or a date.
+    #[serde(skip_serializing_if = "is_default")]
+    pub directories: Vec<FileDetails>,
+    /// Files of `in` that the command has not touched.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unchanged: Vec<BytePath>,
+    /// Files of `in` whose names belong to other files now, as after `sed -i` or `mv`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub replaced: Vec<BytePath>,
+    /// Files and directories that went with the command and are gone.
+    #[serde(skip_serializing_if = "is_default")]
+    pub removed: Vec<BytePath>,
+    /// The first new or changed files that `out` does not match, except hidden ones.
+    #[serde(skip_serializing_if = "is_default")]
+    pub left: Vec<BytePath>,
+    /// The number of all such files, hidden ones included.
+    #[serde(skip_serializing_if = "is_default")]
+    pub left_count: usize,
+    /// The patterns of `out` that match nothing.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unmatched: Vec<String>,
+}
+
+impl OutputDetails {
+    /// The date of a file, if the command chose it. A file that it merely wrote has the time of the device's clock,
+    /// which may be years off.
+    pub fn chosen_date(&self, modified_ns: i64) -> Option<i64> {
+        Some(modified_ns).filter(|date| !(self.ran_ns.0..=self.ran_ns.1).contains(date))
+    }
+}
+
+/// Nanoseconds since 1970; `None` outside of the years 1678 to 2261.
+pub fn to_nanoseconds(time: SystemTime) -> Option<i64> {
+    match time.duration_since(SystemTime::UNIX_EPOCH) {
+        Ok(since) => i64::try_from(since.as_nanos()).ok(),
+        Err(before) => i64::try_from(before.duration().as_nanos()).ok().map(|nanoseconds| -nanoseconds),
+    }
+}
+
+/// The inverse of [`to_nanoseconds`].
+pub fn from_nanoseconds(nanoseconds: i64) -> SystemTime {
+    let span = Duration::from_nanos(nanoseconds.unsigned_abs());
+    if nanoseconds < 0 { SystemTime::UNIX_EPOCH - span } else { SystemTime::UNIX_EPOCH + span }
+}
+
+/// A pattern of `out` as all versions match it: `./a` is `a`, and `d/` stands for all files below `d`.
+pub fn out_pattern(typed: &str) -> String {
+    let pattern = typed.trim_start_matches("./");
+    match pattern.strip_suffix('/') {
+        _ if matches!(pattern, "" | ".") && !typed.is_empty() => "**".to_owned(),
+        Some(dir) => format!("{dir}/**"),
+        None => pattern.to_owned(),
+    }
+}
+
+/// Whether a pattern of `out` matches a path. The plain name of a directory matches all that is below it, and `d/**`
+/// matches `d`, too.
+pub fn out_matches(pattern: &[u8], path: &[u8]) -> bool {
+    fast_glob::glob_match(pattern, path)
+        || path.strip_prefix(pattern).is_some_and(|rest| rest.starts_with(b"/"))
+        || pattern.strip_suffix(b"/**").is_some_and(|dir| dir == path)
+}
+
+/// A pattern that matches only this text.
+pub fn glob_escaped(text: &[u8]) -> Vec<u8> {
+    let escaped = |byte: &u8| b"\\*?[]{}!".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
+    text.iter().flat_map(escaped).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_is_matched_however_it_is_typed() {
+        for typed in ["results", "results/", "./results/", "results/**", ".", "./"] {
+            for path in ["results", "results/a", "results/d/.b"] {
+                assert!(out_matches(out_pattern(typed).as_bytes(), path.as_bytes()), "{typed} {path}");
+            }
+        }
+        for (typed, path) in [("results", "results2/a"), ("results/", "results2"), ("*", "results/a")] {
+            assert!(!out_matches(out_pattern(typed).as_bytes(), path.as_bytes()), "{typed} {path}");
+        }
+        assert!(out_matches(&glob_escaped(b"!*[a]{b,c}\\"), b"!*[a]{b,c}\\"));
+    }
+
+    #[test]
+    fn paths_and_dates_survive_json() {
+        let details = |path: &[u8], date| FileDetails {
+            path: Some(BytePath(path.to_vec())),
+            modified_ns: to_nanoseconds(from_nanoseconds(date)),
+            ..FileDetails::default()
+        };
+        let all = [details(b"a", 1_241_600_000_123_456_789), details(b"\xe9", -5)];
+        let json = r#"[{"path":"a","modified_ns":1241600000123456789},{"path":[233],"modified_ns":-5}]"#;
+        assert_eq!(serde_json::to_string(&all).unwrap(), json);
+        assert_eq!(serde_json::from_str::<Vec<FileDetails>>(json).unwrap(), all);
+    }
+}

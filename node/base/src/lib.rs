@@ -1,0 +1,27 @@
+//! Small things that every layer uses: time, units, text, the way to other devices. Uses no other layer.
+
+#![forbid(unsafe_code)]
+
+pub mod archive;
+pub mod blocking;
+pub mod boxed;
+pub mod clock;
+pub mod disk_space;
+pub mod file_details;
+pub mod local;
+pub mod names;
+pub mod network;
+pub mod outgoing;
+pub mod pairs;
+pub mod parse_error;
+#[cfg(unix)]
+pub mod processes;
+pub mod shell;
+pub mod side_protocol;
+pub mod suggest;
+pub mod switch;
+pub mod text;
+pub mod time_of_day;
+pub mod timestamp;
+pub mod units;
+pub mod usage;

@@ -1,0 +1,191 @@
+//! The flags of `batch`.
+
+use super::verbs::{OutputArgs, duration, id};
+use super::{BackupFlag, CommandFlags, TaskFlags};
+use clap::{Args, Subcommand, ValueEnum};
+use rc_node_model::routes::SubmitQuery;
+use std::path::PathBuf;
+use std::time::Duration;
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node batch submit tasks.jsonl --name thumbnails --wait
+  rc-node batch submit numbers.txt --each-line -- factor {}
+  rc-node batch submit --array 1-1000 --name factors -- factor {}
+  rc-node batch show last
+  rc-node batch retry-failed last --wait
+A batch is accepted as a whole or not at all.
+FILE is a JSON list of tasks, or has one on each line, e.g. {\"task_type\": \"echo\", \"payload\": 1}; - is standard input.")]
+pub(crate) struct BatchArgs {
+    #[command(subcommand)]
+    pub(crate) verb: BatchVerb,
+}
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum BatchVerb {
+    /// Submit many tasks at once and print the batch's id
+    #[command(after_help = "\
+Examples:
+  rc-node batch submit tasks.json --wait
+  rc-node batch submit - --name nightly < tasks.jsonl
+  rc-node batch submit numbers.txt --each-line --timeout 20s -- factor {}
+  seq 100 | rc-node batch submit --each-line -- factor {}
+  rc-node batch submit --array 1-1000 -- factor {}
+  ls photos/*.jpg | rc-node batch submit --each-line --in {} --out 'small-*' \\
+      --wait -- convert {} -resize 800x small-{/}
+{} is replaced with the line or the number; without {}, it becomes the last argument. With --in or \
+--out, commands and files also know {.}, {/}, {//}, {/.} and {#}, as in `rc-node map`.
+With a shell, write {} after the script; inside it, the shell could run parts of a file's name as commands:
+  rc-node batch submit --each-line --in {} -- sh -c 'wc -l \"$1\"' sh {}")]
+    Submit(Box<BatchSubmitArgs>),
+    /// List the cluster's batches and flows, newest first
+    #[command(after_help = "Example:\n  rc-node batch ls -o json")]
+    #[command(visible_alias = "list")]
+    Ls {
+        /// Show at most N
+        #[arg(long, default_value_t = 20, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=200))]
+        limit: u32,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Show a batch's progress and its failed tasks
+    #[command(
+        after_help = "Examples:\n  rc-node batch show last\n  rc-node batch show 01kakz --tasks open --limit 20\n  rc-node batch show last --wait"
+    )]
+    Show {
+        /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
+        #[arg(value_name = "BATCH", value_parser = id)]
+        id: String,
+        /// The tasks to list
+        #[arg(long, value_enum, ignore_case = true, default_value_t = TaskSelection::Failed, value_name = "WHICH")]
+        tasks: TaskSelection,
+        /// Show at most N
+        #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+        limit: u32,
+        #[command(flatten)]
+        wait: WaitFlag,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Retry a batch's or flow's failed and timed-out tasks
+    #[command(
+        after_help = "Examples:\n  rc-node batch retry-failed last --wait\n  rc-node batch retry-failed last --cancelled"
+    )]
+    RetryFailed {
+        /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
+        #[arg(value_name = "BATCH", value_parser = id)]
+        id: String,
+        /// Also retry cancelled tasks
+        #[arg(long)]
+        cancelled: bool,
+        #[command(flatten)]
+        wait: WaitFlag,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Save the files that the commands of a batch produced
+    #[command(after_help = "Examples:\n  rc-node batch files last\n  rc-node batch files 01kakz results/")]
+    Files {
+        /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
+        #[arg(value_name = "BATCH", value_parser = id)]
+        id: String,
+        /// Where to save them
+        #[arg(value_name = "DIR", default_value = ".")]
+        dir: PathBuf,
+        #[command(flatten)]
+        backup: BackupFlag,
+    },
+    /// Cancel a batch's tasks that have not ended
+    #[command(after_help = "Example:\n  rc-node batch cancel last")]
+    Cancel {
+        /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
+        #[arg(value_name = "BATCH", value_parser = id)]
+        id: String,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+}
+
+/// Selects the tasks of a batch to list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum TaskSelection {
+    /// Failed and timed-out tasks
+    Failed,
+    /// Cancelled tasks
+    Cancelled,
+    /// Tasks that have not ended
+    Open,
+    /// All tasks
+    All,
+    /// No tasks
+    None,
+}
+
+impl TaskSelection {
+    /// The value of the API's `tasks` parameter.
+    pub(crate) const fn word(self) -> &'static str {
+        match self {
+            Self::Failed => "failed",
+            Self::Cancelled => "cancelled",
+            Self::Open => "open",
+            Self::All => "all",
+            Self::None => "none",
+        }
+    }
+}
+
+#[derive(Args, Debug, Clone, Copy)]
+pub(crate) struct WaitFlag {
+    /// Wait until all tasks have ended; with =DURATION, at most that long
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, value_parser = duration)]
+    #[expect(clippy::option_option, reason = "the flag's value is optional")]
+    pub(crate) wait: Option<Option<Duration>>,
+}
+
+/// Flags for submitting a batch or a flow.
+#[derive(Args, Debug)]
+pub(crate) struct SubmissionFlags {
+    #[command(flatten)]
+    pub(crate) wait: WaitFlag,
+    /// Return once N devices have stored it on disk, or after 2 s; files are copied first [default: 2]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
+    pub(crate) ack: Option<u16>,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+}
+
+impl SubmissionFlags {
+    /// The query that the flags ask for.
+    pub(crate) fn query(&self) -> SubmitQuery {
+        SubmitQuery { disks: self.ack.map(usize::from), wait: None }
+    }
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct BatchSubmitArgs {
+    /// A JSON list of tasks, one JSON task after the other, or a request body of the HTTP API; with --each-line, any
+    /// text; - is standard input
+    #[arg(value_name = "FILE", conflicts_with = "array")]
+    pub(crate) file: Option<String>,
+    /// Run the command once for each line of FILE [default FILE: standard input]
+    #[arg(long, requires = "argv")]
+    pub(crate) each_line: bool,
+    /// Run the command once for each number, e.g. 1-1000, or 0-90:10 in steps of 10
+    #[arg(long, value_name = "FROM-TO[:STEP]", requires = "argv", conflicts_with = "each_line")]
+    pub(crate) array: Option<String>,
+    /// A description of the batch
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) description: Option<String>,
+    #[command(flatten)]
+    pub(crate) files: CommandFlags,
+    #[command(flatten)]
+    pub(crate) backup: BackupFlag,
+    #[command(flatten)]
+    pub(crate) task: TaskFlags,
+    #[command(flatten)]
+    pub(crate) submission: SubmissionFlags,
+    /// The command and its arguments
+    #[arg(value_name = "CMD", last = true)]
+    pub(crate) argv: Vec<String>,
+}

@@ -1,0 +1,97 @@
+//! The flags of `map` and `watch`.
+
+use super::verbs::duration;
+use super::{BackupFlag, CommandFlags, TaskFlags};
+use clap::Args;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The flags that both have.
+#[derive(Args, Debug)]
+pub(crate) struct EachFileFlags {
+    /// Remove a file here, too, if the command has removed or moved it
+    #[arg(long)]
+    pub(crate) delete: bool,
+    #[command(flatten)]
+    pub(crate) files: CommandFlags,
+    #[command(flatten)]
+    pub(crate) backup: BackupFlag,
+    #[command(flatten)]
+    pub(crate) task: TaskFlags,
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node map 'convert {} -resize 800x small-{/}' photos/*.jpg
+  rc-node map --resume 'convert {} -resize 800x small-{/}' photos/*.jpg
+  find . -name '*.wav' -print0 | rc-node map -0 'flac {}'
+In the command, {} stands for a file, {.} for the same without its extension, {/} for its name, {//} \
+for its directory, {/.} for its name without extension, and {#} for its number.
+Each file goes to the device that works on it, with the other files that the command names, and what the command writes \
+comes back to the place where it would be if the command had run here. With --out, only the files that match come back, \
+also from a command that failed.
+Exits with the number of files that failed, 101 if more than 100 did, 125 if rc-node failed.")]
+pub(crate) struct MapArgs {
+    /// Skip the files that earlier runs of this command in this directory have done, unless they, --in or --env have changed or a result is gone
+    #[arg(long)]
+    pub(crate) resume: bool,
+    /// Work on at most N files at once [default: two for each task slot of the devices]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
+    pub(crate) jobs: Option<u16>,
+    /// Print output in the order of the files, not as it comes
+    #[arg(short, long)]
+    pub(crate) keep_order: bool,
+    /// The names on standard input end with a NUL character, as `find -print0` writes them
+    #[arg(short = '0', long)]
+    pub(crate) null: bool,
+    #[command(flatten)]
+    pub(crate) each: EachFileFlags,
+    /// The shell command, in which {} stands for the file
+    #[arg(value_name = "CMD")]
+    pub(crate) command: String,
+    /// The files [default: the lines of standard input]
+    #[arg(value_name = "FILE")]
+    pub(crate) names: Vec<OsString>,
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node watch scans -- ocrmypdf {} done/{/}
+  rc-node watch photos --recursive --include '*.jpg' -- convert {} {.}.webp
+  rc-node watch inbox --existing -- 'wc -l < {} > counts/{/.}.txt'
+A single quoted argument after -- is run by the shell. Every command may have the replacement strings of `map`, \
+except {#}, and its results come back in the same way.
+Create the directories for the results first. The command runs once for each file, even if it fails; to run it again, change or `touch` \
+the file. Ctrl-C ends `watch`; when it is started again, it \
+continues with the files that arrived in the meantime.")]
+pub(crate) struct WatchArgs {
+    /// The directory
+    #[arg(value_name = "DIR")]
+    pub(crate) dir: PathBuf,
+    /// Also process the files that were there when `watch` started for the first time, and those that were done with another --in or --env
+    #[arg(long)]
+    pub(crate) existing: bool,
+    /// Watch its subdirectories, too
+    #[arg(short, long)]
+    pub(crate) recursive: bool,
+    /// Take only files that match, e.g. '*.jpg' or '*.{jpg,png}'; a pattern with / is a path from DIR; may be repeated
+    #[arg(long, value_name = "GLOB")]
+    pub(crate) include: Vec<String>,
+    /// Leave out files and subdirectories that match, e.g. '*.part'; may be repeated
+    #[arg(long, value_name = "GLOB")]
+    pub(crate) exclude: Vec<String>,
+    /// A file is complete when it has not changed for this long
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration)]
+    pub(crate) quiet: Duration,
+    /// Work on at most N files at once [default: two for each task slot of the devices, at least 16]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
+    pub(crate) jobs: Option<u16>,
+    #[command(flatten)]
+    pub(crate) each: EachFileFlags,
+    /// The command and its arguments, in which {} stands for the file
+    #[arg(value_name = "CMD", required = true, last = true)]
+    pub(crate) argv: Vec<String>,
+}

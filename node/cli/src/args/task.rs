@@ -1,0 +1,229 @@
+//! Flags that describe a task's requirements, sandbox and retries. Each fills the request field of the same name.
+
+use clap::Args;
+use rc_node_base::switch::parse_switch;
+use rc_node_base::units;
+use rc_node_model::api::GB_BYTES;
+use rc_node_model::trace::TraceContext;
+use serde::Serialize;
+use std::ffi::OsString;
+use std::time::Duration;
+
+fn duration(text: &str) -> Result<Duration, units::UnitError> {
+    units::parse_duration(text)
+}
+
+fn size(text: &str) -> Result<u64, units::UnitError> {
+    units::parse_size(text)
+}
+
+fn number(text: &str) -> Result<f64, units::UnitError> {
+    units::parse_number(text)
+}
+
+fn percent(text: &str) -> Result<f64, units::UnitError> {
+    units::parse_percent(text)
+}
+
+/// Parses a size into GiB (2^30 bytes), the unit of the request; a number without a unit is in GiB.
+fn gigabytes(text: &str) -> Result<f64, units::UnitError> {
+    // Below 2^53, so the quotient by a power of two is exact.
+    units::parse_size_in(text, GB_BYTES).map(|bytes| bytes as f64 / GB_BYTES)
+}
+
+/// Flags for the files, input and environment of a command.
+#[derive(Args, Debug, Default, Clone)]
+pub(crate) struct CommandFlags {
+    /// Copy this file into the command's directory before it starts, optionally as NAME; may be repeated
+    #[arg(long = "in", value_name = "FILE[:NAME]", help_heading = "Files of a command")]
+    pub(crate) ins: Vec<OsString>,
+    /// Fetch the files that the command leaves and whose paths match, e.g. '*.png' or results/; with --all, each device's are in a directory with its name; may be repeated
+    #[arg(long = "out", value_name = "GLOB", help_heading = "Files of a command")]
+    pub(crate) outs: Vec<String>,
+    /// Use this file as the command's standard input; - is rc-node's own standard input
+    #[arg(long, value_name = "FILE|-", help_heading = "Files of a command")]
+    pub(crate) stdin: Option<OsString>,
+    /// Set an environment variable for the command; NAME alone takes its value from this shell; may be repeated
+    #[arg(long, value_name = "NAME[=VALUE]", help_heading = "Files of a command")]
+    pub(crate) env: Vec<String>,
+}
+
+/// The flag of all verbs that write the files of commands.
+#[derive(Args, Debug, Default, Clone, Copy)]
+pub(crate) struct BackupFlag {
+    /// Keep no copies in .rc-node-backup of files that results replace, or that --delete removes
+    #[arg(long, help_heading = "Files of a command")]
+    pub(crate) no_backup: bool,
+}
+
+impl CommandFlags {
+    /// Whether any of them is given.
+    pub(crate) const fn is_given(&self) -> bool {
+        !(self.ins.is_empty() && self.outs.is_empty() && self.stdin.is_none() && self.env.is_empty())
+    }
+}
+
+// Each flag fills the field of the same name in the `requirements` of a request.
+#[derive(Args, Debug, Default, Clone, Serialize)]
+pub(crate) struct RequirementFlags {
+    /// Minimum number of CPU cores
+    #[arg(long, value_name = "N", value_parser = number, help_heading = "Requirements")]
+    pub(crate) min_cpu_cores: Option<f64>,
+    /// Minimum free memory, e.g. 512MiB; a number without a unit is in GiB (2^30 bytes), 1GB is 10^9 bytes
+    #[arg(long, visible_alias = "min-memory", value_name = "SIZE", value_parser = gigabytes, help_heading = "Requirements")]
+    pub(crate) min_memory_gb: Option<f64>,
+    /// Minimum free storage, e.g. 20GB; a number without a unit is in GiB
+    #[arg(long, visible_alias = "min-storage", value_name = "SIZE", value_parser = gigabytes, help_heading = "Requirements")]
+    pub(crate) min_storage_gb: Option<f64>,
+    /// Minimum idle share of the CPU, e.g. 50%
+    #[arg(long, value_name = "PERCENT", value_parser = percent, help_heading = "Requirements")]
+    pub(crate) min_cpu_available: Option<f64>,
+    /// The operating system: linux, android, windows or macos
+    #[arg(long, visible_alias = "platform", value_name = "NAME", help_heading = "Requirements")]
+    pub(crate) required_platform: Option<String>,
+    /// The CPU architecture: x86_64, aarch64, armv7, … or what `uname -m` prints on the device
+    #[arg(long, visible_alias = "arch", value_name = "NAME", help_heading = "Requirements")]
+    pub(crate) required_arch: Option<String>,
+    /// The device's role: worker, compute, storage or mobile
+    #[arg(long, visible_alias = "role", value_name = "ROLE", help_heading = "Requirements")]
+    pub(crate) required_role: Option<String>,
+    /// Tags that the device must have, all of them, separated by commas
+    #[arg(long, visible_aliases = ["required-tag", "tag"], value_name = "TAG", value_delimiter = ',', help_heading = "Requirements")]
+    pub(crate) required_tags: Vec<String>,
+    /// Maximum CPU usage of the device when the task is placed
+    #[arg(long, value_name = "PERCENT", value_parser = percent, help_heading = "Requirements")]
+    pub(crate) max_cpu_usage: Option<f64>,
+    /// Maximum memory usage of the device when the task is placed
+    #[arg(long, value_name = "PERCENT", value_parser = percent, help_heading = "Requirements")]
+    pub(crate) max_memory_usage: Option<f64>,
+    /// Require a GPU
+    #[arg(long, visible_alias = "gpu", help_heading = "Requirements")]
+    pub(crate) requires_gpu: bool,
+    /// Require Internet access
+    #[arg(long, visible_alias = "internet", help_heading = "Requirements")]
+    pub(crate) requires_internet: bool,
+    /// Minimum network bandwidth
+    #[arg(long, value_name = "MBPS", value_parser = number, help_heading = "Requirements")]
+    pub(crate) bandwidth_mbps: Option<f64>,
+    /// Sensors that the device must have, all of them, e.g. gps,camera
+    #[arg(long, visible_alias = "sensor", value_name = "NAME", value_delimiter = ',', help_heading = "Requirements")]
+    pub(crate) requires_sensors: Vec<String>,
+    /// Run alone: the device finishes its other tasks first and starts no others meanwhile
+    #[arg(long, help_heading = "Requirements")]
+    pub(crate) exclusive: bool,
+    /// Never run on these devices: names or ids, separated by commas
+    #[arg(
+        long,
+        visible_alias = "exclude-device",
+        value_name = "DEVICE",
+        value_delimiter = ',',
+        help_heading = "Requirements"
+    )]
+    pub(crate) exclude_devices: Vec<String>,
+    /// Run only on these devices: names or ids, separated by commas
+    #[arg(
+        long,
+        visible_alias = "only-device",
+        value_name = "DEVICE",
+        value_delimiter = ',',
+        help_heading = "Requirements"
+    )]
+    pub(crate) only_devices: Vec<String>,
+}
+
+#[derive(Args, Debug, Default, Clone)]
+pub(crate) struct TaskFlags {
+    /// The priority: urgent, high, normal, low or background
+    #[arg(long, value_name = "WORD")]
+    pub(crate) priority: Option<String>,
+    /// A name to recognise the task by
+    #[arg(long, value_name = "NAME")]
+    pub(crate) name: Option<String>,
+    /// Attach a label; may be repeated
+    #[arg(long = "label", value_name = "KEY=VALUE")]
+    pub(crate) labels: Vec<String>,
+    /// Who the task is for; at equal priority, submitters take turns [default: the device]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) submitter: Option<String>,
+    /// A key of your choice: submitting with it again returns the existing task
+    #[arg(long, value_name = "KEY")]
+    pub(crate) idempotency_key: Option<String>,
+    /// Make the task part of this trace, given as W3C trace context [env: RC_TRACEPARENT]
+    #[arg(long, value_name = "00-TRACE-SPAN-FLAGS")]
+    pub(crate) traceparent: Option<TraceContext>,
+    /// Stop each attempt after this long, e.g. 90s [default: never, or 1h for some task types]
+    #[arg(long, visible_alias = "timeout-seconds", value_name = "DURATION", value_parser = duration)]
+    pub(crate) timeout: Option<Duration>,
+
+    #[command(flatten)]
+    pub(crate) requirements: RequirementFlags,
+    /// Permissions that the device's owner must have granted, separated by commas: read_files, write_files,
+    /// network_access, system_commands (which `rc-node --allow command` grants)
+    #[arg(
+        long,
+        visible_alias = "permission",
+        value_name = "NAME",
+        value_delimiter = ',',
+        help_heading = "Requirements"
+    )]
+    pub(crate) required_permissions: Vec<String>,
+
+    /// Allow network access, on a device whose owner allows it (`rc-node --allow command,network_access`); `=false`
+    /// requires a device that can block it
+    #[arg(long, value_name = "BOOL", value_parser = parse_switch, num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Sandbox")]
+    pub(crate) allow_network: Option<bool>,
+    /// Allow access to all files that the device's owner allows; `=false` requires a device that can block it
+    #[arg(long, value_name = "BOOL", value_parser = parse_switch, num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Sandbox")]
+    pub(crate) allow_filesystem: Option<bool>,
+    /// Files and directories that the task uses, separated by commas. The device's owner must allow them, too: `rc-node
+    /// --allow command,read_files --allowed-path PATH`. Changing files also needs --required-permissions write_files
+    #[arg(long, visible_alias = "allowed-path", value_name = "PATH", value_delimiter = ',', help_heading = "Sandbox")]
+    pub(crate) allowed_paths: Vec<String>,
+    /// Largest file that the task may write, e.g. 10MB [default: no limit]
+    #[arg(long, value_name = "SIZE", value_parser = size, help_heading = "Sandbox")]
+    pub(crate) max_file_size: Option<u64>,
+    /// Stop each attempt after this long, if that is shorter than --timeout
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Sandbox")]
+    pub(crate) max_execution_time: Option<Duration>,
+    /// Memory limit for all processes of the task, e.g. 512MiB
+    #[arg(long, value_name = "SIZE", value_parser = size, help_heading = "Sandbox")]
+    pub(crate) memory_limit: Option<u64>,
+    /// CPU limit in percent, where 100 is one core; requires a device that can enforce it
+    #[arg(long, value_name = "PERCENT", value_parser = percent, help_heading = "Sandbox")]
+    pub(crate) cpu_limit: Option<f64>,
+
+    /// Number of retries after the first attempt [default: 3]
+    #[arg(long, value_name = "N", help_heading = "Retries")]
+    pub(crate) max_retries: Option<u32>,
+    /// How the delay between retries grows: exponential, linear or fixed [default: exponential]
+    #[arg(long, visible_alias = "backoff", value_name = "WORD", help_heading = "Retries")]
+    pub(crate) backoff_strategy: Option<String>,
+    /// Delay before the first retry [default: 2s]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Retries")]
+    pub(crate) base_delay: Option<Duration>,
+    /// Longest delay between retries [default: 60s]
+    #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Retries")]
+    pub(crate) max_delay: Option<Duration>,
+    /// Retry only after these errors, separated by commas: network_error, timeout_error, resource_exhausted,
+    /// device_lost, preempted, task_error or others that `rc-node help tasks` lists [default: errors that may be temporary]
+    #[arg(long, value_name = "CLASS", value_delimiter = ',', help_heading = "Retries")]
+    pub(crate) retry_on: Vec<String>,
+    /// Start a copy on another device if an attempt takes far longer than others of its type; the first result counts.
+    /// Only for tasks that may run twice at once
+    #[arg(long, help_heading = "Retries")]
+    pub(crate) speculative: bool,
+    /// Declare that the task may run twice at once without harm, whatever its type
+    #[arg(long, help_heading = "Retries")]
+    pub(crate) idempotent: bool,
+    /// Give up after this many devices have crashed while running the task, 1 to 8; 0 is no limit [default: 3]
+    #[arg(long, value_name = "N", help_heading = "Retries")]
+    pub(crate) crash_limit: Option<u32>,
+}
+
+impl TaskFlags {
+    /// The flags that take lists of names.
+    pub(crate) fn name_lists(&mut self) -> Vec<&mut Vec<String>> {
+        let needs = &mut self.requirements;
+        vec![&mut needs.only_devices, &mut needs.exclude_devices, &mut needs.required_tags, &mut needs.requires_sensors]
+    }
+}

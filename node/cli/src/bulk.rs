@@ -1,0 +1,342 @@
+//! Builds the request for many tasks from a file, from lines or from a range of numbers. Tasks are made one at a time,
+//! so that a million of them take no more memory than their input. Errors name the place in the input.
+
+mod files;
+mod range;
+#[cfg(test)]
+mod tests;
+
+pub(super) use files::BatchFiles;
+use files::STDIN;
+use range::NumberRange;
+
+use super::args::{BatchSubmitArgs, CommandFlags, TaskFlags};
+use super::error::{CliError, ExitKind};
+use super::input::InputText;
+use super::progress::ProgressReporter;
+use super::replacement::{is_in, left_in, replaced};
+use super::request::RawObject;
+use rc_node_base::parse_error::json_cause;
+use rc_node_base::text::{list_of, place_of};
+use rc_node_base::units::show_size;
+use rc_node_model::api::{
+    BATCH_BYTES_MAX, BatchHead, InvalidRequest, LARGE_BATCH_TASKS_MAX, TASKS_PER_REQUEST_MAX, parse_batch,
+    unseen_device,
+};
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::request::TaskRequest;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// Replaced with the line or the number in each command.
+const PLACEHOLDER: &str = "{}";
+/// Longest batch that is sent as one JSON value, bytes.
+const JSON_BYTES_MAX: usize = 64 << 20;
+
+/// Fields of the batch as a whole.
+#[derive(Debug, Default, Serialize)]
+struct BatchDescription {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    description: Option<String>,
+}
+
+/// A batch as the HTTP API takes it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct BatchDocument<'a> {
+    name: Option<String>,
+    description: Option<String>,
+    #[serde(borrow)]
+    tasks: Vec<&'a RawValue>,
+}
+
+/// The things that become tasks.
+enum TaskSource<'a> {
+    Numbers(NumberRange),
+    Lines(Vec<&'a str>),
+    /// The name of a file, its text, and the tasks in that.
+    Json(&'a str, &'a str, Vec<&'a RawValue>),
+}
+
+/// The batch that the flags ask for.
+pub(super) struct BatchInput<'a> {
+    args: &'a BatchSubmitArgs,
+    /// The flags for each task.
+    flags: TaskFlags,
+    head: BatchDescription,
+    source: TaskSource<'a>,
+}
+
+impl<'a> BatchInput<'a> {
+    /// `text` is what [`read`] returned.
+    pub(super) fn new(args: &'a BatchSubmitArgs, text: &'a str) -> Result<Self, CliError> {
+        // The name belongs to the batch as a whole.
+        let mut head = BatchDescription { name: args.task.name.clone(), description: args.description.clone() };
+        if let Some(one) = args.array.as_deref().and_then(|array| array.parse::<u64>().ok()).filter(|one| *one > 1) {
+            let notice =
+                format!("--array {one} is a single task with the number {one}; for {one} tasks: --array 1-{one}");
+            ProgressReporter::stderr().notice(&notice);
+        }
+        check_strings(args)?;
+        let reads_lines = args.array.is_none() && args.file.as_deref().is_none_or(|file| file == STDIN);
+        if reads_lines && args.files.stdin.as_deref().is_some_and(|stdin| stdin == STDIN) {
+            let hint = "give the lines in a FILE, or the commands' input with --stdin FILE";
+            return Err(CliError::usage(
+                "standard input has the lines, so it cannot be the commands' input, too",
+                hint,
+            ));
+        }
+        let source = match (&args.array, args.each_line) {
+            (Some(array), _) => TaskSource::Numbers(NumberRange::parse(array)?),
+            (None, true) => {
+                check_count(list_of(text).count())?;
+                TaskSource::Lines(list_of(text).collect())
+            }
+            (None, false) if !args.argv.is_empty() => {
+                return Err(CliError::usage(
+                    "a command needs --each-line or --array",
+                    "put --each-line or --array FROM-TO before the --",
+                ));
+            }
+            (None, false) if args.files.is_given() => {
+                return Err(CliError::usage(
+                    "--in, --out, --stdin and --env need --each-line or --array",
+                    "for tasks from a file, write `in`, `out`, `stdin` and `env` into each payload",
+                ));
+            }
+            (None, false) => {
+                let Some(file) = args.file.as_deref() else {
+                    let hint = "e.g. rc-node batch submit tasks.jsonl, or rc-node batch submit --array 1-20 -- echo {}";
+                    return Err(CliError::usage("a FILE with tasks, --each-line or --array is required", hint));
+                };
+                let file = if file == STDIN { "standard input" } else { file };
+                let (own, tasks) = of_file(file, text)?;
+                head = BatchDescription {
+                    name: head.name.or(own.name),
+                    description: head.description.or(own.description),
+                };
+                TaskSource::Json(file, text, tasks)
+            }
+        };
+        let invalid = |error: InvalidRequest| CliError::usage(error.to_string(), "see `rc-node batch submit --help`");
+        BatchHead::new(head.name.clone(), head.description.clone(), false).map_err(invalid)?;
+        let input = Self { args, flags: TaskFlags { name: None, ..args.task.clone() }, head, source };
+        check_count(input.count())?;
+        Ok(input)
+    }
+
+    pub(super) fn count(&self) -> usize {
+        match &self.source {
+            TaskSource::Numbers(range) => range.count,
+            TaskSource::Lines(lines) => lines.len(),
+            TaskSource::Json(.., tasks) => tasks.len(),
+        }
+    }
+
+    /// The number, the line or the JSON text of a task.
+    fn value(&self, index: usize) -> Cow<'a, str> {
+        match &self.source {
+            TaskSource::Numbers(range) => range.get(index).into(),
+            TaskSource::Lines(lines) => lines[index].into(),
+            TaskSource::Json(.., tasks) => tasks[index].get().into(),
+        }
+    }
+
+    /// The place of a task in the input.
+    fn place(&self, index: usize) -> String {
+        let TaskSource::Json(file, text, tasks) = &self.source else { return format!("{:?}", self.value(index)) };
+        let line =
+            |task: &RawValue| 1 + text[..task.get().as_ptr().addr() - text.as_ptr().addr()].matches('\n').count();
+        match line(tasks[index]) {
+            // Where several tasks share a line, it does not tell which one is meant.
+            own if index > 0 && own == line(tasks[index - 1]) => format!("{file}:{own}: task number {}", index + 1),
+            own => format!("{file}:{own}"),
+        }
+    }
+
+    /// Appends a task as JSON. The hashes of files that are not stored yet are placeholders.
+    fn write_task(&self, index: usize, files: &mut BatchFiles, out: &mut Vec<u8>) -> Result<(), CliError> {
+        let wrong = |error: serde_json::Error| {
+            refused(&self.place(index), InvalidRequest::new("task", json_cause(&error, &self.value(index))))
+        };
+        let mut task = match self.source {
+            TaskSource::Json(..) => serde_json::from_str(&self.value(index)).map_err(wrong)?,
+            _ => command(&self.args.argv, &self.value(index), index as u64 + 1, &self.args.files, files)?,
+        };
+        task.apply(&self.flags)?;
+        serde_json::to_writer(out, &task).map_err(wrong)
+    }
+
+    /// The request as one JSON value, checked as the node will; `None` if it is too large for that.
+    pub(super) fn json(&self, files: &mut BatchFiles) -> Result<Option<Vec<u8>>, CliError> {
+        let mut body = serde_json::to_vec(&self.head).unwrap_or_default();
+        body.pop();
+        body.extend(if body.len() > 1 { &b",\"tasks\":["[..] } else { b"\"tasks\":[" });
+        let (begin, count) = (body.len(), self.count());
+        self.write_task(0, files, &mut body)?;
+        let bytes = (body.len() - begin).saturating_mul(count);
+        // Commands are alike, and the node would say the same much later.
+        if bytes > BATCH_BYTES_MAX && !matches!(self.source, TaskSource::Json(..)) {
+            let (bytes, limit) = (show_size(bytes as u64), show_size(BATCH_BYTES_MAX as u64));
+            let why = format!("the {count} commands of the batch have {bytes}; the limit is {limit}");
+            return Err(CliError::usage(why, "put a long script into a file, and send that with --in"));
+        }
+        for index in 1..count {
+            if count > TASKS_PER_REQUEST_MAX || body.len() > JSON_BYTES_MAX {
+                // Finds the files of the others.
+                let mut rest = (index..count).filter(|_| self.args.files.is_given());
+                return rest.try_for_each(|index| self.write_task(index, files, &mut Vec::new())).map(|()| None);
+            }
+            body.push(b',');
+            self.write_task(index, files, &mut body)?;
+        }
+        body.extend(b"]}");
+        self.check(&body).map(|()| Some(body))
+    }
+
+    /// The request as JSON lines, in pieces.
+    pub(super) fn lines<'s>(
+        &'s self,
+        files: &'s mut BatchFiles,
+    ) -> impl Iterator<Item = Result<Vec<u8>, CliError>> + 's {
+        const PIECE_BYTES: usize = 64 * 1024;
+        let (mut piece, mut indices) = (serde_json::to_vec(&self.head).unwrap_or_default(), 0..self.count());
+        std::iter::from_fn(move || {
+            while piece.len() < PIECE_BYTES
+                && let Some(index) = indices.next()
+            {
+                piece.push(b'\n');
+                let begin = piece.len();
+                if let Err(error) = self.write_task(index, files, &mut piece) {
+                    return Some(Err(error));
+                }
+                // A payload keeps the layout that it has in the file.
+                piece[begin..].iter_mut().filter(|byte| **byte == b'\n').for_each(|byte| *byte = b' ');
+            }
+            Some(std::mem::take(&mut piece)).filter(|piece| !piece.is_empty()).map(Ok)
+        })
+    }
+
+    /// Names the place in the input in an error of the node, which knows only the task's number.
+    pub(super) fn placed(&self, error: CliError) -> CliError {
+        let named = error.why.strip_prefix("`tasks[").and_then(|rest| rest.split_once("]."));
+        match named.and_then(|(index, field)| Some((index.parse().ok().filter(|index| *index < self.count())?, field)))
+        {
+            Some((index, field)) => CliError { why: format!("{}: `{field}", self.place(index)), ..error },
+            None => error,
+        }
+    }
+
+    /// Validates the batch as the node will, except for device names, which only a node knows.
+    fn check(&self, bytes: &[u8]) -> Result<(), CliError> {
+        let at = |mut error: InvalidRequest, index: usize| {
+            if let Some(field) = error.field.strip_prefix(&format!("tasks[{index}].")) {
+                error.field = field.to_owned();
+            }
+            refused(&self.place(index), error)
+        };
+        let index = |error: &InvalidRequest| error.field.strip_prefix("tasks[")?.split_once(']')?.0.parse().ok();
+        let batch = parse_batch(bytes).map_err(|error| match index(&error) {
+            Some(index) => at(error, index),
+            None => CliError::usage(error.to_string(), "see `rc-node batch submit --help`"),
+        })?;
+        for (index, task) in batch.tasks.into_iter().enumerate() {
+            task.into_task(&unseen_device).map_err(|error| at(error, index))?;
+        }
+        Ok(())
+    }
+}
+
+fn check_count(count: usize) -> Result<(), CliError> {
+    match count {
+        0 => Err(CliError::usage("the batch has no tasks", "add at least one task")),
+        1..=LARGE_BATCH_TASKS_MAX => Ok(()),
+        _ => Err(CliError::usage(
+            format!("the batch has {count} tasks; the limit is {LARGE_BATCH_TASKS_MAX}"),
+            "let each command do several points, or submit several batches",
+        )),
+    }
+}
+
+fn refused(place: &str, error: InvalidRequest) -> CliError {
+    let why = format!("{place}: {error}");
+    CliError::new(ExitKind::Usage, "the batch is not valid", why, "correct it; nothing was submitted")
+}
+
+/// Reads the file or the standard input that the tasks are made of; empty if they come from a range.
+pub(super) fn read(args: &BatchSubmitArgs) -> Result<String, CliError> {
+    match args.file.as_deref().or(args.each_line.then_some(STDIN)) {
+        Some(file) => InputText::open(Path::new(file), !args.each_line)?.read(BATCH_BYTES_MAX as u64),
+        None => Ok(String::new()),
+    }
+}
+
+/// Reads the tasks of a file: a JSON list, JSON objects one after the other, or a batch as the HTTP API takes it.
+fn of_file<'a>(file: &str, text: &'a str) -> Result<(BatchDescription, Vec<&'a RawValue>), CliError> {
+    let broken = |error: &serde_json::Error| {
+        let (line, column) = place_of(error, text);
+        let why = format!("{file}:{line}:{column}: is not JSON: {}", json_cause(error, text));
+        let hint =
+            "write a JSON list of tasks, or one task per line; for a command for each line: --each-line -- CMD {}";
+        CliError::new(ExitKind::Usage, "the batch is not valid", why, hint)
+    };
+    let raws: Vec<&RawValue> = if text.trim_start().starts_with('[') {
+        serde_json::from_str(text).map_err(|error| broken(&error))?
+    } else {
+        let values = serde_json::Deserializer::from_str(text).into_iter();
+        values.collect::<Result<_, _>>().map_err(|error| broken(&error))?
+    };
+    let (mut head, mut raws) = (BatchDescription::default(), raws);
+    // Only a batch has the field `tasks`; a task does not.
+    if let [one] = raws[..]
+        && serde_json::from_str::<BTreeMap<&str, &RawValue>>(one.get()).is_ok_and(|fields| fields.contains_key("tasks"))
+    {
+        let whole: BatchDocument<'a> = serde_json::from_str(one.get()).map_err(|error| {
+            let why = format!("{file}: {}", json_cause(&error, one.get()));
+            CliError::new(ExitKind::Usage, "the batch is not valid", why, "correct it; nothing was submitted")
+        })?;
+        (head, raws) = (BatchDescription { name: whole.name, description: whole.description }, whole.tasks);
+    }
+    Ok((head, raws))
+}
+
+/// Refuses or names the replacement strings of GNU parallel that would stay as they are.
+fn check_strings(args: &BatchSubmitArgs) -> Result<(), CliError> {
+    for word in args.argv.iter().chain(&args.files.outs) {
+        let why = match left_in(word) {
+            Some(left) if left.is_certain && args.files.is_given() => return Err(left.refusal()),
+            Some(left) => left.notice(),
+            None if !args.files.is_given() && is_in(&word.replace(PLACEHOLDER, "")) => {
+                format!("{word}: without --in or --out, only {{}} is replaced")
+            }
+            None => continue,
+        };
+        ProgressReporter::stderr().notice(&format!("rc-node: {why}"));
+    }
+    Ok(())
+}
+
+/// Builds the command task for a value. Commands with files have all replacement strings, others only the first.
+fn command(
+    argv: &[String],
+    value: &str,
+    number: u64,
+    flags: &CommandFlags,
+    files: &mut BatchFiles,
+) -> Result<RawObject, CliError> {
+    let all_strings = flags.is_given();
+    let fill =
+        |word: &String| if all_strings { replaced(word, value, number) } else { word.replace(PLACEHOLDER, value) };
+    let mut words: Vec<_> = argv.iter().map(fill).collect();
+    if !argv.iter().any(|word| word.contains(PLACEHOLDER) || (all_strings && is_in(word))) {
+        words.push(value.to_owned());
+    }
+    let mut payload = CommandPayload::of_argv(words);
+    files.apply(flags, value, number, &mut payload)?;
+    RawObject::of(&TaskRequest::command(&payload))
+}

@@ -1,0 +1,9 @@
+//! A client for the node on this device: HTTP/1.1 over its unix socket, one request after another on one connection.
+//! Knows the API's paths and errors, but nothing about terminals.
+
+mod blobs;
+mod connection;
+
+pub(crate) use blobs::post_pieces;
+pub use blobs::{TransferError, download, get_blob, put_blob, upload};
+pub use connection::{ApiClient, ApiResponse, ClientError};

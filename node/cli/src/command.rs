@@ -1,0 +1,331 @@
+//! Lists the verbs and runs the chosen one; each verb has a file of its own.
+
+mod attach;
+mod batch;
+mod blob;
+mod cancel;
+mod catalog;
+mod completions;
+mod demo;
+mod doctor;
+mod embedded;
+mod events;
+mod exec;
+mod explain;
+mod flow;
+mod history;
+mod invite;
+mod join;
+mod leave;
+mod logs;
+mod manpages;
+mod map;
+#[cfg(feature = "mcp")]
+mod mcp;
+mod members;
+mod metrics;
+mod name;
+mod name_lists;
+mod open;
+mod peers;
+mod plan;
+mod policy;
+mod ps;
+mod qr;
+mod register;
+mod result;
+mod retry;
+mod run;
+mod sched;
+mod schedule;
+mod service;
+mod show;
+mod stats;
+mod status;
+mod submit;
+mod task;
+mod template;
+mod wait;
+
+#[cfg(feature = "mcp")]
+use super::args::McpArgs;
+use super::args::{
+    AttachArgs, BatchArgs, BlobArgs, CancelArgs, DemoArgs, DoctorArgs, EventsArgs, ExecArgs, FlowArgs, GlobalFlags,
+    IdArgs, InviteArgs, JoinArgs, LeaveArgs, LogsArgs, MapArgs, NameArgs, OpenArgs, PeersArgs, PolicyArgs, PsArgs,
+    ResultArgs, SchedArgs, ScheduleArgs, ServiceArgs, StatusArgs, SubmitArgs, TaskArgs, TemplateArgs, WaitArgs,
+    WatchArgs,
+};
+use super::error::CliError;
+use super::launcher::{NodeLauncher, no_runtime};
+use super::session::NodePaths;
+use clap::{Parser, Subcommand};
+use futures_util::FutureExt;
+use rc_node_config::SettingsLayer;
+use std::future::Future;
+use std::path::PathBuf;
+use std::pin::Pin;
+
+/// Pools old laptops, phones and single-board computers into one cluster without a master.
+///
+/// Run `rc-node` on each device, then submit tasks on any of them: the best device runs each task.
+#[derive(Parser, Debug)]
+#[command(
+    name = "rc-node",
+    version,
+    max_term_width = 100,
+    after_help = "\
+Examples:
+  rc-node demo                             try it: three nodes on this device
+  rc-node --allow command                  run a node on this device, which may run commands
+  rc-node invite                           show three words for another device
+  rc-node join canal ozone lizard          on that device: join this cluster
+  rc-node submit echo -p message=hi --wait
+  rc-node exec -- uname -a
+
+Exit codes: 0 ok, 1 failed, 2 invalid arguments, 3 not found, 4 not allowed, 5 no node runs here, \
+6 not ended yet, 7 accepted but no suitable device now, 8 ambiguous id, 9 some tasks failed.
+Settings come from flags, then RC_NODE_* variables, then the config file, then defaults."
+)]
+pub(super) struct CliArgs {
+    #[command(flatten)]
+    pub(super) global: GlobalFlags,
+    #[command(flatten)]
+    pub(super) run: SettingsLayer,
+    #[command(subcommand)]
+    pub(super) verb: Option<CliVerb>,
+}
+
+/// The verbs that scripts call in loops. Defining the flags of all others would be half of such a call's work.
+#[derive(Parser)]
+#[command(name = "rc-node")]
+pub(super) struct FrequentCliArgs {
+    #[command(flatten)]
+    global: GlobalFlags,
+    #[command(subcommand)]
+    verb: FrequentVerb,
+}
+
+#[derive(Subcommand)]
+enum FrequentVerb {
+    Submit(Box<SubmitArgs>),
+    Exec(Box<ExecArgs>),
+}
+
+impl From<FrequentCliArgs> for CliArgs {
+    fn from(FrequentCliArgs { global, verb }: FrequentCliArgs) -> Self {
+        let verb = match verb {
+            FrequentVerb::Submit(args) => CliVerb::Submit(args),
+            FrequentVerb::Exec(args) => CliVerb::Exec(args),
+        };
+        Self { global, run: SettingsLayer::default(), verb: Some(verb) }
+    }
+}
+
+#[derive(Subcommand, Debug)]
+pub(super) enum CliVerb {
+    /// Run a node on this device until it is stopped (the default without a command)
+    #[command(
+        after_help = "Examples:\n  rc-node run --name attic --tag nas --allow command\n  RC_NODE_HTTP=off rc-node"
+    )]
+    Run(Box<SettingsLayer>),
+    /// Try it out: run three nodes and a few tasks on this device
+    Demo(DemoArgs),
+    /// Invite another device to this cluster, with three words or with a ticket
+    Invite(InviteArgs),
+    /// Join a cluster with the words or the ticket that `rc-node invite` shows on one of its devices
+    Join(JoinArgs),
+    /// Take this device out of its cluster, after its tasks have ended or moved to other devices
+    Leave(LeaveArgs),
+    /// Start a node at every boot or login, and keep it running without a terminal
+    Service(ServiceArgs),
+    /// Open the cluster's web page in the browser
+    Open(OpenArgs),
+    /// Show the state of the node on this device
+    Status(StatusArgs),
+    /// Find out why this device is not seen by others or gets no work, and what to do
+    Doctor(DoctorArgs),
+    /// Rename this device, or print its name
+    Name(NameArgs),
+    /// Submit a task and print its id
+    #[command(after_help = "\
+Examples:
+  rc-node submit echo -p message=hi --wait
+  rc-node submit python_eval -p 'expression=2**32' --wait
+  rc-node submit command --payload '{\"argv\":[\"uname\",\"-a\"]}' --platform linux
+  rc-node submit --file task.json --priority high
+  echo '{\"duration\":5}' | rc-node submit sleep --payload -
+Exits with 7 if the task is accepted but no device is suitable now; \
+it starts when a device becomes available.")]
+    Submit(Box<SubmitArgs>),
+    /// Run a command on the best device, print its output, and exit with its code
+    Exec(Box<ExecArgs>),
+    /// Show a running command's output so far and what follows, and exit with its code
+    Attach(AttachArgs),
+    /// Run a shell command for each of many files, spread over the devices; the results come back
+    Map(Box<MapArgs>),
+    /// Run a command for each new file in a directory
+    Watch(Box<WatchArgs>),
+    /// List the cluster's devices; pause, drain or remove one
+    Peers(PeersArgs),
+    /// Control when this device accepts work
+    Policy(PolicyArgs),
+    /// List and register task types
+    Task(TaskArgs),
+    /// List the cluster's tasks, newest first
+    Ps(PsArgs),
+    /// Show a task and its attempts
+    #[command(after_help = "Examples:\n  rc-node show last\n  rc-node show 01kakz -o json")]
+    Show(IdArgs),
+    /// Print a task's result
+    Result(ResultArgs),
+    /// Print a task's output; with -f, follow it until the task ends
+    Logs(LogsArgs),
+    /// Wait for tasks to end and print their results
+    Wait(WaitArgs),
+    /// Cancel tasks
+    #[command(after_help = "Examples:\n  rc-node cancel last\n  rc-node cancel $(rc-node ps --status pending -o id)")]
+    Cancel(CancelArgs),
+    /// Retry failed, timed-out or cancelled tasks
+    #[command(
+        after_help = "Examples:\n  rc-node retry last\n  rc-node retry $(rc-node ps --status failed -o id)\nA retried task keeps its id."
+    )]
+    Retry(CancelArgs),
+    /// Explain why a task runs where it does, or why it waits
+    #[command(after_help = "\
+Examples:
+  rc-node explain last
+  rc-node explain last -o json
+The device with the highest score gets the task. The table shows the devices as this one last heard of them; the \
+score of an attempt is from the time when its device was chosen. `rc-node help placement` says what the score consists \
+of.")]
+    Explain(IdArgs),
+    /// Show where a task would run, without submitting it
+    #[command(after_help = "\
+Examples:
+  rc-node plan command --payload '{\"argv\":[\"make\"]}' --min-memory-gb 4
+  rc-node plan --file task.json -o json
+Takes the options of `submit` and rejects the same requests. Exits with 7 if no device is suitable \
+now, and with 1 if the task is certain to fail because a task that it depends on has failed. \
+If several devices are equally good, `submit` may choose another one of them.")]
+    Plan(Box<SubmitArgs>),
+    /// Simulate adding or removing devices, or replay past tasks
+    Sched(SchedArgs),
+    /// Show everything that happened to a task, with device and attempt
+    #[command(after_help = "Examples:\n  rc-node history last\n  rc-node history last -o json")]
+    History(IdArgs),
+    /// Submit many tasks at once
+    Batch(BatchArgs),
+    /// Run tasks that depend on each other and use each other's results
+    Flow(FlowArgs),
+    /// Store flows in the cluster by name, and run them from any device
+    Template(TemplateArgs),
+    /// Run something at certain times, whichever devices are online then
+    Schedule(ScheduleArgs),
+    /// Show cluster events, and events of the tasks that this device has a record of
+    Events(EventsArgs),
+    /// Summarise recent tasks
+    Stats(stats::StatsArgs),
+    /// Print this device's metrics in the Prometheus format (also served at `/metrics`)
+    #[command(after_help = "Example:\n  rc-node metrics | grep rcnode_tasks")]
+    Metrics,
+    /// Store, fetch and list large files
+    Blob(BlobArgs),
+    /// Let an AI assistant use the cluster: a Model Context Protocol server on standard input and output
+    #[cfg(feature = "mcp")]
+    Mcp(McpArgs),
+    /// Run a node for the program that started this one, until standard input ends
+    #[command(hide = true)]
+    Embedded,
+    /// Print the path of the node's socket
+    #[command(hide = true)]
+    SocketPath,
+    /// Print a shell completion script
+    #[command(after_help = "\
+Example:
+  mkdir -p ~/.local/share/bash-completion/completions
+  rc-node completions bash > ~/.local/share/bash-completion/completions/rc-node")]
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Write a manual page for each command
+    #[command(hide = true)]
+    Manpages {
+        /// The directory to write them to
+        dir: PathBuf,
+    },
+}
+
+/// Runs the verb and returns the exit code.
+pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Result<u8, CliError> {
+    let CliArgs { global, run, mut verb } = cli;
+    if run != SettingsLayer::default() && !matches!(verb, None | Some(CliVerb::Run(_))) {
+        return Err(CliError::usage(
+            "an option of `run` stands before another command",
+            "put options after the command; `rc-node COMMAND --help` lists them",
+        ));
+    }
+    let place = NodePaths::of(&global, launcher);
+    let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
+    if let (Ok(place), false) = (&place, lists.is_empty()) {
+        block(name_lists::rejoin(place, lists).map(|()| Ok(0)))?;
+    }
+    match verb {
+        None => run::run(&place?, run),
+        Some(CliVerb::Run(layer)) => run::run(&place?, (*layer).over(run)),
+        Some(CliVerb::Demo(args)) => block(demo::demo(args)),
+        Some(CliVerb::Invite(args)) => block(invite::invite(&place?, args)),
+        Some(CliVerb::Open(args)) => block(open::open(&place?, args)),
+        Some(CliVerb::Join(args)) => block(join::join(&place?, &args)),
+        Some(CliVerb::Leave(args)) => block(leave::leave(&place?, args)),
+        Some(CliVerb::Name(args)) => block(name::name(&place?, args)),
+        Some(CliVerb::Doctor(args)) => block(doctor::doctor(&place?, args)),
+        Some(CliVerb::Status(args)) => block(status::status(&place?, args)),
+        Some(CliVerb::Submit(args)) => block(submit::submit(&place?, *args)),
+        Some(CliVerb::Exec(args)) => block(exec::exec(&place?, *args)),
+        Some(CliVerb::Attach(args)) => block(attach::attach(&place?, args)),
+        Some(CliVerb::Watch(args)) => block(map::watch(&place?, *args)),
+        Some(CliVerb::Map(args)) => block(map::map(&place?, *args)),
+        Some(CliVerb::Peers(args)) => block(peers::peers(&place?, args)),
+        Some(CliVerb::Policy(args)) => block(policy::policy(&place?, args)),
+        Some(CliVerb::Task(args)) => block(task::task(&place?, args)),
+        Some(CliVerb::Ps(args)) => block(ps::ps(&place?, args)),
+        Some(CliVerb::Show(args)) => block(show::show(&place?, args)),
+        Some(CliVerb::Result(args)) => block(result::result(&place?, args)),
+        Some(CliVerb::Logs(args)) => block(logs::logs(&place?, args)),
+        Some(CliVerb::Wait(args)) => block(wait::wait(&place?, args)),
+        Some(CliVerb::Cancel(args)) => block(cancel::cancel(&place?, args)),
+        Some(CliVerb::Explain(args)) => block(explain::explain(&place?, args)),
+        Some(CliVerb::Plan(args)) => block(plan::plan(&place?, *args)),
+        Some(CliVerb::Sched(args)) => block(sched::sched(&place?, args)),
+        Some(CliVerb::Schedule(args)) => block(schedule::schedule(&place?, args)),
+        Some(CliVerb::Service(args)) => block(service::service(&place?, args)),
+        Some(CliVerb::History(args)) => block(history::history(&place?, args)),
+        Some(CliVerb::Batch(args)) => block(batch::batch(&place?, args)),
+        Some(CliVerb::Retry(args)) => block(retry::retry(&place?, args)),
+        Some(CliVerb::Flow(args)) => block(flow::flow(place.ok(), args)),
+        Some(CliVerb::Template(args)) => block(template::template(&place?, args)),
+        Some(CliVerb::Events(args)) => block(events::events(&place?, args)),
+        Some(CliVerb::Stats(args)) => block(stats::stats(&place?, args)),
+        Some(CliVerb::Metrics) => block(metrics::metrics(&place?)),
+        #[cfg(feature = "mcp")]
+        Some(CliVerb::Mcp(args)) => block(mcp::mcp(&place?, args)),
+        Some(CliVerb::Blob(args)) => block(blob::blob(&place?, args)),
+        Some(CliVerb::Embedded) => block(embedded::embedded(&place?)),
+        Some(CliVerb::SocketPath) => embedded::socket_path(&place?),
+        Some(CliVerb::Completions { shell }) => completions::completions(shell),
+        Some(CliVerb::Manpages { dir }) => manpages::manpages(&dir),
+    }
+}
+
+/// Runs a verb on the current thread, which is enough for a client.
+fn block(verb: impl Future<Output = Result<u8, CliError>>) -> Result<u8, CliError> {
+    block_on(Box::pin(verb))
+}
+
+/// Takes a pointer, because the runtime's code would be compiled again for each verb.
+fn block_on(verb: Pin<Box<dyn Future<Output = Result<u8, CliError>> + '_>>) -> Result<u8, CliError> {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| no_runtime(&error))?;
+    runtime.block_on(verb)
+}

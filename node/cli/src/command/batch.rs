@@ -1,0 +1,407 @@
+//! `batch`: submits many tasks at once, shows their progress, and cancels or retries them.
+
+mod stall;
+
+use super::submit::{stored, warn_no_fit, warn_of_old_timeout};
+use crate::args::{BackupFlag, BatchArgs, BatchSubmitArgs, BatchVerb, SubmissionFlags, TaskSelection};
+use crate::bulk::{self, BatchFiles, BatchInput};
+use crate::client::post_pieces;
+use crate::error::{CliError, ExitKind};
+use crate::files::FileSaver;
+use crate::interrupt::{InterruptListener, fetched};
+use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
+use crate::progress::ProgressReporter;
+use crate::request;
+use crate::session::{NodePaths, NodeSession};
+use crate::watch::NoFitReason;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use rc_node_model::api::{BatchAccepted, BatchDone, BatchView, JSON_LINES};
+use rc_node_model::endpoint::{ApiCall, ApiEndpoint};
+use rc_node_model::routes::{
+    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, CANCEL_BATCH, RESULT, RETRY_BATCH, RetryQuery,
+    SUBMIT_BATCH, SubmitQuery,
+};
+use rc_node_model::trace::TraceContext;
+use rc_scheduler::Status;
+use stall::BatchStallDetector;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Polling interval while waiting; it grows for batches that take long.
+const LOOK_MIN: Duration = Duration::from_millis(150);
+const LOOK_MAX: Duration = Duration::from_secs(2);
+/// For a large batch, it is at least this many times as long as a look takes.
+const LOOK_PAUSE_FACTOR: u32 = 10;
+/// Maximum number of notices about tasks that no device is suitable for.
+const UNFIT_SHOWN: usize = 3;
+/// Maximum number of failed tasks that are listed after a wait.
+const LISTED: u32 = 100;
+/// Most batches in a list.
+const BATCHES_MAX: u32 = 200;
+/// Number of tasks whose files are fetched at the same time.
+const AT_ONCE: usize = 8;
+
+pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliError> {
+    match args.verb {
+        BatchVerb::Submit(args) => submit(place, *args).await,
+        BatchVerb::Ls { limit, output } => {
+            let mut session = NodeSession::daemon(place).await?;
+            list(&mut session, BATCHES, limit, output.output).await
+        }
+        BatchVerb::Show { id, tasks, limit, wait, output } => {
+            let mut session = NodeSession::daemon(place).await?;
+            let mut output = FormatPrinter::stdout(output.output);
+            match wait.wait {
+                Some(timeout) => wait_for(&mut session, &id, timeout, (tasks, limit), &mut output).await,
+                None => {
+                    let view = look(&mut session, &id, tasks, limit).await?;
+                    print(&mut output, &view)?;
+                    Ok(ExitKind::Ok.code())
+                }
+            }
+        }
+        BatchVerb::RetryFailed { id, cancelled, wait, output } => {
+            let mut session = NodeSession::daemon(place).await?;
+            let mut output = FormatPrinter::stdout(output.output);
+            let done = session.client.call(RETRY_BATCH.of(&id).query(&RetryQuery { cancelled })).await?;
+            match wait.wait {
+                Some(timeout) if done.refused == 0 => {
+                    ProgressReporter::stderr().notice(&format!("tasks retried: {}", done.tasks));
+                    wait_for(&mut session, &done.batch_id, timeout, (TaskSelection::Failed, LISTED), &mut output).await
+                }
+                _ => {
+                    if (done.tasks, done.refused) == (0, 0) {
+                        let hint = match cancelled {
+                            true => "no failed or cancelled tasks to retry",
+                            false => "no failed tasks to retry; add --cancelled to retry cancelled ones",
+                        };
+                        ProgressReporter::stderr().notice(hint);
+                    }
+                    print_done(&mut output, &done, "retried")
+                }
+            }
+        }
+        BatchVerb::Files { id, dir, backup } => {
+            let mut session = NodeSession::daemon(place).await?;
+            fetched(fetch(place, &mut session, &id, &dir, backup)).await?;
+            Ok(ExitKind::Ok.code())
+        }
+        BatchVerb::Cancel { id, output } => {
+            let mut session = NodeSession::daemon(place).await?;
+            let done = session.client.call(CANCEL_BATCH.of(&id)).await?;
+            print_done(&mut FormatPrinter::stdout(output.output), &done, "cancelled")
+        }
+    }
+}
+
+/// Lists batches or flows.
+pub(super) async fn list(
+    session: &mut NodeSession,
+    route: ApiEndpoint<Vec<BatchView>, BatchListQuery>,
+    limit: u32,
+    format: OutputFormat,
+) -> Result<u8, CliError> {
+    // One more tells whether there are more.
+    let mut batches =
+        session.client.call(route.call().query(&BatchListQuery { limit: Some((limit + 1).min(BATCHES_MAX)) })).await?;
+    let more = match batches.len() {
+        found if found > limit as usize => "there are more; use --limit to show them".to_owned(),
+        found if found == BATCHES_MAX as usize => format!("a list has at most the newest {BATCHES_MAX}"),
+        _ => String::new(),
+    };
+    batches.truncate(limit as usize);
+    FormatPrinter::stdout(format).list(&batches)?;
+    if !more.is_empty() {
+        ProgressReporter::stderr().notice(&more);
+    }
+    Ok(ExitKind::Ok.code())
+}
+
+async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
+    // An idempotency key covers the batch as a whole.
+    let key = args.task.idempotency_key.take();
+    let (text, mut files) = (bulk::read(&args)?, BatchFiles::new(key.is_some()));
+    let input = BatchInput::new(&args, &text)?;
+    let mut body = input.json(&mut files)?;
+    let mut session = NodeSession::daemon(place).await?;
+    if !files.is_empty() {
+        files.upload(place).await?;
+        body = input.json(&mut files)?;
+    }
+    let (call, key) = (SUBMIT_BATCH.call().query(&args.submission.query()), key.as_deref());
+    let accepted = match body {
+        Some(body) => send_batch(&mut session, call.body(body), key, args.task.traceparent).await,
+        None => {
+            check_key(key)?;
+            let answer = post_pieces(&place.socket, &call.uri, JSON_LINES, key, input.lines(&mut files)).await?;
+            answer.and_then(|answer| answer.json()).map_err(CliError::from)
+        }
+    };
+    let accepted = accepted.map_err(|error| input.placed(error))?;
+    let mut output = FormatPrinter::stdout(args.submission.output.output);
+    match report_accepted(&accepted, &args.submission, "batch", &mut output)? {
+        Some(timeout) => {
+            let id = &accepted.batch_id;
+            let ended = match output.format() {
+                OutputFormat::Id => wait_silently(&mut session, id, timeout, "batch").await,
+                _ => wait_for(&mut session, id, timeout, (TaskSelection::Failed, LISTED), &mut output).await,
+            };
+            let code = ended.map_err(|error| {
+                error.while_waiting(&format!("batch {id}"), &format!("rc-node batch show {id} --wait"))
+            })?;
+            let is_over = [ExitKind::Ok, ExitKind::Failed, ExitKind::SomeFailed].iter().any(|exit| exit.code() == code);
+            if is_over && !args.files.outs.is_empty() {
+                fetched(fetch(place, &mut session, id, Path::new("."), args.backup)).await?;
+            }
+            Ok(code)
+        }
+        None => Ok(accepted_code(&accepted)),
+    }
+}
+
+/// Submits a batch or a flow, as part of the given trace or of the one that this process runs in.
+pub(super) async fn send_batch(
+    session: &mut NodeSession,
+    call: ApiCall<BatchAccepted, SubmitQuery>,
+    key: Option<&str>,
+    trace: Option<TraceContext>,
+) -> Result<BatchAccepted, CliError> {
+    check_key(key)?;
+    if let Some(body) = key.and(call.body.as_ref()) {
+        warn_of_old_timeout(session, body).await;
+    }
+    session.client.set_trace(request::trace_of(trace));
+    Ok(session.client.request_once(call.method, &call.uri, call.body, key).await?.json()?)
+}
+
+/// The key travels in an HTTP header.
+fn check_key(key: Option<&str>) -> Result<(), CliError> {
+    let Some(key) = key.filter(|key| !key.bytes().all(|byte| (b' '..=b'~').contains(&byte))) else { return Ok(()) };
+    let why = format!("--idempotency-key {key:?} has characters other than printable ASCII");
+    Err(CliError::usage(why, "use English letters, digits and punctuation"))
+}
+
+/// The exit code after a submission without --wait.
+pub(super) const fn accepted_code(accepted: &BatchAccepted) -> u8 {
+    if accepted.unfit.is_empty() { ExitKind::Ok.code() } else { ExitKind::NoFit.code() }
+}
+
+/// Prints what was accepted, and returns how long to wait for its end, if at all. With `-o id` it prints the batch's id
+/// right away.
+pub(super) fn report_accepted<W: std::io::Write>(
+    accepted: &BatchAccepted,
+    flags: &SubmissionFlags,
+    what: &str,
+    output: &mut FormatPrinter<W>,
+) -> Result<Option<Option<Duration>>, CliError> {
+    let wait = flags.wait.wait;
+    let mut progress = ProgressReporter::stderr();
+    let tasks = if accepted.total == 1 { "task" } else { "tasks" };
+    let stored = stored(accepted.acks, &accepted.ack_devices, accepted.devices_up, flags.ack);
+    progress.notice(&format!("{} {tasks}, {stored}", accepted.total));
+    for unfit in accepted.unfit.iter().take(UNFIT_SHOWN) {
+        let mut why = NoFitReason::new(unfit.cause.as_ref(), Some(&unfit.why));
+        if unfit.tasks < accepted.total {
+            why.words.push_str(&format!(" ({} of {} tasks)", unfit.tasks, accepted.total));
+        }
+        warn_no_fit(&unfit.task_id, &why, &mut progress);
+    }
+    match output.format() {
+        OutputFormat::Id => output.text(&format!("{}\n", accepted.batch_id))?,
+        _ if wait.is_some() => progress.notice(&format!("{what} {}", accepted.batch_id)),
+        OutputFormat::Json | OutputFormat::Jsonl => output.json(accepted)?,
+        OutputFormat::Table | OutputFormat::Wide => output.text(&format!("{}\n", accepted.batch_id))?,
+    }
+    Ok(wait)
+}
+
+/// The batch with some of its tasks, which may take several requests.
+async fn look(session: &mut NodeSession, id: &str, tasks: TaskSelection, limit: u32) -> Result<BatchView, CliError> {
+    let query = |listed: usize, from| BatchQuery {
+        tasks: Some(tasks.word().to_owned()),
+        limit: Some(BATCH_TASKS_SHOWN_MAX.min(limit as usize - listed)),
+        from,
+    };
+    let mut view = session.client.call(BATCH.of(id).query(&query(0, None))).await?;
+    while let Some(last) = view.tasks.last().filter(|_| view.more && view.tasks.len() < limit as usize) {
+        let next = BATCH.of(&view.batch_id).query(&query(view.tasks.len(), Some(last.index + 1)));
+        let next = session.client.call(next).await?;
+        view.more = next.more && !next.tasks.is_empty();
+        view.tasks.extend(next.tasks);
+    }
+    Ok(view)
+}
+
+/// Prints the batch and the requested tasks.
+fn print<W: std::io::Write>(output: &mut FormatPrinter<W>, view: &BatchView) -> Result<(), CliError> {
+    if view.more {
+        ProgressReporter::stderr().notice("there are more tasks; use --limit to show them");
+    } else if view.total > BATCH_TASKS_SHOWN_MAX && !view.tasks.is_empty() && view.completed + view.failed < view.total
+    {
+        ProgressReporter::stderr().notice("the tasks of parts that were not submitted have no ids, and are not listed");
+    }
+    if output.format() == OutputFormat::Id {
+        let ids: String = view.tasks.iter().map(|task| format!("{}\n", task.task_id)).collect();
+        return output.text(&ids);
+    }
+    output.one(view)?;
+    if matches!(output.format(), OutputFormat::Table | OutputFormat::Wide) && !view.tasks.is_empty() {
+        output.text("\n")?;
+        output.list(&view.tasks)?;
+    }
+    Ok(())
+}
+
+/// Waits until all tasks have ended, then prints the batch and the requested tasks.
+async fn wait_for<W: std::io::Write>(
+    session: &mut NodeSession,
+    id: &str,
+    timeout: Option<Duration>,
+    (tasks, limit): (TaskSelection, u32),
+    output: &mut FormatPrinter<W>,
+) -> Result<u8, CliError> {
+    match wait_over(session, id, timeout, "batch").await? {
+        BatchWaitOutcome::Code(code) => Ok(code),
+        BatchWaitOutcome::Over(view) => {
+            let view = look(session, &view.batch_id, tasks, limit).await?;
+            output.look_at_the_clock();
+            print(output, &view)?;
+            if output.format() == OutputFormat::Table {
+                let id = &view.batch_id;
+                let hint = format!("a task's output: rc-node result ID; the ids: rc-node batch show {id} --tasks all");
+                ProgressReporter::stderr().notice(&hint);
+            }
+            Ok(over_code(&view))
+        }
+    }
+}
+
+/// Waits until all tasks have ended and reports the outcome by exit code only.
+pub(super) async fn wait_silently(
+    session: &mut NodeSession,
+    id: &str,
+    timeout: Option<Duration>,
+    what: &str,
+) -> Result<u8, CliError> {
+    Ok(match wait_over(session, id, timeout, what).await? {
+        BatchWaitOutcome::Code(code) => code,
+        BatchWaitOutcome::Over(view) => over_code(&view),
+    })
+}
+
+/// How a wait ended.
+pub(super) enum BatchWaitOutcome {
+    /// All tasks have ended.
+    Over(Box<BatchView>),
+    /// The wait ended early; holds the exit code.
+    Code(u8),
+}
+
+/// The exit code for a batch whose tasks have all ended.
+pub(super) const fn over_code(view: &BatchView) -> u8 {
+    match (view.completed, view.failed + view.cancelled) {
+        (_, 0) => ExitKind::Ok.code(),
+        (0, _) => ExitKind::Failed.code(),
+        _ => ExitKind::SomeFailed.code(),
+    }
+}
+
+/// Waits until all tasks of a batch have ended; shows a progress bar on a terminal.
+pub(super) async fn wait_over(
+    session: &mut NodeSession,
+    id: &str,
+    timeout: Option<Duration>,
+    what: &str,
+) -> Result<BatchWaitOutcome, CliError> {
+    let mut interrupt = InterruptListener::arm()?;
+    let mut progress = ProgressReporter::stderr();
+    let began = Instant::now();
+    let mut pause = LOOK_MIN;
+    let mut stuck = BatchStallDetector::default();
+    // Keep the id: `last` may name another batch in the meantime.
+    let mut view = look(session, id, TaskSelection::None, 1).await?;
+    let id = view.batch_id.clone();
+    let later = format!("rc-node {what} show {id} --wait (the {what} continues)");
+    while !view.is_over() {
+        if progress.is_terminal() {
+            progress.tell(&bar(&view), "");
+        }
+        if timeout.is_some_and(|timeout| began.elapsed() >= timeout) {
+            progress.clear();
+            return Err(CliError::new(
+                ExitKind::WaitTimedOut,
+                format!("{what} {id} was still running when the wait ended"),
+                format!("{} of {} tasks completed, {} failed", view.completed, view.total, view.failed),
+                later,
+            ));
+        }
+        stuck.check(session, &view, &mut progress).await;
+        let left = timeout.map_or(pause, |timeout| timeout.saturating_sub(began.elapsed()).min(pause));
+        tokio::select! {
+            () = tokio::time::sleep(left) => {}
+            () = interrupt.hit() => {
+                progress.notice(&later);
+                return Ok(BatchWaitOutcome::Code(interrupt.code()));
+            }
+        }
+        pause = (pause + pause / 4).min(LOOK_MAX);
+        let asked = Instant::now();
+        view = look(session, &id, TaskSelection::None, 1).await?;
+        // Counting a million tasks is work for every device.
+        if view.total > BATCH_TASKS_SHOWN_MAX {
+            pause = pause.max(asked.elapsed() * LOOK_PAUSE_FACTOR);
+        }
+    }
+    progress.clear();
+    Ok(BatchWaitOutcome::Over(Box::new(view)))
+}
+
+/// Writes the files of all tasks that have ended to a directory. It is an error if several left different ones with
+/// the same name.
+async fn fetch(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    id: &str,
+    dir: &Path,
+    backup: BackupFlag,
+) -> Result<(), CliError> {
+    let view = look(session, id, TaskSelection::All, u32::MAX).await?;
+    let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
+    let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
+    let saver = FileSaver::new(place, !backup.no_backup);
+    let fetch = async |task: &str| {
+        let mut client = session.client.another();
+        let view = client.call(RESULT.of(task)).await?;
+        saver.save(client, &view, dir).await
+    };
+    stream::iter(over.map(|task| fetch(&task.task_id))).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+    let files = saver.end()?;
+    let what = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
+    ProgressReporter::stderr().notice(&format!("{what} written to {}", dir.display()));
+    if let failed @ 1.. = view.failed + view.cancelled {
+        ProgressReporter::stderr().notice(&format!(
+            "tasks that failed or were cancelled: {failed}; their files may be missing or incomplete"
+        ));
+    }
+    let open = view.total - view.completed - view.failed - view.cancelled - view.forgotten;
+    if open > 0 {
+        ProgressReporter::stderr()
+            .notice(&format!("tasks that have not ended yet: {open}; for their files, run this again later"));
+    }
+    Ok(())
+}
+
+fn print_done<W: std::io::Write>(
+    output: &mut FormatPrinter<W>,
+    done: &BatchDone,
+    word: &'static str,
+) -> Result<u8, CliError> {
+    output.one(&BatchActionResult { done, word })?;
+    Ok(match (done.tasks, done.refused) {
+        (_, 0) => ExitKind::Ok,
+        (0, _) => ExitKind::Failed,
+        _ => ExitKind::SomeFailed,
+    }
+    .code())
+}

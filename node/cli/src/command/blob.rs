@@ -1,0 +1,120 @@
+//! `blob`: stores and fetches large files. Streams the data, so that a file need not fit into memory.
+
+use crate::args::{BlobArgs, BlobVerb};
+use crate::client::{download, upload};
+use crate::error::{CliError, ExitKind};
+use crate::files::{FileAttributes, TempDownload, WriteMethod, is_stream};
+use crate::interrupt::fetched;
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use crate::stored::store;
+use rc_node_base::units::show_size;
+use rc_node_model::api::{BlobView, BlobsView};
+use rc_node_model::routes::{BLOBS, BLOBS_LISTED_MAX};
+use std::io;
+use std::path::{Path, PathBuf};
+use tokio::fs::File;
+
+pub(super) async fn blob(place: &NodePaths, args: BlobArgs) -> Result<u8, CliError> {
+    match args.verb {
+        BlobVerb::Put { file, output } => {
+            let view = put(place, &file).await?;
+            let mut out = FormatPrinter::stdout(output.output);
+            match out.format() {
+                OutputFormat::Json | OutputFormat::Jsonl => out.json(&view)?,
+                OutputFormat::Table | OutputFormat::Wide | OutputFormat::Id => out.text(&format!("{}\n", view.blob))?,
+            }
+        }
+        BlobVerb::Get { hash, file } => get(place, &hash, file).await?,
+        BlobVerb::Ls { output } => {
+            let mut session = NodeSession::daemon(place).await?;
+            let view = session.client.call(BLOBS.call()).await?;
+            let mut out = FormatPrinter::stdout(output.output);
+            match out.format() {
+                OutputFormat::Json | OutputFormat::Jsonl => out.json(&view)?,
+                OutputFormat::Id => {
+                    out.text(&view.blobs.iter().map(|blob| format!("{}\n", blob.blob)).collect::<String>())?
+                }
+                OutputFormat::Table | OutputFormat::Wide => out.text(&table(&view))?,
+            }
+            if view.blobs.len() == BLOBS_LISTED_MAX {
+                ProgressReporter::stderr()
+                    .notice(&format!("a list has at most {BLOBS_LISTED_MAX} blobs; the size is that of all"));
+            }
+        }
+    }
+    Ok(ExitKind::Ok.code())
+}
+
+fn table(view: &BlobsView) -> String {
+    let mut text = String::new();
+    for blob in &view.blobs {
+        let tasks = match blob.tasks.unwrap_or(0) {
+            0 => "not used".to_owned(),
+            1 => "used by 1 task".to_owned(),
+            tasks => format!("used by {tasks} tasks"),
+        };
+        text.push_str(&format!("{}  {:>9}  {tasks}\n", blob.blob, show_size(blob.bytes)));
+    }
+    let (bytes, limit) = (show_size(view.used), show_size(view.max_bytes));
+    let take = if view.blobs.len() == 1 { "blob takes" } else { "blobs take" };
+    text.push_str(&format!("{} {take} {bytes} of disk space; the limit is {limit}", view.blobs.len()));
+    if view.missing > 0 {
+        text.push_str(&format!("; {} more used by tasks but not stored here yet", view.missing));
+    }
+    text.push('\n');
+    text
+}
+
+pub(super) async fn put(place: &NodePaths, path: &Path) -> Result<BlobView, CliError> {
+    let unread = |error: &io::Error| CliError::file("read", path.display(), error);
+    if path.as_os_str() == "-" {
+        let unread = |error: &io::Error| CliError::file("read", "standard input", error);
+        return upload(&place.socket, tokio::io::stdin(), None)
+            .await
+            .map_err(|error| CliError::transfer(error, unread));
+    }
+    let file = File::open(path).await.map_err(|error| unread(&error))?;
+    let meta = file.metadata().await.map_err(|error| unread(&error))?;
+    if meta.is_dir() {
+        let why = format!("{} is a directory", path.display());
+        return Err(CliError::usage(why, format!("pack it first: tar -c {} | rc-node blob put -", path.display())));
+    }
+    // Only a regular file has a known length.
+    let stored = if meta.is_file() {
+        store(place, &file.into_std().await, &meta).await
+    } else {
+        upload(&place.socket, file, None).await
+    };
+    stored.map_err(|error| CliError::transfer(error, unread))
+}
+
+async fn get(place: &NodePaths, hash: &str, file: Option<PathBuf>) -> Result<(), CliError> {
+    let Some(path) = file else {
+        let unwritten = |error: &io::Error| CliError::output("standard output", error);
+        let done = download(&place.socket, hash, &mut tokio::io::stdout()).await;
+        return done.map_err(|error| CliError::transfer(error, unwritten));
+    };
+    let unwritten = |error: &io::Error| CliError::file("write", path.display(), error);
+    fetched(async {
+        if is_stream(&path) {
+            // Without a temporary copy, which may not fit anywhere.
+            let mut file = File::options()
+                .append(path.is_file())
+                .write(true)
+                .open(&path)
+                .await
+                .map_err(|error| unwritten(&error))?;
+            return download(&place.socket, hash, &mut file)
+                .await
+                .map_err(|error| CliError::transfer(error, unwritten));
+        }
+        if path.parent().is_some_and(|dir| !dir.as_os_str().is_empty() && !dir.exists()) {
+            return Err(unwritten(&io::ErrorKind::NotFound.into()));
+        }
+        let draft = TempDownload::fetch(&path, async |sink| download(&place.socket, hash, sink).await).await?;
+        draft.place(&path, WriteMethod::Overwrite, FileAttributes::default()).map_err(|error| unwritten(&error))
+    })
+    .await
+}

@@ -1,0 +1,161 @@
+//! The nodes of `demo`: child processes that end with this one, in a temporary directory.
+
+use crate::client::ApiClient;
+use crate::command::join;
+use crate::error::{CliError, ExitKind};
+use rc_node_config::paths;
+use rc_node_model::routes::{INVITE, SHUTDOWN};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+use tokio::process::{Child, Command};
+
+/// The nodes' names.
+pub(super) const NAMES: [&str; 3] = ["old-laptop", "phone", "nas"];
+
+const START_TIME_MAX: Duration = Duration::from_secs(20);
+const STOP_TIME_MAX: Duration = Duration::from_secs(8);
+const POLL: Duration = Duration::from_millis(50);
+/// A file that is always empty.
+const NO_FILE: &str = if cfg!(windows) { "NUL" } else { "/dev/null" };
+/// `CREATE_NEW_PROCESS_GROUP`
+#[cfg(windows)]
+const NEW_PROCESS_GROUP: u32 = 0x200;
+
+/// The running nodes and their directory.
+pub(super) struct DemoCluster {
+    dir: PathBuf,
+    children: Vec<Child>,
+}
+
+fn failed(what: &str, why: impl ToString) -> CliError {
+    CliError::new(ExitKind::Failed, what, why.to_string(), "")
+}
+
+/// Creates a directory that only this user can access.
+fn create(dir: &Path) -> std::io::Result<()> {
+    let mut builder = fs::DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.recursive(false).create(dir)
+}
+
+impl DemoCluster {
+    /// Creates the directory; no node runs yet.
+    pub(super) fn new() -> Result<Self, CliError> {
+        let dir = std::env::temp_dir().join(format!("rc-node-demo-{}", std::process::id()));
+        // An existing directory may have been prepared by another user of this device.
+        create(&dir).map_err(|error| failed("cannot create a directory", format!("{}: {error}", dir.display())))?;
+        Ok(Self { dir, children: Vec::new() })
+    }
+
+    pub(super) fn data_dir(&self, index: usize) -> PathBuf {
+        self.dir.join(NAMES[index])
+    }
+
+    fn log(&self, index: usize) -> PathBuf {
+        self.dir.join(format!("{}.log", NAMES[index]))
+    }
+
+    pub(super) fn client(&self, index: usize) -> ApiClient {
+        let env = |name| std::env::var_os(name);
+        let socket = paths::socket(&self.data_dir(index), &env);
+        ApiClient::new(&socket.unwrap_or_else(|_| self.data_dir(index)))
+    }
+
+    /// The first node's ticket.
+    pub(super) async fn ticket(&self) -> Result<String, CliError> {
+        Ok(self.client(0).call(INVITE.call()).await?.ticket)
+    }
+
+    /// Starts a node and waits until it answers.
+    pub(super) async fn start(&mut self, index: usize, ticket: Option<&str>) -> Result<(), CliError> {
+        let data_dir = self.data_dir(index);
+        if let Some(ticket) = ticket {
+            join::store(&data_dir, &ticket.parse().map_err(join::invalid)?)?;
+        }
+        let log = File::create(self.log(index)).and_then(|log| Ok((log.try_clone()?, log)));
+        let (out, err) = log.map_err(|error| failed("cannot write a log", error))?;
+        let program = std::env::current_exe().map_err(|error| failed("cannot find rc-node", error))?;
+        let mut command = Command::new(program);
+        let settings = std::env::vars_os().map(|(name, _)| name);
+        for name in settings.filter(|name| name.to_string_lossy().starts_with("RC_NODE_")) {
+            command.env_remove(name);
+        }
+        let role = ["worker", "mobile", "storage"][index];
+        // Ctrl-C must reach only this process, which then stops its nodes in order.
+        #[cfg(unix)]
+        command.process_group(0);
+        #[cfg(windows)]
+        command.creation_flags(NEW_PROCESS_GROUP);
+        let child = command
+            .arg("run")
+            .args(["--name", NAMES[index], "--role", role])
+            .args(["--listen", "127.0.0.1:0", "--http", "off", "--no-mdns"])
+            .args([Path::new("--config"), Path::new(NO_FILE)])
+            // The demo has to run tasks on battery, too.
+            .args(["--policy", "battery.min=off", "--policy", "charge_only=off", "--policy", "temp.max=off"])
+            .args([Path::new("--data-dir"), &data_dir])
+            .stdin(Stdio::null())
+            .stdout(out)
+            .stderr(err)
+            .kill_on_drop(true)
+            .spawn()
+            .map_err(|error| failed("cannot start a node", error))?;
+        self.children.push(child);
+        let answers = async {
+            while self.client(index).connect().await.is_err() {
+                let child = self.children.last_mut();
+                if child.is_some_and(|child| !matches!(child.try_wait(), Ok(None))) {
+                    return false;
+                }
+                tokio::time::sleep(POLL).await;
+            }
+            true
+        };
+        match tokio::time::timeout(START_TIME_MAX, answers).await {
+            Ok(true) => Ok(()),
+            _ => Err(self.complain("a node did not start")),
+        }
+    }
+
+    /// Creates an error with the last lines of the last node's log.
+    pub(super) fn complain(&self, what: &str) -> CliError {
+        let index = self.children.len().saturating_sub(1);
+        let log = fs::read(self.log(index)).unwrap_or_default();
+        let text = String::from_utf8_lossy(&log);
+        let lines: Vec<_> = text.lines().collect();
+        let tail = lines[lines.len().saturating_sub(10)..].join("\n");
+        CliError::new(ExitKind::Failed, what, tail, "")
+    }
+
+    /// Stops all nodes, by request first and by force after a while, and removes their files.
+    pub(super) async fn stop(mut self) {
+        for index in 0..self.children.len() {
+            // A node that does not answer is killed below.
+            let _ = self.client(index).call(SHUTDOWN.call()).await;
+        }
+        let gone = async {
+            for child in &mut self.children {
+                let _ = child.wait().await;
+            }
+        };
+        if tokio::time::timeout(STOP_TIME_MAX, gone).await.is_err() {
+            for child in &mut self.children {
+                let _ = child.kill().await;
+            }
+        }
+    }
+}
+
+impl Drop for DemoCluster {
+    fn drop(&mut self) {
+        for child in &mut self.children {
+            let _ = child.start_kill();
+        }
+        if let Err(error) = fs::remove_dir_all(&self.dir) {
+            tracing::debug!(%error, "the demo's directory stays");
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! The devices of the cluster: clocks, versions, names, identities, membership, and those that are offline.
+
+use super::super::members::is_out;
+use super::facts::DoctorInputs;
+use super::finding::{DoctorFinding, names};
+use rc_node_base::units::show_duration;
+use rc_node_model::api::PeerView;
+use rc_scheduler::shell_word;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Clocks that differ by less do no harm.
+const CLOCK_SECONDS_MAX: f64 = 60.0;
+/// The fault of a device that has the identity of another one, and its cause.
+pub(in crate::command) const DUPLICATE: &str =
+    "a duplicate identity: two devices have copies of one data directory, or an older copy of it was restored";
+/// The way out of that.
+pub(in crate::command) const ONE_EACH: &str = "on all but one of them, or on the device whose data was restored, \
+    stop the node, delete its data directory and join again";
+/// A worker that no member certifies.
+pub(super) const WAITING: &str = "waiting";
+
+pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+    let mut found = clocks(facts);
+    found.extend([approval(facts), offline(facts), versions(facts)].into_iter().flatten());
+    found.extend(twins(facts));
+    found.extend(namesakes(facts));
+    found
+}
+
+fn shown<'a>(peers: impl IntoIterator<Item = &'a PeerView>) -> String {
+    names(peers.into_iter().map(PeerView::shown_name))
+}
+
+/// Says whose clock is wrong: that of this device if most others agree against it.
+fn clocks(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+    let ahead: Vec<_> =
+        facts.answers().filter_map(|device| Some((device.device.as_str(), device.clock_ahead_seconds?))).collect();
+    let (off, right): (Vec<_>, Vec<_>) = ahead.into_iter().partition(|(_, seconds)| seconds.abs() > CLOCK_SECONDS_MAX);
+    let say = |seconds: f64| {
+        let time = show_duration(Duration::from_secs(seconds.abs().round() as u64));
+        format!("{time} {}", if seconds > 0.0 { "behind" } else { "ahead of" })
+    };
+    let set = "set the clock, and let it follow the network's time: on Linux, `sudo timedatectl set-ntp true`";
+    if off.len() > right.len()
+        && let Some((_, seconds)) = off.first()
+    {
+        let who = names(off.iter().map(|(name, _)| *name));
+        let cause = format!("the clock of this device is {} that of {who}", say(*seconds));
+        let advice = if off.len() == 1 { format!("on the device whose clock is wrong, {set}") } else { set.to_owned() };
+        return vec![DoctorFinding::problem("clock", cause, advice)];
+    }
+    let other = |(name, seconds): &(&str, f64)| {
+        DoctorFinding::note(
+            "clock",
+            format!("the clock of {name} is {} that of this device", say(-seconds)),
+            format!("there, {set}"),
+        )
+    };
+    off.iter().map(other).collect()
+}
+
+/// This device still belongs to its certified cluster.
+pub(super) fn membership(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let me = facts.me()?;
+    match me.membership.as_deref() {
+        Some(WAITING) => {
+            let cause = "this device waits for approval, because the device that had let it in was revoked";
+            let advice = format!(
+                "on a device whose CLUSTER ROLE is member, run `rc-node peers approve {}`",
+                shell_word(me.shown_name())
+            );
+            Some(DoctorFinding::problem("membership", cause, advice))
+        }
+        None if is_out(&facts.peers) => {
+            let cause = "this device does not belong to the cluster any more: it was revoked, or has left";
+            let advice = "to let it in again, delete what it stores with `rc-node leave --force`, then run `rc-node invite` on a device whose CLUSTER ROLE is member";
+            Some(DoctorFinding::problem("membership", cause, advice))
+        }
+        _ => None,
+    }
+}
+
+fn approval(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let waiting: Vec<_> = facts.others().filter(|peer| peer.membership.as_deref() == Some(WAITING)).collect();
+    let first = waiting.first()?;
+    let cause = format!(
+        "waiting for approval, because the device that had let them in was revoked: {}",
+        shown(waiting.iter().copied())
+    );
+    let advice = format!(
+        "if it is yours, run `rc-node peers approve {}` on a device whose CLUSTER ROLE is member",
+        shell_word(first.shown_name())
+    );
+    Some(DoctorFinding::note("approval", cause, advice))
+}
+
+/// Some devices are offline. If all are, that is a matter of the network.
+fn offline(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let offline: Vec<_> = facts.others().filter(|peer| !peer.answers()).collect();
+    let first = offline.first().filter(|_| offline.len() < facts.others().count())?;
+    let cause = format!("offline: {}", shown(offline.iter().copied()));
+    let advice = format!(
+        "start the node there, or run `rc-node doctor` on it; if it is gone for good, run `rc-node peers forget {}`",
+        shell_word(first.shown_name())
+    );
+    Some(DoctorFinding::note("offline", cause, advice))
+}
+
+/// The version of each device, if they differ.
+fn versions(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let own = facts.status.version.as_str();
+    let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for peer in facts.others() {
+        by_version.entry(peer.version.as_deref().unwrap_or("an unknown version")).or_default().push(peer.shown_name());
+    }
+    facts.others().find(|peer| peer.version.as_ref().is_some_and(|version| version != own))?;
+    let others: Vec<_> =
+        by_version.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
+    let cause = format!("this device runs rc-node {own}, and the others run {}", others.join("; "));
+    let advice = "they work together; install the newest version on all of them when you can: `rc-node help upgrading`";
+    Some(DoctorFinding::note("version", cause, advice))
+}
+
+fn twins(facts: &DoctorInputs) -> impl Iterator<Item = DoctorFinding> {
+    let is_told = facts.answers().any(|device| device.twins);
+    facts.peers.iter().filter(move |peer| peer.twins || (peer.me && is_told)).map(|peer| {
+        let who = if peer.me { "this device" } else { peer.shown_name() };
+        DoctorFinding::problem("identity", format!("{who} has {DUPLICATE}"), ONE_EACH)
+    })
+}
+
+fn namesakes(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+    let mut by_name: BTreeMap<&str, Vec<&PeerView>> = BTreeMap::new();
+    for peer in facts.peers.iter().filter(|peer| peer.distinct_name.is_some()) {
+        by_name.entry(&peer.name).or_default().push(peer);
+    }
+    let finding = |(name, peers): (&str, Vec<&PeerView>)| {
+        let cause = format!("{} devices are named {name:?}; the lists call them {}", peers.len(), shown(peers));
+        DoctorFinding::note("name", cause, "to rename one, run `rc-node name NEW-NAME` on it")
+    };
+    by_name.into_iter().map(finding).collect()
+}

@@ -1,0 +1,76 @@
+//! The state of this device and its cluster, from which the checks draw their findings.
+
+use rc_node_model::api::{ClusterView, PeerView};
+use rc_node_model::routes::{CheckedView, CheckupView};
+
+/// The answers of the running node.
+#[derive(Debug, Clone, Default)]
+pub(super) struct DoctorInputs {
+    pub(super) status: ClusterView,
+    pub(super) peers: Vec<PeerView>,
+    pub(super) checkup: CheckupView,
+    /// The firewall of this system, if it is one that is known.
+    pub(super) firewall: Option<FirewallKind>,
+}
+
+impl DoctorInputs {
+    pub(super) fn me(&self) -> Option<&PeerView> {
+        self.peers.iter().find(|peer| peer.me)
+    }
+
+    pub(super) fn others(&self) -> impl Iterator<Item = &PeerView> {
+        self.peers.iter().filter(|peer| !peer.me)
+    }
+
+    /// The connected devices that have answered.
+    pub(super) fn answers(&self) -> impl Iterator<Item = &CheckedView> {
+        self.checkup.devices.iter().filter(|device| device.version.is_some())
+    }
+}
+
+/// Programs that manage the firewall.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FirewallKind {
+    Ufw,
+    Firewalld,
+    Nftables,
+    Macos,
+    Windows,
+}
+
+impl FirewallKind {
+    /// The one of this system.
+    pub(super) fn find() -> Option<Self> {
+        if cfg!(windows) {
+            return Some(Self::Windows);
+        }
+        if cfg!(target_os = "macos") {
+            return Some(Self::Macos);
+        }
+        let known = [("ufw", Self::Ufw), ("firewall-cmd", Self::Firewalld), ("nft", Self::Nftables)];
+        let is_there = |program: &str| {
+            ["/usr/sbin", "/usr/bin", "/sbin", "/bin"]
+                .iter()
+                .any(|dir| std::path::Path::new(dir).join(program).exists())
+        };
+        known.into_iter().find(|(program, _)| is_there(program)).map(|(_, firewall)| firewall)
+    }
+
+    /// How to open a TCP port.
+    pub(super) fn open(self, port: u16) -> String {
+        match self {
+            Self::Ufw => format!("`sudo ufw allow {port}/tcp`"),
+            Self::Firewalld => {
+                format!("`sudo firewall-cmd --permanent --add-port={port}/tcp`, then `sudo firewall-cmd --reload`")
+            }
+            Self::Nftables => {
+                format!("`sudo nft list ruleset` shows its rules; it needs one like `tcp dport {port} accept`")
+            }
+            Self::Macos => "System Settings, Network, Firewall, Options: allow incoming connections for rc-node".into(),
+            Self::Windows => format!(
+                "as administrator: `netsh advfirewall firewall add rule name=rc-node dir=in action=allow protocol=TCP \
+                 localport={port}`"
+            ),
+        }
+    }
+}

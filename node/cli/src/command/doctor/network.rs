@@ -1,0 +1,180 @@
+//! Whether this device and the others can find and reach each other.
+
+use super::devices::WAITING;
+use super::facts::{DoctorInputs, FirewallKind};
+use super::finding::{DoctorFinding, names};
+use rc_node_model::api::PeerView;
+use rc_node_model::routes::PortReachability;
+use std::net::SocketAddr;
+
+/// Devices announce themselves every 20 s, so a node that has just started may not have heard the others yet.
+const HEARD_AFTER_S: u64 = 60;
+/// A device that was connected until then may be off: its last announcement is valid for some minutes.
+const ANNOUNCED_MS_MAX: u64 = 300_000;
+
+pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+    [listens(facts), ports(facts), relayed(facts), connected(facts), multicast(facts)].into_iter().flatten().collect()
+}
+
+fn sockets(facts: &DoctorInputs) -> impl Iterator<Item = SocketAddr> {
+    facts.status.listening.iter().filter_map(|address| crate::output::address(address).parse().ok())
+}
+
+/// It has an address at which others can reach it.
+fn listens(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let mut all = sockets(facts).peekable();
+    if all.peek().is_none() {
+        let advice = "connect it to the network; if it is connected, see the node's log, and check --listen";
+        return Some(DoctorFinding::problem(
+            "listening",
+            "this device has no address at which others could reach it",
+            advice,
+        ));
+    }
+    let is_alone = facts.checkup.devices.is_empty();
+    (is_alone && all.all(|address| address.ip().is_loopback())).then(|| {
+        let cause = "the node listens only for programs on this device, so that no other device can connect to it";
+        let advice = "connect the device to the network, or start the node without a --listen that names 127.0.0.1";
+        DoctorFinding::problem("listening", cause, advice)
+    })
+}
+
+/// Others can connect to its ports.
+fn ports(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let tried = facts.answers().filter(|device| !device.ports.is_empty());
+    let (reach, fail): (Vec<_>, Vec<_>) =
+        tried.partition(|device| device.ports.values().any(|reached| *reached == PortReachability::Open));
+    let (port, how) = fail.first()?.ports.iter().next()?;
+    let who = names(fail.iter().map(|device| device.device.as_str()));
+    let how = if *how == PortReachability::Silent { "and nothing came back" } else { "and it was refused" };
+    if reach.is_empty() {
+        let cause = format!("a firewall on this device blocks TCP port {port}: {who} tried to connect, {how}");
+        let rule = || format!("it needs a rule that accepts TCP port {port}");
+        let advice = format!("open the port: {}", facts.firewall.map_or_else(rule, |firewall| firewall.open(*port)));
+        return Some(DoctorFinding::problem("firewall", cause, advice));
+    }
+    let cause = format!("{who} cannot connect to this device: it tried TCP port {port}, {how}");
+    let reach = names(reach.iter().map(|device| device.device.as_str()));
+    let advice = format!("{reach} can, so look for a firewall or a separate network between this device and {who}");
+    Some(DoctorFinding::note("firewall", cause, advice))
+}
+
+/// Devices are connected directly.
+fn relayed(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let relayed: Vec<_> =
+        facts.checkup.devices.iter().filter(|device| device.relayed).map(|device| device.device.as_str()).collect();
+    let who = names(relayed.iter().copied());
+    (!relayed.is_empty()).then(|| {
+        let cause = format!("this device reaches {who} only through another device, which is slower");
+        DoctorFinding::note("direct", cause, blocked_between(facts, &who))
+    })
+}
+
+/// The two usual causes of a network that carries announcements but no connections.
+fn blocked_between(facts: &DoctorInputs, who: &str) -> String {
+    let port = sockets(facts).next().map_or_else(String::new, |address| format!(" {}", address.port()));
+    format!(
+        "either a firewall blocks the node's port (here{port}; run `rc-node doctor` on {who}, too), or the Wi-Fi \
+         isolates its devices: turn off \"client isolation\" or \"guest network\" in the router, or use a cable"
+    )
+}
+
+/// Other members are online; if none is, says why.
+fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    // A device that waits for approval is not let in, whatever the network does.
+    let others = || facts.others().filter(|peer| peer.membership.as_deref() != Some(WAITING));
+    let offline: Vec<_> = others().filter(|peer| !peer.answers()).collect();
+    // A neighbour's cluster lets nobody in, and says nothing about the own one.
+    let is_foreign = |address: &str| {
+        let mut heard = facts.checkup.heard.iter().filter(|heard| heard.addresses.iter().any(|own| own == address));
+        facts.others().next().is_some() && heard.any(|heard| facts.others().all(|peer| peer.id != heard.device_id))
+    };
+    let mut rejected_by =
+        facts.checkup.rejected_by.iter().map(String::as_str).filter(|address| !is_foreign(address)).peekable();
+    if offline.len() == others().count() && rejected_by.peek().is_some() {
+        let who = names(rejected_by);
+        let cause = format!(
+            "this device is not let in by {who}: that is another cluster, or one that removed this device, or that was certified after this device got its ticket"
+        );
+        let advice = "if it belongs there, run `rc-node invite` there, and `rc-node leave` (if it refuses: `--force`) and `rc-node join` here";
+        return Some(DoctorFinding::problem("rejected", cause, advice));
+    }
+    let is_heard = |peer: &PeerView| {
+        let is_gone = peer.heard_ms_ago.is_some_and(|ms| ms < ANNOUNCED_MS_MAX);
+        !is_gone && facts.checkup.heard.iter().any(|heard| heard.device_id == peer.id)
+    };
+    let isolated: Vec<_> = offline.iter().filter(|peer| is_heard(peer)).map(|peer| peer.shown_name()).collect();
+    if !isolated.is_empty() {
+        let who = names(isolated);
+        let cause = format!("the announcements of {who} arrive here, but no connection is possible");
+        return Some(DoctorFinding::problem("isolation", cause, blocked_between(facts, &who)));
+    }
+    if facts.others().next().is_none() {
+        return Some(alone(facts));
+    }
+    (!offline.is_empty() && offline.len() == others().count()).then(|| {
+        let who = names(offline.iter().map(|peer| peer.shown_name()));
+        let why = match (facts.checkup.multicast, &facts.checkup.multicast_problem) {
+            (true, None) => "they are off, or in another network, or the Wi-Fi isolates its devices",
+            (true, Some(_)) => "they are off, or this system does not let the node look for them",
+            (false, _) => "they are off, or not found, because the node was started with --no-mdns",
+        };
+        let cause = format!("this device cannot reach any other device of its cluster ({who}): {why}");
+        let mut advice = "start their nodes; if they run, start this one with an address that `rc-node status` shows \
+                          there: `rc-node --peer ADDRESS:PORT`"
+            .to_owned();
+        // Nobody could try whether it is open.
+        if let (Some(firewall), Some(own)) = (facts.firewall, sockets(facts).next()) {
+            advice
+                .push_str(&format!(". If a firewall is on here, open the node's port: {}", firewall.open(own.port())));
+        }
+        DoctorFinding::problem("connection", cause, advice)
+    })
+}
+
+/// This device is the only member. Others that it hears may have been meant to join.
+fn alone(facts: &DoctorInputs) -> DoctorFinding {
+    let addresses: Vec<_> = facts.checkup.heard.iter().filter_map(|heard| heard.addresses.first()).collect();
+    if addresses.is_empty() {
+        let cause = "this device is the only one of its cluster";
+        return DoctorFinding::note("alone", cause, "to add another one, run `rc-node invite` and follow what it says");
+    }
+    let others = names(addresses.into_iter().map(String::as_str));
+    let cause = format!("this device is alone in its cluster, and there is a device of another cluster: {others}");
+    let advice = "if they belong together, run `rc-node invite` on one of them, and `rc-node join` on the other";
+    DoctorFinding::problem("alone", cause, advice)
+}
+
+/// Multicast DNS works in both directions.
+fn multicast(facts: &DoctorInputs) -> Option<DoctorFinding> {
+    let advice = "new devices still join if they are given an address: `rc-node join --peer ADDRESS:PORT`";
+    if let Some(problem) = &facts.checkup.multicast_problem {
+        return Some(DoctorFinding::note(
+            "multicast",
+            format!("this system does not let the node look for devices: {problem}"),
+            advice,
+        ));
+    }
+    let listening: Vec<_> = facts.answers().filter(|device| device.hears.is_some()).collect();
+    if !facts.checkup.multicast || listening.is_empty() || facts.status.uptime_s < HEARD_AFTER_S {
+        return None;
+    }
+    let is_heard = listening.iter().any(|device| device.hears == Some(true));
+    let hears =
+        facts.checkup.heard.iter().any(|heard| listening.iter().any(|device| device.device_id == heard.device_id));
+    let cause = match (is_heard, hears) {
+        (true, true) => return None,
+        (false, false) => "this device and the others are connected, but do not hear each other's announcements",
+        (false, true) => "the other devices do not hear the announcements of this one",
+        (true, false) => "this device does not hear the announcements of the others",
+    };
+    let why = "a Wi-Fi that isolates its devices does this, or a firewall that blocks UDP port 5353";
+    Some(DoctorFinding::note("multicast", format!("{cause}: {why}"), advice))
+}
+
+/// The advice for a device without a running node, which nobody can try to connect.
+pub(super) fn firewall_hint(firewall: Option<FirewallKind>, port: Option<u16>) -> Option<DoctorFinding> {
+    let (firewall, port) = (firewall?, port?);
+    let cause = format!("other devices will connect to TCP port {port} of this device");
+    Some(DoctorFinding::note("firewall", cause, format!("if a firewall is on, open it: {}", firewall.open(port))))
+}

@@ -1,0 +1,370 @@
+//! `exec`: runs a command on the best device as if it ran here, with its output and its exit code.
+
+mod choice;
+mod each;
+pub(super) mod hints;
+
+use super::explain::advice;
+use super::result::{command_output, failure, print_streams};
+use super::submit::{send, warn_no_fit};
+use crate::args::ExecArgs;
+use crate::client::ApiClient;
+use crate::error::{CliError, ExitKind};
+use crate::files::{CommandFiles, FileSaver, OutputFiles, patterns};
+use crate::interrupt::InterruptListener;
+use crate::logs::{self, PrintedLog};
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::progress::ProgressReporter;
+use crate::request::{self, RawObject, RequestBody};
+use crate::session::{NodePaths, NodeSession};
+use crate::system;
+use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome, WatchedState, fits_nowhere};
+use choice::{InterruptChoice, ask};
+use rc_node_model::api::{AcceptedView, ResultView};
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::request::TaskRequest;
+use rc_node_model::routes::CANCEL;
+use rc_scheduler::{ErrorClass, Status};
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// A request for a command that somebody waits for. Unless flags say otherwise, timeouts are not retried: the user wants
+/// the first result.
+pub(super) fn awaited_command(payload: &CommandPayload<'_>) -> TaskRequest {
+    let classes = [ErrorClass::Network, ErrorClass::ResourceExhausted, ErrorClass::DeviceLost, ErrorClass::Preempted];
+    let mut task = TaskRequest::command(payload);
+    task.retry.retry_on = Some(classes.map(|class| class.word().to_owned()).into());
+    task
+}
+
+pub(super) async fn exec(place: &NodePaths, args: ExecArgs) -> Result<u8, CliError> {
+    if args.terminal {
+        let hint = "leave out -t; -i passes standard input to the command";
+        return Err(CliError::usage("a command runs without a terminal, possibly on another device", hint));
+    }
+    let began = SystemTime::now();
+    let mut files = CommandFiles::open(&args.files, args.input)?;
+    // Check the request before starting or uploading anything.
+    request::of_object(&task(&args, &files)?)?;
+    let session = match args.detach {
+        // The task goes on without this process, so the node has to, too.
+        true => NodeSession::daemon(place).await,
+        false => NodeSession::daemon_or_embedded(place, true).await,
+    };
+    let mut session = session.map_err(ours)?;
+    session.client.set_trace(request::trace_of(args.task.traceparent));
+    session.client.set_follows(!args.detach);
+    let done = async {
+        files.upload(place).await?;
+        let mut task = task(&args, &files)?;
+        if args.all {
+            // It covers the command on all devices.
+            task.unset("idempotency_key");
+            return each::run(place, &mut session, &task, &args, began).await;
+        }
+        let unsent = files.unsent(&command(&args));
+        let code = run(place, &mut session, request::of_object(&task)?, &args, began).await?;
+        // A command that fails says what it lacks, and a file that has changed was a result.
+        let is_unchanged = |path: &&PathBuf| path.metadata().is_ok_and(|about| system::changed_at(&about) < began);
+        for path in unsent.iter().filter(is_unchanged).filter(|_| code == 0) {
+            let notice = format!("rc-node: the command names {}, which does not go along without --in", path.display());
+            ProgressReporter::stderr().notice(&notice);
+        }
+        Ok(code)
+    };
+    let done = done.await.map_err(ours);
+    session.close();
+    done
+}
+
+/// Invalid arguments keep their own exit code; everything else is rc-node's failure, not the command's.
+pub(super) fn ours(error: CliError) -> CliError {
+    match error.exit {
+        ExitKind::Usage => error,
+        _ => error.with_exit(ExitKind::ExecOurs),
+    }
+}
+
+/// The command without its files.
+fn command(args: &ExecArgs) -> CommandPayload<'static> {
+    CommandPayload { cwd: args.cwd.clone().into(), ..CommandPayload::of_argv(args.argv.clone()) }
+}
+
+fn task(args: &ExecArgs, files: &CommandFiles) -> Result<RawObject, CliError> {
+    let mut payload = command(args);
+    files.apply(&mut payload, args.task.idempotency_key.is_some())?;
+    let mut task = awaited_command(&payload);
+    if args.all {
+        // Each task is called by this and its device: `df-attic`.
+        let program = args.argv.first().and_then(|word| word.rsplit('/').next());
+        let names =
+            |program: &&str| !program.trim().is_empty() && program.len() <= 64 && !program.contains(char::is_control);
+        task.name = program.filter(names).map(str::to_owned);
+        each::apply(&mut task, args);
+    }
+    request::with_flags(&task, &args.task)
+}
+
+async fn run(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    body: RequestBody,
+    args: &ExecArgs,
+    began: SystemTime,
+) -> Result<u8, CliError> {
+    let interrupt = InterruptListener::arm()?;
+    let accepted = send(session, body, None).await?;
+    let Some(accepted) = accepted.first() else {
+        return Ok(ExitKind::ExecOurs.code());
+    };
+    if args.detach {
+        return detached(accepted);
+    }
+    let reads_terminal = args.input || args.files.stdin.as_ref().is_some_and(|file| file == "-");
+    let watched = WatchedCommand {
+        id: &accepted.task_id,
+        own: Some((args, began)),
+        // A node in this process ends with it.
+        asks: !reads_terminal && !session.is_embedded(),
+    };
+    let goes_on = !session.is_embedded();
+    let ended = see_through(place, session, &watched, interrupt).await;
+    let id = &accepted.task_id;
+    ended.map_err(|error| {
+        if goes_on { error.while_waiting(&format!("command {id}"), &format!("rc-node attach {id}")) } else { error }
+    })
+}
+
+/// Prints the id of a command that nobody watches.
+fn detached(accepted: &AcceptedView) -> Result<u8, CliError> {
+    let id = &accepted.task_id;
+    FormatPrinter::stdout(OutputFormat::Table).text(&format!("{id}\n"))?;
+    if !fits_nowhere(accepted.status(), accepted.reason.as_deref()) {
+        return Ok(ExitKind::Ok.code());
+    }
+    warn_no_fit(
+        id,
+        &NoFitReason::new(accepted.cause.as_ref(), accepted.detail.as_ref()),
+        &mut ProgressReporter::stderr(),
+    );
+    Ok(ExitKind::NoFit.code())
+}
+
+/// A command that is watched.
+pub(super) struct WatchedCommand<'a> {
+    pub(super) id: &'a str,
+    /// How and when it was started, if this process did that. Then it also ends with this process.
+    pub(super) own: Option<(&'a ExecArgs, SystemTime)>,
+    /// Ctrl-C on a terminal asks what to do.
+    pub(super) asks: bool,
+}
+
+/// How watching a command ended.
+enum ExecOutcome {
+    Ended(WaitOutcome),
+    /// The user left it running.
+    Detached,
+    /// The reader of its output is gone.
+    Unread,
+}
+
+/// Prints a command's output from the beginning, waits for its end, and returns its exit code.
+pub(super) async fn see_through(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    watched: &WatchedCommand<'_>,
+    mut interrupt: InterruptListener,
+) -> Result<u8, CliError> {
+    let (id, args) = (watched.id, watched.own.map(|(args, _)| args));
+    let mut progress = ProgressReporter::terminal_only();
+    let mut client = session.client.another();
+    let (left, seen) = attend(session, &mut client, watched, &mut interrupt, &mut progress).await?;
+    let broken = seen.broken.clone();
+    let own = args.is_some();
+    match left {
+        ExecOutcome::Unread => {
+            if own {
+                cancel(session, id).await;
+            }
+            match broken {
+                // A full disk, for example: the command's output would be lost.
+                Some(error) if error.exit != ExitKind::Ok => Err(error),
+                // The reader of the output is gone; end as a program does on a closed pipe.
+                _ => Ok(ExitKind::BrokenPipe.code()),
+            }
+        }
+        ExecOutcome::Ended(WaitOutcome::Settled(view)) => {
+            let finished = finish(&session.client, &view, &seen).await;
+            if let Some(args) = args.filter(|_| view.status() != Some(Status::Completed)) {
+                let code = finished.as_ref().ok().copied();
+                if let Some(hint) = hints::shell(&args.argv, code).or_else(|| hints::missing_file(args, code)) {
+                    progress.notice(&hint);
+                }
+            }
+            let code = finished?;
+            if let Some((args, began)) = watched.own {
+                let outs = patterns(&args.files.outs);
+                let saver = FileSaver::new(place, !args.backup.no_backup).of_own(&outs, began);
+                // An error of ours must not look like the command's own exit code.
+                let hint = format!("to fetch the files again: rc-node result {id} --out DIR");
+                let ours = |error: CliError| {
+                    let why = [error.why, error.hint].join("; ").trim_matches([';', ' ']).to_owned();
+                    CliError::new(ExitKind::ExecOurs, error.what, why, hint.clone())
+                };
+                tokio::select! {
+                    saved = saver.save(session.client.another(), &view, Path::new(".")) => saved.map_err(ours)?,
+                    () = interrupt.hit() => {
+                        progress.notice(&format!("rc-node: stopped; to fetch the files: rc-node result {id} --out ."));
+                        return Ok(interrupt.code());
+                    }
+                }
+                saver.end().map_err(ours)?;
+            } else if OutputFiles::of(view.result.as_deref()).blobs().next().is_some() {
+                let notice = format!("rc-node: the command left files; to fetch them: rc-node result {id} --out DIR");
+                ProgressReporter::stderr().notice(&notice);
+            }
+            match broken {
+                Some(error) if error.exit != ExitKind::Ok => Err(error),
+                _ => Ok(code),
+            }
+        }
+        ExecOutcome::Ended(
+            WaitOutcome::NoFit(NoFitReason { words: why, .. }) | WaitOutcome::TimedOut(WatchedState { words: why, .. }),
+        ) => {
+            let hint = advice(session, id).await;
+            cancel(session, id).await;
+            Err(CliError::new(ExitKind::ExecOurs, "no device can run this command; it was cancelled", why, hint))
+        }
+        ExecOutcome::Ended(WaitOutcome::Interrupted) if own || (watched.asks && is_asked(&interrupt)) => {
+            progress.notice("rc-node: cancelling the command");
+            cancel(session, id).await;
+            Ok(interrupt.code())
+        }
+        ExecOutcome::Ended(WaitOutcome::Interrupted) => {
+            progress.notice(&still_running(id));
+            Ok(interrupt.code())
+        }
+        ExecOutcome::Detached => {
+            progress.notice(&still_running(id));
+            Ok(ExitKind::Ok.code())
+        }
+    }
+}
+
+fn still_running(id: &str) -> String {
+    format!("rc-node: the command continues; to see it again: rc-node attach {id}")
+}
+
+/// Whether a signal came from a person who can answer a question.
+fn is_asked(interrupt: &InterruptListener) -> bool {
+    let is_terminal = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
+    is_terminal && interrupt.code() == ExitKind::Interrupted.code()
+}
+
+/// Waits for the command's end, or until the user has had enough of it.
+async fn until_end(
+    client: &mut ApiClient,
+    watched: &WatchedCommand<'_>,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> Result<ExecOutcome, CliError> {
+    let limits = WaitLimits { timeout: None, no_fit_after: watched.own.map(|_| NO_FIT_AFTER) };
+    loop {
+        let ended = watch::one(client, watched.id, limits, interrupt, progress).await?;
+        if !matches!(ended, WaitOutcome::Interrupted) || !watched.asks || !is_asked(interrupt) {
+            return Ok(ExecOutcome::Ended(ended));
+        }
+        match ask(interrupt, progress).await {
+            InterruptChoice::Cancel => return Ok(ExecOutcome::Ended(ended)),
+            InterruptChoice::Detach => return Ok(ExecOutcome::Detached),
+            InterruptChoice::GoOn => {}
+        }
+    }
+}
+
+/// Waits for the command's end and prints its output meanwhile.
+async fn attend(
+    session: &mut NodeSession,
+    client: &mut ApiClient,
+    watched: &WatchedCommand<'_>,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> Result<(ExecOutcome, PrintedLog), CliError> {
+    let mut seen = PrintedLog::for_command();
+    let left = {
+        let logged = logs::print(client, watched.id, true, false, &mut seen, progress.share());
+        tokio::pin!(logged);
+        let left = tokio::select! {
+            left = until_end(&mut session.client, watched, interrupt, progress) => Some(left?),
+            // The log ended or broke before the result was reported, or the reader of the output is gone.
+            _ = &mut logged => None,
+        };
+        match left {
+            // The rest of the output takes as long as the network and its reader need.
+            Some(ExecOutcome::Ended(WaitOutcome::Settled(_))) => tokio::select! {
+                _ = logged => left,
+                () = interrupt.hit() => Some(ExecOutcome::Ended(WaitOutcome::Interrupted)),
+            },
+            left => left,
+        }
+    };
+    if !matches!(left, Some(ExecOutcome::Ended(WaitOutcome::Interrupted) | ExecOutcome::Detached)) {
+        seen.written().await;
+    }
+    let left = match left {
+        None if seen.broken.is_some() => ExecOutcome::Unread,
+        None => until_end(&mut session.client, watched, interrupt, progress).await?,
+        Some(left) => left,
+    };
+    Ok((left, seen))
+}
+
+/// Cancels the task, because nothing waits for it any more.
+async fn cancel(session: &NodeSession, id: &str) {
+    if let Err(error) = session.client.another().call(CANCEL.of(id)).await {
+        CliError::from(error).print();
+    }
+}
+
+/// Prints output that was not printed yet, and returns the exit code.
+async fn finish(client: &ApiClient, view: &ResultView, seen: &PrintedLog) -> Result<u8, CliError> {
+    let left = command_output(view);
+    let code = left.as_ref().and_then(|left| left.return_code);
+    let is_broken_off = seen.status.is_none() && seen.broken.is_none();
+    let missing = match left {
+        Some(left) if is_broken_off && !seen.output => {
+            let left = left.complete(client).await;
+            print_streams(&mut FormatPrinter::stdout(OutputFormat::Table), &left)?;
+            left.missing(&view.task_id)
+        }
+        _ if seen.truncated || (is_broken_off && seen.output) => {
+            let why = "a running command keeps only its latest output for readers that come later or pause for long, or \
+                       the connection to its device was lost";
+            let hint = format!("rc-node result {} prints all that is stored", view.task_id);
+            Some(CliError::new(ExitKind::ExecOurs, "part of the output is missing", why, hint))
+        }
+        _ => None,
+    };
+    if let Some(missing) = &missing {
+        missing.print();
+    }
+    let failed_with = |class: ErrorClass| view.error.as_ref().is_some_and(|error| error.class() == Some(class));
+    if view.status() == Some(Status::Timeout) || failed_with(ErrorClass::Timeout) {
+        failure(view).print();
+        return Ok(ExitKind::ExecTimeout.code());
+    }
+    let own_end = view.status() == Some(Status::Completed) || failed_with(ErrorClass::Task);
+    match code {
+        // Success would hide that output is missing.
+        Some(0) if own_end && missing.is_some() => Ok(ExitKind::ExecOurs.code()),
+        Some(code) if own_end => Ok(exit_code(code)),
+        _ => Err(failure(view)),
+    }
+}
+
+/// Maps a negative code, which is a signal's number, to 128 + n, as shells do.
+fn exit_code(code: i64) -> u8 {
+    let code = if code < 0 { 128 - code } else { code };
+    u8::try_from(code).unwrap_or(ExitKind::Failed.code())
+}

@@ -1,0 +1,227 @@
+//! `flow`: runs tasks that depend on each other; checks and draws flows, and shows the state of each task.
+
+use super::batch::{BatchWaitOutcome, accepted_code, over_code, report_accepted, send_batch, wait_over, wait_silently};
+use super::register;
+use crate::args::{FlowArgs, FlowVerb, RunFlags, SetFlags};
+use crate::error::{CliError, ExitKind};
+use crate::input::{FLOW_BYTES_MAX, InputText};
+use crate::key_values::texts;
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use rc_node_model::api as model;
+use rc_node_model::api::{BUILT_IN_TYPES, FlowView, flow_tasks};
+use rc_node_model::flow::plan::{set_of, without};
+use rc_node_model::flow::tree::{DocumentField, DocumentValue};
+use rc_node_model::flow::{
+    DocumentNode, FlowDefinition, FlowFileError, FlowFormat, FlowPlan, PlannedTask, graph, number_literals,
+};
+use rc_node_model::routes::{FLOW, FLOWS, RUN_FLOW};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8, CliError> {
+    let place = || {
+        place
+            .clone()
+            .ok_or_else(|| CliError::usage("there is no home directory", "choose a data directory with --data-dir"))
+    };
+    match args.verb {
+        FlowVerb::Validate { file, set } => {
+            let (_, plan) = read(&file, &set)?;
+            check_types(place().ok(), &file, &plan.tasks).await?;
+            let edges: usize = plan.tasks.iter().map(|task| task.after.len() + task.ids.len()).sum();
+            let count = plan.tasks.iter().filter(|task| !task.is_barrier()).count();
+            let tasks = if count == 1 { "task" } else { "tasks" };
+            let dependencies = if edges == 1 { "dependency" } else { "dependencies" };
+            let text = format!("{count} {tasks}, {edges} {dependencies}: the flow is valid\n");
+            FormatPrinter::stdout(OutputFormat::Table).text(&text)?;
+            Ok(ExitKind::Ok.code())
+        }
+        FlowVerb::Graph { file, set, output } => {
+            let (_, plan) = read(&file, &set)?;
+            FormatPrinter::stdout(OutputFormat::Table).text(&graph::draw(&plan, output.into()))?;
+            Ok(ExitKind::Ok.code())
+        }
+        FlowVerb::Run { file, set, run: flags } => {
+            let (root, _) = read(&file, &set)?;
+            let mut session = NodeSession::daemon(&place()?).await?;
+            run(&mut session, root, &set, &flags).await
+        }
+        FlowVerb::Show { id, wait, output } => {
+            let mut session = NodeSession::daemon(&place()?).await?;
+            let mut output = FormatPrinter::stdout(output.output);
+            match wait.wait {
+                Some(timeout) => shown_when_over(&mut session, &id, timeout, &mut output).await,
+                None => {
+                    let view = session.client.call(FLOW.of(&id)).await?;
+                    print(&mut output, &view)?;
+                    Ok(ExitKind::Ok.code())
+                }
+            }
+        }
+        FlowVerb::Ls { limit, output } => {
+            let mut session = NodeSession::daemon(&place()?).await?;
+            super::batch::list(&mut session, FLOWS, limit, output.output).await
+        }
+    }
+}
+
+/// Refuses task types that look like typing errors. Without a running node, only the built-in types are known.
+async fn check_types(place: Option<NodePaths>, file: &str, tasks: &[PlannedTask]) -> Result<(), CliError> {
+    let mut offered = BTreeSet::new();
+    if tasks.iter().any(|task| !BUILT_IN_TYPES.contains(&task.task_type()))
+        && let Some(place) = place
+        && let Ok(mut session) = NodeSession::daemon(&place).await
+    {
+        offered = register::known_types(&mut session).await?;
+    }
+    let checked = model::check_types(tasks, &offered);
+    checked.map_err(|refused| not_valid(&format!("{}:{refused}", shown(file))))
+}
+
+/// The name of a file in messages.
+fn shown(file: &str) -> &str {
+    if file == "-" { "standard input" } else { file }
+}
+
+/// Reads a flow from a file and checks all that can be checked without a node.
+pub(super) fn read(file: &str, set: &SetFlags) -> Result<(DocumentNode, FlowPlan), CliError> {
+    let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
+    let refused = |error: FlowFileError| refused(&error, &format!("{}:{error}", shown(file)));
+    let root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
+    let plan = plan(&root, set)?.map_err(refused)?;
+    flow_tasks(&plan).map_err(refused)?;
+    Ok((root, plan))
+}
+
+/// Says what is wrong with a flow, or with the variables that were set for it. `why` is the message with its place.
+fn refused(refused: &FlowFileError, why: &str) -> CliError {
+    match refused {
+        FlowFileError { message, .. } if refused.is_unknown_variable() => {
+            CliError::new(ExitKind::Usage, "--set has an unknown variable", message.as_str(), "correct its name")
+        }
+        // The message ends with what to do.
+        FlowFileError { is_open: true, .. } => CliError { hint: String::new(), ..not_valid(why) },
+        _ => not_valid(why),
+    }
+}
+
+pub(super) fn not_valid(why: &str) -> CliError {
+    CliError::new(ExitKind::Usage, "the flow is not valid", why, "correct the flow")
+}
+
+fn plan(root: &DocumentNode, set: &SetFlags) -> Result<Result<FlowPlan, FlowFileError>, CliError> {
+    let set = variables(root, set)?;
+    Ok(FlowDefinition::new(root).and_then(|definition| FlowPlan::new(&definition, &set)))
+}
+
+/// Reads a template from a file and checks all that does not depend on the variables of `--set`.
+pub(super) async fn read_template(place: &NodePaths, file: &str) -> Result<DocumentNode, CliError> {
+    let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
+    let refused = |refused: FlowFileError| not_valid(&format!("{}:{refused}", shown(file)));
+    let root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
+    let tasks =
+        FlowDefinition::new(&root).and_then(|definition| model::check_template(&definition)).map_err(refused)?;
+    check_types(Some(place.clone()), file, &tasks).await?;
+    Ok(root)
+}
+
+/// Fills in a stored template's variables. Errors name no line, because the user does not see the stored text.
+pub(super) fn of_template(name: &str, flow: &str, set: &SetFlags) -> Result<DocumentNode, CliError> {
+    let refused = |error: FlowFileError| refused(&error, &format!("template {name}: {}", error.message));
+    let root = DocumentNode::read(FlowFormat::Json, flow).map_err(refused)?;
+    let plan = plan(&root, set)?.map_err(refused)?;
+    // The flow was checked when it was stored, so only a variable's value can be wrong.
+    let of_value = |error: FlowFileError| CliError { hint: "correct the values of --set".to_owned(), ..refused(error) };
+    flow_tasks(&plan).map_err(of_value)?;
+    Ok(root)
+}
+
+/// The variables of `--set` for this flow.
+fn variables(root: &DocumentNode, set: &SetFlags) -> Result<BTreeMap<String, DocumentNode>, CliError> {
+    let pairs: Vec<_> = texts("--set", &set.set)?.into_iter().collect();
+    Ok(number_literals::kept_set(root, set_of(&pairs)))
+}
+
+/// The request for a flow.
+pub(super) fn body(flow: DocumentNode, set: &SetFlags, submitter: Option<&String>) -> Result<Vec<u8>, CliError> {
+    let at = flow.place;
+    let set = variables(&flow, set)?;
+    let field = |name: &str, value| DocumentField { place: at, name: name.to_owned(), value };
+    let (rest, defaults) = without(flow, "defaults");
+    let mut fields = rest.fields().to_vec();
+    let mut defaults = defaults.map_or_else(Vec::new, |defaults| defaults.fields().to_vec());
+    if let Some(submitter) = submitter {
+        defaults.retain(|field| field.name != "submitter");
+        defaults.push(field("submitter", DocumentNode { place: at, kind: DocumentValue::Text(submitter.clone()) }));
+    }
+    fields.push(field("defaults", DocumentNode { place: at, kind: DocumentValue::Map(defaults) }));
+    let set = set.into_iter().map(|(name, value)| field(&name, value)).collect();
+    fields.push(field("set", DocumentNode { place: at, kind: DocumentValue::Map(set) }));
+    let body = serde_json::to_vec(&DocumentNode { place: at, kind: DocumentValue::Map(fields) });
+    body.map_err(|error| CliError::usage(error.to_string(), ""))
+}
+
+/// Submits a flow.
+pub(super) async fn run(
+    session: &mut NodeSession,
+    flow: DocumentNode,
+    set: &SetFlags,
+    flags: &RunFlags,
+) -> Result<u8, CliError> {
+    let body = body(flow, set, flags.submitter.as_ref())?;
+    let key = flags.idempotency_key.as_deref();
+    let call = RUN_FLOW.call().query(&flags.submission.query()).body(body);
+    let accepted = send_batch(session, call, key, flags.traceparent).await?;
+    let mut output = FormatPrinter::stdout(flags.submission.output.output);
+    let Some(timeout) = report_accepted(&accepted, &flags.submission, "flow", &mut output)? else {
+        return Ok(accepted_code(&accepted));
+    };
+    let id = &accepted.batch_id;
+    let ended = match output.format() {
+        OutputFormat::Id => wait_silently(session, id, timeout, "flow").await,
+        _ => shown_when_over(session, id, timeout, &mut output).await,
+    };
+    ended.map_err(|error| error.while_waiting(&format!("flow {id}"), &format!("rc-node flow show {id} --wait")))
+}
+
+async fn shown_when_over<W: std::io::Write>(
+    session: &mut NodeSession,
+    id: &str,
+    timeout: Option<std::time::Duration>,
+    output: &mut FormatPrinter<W>,
+) -> Result<u8, CliError> {
+    match wait_over(session, id, timeout, "flow").await? {
+        BatchWaitOutcome::Code(code) => Ok(code),
+        BatchWaitOutcome::Over(batch) => {
+            let view = session.client.call(FLOW.of(&batch.batch_id)).await?;
+            output.look_at_the_clock();
+            print(output, &view)?;
+            if output.format() == OutputFormat::Table {
+                let id = &batch.batch_id;
+                let hint = format!("a task's output: rc-node result ID; the ids: rc-node flow show {id} -o wide");
+                ProgressReporter::stderr().notice(&hint);
+            }
+            Ok(over_code(&batch))
+        }
+    }
+}
+
+/// Prints the flow and all its tasks.
+fn print<W: std::io::Write>(output: &mut FormatPrinter<W>, view: &FlowView) -> Result<(), CliError> {
+    if view.batch.more {
+        let (shown, id) = (view.tasks.len(), &view.batch.batch_id);
+        ProgressReporter::stderr()
+            .notice(&format!("the first {shown} tasks are listed; for others: rc-node batch show {id}"));
+    }
+    match output.format() {
+        OutputFormat::Table | OutputFormat::Wide => {
+            output.one(&view.batch)?;
+            output.text("\n")?;
+            output.list(&view.tasks)
+        }
+        OutputFormat::Json => output.json(view),
+        OutputFormat::Jsonl | OutputFormat::Id => output.list(&view.tasks),
+    }
+}

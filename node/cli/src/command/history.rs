@@ -1,0 +1,14 @@
+//! `history`: prints every recorded fact of a task.
+
+use crate::args::IdArgs;
+use crate::error::{CliError, ExitKind};
+use crate::output::FormatPrinter;
+use crate::session::{NodePaths, NodeSession};
+use rc_node_model::routes::HISTORY;
+
+pub(super) async fn history(place: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
+    let rows = session.client.call(HISTORY.of(&args.id)).await?;
+    FormatPrinter::stdout(args.output.output).list(&rows)?;
+    Ok(ExitKind::Ok.code())
+}

@@ -1,0 +1,67 @@
+//! `logs`: prints a task's output.
+
+use super::result::{ALL_OF_IT, command_output};
+use crate::args::LogsArgs;
+use crate::error::{CliError, ExitKind};
+use crate::logs::{self, PrintedLog};
+use crate::output::OutputFormat;
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use rc_node_model::routes::RESULT;
+use rc_scheduler::Status;
+
+pub(super) async fn logs(place: &NodePaths, args: LogsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
+    let raw = matches!(args.task.output.output, OutputFormat::Json | OutputFormat::Jsonl);
+    let mut seen = PrintedLog::default();
+    let mut progress = ProgressReporter::terminal_only();
+    logs::print(&mut session.client, &args.task.id, args.follow, raw, &mut seen, progress.share()).await?;
+    seen.written().await;
+    if let Some(error) = seen.broken {
+        return if error.exit == ExitKind::Ok { Ok(ExitKind::Ok.code()) } else { Err(error) };
+    }
+    if seen.truncated && !raw {
+        let (why, hint) = if args.follow {
+            let why =
+                "of a running task, only the last 256 KiB are kept for those who come later; or its device was lost";
+            (why.to_owned(), format!("rc-node result {} prints all that is stored", args.task.id))
+        } else {
+            let view = session.client.call(RESULT.of(&args.task.id)).await?;
+            let why = match command_output(&view) {
+                Some(output) => output.unstored().unwrap_or_else(|| "no device that is online has it".to_owned()),
+                None => "only the first 64 KiB of each stream are stored, or its device was lost".to_owned(),
+            };
+            (why, ALL_OF_IT.to_owned())
+        };
+        return Err(CliError::new(ExitKind::Failed, "part of the output is missing", why, hint));
+    }
+    if !seen.output && !raw {
+        let id = &args.task.id;
+        let hint = match &seen.status {
+            Some(_) => format!("the task printed nothing; for its result: rc-node result {id}"),
+            None => format!("the task has printed nothing yet; to follow it: rc-node logs -f {id}"),
+        };
+        progress.notice(&format!("rc-node: {hint}"));
+    }
+    if !args.follow {
+        return Ok(ExitKind::Ok.code());
+    }
+    match seen.status.as_deref() {
+        Some(status) if Status::from_word(status) == Some(Status::Completed) => Ok(ExitKind::Ok.code()),
+        Some(status) => {
+            if !raw {
+                progress.notice(&format!(
+                    "rc-node: the task ended with status {status}; for details: rc-node show {}",
+                    args.task.id
+                ));
+            }
+            Ok(ExitKind::Failed.code())
+        }
+        None => Err(CliError::new(
+            ExitKind::NoDaemon,
+            "the log was interrupted",
+            "lost the connection to the node, or the node cannot follow the task",
+            format!("rc-node logs -f {}", args.task.id),
+        )),
+    }
+}

@@ -1,0 +1,270 @@
+//! `map`: runs a shell command for each of many files, on all devices, as if it ran here. At any time only some files are
+//! under way, so neither memory nor the room for blobs limits their number.
+
+mod commit;
+mod job;
+mod journal;
+mod layout;
+mod names;
+mod presence;
+mod report;
+mod resume;
+mod template;
+mod turns;
+mod uploads;
+mod watch;
+mod work;
+
+use super::explain::advice;
+use crate::args::MapArgs;
+use crate::client::ApiClient;
+use crate::error::{CliError, ExitKind};
+use crate::interrupt::InterruptListener;
+use crate::notices::NoticeKind;
+use crate::request;
+use crate::session::{NodePaths, NodeSession};
+use crate::watch::{NO_FIT_AFTER, NoFitReason};
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use journal::MapJournal;
+use names::NameSource;
+use rc_node_model::api::PeerView;
+use rc_node_model::routes::{BLOBS, CANCEL, NOT_LIVE, PEERS, TASK};
+use rc_node_model::states::DeviceState;
+use rc_node_model::trace::TraceContext;
+use rc_scheduler::Reason;
+use report::MapReport;
+use resume::FilePlan;
+use std::ffi::{OsStr, OsString};
+use std::time::Duration;
+use tokio::time::{Instant, MissedTickBehavior};
+pub(super) use watch::watch;
+use work::{FileCommand, MapContext, delete_setting};
+
+/// Pause between two looks at the devices.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Files under way for each task that the devices can run at once: while some are worked on, others travel.
+const AHEAD: usize = 2;
+const JOBS_MIN: usize = 4;
+const JOBS_MAX: usize = 256;
+/// The share of this device's room for blobs that files under way may take.
+const ROOM_SHARE: u64 = 4;
+
+/// Errors of rc-node must not look like a number of failed files.
+fn ours(error: CliError) -> CliError {
+    match error.exit {
+        ExitKind::Usage | ExitKind::Ok => error,
+        _ => error.with_exit(ExitKind::ExecOurs),
+    }
+}
+
+pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError> {
+    let mut command = FileCommand::new(&args.command, args.each, false)?;
+    let names = NameSource::open(args.names, args.null)?;
+    let mut session = NodeSession::daemon_or_embedded(place, true).await.map_err(ours)?;
+    let done = async {
+        command.input.upload(place).await?;
+        let mut settings = command.settings();
+        settings.extend([delete_setting(command.deletes)]);
+        let mut journal = MapJournal::of_map(&place.data_dir, &command.identity, &command.here, settings)?;
+        let mut report = MapReport::new(args.keep_order);
+        command.differences.drain(..).for_each(|notice| report.notice(notice));
+        if !args.resume {
+            if let earlier @ 1.. = journal.earlier() {
+                let text = format!(
+                    "this command has run here before (files done: {earlier}); --resume skips those that have not changed"
+                );
+                report.notice((NoticeKind::Resumed, text));
+            }
+            journal.begin_anew();
+        } else if journal.is_empty() {
+            report
+                .notice((NoticeKind::Resumed, "no earlier run of this command in this directory is known".to_owned()));
+        }
+        let trace = request::trace_of(command.task_flags.traceparent);
+        let (work, jobs) = (MapContext::new(place, command, journal), args.jobs.map(usize::from));
+        MapRun { work, names, report, trace, jobs, resumes: args.resume }.all(&mut session).await
+    };
+    let done = done.await.map_err(ours);
+    session.close();
+    done
+}
+
+/// One run over all files.
+struct MapRun {
+    work: MapContext,
+    names: NameSource,
+    report: MapReport,
+    trace: Option<TraceContext>,
+    /// Most files under way, if the user has set it.
+    jobs: Option<usize>,
+    resumes: bool,
+}
+
+/// The limits on files under way.
+struct InFlightLimits {
+    jobs: usize,
+    bytes: u64,
+    bytes_max: u64,
+}
+
+impl InFlightLimits {
+    /// Whether one more file may go. A single one always may.
+    const fn has(&self, under_way: usize, bytes: u64) -> bool {
+        under_way == 0 || (under_way < self.jobs && self.bytes.saturating_add(bytes) <= self.bytes_max)
+    }
+}
+
+/// Notices when no device runs the command, because the wait would be silent and without an end.
+struct MapStallDetector {
+    since: Instant,
+    said: bool,
+}
+
+impl MapRun {
+    async fn all(&mut self, session: &mut NodeSession) -> Result<u8, CliError> {
+        let mut interrupt = InterruptListener::arm()?;
+        let ended = self.run(session, &mut interrupt).await;
+        match ended {
+            Ok(true) => Ok(self.report.end()),
+            Ok(false) => {
+                self.cancel(session).await;
+                self.report.end();
+                self.report.progress.notice("rc-node: stopped; the same command with --resume does the rest");
+                Ok(interrupt.code())
+            }
+            // The reader of the output is gone; end as a program does on a closed pipe.
+            Err(error) if error.exit == ExitKind::Ok => {
+                self.cancel(session).await;
+                Ok(ExitKind::BrokenPipe.code())
+            }
+            Err(error) => {
+                self.cancel(session).await;
+                if self.report.ended() > 0 {
+                    self.report.end();
+                }
+                Err(error)
+            }
+        }
+    }
+
+    /// Works on all files. Returns `false` if a signal ended that.
+    async fn run(&mut self, session: &mut NodeSession, interrupt: &mut InterruptListener) -> Result<bool, CliError> {
+        // The jobs share this, while the rest changes.
+        let Self { work, names, report, trace, jobs, resumes } = self;
+        let work = &*work;
+        let mut room =
+            InFlightLimits { jobs: jobs.unwrap_or(JOBS_MIN), bytes: 0, bytes_max: room_for_files(session).await? };
+        let mut running = FuturesUnordered::new();
+        let mut clients: Vec<ApiClient> = Vec::new();
+        let (mut next, mut has_more, mut number) = (None::<(OsString, u64)>, true, 0);
+        let mut stuck = MapStallDetector { since: Instant::now(), said: false };
+        let mut tick = tokio::time::interval(LOOK_EVERY);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        while has_more || next.is_some() || !running.is_empty() {
+            if let Some((name, bytes)) = next.take_if(|(_, bytes)| room.has(running.len(), *bytes)) {
+                room.bytes += bytes;
+                let mut client = clients.pop().unwrap_or_else(|| {
+                    let mut client = session.client.another();
+                    client.set_trace(*trace);
+                    client
+                });
+                running.push(async move {
+                    let finished = work.run(&mut client, number, &name).await;
+                    (number, name, bytes, finished, client)
+                });
+            }
+            let mut printed = Vec::new();
+            tokio::select! {
+                biased;
+                () = interrupt.hit() => return Ok(false),
+                Some((number, name, bytes, finished, client)) = running.next(), if !running.is_empty() => {
+                    room.bytes -= bytes;
+                    clients.push(client);
+                    stuck = MapStallDetector { since: Instant::now(), said: false };
+                    printed = report.add(&mut session.client, number, &shown(&name), finished?).await?;
+                    report.tell(names.total());
+                }
+                name = names.next(), if has_more && next.is_none() => {
+                    let Some(name) = name? else {
+                        has_more = false;
+                        continue;
+                    };
+                    number += 1;
+                    let client = &mut session.client;
+                    match resume::plan(work, client, report, &name, *resumes).await {
+                        FilePlan::Run { bytes } => next = Some((name, bytes)),
+                        FilePlan::Skip(finished) => printed = report.skip(client, number, finished).await?,
+                        FilePlan::Fail(finished) => printed = report.add(client, number, &shown(&name), finished).await?,
+                    }
+                }
+                _ = tick.tick() => {
+                    // The node may be about to start again.
+                    if jobs.is_none() && let Ok(slots) = slots(session).await {
+                        room.jobs = slots;
+                    }
+                    let task = work.tasks.borrow().values().next().cloned();
+                    match task {
+                        Some(task) => match stuck.look(session, &task, report).await {
+                            Err(error) if error.exit == ExitKind::NoDaemon => {}
+                            looked => looked?,
+                        },
+                        None => stuck.since = Instant::now(),
+                    }
+                    report.tell(names.total());
+                }
+            }
+            printed.into_iter().try_for_each(|entry| work.journal.borrow_mut().add(entry, 0))?;
+        }
+        Ok(true)
+    }
+
+    /// Cancels the tasks under way, because nothing waits for them any more.
+    async fn cancel(&mut self, session: &mut NodeSession) {
+        let tasks = std::mem::take(&mut *self.work.tasks.borrow_mut());
+        for task in tasks.into_values() {
+            // It may have ended, or the node may be gone.
+            drop(session.client.call(CANCEL.of(&task)).await);
+        }
+    }
+}
+
+fn shown(name: &OsStr) -> String {
+    name.to_string_lossy().into_owned()
+}
+
+/// The bytes of files under way that this device's node has room for.
+async fn room_for_files(session: &mut NodeSession) -> Result<u64, CliError> {
+    Ok(session.client.call(BLOBS.call()).await?.max_bytes / ROOM_SHARE)
+}
+
+/// The number of files under way that keeps all devices busy.
+async fn slots(session: &mut NodeSession) -> Result<usize, CliError> {
+    let peers = session.client.call(PEERS.call()).await?;
+    let works = |peer: &&PeerView| {
+        let accepts = matches!(peer.state(), Some(DeviceState::Idle | DeviceState::Working));
+        accepts && !peer.only_submits() && peer.task_types.iter().any(|offered| offered == "command")
+    };
+    let slots: u32 = peers.iter().filter(works).filter_map(|peer| peer.max_concurrent_tasks).sum();
+    Ok((slots as usize * AHEAD).clamp(JOBS_MIN, JOBS_MAX))
+}
+
+impl MapStallDetector {
+    /// Looks at the oldest task under way.
+    async fn look(&mut self, session: &mut NodeSession, task: &str, report: &mut MapReport) -> Result<(), CliError> {
+        if self.said || self.since.elapsed() < NO_FIT_AFTER {
+            return Ok(());
+        }
+        let task = session.client.call(TASK.of(task).query(&NOT_LIVE)).await?;
+        if task.reason() != Some(Reason::NoEligibleDevice) || !task.attempts.is_empty() {
+            return Ok(());
+        }
+        let why = NoFitReason::new(task.cause.as_ref(), task.detail.as_ref()).words;
+        if report.ended() == 0 {
+            let hint = advice(session, &task.task_id).await;
+            return Err(CliError::new(ExitKind::ExecOurs, "no device can run this command", why, hint));
+        }
+        self.said = true;
+        report.progress.notice(&format!("rc-node: waiting for a device: {why}"));
+        Ok(())
+    }
+}

@@ -1,0 +1,383 @@
+//! Remembers what a command has done to which files, so that a later run can skip them and leaves their results alone.
+//! Each run of the same command in the same directory continues one journal below the data directory, with a line of
+//! JSON for each file. What it wrote survives a crash of this program.
+
+mod entry;
+
+pub(super) use entry::{FileState, FileVersion, JournalEntry, ShortHash, journal_path};
+
+use crate::error::{CliError, ExitKind};
+use crate::files::hash_of;
+use crate::system::file_name;
+use rc_node_base::file_details::BytePath;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ffi::OsStr;
+use std::fs::{self, File, Metadata, TryLockError};
+use std::io::{self, BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Journals of `map` that nobody has continued for so long are deleted. Those of `watch` stay.
+const KEPT: Duration = Duration::from_secs(365 * 86_400);
+/// Older versions write this line before the first file of a run that began anew, and a digest for each file.
+const OLD_ANEW: &[u8] = b"-";
+
+/// The journal's verdict on a file that is as it was left.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum JournalVerdict {
+    /// With a result that something else has changed since.
+    Done {
+        altered: Option<BytePath>,
+    },
+    /// It has only output, which was not printed.
+    Unfinished,
+    Failed,
+    /// `watch` found it at its first start.
+    Found,
+    /// It was done, but no longer counts. Doing it again adds to a result once more.
+    Outdated {
+        why: String,
+        added_to: Option<BytePath>,
+    },
+    /// It was changed in place before the last run began anew.
+    Superseded,
+}
+
+impl JournalVerdict {
+    pub(super) const DONE: Self = Self::Done { altered: None };
+}
+
+/// A file that the journal has.
+#[derive(Clone, Debug)]
+pub(super) struct KnownFile {
+    stamp: Option<ShortHash>,
+    pub(super) verdict: JournalVerdict,
+    /// The command has changed or removed it, so doing it again would give another result.
+    pub(super) is_changed: bool,
+    /// Its content after that.
+    content: Option<ShortHash>,
+    /// Its task, if the output of that was not printed.
+    pub(super) unprinted: Option<String>,
+}
+
+/// The last writer of a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ResultOwner {
+    /// The file that it is a result of, and its number; 0 in an earlier run.
+    pub(super) file: ShortHash,
+    pub(super) number: u64,
+    pub(super) stamp: ShortHash,
+    pub(super) content: ShortHash,
+}
+
+/// The files that a command has worked on.
+#[derive(Debug)]
+pub(super) struct MapJournal {
+    path: PathBuf,
+    /// The directory that its paths start from.
+    here: PathBuf,
+    /// The variables and the input of this run, by their names for people.
+    settings: BTreeMap<String, ShortHash>,
+    files: HashMap<ShortHash, KnownFile>,
+    results: HashMap<ShortHash, ResultOwner>,
+    /// The files that an older version has done, by [`ShortHash::old_key`].
+    old: HashSet<ShortHash>,
+    writer: Option<File>,
+    /// The first entry ends the earlier runs.
+    is_anew: bool,
+}
+
+fn is_in_subdirectory(file: &Path) -> bool {
+    file.parent().is_some_and(|dir| !dir.as_os_str().is_empty())
+}
+
+impl MapJournal {
+    fn at(dir: &Path, words: &[Vec<u8>], here: &Path, settings: BTreeMap<String, ShortHash>) -> Result<Self, CliError> {
+        fs::create_dir_all(dir).map_err(|error| CliError::file("create", dir.display(), &error))?;
+        let mut hasher = blake3::Hasher::new();
+        for word in words {
+            hasher.update(&word.len().to_le_bytes()).update(word);
+        }
+        let (path, here) = (dir.join(hasher.finalize().to_hex().as_str()), here.to_owned());
+        let (files, results, old) = Default::default();
+        Ok(Self { path, here, settings, files, results, old, writer: None, is_anew: false })
+    }
+
+    /// Opens the journal of `map` with a command that `words` describe.
+    pub(super) fn of_map(
+        data_dir: &Path,
+        words: &[Vec<u8>],
+        here: &Path,
+        settings: BTreeMap<String, ShortHash>,
+    ) -> Result<Self, CliError> {
+        let mut journal = Self::at(&data_dir.join("map"), words, here, settings)?;
+        journal.load(true)?;
+        for file in fs::read_dir(data_dir.join("map")).into_iter().flatten().flatten() {
+            let age = file.metadata().and_then(|about| about.modified()).ok().and_then(|time| time.elapsed().ok());
+            if file.path() != journal.path && age.is_some_and(|age| age > KEPT) {
+                // It is tried again next time.
+                drop(fs::remove_file(file.path()));
+            }
+        }
+        Ok(journal)
+    }
+
+    /// Opens the journal of `watch` in a directory, given as typed and without links. At the first start, `found` lists
+    /// the files there by their paths from it, with their stamps: they are not new.
+    pub(super) fn of_watch(
+        data_dir: &Path,
+        words: &[Vec<u8>],
+        (typed, dir): (&Path, &Path),
+        here: &Path,
+        settings: BTreeMap<String, ShortHash>,
+        found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
+    ) -> Result<Self, CliError> {
+        let own = [words, &[dir.as_os_str().as_encoded_bytes().to_vec()]].concat();
+        let mut journal = Self::at(&data_dir.join("watch"), &own, here, settings)?;
+        let is_first = !journal.path.exists();
+        if is_first {
+            // Older versions keep it with those of `map`.
+            let mut older = Self::at(&data_dir.join("map"), words, here, BTreeMap::new())?;
+            older.load(false)?;
+            let continues = older.path.exists() && older.files.is_empty();
+            let mut lines = Vec::new();
+            let was_done = |file: &Path| {
+                dir.join(file)
+                    .metadata()
+                    .is_ok_and(|about| older.was_done_by_older(typed.join(file).as_os_str(), &about))
+            };
+            for (file, stamp) in found().into_iter().filter(|(file, _)| !is_in_subdirectory(file)) {
+                if !continues || was_done(&file) {
+                    let state = if continues { FileState::Done } else { FileState::Found };
+                    let entry = JournalEntry::of_real_path(&dir.join(file), Some(stamp), state);
+                    lines.append(&mut entry.line());
+                    journal.note_file(entry, JournalVerdict::DONE);
+                }
+            }
+            // With only some of them, the others would be new.
+            let draft = journal.path.with_extension("new");
+            fs::write(&draft, lines).and_then(|()| fs::rename(&draft, &journal.path)).map_err(journal.unwritten())?;
+        }
+        if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
+            let why = "both would write the results of each file";
+            return Err(CliError::new(ExitKind::Usage, "this command watches this directory already", why, ""));
+        }
+        if !is_first {
+            journal.load(false)?;
+        }
+        Ok(journal)
+    }
+
+    /// At the first start with `--recursive`, notes that the files in the subdirectories of `dir` are not new. An entry
+    /// for `dir` itself says that this has happened.
+    pub(super) fn note_subdirectories(
+        &mut self,
+        dir: &Path,
+        found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
+    ) -> Result<(), CliError> {
+        if self.known(ShortHash::of_real_path(dir), None).is_some() {
+            return Ok(());
+        }
+        for (file, stamp) in found().into_iter().filter(|(file, _)| is_in_subdirectory(file)) {
+            self.add(JournalEntry::of_real_path(&dir.join(file), Some(stamp), FileState::Found), 0)?;
+        }
+        self.add(JournalEntry::of_real_path(dir, None, FileState::Found), 0)
+    }
+
+    fn unwritten(&self) -> impl Fn(io::Error) -> CliError + use<> {
+        let path = self.path.clone();
+        move |error| CliError::file("write", path.display(), &error)
+    }
+
+    /// Calls `each` for each line.
+    fn read(path: &Path, mut each: impl FnMut(&[u8])) -> Result<(), CliError> {
+        let read = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            file => file
+                .and_then(|file| BufReader::new(file).split(b'\n').try_for_each(|line| line.map(|line| each(&line)))),
+        };
+        read.map_err(|error| CliError::file("read", path.display(), &error))
+    }
+
+    /// Reads the journal. With `needs_results`, a file whose result is gone is not done.
+    fn load(&mut self, needs_results: bool) -> Result<(), CliError> {
+        let path = self.path.clone();
+        // A crash may have cut the last line.
+        Self::read(&path, |line| match JournalEntry::of_line(line) {
+            Some(entry) => self.note_results(&entry, 0),
+            None if line == OLD_ANEW => self.old.clear(),
+            None => self.old.extend(ShortHash::of_hex(line)),
+        })?;
+        // Only now is it known which files are results.
+        let mut hashes = HashMap::new();
+        Self::read(&path, |line| {
+            let Some(entry) = JournalEntry::of_line(line) else { return };
+            let is_done = entry.state == FileState::Done;
+            let done = if is_done { self.judge(&entry, needs_results, &mut hashes) } else { JournalVerdict::DONE };
+            self.note_file(entry, done);
+        })
+    }
+
+    fn full(&self, path: &BytePath) -> PathBuf {
+        self.here.join(file_name(path.0.clone()))
+    }
+
+    /// Whether the work of an entry still counts. `hashes` remembers the contents of files that many entries have read.
+    fn judge(
+        &self,
+        entry: &JournalEntry,
+        needs_results: bool,
+        hashes: &mut HashMap<PathBuf, Option<ShortHash>>,
+    ) -> JournalVerdict {
+        let owner = |path: &Path| self.owner(ShortHash::of_path(path));
+        let mut has_changed = |file: &&FileVersion| {
+            let path = self.full(&file.path);
+            let hash = |path: &PathBuf| hash_of(path).ok().map(|hash| ShortHash::of_blob(&hash));
+            // The command itself changes files that it writes for several others.
+            ShortHash::stamp_at(&path) != Some(file.stamp)
+                && owner(&path).is_none()
+                && *hashes.entry(path).or_insert_with_key(hash) != Some(file.content)
+        };
+        let is_new =
+            |path: &&BytePath| Some(self.full(path)).is_some_and(|path| path.is_file() && owner(&path).is_none());
+        let mut results = entry.wrote.iter().map(|file| &file.path).chain(&entry.made).filter(|_| needs_results);
+        let setting = entry.settings.iter().find(|(name, value)| self.settings.get(*name) != Some(value));
+        let why = setting
+            .map(|(name, _)| format!("{name} has changed"))
+            .or_else(|| entry.read.iter().find(&mut has_changed).map(|file| format!("{} has changed", file.path)))
+            .or_else(|| entry.absent.iter().find(is_new).map(|path| format!("{path} is new")))
+            .or_else(|| results.find(|path| !self.full(path).exists()).map(|path| format!("{path} is gone")));
+        if let Some(why) = why {
+            return JournalVerdict::Outdated {
+                why,
+                added_to: entry.added_to.clone().filter(|path| self.full(path).exists()),
+            };
+        }
+        let is_altered = |file: &&FileVersion| {
+            let path = self.full(&file.path);
+            let last = owner(&path).filter(|_| needs_results && ShortHash::of_path(&path) != entry.file);
+            last.is_some_and(|last| ShortHash::stamp_at(&path) != Some(last.stamp))
+        };
+        match &entry.unprinted {
+            // Doing it again does no harm, and does not depend on the task being kept.
+            Some(_) if entry.wrote.is_empty() && !entry.is_changed => JournalVerdict::Unfinished,
+            _ => JournalVerdict::Done { altered: entry.wrote.iter().find(is_altered).map(|file| file.path.clone()) },
+        }
+    }
+
+    fn note_results(&mut self, entry: &JournalEntry, number: u64) {
+        for result in &entry.wrote {
+            let owner = ResultOwner { file: entry.file, number, stamp: result.stamp, content: result.content };
+            self.results.insert(ShortHash::of_path(&self.full(&result.path)), owner);
+        }
+    }
+
+    /// `done` is the verdict if the entry says that the file is done.
+    fn note_file(&mut self, entry: JournalEntry, done: JournalVerdict) {
+        let verdict = match entry.state {
+            FileState::Printed => {
+                let Some(known) = self.files.get_mut(&entry.file) else { return };
+                known.unprinted = None;
+                if known.verdict == JournalVerdict::Unfinished {
+                    known.verdict = JournalVerdict::DONE;
+                }
+                return;
+            }
+            FileState::Done => done,
+            FileState::Superseded => JournalVerdict::Superseded,
+            FileState::Failed => JournalVerdict::Failed,
+            FileState::Found => JournalVerdict::Found,
+        };
+        let JournalEntry { file, stamp, is_changed, content, unprinted, .. } = entry;
+        self.files.insert(file, KnownFile { stamp, verdict, is_changed, content, unprinted });
+    }
+
+    /// The number of files that earlier runs have done.
+    pub(super) fn earlier(&self) -> usize {
+        self.files.values().filter(|known| matches!(known.verdict, JournalVerdict::Done { .. })).count()
+            + self.old.len()
+    }
+
+    /// Whether it has no file at all.
+    pub(super) fn is_empty(&self) -> bool {
+        self.files.is_empty() && self.old.is_empty()
+    }
+
+    /// From the next entry on, earlier runs do not count. A run that ends before that leaves them as they are.
+    pub(super) fn begin_anew(&mut self) {
+        self.results.clear();
+        self.is_anew = true;
+    }
+
+    /// The file with this path, if it still has the stamp that it was left with; `None` is the stamp of a missing one.
+    pub(super) fn known(&self, path: ShortHash, stamp: Option<ShortHash>) -> Option<&KnownFile> {
+        self.files.get(&path).filter(|known| known.stamp == stamp)
+    }
+
+    /// The file at `path`, if the command has changed it in place and it still has that content, whatever its date.
+    pub(super) fn still_changed(&self, path: &Path) -> Option<&KnownFile> {
+        let is_same = |content| hash_of(path).is_ok_and(|hash| ShortHash::of_blob(&hash) == content);
+        self.files.get(&ShortHash::of_path(path)).filter(|known| known.content.is_some_and(is_same))
+    }
+
+    /// Whether an older version has done a file.
+    pub(super) fn was_done_by_older(&self, typed: &OsStr, about: &Metadata) -> bool {
+        self.old.contains(&ShortHash::old_key(typed, about))
+    }
+
+    /// The last writer of the result with this path.
+    pub(super) fn owner(&self, path: ShortHash) -> Option<ResultOwner> {
+        self.results.get(&path).copied()
+    }
+
+    fn writer(&mut self) -> Result<&mut File, CliError> {
+        let file = match self.writer.take() {
+            Some(file) => file,
+            None => {
+                let mut file =
+                    File::options().create(true).append(true).read(true).open(&self.path).map_err(self.unwritten())?;
+                // The last line may be incomplete.
+                file.write_all(b"\n").map_err(self.unwritten())?;
+                file
+            }
+        };
+        Ok(self.writer.insert(file))
+    }
+
+    /// Notes an entry of the file with this number for this run only.
+    pub(super) fn remember(&mut self, entry: JournalEntry, number: u64) {
+        self.note_results(&entry, number);
+        self.note_file(JournalEntry { unprinted: None, ..entry }, JournalVerdict::DONE);
+    }
+
+    /// Notes an entry of the file with this number.
+    pub(super) fn add(&mut self, entry: JournalEntry, number: u64) -> Result<(), CliError> {
+        let (mut lines, unwritten) = (Vec::new(), self.unwritten());
+        if std::mem::take(&mut self.is_anew) {
+            // `--resume` must never change a file twice, whatever has run in between.
+            for (file, known) in self.files.drain().filter(|(_, known)| known.is_changed) {
+                let state = FileState::Superseded;
+                lines.extend(
+                    JournalEntry {
+                        file,
+                        stamp: known.stamp,
+                        content: known.content,
+                        state,
+                        is_changed: true,
+                        ..JournalEntry::default()
+                    }
+                    .line(),
+                );
+            }
+            // Windows does not shorten a file that is open for appending.
+            fs::write(&self.path, std::mem::take(&mut lines)).map_err(&unwritten)?;
+        }
+        // One call for each line, so that runs at the same time do not mix theirs.
+        self.writer()?.write_all(&entry.line()).map_err(unwritten)?;
+        self.remember(entry, number);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,172 @@
+//! The lines of a journal.
+
+use crate::system::path_bytes;
+use rc_node_base::file_details::BytePath;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs::Metadata;
+use std::path::Path;
+use std::time::SystemTime;
+
+/// A short hash: of a path, of a content, or of a file's length and date, which is called its stamp.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct ShortHash([u8; 16]);
+
+impl From<ShortHash> for String {
+    fn from(digest: ShortHash) -> Self {
+        format!("{:032x}", u128::from_be_bytes(digest.0))
+    }
+}
+
+impl TryFrom<String> for ShortHash {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        Self::of_hex(text.as_bytes()).ok_or("not a digest")
+    }
+}
+
+impl ShortHash {
+    pub(crate) fn of(bytes: &[u8]) -> Self {
+        Self(blake3::hash(bytes).as_bytes().first_chunk().copied().unwrap_or_default())
+    }
+
+    pub(super) fn of_hex(text: &[u8]) -> Option<Self> {
+        let text = str::from_utf8(text).ok().filter(|text| text.len() == 32)?;
+        Some(Self(u128::from_str_radix(text, 16).ok()?.to_be_bytes()))
+    }
+
+    /// The same for all ways to a file's directory.
+    pub(crate) fn of_path(path: &Path) -> Self {
+        let real =
+            path.parent().zip(path.file_name()).and_then(|(dir, name)| Some(dir.canonicalize().ok()?.join(name)));
+        Self::of_real_path(real.as_deref().unwrap_or(path))
+    }
+
+    /// As [`Self::of_path`], if no link leads to the file's directory.
+    pub(crate) fn of_real_path(path: &Path) -> Self {
+        Self::of(&path_bytes(path))
+    }
+
+    pub(crate) fn of_blob(hash: &str) -> Self {
+        Self::of(hash.as_bytes())
+    }
+
+    fn of_state(name: &OsStr, bytes: u64, modified: Option<SystemTime>) -> Self {
+        let modified = modified.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok()).unwrap_or_default();
+        Self::of(&[&bytes.to_le_bytes()[..], &modified.as_nanos().to_le_bytes(), name.as_encoded_bytes()].concat())
+    }
+
+    /// The line of older versions for a file that was typed as `name`.
+    pub(super) fn old_key(name: &OsStr, about: &Metadata) -> Self {
+        Self::of_state(name, about.len(), about.modified().ok())
+    }
+
+    pub(crate) fn stamp(about: &Metadata) -> Self {
+        Self::old_key(OsStr::new(""), about)
+    }
+
+    /// The stamp that a file of this length and date will have.
+    pub(crate) fn future_stamp(bytes: u64, modified: SystemTime) -> Self {
+        Self::of_state(OsStr::new(""), bytes, Some(modified))
+    }
+
+    /// The stamp of a regular file.
+    pub(crate) fn stamp_at(path: &Path) -> Option<Self> {
+        path.metadata().ok().filter(Metadata::is_file).map(|about| Self::stamp(&about))
+    }
+}
+
+/// The outcomes for a file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum FileState {
+    Done,
+    #[default]
+    Failed,
+    /// `watch` found it at its first start.
+    Found,
+    /// It was changed in place by a run before one that began anew.
+    Superseded,
+    /// Adds to the file's last entry that its output is printed.
+    Printed,
+}
+
+/// A path in a journal: from the current directory, if it is below it.
+pub(crate) fn journal_path(here: &Path, path: &Path) -> BytePath {
+    BytePath(path_bytes(path.strip_prefix(here).unwrap_or(path)))
+}
+
+/// A file as a command has read or left it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct FileVersion {
+    pub(crate) path: BytePath,
+    pub(super) stamp: ShortHash,
+    pub(super) content: ShortHash,
+}
+
+impl FileVersion {
+    pub(crate) fn new(here: &Path, path: &Path, stamp: ShortHash, blob: &str) -> Self {
+        Self { path: journal_path(here, path), stamp, content: ShortHash::of_blob(blob) }
+    }
+}
+
+/// The work of a command on one file. A later entry of the file replaces it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct JournalEntry {
+    /// The digest of its path.
+    pub(crate) file: ShortHash,
+    /// After the command; `None` if the file is gone.
+    pub(crate) stamp: Option<ShortHash>,
+    pub(crate) state: FileState,
+    /// The command has changed or removed the file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_changed: bool,
+    /// Its content after that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) content: Option<ShortHash>,
+    /// The variables and the input of the command.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) settings: BTreeMap<String, ShortHash>,
+    /// The other files that went along.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) read: Vec<FileVersion>,
+    /// The results.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) wrote: Vec<FileVersion>,
+    /// Files that the command names, and that did not exist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) absent: Vec<BytePath>,
+    /// Directories among the results.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) made: Vec<BytePath>,
+    /// A result that the commands for other files add to as well.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) added_to: Option<BytePath>,
+    /// The task, if it has output that has to be printed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unprinted: Option<String>,
+}
+
+impl JournalEntry {
+    pub(crate) fn new(path: &Path, stamp: Option<ShortHash>, state: FileState) -> Self {
+        Self { file: ShortHash::of_path(path), stamp, state, ..Self::default() }
+    }
+
+    /// As [`Self::new`], if no link leads to the file's directory.
+    pub(super) fn of_real_path(path: &Path, stamp: Option<ShortHash>, state: FileState) -> Self {
+        Self { file: ShortHash::of_real_path(path), stamp, state, ..Self::default() }
+    }
+
+    pub(super) fn of_line(line: &[u8]) -> Option<Self> {
+        serde_json::from_slice(line).ok()
+    }
+
+    pub(super) fn line(&self) -> Vec<u8> {
+        let mut line = serde_json::to_vec(self).expect("all keys of an entry are text");
+        line.push(b'\n');
+        line
+    }
+}

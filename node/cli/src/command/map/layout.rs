@@ -1,0 +1,280 @@
+//! Places a file, the current directory and all that the command names in the command's work directory, so that the
+//! same paths lead from one to the other there as here. Says where a result belongs here.
+
+use super::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
+use crate::files::{SentFile, stand_in};
+use crate::replacement::replaced_bytes;
+use crate::system::{self, file_name, path_bytes};
+use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, glob_escaped, out_matches};
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs::DirEntry;
+use std::io;
+use std::path::{Component, Path, PathBuf};
+
+/// The directory in the command's work directory that has all of this. What programs leave in their home directory, the
+/// work directory itself, does not come back.
+pub(super) const ROOT: &str = "files";
+/// Longest pattern for results in a payload, in bytes.
+const PATTERN_BYTES_MAX: usize = 256;
+/// Directories that every device has for itself.
+const SYSTEM_DIRS: [&str; 10] = ["/dev", "/proc", "/sys", "/etc", "/usr", "/bin", "/sbin", "/lib", "/lib64", "/opt"];
+
+/// A file that the command names. It need not exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct NamedFile {
+    pub(super) path: PathBuf,
+    /// The file that `--in` puts there.
+    pub(super) source: Option<PathBuf>,
+    pub(super) access: FileAccess,
+    /// The command names it for every file.
+    pub(super) is_common: bool,
+}
+
+/// The files and directories that belong to one file. All paths are those of this device.
+#[derive(Debug)]
+pub(super) struct JobLayout {
+    /// The directory that [`ROOT`] stands for.
+    base: PathBuf,
+    /// The current directory.
+    here: PathBuf,
+    /// The file itself comes first.
+    pub(super) named: Vec<NamedFile>,
+    /// Existing directories that the command names, those of named files, and the current one.
+    pub(super) dirs: BTreeSet<PathBuf>,
+    /// The directories whose files the command may look at.
+    listed: Vec<PathBuf>,
+    /// Paths in the command that lead to another place on the device than here.
+    pub(super) misleading: Vec<PathBuf>,
+    /// The file's name for the command.
+    pub(super) word: Vec<u8>,
+    /// The patterns of `--out`, from `base`.
+    pub(super) outs: Vec<Vec<u8>>,
+}
+
+/// The flags that name files, with their replacement strings.
+#[derive(Debug, Default)]
+pub(super) struct FileFlags {
+    /// `--in` without replacement strings: the file, and its name for the command.
+    pub(super) common_ins: Vec<(PathBuf, String)>,
+    pub(super) own_ins: Vec<String>,
+    pub(super) outs: Vec<String>,
+}
+
+/// The path between two absolute ones.
+fn way(from: &Path, to: &Path) -> PathBuf {
+    let common = common(from, to);
+    let ups = from.strip_prefix(&common).map_or(0, |rest| rest.components().count());
+    let down = to.strip_prefix(&common).unwrap_or(to);
+    std::iter::repeat_n(Path::new(".."), ups).chain([down]).collect()
+}
+
+fn common(one: &Path, other: &Path) -> PathBuf {
+    one.components().zip(other.components()).take_while(|(a, b)| a == b).map(|(part, _)| part).collect()
+}
+
+fn is_below(path: &Path) -> bool {
+    path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+}
+
+/// The path without `.`; where it leads upwards or is absolute, also without links, which the other device does not
+/// have.
+fn real(here: &Path, path: &Path) -> io::Result<PathBuf> {
+    if !is_below(path) {
+        return here.join(path).canonicalize();
+    }
+    Ok(here.components().chain(path.components().filter(|part| *part != Component::CurDir)).collect())
+}
+
+/// The path of a file that the command would reach by `typed`; the file itself may be a link.
+pub(super) fn real_file(here: &Path, typed: &Path) -> io::Result<PathBuf> {
+    let name = typed.file_name().ok_or(io::ErrorKind::IsADirectory)?;
+    Ok(real(here, typed.parent().unwrap_or(Path::new("")))?.join(name))
+}
+
+impl JobLayout {
+    /// `here` is the current directory, without links; `typed` is the file as it was typed.
+    pub(super) fn new(
+        here: &Path,
+        typed: &OsStr,
+        number: u64,
+        template: &CommandTemplate,
+        flags: &FileFlags,
+    ) -> io::Result<Self> {
+        let (typed, base) = (Path::new(typed), here.to_owned());
+        let file = real_file(here, typed)?;
+        let word = if is_below(typed) { path_bytes(typed) } else { path_bytes(&way(here, &file)) };
+        let (named, listed, misleading, outs) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut layout =
+            Self { dirs: [base.clone()].into(), here: base.clone(), base, named, listed, misleading, word, outs };
+        layout.name(NamedFile {
+            source: Some(file.clone()),
+            path: file.clone(),
+            access: FileAccess::Any,
+            is_common: false,
+        });
+        for (source, name) in &flags.common_ins {
+            let source = Some(real_file(here, source)?);
+            layout.name(NamedFile { path: here.join(name), source, access: FileAccess::Any, is_common: true });
+        }
+        for text in &flags.own_ins {
+            let path = real_file(here, Path::new(&file_name(replaced_bytes(text, &layout.word, number))))?;
+            layout.name(NamedFile { source: Some(path.clone()), path, access: FileAccess::Any, is_common: false });
+        }
+        for mention in template.mentions(&layout.word, number) {
+            layout.mention(mention, file.file_name().unwrap_or_default());
+        }
+        layout.base = layout.dirs.iter().fold(here.to_owned(), |base, dir| common(&base, dir));
+        let escaped = glob_escaped(&layout.word);
+        layout.outs = flags.outs.iter().map(|out| layout.pattern(&replaced_bytes(out, &escaped, number))).collect();
+        Ok(layout)
+    }
+
+    fn name(&mut self, file: NamedFile) {
+        self.dirs.extend(file.path.parent().filter(|dir| dir.is_dir()).map(Path::to_owned));
+        match self.named.iter_mut().find(|known| known.path == file.path) {
+            Some(known) => {
+                known.is_common |= file.is_common;
+                known.access = if known.access == file.access { file.access } else { FileAccess::Any };
+            }
+            None => self.named.push(file),
+        }
+    }
+
+    /// Takes in a word of the command. `own` is the name of the file.
+    fn mention(&mut self, PathMention { path, access, is_common, may_list }: PathMention, own: &OsStr) {
+        let path = PathBuf::from(file_name(path));
+        // The device has a plain directory in place of a link.
+        if path.ancestors().any(|up| up.ends_with("..") && self.here.join(up.parent().unwrap_or(up)).is_symlink()) {
+            self.misleading.push(path.clone());
+        }
+        if !path.is_relative() {
+            let is_system = SYSTEM_DIRS.iter().any(|dir| path.starts_with(dir));
+            let is_here = |path: &Path| path.parent().is_some() && path.exists();
+            if !is_system && (is_here(&path) || path.parent().is_some_and(is_here)) {
+                self.misleading.push(path);
+            }
+        } else if self.here.join(&path).is_dir() {
+            let Ok(dir) = real(&self.here, &path) else { return };
+            // `cp` and its like put the file there under its own name.
+            self.name(NamedFile { path: dir.join(own), source: None, access: FileAccess::Any, is_common: false });
+            self.listed.extend(may_list.then_some(dir));
+        } else if let Ok(path) = real_file(&self.here, &path) {
+            // `>` fails on a file that cannot be written, so the command has to see it.
+            let is_protected =
+                access != FileAccess::Any && path.metadata().is_ok_and(|about| about.permissions().readonly());
+            self.name(NamedFile {
+                path,
+                source: None,
+                access: if is_protected { FileAccess::Any } else { access },
+                is_common,
+            });
+        }
+    }
+
+    /// A pattern from the current directory as one from `base`.
+    fn pattern(&self, out: &[u8]) -> Vec<u8> {
+        let here = glob_escaped(&self.below_base(&self.here));
+        let mut parts: Vec<&[u8]> = Vec::new();
+        for part in here.split(|byte| *byte == b'/').chain(out.split(|byte| *byte == b'/')) {
+            match part {
+                b"" | b"." => {}
+                b".." if parts.last().is_some_and(|last| *last != b"..") => drop(parts.pop()),
+                part => parts.push(part),
+            }
+        }
+        parts.join(&b'/')
+    }
+
+    /// The file itself.
+    pub(super) fn file(&self) -> &Path {
+        &self.named[0].path
+    }
+
+    /// A path for people.
+    pub(super) fn shown(&self, path: &Path) -> PathBuf {
+        if path == self.here { ".".into() } else { way(&self.here, path).components().collect() }
+    }
+
+    fn below_base(&self, path: &Path) -> Vec<u8> {
+        path_bytes(path.strip_prefix(&self.base).unwrap_or(path))
+    }
+
+    /// The path in the command's work directory.
+    pub(super) fn there(&self, path: &Path) -> Vec<u8> {
+        [ROOT.as_bytes(), b"/", &self.below_base(path)].concat()
+    }
+
+    /// The path here of one in the command's work directory.
+    pub(super) fn back(&self, there: &Path) -> Option<PathBuf> {
+        Some(self.base.join(there.strip_prefix(ROOT).ok()?))
+    }
+
+    /// Whether a directory goes along, without its files.
+    pub(super) fn has_directory(&self, dir: &Path) -> bool {
+        self.dirs.contains(dir)
+    }
+
+    /// The directories that go along, for the payload.
+    pub(super) fn directories(&self) -> Vec<FileDetails> {
+        let details = |dir: &PathBuf| {
+            let path = if *dir == self.base { ROOT.into() } else { self.there(dir) };
+            let mode = dir.metadata().ok().and_then(|about| system::mode(&about)).map(|mode| mode & MODE_BITS);
+            FileDetails { path: Some(BytePath(path)), mode, ..FileDetails::default() }
+        };
+        self.dirs.iter().map(details).collect()
+    }
+
+    /// The directories that have files here which the command could look for in vain.
+    pub(super) fn incomplete_directories(&self) -> impl Iterator<Item = &PathBuf> {
+        let is_unnamed = |entry: DirEntry| self.named.iter().all(|named| named.path != entry.path());
+        self.listed.iter().filter(move |dir| dir.read_dir().into_iter().flatten().flatten().any(is_unnamed))
+    }
+
+    /// The script that runs the command in [`ROOT`].
+    pub(super) fn script(&self, template: &CommandTemplate, number: u64, sent: &[SentFile]) -> String {
+        // Older devices make no directories, and leave files whose names are no text under their stand-ins.
+        let mut script = String::new();
+        for dir in self.dirs.iter().filter(|dir| **dir != self.base) {
+            script.push_str(&format!("[ -d {0} ] || mkdir -p -- {0} || exit 125\n", quoted(&self.below_base(dir))));
+        }
+        for (at, file) in sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none()) {
+            script.push_str(&assignment("rc_file", &file.name.0));
+            script.push_str(&format!("[ ! -e {0} ] || mv {0} \"../$rc_file\" || exit 125\n", stand_in(at)));
+        }
+        if self.here != self.base {
+            script.push_str(&format!("cd ./{} || exit 125\n", quoted(&self.below_base(&self.here))));
+        }
+        script + &template.script(&self.word, number)
+    }
+
+    /// The patterns by which the other device finds the results. Without `--out`, everything comes back.
+    pub(super) fn patterns(&self) -> Vec<String> {
+        let pattern = |out: &Vec<u8>| Some(format!("{ROOT}/{}", std::str::from_utf8(out).ok()?));
+        let patterns = self.outs.iter().map(|out| pattern(out).filter(|pattern| pattern.len() <= PATTERN_BYTES_MAX));
+        let patterns = patterns.collect::<Option<Vec<_>>>().filter(|patterns| !patterns.is_empty());
+        patterns.unwrap_or_else(|| vec![format!("{ROOT}/**")])
+    }
+
+    /// Whether a pattern of [`Self::outs`] matches a path.
+    pub(super) fn matches(&self, out: &[u8], path: &Path) -> bool {
+        out_matches(out, &self.below_base(path))
+    }
+
+    /// Whether a result comes back. Without `--out`, not if a command would hardly have written it on purpose: hidden
+    /// files, and those outside of the directories that it was given.
+    pub(super) fn is_wanted(&self, path: &Path) -> bool {
+        if !self.outs.is_empty() {
+            return self.outs.iter().any(|out| self.matches(out, path));
+        }
+        // The results of a hidden file are hidden, too.
+        let own = self.file().file_stem().unwrap_or_default().as_encoded_bytes();
+        let is_hidden =
+            |part: &OsStr| part.as_encoded_bytes().starts_with(b".") && !part.as_encoded_bytes().starts_with(own);
+        let given = self.dirs.iter().chain(self.named.iter().map(|named| &named.path));
+        given.filter_map(|given| path.strip_prefix(given).ok()).any(|rest| !rest.iter().any(is_hidden))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,227 @@
+//! Prints what the commands print, reports progress, and counts.
+
+use super::job::JobOutcome;
+use super::journal::JournalEntry;
+use crate::client::ApiClient;
+use crate::command::result::{CommandOutput, command_output, print_streams};
+use crate::error::{CliError, ExitKind};
+use crate::notices::{NoticeLog, PendingNotice};
+use crate::output::{FormatPrinter, OutputFormat, blocks};
+use crate::progress::ProgressReporter;
+use rc_node_base::units::show_duration;
+use rc_node_model::routes::RESULT;
+use std::collections::BTreeMap;
+use std::io::Stdout;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Most bytes of output that wait for their turn; longer output stays with its task until then.
+const HELD_BYTES_MAX: usize = 16 << 20;
+/// Failed files that are named again at the end.
+const NAMED_MAX: usize = 20;
+/// The largest number of failed files that the exit code gives.
+const COUNTED_MAX: usize = 100;
+
+/// Output that waits for that of earlier files.
+enum HeldOutput {
+    Nothing,
+    Here(CommandOutput),
+    /// It is with this task.
+    There(String),
+}
+
+/// The state of all files.
+pub(super) struct MapReport {
+    pub(super) progress: ProgressReporter,
+    notices: NoticeLog,
+    output: FormatPrinter<Stdout>,
+    began: Instant,
+    keep_order: bool,
+    /// The file whose output is printed next.
+    turn: u64,
+    /// Each with the journal's entry for the time when it is printed.
+    held: BTreeMap<u64, (HeldOutput, Option<JournalEntry>)>,
+    held_bytes: usize,
+    completed: usize,
+    failed: usize,
+    skipped: usize,
+    /// The first failed files.
+    named: Vec<String>,
+}
+
+impl MapReport {
+    pub(super) fn new(keep_order: bool) -> Self {
+        Self {
+            progress: ProgressReporter::stderr(),
+            notices: NoticeLog::default(),
+            output: FormatPrinter::stdout(OutputFormat::Table),
+            began: Instant::now(),
+            keep_order,
+            turn: 1,
+            held: BTreeMap::new(),
+            held_bytes: 0,
+            completed: 0,
+            failed: 0,
+            skipped: 0,
+            named: Vec::new(),
+        }
+    }
+
+    /// Files for which a command has ended.
+    pub(super) const fn ended(&self) -> usize {
+        self.completed + self.failed
+    }
+
+    /// Shows how far the work is; `total` is the number of files, and whether it is final.
+    pub(super) fn tell(&mut self, (total, is_final): (usize, bool)) {
+        if !self.progress.is_terminal() {
+            return;
+        }
+        let (ended, seconds) = (self.ended(), self.began.elapsed().as_secs_f64());
+        let left = total.saturating_sub(ended + self.skipped);
+        let mut text = blocks(self.completed + self.skipped, self.failed, total);
+        text.push_str(&format!(" {} of {total}{}", ended + self.skipped, if is_final { "" } else { " or more" }));
+        if self.failed > 0 {
+            text.push_str(&format!(", {} failed", self.failed));
+        }
+        if ended > 0 {
+            text.push_str(&format!(", {}", pace(ended, seconds)));
+            let time = Duration::from_secs_f64((seconds / ended as f64 * left as f64).min(1e9));
+            if is_final && left > 0 {
+                text.push_str(&format!(", {} left", show_duration(time)));
+            }
+        }
+        self.progress.tell(&text, "");
+    }
+
+    /// Prints a notice, unless there were too many of its kind.
+    pub(super) fn notice(&mut self, notice: PendingNotice) {
+        self.notices.tell(&mut self.progress, notice);
+    }
+
+    /// An earlier run has done this file; `finished` has its output, if that was not printed. Returns the entries of
+    /// files whose output is printed now.
+    pub(super) async fn skip(
+        &mut self,
+        client: &mut ApiClient,
+        number: u64,
+        finished: JobOutcome,
+    ) -> Result<Vec<JournalEntry>, CliError> {
+        self.skipped += 1;
+        self.print(client, number, finished.output, finished.task, finished.when_printed).await
+    }
+
+    /// A file is finished. `name` is the file as it was typed. Returns the entries of files whose output is printed now.
+    pub(super) async fn add(
+        &mut self,
+        client: &mut ApiClient,
+        number: u64,
+        name: &str,
+        finished: JobOutcome,
+    ) -> Result<Vec<JournalEntry>, CliError> {
+        let JobOutcome { task, output, failure, notices, when_printed: done, .. } = finished;
+        notices.into_iter().for_each(|notice| self.notice(notice));
+        match failure {
+            None => self.completed += 1,
+            Some(failure) => {
+                self.failed += 1;
+                self.progress.notice(&failure.of(name));
+                if self.named.len() < NAMED_MAX {
+                    self.named.push(name.to_owned());
+                }
+            }
+        }
+        self.print(client, number, output, task, done).await
+    }
+
+    /// Prints the output of a file, and of others that waited for it.
+    async fn print(
+        &mut self,
+        client: &mut ApiClient,
+        number: u64,
+        output: Option<CommandOutput>,
+        task: String,
+        done: Option<JournalEntry>,
+    ) -> Result<Vec<JournalEntry>, CliError> {
+        if !self.keep_order {
+            self.write(output.as_ref())?;
+            return Ok(done.into_iter().collect());
+        }
+        let bytes = output.as_ref().map_or(0, CommandOutput::bytes);
+        let held = match output {
+            Some(output) if bytes > 0 && (number == self.turn || self.held_bytes + bytes <= HELD_BYTES_MAX) => {
+                self.held_bytes += bytes;
+                HeldOutput::Here(output)
+            }
+            Some(_) if bytes > 0 => HeldOutput::There(task),
+            _ => HeldOutput::Nothing,
+        };
+        self.held.insert(number, (held, done));
+        let mut printed = Vec::new();
+        while let Some((held, done)) = self.held.remove(&self.turn) {
+            self.turn += 1;
+            match held {
+                HeldOutput::Nothing => {}
+                HeldOutput::Here(output) => {
+                    self.held_bytes -= output.bytes();
+                    self.write(Some(&output))?;
+                }
+                HeldOutput::There(task) => {
+                    let view = client.call(RESULT.of(&task)).await?;
+                    let output = match command_output(&view) {
+                        Some(output) => Some(output.complete(client).await),
+                        None => None,
+                    };
+                    self.write(output.as_ref())?;
+                    if let Some(missing) = output.and_then(|output| output.missing(&task)) {
+                        self.progress.clear();
+                        missing.print();
+                        continue;
+                    }
+                }
+            }
+            printed.extend(done);
+        }
+        Ok(printed)
+    }
+
+    fn write(&mut self, output: Option<&CommandOutput>) -> Result<(), CliError> {
+        let Some(output) = output else { return Ok(()) };
+        if output.bytes() > 0 {
+            self.progress.clear();
+            print_streams(&mut self.output, output)?;
+        }
+        Ok(())
+    }
+
+    /// Sums up, and returns the exit code: the number of failed files.
+    pub(super) fn end(&mut self) -> u8 {
+        self.notices.end(&mut self.progress);
+        let seconds = self.began.elapsed();
+        let files = |count: usize| if count == 1 { "1 file".to_owned() } else { format!("{count} files") };
+        let mut text = format!("rc-node: {} done in {}", files(self.completed), show_duration(seconds));
+        if self.completed > 1 {
+            text.push_str(&format!(" ({})", pace(self.completed, seconds.as_secs_f64())));
+        }
+        if self.skipped > 0 {
+            text.push_str(&format!(", {} done before", self.skipped));
+        }
+        if self.failed > 0 {
+            let more = self.failed - self.named.len();
+            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            text.push_str(&format!(", {} failed: {}{more}", self.failed, self.named.join(", ")));
+        }
+        self.progress.notice(&text);
+        match self.failed {
+            0 => ExitKind::Ok.code(),
+            // One more stands for all larger numbers.
+            failed => u8::try_from(failed.min(COUNTED_MAX + 1)).unwrap_or(u8::MAX),
+        }
+    }
+}
+
+/// Files in a second, or in a minute if they take long.
+fn pace(files: usize, seconds: f64) -> String {
+    let per_second = files as f64 / seconds.max(0.001);
+    if per_second >= 1.0 { format!("{per_second:.0}/s") } else { format!("{:.1}/min", per_second * 60.0) }
+}

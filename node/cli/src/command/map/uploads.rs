@@ -1,0 +1,85 @@
+//! Stores the files of the commands under way as blobs, and releases each blob when no command needs it any more.
+
+use super::journal::ShortHash;
+use crate::client::{ApiClient, TransferError};
+use crate::session::NodePaths;
+use crate::stored::store;
+use rc_node_model::routes::RELEASE_BLOB;
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::fs::{File, Metadata};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+/// After this time a common file is stored again, because the node deletes a blob that no task names.
+const FRESH: Duration = Duration::from_secs(3_600);
+
+/// The state of a file: its stamp if it exists, and the number of the last command that wrote it. Dates alone move too
+/// slowly to tell two writers apart.
+pub(super) type FileSnapshot = (Option<ShortHash>, Option<u64>);
+
+/// The blobs in use.
+#[derive(Debug, Default)]
+pub(super) struct UploadTracker {
+    /// The number of users of each. Two files may have the same content.
+    users: RefCell<HashMap<String, usize>>,
+    /// The files that all commands name. Each counts as a user of its blob.
+    common: Mutex<HashMap<PathBuf, (FileSnapshot, String, Instant)>>,
+}
+
+impl UploadTracker {
+    fn hold(&self, blob: &str) -> String {
+        *self.users.borrow_mut().entry(blob.to_owned()).or_default() += 1;
+        blob.to_owned()
+    }
+
+    /// Stores a file for one command, and returns its blob.
+    pub(super) async fn store(
+        &self,
+        place: &NodePaths,
+        file: &File,
+        about: &Metadata,
+    ) -> Result<String, TransferError> {
+        Ok(self.hold(&store(place, file, about).await?.blob))
+    }
+
+    /// The same for a file that all commands name: it is stored once for each of its states.
+    pub(super) async fn store_common(
+        &self,
+        (place, client): (&NodePaths, &mut ApiClient),
+        (path, snapshot): (&Path, FileSnapshot),
+        file: &File,
+        about: &Metadata,
+    ) -> Result<String, TransferError> {
+        let mut common = self.common.lock().await;
+        if let Some((_, blob, _)) = common.get(path).filter(|(was, _, at)| *was == snapshot && at.elapsed() < FRESH) {
+            return Ok(self.hold(blob));
+        }
+        let blob = self.store(place, file, about).await?;
+        if let Some((_, older, _)) = common.insert(path.to_owned(), (snapshot, self.hold(&blob), Instant::now())) {
+            self.put_back(client, [older]).await;
+        }
+        Ok(blob)
+    }
+
+    /// Ends one use of each blob.
+    pub(super) async fn put_back(&self, client: &mut ApiClient, blobs: impl IntoIterator<Item = String>) {
+        for blob in blobs {
+            let count = self.users.borrow_mut().remove(&blob);
+            match count {
+                Some(count @ 2..) => drop(self.users.borrow_mut().insert(blob, count - 1)),
+                _ => self.release(client, &blob).await,
+            }
+        }
+    }
+
+    /// Tells the node that a blob is not needed, unless it is in use. It goes by itself, only later, if that fails.
+    pub(super) async fn release(&self, client: &mut ApiClient, blob: &str) {
+        if !self.users.borrow().contains_key(blob) {
+            let call = RELEASE_BLOB.of(blob);
+            drop(client.request(call.method, &call.uri, None).await);
+        }
+    }
+}

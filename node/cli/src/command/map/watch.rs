@@ -1,0 +1,178 @@
+//! `watch`: runs a command for each new file of a directory. A file is new until the journal has it, and its task has an
+//! idempotency key, so that neither a restart nor a crash makes a command run for it twice.
+
+mod budget;
+mod filter;
+mod inbox;
+mod notifier;
+mod tree;
+
+use super::job::JobOutcome;
+use super::journal::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
+use super::template::quoted;
+use super::work::{FileCommand, MapContext, delete_setting};
+use super::{ours, shown, slots};
+use crate::args::WatchArgs;
+use crate::client::ApiClient;
+use crate::error::{CliError, ExitKind};
+use crate::interrupt::InterruptListener;
+use crate::notices::{NoticeKind, NoticeLog};
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::progress::ProgressReporter;
+use crate::replacement::FileNamePart;
+use crate::request;
+use crate::session::{NodePaths, NodeSession};
+use crate::system::file_id;
+use filter::NameFilter;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use inbox::WatchInbox;
+use notifier::ChangeNotifier;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::MissedTickBehavior;
+use tree::WatchedTree;
+
+/// Pause between two looks at the directory.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Files that are worked on at once, unless the user says otherwise or the devices have room for more.
+const JOBS_MIN: usize = 16;
+
+/// The command that these words make. A single one is a line for the shell.
+fn command(words: &[String]) -> String {
+    match words {
+        [line] => line.clone(),
+        words => words.iter().map(|word| quoted(word.as_bytes())).collect::<Vec<_>>().join(" "),
+    }
+}
+
+pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Result<u8, CliError> {
+    let mut command = FileCommand::new(&command(&args.argv), args.each, true)?;
+    if command.template.uses(FileNamePart::Number) {
+        return Err(CliError::usage("{#} has no meaning here", "the files have no numbers"));
+    }
+    let filter = NameFilter::new(args.recursive, &args.include, &args.exclude)?;
+    let mut session = NodeSession::daemon(place).await.map_err(ours)?;
+    command.input.upload(place).await.map_err(ours)?;
+    let unread = |error| CliError::file("read", args.dir.display(), &error);
+    let real = args.dir.canonicalize().map_err(unread)?;
+    fs::read_dir(&real).map_err(unread)?;
+    // The messages of this program may be redirected into the directory.
+    let own = [&place.data_dir, Path::new("/dev/stdout"), Path::new("/dev/stderr")];
+    let own = own.iter().filter_map(|path| file_id(&path.metadata().ok()?)).collect();
+    let tree = WatchedTree::new(command.here.join(&args.dir), filter, own, ChangeNotifier::new());
+    let mut settings = command.settings();
+    settings.extend([delete_setting(command.deletes)]);
+    let dir = (&*args.dir, &*real);
+    let mut journal =
+        MapJournal::of_watch(&place.data_dir, &command.identity, dir, &command.here, settings, || tree.unfiltered())?;
+    if args.recursive {
+        journal.note_subdirectories(&real, || tree.unfiltered())?;
+    }
+    let inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
+    let work = MapContext::new(place, command, journal);
+    run(&work, &mut session, inbox, args.jobs.map(usize::from)).await.map_err(ours)
+}
+
+/// Runs the command for each new file until a signal arrives.
+async fn run(
+    work: &MapContext,
+    session: &mut NodeSession,
+    mut inbox: WatchInbox,
+    jobs: Option<usize>,
+) -> Result<u8, CliError> {
+    let mut interrupt = InterruptListener::arm()?;
+    let (mut progress, mut output) = (ProgressReporter::stderr(), FormatPrinter::stdout(OutputFormat::Table));
+    let (mut running, mut jobs_max) = (FuturesUnordered::new(), jobs.unwrap_or(JOBS_MIN));
+    let (mut clients, mut notices, mut number) = (Vec::<ApiClient>::new(), NoticeLog::default(), 0);
+    let trace = request::trace_of(work.command.task_flags.traceparent);
+    let mut tick = tokio::time::interval(LOOK_EVERY);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    work.command.differences.iter().for_each(|notice| notices.tell(&mut progress, notice.clone()));
+    inbox.begin(&work.journal.borrow()).iter().for_each(|text| progress.notice(&format!("rc-node: {text}")));
+    progress.notice(&format!("rc-node: waiting for new files in {}; Ctrl-C ends this", inbox.typed.display()));
+    loop {
+        while running.len() < jobs_max
+            && let Some((file, stamp)) = inbox.take(&work.journal.borrow())
+        {
+            number += 1;
+            let typed = inbox.typed.join(&file).into_os_string();
+            progress.notice(&format!("rc-node: {} submitted", shown(&typed)));
+            let mut client = clients.pop().unwrap_or_else(|| {
+                let mut client = session.client.another();
+                client.set_trace(trace);
+                client
+            });
+            running.push(async move {
+                let finished = work.run(&mut client, number, &typed).await;
+                (file, stamp, finished, client)
+            });
+        }
+        tokio::select! {
+            biased;
+            () = interrupt.hit() => {
+                let later = "to continue with the files that arrive in the meantime, run the same command again";
+                progress.notice(&format!("rc-node: stopped; {later}"));
+                return Ok(interrupt.code());
+            }
+            _ = tick.tick() => {
+                inbox.look(&work.journal.borrow()).iter().for_each(|text| progress.notice(&format!("rc-node: {text}")));
+                // The node may be about to start again.
+                if jobs.is_none() && running.len() >= jobs_max && inbox.has_due() && let Ok(slots) = slots(session).await {
+                    jobs_max = slots.max(JOBS_MIN);
+                }
+            }
+            Some((file, stamp, finished, client)) = running.next(), if !running.is_empty() => {
+                clients.push(client);
+                let JobOutcome { output: printed, failure, notices: told, is_postponed, .. } = finished?;
+                let is_still_new = is_postponed || (failure.is_some() && !note_failure(work, &inbox.real.join(&file), stamp));
+                inbox.put_back(&file, is_still_new);
+                let name = inbox.typed.join(file);
+                for notice in told {
+                    // A run has no end at which the others could be counted.
+                    match notice.0 {
+                        NoticeKind::Differs => notices.tell(&mut progress, notice),
+                        _ => progress.notice(&format!("rc-node: {}", notice.1)),
+                    }
+                }
+                match failure {
+                    None if is_postponed => progress.notice(&format!("rc-node: {} waits: its directory is away", name.display())),
+                    None => progress.notice(&format!("rc-node: {} done", name.display())),
+                    Some(failure) => progress.notice(&failure.of(&shown(name.as_os_str()))),
+                }
+                if let Some(printed) = printed {
+                    match crate::command::result::print_streams(&mut output, &printed) {
+                        // The reader of the output is gone; end as a program does on a closed pipe.
+                        Err(error) if error.exit == ExitKind::Ok => return Ok(ExitKind::BrokenPipe.code()),
+                        printed => printed?,
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Keeps a file whose command has failed from being tried again in this run. Returns `false` if the file is not there,
+/// which may be the reason for the failure.
+fn note_failure(work: &MapContext, path: &Path, stamp: ShortHash) -> bool {
+    let (mut journal, now) = (work.journal.borrow_mut(), ShortHash::stamp_at(path));
+    let is_noted =
+        journal.known(ShortHash::of_real_path(path), now).is_some_and(|known| known.verdict == JournalVerdict::Failed);
+    if now.is_some() && !is_noted {
+        // The command has not run to its end, so the next start tries again.
+        journal.remember(JournalEntry::new(path, Some(stamp), FileState::Failed), 0);
+    }
+    now.is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_are_quoted_and_a_line_is_not() {
+        let words = |words: &[&str]| command(&words.iter().map(ToString::to_string).collect::<Vec<_>>());
+        assert_eq!(words(&["wc -l {} | sort"]), "wc -l {} | sort");
+        assert_eq!(words(&["cp", "{}", "my out/{/}", "it's"]), "'cp' '{}' 'my out/{/}' 'it'\\''s'");
+    }
+}

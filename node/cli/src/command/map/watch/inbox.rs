@@ -1,0 +1,189 @@
+//! Decides which files of the watched directory are new and complete, and in which order they are worked on.
+
+use super::tree::WatchedTree;
+use crate::command::map::journal::{JournalVerdict, MapJournal, ShortHash};
+use crate::system::open_current;
+use rc_node_base::text::strip_os_error_code;
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The watched directory. The paths of files start from it.
+#[derive(Debug)]
+pub(super) struct WatchInbox {
+    /// As it was typed, and without links.
+    pub(super) typed: PathBuf,
+    pub(super) real: PathBuf,
+    tree: WatchedTree,
+    /// `--existing`.
+    takes_old: bool,
+    quiet: Duration,
+    /// The new files, each with its stamp and the time when that was first seen, the earliest first.
+    waiting: VecDeque<(PathBuf, ShortHash, Instant)>,
+    /// The files that are worked on, and whether each was due once more meanwhile.
+    under_way: HashMap<PathBuf, bool>,
+}
+
+/// Whether a file still has this stamp, whatever a share has cached.
+fn is_unchanged(path: &Path, stamp: ShortHash) -> io::Result<bool> {
+    // Opening a pipe would wait for its writer.
+    if ShortHash::stamp_at(path) != Some(stamp) {
+        return Ok(false);
+    }
+    let (mut file, about) = open_current(path)?;
+    // Some shares give an old length even for an open file, but let it be read beyond that.
+    file.seek(SeekFrom::Start(about.len()))?;
+    Ok(ShortHash::stamp(&about) == stamp && file.read(&mut [0])? == 0)
+}
+
+impl WatchInbox {
+    pub(super) fn new((typed, real): (PathBuf, PathBuf), tree: WatchedTree, takes_old: bool, quiet: Duration) -> Self {
+        Self { typed, real, tree, takes_old, quiet, waiting: VecDeque::new(), under_way: HashMap::new() }
+    }
+
+    /// Why a file is not new.
+    fn verdict(&self, journal: &MapJournal, file: &Path, stamp: ShortHash) -> Option<JournalVerdict> {
+        let path = ShortHash::of_real_path(&self.real.join(file));
+        match journal.known(path, Some(stamp)) {
+            // A result.
+            _ if journal.owner(path).is_some_and(|owner| owner.stamp == stamp) => Some(JournalVerdict::DONE),
+            Some(known)
+                if self.takes_old
+                    && matches!(known.verdict, JournalVerdict::Found | JournalVerdict::Outdated { .. }) =>
+            {
+                None
+            }
+            known => known.map(|known| known.verdict.clone()),
+        }
+    }
+
+    /// Queues the changed files that are new, in the order of their names, and calls `skipped` for the others.
+    fn queue(&mut self, journal: &MapJournal, mut skipped: impl FnMut(JournalVerdict)) {
+        let (mut changes, now) = (std::mem::take(&mut self.tree.changes), Instant::now());
+        changes.sort_by(|(one, _), (other, _)| one.as_os_str().cmp(other.as_os_str()));
+        for (file, stamp) in changes {
+            match self.verdict(journal, &file, stamp) {
+                Some(verdict) => skipped(verdict),
+                None => self.waiting.push_back((file, stamp, now)),
+            }
+        }
+    }
+
+    /// Queues the files that are there at the start. Returns notices about those that are skipped.
+    pub(super) fn begin(&mut self, journal: &MapJournal) -> Vec<String> {
+        let (mut counts, takes_old) = (BTreeMap::<String, usize>::new(), self.takes_old);
+        self.queue(journal, |verdict| {
+            let why = match verdict {
+                JournalVerdict::Found => "were there at the first start; --existing includes them".to_owned(),
+                JournalVerdict::Outdated { why, .. } => format!("were done before {why}; --existing does them again"),
+                JournalVerdict::Failed => "have failed before; `touch` them to try again".to_owned(),
+                _ if takes_old => "were done before; --existing does not repeat them".to_owned(),
+                _ => return,
+            };
+            *counts.entry(why).or_default() += 1;
+        });
+        counts.insert("are left out by --include or --exclude".to_owned(), self.tree.filtered);
+        counts.retain(|_, count| *count > 0);
+        counts.iter().map(|(why, count)| format!("skipping {count} of the files: they {why}")).collect()
+    }
+
+    /// Looks for new files. Returns notices about directories that have gone or come back.
+    pub(super) fn look(&mut self, journal: &MapJournal) -> Vec<String> {
+        self.tree.look();
+        // A link to the directory may lead elsewhere by now.
+        if !self.tree.changes.is_empty()
+            && let Ok(real) = self.tree.root.canonicalize()
+        {
+            self.real = real;
+        }
+        self.queue(journal, drop);
+        let notice = |(dir, outage): (PathBuf, io::Result<()>)| {
+            let dir: PathBuf = self.typed.join(dir).components().collect();
+            match outage.map_err(|error| strip_os_error_code(&error).to_lowercase()) {
+                Ok(()) => format!("{} is back", dir.display()),
+                Err(why) => format!("cannot read {}: {why}; waiting for it", dir.display()),
+            }
+        };
+        self.tree.outages.drain(..).map(notice).collect()
+    }
+
+    /// Whether a file may be complete.
+    pub(super) fn has_due(&self) -> bool {
+        self.waiting.front().is_some_and(|(_, _, since)| since.elapsed() >= self.quiet)
+    }
+
+    /// The next new, complete file with its stamp. It is under way until [`Self::put_back`].
+    pub(super) fn take(&mut self, journal: &MapJournal) -> Option<(PathBuf, ShortHash)> {
+        while self.has_due() {
+            let (file, stamp, _) = self.waiting.pop_front()?;
+            // With another stamp, it is further back in the queue.
+            if self.tree.stamp(&file) != Some(stamp) || self.verdict(journal, &file, stamp).is_some() {
+                continue;
+            }
+            if let Some(is_due_again) = self.under_way.get_mut(&file) {
+                *is_due_again = true;
+                continue;
+            }
+            match is_unchanged(&self.real.join(&file), stamp) {
+                Ok(true) => {
+                    self.under_way.insert(file.clone(), false);
+                    return Some((file, stamp));
+                }
+                Ok(false) => self.begin_again(&file),
+                // It may be unreadable until its writer is done.
+                Err(_) => self.tree.forget(&file),
+            }
+        }
+        None
+    }
+
+    fn begin_again(&mut self, file: &Path) {
+        self.tree.forget(file);
+        self.tree.visit(file);
+    }
+
+    /// The work on a file has ended. If it `is_still_new`, it is taken again as soon as it is there.
+    pub(super) fn put_back(&mut self, file: &Path, is_still_new: bool) {
+        if self.under_way.remove(file) == Some(true) || is_still_new {
+            self.begin_again(file);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::filter::NameFilter;
+    use super::super::notifier::ChangeNotifier;
+    use super::*;
+    use crate::command::map::journal::{FileState, JournalEntry};
+    use std::fs;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_file_is_complete_when_it_has_not_changed_for_a_while() {
+        let (dir, data) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let mut journal = MapJournal::of_map(data.path(), &[], dir.path(), BTreeMap::new()).unwrap();
+        let (quiet, real) = (Duration::from_secs(2), dir.path().canonicalize().unwrap());
+        let file = real.join("a");
+        fs::write(&file, "1").unwrap();
+        fs::write(real.join(".b"), "1").unwrap();
+        fs::create_dir(real.join("c")).unwrap();
+        let tree = WatchedTree::new(real.clone(), NameFilter::default(), Vec::new(), ChangeNotifier::default());
+        let mut inbox = WatchInbox::new((real.clone(), real), tree, false, quiet);
+        inbox.begin(&journal);
+        assert_eq!(inbox.take(&journal), None);
+        tokio::time::advance(quiet).await;
+        fs::write(&file, "longer").unwrap();
+        assert_eq!(inbox.take(&journal), None, "it was still being written");
+        inbox.look(&journal);
+        tokio::time::advance(quiet).await;
+        let stamp = ShortHash::stamp_at(&file).unwrap();
+        assert_eq!([inbox.take(&journal), inbox.take(&journal)], [Some(("a".into(), stamp)), None]);
+        journal.add(JournalEntry::new(&file, Some(stamp), FileState::Done), 1).unwrap();
+        inbox.put_back(Path::new("a"), true);
+        inbox.look(&journal);
+        tokio::time::advance(quiet).await;
+        assert_eq!(inbox.take(&journal), None, "it is done");
+    }
+}

@@ -1,0 +1,90 @@
+//! Change notifications of the kernel, where it has inotify. They are only hints: a share does not report what other
+//! machines write, and the number of watched directories is limited.
+
+use std::collections::{BTreeSet, HashMap};
+use std::path::{Path, PathBuf};
+
+/// The number by which the kernel knows a watched directory.
+pub(super) type WatchId = i32;
+
+/// A source of notifications. The default one has none.
+#[derive(Debug, Default)]
+pub(super) struct ChangeNotifier {
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    inotify: Option<std::os::fd::OwnedFd>,
+    dirs: HashMap<WatchId, PathBuf>,
+}
+
+#[cfg(any(target_os = "linux", target_os = "android"))]
+mod inotify {
+    use super::{BTreeSet, ChangeNotifier, HashMap, Path, PathBuf, WatchId};
+    use rustix::fs::inotify::{self, CreateFlags, ReadFlags, Reader, WatchFlags};
+    use std::ffi::OsStr;
+    use std::mem::MaybeUninit;
+    use std::os::unix::ffi::OsStrExt;
+
+    /// Most notifications that are read at a time: the default length of the kernel's queue, and its overflow mark.
+    const READ_MAX: usize = 16_385;
+
+    impl ChangeNotifier {
+        pub(in crate::command::map::watch) fn new() -> Self {
+            Self { inotify: inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok(), dirs: HashMap::new() }
+        }
+
+        /// Reports changes in the directory at `full` from now on, as changes in `dir`.
+        pub(in crate::command::map::watch) fn add(&mut self, full: &Path, dir: &Path) -> Option<WatchId> {
+            let names = WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVE;
+            let files = WatchFlags::MODIFY | WatchFlags::ATTRIB | WatchFlags::CLOSE_WRITE;
+            let id = inotify::add_watch(self.inotify.as_ref()?, full, names | files | WatchFlags::ONLYDIR).ok()?;
+            self.dirs.insert(id, dir.to_owned());
+            Some(id)
+        }
+
+        /// Stops watching the directories that are not `wanted`.
+        pub(in crate::command::map::watch) fn retain(&mut self, wanted: impl Fn(WatchId, &Path) -> bool) {
+            let Some(inotify) = &self.inotify else { return };
+            for (id, _) in self.dirs.extract_if(|id, dir| !wanted(*id, dir)) {
+                // The kernel ends the watch of a removed directory by itself.
+                let _ = inotify::remove_watch(inotify, id);
+            }
+        }
+
+        /// The paths that have changed since the last call; `None` if the kernel has lost count.
+        pub(in crate::command::map::watch) fn changed(&self) -> Option<BTreeSet<PathBuf>> {
+            let (mut paths, mut buffer) = (BTreeSet::new(), [MaybeUninit::uninit(); 4_096]);
+            let Some(inotify) = &self.inotify else { return Some(paths) };
+            let mut reader = Reader::new(inotify, &mut buffer);
+            for read in 1.. {
+                let Ok(event) = reader.next() else { break };
+                if event.events().contains(ReadFlags::QUEUE_OVERFLOW) {
+                    return None;
+                }
+                let named = self.dirs.get(&event.wd()).zip(event.file_name());
+                paths.extend(named.map(|(dir, name)| dir.join(OsStr::from_bytes(name.to_bytes()))));
+                if read >= READ_MAX && reader.is_buffer_empty() {
+                    break;
+                }
+            }
+            Some(paths)
+        }
+    }
+}
+
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+impl ChangeNotifier {
+    pub(super) fn new() -> Self {
+        Self::default()
+    }
+
+    pub(super) fn add(&mut self, _: &Path, _: &Path) -> Option<WatchId> {
+        None
+    }
+
+    pub(super) fn retain(&mut self, wanted: impl Fn(WatchId, &Path) -> bool) {
+        self.dirs.retain(|id, dir| wanted(*id, dir));
+    }
+
+    pub(super) fn changed(&self) -> Option<BTreeSet<PathBuf>> {
+        Some(BTreeSet::new())
+    }
+}

@@ -1,0 +1,311 @@
+//! Finds the files of a directory that are new or have changed, at a bounded cost. Knows nothing of the journal.
+//!
+//! Three sources tell of changes, from the fastest to the surest: notifications; a round over the directories, which
+//! lists those whose date has changed; and a sweep over all names and files. Both rounds go on a little at each look.
+//! Nothing stays open in between, so the directory can be unmounted.
+
+use super::budget::{CostMeter, IDLE_PAUSE, PollBudget};
+use super::filter::NameFilter;
+use super::notifier::{ChangeNotifier, WatchId};
+use crate::command::map::journal::ShortHash;
+use crate::system::{FileId, changed_at, file_id, open_current};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::io;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime};
+
+/// A directory that keeps getting new files is listed again after a pause this many times as long as the listing.
+const BUSY_PAUSE: u32 = 10;
+/// The steps in which dates move, on file systems with fractions of seconds and without.
+const FINE_STEP: Duration = Duration::from_millis(20);
+const COARSE_STEP: Duration = Duration::from_secs(2);
+
+/// The parts of a directory's metadata that change with its names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct DirectoryStamp {
+    id: Option<FileId>,
+    stamp: ShortHash,
+    changed: SystemTime,
+}
+
+impl DirectoryStamp {
+    fn at(path: &Path) -> io::Result<Self> {
+        // With the dot, nothing but a directory is opened. Windows opens none.
+        let about = open_current(&path.join(".")).map(|(_, about)| about).or_else(|_| fs::metadata(path))?;
+        Ok(Self { id: file_id(&about), stamp: ShortHash::stamp(&about), changed: changed_at(&about) })
+    }
+
+    /// Whether a further change might get the same date.
+    fn is_recent(&self) -> bool {
+        let is_coarse = self.changed.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|time| time.subsec_nanos() == 0);
+        self.changed.elapsed().unwrap_or_else(|ahead| ahead.duration())
+            < if is_coarse { COARSE_STEP } else { FINE_STEP }
+    }
+}
+
+#[derive(Debug, Default)]
+struct WatchedDirectory {
+    /// The stamp of each file, and whether the listing under way has named it.
+    files: BTreeMap<OsString, (ShortHash, bool)>,
+    /// Before the last listing; `None` if that has failed.
+    stamp: Option<DirectoryStamp>,
+    /// The last listing may lack a name although the stamp fits.
+    is_doubtful: bool,
+    is_unreadable: bool,
+    /// The end and the cost of the last listing.
+    listed: Option<(Instant, Duration)>,
+    /// The pause after a listing, in multiples of its cost. It grows while listings find nothing.
+    pause: u32,
+    watch: Option<WatchId>,
+}
+
+/// The known state of a directory and its subdirectories. All paths start from it.
+#[derive(Debug)]
+pub(super) struct WatchedTree {
+    pub(super) root: PathBuf,
+    filter: NameFilter,
+    /// Files and directories that rc-node itself writes.
+    own: Vec<FileId>,
+    notifier: ChangeNotifier,
+    /// A directory was dropped or replaced, and is still watched.
+    has_spare_watches: bool,
+    dirs: BTreeMap<PathBuf, WatchedDirectory>,
+    /// The directories that have to be listed.
+    stale: BTreeSet<PathBuf>,
+    /// The last directory of the round.
+    round: (Option<PathBuf>, PollBudget),
+    /// The directory of the sweep, and its last file there.
+    sweep: (PathBuf, Option<OsString>, PollBudget),
+    /// The files that are new or have changed, with their stamps. The caller takes them.
+    pub(super) changes: Vec<(PathBuf, ShortHash)>,
+    /// The directories that have become unreadable, or readable again. The caller takes them.
+    pub(super) outages: Vec<(PathBuf, io::Result<()>)>,
+    /// How often a listing has named a file that the filter does not take.
+    pub(super) filtered: usize,
+}
+
+/// Programs write under a hidden name what is not complete.
+fn is_hidden(name: &OsStr) -> bool {
+    name.as_encoded_bytes().starts_with(b".")
+}
+
+impl WatchedTree {
+    /// Reads the whole tree: all its files are changes.
+    pub(super) fn new(root: PathBuf, filter: NameFilter, own: Vec<FileId>, notifier: ChangeNotifier) -> Self {
+        let (dirs, stale) = ([Default::default()].into(), [PathBuf::new()].into());
+        let (round, sweep, changes, outages, filtered, has_spare_watches) = Default::default();
+        let mut tree = Self {
+            root,
+            filter,
+            own,
+            notifier,
+            has_spare_watches,
+            dirs,
+            stale,
+            round,
+            sweep,
+            changes,
+            outages,
+            filtered,
+        };
+        tree.list_stale();
+        tree
+    }
+
+    /// Looks for changes.
+    pub(super) fn look(&mut self) {
+        match self.notifier.changed() {
+            Some(paths) => paths.iter().for_each(|path| self.notified(path)),
+            None => {
+                self.dirs.values_mut().for_each(|dir| (dir.stamp, dir.listed) = (None, None));
+                self.stale.extend(self.dirs.keys().cloned());
+            }
+        }
+        self.check(Path::new(""));
+        self.round.1 = self.round.1.spend(|| self.continue_round());
+        self.list_stale();
+        self.sweep.2 = self.sweep.2.spend(|| self.continue_sweep());
+        if std::mem::take(&mut self.has_spare_watches) {
+            self.notifier.retain(|id, dir| self.dirs.get(dir).is_some_and(|dir| dir.watch == Some(id)));
+        }
+    }
+
+    /// The last known stamp of a file.
+    pub(super) fn stamp(&self, path: &Path) -> Option<ShortHash> {
+        Some(self.dirs.get(path.parent()?)?.files.get(path.file_name()?)?.0)
+    }
+
+    /// Makes a file count as changed when it is seen next.
+    pub(super) fn forget(&mut self, path: &Path) {
+        let dir = path.parent().and_then(|dir| self.dirs.get_mut(dir));
+        if let Some((stamp, _)) = dir.zip(path.file_name()).and_then(|(dir, name)| dir.files.get_mut(name)) {
+            *stamp = ShortHash::default();
+        }
+    }
+
+    /// Looks at one name now.
+    pub(super) fn visit(&mut self, path: &Path) {
+        let Some((parent, name)) = path.parent().zip(path.file_name()) else { return };
+        let Some(dir) = self.dirs.get_mut(parent).filter(|_| !is_hidden(name)) else { return };
+        let full = self.root.join(path);
+        let about = fs::metadata(&full).ok().filter(|about| file_id(about).is_none_or(|id| !self.own.contains(&id)));
+        if let Some(about) = about.as_ref().filter(|about| about.is_file() && self.filter.takes(path)) {
+            let stamp = ShortHash::stamp(about);
+            if dir.files.insert(name.to_owned(), (stamp, false)).is_none_or(|(before, _)| before != stamp) {
+                self.changes.push((path.to_owned(), stamp));
+            }
+            return;
+        }
+        if dir.files.remove(name).is_some() {
+            // If the directory was away for an instant, its date does not say so.
+            self.stale.insert(parent.to_owned());
+        }
+        // A link may lead in a circle, or to files that have another name here as well.
+        if about.is_some_and(|about| about.is_dir()) && self.filter.enters(path) && !full.is_symlink() {
+            self.dirs.entry(path.to_owned()).or_default();
+        }
+        self.check(path);
+    }
+
+    fn notified(&mut self, path: &Path) {
+        if let Some(dir) = path.parent().and_then(|dir| self.dirs.get_mut(dir)) {
+            // This probably explains the change of its date.
+            dir.pause = IDLE_PAUSE;
+        }
+        self.visit(path);
+    }
+
+    /// Notes that a known directory has to be listed, if it has changed.
+    fn check(&mut self, path: &Path) {
+        let Some(dir) = self.dirs.get_mut(path) else { return };
+        let now = DirectoryStamp::at(&self.root.join(path)).ok();
+        if now.map(|now| now.id) != dir.stamp.map(|before| before.id) && !dir.is_unreadable {
+            // Another directory is in its place, or none.
+            dir.listed = None;
+        }
+        if dir.is_doubtful || now != dir.stamp {
+            self.stale.insert(path.to_owned());
+        }
+    }
+
+    fn after(&self, dir: &Path) -> Option<PathBuf> {
+        self.dirs.range::<Path, _>((Excluded(dir), Unbounded)).next().map(|(next, _)| next.clone())
+    }
+
+    /// Checks the next subdirectory. Returns `false` at the end of the round.
+    fn continue_round(&mut self) -> bool {
+        self.round.0 = self.after(self.round.0.as_deref().unwrap_or(Path::new("")));
+        self.round.0.clone().inspect(|dir| self.check(dir)).is_some()
+    }
+
+    /// Visits the next file, or lists a directory after its last one. Returns `false` at the end of the sweep.
+    fn continue_sweep(&mut self) -> bool {
+        let (dir, last) = (self.sweep.0.clone(), self.sweep.1.take());
+        let rest = (last.as_deref().map_or(Unbounded, Excluded), Unbounded);
+        let next = self.dirs.get(&dir).and_then(|dir| dir.files.range::<OsStr, _>(rest).next());
+        if let Some(name) = next.map(|(name, _)| name.clone()) {
+            self.visit(&dir.join(&name));
+            self.sweep.1 = Some(name);
+            return true;
+        }
+        self.list(&dir);
+        self.sweep.0 = self.after(&dir).unwrap_or_default();
+        !self.sweep.0.as_os_str().is_empty()
+    }
+
+    /// Lists the stale directories whose pause is over, and the new ones in them.
+    fn list_stale(&mut self) {
+        let (now, mut later) = (Instant::now(), BTreeSet::new());
+        while let Some(path) = self.stale.pop_first() {
+            let Some(dir) = self.dirs.get(&path) else { continue };
+            if dir.listed.is_some_and(|(end, cost)| end + cost * dir.pause >= now) {
+                later.insert(path);
+                continue;
+            }
+            let before = self.changes.len();
+            self.list(&path);
+            if let Some(dir) = self.dirs.get_mut(&path) {
+                let grown = (2 * dir.pause).clamp(BUSY_PAUSE, IDLE_PAUSE);
+                dir.pause = if self.changes.len() > before { BUSY_PAUSE } else { grown };
+            }
+        }
+        self.stale = later;
+    }
+
+    /// Reads the names of a directory, and visits those that are new.
+    fn list(&mut self, path: &Path) {
+        let Some(mut dir) = self.dirs.remove(path) else { return };
+        self.stale.remove(path);
+        let meter = CostMeter::start();
+        // Before the names are read, so that no change falls in between.
+        let watch = self.notifier.add(&self.root.join(path), path);
+        self.has_spare_watches |= std::mem::replace(&mut dir.watch, watch).is_some_and(|before| Some(before) != watch);
+        let names = self.new_names(path, &mut dir);
+        dir.listed = Some((Instant::now(), meter.cost()));
+        let is_gone =
+            |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
+        if let Some(parent) = path.parent().filter(|_| names.as_ref().is_err_and(is_gone)) {
+            self.has_spare_watches = true;
+            self.stale.insert(parent.to_owned());
+            return;
+        }
+        let was_unreadable = std::mem::replace(&mut dir.is_unreadable, names.is_err());
+        self.dirs.insert(path.to_owned(), dir);
+        let visited = names.map(|names| names.iter().for_each(|name| self.visit(&path.join(name))));
+        if was_unreadable != visited.is_err() {
+            self.outages.push((path.to_owned(), visited));
+        }
+    }
+
+    /// Drops the files that are gone. Returns the names that need a visit: all, if the directory is not the same.
+    fn new_names(&mut self, path: &Path, dir: &mut WatchedDirectory) -> io::Result<Vec<OsString>> {
+        let (full, before) = (self.root.join(path), dir.stamp.take());
+        dir.is_doubtful = false;
+        if path.parent().is_some() && full.is_symlink() {
+            return Err(io::ErrorKind::NotADirectory.into());
+        }
+        let stamp = DirectoryStamp::at(&full)?;
+        let (is_same, is_recent) = (before.is_some_and(|before| before.id == stamp.id), stamp.is_recent());
+        let mut names = Vec::new();
+        for entry in fs::read_dir(&full)? {
+            let entry = entry?;
+            let name = entry.file_name();
+            let is_wanted = match dir.files.get_mut(&name) {
+                Some((_, is_named)) => {
+                    *is_named = true;
+                    !is_same
+                }
+                None if is_hidden(&name) => false,
+                None => match (entry.file_type(), path.join(&name)) {
+                    (Ok(kind), below) if kind.is_dir() => {
+                        self.filter.enters(&below) && !(is_same && self.dirs.contains_key(&below))
+                    }
+                    (Ok(kind), file) if kind.is_file() && !self.filter.takes(&file) => {
+                        self.filtered += 1;
+                        false
+                    }
+                    _ => true,
+                },
+            };
+            names.extend(is_wanted.then_some(name));
+        }
+        dir.files.retain(|_, (_, is_named)| std::mem::take(is_named));
+        (dir.stamp, dir.is_doubtful) = (Some(stamp), is_recent);
+        Ok(names)
+    }
+
+    /// All files with their stamps, also those that the patterns of the filter leave out.
+    pub(super) fn unfiltered(&self) -> Vec<(PathBuf, ShortHash)> {
+        if let Some(filter) = self.filter.without_patterns() {
+            return Self::new(self.root.clone(), filter, self.own.clone(), ChangeNotifier::default()).changes;
+        }
+        let dirs = self.dirs.iter();
+        dirs.flat_map(|(path, dir)| dir.files.iter().map(|(name, (stamp, _))| (path.join(name), *stamp))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,181 @@
+//! The parts of `map` and `watch` that all files have in common, and the request for one file.
+
+use super::journal::{MapJournal, ShortHash};
+use super::layout::{FileFlags, JobLayout, ROOT};
+use super::template::CommandTemplate;
+use super::turns::CommitOrder;
+use super::uploads::UploadTracker;
+use crate::args::{CommandFlags, EachFileFlags, TaskFlags};
+use crate::command::exec::awaited_command;
+use crate::error::CliError;
+use crate::files::{CommandFiles, NO_HASH, SentFile, list_files, patterns};
+use crate::notices::{NoticeKind, PendingNotice};
+use crate::replacement::{is_in, left_in};
+use crate::request::{self, RequestBody};
+use crate::session::NodePaths;
+use rc_node_base::file_details::{BytePath, FileDetails};
+use rc_node_model::api::GB_BYTES;
+use rc_node_model::command_payload::CommandPayload;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+/// From this length on, files go only to devices with room for them.
+const LARGE_BYTES: u64 = 64 << 20;
+/// Longest name of a task in characters.
+const NAME_CHARS_MAX: usize = 60;
+
+/// The command, as the flags describe it.
+pub(super) struct FileCommand {
+    /// The current directory, without links.
+    pub(super) here: PathBuf,
+    pub(super) template: CommandTemplate,
+    pub(super) file_flags: FileFlags,
+    pub(super) task_flags: TaskFlags,
+    /// Standard input and variables.
+    pub(super) input: CommandFiles,
+    pub(super) deletes: bool,
+    pub(super) backs_up: bool,
+    /// It runs for `watch`: the cluster keeps the files with the task, so that it ends without this program, and the
+    /// newest result counts.
+    pub(super) watches: bool,
+    /// The parts that make two runs the same: directory, command, and the flags that change what it does.
+    pub(super) identity: Vec<Vec<u8>>,
+    /// Notices about the command as a whole.
+    pub(super) differences: Vec<PendingNotice>,
+}
+
+/// A run of the command for many files.
+pub(super) struct MapContext {
+    pub(super) place: NodePaths,
+    pub(super) command: FileCommand,
+    pub(super) journal: RefCell<MapJournal>,
+    pub(super) turns: CommitOrder,
+    pub(super) uploads: UploadTracker,
+    /// The tasks that have not ended, by the number of their file.
+    pub(super) tasks: RefCell<BTreeMap<u64, String>>,
+    /// The outage of the node was reported already.
+    pub(super) waits: Cell<bool>,
+}
+
+impl MapContext {
+    pub(super) fn new(place: &NodePaths, command: FileCommand, journal: MapJournal) -> Self {
+        let (turns, uploads, tasks, waits) = Default::default();
+        Self { place: place.clone(), command, journal: RefCell::new(journal), turns, uploads, tasks, waits }
+    }
+}
+
+/// `--delete` for the journal. It counts only for files whose command has removed something.
+pub(super) fn delete_setting(deletes: bool) -> (String, ShortHash) {
+    ("the option --delete".to_owned(), ShortHash::of(&[deletes.into()]))
+}
+
+impl FileCommand {
+    /// Checks the command and its flags; nothing is sent yet.
+    pub(super) fn new(line: &str, flags: EachFileFlags, watches: bool) -> Result<Self, CliError> {
+        let EachFileFlags { delete, files, backup, task } = flags;
+        let template = CommandTemplate::read(line)?;
+        if task.idempotency_key.is_some() {
+            let hint = "`map --resume` and `watch` skip the files that they have done";
+            return Err(CliError::usage("--idempotency-key is for a single task", hint));
+        }
+        if let Some(left) = files.outs.iter().find_map(|out| left_in(out).filter(|left| left.is_certain)) {
+            return Err(left.refusal());
+        }
+        let unread = |error| CliError::file("read", "the current directory", &error);
+        let here = std::env::current_dir().and_then(|here| here.canonicalize()).map_err(unread)?;
+        let ins = files.ins.iter().chain(&files.stdin).map(|name| name.as_encoded_bytes());
+        let texts = files.outs.iter().chain(&files.env).map(String::as_bytes);
+        let identity = [here.as_os_str().as_encoded_bytes(), line.as_bytes()].into_iter().chain(ins).chain(texts);
+        let identity = identity.map(<[u8]>::to_vec).collect();
+
+        let sent: Vec<_> = files.env.iter().map(|text| text.split('=').next().unwrap_or_default()).collect();
+        let unfilled = files.env.iter().filter(|text| is_in(text));
+        let unfilled = unfilled.map(|text| format!("--env {text}: replacement strings are not filled in there"));
+        let differences = template.differences(&sent).into_iter().chain(unfilled);
+        let differences = differences.map(|text| (NoticeKind::Differs, text)).collect();
+
+        let is_own = |text: &OsString| text.to_str().is_some_and(is_in) && !std::path::Path::new(text).exists();
+        let (own_ins, ins): (Vec<_>, _) = files.ins.into_iter().partition(is_own);
+        let mut input =
+            CommandFiles::open(&CommandFlags { ins, outs: Vec::new(), stdin: files.stdin, env: files.env }, false)?;
+        let own_ins = own_ins.into_iter().filter_map(|text| text.into_string().ok()).collect();
+        let file_flags = FileFlags { common_ins: input.take_ins(), own_ins, outs: patterns(&files.outs) };
+        let (deletes, backs_up) = (delete, !backup.no_backup);
+        let command = Self {
+            here,
+            template,
+            file_flags,
+            task_flags: task,
+            input,
+            deletes,
+            backs_up,
+            watches,
+            identity,
+            differences,
+        };
+        command.check().map(|()| command)
+    }
+
+    /// Checks the request for some file.
+    fn check(&self) -> Result<(), CliError> {
+        // The directories of `--in '{}…'` depend on the file.
+        let Ok(layout) = JobLayout::new(&self.here, "rc-file".as_ref(), 1, &self.template, &self.file_flags) else {
+            return Ok(());
+        };
+        let file = |path| {
+            let (name, details) = (BytePath(layout.there(path)), FileDetails::default());
+            SentFile { name, blob: NO_HASH.to_owned(), executable: false, details }
+        };
+        let sent: Vec<_> =
+            layout.named.iter().filter(|named| named.source.is_some()).map(|named| file(&named.path)).collect();
+        self.request(&layout, 1, "file", &sent, 0).map(drop)
+    }
+
+    /// The variables and the input, for the journal. Call it once the input is uploaded.
+    pub(super) fn settings(&self) -> BTreeMap<String, ShortHash> {
+        self.input.settings().map(|(name, value)| (name, ShortHash::of(value.as_bytes()))).collect()
+    }
+
+    /// Whether running the command once more changes nothing but its files.
+    pub(super) fn may_repeat(&self) -> bool {
+        let flags = &self.task_flags;
+        flags.idempotent || (flags.allow_network != Some(true) && flags.required_permissions.is_empty())
+    }
+
+    /// The request for one file, with the files that go along, which have this many `bytes`.
+    pub(super) fn request(
+        &self,
+        layout: &JobLayout,
+        number: u64,
+        name: &str,
+        sent: &[SentFile],
+        bytes: u64,
+    ) -> Result<RequestBody, CliError> {
+        let script = layout.script(&self.template, number, sent);
+        let mut payload = match self.template.needs_bash() {
+            true => CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script]),
+            false => CommandPayload::of_line(script),
+        };
+        self.input.apply(&mut payload, false)?;
+        payload.cwd.set(ROOT.to_owned());
+        payload.out.set(layout.patterns());
+        list_files(&mut payload, sent, layout.directories(), false);
+        let mut task = awaited_command(&payload);
+        let name: String = name.chars().filter(|c| !c.is_control()).take(NAME_CHARS_MAX).collect();
+        task.name = Some(name.trim().to_owned()).filter(|name| !name.is_empty());
+        // They are there twice, as blobs and in the work directory, and the results need room, too.
+        task.requirements.min_storage_gb = (bytes >= LARGE_BYTES).then(|| 3.0 * bytes as f64 / GB_BYTES);
+        // Only `watch` needs the cluster to keep the files: `map` has them, and fetches the results at once.
+        task.keep_files = (!self.watches).then_some(false);
+        let mut task = request::with_flags(&task, &self.task_flags)?;
+        if self.watches {
+            // After a restart the same request finds its task again; if anything has changed, it is another one.
+            let request =
+                [&request::of_object(&task)?.bytes[..], layout.file().as_os_str().as_encoded_bytes()].concat();
+            task.set("idempotency_key", format!("watch-{}", String::from(ShortHash::of(&request))))?;
+        }
+        request::of_object(&task)
+    }
+}

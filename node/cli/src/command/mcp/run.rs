@@ -1,0 +1,315 @@
+//! The tools that run something: submit a task, wait for a while, and report what came of it.
+
+use super::cluster::ToolContext;
+use super::part::{BYTES_MAX, bounded};
+use super::read_tools::TaskToolArgs;
+use super::{ToolReply, read_tools};
+use crate::client::{ApiClient, upload};
+use crate::command::exec::awaited_command;
+use crate::command::result::command_output;
+use crate::error::{CliError, ExitKind};
+use crate::watch::{NO_FIT_AFTER, is_end};
+use rc_node_model::api::{CancelledView, ResultView};
+use rc_node_model::command_payload::{CommandFile, CommandPayload};
+use rc_node_model::command_result::{ResultArchive, ResultFiles};
+use rc_node_model::reasons::optional_words;
+use rc_node_model::request::TaskRequest;
+use rc_node_model::request::sandbox::SandboxRequest;
+use rc_node_model::routes::{CANCEL, RESULT, ResultQuery, SUBMIT};
+use rc_scheduler::{Reason, Status};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use std::io::{self, Cursor};
+use std::time::Duration;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// How long a call waits for the end, in seconds. Assistants often give up on a call after a minute.
+const WAIT_DEFAULT: f64 = 45.0;
+const WAIT_MAX: f64 = 3_600.0;
+/// How often a task that does not run yet is looked at, because no device may ever be suitable.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+type RequirementsJson = Map<String, Value>;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CommandArgs {
+    command: String,
+    #[serde(default)]
+    stdin: Option<String>,
+    /// Text files for the command's directory, by name.
+    #[serde(default)]
+    files: BTreeMap<String, String>,
+    #[serde(default)]
+    local_files: Vec<String>,
+    /// Patterns of files to keep.
+    #[serde(default)]
+    out: Vec<String>,
+    #[serde(default)]
+    network: bool,
+    #[serde(default)]
+    requirements: RequirementsJson,
+    #[serde(default)]
+    timeout_seconds: Option<f64>,
+    #[serde(default)]
+    wait_seconds: Option<f64>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct PythonArgs {
+    code: String,
+    #[serde(default)]
+    requirements: RequirementsJson,
+    #[serde(default)]
+    timeout_seconds: Option<f64>,
+    #[serde(default)]
+    wait_seconds: Option<f64>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct WaitToolArgs {
+    task_id: String,
+    #[serde(default)]
+    wait_seconds: Option<f64>,
+}
+
+pub(super) async fn command(
+    cluster: &ToolContext,
+    args: CommandArgs,
+    call: &CancellationToken,
+) -> Result<ToolReply, CliError> {
+    let patience = patience(args.wait_seconds)?;
+    let mut client = cluster.client().await?;
+    let mut payload = CommandPayload::of_line(args.command);
+    let files = files(cluster, args.files, &args.local_files).await?;
+    payload.files = Some(files).filter(|files| !files.is_empty()).into();
+    payload.out = Some(args.out).filter(|out| !out.is_empty()).into();
+    payload.stdin = args.stdin.into();
+    let mut task = awaited_command(&payload);
+    task.sandbox = args.network.then(|| SandboxRequest { allow_network: Some(true), ..SandboxRequest::default() });
+    let task = with_requirements(&task, args.requirements, args.timeout_seconds);
+    submit(cluster, &mut client, &task, patience, call).await
+}
+
+pub(super) async fn python(
+    cluster: &ToolContext,
+    args: PythonArgs,
+    call: &CancellationToken,
+) -> Result<ToolReply, CliError> {
+    let patience = patience(args.wait_seconds)?;
+    let mut client = cluster.client().await?;
+    let task = TaskRequest::new("python_eval", &json!({ "expression": args.code }));
+    let task = with_requirements(&task, args.requirements, args.timeout_seconds);
+    submit(cluster, &mut client, &task, patience, call).await
+}
+
+pub(super) async fn wait_for(
+    cluster: &ToolContext,
+    args: WaitToolArgs,
+    call: &CancellationToken,
+) -> Result<ToolReply, CliError> {
+    let patience = patience(args.wait_seconds)?;
+    let mut client = cluster.client().await?;
+    let ended = cluster.ended();
+    let view = tokio::select! {
+        view = settle(&mut client, &args.task_id, patience) => view?.0,
+        // The task was there before the call, and stays.
+        () = ended.cancelled() => return Err(given_up()),
+        () = call.cancelled() => return Err(given_up()),
+    };
+    Ok(report(&view))
+}
+
+pub(super) async fn cancel(cluster: &ToolContext, args: TaskToolArgs) -> Result<ToolReply, CliError> {
+    let done = stop(&mut cluster.client().await?, &args.task_id).await?;
+    Ok(ToolReply::new(format!("task {} is {}", done.task_id, done.status)))
+}
+
+async fn stop(client: &mut ApiClient, id: &str) -> Result<CancelledView, CliError> {
+    Ok(client.call(CANCEL.of(id)).await?)
+}
+
+fn given_up() -> CliError {
+    CliError::new(ExitKind::Interrupted, "the call was cancelled", "", "")
+}
+
+fn patience(seconds: Option<f64>) -> Result<Duration, CliError> {
+    let seconds = seconds.unwrap_or(WAIT_DEFAULT);
+    let wrong = || CliError::usage(format!("wait_seconds: {seconds} is out of range"), format!("0 to {WAIT_MAX}"));
+    if (0.0..=WAIT_MAX).contains(&seconds) { Ok(Duration::from_secs_f64(seconds)) } else { Err(wrong()) }
+}
+
+/// The request as JSON. The requirements stay as the assistant wrote them: the node checks them.
+fn with_requirements(task: &TaskRequest, mut given: RequirementsJson, timeout_seconds: Option<f64>) -> Value {
+    if let Some(seconds) = timeout_seconds {
+        given.insert("timeout_seconds".to_owned(), seconds.into());
+    }
+    let mut task = json!(task);
+    task["requirements"] = given.into();
+    task
+}
+
+/// Stores the files for a command, and returns them as its payload names them.
+async fn files(
+    cluster: &ToolContext,
+    texts: BTreeMap<String, String>,
+    paths: &[String],
+) -> Result<Vec<CommandFile>, CliError> {
+    let socket = &cluster.place.socket;
+    let mut files = Vec::new();
+    for (name, text) in texts {
+        let bytes = text.len() as u64;
+        let stored = upload(socket, Cursor::new(text.into_bytes()), Some(bytes)).await;
+        let stored = stored.map_err(|error| CliError::transfer(error, |error| CliError::file("read", &name, error)))?;
+        files.push(CommandFile { blob: stored.blob, bytes: None, executable: None, path: name });
+    }
+    for path in paths {
+        let local = cluster.folders.read(path)?;
+        let unread = |error: &io::Error| CliError::file("read", path, error);
+        let stored = upload(socket, tokio::fs::File::from_std(local.file), Some(local.bytes)).await;
+        let stored = stored.map_err(|error| CliError::transfer(error, unread))?;
+        files.push(CommandFile {
+            blob: stored.blob,
+            bytes: None,
+            executable: Some(local.executable),
+            path: local.name,
+        });
+    }
+    Ok(files)
+}
+
+/// Submits a task and waits for it. If the call is cancelled meanwhile, so is the task.
+async fn submit(
+    cluster: &ToolContext,
+    client: &mut ApiClient,
+    task: &Value,
+    patience: Duration,
+    call: &CancellationToken,
+) -> Result<ToolReply, CliError> {
+    let id = client.call(SUBMIT.call().body(task.to_string().into_bytes())).await?.task_id;
+    let mut other = client.another();
+    cluster.awaits(&id, true);
+    let ended = cluster.ended();
+    let settled = tokio::select! {
+        settled = settle(client, &id, patience) => Some(settled),
+        () = call.cancelled() => None,
+        () = ended.cancelled() => None,
+    };
+    cluster.awaits(&id, false);
+    match settled {
+        Some(Ok((_, true))) => {
+            let why = read_tools::explanation(&mut other, &id).await?;
+            stop(&mut other, &id).await?;
+            Ok(ToolReply { text: format!("no device can run this now, so it was cancelled\n{why}"), is_error: true })
+        }
+        Some(Ok((view, false))) => Ok(report(&view)),
+        Some(Err(error)) => Err(error.while_waiting(&format!("task {id}"), "call wait_for_task")),
+        None => {
+            stop(&mut other, &id).await?;
+            Err(given_up())
+        }
+    }
+}
+
+fn fits_nowhere(view: &ResultView) -> bool {
+    !is_end(view.status()) && view.attempt.is_none() && view.reason() == Some(Reason::NoEligibleDevice)
+}
+
+/// Waits for a task's end, at most for `patience`, and returns its state. Also returns when no device has been suitable
+/// for a while, and says so.
+async fn settle(client: &mut ApiClient, id: &str, patience: Duration) -> Result<(ResultView, bool), CliError> {
+    let until = Instant::now() + patience;
+    let (mut id, mut unfit_since) = (id.to_owned(), None);
+    loop {
+        let left = until.saturating_duration_since(Instant::now());
+        let wait = Some(left.min(LOOK_EVERY).as_secs_f64());
+        let view = client.call(RESULT.of(&id).query(&ResultQuery { wait })).await?;
+        // A name may mean a newer task in the meantime.
+        id.clone_from(&view.task_id);
+        if is_end(view.status()) || left.is_zero() {
+            return Ok((view, false));
+        }
+        if !fits_nowhere(&view) {
+            unfit_since = None;
+        } else if unfit_since.get_or_insert_with(Instant::now).elapsed() >= NO_FIT_AFTER {
+            return Ok((view, true));
+        }
+    }
+}
+
+/// Describes a task's result as text.
+fn report(view: &ResultView) -> ToolReply {
+    let id = &view.task_id;
+    let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
+    if !is_end(view.status()) {
+        let why = optional_words(view.cause.as_ref(), view.detail.as_ref())
+            .map_or_else(String::new, |why| format!(": {why}"));
+        let next = "it goes on; wait_for_task waits for it, read_output shows what it has printed, explain_task says \
+                    where it is and why, cancel_task stops it";
+        return ToolReply::new(format!("task {id} is {}{on}{why}\n{next}", view.status));
+    }
+    let mut text = format!("task {id} {}{on}", view.status);
+    if let Some(error) = &view.error {
+        text.push_str(&format!(": {}: {}", error.class, error.message));
+    }
+    text.push('\n');
+    let left = command_output(view);
+    if let Some(code) = left.as_ref().and_then(|left| left.return_code) {
+        text.push_str(&format!("exit code: {code}\n"));
+    }
+    if left.is_none()
+        && let Some(result) = &view.result
+    {
+        let rest = "return less, or let a command write a file and name it in `out`";
+        text.push_str(&format!("result: {}\n", bounded(result.get().to_owned(), rest)));
+    }
+    for (name, given, is_binary) in
+        [("stdout", &view.stdout, view.stdout_base64.is_some()), ("stderr", &view.stderr, view.stderr_base64.is_some())]
+    {
+        text.push_str(&stream(view, name, given.as_deref().unwrap_or_default(), is_binary));
+    }
+    text.push_str(&left_files(view));
+    ToolReply { text, is_error: view.status() != Some(Status::Completed) }
+}
+
+/// One of the two output streams; empty if nothing was printed.
+fn stream(view: &ResultView, name: &str, given: &str, is_binary: bool) -> String {
+    if is_binary {
+        return format!("{name}: not text; write it to a file and name it in `out`\n");
+    }
+    if given.is_empty() {
+        return String::new();
+    }
+    let shown = given.floor_char_boundary(BYTES_MAX);
+    let mut text = format!("{name}:\n{}", &given[..shown]);
+    if !text.ends_with('\n') {
+        text.push('\n');
+    }
+    // A result has only the beginning of long output. All of it can be read, if it was stored.
+    let is_cut = view.cut.iter().any(|cut| cut == name);
+    if shown < given.len() || is_cut {
+        let more = if is_cut { "more".to_owned() } else { format!("{} more bytes", given.len() - shown) };
+        let next = format!("read_output with task_id={}, stream={name}, offset={shown}", view.task_id);
+        text.push_str(&format!("[{more}: {next}]\n"));
+    }
+    text
+}
+
+/// The files that a command left.
+fn left_files(view: &ResultView) -> String {
+    let left = view.result.as_ref().map(|result| ResultFiles::decode(result.get())).unwrap_or_default();
+    let mut text = String::new();
+    for CommandFile { path, blob, bytes, .. } in left.single() {
+        let bytes = bytes.unwrap_or(0);
+        text.push_str(&format!("file {path}: {bytes} bytes, read_file with blob={blob}\n"));
+    }
+    if let Some(ResultArchive { blob, bytes, .. }) = left.archive {
+        text.push_str(&format!("all other files: a tar archive of {bytes} bytes, blob={blob}\n"));
+    }
+    left.limit.into_iter().for_each(|limit| text.push_str(&format!("not all files were kept: {limit}\n")));
+    text
+}

@@ -1,0 +1,214 @@
+//! The tools that the server offers, as an assistant reads them.
+
+use rc_node_model::quantity::QuantityKind;
+use rc_node_model::request::requirements::{REQUIREMENT_FIELDS, RequirementField, RequirementValue};
+use rmcp::model::{JsonObject, Tool, ToolAnnotations};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+/// The tools; with `read_only`, those that change nothing.
+pub(super) fn all(read_only: bool) -> Vec<Tool> {
+    let look = looking().into_iter().map(|tool| tool.with_annotations(ToolAnnotations::new().read_only(true)));
+    if read_only {
+        return look.collect();
+    }
+    let save = json!({
+        "blob": text("The file's hash"),
+        "offset": offset(),
+        "save_as": text("Save the whole file here instead, below a directory that the user opened with --files"),
+    });
+    let look = look.map(|mut tool| {
+        if tool.name == "read_file" {
+            tool.input_schema = schema(&save, &["blob"]);
+        }
+        tool
+    });
+    look.chain(running()).collect()
+}
+
+fn looking() -> [Tool; 6] {
+    [
+        tool(
+            "list_devices",
+            "List devices",
+            "Lists the cluster's devices: what they are, have and run, and why one accepts no work. `requirements` \
+             uses their names and fields.",
+            &json!({ "name": text("Only this device") }),
+            &[],
+        ),
+        tool(
+            "list_tasks",
+            "List tasks",
+            "Lists the cluster's tasks, the newest first.",
+            &json!({
+                "status": text("Only tasks with this status: running, queued, pending, completed, failed, …"),
+                "device": text("Only tasks that this device runs, or ran last"),
+                "limit": { "type": "integer", "minimum": 1, "maximum": 1000, "description": "Default 20" },
+            }),
+            &[],
+        ),
+        tool(
+            "wait_for_task",
+            "Wait for a task",
+            "Waits until a task has ended and returns its result. If the wait ends first, the task goes on.",
+            &json!({ "task_id": task_id(), "wait_seconds": wait() }),
+            &["task_id"],
+        ),
+        tool(
+            "read_output",
+            "Read a task's output",
+            "Returns what a task has printed so far, also while it runs.",
+            &json!({
+                "task_id": task_id(),
+                "stream": { "type": "string", "enum": ["stdout", "stderr"], "description": "Default stdout" },
+                "offset": offset(),
+            }),
+            &["task_id"],
+        ),
+        tool(
+            "read_file",
+            "Read a file that a command left",
+            "Returns a text file by its blob, which the command's result names.",
+            &json!({ "blob": text("The file's hash"), "offset": offset() }),
+            &["blob"],
+        ),
+        tool(
+            "explain_task",
+            "Explain where a task runs, or why it waits",
+            "Says which device a task went to and why, or what each device lacks and what would make the task run.",
+            &json!({ "task_id": task_id() }),
+            &["task_id"],
+        ),
+    ]
+}
+
+fn running() -> [Tool; 3] {
+    [
+        tool(
+            "run_command",
+            "Run a command",
+            "Runs a shell command on the device that suits it best, and returns its output and exit code. It starts \
+             in an empty directory, in a sandbox without network and without the device's files. Pass what it needs \
+             in `files`.",
+            &json!({
+                "command": text("A line for /bin/sh"),
+                "stdin": text("The command's standard input"),
+                "files": {
+                    "type": "object",
+                    "additionalProperties": { "type": "string" },
+                    "description": "Text files to create in the command's directory: name and content",
+                },
+                "local_files": texts("Files of this computer to copy there; the user opens directories with --files"),
+                "out": texts("Patterns of files to keep, e.g. *.png; the result names their blobs"),
+                "network": { "type": "boolean", "description": "Ask for network access; a device's owner must allow it" },
+                "requirements": requirements(),
+                "timeout_seconds": timeout(),
+                "wait_seconds": wait(),
+            }),
+            &["command"],
+        ),
+        tool(
+            "run_python",
+            "Run Python",
+            "Evaluates Python on any device, also where Python is not installed: an expression, or statements of \
+             which the last is an expression. It is a subset without files, network and packages; for all of Python, \
+             use run_command with python3.",
+            &json!({
+                "code": text("The code"),
+                "requirements": requirements(),
+                "timeout_seconds": timeout(),
+                "wait_seconds": wait(),
+            }),
+            &["code"],
+        ),
+        tool(
+            "cancel_task",
+            "Cancel a task",
+            "Stops a task, or keeps it from starting.",
+            &json!({ "task_id": task_id() }),
+            &["task_id"],
+        ),
+    ]
+}
+
+fn tool(name: &'static str, title: &str, description: &'static str, fields: &Value, required: &[&str]) -> Tool {
+    Tool::new(name, description, schema(fields, required)).with_title(title)
+}
+
+fn schema(fields: &Value, required: &[&str]) -> Arc<JsonObject> {
+    let schema = json!({ "type": "object", "properties": fields, "required": required, "additionalProperties": false });
+    Arc::new(schema.as_object().cloned().unwrap_or_default())
+}
+
+fn text(description: &str) -> Value {
+    json!({ "type": "string", "description": description })
+}
+
+fn texts(description: &str) -> Value {
+    json!({ "type": "array", "items": { "type": "string" }, "description": description })
+}
+
+fn task_id() -> Value {
+    text("The task's id, name or idempotency key")
+}
+
+fn offset() -> Value {
+    json!({ "type": "integer", "description": "Begin at this byte; a negative number counts from the end" })
+}
+
+fn wait() -> Value {
+    json!({ "type": "number", "minimum": 0, "maximum": 3600, "description": "How long to wait; default 45" })
+}
+
+fn timeout() -> Value {
+    json!({ "type": "number", "description": "Stop the task after this long; default: never" })
+}
+
+fn requirements() -> Value {
+    let schema = |field: &RequirementField| {
+        let description = field.for_assistants?;
+        let mut schema = match field.value {
+            RequirementValue::Text => json!({ "type": "string" }),
+            RequirementValue::Texts => json!({ "type": "array", "items": { "type": "string" } }),
+            RequirementValue::Quantity(QuantityKind::Switch) => json!({ "type": "boolean" }),
+            RequirementValue::Quantity(_) => json!({ "type": "number" }),
+        };
+        if !description.is_empty() {
+            schema["description"] = description.into();
+        }
+        Some((field.name.to_owned(), schema))
+    };
+    json!({
+        "type": "object",
+        "description": "What the device must have; without it, any device will do",
+        "properties": REQUIREMENT_FIELDS.iter().filter_map(schema).collect::<JsonObject>(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requirements_have_the_types_of_their_fields() {
+        let fields = &requirements()["properties"];
+        assert_eq!(fields["only_devices"], texts("Names of devices"));
+        assert_eq!(fields["required_arch"], text("e.g. x86_64 or aarch64"));
+        assert_eq!(
+            (&fields["requires_gpu"], &fields["min_memory_gb"]),
+            (&json!({ "type": "boolean" }), &json!({ "type": "number" }))
+        );
+        assert_eq!(fields.get("gpu_required"), None);
+    }
+
+    #[test]
+    fn a_read_only_server_offers_nothing_that_runs_or_writes() {
+        let names = |read_only| all(read_only).iter().map(|tool| tool.name.to_string()).collect::<Vec<_>>();
+        assert_eq!(names(true).len() + 3, names(false).len());
+        for tool in all(true) {
+            assert!(!tool.input_schema["properties"].to_string().contains("save_as"), "{}", tool.name);
+            assert_eq!(tool.annotations.and_then(|hints| hints.read_only_hint), Some(true), "{}", tool.name);
+        }
+        assert!(names(false).contains(&"run_command".to_owned()) && !names(true).contains(&"run_command".to_owned()));
+    }
+}

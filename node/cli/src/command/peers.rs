@@ -1,0 +1,142 @@
+//! `peers`: lists the cluster's devices, and pauses, drains or removes one of them.
+
+use super::doctor::{DUPLICATE, ONE_EACH};
+use super::{doctor, members};
+use crate::args::{DeviceArgs, PeersArgs, PeersVerb};
+use crate::client::ApiClient;
+use crate::error::{CliError, ExitKind};
+use crate::output::{DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell};
+use crate::progress::ProgressReporter;
+use crate::screen::{self, RefreshPlan};
+use crate::session::{NodePaths, NodeSession};
+use rc_node_base::units::parse_duration;
+use rc_node_model::api::{PeerView, ReasonView};
+use rc_node_model::routes::{CertifyRequest, EventsQuery, FORGET, ForgottenDevice, ORDER, OrderOutcome, PEERS};
+use rc_scheduler::{Blocked, shell_word};
+use serde_json::json;
+use std::time::Duration;
+
+/// Events that change the list. Load changes have no event, so the list is also refreshed regularly.
+const CHANGES: &str = "peer.up,peer.lost,device.woke,member.joined,member.revoked,member.waits";
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
+    match args.verb {
+        None if args.watch => {
+            let events = EventsQuery { kind: Some(CHANGES.to_owned()), ..EventsQuery::default() };
+            let watched = RefreshPlan { events, every: LOOK_EVERY, changes: &changes };
+            let ask = async |client: &mut ApiClient| Ok((client.call(PEERS.call()).await?, None));
+            screen::watch(&mut session.client, args.output.output, watched, ask).await?;
+            Ok(ExitKind::Ok.code())
+        }
+        None => {
+            let peers = session.client.call(PEERS.call()).await?;
+            FormatPrinter::stdout(args.output.output).list(&peers)?;
+            for peer in peers.iter().filter(|peer| peer.membership.as_deref() == Some("waiting")) {
+                let (name, id) = (peer.shown_name(), &peer.id);
+                let why = "the device that had let it in was revoked";
+                let what = "if it is yours, run `rc-node peers approve` for it";
+                ProgressReporter::stderr().notice(&format!("{name} ({id}) waits for approval: {why}; {what}"));
+            }
+            for peer in peers.iter().filter(|peer| peer.twins) {
+                let (name, id) = (peer.shown_name(), &peer.id);
+                ProgressReporter::stderr().notice(&format!("{name} ({id}) has {DUPLICATE}; {ONE_EACH}"));
+            }
+            doctor::point(args.output.output, doctor::is_wrong_in(&peers));
+            Ok(ExitKind::Ok.code())
+        }
+        Some(PeersVerb::Pause { device, duration }) => {
+            order(&mut session, &device, "pause", pause_body(duration.as_deref())?).await
+        }
+        Some(PeersVerb::Resume(device)) => order(&mut session, &device, "resume", Vec::new()).await,
+        Some(PeersVerb::Drain(device)) => order(&mut session, &device, "drain", Vec::new()).await,
+        Some(PeersVerb::Certify { workers, without }) => {
+            members::certify(&mut session, &CertifyRequest { workers, without }).await
+        }
+        Some(PeersVerb::Revoke { change, keep }) => members::revoke(&mut session, &change, keep).await,
+        Some(PeersVerb::Approve(change)) => members::approve(&mut session, &change).await,
+        Some(PeersVerb::Role { change, role }) => members::role(&mut session, &change, role).await,
+        Some(PeersVerb::Forget(args)) => {
+            let forgotten = session.client.call(FORGET.of(&args.device)).await?;
+            match args.output.output {
+                OutputFormat::Table | OutputFormat::Wide => {
+                    let ForgottenDevice { id, name } = &forgotten;
+                    ProgressReporter::stderr().notice(&format!(
+                        "{name} ({id}) was removed; to use the device again, run `rc-node leave --force` on it, and let it join again"
+                    ));
+                }
+                OutputFormat::Id => FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", forgotten.id))?,
+                format => FormatPrinter::stdout(format).json(&forgotten)?,
+            }
+            Ok(ExitKind::Ok.code())
+        }
+        Some(PeersVerb::Undrain(device)) => order(&mut session, &device, "undrain", Vec::new()).await,
+    }
+}
+
+fn changes(peer: &PeerView) -> String {
+    let PeerView { name, state, active_tasks, queued_tasks, max_concurrent_tasks, .. } = peer;
+    format!("{name} {state} {active_tasks:?} {queued_tasks:?} {max_concurrent_tasks:?} {}", peer.why_blocked())
+}
+
+impl DetailCard for OrderOutcome {
+    fn id(&self) -> String {
+        self.id.clone()
+    }
+    fn lines(&self, _: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
+        let mut lines = vec![
+            ("device", StyledCell::new(&self.name)),
+            ("status", StyledCell::new(say_whether_it_works(&self.reasons))),
+        ];
+        lines.extend(self.reasons.iter().map(|reason| ("reason", StyledCell::new(say(reason)))));
+        lines
+    }
+}
+
+/// Whether a device that has these reasons not to work accepts work.
+pub(super) fn say_whether_it_works(reasons: &[ReasonView]) -> &'static str {
+    match reasons {
+        [] => "accepts work",
+        [only] if only.by == Blocked::Draining.word() => "accepts no new work; running tasks may finish",
+        _ => "accepts no work",
+    }
+}
+
+/// A reason as text for people. Another device may have written it, so control characters are escaped.
+pub(super) fn say(reason: &ReasonView) -> String {
+    let text = format!("{} {}", if reason.by == Blocked::Policy.word() { "" } else { &reason.by }, reason.text);
+    text.trim().escape_debug().to_string()
+}
+
+/// Names the commands that end what keeps a device from working, as far as there are any.
+pub(super) fn say_what_ends(reasons: &[ReasonView], device: &str) {
+    for reason in reasons {
+        let order = match Blocked::from_word(&reason.by) {
+            Some(Blocked::Paused) => "resume",
+            Some(Blocked::Draining) => "undrain",
+            _ => continue,
+        };
+        ProgressReporter::stderr().notice(&format!(
+            "{}; to end this: rc-node peers {order} {}",
+            say(reason),
+            shell_word(device)
+        ));
+    }
+}
+
+async fn order(session: &mut NodeSession, args: &DeviceArgs, order: &str, body: Vec<u8>) -> Result<u8, CliError> {
+    let ordered = session.client.call(ORDER.of(&args.device).of(order).body(body)).await?;
+    FormatPrinter::stdout(args.output.output).one(&ordered)?;
+    if matches!(order, "resume" | "undrain") {
+        say_what_ends(&ordered.reasons, &ordered.name);
+    }
+    Ok(ExitKind::Ok.code())
+}
+
+/// The request body for a pause of this length.
+pub(crate) fn pause_body(duration: Option<&str>) -> Result<Vec<u8>, CliError> {
+    let Some(text) = duration else { return Ok(Vec::new()) };
+    let length = parse_duration(text).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    Ok(json!({ "duration": length.as_secs_f64() }).to_string().into_bytes())
+}

@@ -1,0 +1,60 @@
+//! `plan`: shows where a task would run, without submitting it.
+
+use super::{explain, wait};
+use crate::args::SubmitArgs;
+use crate::error::{CliError, ExitKind};
+use crate::files::CommandFiles;
+use crate::input::SubmitInput;
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::request;
+use crate::session::{NodePaths, NodeSession};
+use crate::watch::fits_nowhere;
+use rc_node_model::api::ExplainView;
+use rc_node_model::routes::PLAN;
+
+pub(super) async fn plan(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliError> {
+    let files = CommandFiles::open(&args.files, false)?;
+    let input = SubmitInput::read(place, &args).await?;
+    let body = request::of_submit(&args, &input, &files)?;
+    let mut session = NodeSession::daemon_or_embedded(place, body.needs_command).await?;
+    let done = async {
+        let after = wait::ids(&mut session, &args.after).await?;
+        let body = request::with_after(body, &after)?;
+        let many = body.many;
+        let call = PLAN.call().body(body.bytes);
+        let answer = session.client.request(call.method, &call.uri, call.body).await?;
+        let views: Vec<ExplainView> = if many { answer.json()? } else { vec![answer.json()?] };
+        let mut output = FormatPrinter::stdout(args.output.output);
+        match (output.format(), &views[..]) {
+            (OutputFormat::Json, [one]) if !many => output.json(one)?,
+            (OutputFormat::Json, _) => output.json(&views)?,
+            (OutputFormat::Jsonl, _) => views.iter().try_for_each(|view| output.json(view))?,
+            (OutputFormat::Id, _) => {
+                let chosen: String =
+                    views.iter().flat_map(|view| &view.chosen).map(|name| format!("{name}\n")).collect();
+                output.text(&chosen)?;
+            }
+            (OutputFormat::Table | OutputFormat::Wide, _) => {
+                for (place, view) in views.iter().enumerate() {
+                    output.text(if place == 0 { "" } else { "\n" })?;
+                    explain::print(&mut output, view)?;
+                }
+            }
+        }
+        Ok(exit(&views).code())
+    };
+    let done = done.await;
+    session.close();
+    done
+}
+
+/// The exit code of `submit` for these tasks, or 1 if one of them is certain to fail.
+fn exit(views: &[ExplainView]) -> ExitKind {
+    if views.iter().any(|view| view.task.error.is_some()) {
+        ExitKind::Failed
+    } else if views.iter().any(|view| fits_nowhere(view.task.status(), view.task.reason.as_deref())) {
+        ExitKind::NoFit
+    } else {
+        ExitKind::Ok
+    }
+}

@@ -1,0 +1,262 @@
+//! `result`: prints how a task ended. Other verbs print results with the same functions.
+
+use crate::args::ResultArgs;
+use crate::client::{ApiClient, download};
+use crate::error::{CliError, ExitKind};
+use crate::files::{FileSaver, OutputFiles, why_none};
+use crate::interrupt::fetched;
+use crate::output::{FormatPrinter, OutputFormat, result_card};
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession, next};
+use crate::watch::is_end;
+use data_encoding::BASE64;
+use rc_node_model::api::ResultView;
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::command_result::ResultOutput;
+use rc_node_model::handler::STREAM_BYTES_MAX;
+use rc_node_model::reasons::optional_words;
+use rc_node_model::routes::RESULT;
+use rc_scheduler::Status;
+use std::io::Write;
+
+pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
+    let view = session.client.call(RESULT.of(&args.task.id)).await?;
+    let mut output = FormatPrinter::stdout(args.task.output.output);
+    let code = print(&session.client, &mut output, &view).await?;
+    if let Some(dir) = &args.out {
+        let saver = FileSaver::new(place, !args.backup.no_backup);
+        fetched(saver.save(session.client.another(), &view, dir)).await?;
+        let notice = match saver.end()? {
+            0 => why_none(&OutputFiles::of(view.result.as_deref())).to_owned(),
+            1 => format!("wrote 1 file to {}", dir.display()),
+            count => format!("wrote {count} files to {}", dir.display()),
+        };
+        ProgressReporter::stderr().notice(&format!("rc-node: {notice}"));
+    }
+    Ok(code)
+}
+
+/// One stream of a command's output.
+#[derive(Debug, Default)]
+struct ResultStream {
+    bytes: Vec<u8>,
+    /// There is more than `bytes`.
+    is_cut: bool,
+    /// The blob that holds all of it, if it is longer.
+    blob: Option<String>,
+}
+
+/// The output of a command, as far as it is known.
+#[derive(Debug, Default)]
+pub(super) struct CommandOutput {
+    pub(super) return_code: Option<i64>,
+    stdout: ResultStream,
+    stderr: ResultStream,
+    /// Why a long stream could not be fetched.
+    unfetched: Option<CliError>,
+    /// Why the rest of a stream was not stored, should there be one.
+    why_unstored: String,
+}
+
+/// The output of a command; `None` for results of other task types.
+pub(super) fn command_output(view: &ResultView) -> Option<CommandOutput> {
+    if view.task_type.as_deref().is_some_and(|task_type| task_type != CommandPayload::TASK_TYPE) {
+        return None;
+    }
+    let returned: ResultOutput = match &view.result {
+        Some(result) => serde_json::from_str(result.get()).ok()?,
+        None => ResultOutput::default(),
+    };
+    // Older versions do not name the type.
+    if returned.return_code.is_none() && view.task_type.is_none() {
+        return None;
+    }
+    let bytes = |base64: &Option<String>, text: &Option<String>, returned: String| {
+        let exact = base64.as_ref().and_then(|base64| BASE64.decode(base64.as_bytes()).ok());
+        let text = || text.clone().filter(|text| !text.is_empty()).unwrap_or(returned).into_bytes();
+        exact.unwrap_or_else(text)
+    };
+    // Older versions do not say which stream is longer.
+    let is_cut = |name: &str| view.truncated && (view.cut.is_empty() || view.cut.iter().any(|cut| cut == name));
+    let why_unstored = match returned.stdout_length.max(returned.stderr_length) {
+        Some(bytes) if bytes > STREAM_BYTES_MAX => {
+            format!("standard output or error had {bytes} bytes, and the limit is {} MiB", STREAM_BYTES_MAX >> 20)
+        }
+        _ if view.status() == Some(Status::Cancelled) => "the command was stopped".to_owned(),
+        Some(_) => "the device had too little room for it, or stopped the command".to_owned(),
+        None if view.result.is_none() => "the device could not store the result".to_owned(),
+        None => "the command ran under an older version of rc-node".to_owned(),
+    };
+    Some(CommandOutput {
+        why_unstored,
+        return_code: returned.return_code,
+        stdout: ResultStream {
+            bytes: bytes(&view.stdout_base64, &view.stdout, returned.stdout),
+            is_cut: is_cut("stdout"),
+            blob: returned.stdout_blob,
+        },
+        stderr: ResultStream {
+            bytes: bytes(&view.stderr_base64, &view.stderr, returned.stderr),
+            is_cut: is_cut("stderr"),
+            blob: returned.stderr_blob,
+        },
+        unfetched: None,
+    })
+}
+
+impl CommandOutput {
+    /// The length of both streams in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        self.stdout.bytes.len() + self.stderr.bytes.len()
+    }
+
+    /// Standard output and standard error.
+    pub(super) fn into_streams(self) -> (Vec<u8>, Vec<u8>) {
+        (self.stdout.bytes, self.stderr.bytes)
+    }
+
+    /// Removes the standard error, and returns its last lines.
+    pub(super) fn take_last_lines(&mut self, lines: usize) -> String {
+        let text = String::from_utf8_lossy(&std::mem::take(&mut self.stderr.bytes)).into_owned();
+        let all: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+        all[all.len().saturating_sub(lines)..].join("\n")
+    }
+
+    /// Fetches all of each stream of which the result has only the beginning.
+    pub(super) async fn complete(mut self, client: &ApiClient) -> Self {
+        for kept in [&mut self.stdout, &mut self.stderr] {
+            let Some(blob) = kept.blob.take().filter(|_| kept.is_cut) else { continue };
+            let mut whole = Vec::new();
+            match download(client.socket(), &blob, &mut whole).await {
+                Ok(()) => (kept.bytes, kept.is_cut) = (whole, false),
+                Err(error) => {
+                    let unwritten = |error: &std::io::Error| CliError::file("write", "the output", error);
+                    self.unfetched = Some(CliError::transfer(error, unwritten));
+                }
+            }
+        }
+        self
+    }
+
+    /// The error for output of which a part is missing.
+    pub(super) fn missing(&self, task: &str) -> Option<CliError> {
+        let what = "the output is incomplete: only the first 64 KiB of each stream are here";
+        match &self.unfetched {
+            Some(error) => {
+                let again = format!("rc-node result {task}, when more devices are online");
+                Some(CliError::new(ExitKind::Failed, what, format!("{}: {}", error.what, error.why), again))
+            }
+            None => self.unstored().map(|why| CliError::new(ExitKind::Failed, what, why, ALL_OF_IT)),
+        }
+    }
+
+    /// Why the cluster has only the beginning of a stream; `None` if it has all of both.
+    pub(super) fn unstored(&self) -> Option<String> {
+        let is_lost = [&self.stdout, &self.stderr].iter().any(|kept| kept.is_cut && kept.blob.is_none());
+        is_lost.then(|| format!("the rest was not stored: {}", self.why_unstored))
+    }
+}
+
+/// Prints a command's output, stdout to stdout and stderr to stderr.
+pub(super) fn print_streams<W: Write>(output: &mut FormatPrinter<W>, left: &CommandOutput) -> Result<(), CliError> {
+    output.bytes(&left.stdout.bytes)?;
+    let written = std::io::stderr().write_all(&left.stderr.bytes);
+    // If stderr is closed, there is no other place to report to.
+    written.or_else(|error| match CliError::output("standard error", &error) {
+        CliError { exit: ExitKind::Ok, .. } => Ok(()),
+        error => Err(error),
+    })
+}
+
+/// How to get output that is longer than what is stored.
+pub(super) const ALL_OF_IT: &str = "use `rc-node exec`, or let the command write a file and fetch it with --out";
+
+/// Prints a result in the chosen format and returns the exit code for how the task ended.
+pub(super) async fn print<W: Write>(
+    client: &ApiClient,
+    output: &mut FormatPrinter<W>,
+    view: &ResultView,
+) -> Result<u8, CliError> {
+    let ended = is_end(view.status());
+    let mut missing = None;
+    match output.format() {
+        OutputFormat::Json | OutputFormat::Jsonl => output.json(view)?,
+        OutputFormat::Id | OutputFormat::Wide => output.one(&result_card(view))?,
+        OutputFormat::Table if !ended => {}
+        OutputFormat::Table => match (command_output(view), &view.result) {
+            (Some(left), _) => {
+                let left = left.complete(client).await;
+                print_streams(output, &left)?;
+                missing = left.missing(&view.task_id);
+                if view.status() == Some(Status::Completed)
+                    && left.stdout.bytes.is_empty()
+                    && left.stderr.bytes.is_empty()
+                {
+                    ProgressReporter::stderr().notice("rc-node: the command completed and printed nothing");
+                }
+            }
+            (None, Some(result)) => {
+                output.text(&format!("{}\n", result.get()))?;
+                let printed = view.stdout.as_ref().is_some_and(|stdout| !stdout.is_empty());
+                if view.stdout_base64.is_some() || view.stderr_base64.is_some() {
+                    ProgressReporter::stderr().notice(&format!(
+                        "rc-node: the output is not UTF-8 text; its bytes: rc-node logs {}",
+                        view.task_id
+                    ));
+                } else if printed {
+                    let notice =
+                        format!("rc-node: this is the result; the task also printed: rc-node logs {}", view.task_id);
+                    ProgressReporter::stderr().notice(&notice);
+                }
+            }
+            (None, None) if view.truncated => {
+                let hint = "let the task return less, or leave large data in a file or a blob";
+                missing = Some(CliError::new(ExitKind::Failed, "the result was too long to be stored", "", hint));
+            }
+            (None, None) => {}
+        },
+    }
+    if let Some(error) = &missing {
+        error.print();
+    }
+    if !ended {
+        not_ended(view).print();
+        return Ok(ExitKind::WaitTimedOut.code());
+    }
+    if view.status() != Some(Status::Completed) {
+        failure(view).print();
+        return Ok(ExitKind::Failed.code());
+    }
+    if view.truncated && !matches!(output.format(), OutputFormat::Table | OutputFormat::Id) {
+        let id = &view.task_id;
+        ProgressReporter::stderr()
+            .notice(&format!("rc-node: long output is cut here; for all of it: rc-node logs {id}"));
+    }
+    Ok(missing.map_or(ExitKind::Ok, |error| error.exit).code())
+}
+
+fn not_ended(view: &ResultView) -> CliError {
+    let why = match optional_words(view.cause.as_ref(), view.detail.as_ref().or(view.reason.as_ref())) {
+        Some(why) => format!("it is {}: {why}", view.status),
+        None => format!("it is {}", view.status),
+    };
+    CliError::new(
+        ExitKind::WaitTimedOut,
+        format!("task {} has not ended", view.task_id),
+        why,
+        format!("rc-node wait {}", view.task_id),
+    )
+}
+
+/// The error for a task that ended without a result.
+pub(super) fn failure(view: &ResultView) -> CliError {
+    let why = view.error.as_ref().map_or_else(String::new, |error| format!("{}: {}", error.class, error.message));
+    let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
+    let what = match view.status() {
+        Some(Status::Timeout) => format!("task {} timed out{on}", view.task_id),
+        Some(Status::Cancelled) => format!("task {} was cancelled", view.task_id),
+        _ => format!("task {} {}{on}", view.task_id, view.status),
+    };
+    CliError::new(ExitKind::Failed, what, why, next(&format!("rc-node show {}", view.task_id), ""))
+}

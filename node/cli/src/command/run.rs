@@ -1,0 +1,128 @@
+//! `run`: runs a node until it is stopped.
+
+use crate::error::{CliError, ExitKind};
+use crate::interrupt::InterruptListener;
+use crate::launcher::{RunningNode, no_runtime};
+use crate::output::{FormatPrinter, OutputFormat, address as shown};
+use crate::session::{NodePaths, NodeSession};
+use rc_node_config::{DaemonConfig, LogFormat, SettingsLayer, paths, unknown_variables};
+
+pub(super) fn run(place: &NodePaths, flags: SettingsLayer) -> Result<u8, CliError> {
+    let settings = place.settings(flags)?;
+    place.launcher.start_logging(settings.log_format);
+    for unknown in unknown_variables(std::env::vars_os().map(|(name, _)| name)) {
+        tracing::warn!("{unknown}");
+    }
+    for path in settings.node.allowed_paths.iter().filter(|path| !path.exists()) {
+        let what = "this allowed path does not exist; tasks can use it once it does and the node is restarted";
+        tracing::warn!(path = %path.display(), "{what}");
+    }
+    for path in settings.node.software.iter().filter(|path| !path.exists()) {
+        let what = "this --software directory does not exist yet; commands can use it once it does";
+        tracing::warn!(path = %path.display(), "{what}");
+    }
+    // One thread handles a message from the socket through the core and back; with more threads, each message would
+    // wake a second one for nothing. Disk, hashing, handlers and workers have threads of their own.
+    #[cfg(unix)]
+    raise_open_files();
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let runtime = runtime.map_err(|error| no_runtime(&error))?;
+    let done = runtime.block_on(serve(place, &settings));
+    // A handler that does not return must not keep the process alive.
+    runtime.shutdown_timeout(std::time::Duration::from_secs(2));
+    done
+}
+
+/// Raises the limit on open files as far as the system allows, up to `OPEN_FILES`: links, clients and blobs take one
+/// each.
+#[cfg(unix)]
+fn raise_open_files() {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+    const OPEN_FILES: u64 = 16_384;
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = Some(files.maximum.unwrap_or(OPEN_FILES).min(OPEN_FILES)).max(files.current);
+    // If it fails, the node serves fewer clients.
+    let _ = setrlimit(Resource::Nofile, files);
+}
+
+async fn serve(place: &NodePaths, settings: &DaemonConfig) -> Result<u8, CliError> {
+    if NodeSession::daemon(place).await.is_ok() {
+        return Err(CliError::new(
+            ExitKind::Failed,
+            "a node is already running on this device",
+            format!("it answers at {}", place.socket.display()),
+            "use the running node, or start this one with another --data-dir",
+        ));
+    }
+    // Handle signals before anything starts, so that none can interrupt the start half-way.
+    let mut interrupt = InterruptListener::arm()?;
+    let started = place.launcher.start(settings, &place.socket).await;
+    let mut daemon = started.map_err(|error| error.explain(&place.data_dir))?;
+    #[cfg(target_os = "linux")]
+    rc_node_sandbox::keep_pages_small();
+    match settings.log_format {
+        LogFormat::Text => {
+            if let Err(error) = greet(&*daemon, settings).await {
+                // A full disk behind the log, or a closed pipe, must not keep the node from running.
+                error.print();
+            }
+        }
+        LogFormat::Json => log_start(&*daemon).await,
+    }
+    for notice in daemon.notices() {
+        tracing::warn!("{notice}");
+    }
+    tokio::select! {
+        () = interrupt.hit() => {}
+        () = daemon.stop_requested() => {}
+    }
+    tracing::info!("stopping: notifying the other devices, then closing the storage");
+    tokio::select! {
+        () = daemon.stop() => Ok(ExitKind::Ok.code()),
+        () = interrupt.hit() => Ok(ExitKind::Interrupted.code()),
+    }
+}
+
+/// Whether standard output is systemd's journal, whose device and inode stand in `JOURNAL_STREAM`.
+fn prints_to_journal() -> bool {
+    #[cfg(target_os = "linux")]
+    if let (Ok(journal), Ok(out)) = (std::env::var("JOURNAL_STREAM"), rustix::fs::fstat(std::io::stdout())) {
+        return journal == format!("{}:{}", out.st_dev, out.st_ino);
+    }
+    false
+}
+
+async fn log_start(daemon: &dyn RunningNode) {
+    if let Some(status) = daemon.status().await {
+        let listening = status.listening.join(" ");
+        let http = daemon.http_address().map(|address| address.to_string());
+        tracing::info!(name = status.name, listening, http, "the node is running");
+    }
+}
+
+async fn greet(daemon: &dyn RunningNode, settings: &DaemonConfig) -> Result<(), CliError> {
+    let mut text = String::new();
+    if let Some(status) = daemon.status().await {
+        text.push_str(&format!("rc-node {}: {} ({})\n", env!("CARGO_PKG_VERSION"), status.name, status.id));
+        for address in &status.listening {
+            text.push_str(&format!("  listening  {}\n", shown(address)));
+        }
+    }
+    if let Some(address) = daemon.http_address() {
+        let token = settings.node.data_dir.join(paths::TOKEN_FILE);
+        text.push_str(&format!("  http       http://{address} (token in {})\n", token.display()));
+    }
+    text.push_str(&format!("  data       {}\n", settings.node.data_dir.display()));
+    if daemon.is_certified() {
+        text.push_str(
+            "to add a device, run `rc-node invite` on a device whose CLUSTER ROLE in `rc-node peers` is member\n",
+        );
+    } else if prints_to_journal() {
+        // Other users may read the journal.
+        text.push_str("to add a device, run `rc-node invite`\n");
+    } else if let Some(ticket) = daemon.ticket().await {
+        text.push_str(&format!("to add a device, run this on it (the ticket is a secret):\n  rc-node join {ticket}\n"));
+    }
+    text.push_str("Ctrl-C stops the node\n");
+    FormatPrinter::stdout(OutputFormat::Table).text(&text)
+}

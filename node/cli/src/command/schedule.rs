@@ -1,0 +1,267 @@
+//! `schedule`: stores what runs at certain times, and shows what has run.
+
+use super::{flow, submit, template};
+use crate::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs};
+use crate::error::{CliError, ExitKind};
+use crate::files::CommandFiles;
+use crate::input::SubmitInput;
+use crate::output::{DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::progress::ProgressReporter;
+use crate::request::{self, RawObject};
+use crate::session::{NodePaths, NodeSession};
+use crate::watch::{NoFitReason, fits_nowhere};
+use rc_node_base::clock;
+use rc_node_base::timestamp::parse_rfc3339;
+use rc_node_model::api::{InvalidRequest, ScheduleRequest, ScheduleRunView, ScheduleView};
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::reasons::optional_words;
+use rc_node_model::routes::{
+    ADD_SCHEDULE, PAUSE_SCHEDULE, PLAN, REMOVE_SCHEDULE, RESUME_SCHEDULE, RUN_SCHEDULE, SCHEDULE, SCHEDULE_HISTORY,
+    SCHEDULES,
+};
+use rc_node_model::schedule::{DueTimes, canonical, own_zone, show_here};
+use serde_json::value::RawValue;
+
+/// Runs that are shown before a schedule is accepted.
+const SHOWN: usize = 5;
+
+pub(super) async fn schedule(place: &NodePaths, args: ScheduleArgs) -> Result<u8, CliError> {
+    let done = match args.verb {
+        ScheduleVerb::Add(args) => return add(place, *args).await,
+        ScheduleVerb::Ls { output } => {
+            let mut session = NodeSession::daemon(place).await?;
+            let all = session.client.call(SCHEDULES.call()).await?;
+            return shown(FormatPrinter::stdout(output.output).list(&all));
+        }
+        ScheduleVerb::Show(named) => {
+            let mut session = NodeSession::daemon(place).await?;
+            let one = session.client.call(SCHEDULE.of(&named.schedule)).await?;
+            return shown(FormatPrinter::stdout(named.output.output).one(&one));
+        }
+        ScheduleVerb::History(named) => {
+            let mut session = NodeSession::daemon(place).await?;
+            let runs = session.client.call(SCHEDULE_HISTORY.of(&named.schedule)).await?;
+            return shown(FormatPrinter::stdout(named.output.output).list(&runs));
+        }
+        ScheduleVerb::Run { schedule } => {
+            let mut session = NodeSession::daemon(place).await?;
+            let run = session.client.call(RUN_SCHEDULE.of(&schedule)).await?;
+            return shown(FormatPrinter::stdout(OutputFormat::Table).text(&format!("{}\n", TableRow::id(&run))));
+        }
+        ScheduleVerb::Pause { schedule } => PAUSE_SCHEDULE.of(&schedule),
+        ScheduleVerb::Resume { schedule } => RESUME_SCHEDULE.of(&schedule),
+        ScheduleVerb::Rm { schedule } => REMOVE_SCHEDULE.of(&schedule),
+    };
+    NodeSession::daemon(place).await?.client.call(done).await?;
+    Ok(ExitKind::Ok.code())
+}
+
+fn shown(printed: Result<(), CliError>) -> Result<u8, CliError> {
+    printed.map(|()| ExitKind::Ok.code())
+}
+
+async fn add(place: &NodePaths, args: ScheduleAddArgs) -> Result<u8, CliError> {
+    let invalid = |error: InvalidRequest| {
+        CliError::new(
+            ExitKind::Usage,
+            "the schedule is not valid",
+            error.to_string(),
+            "see `rc-node schedule add --help`",
+        )
+    };
+    if args.task.idempotency_key.is_some() {
+        return Err(CliError::usage(
+            "a schedule has no --idempotency-key",
+            "leave it out: each run has a key of its own",
+        ));
+    }
+    let zone = args.zone.clone().map_or_else(own_zone, Ok).map_err(invalid)?;
+    let now_ms = clock::now().wall_ms;
+    let when = canonical(&args.when).map_err(invalid)?;
+    let times = DueTimes::read(&when, &zone, now_ms).map_err(invalid)?;
+    let next: String = times.upcoming(now_ms, SHOWN).iter().map(|due| format!("{}\n", times.show(*due))).collect();
+    if next.is_empty() {
+        let hint = "choose a date that is still to come";
+        return Err(CliError::usage(format!("{:?} has no due time in the future", args.when), hint));
+    }
+    if args.dry_run {
+        return shown(FormatPrinter::stdout(OutputFormat::Table).text(&next));
+    }
+    let mut session = NodeSession::daemon(place).await?;
+    let (task, flow) = work(place, &mut session, &args).await?;
+    FormatPrinter::stdout(OutputFormat::Table).text(&next)?;
+    let (name, missed, overlap) = (args.schedule, Some(args.missed), Some(args.overlap));
+    let zone = Some(zone);
+    let request = ScheduleRequest { name, when, zone, missed, overlap, task: task.clone(), flow };
+    let body = serde_json::to_vec(&request).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    let stored = session.client.call(ADD_SCHEDULE.call().body(body)).await?;
+    ProgressReporter::stderr().notice(&format!("stored {} on {}", stored.name, stored.ack_devices.join(", ")));
+    if let Some(task) = task {
+        warn_if_no_device_fits(&mut session, &task).await;
+    }
+    Ok(ExitKind::Ok.code())
+}
+
+/// Says so if the task of each run would have to wait now. The schedule is stored in any case.
+async fn warn_if_no_device_fits(session: &mut NodeSession, task: &RawValue) {
+    let call = PLAN.call().body(task.get().as_bytes().to_vec());
+    let Ok(view) = session.client.call(call).await else { return };
+    if fits_nowhere(view.task.status(), view.task.reason.as_deref()) {
+        let why = NoFitReason::new(view.task.cause.as_ref(), view.task.detail.as_ref());
+        ProgressReporter::stderr().notice(&submit::no_fit_now(&why));
+    }
+}
+
+type OptionalJson = Option<Box<RawValue>>;
+
+/// The task or the flow of each run.
+async fn work(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    args: &ScheduleAddArgs,
+) -> Result<(OptionalJson, OptionalJson), CliError> {
+    let submitter = args.task.submitter.as_ref();
+    let flow = match (&args.flow, &args.template) {
+        (Some(file), _) => Some(flow::read(file, &args.set)?.0),
+        (None, Some(name)) => {
+            let task = template::find(session, name).await?;
+            let stored = template::definition(session, &task).await?;
+            Some(flow::of_template(name, stored.get(), &args.set)?)
+        }
+        _ => None,
+    };
+    if let Some(flow) = flow {
+        let mut flags = RawObject::default();
+        flags.apply(&args.task)?;
+        flags.unset("submitter");
+        let has_input = args.payload.is_some() || !args.param.is_empty();
+        if has_input || !flags.is_empty() || !CommandFiles::open(&args.files, false)?.is_empty() {
+            let hint = "write them into the flow; only --submitter applies to all of its tasks";
+            return Err(CliError::usage("--flow and --template take no flags for tasks", hint));
+        }
+        return Ok((None, Some(raw(flow::body(flow, &args.set, submitter)?)?)));
+    }
+    if !args.set.set.is_empty() {
+        let hint = "a task's input is set with -p KEY=VALUE";
+        return Err(CliError::usage("--set is for variables of --flow and --template", hint));
+    }
+    if !args.argv.is_empty() && args.payload.is_some() {
+        let hint = "leave out --payload; the command's standard input is set with --stdin";
+        return Err(CliError::usage("a command's payload is the command itself", hint));
+    }
+    if args.argv.is_empty() && args.task_type.is_none() && args.file.is_none() {
+        let hint = "give a command after --, or --type, --file, --flow or --template";
+        return Err(CliError::usage("the schedule has nothing to run", hint));
+    }
+    let mut files = CommandFiles::open(&args.files, false)?;
+    let submit = as_submit(args);
+    let input = SubmitInput::read(place, &submit).await?;
+    request::of_submit(&submit, &input, &files)?;
+    files.upload(place).await?;
+    let body = request::of_submit(&submit, &input, &files)?;
+    if body.many {
+        return Err(CliError::usage("the file has several tasks", "put them into a flow: --flow FILE"));
+    }
+    let mut task: RawObject =
+        serde_json::from_slice(&body.bytes).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    if args.all {
+        task.set("each_device", true)?;
+    }
+    let task = serde_json::to_vec(&task).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    Ok((Some(raw(task)?), None))
+}
+
+fn raw(json: Vec<u8>) -> Result<Box<RawValue>, CliError> {
+    let text = String::from_utf8(json).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    RawValue::from_string(text).map_err(|error| CliError::usage(error.to_string(), ""))
+}
+
+/// The same work for `submit`.
+fn as_submit(args: &ScheduleAddArgs) -> SubmitArgs {
+    let is_command = !args.argv.is_empty();
+    let command = || CommandPayload::of_argv(args.argv.clone()).encode().to_string();
+    SubmitArgs {
+        task_type: if is_command { Some(CommandPayload::TASK_TYPE.to_owned()) } else { args.task_type.clone() },
+        payload: if is_command { Some(command()) } else { args.payload.clone() },
+        param: args.param.clone(),
+        file: args.file.clone(),
+        task: args.task.clone(),
+        files: args.files.clone(),
+        ..SubmitArgs::default()
+    }
+}
+
+/// A due time in the schedule's own time zone.
+fn due(view: &ScheduleView, at: &str) -> String {
+    let times = DueTimes::read(&view.when, &view.zone, 0).ok();
+    times.and_then(|times| Some(times.show(parse_rfc3339(at)?))).unwrap_or_else(|| at.to_owned())
+}
+
+impl TableRow for ScheduleView {
+    const HEAD: (&'static [&'static str], &'static [&'static str]) =
+        (&["SCHEDULE", "WHEN", "NEXT", "LAST", "RUNS"], &["ZONE", "MISSED", "OVERLAP"]);
+    fn id(&self) -> String {
+        self.name.clone()
+    }
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
+        let next = match self.next.first() {
+            _ if self.paused => "paused".to_owned(),
+            next => next.map_or_else(String::new, |next| due(self, next)),
+        };
+        vec![
+            StyledCell::new(&self.name),
+            StyledCell::new(&self.when),
+            StyledCell::new(next),
+            self.last.as_ref().map_or_else(|| StyledCell::new(""), |last| StyledCell::state(&last.status)),
+            StyledCell::new(&self.runs),
+            StyledCell::new(&self.zone),
+            StyledCell::new(&self.missed),
+            StyledCell::new(&self.overlap),
+        ]
+    }
+}
+
+impl DetailCard for ScheduleView {
+    fn id(&self) -> String {
+        self.name.clone()
+    }
+    fn lines(&self, _: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
+        let show = |at: &String| due(self, at);
+        let next =
+            if self.paused { "paused".to_owned() } else { self.next.iter().map(show).collect::<Vec<_>>().join(", ") };
+        let last = self.last.as_ref().map(|last| {
+            let at = last.due_at.as_ref().or(last.at.as_ref()).map(show).unwrap_or_default();
+            format!("{at}: {}", last.status)
+        });
+        vec![
+            ("schedule", StyledCell::new(&self.name)),
+            ("when", StyledCell::new(&self.when)),
+            ("zone", StyledCell::new(&self.zone)),
+            ("runs", StyledCell::new(&self.runs)),
+            ("next", StyledCell::new(next)),
+            ("last", StyledCell::some(last)),
+            ("missed", StyledCell::new(&self.missed)),
+            ("overlap", StyledCell::new(&self.overlap)),
+        ]
+    }
+}
+
+impl TableRow for ScheduleRunView {
+    const HEAD: (&'static [&'static str], &'static [&'static str]) =
+        (&["ID", "DUE", "STATUS", "DEVICE", "DETAILS"], &["SUBMITTED"]);
+    fn id(&self) -> String {
+        self.task_id.clone().or_else(|| self.batch_id.clone()).unwrap_or_default()
+    }
+    fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
+        let show = |at: &String| parse_rfc3339(at).map_or_else(|| at.clone(), show_here);
+        let due = self.due_at.as_ref().map_or_else(|| "started by hand".to_owned(), show);
+        vec![
+            StyledCell::new(self.id()),
+            StyledCell::new(due),
+            StyledCell::state(&self.status),
+            StyledCell::some(self.device.as_ref()),
+            StyledCell::some(optional_words(self.cause.as_ref(), self.detail.as_ref())),
+            StyledCell::some(self.at.as_ref()),
+        ]
+    }
+}

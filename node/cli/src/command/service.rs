@@ -1,0 +1,304 @@
+//! `service`: starts a node at boot with the system's own service manager. One file and that manager's commands do all
+//! of it; the submodules say which.
+
+mod file;
+mod host;
+mod launchd;
+mod openrc;
+mod systemd;
+mod termux;
+#[cfg(test)]
+mod tests;
+mod unit;
+
+use crate::args::{InstallArgs, ServiceArgs, ServiceScope, ServiceVerb};
+use crate::error::{CliError, ExitKind};
+use crate::output::{DetailCard, FormatPrinter, OutputStyle, StyledCell};
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use file::ServiceFileState;
+use host::{ServiceHost, run};
+use rc_node_config::paths;
+use rc_scheduler::shell_word;
+use serde::Serialize;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use unit::{BootPrerequisite, ManagerCommand, ServiceLaunch, ServiceLog, ServiceUnit};
+
+/// Longest wait for a node that was told to stop: it says goodbye to the other devices and closes its storage.
+const STOP_TIME_MAX: Duration = Duration::from_secs(20);
+/// The log in the data directory, where the service manager keeps none.
+const LOG_FILE: &str = "service.log";
+
+pub(super) async fn service(place: &NodePaths, args: ServiceArgs) -> Result<u8, CliError> {
+    let host = ServiceHost::new().ok_or_else(|| CliError::usage("there is no home directory", "set HOME"))?;
+    match args.verb {
+        ServiceVerb::Install(args) => install(place, &host, *args).await,
+        ServiceVerb::Status { whose, output } => {
+            let state = state(place, &host, whose).await?;
+            let exit = if state.running { ExitKind::Ok } else { ExitKind::Failed };
+            FormatPrinter::stdout(output.output).one(&state)?;
+            Ok(exit.code())
+        }
+        ServiceVerb::Logs { whose, follow, lines } => logs(place, &installed(&host, whose)?.0, follow, lines),
+        ServiceVerb::Remove { whose, force } => remove(place, &host, whose, force).await,
+    }
+}
+
+async fn install(place: &NodePaths, host: &ServiceHost, args: InstallArgs) -> Result<u8, CliError> {
+    let is_system = is_system(host, args.whose);
+    // Otherwise a wrong setting would only show in the log after the next boot.
+    place.settings(args.run.layer)?;
+    let start = start(place, host, is_system, args.run.words)?;
+    let unit = unit::unit(host, is_system, &start).ok_or_else(no_manager)?;
+    let found = file::find(&unit.file).map_err(|error| denied("read", &unit.file, &error))?;
+    if found == ServiceFileState::Changed && !args.force {
+        return Err(changed(&unit.file, "replace it with"));
+    }
+    if found != ServiceFileState::Nothing {
+        // It may not run, or be unknown to the service manager.
+        let _ = stop(place, &unit).await;
+    }
+    let other_node = NodeSession::daemon(place).await.is_ok();
+    if unit.log == ServiceLog::File(None) {
+        paths::make_private_dir(&place.data_dir).map_err(|error| denied("create", &place.data_dir, &error))?;
+    }
+    file::write(&unit, found).map_err(|error| denied("write", &unit.file, &error))?;
+    if let Err(why) = run_all(&unit.start) {
+        if found == ServiceFileState::Nothing {
+            let _ = run_all(&unit.stop);
+            let _ = file::find(&unit.file).and_then(|found| file::remove(&unit.file, found));
+            let _ = run_all(&unit.forget);
+        }
+        let hint = "log in as this user (not with su), or install for the system: sudo rc-node service install";
+        let hint = if is_system { "see `rc-node service logs`" } else { hint };
+        return Err(CliError::new(ExitKind::Failed, "the service cannot be started", why, hint));
+    }
+    let mut progress = ProgressReporter::stderr();
+    progress.notice(&format!("installed {}", unit.file.display()));
+    if let Some(user) = &start.user {
+        progress.notice(&format!("the node runs as {user}"));
+    }
+    if other_node {
+        progress
+            .notice("another node runs here now: stop it, and the service's node takes its place within 10 seconds");
+    }
+    match needs(&unit) {
+        Some(needs) => progress.notice(needs),
+        None => progress.notice("it starts at boot"),
+    }
+    let ignored: Vec<_> =
+        std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(|name| is_setting(name)).collect();
+    if !ignored.is_empty() {
+        let names = ignored.join(", ");
+        progress.notice(&format!("the service does not get this shell's {names}: use the options of `rc-node run`"));
+    }
+    Ok(ExitKind::Ok.code())
+}
+
+/// A variable with a setting of the node, other than those that are passed on.
+fn is_setting(name: &str) -> bool {
+    name.starts_with("RC_NODE_") && !["RC_NODE_DATA_DIR", "RC_NODE_CONFIG"].contains(&name)
+}
+
+/// How the service starts the node: with the directory and the configuration file of this call, and what was typed.
+fn start(
+    place: &NodePaths,
+    host: &ServiceHost,
+    is_system: bool,
+    words: Vec<String>,
+) -> Result<ServiceLaunch, CliError> {
+    let program = std::env::current_exe().map_err(|error| CliError::file("find", "this program", &error))?;
+    // A directory that was made for the node says who runs it.
+    let user = host::owner(&place.data_dir).or_else(|| host.sudo_user.clone()).filter(|_| is_system);
+    let mut args = vec!["run".to_owned()];
+    // The service's user finds the default by itself.
+    if place.data_dir != host.home.join(".local/share/rc-node") {
+        args.push(format!("--data-dir={}", text(&place.data_dir)?));
+    }
+    if let Some(config) = place.config() {
+        let config = std::path::absolute(config).map_err(|error| CliError::file("find", config.display(), &error))?;
+        args.push(format!("--config={}", text(&config)?));
+    }
+    args.extend(words);
+    if let Some(word) = args.iter().find(|word| word.chars().any(char::is_control)) {
+        return Err(CliError::usage(format!("{word:?} has control characters"), "leave them out"));
+    }
+    let home = (is_system && user.is_none()).then(|| text(&host.home)).transpose()?;
+    Ok(ServiceLaunch { program: text(&program)?, args, user, home, log: text(&place.data_dir.join(LOG_FILE))? })
+}
+
+fn text(path: &Path) -> Result<String, CliError> {
+    let text = path.to_str().filter(|text| !text.chars().any(char::is_control)).map(str::to_owned);
+    text.ok_or_else(|| {
+        CliError::usage(format!("a service cannot use {}", path.display()), "choose a path of plain text")
+    })
+}
+
+async fn remove(place: &NodePaths, host: &ServiceHost, whose: ServiceScope, force: bool) -> Result<u8, CliError> {
+    let (unit, found) = installed(host, whose).map_err(|error| match error.exit {
+        ExitKind::NotFound => CliError { hint: String::new(), ..error },
+        _ => error,
+    })?;
+    if found == ServiceFileState::Changed && !force {
+        return Err(changed(&unit.file, "remove it with"));
+    }
+    if let Err(why) = stop(place, &unit).await
+        && !force
+    {
+        let hint = format!("{}; --force removes the file anyway", as_root());
+        return Err(CliError::new(ExitKind::Failed, "the service cannot be stopped", why, hint));
+    }
+    file::remove(&unit.file, found).map_err(|error| denied("remove", &unit.file, &error))?;
+    let _ = run_all(&unit.forget);
+    ProgressReporter::stderr().notice(&format!("removed {}; the node's data stays", unit.file.display()));
+    Ok(ExitKind::Ok.code())
+}
+
+/// The state of the service, as `service status` prints it.
+#[derive(Debug, Serialize)]
+struct ServiceStatus {
+    manager: &'static str,
+    file: String,
+    /// Whether somebody has changed the file since it was installed.
+    changed: bool,
+    running: bool,
+    /// The step that is left to the owner so that it starts at boot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    needs: Option<&'static str>,
+}
+
+impl DetailCard for ServiceStatus {
+    fn id(&self) -> String {
+        self.file.clone()
+    }
+
+    fn lines(&self, _: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
+        let changed = if self.changed { " (changed by hand)" } else { "" };
+        vec![
+            ("manager", StyledCell::new(self.manager)),
+            ("file", StyledCell::new(format!("{}{changed}", self.file))),
+            ("running", StyledCell::new(if self.running { "yes" } else { "no: see `rc-node service logs`" })),
+            ("at boot", StyledCell::new(self.needs.unwrap_or("yes"))),
+        ]
+    }
+}
+
+async fn state(place: &NodePaths, host: &ServiceHost, whose: ServiceScope) -> Result<ServiceStatus, CliError> {
+    let (unit, found) = installed(host, whose)?;
+    let running = match &unit.is_running {
+        Some(command) => run(command).is_ok(),
+        None => NodeSession::daemon(place).await.is_ok(),
+    };
+    let (file, changed) = (unit.file.display().to_string(), found == ServiceFileState::Changed);
+    Ok(ServiceStatus { manager: unit.manager, file, changed, running, needs: needs(&unit) })
+}
+
+fn logs(place: &NodePaths, unit: &ServiceUnit, follow: bool, lines: u32) -> Result<u8, CliError> {
+    let mut words = match &unit.log {
+        ServiceLog::Command(words) => words.clone(),
+        ServiceLog::File(file) => {
+            let file = file.clone().unwrap_or_else(|| place.data_dir.join(LOG_FILE));
+            std::fs::File::open(&file).map_err(|error| denied("read", &file, &error))?;
+            vec!["tail".to_owned(), text(&file)?]
+        }
+    };
+    words.splice(1..1, ["-n".to_owned(), lines.to_string()].into_iter().chain(follow.then(|| "-f".to_owned())));
+    let ended = std::process::Command::new(&words[0]).args(&words[1..]).status();
+    let ended = ended.map_err(|error| CliError::file("run", &words[0], &error).with_exit(ExitKind::Failed))?;
+    let exit = if ended.success() { ExitKind::Ok } else { ExitKind::Failed };
+    Ok(exit.code())
+}
+
+/// The service that is installed. Without a flag, one of the other kind counts, too: `sudo rc-node service install` is
+/// followed by `rc-node service status`.
+fn installed(host: &ServiceHost, whose: ServiceScope) -> Result<(ServiceUnit, ServiceFileState), CliError> {
+    let first = is_system(host, whose);
+    let kinds = if whose.system || whose.user { vec![first] } else { vec![first, !first] };
+    for is_system in kinds {
+        let unit = unit::unit(host, is_system, &ServiceLaunch::default()).ok_or_else(no_manager)?;
+        let found = file::find(&unit.file).map_err(|error| denied("read", &unit.file, &error))?;
+        if found != ServiceFileState::Nothing {
+            return Ok((unit, found));
+        }
+    }
+    Err(CliError::new(ExitKind::NotFound, "no service is installed", "", "install one: rc-node service install"))
+}
+
+const fn is_system(host: &ServiceHost, whose: ServiceScope) -> bool {
+    whose.system || (host.uid == 0 && !whose.user)
+}
+
+/// The step that is left to the owner so that the service starts at boot.
+fn needs(unit: &ServiceUnit) -> Option<&'static str> {
+    match &unit.needs {
+        BootPrerequisite::Nothing => None,
+        BootPrerequisite::Unless(command, needs) => (run(command).as_deref() != Ok("yes")).then_some(*needs),
+        BootPrerequisite::Always(needs) => Some(*needs),
+    }
+}
+
+/// Runs the commands in order, up to one that fails and must not.
+fn run_all(steps: &[ManagerCommand]) -> Result<(), String> {
+    for step in steps {
+        match run(&step.words) {
+            Err(why) if step.must_succeed => return Err(format!("{}: {why}", step.words.join(" "))),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Stops the service, and its node itself where there is no service manager.
+async fn stop(place: &NodePaths, unit: &ServiceUnit) -> Result<(), String> {
+    run_all(&unit.stop)?;
+    if unit.is_running.is_some() {
+        return Ok(());
+    }
+    tell_to_stop(&place.socket).map_err(|error| error.to_string())?;
+    let stopped = async {
+        while NodeSession::daemon(place).await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(STOP_TIME_MAX, stopped).await.map_err(|_| "the node does not stop".to_owned())
+}
+
+/// Sends SIGTERM to the node behind this socket, if there is one.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+fn tell_to_stop(socket: &Path) -> io::Result<()> {
+    let Ok(socket) = std::os::unix::net::UnixStream::connect(socket) else { return Ok(()) };
+    let node = rustix::net::sockopt::socket_peercred(&socket)?;
+    Ok(rustix::process::kill_process(node.pid, rustix::process::Signal::TERM)?)
+}
+
+/// Only Termux has no service manager.
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+fn tell_to_stop(_: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+fn no_manager() -> CliError {
+    let why = "it has neither systemd nor launchd, OpenRC or Termux";
+    let hint = "start `rc-node run` with this system's own means, e.g. `@reboot` in crontab";
+    CliError::new(ExitKind::Failed, "rc-node does not know this device's service manager", why, hint)
+}
+
+fn changed(file: &Path, verb: &str) -> CliError {
+    let what = format!("somebody has written or changed {}", file.display());
+    CliError::new(ExitKind::Failed, what, "", format!("keep it, or {verb} --force"))
+}
+
+/// A file that cannot be used, usually for lack of root's rights.
+fn denied(verb: &str, file: &Path, error: &io::Error) -> CliError {
+    let denied = error.kind() == io::ErrorKind::PermissionDenied;
+    let error = CliError::file(verb, file.display(), error).with_exit(ExitKind::Failed);
+    if denied { CliError { hint: as_root(), exit: ExitKind::NotAllowed, ..error } } else { error }
+}
+
+/// How to repeat the command as root. Names the whole path, because sudo often does not search the directory.
+fn as_root() -> String {
+    let program = std::env::current_exe().unwrap_or_else(|_| PathBuf::from(unit::NAME));
+    format!("run it as root: sudo {} service …", shell_word(&program.display().to_string()))
+}

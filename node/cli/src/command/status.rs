@@ -1,0 +1,19 @@
+//! `status`: prints the state of the node on this device.
+
+use super::{doctor, members};
+use crate::args::StatusArgs;
+use crate::error::{CliError, ExitKind};
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::session::{NodePaths, NodeSession};
+use rc_node_model::routes::CLUSTER;
+
+pub(super) async fn status(place: &NodePaths, args: StatusArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(place).await?;
+    let status = session.client.call(CLUSTER.call()).await?;
+    FormatPrinter::stdout(args.output.output).one(&status)?;
+    if matches!(args.output.output, OutputFormat::Table | OutputFormat::Wide) {
+        members::warn_of_one_member(&mut session).await;
+    }
+    doctor::point(args.output.output, doctor::is_wrong(&status));
+    Ok(ExitKind::Ok.code())
+}

@@ -1,0 +1,280 @@
+//! `submit`: submits tasks and reports on how many devices they are stored.
+
+use super::{result, wait};
+use crate::args::SubmitArgs;
+use crate::error::{CliError, ExitKind};
+use crate::files::CommandFiles;
+use crate::input::SubmitInput;
+use crate::interrupt::InterruptListener;
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::progress::ProgressReporter;
+use crate::request::{self, RequestBody};
+use crate::session::{NodePaths, NodeSession, next};
+use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome};
+use rc_node_base::text::mentions;
+use rc_node_model::api::AcceptedView;
+use rc_node_model::routes::{FIRST_RELEASE, PEERS, SUBMIT, SubmitQuery};
+use std::time::Duration;
+
+pub(super) async fn submit(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliError> {
+    let mut files = CommandFiles::open(&args.files, false)?;
+    let input = SubmitInput::read(place, &args).await?;
+    let body = request::of_submit(&args, &input, &files)?;
+    let mut session = NodeSession::daemon_or_embedded(place, body.needs_command).await?;
+    session.client.set_trace(request::trace_of(args.task.traceparent));
+    let done = async {
+        let body = if files.is_empty() {
+            body
+        } else {
+            files.upload(place).await?;
+            request::of_submit(&args, &input, &files)?
+        };
+        let after = wait::ids(&mut session, &args.after).await?;
+        let body = request::with_after(body, &after)?;
+        submit_with(place, &mut session, &args, body).await
+    };
+    let done = done.await;
+    session.close();
+    done
+}
+
+async fn submit_with(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    args: &SubmitArgs,
+    body: RequestBody,
+) -> Result<u8, CliError> {
+    let many = body.many;
+    let stays = args.wait.is_some() || session.is_embedded();
+    let mut interrupt = stays.then(InterruptListener::arm).transpose()?;
+    let accepted = send(session, body, args.ack).await?;
+    let mut progress = ProgressReporter::stderr();
+    notices(session, args, &accepted, &mut progress);
+    let mut output = FormatPrinter::stdout(args.output.output);
+    if args.wait.is_none() {
+        print_accepted(&mut output, &accepted, many)?;
+    } else if let [one] = &accepted[..] {
+        progress.notice(&format!("task {}", one.task_id));
+    }
+    let Some(interrupt) = &mut interrupt else {
+        return Ok(no_fit_code(&accepted));
+    };
+    match args.wait {
+        Some(timeout) => {
+            let ids: Vec<_> = accepted.iter().map(|view| view.task_id.as_str()).collect();
+            let (what, ids) = (if many { "each task" } else { "the task" }, ids.join(" "));
+            let ended = wait_for(session, &accepted, timeout, interrupt, &mut output, &mut progress).await;
+            ended.map_err(|error| error.while_waiting(what, &format!("rc-node wait {ids}")))
+        }
+        None => stay(place, session, &accepted, interrupt, &mut progress).await,
+    }
+}
+
+/// Sends the request, which is accepted as a whole or not at all.
+pub(super) async fn send(
+    session: &mut NodeSession,
+    body: RequestBody,
+    ack: Option<u16>,
+) -> Result<Vec<AcceptedView>, CliError> {
+    if mentions(&body.bytes, b"\"idempotency_key\":") {
+        warn_of_old_timeout(session, &body.bytes).await;
+    }
+    let call = SUBMIT.call().query(&SubmitQuery { disks: ack.map(usize::from), wait: None }).body(body.bytes);
+    let answer = session.client.request(call.method, &call.uri, call.body).await?;
+    Ok(if body.many { answer.json()? } else { vec![answer.json()?] })
+}
+
+/// Says so if this request, which has an idempotency key, gets the default timeout of the first release.
+pub(super) async fn warn_of_old_timeout(session: &mut NodeSession, request: &[u8]) {
+    if !mentions(request, b"\"timeout_seconds\":")
+        && let Ok(peers) = session.client.call(PEERS.call()).await
+        && let Some(old) = peers.iter().find(|peer| peer.version.as_deref() == Some(FIRST_RELEASE))
+    {
+        ProgressReporter::stderr().notice(&format!(
+            "rc-node: {} runs version {FIRST_RELEASE}, so a task with a key is stopped after 5 min; set --timeout for more",
+            old.name
+        ));
+    }
+}
+
+fn print_accepted<W: std::io::Write>(
+    output: &mut FormatPrinter<W>,
+    accepted: &[AcceptedView],
+    many: bool,
+) -> Result<(), CliError> {
+    match (output.format(), accepted) {
+        (OutputFormat::Table | OutputFormat::Id, _) => {
+            let ids: String = accepted.iter().map(|view| format!("{}\n", view.task_id)).collect();
+            output.text(&ids)
+        }
+        (OutputFormat::Json, [one]) if !many => output.json(one),
+        _ => output.list(accepted),
+    }
+}
+
+fn notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], progress: &mut ProgressReporter) {
+    let Some(first) = accepted.first() else {
+        return;
+    };
+    progress.notice(&stored(first.acks, &first.ack_devices, first.devices_up, args.ack));
+    if args.wait.is_some() && accepted.len() == 1 {
+        // The wait reports why the task does not start.
+        return;
+    }
+    for view in accepted.iter().filter(|view| no_fit(view)).take(3) {
+        let why = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref());
+        match session.is_embedded() {
+            // When this process stops waiting, it prints what happens to the task.
+            true => progress.notice(&no_fit_now(&why)),
+            false => warn_no_fit(&view.task_id, &why, progress),
+        }
+    }
+}
+
+/// Says where a task is stored. `up` is the number of devices that are online, if known; `asked` is the number of
+/// devices that the user wants it on.
+pub(super) fn stored(acks: usize, disks: &[String], up: Option<usize>, asked: Option<u16>) -> String {
+    let missed = asked.filter(|asked| usize::from(*asked) > acks);
+    let missed = missed.map_or_else(String::new, |asked| format!("; --ack {asked} was not reached in time"));
+    stored_on(acks, disks, up) + &missed
+}
+
+fn stored_on(acks: usize, disks: &[String], up: Option<usize>) -> String {
+    if acks > disks.len() {
+        return format!("each task is stored on at least {acks} devices");
+    }
+    match (disks, up.map_or(0, |up| up.saturating_sub(1))) {
+        ([] | [_], 0) => "stored on 1 device; no other device that stores tasks is online".to_owned(),
+        ([] | [_], others) => {
+            let others =
+                if others == 1 { "1 other device is".to_owned() } else { format!("{others} other devices are") };
+            format!("stored on 1 device so far: {}; {others} online but not done storing it", disks.concat())
+        }
+        _ => format!("stored on {} devices: {}", disks.len(), disks.join(", ")),
+    }
+}
+
+/// Says that a task is accepted and that no device can run it now.
+pub(super) fn warn_no_fit(task: &str, why: &NoFitReason, progress: &mut ProgressReporter) {
+    let now = no_fit_now(why);
+    progress.notice(&format!("{now}\nthe task starts when a device becomes available; see: rc-node explain {task}"));
+    if let Some(hint) = misspelt(task, why) {
+        progress.notice(&hint);
+    }
+}
+
+/// Advice for a task whose type no device has ever offered, so it may be a typing error.
+fn misspelt(task: &str, why: &NoFitReason) -> Option<String> {
+    let hint = format!("if the type is misspelt: rc-node cancel {task}; for the types: rc-node task types");
+    why.is_type_unknown.then_some(hint)
+}
+
+pub(super) fn no_fit_now(why: &NoFitReason) -> String {
+    format!("no suitable device now: {}", why.words)
+}
+
+fn no_fit(view: &AcceptedView) -> bool {
+    watch::fits_nowhere(view.status(), view.reason.as_deref())
+}
+
+fn no_fit_code(accepted: &[AcceptedView]) -> u8 {
+    if accepted.iter().any(no_fit) { ExitKind::NoFit.code() } else { ExitKind::Ok.code() }
+}
+
+async fn wait_for<W: std::io::Write>(
+    session: &mut NodeSession,
+    accepted: &[AcceptedView],
+    timeout: Option<Duration>,
+    interrupt: &mut InterruptListener,
+    output: &mut FormatPrinter<W>,
+    progress: &mut ProgressReporter,
+) -> Result<u8, CliError> {
+    let [one] = accepted else {
+        let ids: Vec<_> = accepted.iter().map(|view| view.task_id.clone()).collect();
+        return wait::many(session, &ids, timeout, interrupt, output, progress).await;
+    };
+    let id = &one.task_id;
+    let limits = WaitLimits {
+        timeout,
+        // With an explicit time limit, wait that long for a suitable device, too.
+        no_fit_after: timeout.is_none().then_some(NO_FIT_AFTER),
+    };
+    match watch::one(&mut session.client, id, limits, interrupt, progress).await? {
+        WaitOutcome::Settled(view) => result::print(&session.client, output, &view).await,
+        WaitOutcome::TimedOut(state) => {
+            Err(watch::timed_out(&state, next(&format!("rc-node wait {id}"), "the task continues")))
+        }
+        WaitOutcome::NoFit(why) => {
+            let explain = next(&format!("rc-node explain {id}"), "the task starts when a device becomes available");
+            let misspelt = misspelt(id, &why).filter(|_| !session.is_embedded());
+            let hint = [Some(explain), misspelt].into_iter().flatten().collect::<Vec<_>>().join("\n");
+            let what = format!("task {id} is accepted, but no device is suitable now");
+            Err(CliError::new(ExitKind::NoFit, what, why.words, hint))
+        }
+        WaitOutcome::Interrupted if session.is_embedded() => {
+            progress.notice(STORED_HERE);
+            Ok(interrupt.code())
+        }
+        WaitOutcome::Interrupted => {
+            progress.notice(&format!("the task continues; to wait again: rc-node wait {id}"));
+            Ok(interrupt.code())
+        }
+    }
+}
+
+/// Notice for a task that this process leaves without a node.
+const STORED_HERE: &str = "the task has not ended; it is stored on this device and continues when `rc-node` runs here";
+
+/// Keeps the node of this process running until the tasks have ended, because no other node is here to run them.
+async fn stay(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    accepted: &[AcceptedView],
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> Result<u8, CliError> {
+    progress.notice("no node is running on this device; rc-node keeps running until the task has ended");
+    for view in accepted {
+        let limits = WaitLimits { timeout: None, no_fit_after: Some(NO_FIT_AFTER) };
+        let ended = watch::one(&mut session.client, &view.task_id, limits, interrupt, progress).await?;
+        match ended {
+            WaitOutcome::Settled(ended) if accepted.len() == 1 => {
+                let (start, id) = (place.start(), &view.task_id);
+                progress.notice(&format!(
+                    "the task has ended ({}); to see its result, start a node with `{start}`, then: \
+                     {start} result {id}\nwith --wait, `submit` prints the result itself",
+                    ended.status
+                ));
+            }
+            WaitOutcome::Settled(_) => {}
+            WaitOutcome::NoFit(_) | WaitOutcome::TimedOut(_) | WaitOutcome::Interrupted => {
+                progress.notice(STORED_HERE);
+                let interrupted = matches!(ended, WaitOutcome::Interrupted);
+                return Ok(if interrupted { interrupt.code() } else { ExitKind::NoFit.code() });
+            }
+        }
+    }
+    Ok(ExitKind::Ok.code())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::stored;
+
+    #[test]
+    fn the_notice_says_whether_other_devices_are_online() {
+        let names = ["attic".to_owned(), "nas".to_owned()];
+        assert_eq!(
+            stored(1, &names[..1], Some(1), None),
+            "stored on 1 device; no other device that stores tasks is online"
+        );
+        assert!(
+            stored(1, &names[..1], Some(3), None)
+                .starts_with("stored on 1 device so far: attic; 2 other devices are online")
+        );
+        assert!(stored(1, &names[..1], Some(2), None).contains("1 other device is online"));
+        assert_eq!(stored(2, &names, None, Some(2)), "stored on 2 devices: attic, nas");
+        assert!(stored(2, &names, None, Some(5)).ends_with("nas; --ack 5 was not reached in time"));
+        assert_eq!(stored(2, &names[..1], None, None), "each task is stored on at least 2 devices");
+    }
+}

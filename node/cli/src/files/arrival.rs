@@ -1,0 +1,118 @@
+//! Puts a fetched file into its place. The rule: a result replaces only content that the command has seen or has itself
+//! thrown away with `>`. Callers keep other content as a backup.
+
+use super::SentFile;
+use super::writer::{FileAttributes, TempDownload, WriteMethod, hash_of};
+use crate::error::CliError;
+use crate::system;
+use rc_node_base::file_details::{BytePath, MODE_BITS};
+use std::path::PathBuf;
+use std::{fs, io};
+
+/// The content of a fetched file.
+#[derive(Debug)]
+pub(crate) struct FetchedContent {
+    /// Its hash.
+    pub(crate) blob: String,
+    /// `None` if the file here has it already.
+    pub(super) draft: Option<TempDownload>,
+}
+
+impl FetchedContent {
+    /// Its length, if it was fetched.
+    pub(crate) fn bytes(&self) -> Option<u64> {
+        self.draft.as_ref()?.bytes()
+    }
+}
+
+/// A fetched file that has not taken its place yet.
+#[derive(Debug)]
+pub(crate) struct FetchedFile {
+    /// Its path on the device.
+    pub(crate) name: BytePath,
+    /// Its path here.
+    pub(crate) path: PathBuf,
+    pub(crate) content: FetchedContent,
+    pub(super) device_mode: Option<u32>,
+    /// For a new file.
+    pub(crate) attributes: FileAttributes,
+    /// It went with the command, which has not touched it.
+    pub(crate) is_unchanged: bool,
+    /// It went with the command, which has put another file in its place.
+    pub(crate) is_replaced: bool,
+}
+
+/// The command's knowledge of the file that its result takes the place of.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum OverwriteBasis<'a> {
+    /// The file went along, and has not changed here since.
+    Seen(&'a SentFile),
+    /// The command line names it only after `>`.
+    Truncated,
+    /// The command line names it only after `>>`, so the result is what has to be added.
+    Appended,
+    /// None.
+    Unseen,
+}
+
+impl FetchedFile {
+    /// Whether the command has left the file as it was sent.
+    pub(crate) fn is_as_sent(&self, sent: &SentFile) -> bool {
+        // An older device tells only the content, and whether it is a program.
+        let is_program = self.attributes.mode.is_some_and(|mode| mode & 0o100 != 0);
+        let looks_so = self.device_mode.is_none() && self.content.blob == sent.blob && (sent.executable || !is_program);
+        self.is_unchanged || looks_so
+    }
+
+    /// The mode for a file that has the mode `old` now.
+    fn mode_over(&self, old: u32, basis: OverwriteBasis<'_>) -> u32 {
+        if let (OverwriteBasis::Seen(SentFile { details, .. }), Some(now)) = (basis, self.device_mode)
+            && let Some(given) = details.mode
+        {
+            // The device makes every file readable.
+            return if now == given & MODE_BITS | 0o400 { old } else { now };
+        }
+        // Writing to a file leaves its mode alone. So only an unusual mode can be the command's choice, and it must not
+        // show the file to more users.
+        let Some(new) = self.attributes.mode.filter(|new| *new != 0o666 & !system::umask()) else { return old };
+        let narrowed = old & (new | (new & 0o444) >> 2 | 0o700);
+        if new & 0o100 == 0 { narrowed } else { narrowed | (narrowed & 0o444) >> 2 }
+    }
+
+    /// Writes the file. With `backs_up`, other content that it replaces is kept; returns where.
+    pub(crate) fn write(self, basis: OverwriteBasis<'_>, backs_up: bool) -> Result<Option<PathBuf>, CliError> {
+        let path = self.path.clone();
+        self.try_write(basis, backs_up).map_err(|error| CliError::file("write", path.display(), &error))
+    }
+
+    fn try_write(self, basis: OverwriteBasis<'_>, backs_up: bool) -> io::Result<Option<PathBuf>> {
+        let existing = fs::metadata(&self.path).ok().filter(fs::Metadata::is_file);
+        let mut attributes = self.attributes;
+        if let Some(existing) = &existing {
+            attributes.mode = system::mode(existing).map(|old| self.mode_over(old, basis));
+        }
+        let method = match basis {
+            OverwriteBasis::Seen(sent) if self.is_as_sent(sent) => return Ok(None),
+            OverwriteBasis::Seen(_) if self.is_replaced => WriteMethod::Rename,
+            OverwriteBasis::Appended => WriteMethod::Append,
+            _ => WriteMethod::Overwrite,
+        };
+        let Some(draft) = self.content.draft else {
+            attributes.apply(&self.path);
+            return Ok(None);
+        };
+        let is_at_risk =
+            backs_up && method != WriteMethod::Append && existing.is_some_and(|existing| existing.len() > 0);
+        match is_at_risk.then(|| hash_of(&self.path)).transpose()?.filter(|old| *old != self.content.blob) {
+            Some(old) => draft.place_with_backup(&self.path, &old, method, attributes).map(Some),
+            None => draft.place(&self.path, method, attributes).map(|()| None),
+        }
+    }
+
+    /// Leaves the file here as it is, and keeps the result as a backup. Returns its path, if there is anything to keep.
+    pub(crate) fn set_aside(self) -> Result<Option<PathBuf>, CliError> {
+        let FetchedContent { blob, draft } = self.content;
+        let kept = draft.map(|draft| draft.set_aside(&self.path, &blob, self.attributes)).transpose();
+        kept.map_err(|error| CliError::file("keep the result for", self.path.display(), &error))
+    }
+}

@@ -1,0 +1,233 @@
+//! Reads from a command's result which files it left, and fetches them. Nothing here changes a file of the user.
+
+use super::arrival::{FetchedContent, FetchedFile};
+use super::is_below;
+use super::writer::{DownloadWriter, FileAttributes, TempDownload};
+use crate::client::{TransferError, download};
+use crate::error::{CliError, ExitKind};
+use crate::notices::{NoticeKind, PendingNotice};
+use crate::session::NodePaths;
+use crate::system;
+use rc_node_base::archive::{self, ArchiveEntry};
+use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, from_nanoseconds};
+use rc_node_base::text::strip_os_error_code;
+use rc_node_model::command_payload::CommandFile;
+use rc_node_model::command_result::{ResultArchive, ResultFiles};
+use serde_json::value::RawValue;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+
+/// Size of the buffer between fetching an archive and unpacking it.
+const PIPE_BYTES: usize = 256 * 1024;
+
+/// The files that a command left, as its result lists them.
+#[derive(Debug, Default)]
+pub(crate) struct OutputFiles(ResultFiles);
+
+impl std::ops::Deref for OutputFiles {
+    type Target = ResultFiles;
+
+    fn deref(&self) -> &ResultFiles {
+        &self.0
+    }
+}
+
+/// The decision about a file that a device returned.
+pub(crate) enum FileDestination {
+    Nowhere,
+    /// It goes to this path.
+    At(PathBuf),
+    /// The same, but this path has its content already.
+    Known(PathBuf),
+}
+
+/// Decides about a file by its path on the device; its blob is known unless it is in an archive.
+pub(crate) type DestinationChooser<'a> = dyn FnMut(&Path, Option<&str>) -> Result<FileDestination, CliError> + 'a;
+
+/// The error for a file that a faulty or malicious device returns, which must not choose what is written here.
+pub(crate) fn not_requested(name: &Path) -> CliError {
+    let why = format!("the device returned {name:?}, which was not requested");
+    CliError::new(ExitKind::Failed, "refused to save a file", why, "")
+}
+
+/// A path of the other device, which must be below its work directory.
+pub(crate) fn device_path(path: &BytePath) -> Result<PathBuf, CliError> {
+    let path = PathBuf::from(system::file_name(path.0.clone()));
+    if is_below(&path) { Ok(path) } else { Err(not_requested(&path)) }
+}
+
+fn damaged(error: io::Error) -> CliError {
+    CliError::new(ExitKind::Failed, "cannot fetch the files", strip_os_error_code(&error), "")
+}
+
+impl OutputFiles {
+    /// Reads the list from a result.
+    pub(crate) fn of(result: Option<&RawValue>) -> Self {
+        result.map(|result| Self(ResultFiles::decode(result.get()))).unwrap_or_default()
+    }
+
+    /// Whether the device has looked for files.
+    pub(crate) const fn are_listed(&self) -> bool {
+        self.0.listed.is_some()
+    }
+
+    /// The limit because of which files are missing.
+    pub(crate) fn limit(&self) -> Option<&str> {
+        let old = "the device runs a version that returns only the first files; update it, or pack the files with tar";
+        self.limit.as_deref().or(self.lacks_archive().then_some(old))
+    }
+
+    /// Says so if the device that ran the command has sent no details.
+    pub(crate) fn older_device(&self, device: Option<&str>) -> Option<PendingNotice> {
+        let device = device.filter(|_| self.are_listed() && self.details.is_none())?;
+        let text =
+            format!("{device} runs an older version: modes, dates, empty directories and removals do not travel");
+        Some((NoticeKind::Differs, text))
+    }
+
+    /// Fetches the files that `router` asks for.
+    pub(crate) async fn fetch(
+        &self,
+        place: &NodePaths,
+        router: &mut DestinationChooser<'_>,
+    ) -> Result<Vec<FetchedFile>, CliError> {
+        let mut all = Vec::new();
+        for (at, CommandFile { path: name, blob, executable, .. }) in self.single().iter().enumerate() {
+            let name = BytePath(name.clone().into_bytes());
+            let (path, draft) = match router(&device_path(&name)?, Some(blob))? {
+                FileDestination::Nowhere => continue,
+                FileDestination::Known(path) => (path, None),
+                FileDestination::At(path) => {
+                    let draft =
+                        TempDownload::fetch(&path, async |sink| download(&place.socket, blob, sink).await).await?;
+                    (path, Some(draft))
+                }
+            };
+            let details = self.details.as_ref().and_then(|details| details.files.get(at)).cloned().unwrap_or_default();
+            all.push(self.arrival(
+                name,
+                path,
+                FetchedContent { blob: blob.clone(), draft },
+                *executable == Some(true),
+                &details,
+            ));
+        }
+        let Some(ResultArchive { blob, .. }) = &self.archive else { return Ok(all) };
+        let (mut sink, source) = tokio::io::duplex(PIPE_BYTES);
+        // Each side drops its end when it is done, so that the other one notices.
+        let fetch = async move { download(&place.socket, blob, &mut sink).await };
+        match tokio::join!(fetch, self.unpack(source, router, &mut all)) {
+            // The node's error explains why the archive ended early.
+            (Err(TransferError::Node(error)), _) => Err(error.into()),
+            (_, unpacked) => unpacked.map(|()| all),
+        }
+    }
+
+    async fn unpack(
+        &self,
+        mut source: impl AsyncRead + Unpin,
+        router: &mut DestinationChooser<'_>,
+        all: &mut Vec<FetchedFile>,
+    ) -> Result<(), CliError> {
+        while let Some(ArchiveEntry { path: name, bytes, mode, modified_ns }) =
+            ArchiveEntry::read(&mut source).await.map_err(damaged)?
+        {
+            let (name, mut content) = (BytePath(name), (&mut source).take(bytes));
+            if let FileDestination::At(path) | FileDestination::Known(path) = router(&device_path(&name)?, None)? {
+                let mut hasher = blake3::Hasher::new();
+                let fill = async |sink: &mut DownloadWriter| {
+                    copy(&mut content, sink, &mut hasher).await.map_err(TransferError::Local)
+                };
+                let draft = Some(TempDownload::fetch(&path, fill).await?);
+                let content = FetchedContent { blob: hasher.finalize().to_hex().to_string(), draft };
+                let details =
+                    FileDetails { mode: Some(mode), modified_ns: Some(modified_ns), ..FileDetails::default() };
+                all.push(self.arrival(name, path, content, mode & 0o100 != 0, &details));
+            } else {
+                tokio::io::copy(&mut content, &mut tokio::io::sink()).await.map_err(damaged)?;
+            }
+            archive::skip_padding(&mut source, bytes).await.map_err(damaged)?;
+        }
+        // The rest is empty, and the node waits until it is read.
+        tokio::io::copy(&mut source, &mut tokio::io::sink()).await.map(drop).map_err(damaged)
+    }
+
+    fn arrival(
+        &self,
+        name: BytePath,
+        path: PathBuf,
+        content: FetchedContent,
+        executable: bool,
+        file: &FileDetails,
+    ) -> FetchedFile {
+        let usual = if executable { 0o777 } else { 0o666 };
+        let details = self.details.as_ref();
+        FetchedFile {
+            path,
+            content,
+            device_mode: details.and(file.mode).map(|mode| mode & MODE_BITS),
+            attributes: self.attributes(file, usual),
+            is_unchanged: details.is_some_and(|details| details.unchanged.contains(&name)),
+            is_replaced: details.is_some_and(|details| details.replaced.contains(&name)),
+            name,
+        }
+    }
+
+    /// The mode and the date that a new file would have got here. `usual` is the mode that programs ask for.
+    fn attributes(&self, file: &FileDetails, usual: u32) -> FileAttributes {
+        let umask = system::umask();
+        let Some(details) = &self.details else { return FileAttributes { mode: Some(usual & !umask), modified: None } };
+        let mode = match file.mode.map(|mode| mode & MODE_BITS) {
+            Some(mode) if details.umask == umask => mode,
+            Some(mode) if mode != usual & !details.umask => mode & !umask,
+            _ => usual & !umask,
+        };
+        let modified = file.modified_ns.and_then(|date| details.chosen_date(date)).map(from_nanoseconds);
+        FileAttributes { mode: Some(mode), modified }
+    }
+
+    /// The directories that the command has made or changed, the deepest first, by their paths on the device.
+    pub(crate) fn directories(&self) -> Result<Vec<(PathBuf, FileAttributes)>, CliError> {
+        let listed = self.details.iter().flat_map(|details| &details.directories);
+        let one =
+            |dir: &FileDetails| Ok((device_path(&dir.path.clone().unwrap_or_default())?, self.attributes(dir, 0o777)));
+        listed.map(one).collect()
+    }
+}
+
+/// A directory that a command has made or changed.
+pub(crate) struct ArrivedDirectory {
+    pub(crate) path: PathBuf,
+    /// `None` if it was here before, and the command has not seen it.
+    attributes: Option<FileAttributes>,
+}
+
+impl ArrivedDirectory {
+    /// Call it before the files are written.
+    pub(crate) fn new(path: PathBuf, attributes: FileAttributes, is_seen: bool) -> Self {
+        Self { attributes: Some(attributes).filter(|_| is_seen || !path.exists()), path }
+    }
+
+    /// Call it after the files are written, because they change its date and its mode may forbid them.
+    pub(crate) fn make(&self) -> Result<(), CliError> {
+        fs::create_dir_all(&self.path).map_err(|error| CliError::file("create", self.path.display(), &error))?;
+        self.attributes.inspect(|attributes| attributes.apply(&self.path));
+        Ok(())
+    }
+}
+
+/// Copies all of a file in an archive.
+async fn copy(
+    content: &mut tokio::io::Take<impl AsyncRead + Unpin>,
+    sink: &mut DownloadWriter,
+    hasher: &mut blake3::Hasher,
+) -> io::Result<()> {
+    let mut part = vec![0; usize::try_from(content.limit()).unwrap_or(usize::MAX).min(PIPE_BYTES)];
+    while content.limit() > 0 {
+        let length @ 1.. = content.read(&mut part).await? else { return Err(io::ErrorKind::UnexpectedEof.into()) };
+        hasher.update(&part[..length]);
+        sink.write_all(&part[..length]).await?;
+    }
+    Ok(())
+}

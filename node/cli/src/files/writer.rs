@@ -1,0 +1,277 @@
+//! Writes every file that comes from the cluster. A file is fetched under a temporary name and takes its place once it
+//! is complete. As with `>` in a shell, an existing file keeps its owner and its other names, a symbolic link leads to
+//! the file that is written, and a device or a pipe is written to.
+
+use crate::client::TransferError;
+use crate::error::CliError;
+use crate::system;
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, Mutex};
+use std::time::SystemTime;
+use tokio::io::{AsyncWriteExt, BufWriter};
+
+/// The directory beside a file that has its versions which would otherwise be lost.
+const BACKUP_DIR: &str = ".rc-node-backup";
+/// Most symbolic links that lead to a file, as on Linux.
+const LINKS_MAX: usize = 40;
+/// Most bytes of a file's name in that of its backup, which must fit the usual limit of 255.
+const NAME_BYTES_MAX: usize = 200;
+
+/// A file that is being fetched.
+pub(crate) type DownloadWriter = BufWriter<tokio::fs::File>;
+
+/// The way in which a file takes the place of an existing one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WriteMethod {
+    /// As `>` does.
+    Overwrite,
+    /// As `>>` does.
+    Append,
+    /// As `mv` does: a link is replaced, and not followed.
+    Rename,
+}
+
+/// The mode and the date to give a file.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct FileAttributes {
+    /// `None` for that of the existing file, or else the usual one.
+    pub(crate) mode: Option<u32>,
+    /// `None` for now.
+    pub(crate) modified: Option<SystemTime>,
+}
+
+impl FileAttributes {
+    /// Some file systems, such as FAT, refuse both; the content matters more.
+    pub(crate) fn apply(self, path: &Path) {
+        drop(system::set_modified(path, self.modified.unwrap_or_else(SystemTime::now)));
+        if let Some(mode) = self.mode {
+            drop(system::set_mode(path, mode));
+        }
+    }
+}
+
+/// A complete file under a temporary name, which only its owner can read. Dropping it removes the file.
+#[derive(Debug)]
+pub(crate) struct TempDownload(PathBuf);
+
+impl Drop for TempDownload {
+    fn drop(&mut self) {
+        // It may have its final name.
+        drop(fs::remove_file(&self.0));
+    }
+}
+
+/// The file that writing to a path would reach. It need not exist.
+fn resolved(path: &Path) -> PathBuf {
+    let follow = |path: &PathBuf| Some(path.parent()?.join(fs::read_link(path).ok()?));
+    std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
+}
+
+fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Whether a path is a device, a pipe or an open file of this process, such as `/dev/stdout`.
+pub(crate) fn is_stream(path: &Path) -> bool {
+    let is_descriptor = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|top| path.starts_with(top));
+    is_descriptor || fs::metadata(path).is_ok_and(|about| !about.is_file() && !about.is_dir())
+}
+
+/// The hash that a file has as a blob.
+pub(crate) fn hash_of(path: &Path) -> io::Result<String> {
+    let mut hasher = blake3::Hasher::new();
+    let (mut file, mut part) = (File::open(path)?, vec![0; 256 * 1024]);
+    while let length @ 1.. = file.read(&mut part)? {
+        hasher.update(&part[..length]);
+    }
+    Ok(hasher.finalize().to_hex().to_string())
+}
+
+/// The name for a version of the file at `path`. It depends on the content, so that no version is kept twice.
+fn backup_path(path: &Path, hash: &str) -> io::Result<PathBuf> {
+    let dir = path.with_file_name(BACKUP_DIR);
+    fs::create_dir_all(&dir)?;
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    Ok(dir.join(format!("{}.{}~", &name[..name.floor_char_boundary(NAME_BYTES_MAX)], hash.get(..12).unwrap_or(hash))))
+}
+
+/// Moves the file at `path`, which has this hash, among the backups. Returns its new path.
+pub(crate) fn move_to_backup(path: &Path, hash: &str) -> io::Result<PathBuf> {
+    let backup = backup_path(path, hash)?;
+    fs::rename(path, &backup)?;
+    Ok(backup)
+}
+
+/// Removes the drafts that killed processes have left in a directory, at the first call for it.
+fn remove_stale_drafts(dir: &Path, prefix: &str) {
+    static SEARCHED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+    if !SEARCHED.lock().is_ok_and(|mut searched| searched.insert(dir.to_owned())) {
+        return;
+    }
+    let process =
+        |name: &OsStr| name.to_str()?.strip_prefix(prefix)?.strip_suffix(".part")?.split_once('-')?.0.parse().ok();
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+        if process(&entry.file_name()).is_some_and(system::has_ended) {
+            drop(fs::remove_file(entry.path()));
+        }
+    }
+}
+
+impl TempDownload {
+    fn create_in(dir: &Path) -> io::Result<(Self, File)> {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        static PREFIX: LazyLock<String> = LazyLock::new(|| {
+            // Other machines may write to the same share.
+            let host = blake3::hash(system::host_name().unwrap_or_default().as_bytes());
+            format!(".rc-node-{}-", &host.to_hex()[..8])
+        });
+        remove_stale_drafts(dir, &PREFIX);
+        loop {
+            let number = NEXT.fetch_add(1, Ordering::Relaxed);
+            let path = dir.join(format!("{}{}-{number}.part", *PREFIX, std::process::id()));
+            match system::create_private(&path) {
+                // An earlier process with the same number has left it.
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+                file => return file.map(|file| (Self(path), file)),
+            }
+        }
+    }
+
+    /// Lets `fill` write the content for `path`; if possible on the same file system, so that it need not be copied.
+    pub(crate) async fn fetch(
+        path: &Path,
+        fill: impl AsyncFnOnce(&mut DownloadWriter) -> Result<(), TransferError>,
+    ) -> Result<Self, CliError> {
+        let fetched = async {
+            let target = resolved(path);
+            let dir = target.ancestors().skip(1).find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
+            let beside =
+                if is_stream(path) { Err(io::ErrorKind::PermissionDenied.into()) } else { Self::create_in(dir) };
+            let (draft, file) = match beside {
+                // A file can be writable although its directory is not.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied && path.exists() => {
+                    Self::create_in(&std::env::temp_dir())
+                }
+                beside => beside,
+            }
+            .map_err(TransferError::Local)?;
+            let mut sink = BufWriter::new(tokio::fs::File::from_std(file));
+            fill(&mut sink).await?;
+            sink.shutdown().await.map_err(TransferError::Local)?;
+            Ok(draft)
+        };
+        let unwritten = |error: &io::Error| CliError::file("write", path.display(), error);
+        fetched.await.map_err(|error| CliError::transfer(error, unwritten))
+    }
+
+    pub(super) fn bytes(&self) -> Option<u64> {
+        fs::metadata(&self.0).ok().map(|about| about.len())
+    }
+
+    /// Makes this the file at `path`.
+    pub(crate) fn place(self, path: &Path, method: WriteMethod, attributes: FileAttributes) -> io::Result<()> {
+        self.place_keeping(path, method, attributes, None)
+    }
+
+    /// The same, but keeps the existing file, which has this hash, as a backup. Returns where.
+    pub(crate) fn place_with_backup(
+        self,
+        path: &Path,
+        hash: &str,
+        method: WriteMethod,
+        attributes: FileAttributes,
+    ) -> io::Result<PathBuf> {
+        let backup = backup_path(path, hash)?;
+        self.place_keeping(path, method, attributes, Some(&backup))?;
+        Ok(backup)
+    }
+
+    fn place_keeping(
+        self,
+        path: &Path,
+        method: WriteMethod,
+        attributes: FileAttributes,
+        backup: Option<&Path>,
+    ) -> io::Result<()> {
+        let target = if method == WriteMethod::Rename { path.to_owned() } else { resolved(path) };
+        let existing = match fs::metadata(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                fs::create_dir_all(directory_of(&target))?;
+                let mode = attributes.mode.or(Some(0o666 & !system::umask()));
+                return self.rename(&target, FileAttributes { mode, ..attributes });
+            }
+            existing => existing?,
+        };
+        if !existing.is_file() {
+            return io::copy(&mut File::open(&self.0)?, &mut File::options().write(true).open(path)?).map(drop);
+        }
+        if method == WriteMethod::Append {
+            return append(&mut File::open(&self.0)?, &mut File::options().append(true).open(path)?);
+        }
+        let keeps_owner = system::give_owner(&self.0, &existing).is_ok();
+        let is_beside = directory_of(&self.0) == directory_of(&target);
+        let renames =
+            method == WriteMethod::Rename || (is_beside && keeps_owner && !system::has_other_names(&existing));
+        if let Some(backup) = backup
+            && !(renames && method == WriteMethod::Overwrite && fs::hard_link(&target, backup).is_ok())
+        {
+            Self::copy(path, backup, FileAttributes { mode: None, modified: existing.modified().ok() })?;
+        }
+        if renames {
+            return self
+                .rename(&target, FileAttributes { mode: attributes.mode.or(system::mode(&existing)), ..attributes });
+        }
+        self.copy_into(path, &existing)?;
+        attributes.apply(path);
+        Ok(())
+    }
+
+    /// Keeps this as a version of the file at `path` that has not taken its place. Returns where.
+    pub(crate) fn set_aside(self, path: &Path, hash: &str, attributes: FileAttributes) -> io::Result<PathBuf> {
+        let backup = backup_path(path, hash)?;
+        self.place(&backup, WriteMethod::Rename, attributes)?;
+        Ok(backup)
+    }
+
+    fn rename(self, target: &Path, attributes: FileAttributes) -> io::Result<()> {
+        attributes.apply(&self.0);
+        match fs::rename(&self.0, target) {
+            // The link that it replaces leads to another file system.
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => Self::copy(&self.0, target, attributes),
+            renamed => renamed,
+        }
+    }
+
+    /// Copies a file, with its mode. The copy gets its name once it is complete.
+    fn copy(from: &Path, to: &Path, attributes: FileAttributes) -> io::Result<()> {
+        let (draft, _) = Self::create_in(directory_of(to))?;
+        fs::copy(from, &draft.0)?;
+        attributes.apply(&draft.0);
+        fs::rename(&draft.0, to)
+    }
+
+    /// Writes the content into the existing file. The part that needs more room comes first, so that a full disk leaves
+    /// the file as it was.
+    fn copy_into(&self, path: &Path, existing: &Metadata) -> io::Result<()> {
+        let (mut source, mut file) = (File::open(&self.0)?, File::options().write(true).open(path)?);
+        source.seek(SeekFrom::Start(existing.len()))?;
+        file.seek(SeekFrom::End(0))?;
+        append(&mut source, &mut file)?;
+        source.rewind()?;
+        file.rewind()?;
+        io::copy(&mut (&source).take(existing.len()), &mut file)?;
+        file.set_len(source.metadata()?.len())
+    }
+}
+
+/// Writes the rest of `source` to the end of `file`: all of it or nothing.
+fn append(source: &mut File, file: &mut File) -> io::Result<()> {
+    let before = file.metadata()?;
+    let undo = |file: &File| file.set_len(before.len()).and_then(|()| file.set_modified(before.modified()?));
+    io::copy(source, file).map(drop).inspect_err(|_| drop(undo(file)))
+}

@@ -1,0 +1,120 @@
+//! The functions that the program gives to the command line, which knows neither the engine nor the server.
+
+use super::error::{CliError, ExitKind};
+use super::output::address as shown;
+use futures_util::future::LocalBoxFuture;
+use rc_node_base::text::strip_os_error_code;
+use rc_node_config::{DaemonConfig, LogFormat};
+use rc_node_model::reports::NodeStatus;
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+
+/// Starts nodes in this process, and does what else only the code of a node can.
+pub trait NodeLauncher: std::fmt::Debug + Sync {
+    /// Starts a node with its servers; its API answers at `socket`.
+    fn start<'a>(
+        &self,
+        settings: &'a DaemonConfig,
+        socket: &'a Path,
+    ) -> LocalBoxFuture<'a, Result<Box<dyn RunningNode>, NodeLaunchError>>;
+
+    /// Sends the log of this process to stderr.
+    fn start_logging(&self, format: LogFormat);
+
+    /// Checks that a WebAssembly module has this function, and as many parameters as `fields` if there are any. A
+    /// program without the interpreter accepts every module.
+    fn check_module(&self, module: &mut dyn io::Read, function: Option<&str>, fields: usize) -> Result<(), String>;
+}
+
+/// A node in this process, with its servers.
+pub trait RunningNode {
+    /// The node's status; `None` if it is stopping.
+    fn status(&self) -> LocalBoxFuture<'_, Option<NodeStatus>>;
+
+    /// The address of the HTTP port, if it is open.
+    fn http_address(&self) -> Option<SocketAddr>;
+
+    /// Warnings about the start, for the user.
+    fn notices(&self) -> &[String];
+
+    /// Whether devices need a certificate to join the cluster.
+    fn is_certified(&self) -> bool;
+
+    /// A ticket to join the cluster; `None` if the node is stopping.
+    fn ticket(&self) -> LocalBoxFuture<'_, Option<String>>;
+
+    /// Waits until a client has asked the node to stop.
+    fn stop_requested(&mut self) -> LocalBoxFuture<'_, ()>;
+
+    /// Stops the node and its servers.
+    fn stop(self: Box<Self>) -> LocalBoxFuture<'static, ()>;
+}
+
+/// The node did not start. Nothing is left running.
+#[derive(Debug, thiserror::Error)]
+pub enum EngineError {
+    /// Another process uses the data directory.
+    #[error("{0}")]
+    InUse(String),
+    /// Any other error.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// The node or one of its servers did not start. Nothing is left running.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum NodeLaunchError {
+    /// The system refuses to start threads.
+    Threads(io::Error),
+    /// The data directory cannot be created.
+    DataDir(io::Error),
+    /// The node itself did not start.
+    Engine(EngineError),
+    /// Another program listens on this multiaddr.
+    ListenAddressInUse(String),
+    /// The HTTP port that the user chose cannot be opened, or its token cannot be stored.
+    HttpPort(String),
+    /// The files of `--page-cert` cannot be used.
+    Certificate(String),
+}
+
+impl NodeLaunchError {
+    /// The error for the user, about the node of this data directory.
+    pub(super) fn explain(self, data_dir: &Path) -> CliError {
+        let dir = data_dir.display();
+        let failed = |what: &str, why: String, hint: &str| CliError::new(ExitKind::Failed, what, why, hint);
+        let not_started =
+            |why| failed("the node did not start", why, "see `rc-node run --help` and `rc-node help configuration`");
+        match self {
+            Self::Threads(error) => no_runtime(&error),
+            Self::DataDir(error) => failed(
+                &format!("cannot use {dir}"),
+                strip_os_error_code(&error),
+                "choose another directory with --data-dir",
+            ),
+            Self::Engine(EngineError::InUse(why)) => {
+                let hint = "use or stop that node, or choose another directory with --data-dir";
+                failed(&format!("a node is already running with {dir}"), why, hint)
+            }
+            Self::Engine(EngineError::Failed(why)) => not_started(strip_os_error_code(&why)),
+            Self::ListenAddressInUse(address) => {
+                not_started(format!("another program uses {}; choose another port with --listen", shown(&address)))
+            }
+            Self::HttpPort(why) => {
+                let hint = "choose another address with --http ADDR, or turn HTTP off with --http off";
+                failed("cannot open the HTTP port", strip_os_error_code(&why), hint)
+            }
+            Self::Certificate(why) => {
+                let hint = "give a certificate and its key in PEM files: --page-cert cert.pem,key.pem";
+                failed("cannot use the certificate", why, hint)
+            }
+        }
+    }
+}
+
+pub(super) fn no_runtime(error: &io::Error) -> CliError {
+    let hint = "check the limits on processes and open files: ulimit -a";
+    CliError::new(ExitKind::Failed, "cannot start threads", strip_os_error_code(error), hint)
+}

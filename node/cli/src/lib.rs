@@ -1,0 +1,134 @@
+//! The command line: parses arguments, talks to a node over its API and prints the answers. Every verb except `run` is
+//! a client of a running node, or of one that it starts for itself. Decides nothing about tasks.
+
+#![forbid(unsafe_code)]
+
+mod advice;
+mod args;
+mod bulk;
+pub mod client;
+mod command;
+mod error;
+#[cfg(all(test, unix))]
+#[path = "../../../tests/rig/executable.rs"]
+mod executable;
+mod files;
+mod input;
+mod interrupt;
+mod key_values;
+pub mod launcher;
+mod logs;
+mod manual;
+mod notices;
+mod output;
+mod output_writer;
+mod progress;
+mod replacement;
+mod request;
+mod screen;
+mod session;
+mod stored;
+mod system;
+mod watch;
+mod width;
+
+pub use error::{CliError, ExitKind};
+pub use launcher::EngineError;
+
+use clap::error::ErrorKind;
+use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
+use launcher::NodeLauncher;
+use std::io::Write;
+use std::process::ExitCode;
+
+/// Runs the command line with the process's arguments.
+#[must_use]
+pub fn run_with(launcher: &'static dyn NodeLauncher) -> ExitCode {
+    #[cfg(unix)]
+    rc_node_sandbox::survive_refusals();
+    let done = match manual::asked_for(std::env::args_os().skip(1)) {
+        Some(page) => manual::print(page),
+        None => parse().and_then(|cli| command::dispatch(cli, launcher)),
+    };
+    match done {
+        Ok(code) => ExitCode::from(code),
+        Err(error) => {
+            error.print();
+            ExitCode::from(error.exit.code())
+        }
+    }
+}
+
+/// Reads the command line. Prints help and mistakes, and ends the program after them.
+fn parse() -> Result<command::CliArgs, CliError> {
+    if let Ok(frequent) = command::FrequentCliArgs::try_parse() {
+        return Ok(frequent.into());
+    }
+    let parsed = manual::with_topics(grammar()).try_get_matches();
+    match parsed.and_then(|matches| command::CliArgs::from_arg_matches(&matches)) {
+        Ok(cli) => Ok(cli),
+        Err(error) if error.kind() == ErrorKind::InvalidUtf8 => Err(advice::not_text(std::env::args_os().skip(1))),
+        Err(error) => {
+            match advice::of(&error, std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned())) {
+                Some(advice) => Err(advice),
+                None if error.use_stderr() => error.exit(),
+                None => Err(help_printed(&error)),
+            }
+        }
+    }
+}
+
+/// Prints help or the version, which the user asked for. The result says that all is well, or that writing failed.
+fn help_printed(help: &clap::Error) -> CliError {
+    let written = help.print().and_then(|()| std::io::stdout().flush());
+    written
+        .map_or_else(|error| CliError::output("standard output", &error), |()| CliError::new(ExitKind::Ok, "", "", ""))
+}
+
+/// `--out` of a command that nobody waits for.
+fn kept_until(fetched_by: &str) -> impl Fn(Arg) -> Arg {
+    let help = format!(
+        "Keep the files that the command leaves and whose names match, e.g. '*.png' or results/, as long as \
+         the task's record, for `{fetched_by}`; may be repeated"
+    );
+    move |arg| arg.help(help.clone())
+}
+
+/// `--out` of a command that works on local files.
+const ONLY_THESE: &str = "Fetch only files whose names match, e.g. 'small-*', hidden ones included [default: all but \
+    hidden ones]; may be repeated";
+
+/// The verbs and their flags. Some verbs share flags that mean something else there, or nothing.
+fn grammar() -> Command {
+    command::CliArgs::command()
+        .mut_subcommand("submit", |submit| submit.mut_arg("outs", kept_until("rc-node result --out DIR")))
+        .mut_subcommand("plan", |plan| {
+            let plan = plan.mut_arg("outs", kept_until("rc-node result --out DIR"));
+            ["wait", "ack"].iter().fold(plan, |plan, flag| plan.mut_arg(flag, |arg| arg.hide(true)))
+        })
+        .mut_subcommand("map", |map| {
+            map.mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE))
+        })
+        .mut_subcommand("watch", |watch| {
+            watch.mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE))
+        })
+        .mut_subcommand("schedule", |schedule| {
+            schedule.mut_subcommand("add", |add| {
+                add.mut_arg("idempotency_key", |arg| arg.hide(true))
+                    .mut_arg("outs", kept_until("rc-node result --out DIR"))
+                    .mut_arg("ins", |arg| {
+                        arg.help("Copy this file, as it is now, into the command's directory before each run, optionally as NAME; may be repeated")
+                    })
+            })
+        })
+        .mut_subcommand("batch", |batch| {
+            batch.mut_subcommand("submit", |submit| {
+                submit
+                    .mut_arg("outs", kept_until("rc-node batch files"))
+                    .mut_arg("name", |arg| arg.help("A name to recognise the batch by"))
+                    .mut_arg("idempotency_key", |arg| {
+                        arg.help("A key of your choice: submitting with it again returns the existing batch")
+                    })
+            })
+        })
+}

@@ -1,0 +1,161 @@
+//! Prints a task's output as it arrives, each stream to the matching stream of this process.
+
+use super::error::{CliError, ExitKind};
+use super::output_writer::OutputWriter;
+use super::progress::ProgressReporter;
+use crate::client::ApiClient;
+use rc_node_model::api::LogView;
+use rc_node_model::reasons::AttemptEnd;
+use rc_node_model::routes::{LOGS, LogsQuery};
+use rc_scheduler::ErrorClass;
+
+/// The state of a printed log.
+#[derive(Debug, Default)]
+pub(super) struct PrintedLog {
+    /// The task's status, if it has ended.
+    pub(super) status: Option<String>,
+    /// Part of the output was not kept.
+    pub(super) truncated: bool,
+    /// The output cannot be written any more; an error with [`ExitKind::Ok`] means that its reader is gone.
+    pub(super) broken: Option<CliError>,
+    /// The task has written something.
+    pub(super) output: bool,
+    outlet: OutputWriter,
+    attempts: u32,
+    command: bool,
+    /// The notice about an attempt of a command that failed. It is printed if another attempt follows; otherwise the
+    /// command's end says the same.
+    failed: Option<String>,
+    /// The last output did not end with a newline.
+    within_line: bool,
+}
+
+/// Prints a task's log; with `raw`, as lines of JSON. Progress reports go to `progress`.
+pub(super) async fn print(
+    client: &mut ApiClient,
+    id: &str,
+    follow: bool,
+    raw: bool,
+    seen: &mut PrintedLog,
+    mut progress: ProgressReporter,
+) -> Result<(), CliError> {
+    let call = LOGS.of(id).query(&LogsQuery { follow });
+    let mut invalid = None;
+    let outlet = seen.outlet.clone();
+    let lines = client.get_lines(&call.uri, |line| {
+        match serde_json::from_slice(line) {
+            Ok(view) if raw => {
+                seen.note(&view);
+                seen.out(&[line, b"\n"].concat());
+            }
+            Ok(view) => seen.show(&view, &mut progress),
+            Err(error) => invalid = Some(error.to_string()),
+        }
+        invalid.is_none() && seen.broken.is_none()
+    });
+    tokio::select! {
+        done = lines => done?,
+        () = outlet.until_broken() => {}
+    }
+    seen.broken = outlet.broken();
+    match invalid {
+        Some(why) => Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", why, "")),
+        None => Ok(()),
+    }
+}
+
+impl PrintedLog {
+    /// For `exec`: the command has the terminal to itself once it writes.
+    pub(super) fn for_command() -> Self {
+        Self { command: true, ..Self::default() }
+    }
+
+    /// Waits until everything is written, or nothing can be.
+    pub(super) async fn written(&mut self) {
+        self.outlet.until_written().await;
+        self.broken = self.outlet.broken();
+    }
+
+    fn out(&mut self, bytes: &[u8]) {
+        self.broken = self.outlet.write(false, bytes);
+    }
+
+    fn err(&mut self, bytes: &[u8]) {
+        self.broken = self.outlet.write(true, bytes);
+    }
+
+    fn note(&mut self, view: &LogView) {
+        if let LogView::Ended { status, truncated } = view {
+            self.status = Some(status.clone());
+            self.truncated = *truncated;
+        }
+    }
+
+    fn show(&mut self, view: &LogView, progress: &mut ProgressReporter) {
+        self.note(view);
+        match view {
+            LogView::Output { stream, .. } => {
+                if self.command {
+                    progress.hush()
+                } else {
+                    progress.clear()
+                }
+                let bytes = view.bytes();
+                self.output |= !bytes.is_empty();
+                self.within_line = bytes.last().is_some_and(|byte| *byte != b'\n');
+                if stream == "stdout" {
+                    self.out(&bytes);
+                } else {
+                    self.err(&bytes);
+                }
+            }
+            LogView::Attempt { device, .. } => {
+                self.attempts += 1;
+                if let Some(failed) = self.failed.take() {
+                    notice(progress, &failed);
+                }
+                // The first attempt needs no notice.
+                if self.attempts > 1 {
+                    progress.notice(&format!("rc-node: the task started again on {device}; its output there follows"));
+                }
+            }
+            LogView::Copy { device, .. } => {
+                notice(
+                    progress,
+                    &format!(
+                        "the task takes unusually long, so a copy runs on {device}; its output follows once this attempt is over"
+                    ),
+                );
+            }
+            LogView::Over { device, outcome, .. } => {
+                self.attempts += 1;
+                let how = AttemptEnd::from_outcome(outcome).map_or(outcome.as_str(), |end| end.words());
+                let text = format!("the attempt on {device} did not complete: {how}");
+                match self.command && ErrorClass::from_word(outcome).is_some() {
+                    true => self.failed = Some(text),
+                    false => notice(progress, &text),
+                }
+            }
+            LogView::Missing { bytes } => {
+                notice(progress, &format!("{bytes} bytes of output are missing here"));
+            }
+            LogView::Progress { percent, text, .. } => {
+                let percent = percent.map(|percent| format!("{percent} %"));
+                let said = [percent.as_deref(), Some(text.as_str())];
+                let said: Vec<_> = said.into_iter().flatten().filter(|part| !part.is_empty()).collect();
+                if !said.is_empty() && !self.within_line {
+                    progress.tell(&said.join(" "), "");
+                }
+            }
+            LogView::Broken { detail } => notice(progress, &format!("the log is interrupted: {detail}")),
+            LogView::Ended { .. } => {}
+        }
+    }
+}
+
+/// Prints a notice of rc-node between a task's lines. Names and errors come from other devices, so control characters
+/// are removed.
+fn notice(progress: &mut ProgressReporter, text: &str) {
+    let plain: String = text.chars().filter(|c| !c.is_control()).collect();
+    progress.notice(&format!("rc-node: {plain}"));
+}

@@ -1,0 +1,200 @@
+//! Checks the manual: links and anchors exist, the command line accepts every example, and each page is a topic.
+
+mod defaults;
+mod shell;
+
+use super::*;
+use crate::command::{CliArgs, CliVerb};
+use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches};
+use rc_node_config::SettingsLayer;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// The pages below `node/docs`, and the others that people read.
+fn documents() -> Vec<(PathBuf, String)> {
+    let docs = fs::read_dir(root().join("node/docs")).expect("the manual").flatten().map(|entry| entry.path());
+    let others = ["README.md", "CONTRIBUTING.md", "scheduler/PROTOCOL.md"].map(|name| root().join(name));
+    let mut all: Vec<_> = docs.chain(others).map(|path| (path.clone(), read(&path))).collect();
+    all.sort();
+    all
+}
+
+/// The number of a fenced block's first line, its language and its text.
+type Block<'a> = (usize, &'a str, String);
+
+/// The lines outside of fenced blocks, with their numbers, and the blocks.
+fn parts(text: &str) -> (Vec<(usize, &str)>, Vec<Block<'_>>) {
+    let (mut prose, mut blocks) = (Vec::new(), Vec::new());
+    let mut open: Option<Block<'_>> = None;
+    for (at, line) in (1..).zip(text.lines()) {
+        match (line.trim_start().strip_prefix("```"), &mut open) {
+            (Some(_), Some(_)) => blocks.extend(open.take()),
+            (Some(language), None) => open = Some((at + 1, language.trim(), String::new())),
+            (None, Some((.., block))) => block.extend([line, "\n"]),
+            (None, None) => prose.push((at, line)),
+        }
+    }
+    assert!(open.is_none(), "a block is not closed");
+    (prose, blocks)
+}
+
+/// The text between backticks, and the line without it.
+fn code(line: &str) -> (Vec<&str>, String) {
+    let spans: Vec<_> = line.split('`').collect();
+    let inside = spans.iter().skip(1).step_by(2).copied().collect();
+    (inside, spans.iter().step_by(2).copied().collect())
+}
+
+/// The anchors of a page, as GitHub makes them from its headings.
+fn anchors(text: &str) -> BTreeSet<String> {
+    let headings = parts(text).0.into_iter().filter(|(_, line)| line.starts_with('#'));
+    let anchor = |line: &str| {
+        let heading = line.trim_start_matches('#').trim().to_lowercase();
+        let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+        kept.map(|c| if c == ' ' { '-' } else { c }).collect::<String>()
+    };
+    let mut found = BTreeSet::new();
+    for heading in headings.map(|(_, line)| anchor(line)) {
+        let name = (0..).map(|n| if n == 0 { heading.clone() } else { format!("{heading}-{n}") });
+        found.extend(name.filter(|name| !found.contains(name)).take(1).collect::<Vec<_>>());
+    }
+    found
+}
+
+#[test]
+fn links_and_anchors_exist() {
+    let mut broken = Vec::new();
+    for (path, text) in documents() {
+        for (at, line) in parts(&text).0 {
+            let links = code(line).1;
+            let targets = links.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+            for target in targets.filter(|target| !target.contains("://")) {
+                let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+                let there = if file.is_empty() { path.clone() } else { path.parent().expect("a file").join(file) };
+                if !there.exists() || !(anchor.is_empty() || anchors(&read(&there)).contains(anchor)) {
+                    broken.push(format!("{}:{at}: {target}", path.display()));
+                }
+            }
+        }
+    }
+    assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
+}
+
+#[test]
+fn files_that_contributors_are_sent_to_exist() {
+    let text = read(&root().join("CONTRIBUTING.md"));
+    let is_path = |span: &str| span.contains('/') && span.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+    let prose = parts(&text).0;
+    let paths: Vec<_> = prose.iter().flat_map(|(_, line)| code(line).0).filter(|span| is_path(span)).collect();
+    let missing: Vec<_> = paths.iter().filter(|path| !root().join(path).exists()).collect();
+    assert!(missing.is_empty(), "CONTRIBUTING.md names {missing:?}");
+    assert!(paths.len() > 20, "only {paths:?} were found");
+}
+
+/// Why the program would refuse this command line; it is not run. One that is only named may lack arguments.
+fn refused(command: &mut Command, words: &[String], is_named: bool) -> Option<String> {
+    if asked_for(words.iter().skip(1).map(OsString::from)).is_some() {
+        return None;
+    }
+    let typed = command.try_get_matches_from_mut(words).and_then(|matches| CliArgs::from_arg_matches(&matches));
+    let CliArgs { run, verb, .. } = match typed {
+        Ok(cli) => cli,
+        Err(error) => {
+            let is_fine = match error.kind() {
+                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => true,
+                ErrorKind::MissingRequiredArgument
+                | ErrorKind::MissingSubcommand
+                | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => is_named,
+                _ => false,
+            };
+            return (!is_fine).then(|| error.to_string());
+        }
+    };
+    let layer = match verb {
+        None => run,
+        Some(CliVerb::Run(layer)) => layer.over(run),
+        Some(_) if run != SettingsLayer::default() => {
+            return Some("a flag of `run` stands before another verb".to_owned());
+        }
+        Some(_) => return None,
+    };
+    layer.resolve(PathBuf::new(), None).err().map(|error| error.to_string())
+}
+
+#[test]
+fn the_command_line_accepts_every_example() {
+    let (mut bad, mut seen, mut command) = (Vec::new(), 0, CliArgs::command());
+    for (path, text) in documents() {
+        let (prose, blocks) = parts(&text);
+        let blocks = blocks.into_iter().filter_map(|(at, language, block)| match language {
+            "sh" | "bash" => Some((at, block)),
+            "console" => {
+                Some((at, block.lines().filter_map(|line| line.strip_prefix("$ ")).collect::<Vec<_>>().join("\n")))
+            }
+            _ => None,
+        });
+        // In a sentence or a table, `…` stands for any arguments.
+        let spans = prose
+            .iter()
+            .flat_map(|(at, line)| code(line).0.into_iter().map(move |span| (*at, span.replace("\\|", "|"))));
+        let spans = spans.filter(|(_, span)| span.starts_with("rc-node ") && !span.contains('…'));
+        let blocks = blocks.map(|(at, script)| (at, script, false));
+        for (at, script, is_named) in blocks.chain(spans.map(|(at, span)| (at, span, true))) {
+            for words in shell::commands(&script).iter().filter_map(|words| shell::ours(words)) {
+                seen += 1;
+                bad.extend(
+                    refused(&mut command, &words, is_named)
+                        .map(|why| format!("{}:{at}: {}\n{why}", path.display(), words.join(" "))),
+                );
+            }
+        }
+    }
+    assert!(bad.is_empty(), "refused:\n{}", bad.join("\n"));
+    assert!(seen > 100, "only {seen} command lines were found");
+}
+
+#[test]
+fn every_page_is_a_topic_and_in_the_readme() {
+    let names = documents().into_iter().filter(|(path, _)| path.parent().is_some_and(|dir| dir.ends_with("docs")));
+    let names: BTreeSet<String> =
+        names.map(|(path, _)| path.file_stem().expect("a name").to_string_lossy().into_owned()).collect();
+    let topics: BTreeSet<String> = PAGES.iter().map(|page| page.topic.to_owned()).collect();
+    assert_eq!(topics, names, "PAGES in node/manual/src/lib.rs has every page of node/docs");
+    let readme = read(&root().join("README.md"));
+    let missing: Vec<_> = names.iter().filter(|name| !readme.contains(&format!("(node/docs/{name}.md)"))).collect();
+    assert!(missing.is_empty(), "README.md does not name {missing:?}");
+}
+
+#[test]
+fn help_prints_pages_and_leaves_the_verbs_to_clap() {
+    let args = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>().into_iter();
+    for typed in [&["help", "sandbox"][..], &["--data-dir", "x", "help", "sandbox"]] {
+        assert!(asked_for(args(typed)).is_some_and(|page| page.markdown.starts_with("# ")), "{typed:?}");
+    }
+    for other in [
+        &["help"][..],
+        &["help", "submit"],
+        &["help", "batch", "submit"],
+        &["help", "sandbox", "x"],
+        &["logs", "sandbox"],
+    ] {
+        assert!(asked_for(args(other)).is_none(), "{other:?}");
+    }
+    let verbs: Vec<_> = CliArgs::command().get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
+    let help = with_topics(CliArgs::command()).render_long_help().to_string();
+    for page @ ManualPage { topic, .. } in PAGES {
+        assert!(!verbs.iter().any(|verb| verb == topic), "{topic} is a verb, too");
+        assert!(help.contains(&format!("  {topic} ")) && help.contains(page.title()), "{topic} is not listed:\n{help}");
+    }
+    assert!(help.contains("Exit codes") && help.contains("submit"), "{help}");
+}

@@ -1,0 +1,223 @@
+//! Connects a verb to a node: the one that runs in the data directory or, for `submit`, `exec` and `plan`, a temporary
+//! one in this process.
+
+use super::args::GlobalFlags;
+use super::error::{CliError, ExitKind};
+use super::launcher::{EngineError, NodeLaunchError, NodeLauncher, no_runtime};
+use super::system;
+use crate::client::{ApiClient, ClientError};
+use rc_node_base::text::strip_os_error_code;
+use rc_node_config::{DaemonConfig, HttpSetting, LoadError, SettingsLayer, load_config, paths};
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// Another process may be starting or stopping its node in the same directory at the same moment.
+const RETRIES: u32 = 20;
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// The data directory, socket and config file that this invocation uses.
+#[derive(Debug, Clone)]
+pub(super) struct NodePaths {
+    pub(super) data_dir: PathBuf,
+    pub(super) socket: PathBuf,
+    config: Option<PathBuf>,
+    /// Whether `--data-dir` named the directory, so that the next command needs it, too.
+    by_flag: bool,
+    /// Starts the node of this directory in this process.
+    pub(super) launcher: &'static dyn NodeLauncher,
+}
+
+fn env(name: &'static str) -> Option<OsString> {
+    std::env::var_os(name)
+}
+
+impl NodePaths {
+    /// Determines them from flags and environment.
+    pub(super) fn of(global: &GlobalFlags, launcher: &'static dyn NodeLauncher) -> Result<Self, CliError> {
+        let given = |name| env(name).filter(|v| !v.is_empty()).map(PathBuf::from);
+        let data_dir = global
+            .data_dir
+            .clone()
+            .or_else(|| given("RC_NODE_DATA_DIR"))
+            .or_else(|| paths::data_dir(&env))
+            .ok_or_else(|| CliError::usage("there is no home directory", "choose a data directory with --data-dir"))?;
+        let data_dir = std::path::absolute(&data_dir).map_err(|error| {
+            CliError::usage(strip_os_error_code(&error), "choose another directory with --data-dir")
+        })?;
+        let socket = paths::socket(&data_dir, &env).map_err(|error| {
+            let hint = "set XDG_RUNTIME_DIR, or choose a shorter --data-dir";
+            CliError::new(ExitKind::Failed, "cannot place the node's socket", strip_os_error_code(&error), hint)
+        })?;
+        let config = global.config.clone().or_else(|| given("RC_NODE_CONFIG"));
+        Ok(Self { data_dir, socket, config, by_flag: global.data_dir.is_some(), launcher })
+    }
+
+    /// The command that starts the node of this directory.
+    pub(super) fn start(&self) -> String {
+        let dir = || format!(" --data-dir {}", rc_scheduler::shell_word(&self.data_dir.to_string_lossy()));
+        format!("rc-node{}", if self.by_flag { dir() } else { String::new() })
+    }
+
+    /// The configuration file that was named, if any.
+    pub(super) fn config(&self) -> Option<&Path> {
+        self.config.as_deref()
+    }
+
+    /// The settings in effect with these flags.
+    pub(super) fn settings(&self, flags: SettingsLayer) -> Result<DaemonConfig, CliError> {
+        let host_name = system::host_name();
+        load_config(flags, &env, self.config(), self.data_dir.clone(), host_name.as_deref()).map_err(|error| {
+            let hint = match error {
+                LoadError::Variable(_) => "correct or unset the variable",
+                LoadError::File(_) => "see `rc-node help configuration`",
+                LoadError::Value(_) => "see `rc-node run --help`",
+            };
+            CliError::new(ExitKind::Usage, "invalid setting", error.to_string(), hint)
+        })
+    }
+}
+
+/// Whether this process has started a node, which ends with it.
+static HAS_NODE: AtomicBool = AtomicBool::new(false);
+
+/// Advice to run a command next, with a note. If no node outlives this process, the user has to start one first.
+pub(super) fn next(command: &str, note: &str) -> String {
+    match (HAS_NODE.load(Ordering::Relaxed), note) {
+        (true, _) => format!("start a node with `rc-node`, then: {command}"),
+        (false, "") => command.to_owned(),
+        (false, note) => format!("{command} ({note})"),
+    }
+}
+
+/// A connection to a node, and the node itself if it runs in this process.
+pub(super) struct NodeSession {
+    pub(super) client: ApiClient,
+    embedded: Option<EmbeddedNode>,
+}
+
+struct EmbeddedNode {
+    stop: oneshot::Sender<()>,
+    thread: JoinHandle<()>,
+}
+
+impl NodeSession {
+    /// Connects to the running node; an error if there is none.
+    pub(super) async fn daemon(place: &NodePaths) -> Result<Self, CliError> {
+        let mut client = ApiClient::new(&place.socket);
+        client.connect().await.map_err(|error| CliError::from(error).with_start(&place.start()))?;
+        Ok(Self { client, embedded: None })
+    }
+
+    /// Connects to the running node, or starts one in this process.
+    pub(super) async fn daemon_or_embedded(place: &NodePaths, needs_command: bool) -> Result<Self, CliError> {
+        // The user of this device wants the task done now, so its owner policy does not apply.
+        Self::connected(place, needs_command, false).await
+    }
+
+    /// The same for an assistant, which works for longer than one task, so the owner policy applies.
+    #[cfg(feature = "mcp")]
+    pub(super) async fn for_assistant(place: &NodePaths, needs_command: bool) -> Result<Self, CliError> {
+        Self::connected(place, needs_command, true).await
+    }
+
+    async fn connected(place: &NodePaths, needs_command: bool, policy_on: bool) -> Result<Self, CliError> {
+        let mut client = ApiClient::new(&place.socket);
+        for attempt in 0.. {
+            match client.connect().await {
+                Ok(()) => break,
+                Err(ClientError::NoDaemon { .. }) => {}
+                Err(error) => return Err(error.into()),
+            }
+            let settings = embedded_settings(place, needs_command, policy_on)?;
+            match EmbeddedNode::start(place, settings).await? {
+                Ok(embedded) => {
+                    HAS_NODE.store(true, Ordering::Relaxed);
+                    return Ok(Self { client, embedded: Some(embedded) });
+                }
+                // Another process holds the directory: soon its socket will answer or the directory will be free.
+                Err(NodeLaunchError::Engine(EngineError::InUse(_))) if attempt < RETRIES => {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                Err(error) => return Err(error.explain(&place.data_dir)),
+            }
+        }
+        Ok(Self { client, embedded: None })
+    }
+
+    /// The node runs in this process and ends with it.
+    pub(super) const fn is_embedded(&self) -> bool {
+        self.embedded.is_some()
+    }
+
+    /// Stops the node if it runs in this process.
+    pub(super) fn close(self) {
+        drop(self.client);
+        if let Some(embedded) = self.embedded {
+            // The thread may have ended already.
+            let _ = embedded.stop.send(());
+            let _ = embedded.thread.join();
+        }
+    }
+}
+
+/// The settings of a temporary node.
+fn embedded_settings(place: &NodePaths, needs_command: bool, policy_on: bool) -> Result<DaemonConfig, CliError> {
+    let mut settings = place.settings(SettingsLayer::default())?;
+    settings.http = HttpSetting::Off;
+    if !policy_on {
+        settings.node.policy = None;
+    }
+    // The user may run commands on their own device. Other members may not, so the permission ends when one appears.
+    if needs_command {
+        settings.node.allow_alone.insert("command".to_owned());
+    }
+    Ok(settings)
+}
+
+impl EmbeddedNode {
+    /// Starts a node on a thread of its own, because the verb's runtime has only one. The outer error is a failure of
+    /// that thread.
+    async fn start(place: &NodePaths, settings: DaemonConfig) -> Result<Result<Self, NodeLaunchError>, CliError> {
+        let (launcher, socket) = (place.launcher, place.socket.clone());
+        let (started, start) = oneshot::channel();
+        let (stop, stopped) = oneshot::channel::<()>();
+        let thread = std::thread::Builder::new()
+            .name("node".to_owned())
+            .spawn(move || {
+                let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+                let runtime = match runtime {
+                    Ok(runtime) => runtime,
+                    Err(error) => {
+                        let _ = started.send(Err(NodeLaunchError::Threads(error)));
+                        return;
+                    }
+                };
+                runtime.block_on(async {
+                    match launcher.start(&settings, &socket).await {
+                        Ok(mut node) => {
+                            let _ = started.send(Ok(()));
+                            tokio::select! {
+                                _ = stopped => {}
+                                () = node.stop_requested() => {}
+                            }
+                            node.stop().await;
+                        }
+                        Err(error) => {
+                            let _ = started.send(Err(error));
+                        }
+                    }
+                });
+                runtime.shutdown_timeout(Duration::from_secs(2));
+            })
+            .map_err(|error| no_runtime(&error))?;
+        let started = start.await.map_err(|_| {
+            let hint = "run `rc-node` to see its log";
+            CliError::new(ExitKind::Failed, "the node did not start", "its thread ended unexpectedly", hint)
+        })?;
+        Ok(started.map(|()| Self { stop, thread }))
+    }
+}

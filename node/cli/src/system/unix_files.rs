@@ -1,0 +1,63 @@
+//! Modes, owners and dates of files on Unix.
+
+use rustix::fs::Mode;
+use std::fs::{self, File, Metadata};
+use std::io;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::Path;
+use std::sync::OnceLock;
+use std::time::{Duration, SystemTime};
+
+/// Whether a file is a program.
+pub(crate) fn is_executable(file: &Metadata) -> bool {
+    file.mode() & 0o100 != 0
+}
+
+/// The permissions of a file, on systems that have them.
+pub(crate) fn mode(file: &Metadata) -> Option<u32> {
+    Some(file.mode() & 0o7777)
+}
+
+pub(crate) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+    fs::set_permissions(path, fs::Permissions::from_mode(mode))
+}
+
+pub(crate) fn set_modified(path: &Path, time: SystemTime) -> io::Result<()> {
+    File::open(path)?.set_modified(time)
+}
+
+/// The permissions of group and others that new files do not get.
+pub(crate) fn umask() -> u32 {
+    static UMASK: OnceLock<u32> = OnceLock::new();
+    *UMASK.get_or_init(|| {
+        // It can only be read by setting it. A file that another thread creates meanwhile is private.
+        let umask = rustix::process::umask(Mode::RWXG | Mode::RWXO);
+        rustix::process::umask(umask);
+        u32::try_from(u64::from(umask.bits()) & 0o077).unwrap_or(0o077)
+    })
+}
+
+/// Creates a file that only its owner can read.
+pub(crate) fn create_private(path: &Path) -> io::Result<File> {
+    File::options().write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Gives a file the owner and the group of another one.
+pub(crate) fn give_owner(path: &Path, other: &Metadata) -> io::Result<()> {
+    std::os::unix::fs::chown(path, Some(other.uid()), Some(other.gid()))
+}
+
+/// Whether a file has further hard links.
+pub(crate) fn has_other_names(file: &Metadata) -> bool {
+    file.nlink() > 1
+}
+
+/// When a file was last written or moved to its place, whatever date it was given.
+pub(crate) fn changed_at(file: &Metadata) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::new(file.ctime().unsigned_abs(), file.ctime_nsec().try_into().unwrap_or(0))
+}
+
+/// Tells a file from all others, on systems that can.
+pub(crate) fn file_id(file: &Metadata) -> Option<super::FileId> {
+    Some((file.dev(), file.ino()))
+}

@@ -1,0 +1,354 @@
+//! Waits for tasks, reports their progress, and decides when to give up.
+
+use super::error::{CliError, ExitKind};
+use super::interrupt::InterruptListener;
+use super::progress::ProgressReporter;
+use crate::client::ApiClient;
+use rc_node_base::units::show_duration;
+use rc_node_model::api::{ResultView, TaskDetail};
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::reasons::{CodedReason, ReasonKind, failed_attempt, optional_words};
+use rc_node_model::routes::{NOT_LIVE, RESULT, ResultQuery, TASK, WAIT, WaitRequest};
+use rc_scheduler::{Reason, Status};
+use serde::Deserialize;
+use std::time::Duration;
+use tokio::time::{Instant, MissedTickBehavior};
+
+const POLL: Duration = Duration::from_millis(500);
+/// Shorter tasks need no second connection for progress reports.
+const FIRST_POLL: Duration = Duration::from_millis(50);
+/// Length of one waiting request in seconds; it is repeated until the task ends.
+const ASK_SECONDS: f64 = 3_600.0;
+/// Time for devices to be found and to report their capabilities, before a task counts as one that no device can run.
+pub(super) const NO_FIT_AFTER: Duration = Duration::from_secs(5);
+
+/// How long a task waits before that is reported in the middle of a command's output.
+const SAY_AFTER: Duration = Duration::from_secs(5);
+
+/// Whether no device can take the task now. If a suitable device is merely busy, the task is queued instead.
+pub(super) fn fits_nowhere(status: Option<Status>, reason: Option<&str>) -> bool {
+    // A reason of a later version counts, too.
+    let waits_for_tasks = |reason| Reason::from_word(reason) == Some(Reason::WaitingDependency);
+    status == Some(Status::Pending) && reason.is_some_and(|reason| !waits_for_tasks(reason))
+}
+
+/// Limits on waiting.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct WaitLimits {
+    /// Stop after this long.
+    pub(super) timeout: Option<Duration>,
+    /// Stop when no device has been suitable for this long.
+    pub(super) no_fit_after: Option<Duration>,
+}
+
+/// How a wait ended.
+#[derive(Debug)]
+pub(super) enum WaitOutcome {
+    /// The task ended.
+    Settled(Box<ResultView>),
+    /// The time limit passed; holds the task's last known state.
+    TimedOut(WatchedState),
+    /// No device is suitable.
+    NoFit(NoFitReason),
+    /// Ctrl-C or another signal.
+    Interrupted,
+}
+
+/// Why no device is suitable for a task.
+#[derive(Debug, Default)]
+pub(super) struct NoFitReason {
+    pub(super) words: String,
+    /// The closest device has never heard of the task's type.
+    pub(super) is_type_unknown: bool,
+}
+
+impl NoFitReason {
+    pub(super) fn new(cause: Option<&CodedReason>, detail: Option<&String>) -> Self {
+        let is_unknown = |unmet: &CodedReason| matches!(unmet.kind(), ReasonKind::TypeUnknown { .. });
+        let is_type_unknown = match cause.map(CodedReason::kind) {
+            Some(ReasonKind::ClosestDevice { unmet, .. }) => unmet.iter().any(is_unknown),
+            _ => false,
+        };
+        let words = optional_words(cause, detail).unwrap_or("no device meets its requirements");
+        Self { words: words.to_owned(), is_type_unknown }
+    }
+}
+
+/// The state of a task that has not ended, for messages.
+#[derive(Debug, Default)]
+pub(super) struct WatchedState {
+    status: Option<Status>,
+    /// Status, device, progress and reason.
+    pub(super) words: String,
+    /// The words from the progress on; empty if the task reports none.
+    progress: String,
+    /// The reason, if the task is pending and nothing else is known.
+    only_reason: Option<String>,
+    /// The words without the time until the next attempt, and that time in seconds.
+    retry: Option<(String, u64)>,
+}
+
+impl WatchedState {
+    fn new(task: &TaskDetail) -> Self {
+        let status = task.status();
+        let on = task.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
+        let done = task.progress.map(|percent| format!("{percent} % done"));
+        let after_comma = done.as_ref().map_or_else(String::new, |done| format!(", {done}"));
+        let said = task.progress_text.as_ref().map_or_else(String::new, |said| format!(" ({said})"));
+        let head = format!("{}{on}{after_comma}{said}", task.status);
+        let reason = optional_words(task.cause.as_ref(), task.detail.as_ref().or(task.reason.as_ref()));
+        let why = reason.map_or_else(String::new, |why| format!(": {why}"));
+        Self {
+            status,
+            words: format!("{head}{why}"),
+            progress: done.map_or_else(String::new, |done| format!("{done}{said}{why}")),
+            only_reason: reason.filter(|_| status == Some(Status::Pending) && head == task.status).map(str::to_owned),
+            retry: match task.cause.as_ref().map(CodedReason::kind) {
+                Some(ReasonKind::RetryIn { attempt, error, seconds }) => {
+                    Some((format!("{head}: {}", failed_attempt(*attempt, error.as_deref())), *seconds))
+                }
+                _ => None,
+            },
+        }
+    }
+
+    /// The state of a task for which no device is suitable.
+    pub(super) fn pending(why: &NoFitReason) -> Self {
+        Self { status: Some(Status::Pending), words: format!("{}: {}", Status::Pending, why.words), ..Self::default() }
+    }
+
+    /// Separates the state from what changes with every look at it: the time until the next attempt, or else the time
+    /// that has passed.
+    fn countdown(&self, passed: Duration) -> (&str, String) {
+        match &self.retry {
+            Some((words, seconds)) => (words, format!("(next attempt in {seconds} s)")),
+            None => (&self.words, format!("({})", show_duration(passed))),
+        }
+    }
+}
+
+/// Whether a status is final.
+pub(super) fn is_end(status: Option<Status>) -> bool {
+    status.is_some_and(Status::is_terminal)
+}
+
+/// Whether a task with this status has no device now.
+pub(super) const fn waits_for_device(status: Option<Status>) -> bool {
+    matches!(status, Some(Status::Pending | Status::Queued | Status::Retrying))
+}
+
+/// The error for a task that has not ended within the time limit.
+pub(super) fn timed_out(state: &WatchedState, hint: String) -> CliError {
+    let (had, why) = match state.status {
+        Some(Status::Pending | Status::Queued | Status::Assigned) => ("had not started", state.words.as_str()),
+        Some(Status::Retrying) => ("was waiting for its next attempt", state.words.as_str()),
+        // Nothing but its progress explains why it still runs.
+        _ => ("was still running", state.progress.as_str()),
+    };
+    CliError::new(ExitKind::WaitTimedOut, format!("the task {had} when the wait ended"), why, hint)
+}
+
+/// Waits for a task's end, however long that takes.
+pub(super) async fn end_of(client: &mut ApiClient, id: &str) -> Result<ResultView, CliError> {
+    loop {
+        let view = client.call(RESULT.of(id).query(&ResultQuery { wait: Some(ASK_SECONDS) })).await?;
+        if is_end(view.status()) {
+            return Ok(view);
+        }
+    }
+}
+
+/// Waits for one task and reports its progress.
+pub(super) async fn one(
+    client: &mut ApiClient,
+    id: &str,
+    limits: WaitLimits,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+) -> Result<WaitOutcome, CliError> {
+    let start = Instant::now();
+    let mut poll = client.another();
+    let asked = end_of(client, id);
+    tokio::pin!(asked);
+    let mut tick = tokio::time::interval_at(start + FIRST_POLL, POLL);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut no_fit_since = None;
+    let mut state = WatchedState { words: "its state is unknown".to_owned(), ..WatchedState::default() };
+    let mut no_fit = None;
+    let mut waiting = WaitReasonReporter::default();
+    // One look at least: on a busy machine the time may be over before the first one.
+    let mut looked = false;
+    loop {
+        let deadline = sleep_until(limits.timeout.map(|timeout| start + timeout));
+        tokio::select! {
+            biased;
+            view = &mut asked => {
+                progress.clear();
+                return Ok(WaitOutcome::Settled(Box::new(view?)));
+            }
+            () = interrupt.hit() => return Ok(WaitOutcome::Interrupted),
+            () = deadline, if looked => {
+                progress.clear();
+                return Ok(no_fit.map_or(WaitOutcome::TimedOut(state), WaitOutcome::NoFit));
+            }
+            _ = tick.tick() => {}
+        }
+        let task = poll.call(TASK.of(id).query(&NOT_LIVE)).await?;
+        looked = true;
+        if is_end(task.status()) {
+            // The end is not final yet: it is stored on one disk only.
+            continue;
+        }
+        state = WatchedState::new(&task);
+        waiting.note(&task, &state, progress);
+        let (now, ticking) = state.countdown(start.elapsed());
+        progress.tell(&format!("{} {now}", task.task_id), &ticking);
+        let no_device = task.reason() == Some(Reason::NoEligibleDevice);
+        no_fit = (no_device || fits_nowhere(task.status(), task.reason.as_deref()))
+            .then(|| NoFitReason::new(task.cause.as_ref(), task.detail.as_ref()));
+        // Only this reason has a time limit; a busy or paused device becomes available again. So may the device that
+        // went offline with the task.
+        let no_device = no_device && task.attempts.is_empty();
+        no_fit_since = no_fit_since.filter(|_| no_device).or_else(|| no_device.then(Instant::now));
+        let too_long = |since: Instant| limits.no_fit_after.is_some_and(|after| since.elapsed() >= after);
+        if no_fit_since.is_some_and(too_long) {
+            progress.clear();
+            return Ok(WaitOutcome::NoFit(no_fit.unwrap_or_default()));
+        }
+    }
+}
+
+/// Reports why a task waits where no status line does: output that goes to a file, or a command that owns the terminal.
+#[derive(Default)]
+struct WaitReasonReporter {
+    since: Option<Instant>,
+    /// The reason that was reported last.
+    said: Option<String>,
+}
+
+impl WaitReasonReporter {
+    fn note(&mut self, task: &TaskDetail, state: &WatchedState, progress: &mut ProgressReporter) {
+        if !waits_for_device(task.status()) {
+            *self = Self::default();
+            return;
+        }
+        let since = *self.since.get_or_insert_with(Instant::now);
+        if progress.is_mute() && since.elapsed() >= SAY_AFTER && self.said != task.reason {
+            let why = state.only_reason.as_ref().unwrap_or(&state.words);
+            progress.notice(&format!("rc-node: waiting: {why}"));
+            self.said.clone_from(&task.reason);
+        }
+    }
+}
+
+async fn sleep_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// A task whose end the node could not report.
+#[derive(Debug, Deserialize)]
+pub(super) struct UnreportedEnd {
+    /// The task's id.
+    pub(super) task_id: String,
+    /// The reason.
+    pub(super) problem: ApiProblem,
+}
+
+/// How a wait for many tasks ended.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum ManyEnded {
+    /// The end of every task was reported.
+    All,
+    /// The time limit passed.
+    TimedOut,
+    /// Ctrl-C or another signal.
+    Interrupted,
+}
+
+/// Waits for many tasks and calls `settled` for each as it ends.
+pub(super) async fn many(
+    client: &mut ApiClient,
+    ids: &[String],
+    timeout: Option<Duration>,
+    interrupt: &mut InterruptListener,
+    progress: &mut ProgressReporter,
+    mut settled: impl FnMut(Result<ResultView, UnreportedEnd>),
+) -> Result<ManyEnded, CliError> {
+    let body = serde_json::to_vec(&WaitRequest { ids: ids.to_vec() })
+        .map_err(|error| CliError::new(ExitKind::Failed, "cannot send the request", error.to_string(), ""))?;
+    let start = Instant::now();
+    let total = ids.len();
+    let mut done = 0;
+    let mut invalid = None;
+    let call = WAIT.call();
+    let stream = client.post_lines(&call.uri, body, |line| {
+        let view = serde_json::from_slice(line).map(Ok);
+        match view.or_else(|_| serde_json::from_slice(line).map(Err)) {
+            Ok(view) => settled(view),
+            Err(error) => invalid = Some(error.to_string()),
+        }
+        done += 1;
+        let elapsed = format!("({})", show_duration(start.elapsed()));
+        if done == total || done % 100 == 0 {
+            progress.tell(&format!("{done} of {total} done"), &elapsed);
+        }
+        invalid.is_none()
+    });
+    let ended = tokio::select! {
+        ended = stream => ended.map(|()| ManyEnded::All)?,
+        () = interrupt.hit() => ManyEnded::Interrupted,
+        () = sleep_until(timeout.map(|timeout| start + timeout)) => ManyEnded::TimedOut,
+    };
+    progress.clear();
+    if let Some(why) = invalid {
+        return Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", why, ""));
+    }
+    if ended == ManyEnded::All && done < total {
+        return Err(CliError::new(
+            ExitKind::NoDaemon,
+            "lost the connection to the node",
+            format!("{done} of {total} results had arrived"),
+            "check `rc-node status`, then wait again; accepted tasks are not lost",
+        ));
+    }
+    Ok(ended)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn state(status: &str, progress: Option<u8>, cause: Option<ReasonKind>) -> WatchedState {
+        let task = json!({
+            "task_id": "t", "status": status, "device": "pixel", "progress": progress, "attempts": [], "disks": 0,
+            "cause": cause.map(CodedReason::from), "trace_id": "", "requirements": null, "retry": null,
+            "required_permissions": [],
+        });
+        WatchedState::new(&serde_json::from_str(&task.to_string()).unwrap())
+    }
+
+    #[test]
+    fn a_state_stays_the_same_while_its_countdown_runs() {
+        let retry = |seconds| ReasonKind::RetryIn { attempt: 1, error: Some("task_error: x".to_owned()), seconds };
+        let (long, short) = (state("retrying", None, Some(retry(3))), state("retrying", None, Some(retry(1))));
+        let (first, second) = (long.countdown(Duration::ZERO), short.countdown(Duration::ZERO));
+        assert_eq!(first.0, second.0);
+        assert_eq!(
+            (first.0, &*first.1),
+            ("retrying on pixel: attempt 1 failed (task_error: x)", "(next attempt in 3 s)")
+        );
+        let running = state("running", None, None);
+        assert_eq!(running.countdown(Duration::from_secs(20)), ("running on pixel", "(20 s)".to_owned()));
+    }
+
+    #[test]
+    fn only_progress_explains_a_task_that_still_runs() {
+        let why = |progress, cause| timed_out(&state("running", progress, cause), String::new()).why;
+        assert_eq!(why(Some(40), None), "40 % done");
+        assert_eq!(why(None, Some(ReasonKind::LongRun { hours: 2 })), "");
+    }
+}

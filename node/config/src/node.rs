@@ -1,0 +1,158 @@
+//! The configuration of a node. Does not know where the values come from (flags, files).
+
+use super::hooks::TaskHooks;
+use super::telemetry::CollectorAddress;
+use rc_node_device::policy::LimitStrings;
+use rc_node_model::handler::TaskHandler;
+use rc_node_model::task_types::offered;
+use rc_node_store::blobs::StoreLimits;
+use rc_p2p::Multiaddr;
+use rc_scheduler::Role;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Public DNS servers of two operators, on the port that the fewest networks block.
+pub const INTERNET_PROBE_DEFAULT: [SocketAddr; 3] = [
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::new(1, 1, 1, 1)), 443),
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::new(9, 9, 9, 9)), 443),
+    SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2606, 0x4700, 0x4700, 0, 0, 0, 0, 0x1111)), 443),
+];
+
+/// The role of a device whose owner names none.
+const ROLE_DEFAULT: Role = if cfg!(target_os = "android") { Role::Mobile } else { Role::Worker };
+
+/// The number of tasks at once that a device with this role runs.
+pub(super) fn tasks_default(role: Role) -> u32 {
+    if role == Role::Mobile { 2 } else { 5 }
+}
+
+/// Everything `Node::start` needs. [`NodeConfig::new`] has the defaults, which `rc-node --help` shows.
+#[derive(Clone)]
+pub struct NodeConfig {
+    /// Directory of identity, cluster secret and log. Created for this user only, if it does not exist.
+    pub data_dir: PathBuf,
+    /// The name of this device in the cluster.
+    pub name: String,
+    /// The setting that the name comes from. It decides the name at the next start, too, and `rc-node name` says so.
+    pub name_from: Option<String>,
+    /// The role of this device.
+    pub role: Role,
+    /// Tags that tasks can require.
+    pub tags: BTreeSet<String>,
+    /// Sensors in addition to the detected ones, e.g. `gps` on a phone.
+    pub sensors: BTreeSet<String>,
+    /// The speed of the network link in Mbit/s; `None` for what the link reports.
+    pub bandwidth_mbps: Option<u32>,
+    /// TCP addresses to listen on; empty for all interfaces. Port 0 chooses a free port, which is then kept.
+    pub listen: Vec<Multiaddr>,
+    /// Addresses at which to look for the cluster, in addition to the saved ones.
+    pub peers: Vec<Multiaddr>,
+    /// Look for members on the local network.
+    pub mdns: bool,
+    /// Task types to run here, and permissions (`read_files`, …) beyond those that these types always have. Default:
+    /// `echo sleep system_info python_eval wasm`, which cannot access anything on the device.
+    pub allow: BTreeSet<String>,
+    /// Files and directories that tasks may request if `read_files` or `write_files` is granted. Default: none.
+    pub allowed_paths: Vec<PathBuf>,
+    /// Files and directories that every program may read, e.g. software in a home directory.
+    pub software: Vec<PathBuf>,
+    /// Further entries for `allow` while this device is the only member: its user may run commands here, and no other
+    /// device can submit any. Task types among them are withdrawn as soon as another member joins.
+    pub allow_alone: BTreeSet<String>,
+    /// Addresses that `http_request` may reach besides public ones: `192.168.1.0/24:8080`, `127.0.0.1:9000`,
+    /// `[fd00::]/8`.
+    pub http_allow: Vec<String>,
+    /// Number of tasks at once.
+    pub max_concurrent_tasks: u32,
+    /// Longest run of a task on this device, whatever the task says. Default: no limit.
+    pub max_task_time: Option<Duration>,
+    /// Most disk space for the files of one command, in bytes. Default: no limit but the free space, of which some is
+    /// kept.
+    pub max_task_disk: Option<u64>,
+    /// The owner's policy for when this device works. `None`: it always works, and `policy` saves nothing.
+    pub policy: Option<PolicySources>,
+    /// Disk space and storage time of large data.
+    pub blobs: StoreLimits,
+    /// How long ended tasks that this device accepted are kept, measured in its running time.
+    pub retention: Duration,
+    /// Most ended tasks kept; beyond that, the oldest are removed early.
+    pub keep_tasks: usize,
+    /// Most open tasks on this device, its own and replicas; beyond that, it accepts no new ones.
+    pub queue_max: usize,
+    /// Addresses used to check for Internet access while a task requires it: only a TCP handshake is made. If empty,
+    /// nothing is checked and no task that requires the Internet runs here.
+    pub internet_probe: Vec<SocketAddr>,
+    /// An `http` or `https` address that receives an event as JSON when this device decides that a task has failed for
+    /// good.
+    pub alert_webhook: Option<String>,
+    /// Further task types; they need not be in `allow`.
+    pub handlers: Vec<Arc<dyn TaskHandler>>,
+    /// Further task types, each implemented by a program with arguments, see `rc_node::handlers::script`.
+    pub scripts: BTreeMap<String, Vec<String>>,
+    /// Notified of events of tasks. A node with hooks runs until it is stopped; dropping it is not enough.
+    pub hooks: Option<Arc<dyn TaskHooks>>,
+    /// Receives the trace spans of tasks accepted here. Default: none.
+    pub otlp: Option<CollectorAddress>,
+    /// The program to start for worker processes and commands; it must call `rc_node::worker_main`. Default: this
+    /// program.
+    pub worker_program: Option<PathBuf>,
+}
+
+/// The owner's limits by source. Limits set while the node runs rank between the two.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PolicySources {
+    /// From the configuration file.
+    pub file: LimitStrings,
+    /// From flags and environment variables, which take priority.
+    pub flags: LimitStrings,
+}
+
+impl NodeConfig {
+    /// Default values for everything except the data directory and the name.
+    #[must_use]
+    pub fn new(data_dir: impl Into<PathBuf>, name: impl Into<String>) -> Self {
+        Self {
+            data_dir: data_dir.into(),
+            name: name.into(),
+            name_from: None,
+            role: ROLE_DEFAULT,
+            tags: BTreeSet::new(),
+            sensors: BTreeSet::new(),
+            bandwidth_mbps: None,
+            listen: Vec::new(),
+            peers: Vec::new(),
+            mdns: true,
+            allow: offered(true).map(str::to_owned).collect(),
+            allowed_paths: Vec::new(),
+            software: Vec::new(),
+            allow_alone: BTreeSet::new(),
+            http_allow: Vec::new(),
+            max_concurrent_tasks: tasks_default(ROLE_DEFAULT),
+            max_task_time: None,
+            max_task_disk: None,
+            policy: Some(PolicySources::default()),
+            blobs: StoreLimits::default(),
+            retention: Duration::from_secs(7 * 24 * 3_600),
+            keep_tasks: 100_000,
+            queue_max: rc_scheduler::QUEUE_MAX as usize,
+            internet_probe: INTERNET_PROBE_DEFAULT.to_vec(),
+            alert_webhook: None,
+            handlers: Vec::new(),
+            scripts: BTreeMap::new(),
+            hooks: None,
+            otlp: None,
+            worker_program: None,
+        }
+    }
+}
+
+impl std::fmt::Debug for NodeConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut show = f.debug_struct("NodeConfig");
+        show.field("data_dir", &self.data_dir).field("name", &self.name).field("allow", &self.allow);
+        show.finish_non_exhaustive()
+    }
+}

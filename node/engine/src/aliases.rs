@@ -1,0 +1,178 @@
+//! Finds tasks and batches by their names and idempotency keys. Each device has an index of the records that it stores,
+//! and answers the others over a protocol of its own. Does not choose among several matches.
+//!
+//! A request is an [`AliasQuery`], the answer a list of [`AliasMatch`].
+
+use futures_util::future::join_all;
+use rc_node_base::names::{composed, is_same};
+use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
+use rc_node_base::text::mentions;
+use rc_node_model::catalog::is_system_task;
+use rc_node_model::task_metadata::TaskMetadata;
+use rc_scheduler::{DeviceId, FOUND_MAX, Fact, TaskId, TaskSpec, wire};
+use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::io::AsyncRead;
+
+const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::Aliases, Duration::from_secs(2));
+
+/// The ways to refer to a task other than by its id. The first task of a batch stands for the batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum AliasKind {
+    TaskKey,
+    TaskName,
+    BatchKey,
+    BatchName,
+}
+
+/// The aliases of a task.
+fn aliases(spec: &TaskSpec) -> impl Iterator<Item = (AliasKind, String)> + use<> {
+    let metadata = TaskMetadata::of(spec);
+    let key = spec.idempotency_key.as_deref();
+    let batch_key = spec.batch.filter(|place| place.index == 0).and_then(|_| key?.strip_suffix("/0"));
+    let all = [
+        (AliasKind::TaskKey, key.map(str::to_owned)),
+        (AliasKind::TaskName, metadata.name.read()),
+        (AliasKind::BatchKey, batch_key.map(str::to_owned)),
+        (AliasKind::BatchName, metadata.batch.read().and_then(|batch| batch.name)),
+    ];
+    let is_users = !is_system_task(&spec.task_type);
+    all.into_iter().filter_map(move |(kind, text)| Some((kind, text.filter(|_| is_users)?)))
+}
+
+/// Among a million aliases, two have the same hash with a chance of one in 36 million.
+fn hash(text: &str) -> u64 {
+    let hash = blake3::hash(composed(text).as_bytes());
+    u64::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at]))
+}
+
+/// A search for a name or a key.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AliasQuery {
+    pub text: String,
+    /// It is for batches, not for single tasks.
+    pub of_batch: bool,
+}
+
+/// A task that a search has found. The best match is the greatest: keys count before names, then the newer one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct AliasMatch {
+    is_key: bool,
+    submitted_wall_ms: u64,
+    pub task: TaskId,
+}
+
+impl AliasQuery {
+    fn hit(&self, task: TaskId, kind: AliasKind, submitted_wall_ms: u64) -> Option<AliasMatch> {
+        let is_key = matches!(kind, AliasKind::TaskKey | AliasKind::BatchKey);
+        let of_batch = matches!(kind, AliasKind::BatchKey | AliasKind::BatchName);
+        (of_batch == self.of_batch).then_some(AliasMatch { is_key, submitted_wall_ms, task })
+    }
+
+    /// Compares one task.
+    pub fn matches(&self, task: TaskId, spec: &TaskSpec, submitted_wall_ms: u64) -> Option<AliasMatch> {
+        let same = aliases(spec).filter(|(_, text)| is_same(text, &self.text));
+        same.filter_map(|(kind, _)| self.hit(task, kind, submitted_wall_ms)).max()
+    }
+}
+
+/// Leaves the best matches, the best first, and each task once.
+pub(crate) fn keep_best(matches: &mut Vec<AliasMatch>) {
+    matches.sort_unstable_by_key(|found| (found.task, Reverse(*found)));
+    matches.dedup_by_key(|found| found.task);
+    matches.sort_unstable_by_key(|found| Reverse(*found));
+    matches.truncate(FOUND_MAX);
+}
+
+/// The aliases of the records on this device, each as its hash and the time of the submission.
+#[derive(Debug, Default)]
+pub(crate) struct AliasIndex(BTreeMap<(TaskId, AliasKind), (u64, u64)>);
+
+impl AliasIndex {
+    /// Takes in a fact that this device stores.
+    pub(crate) fn note(&mut self, task: TaskId, fact: &Fact) {
+        let Fact::Submitted(submitted) = fact else { return };
+        // Most tasks have none, which is cheaper to see than to decode. The id of a task with a key has no time.
+        if (task.wall_ms() == 0 || mentions(&submitted.spec, b"\"name\""))
+            && let Ok(spec) = wire::decode_spec(&submitted.spec)
+        {
+            self.0.extend(aliases(&spec).map(|(kind, text)| ((task, kind), (hash(&text), submitted.wall_ms))));
+        }
+    }
+
+    /// The record of a task was removed from this device.
+    pub(crate) fn forget(&mut self, task: TaskId) {
+        self.0.extract_if((task, AliasKind::TaskKey)..=(task, AliasKind::BatchName), |_, _| true).for_each(drop);
+    }
+
+    fn search(&self, query: &AliasQuery) -> Vec<AliasMatch> {
+        let wanted = hash(&query.text);
+        let same = self.0.iter().filter(|(_, (hash, _))| *hash == wanted);
+        let mut matches = same.filter_map(|((task, kind), (_, wall_ms))| query.hit(*task, *kind, *wall_ms)).collect();
+        keep_best(&mut matches);
+        matches
+    }
+}
+
+/// Searches the cluster for names and keys; cheap to clone.
+#[derive(Clone)]
+pub struct AliasFinder {
+    index: Arc<Mutex<AliasIndex>>,
+    network: Arc<dyn PeerNetwork>,
+}
+
+impl std::fmt::Debug for AliasFinder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("AliasFinder")
+    }
+}
+
+impl AliasFinder {
+    pub(crate) fn new(index: AliasIndex, network: Arc<dyn PeerNetwork>) -> Self {
+        Self { index: Arc::new(Mutex::new(index)), network }
+    }
+
+    pub(crate) fn index(&self) -> MutexGuard<'_, AliasIndex> {
+        self.index.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The best matches of each device that is connected, and whether all have answered. Older versions do not.
+    pub async fn search(&self, query: &AliasQuery) -> (Vec<AliasMatch>, bool) {
+        let asked = self.network.linked().into_iter().map(|device| PROTOCOL.ask(&*self.network, device, query));
+        let answers: Vec<Option<Vec<AliasMatch>>> = join_all(asked).await.into_iter().map(Result::ok).collect();
+        let is_complete = answers.iter().all(Option::is_some);
+        (answers.into_iter().flatten().flatten().chain(self.index().search(query)).collect(), is_complete)
+    }
+
+    /// Answers one request of another member, whose kind was already read.
+    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn PeerStream>) {
+        PROTOCOL.serve(peer, stream, |query: AliasQuery| std::future::ready(Ok(self.index().search(&query)))).await;
+    }
+}
+
+/// Entry point for the fuzz targets: reads a request and an answer.
+pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
+    AliasIndex::default().search(&PROTOCOL.request.read_json(stream).await?);
+    keep_best(&mut PROTOCOL.answer.read_json(stream).await?);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_purged_task_leaves_nothing_in_the_index() {
+        let [one, other] = [1, 2].map(|byte| TaskId([byte; 16]));
+        let kinds = [AliasKind::TaskKey, AliasKind::TaskName, AliasKind::BatchKey, AliasKind::BatchName];
+        let entries = [one, other].into_iter().flat_map(|task| kinds.map(|kind| ((task, kind), (hash("web"), 0))));
+        let mut index = AliasIndex(entries.collect());
+        index.forget(one);
+        assert_eq!(Vec::from_iter(index.0.keys().map(|(task, _)| *task)), [other; 4]);
+    }
+}

@@ -1,0 +1,88 @@
+//! The driver connects the scheduler with the outside world: one task owns the scheduler, feeds it inputs and carries
+//! out its effects. It makes no decisions about tasks.
+//!
+//! `state` lists its parts. Four files connect them, each using only those after it: `run` is the loop, `requests`
+//! handles what a [`NodeHandle`] sends, `inputs` the events of network, disk and executor, and `effects` the
+//! scheduler's output. `queries` has the questions of a [`NodeHandle`]; `report` prepares tasks and the cluster for
+//! display.
+
+mod alarm;
+mod answer;
+mod attempts;
+mod blob_staging;
+mod boot_summary;
+mod capacity;
+mod device_records;
+mod disk;
+mod effects;
+mod ended_tasks;
+mod event_rows;
+pub(crate) mod follow;
+mod handle;
+mod hosts;
+mod inputs;
+mod internet;
+mod keys;
+mod leave;
+mod links;
+mod local_attempts;
+mod log_fields;
+mod long_runs;
+mod membership;
+mod needs;
+mod overdue;
+mod own_capacity;
+mod peers;
+mod pending;
+mod placeholders;
+pub(crate) mod ports;
+mod queries;
+mod report;
+mod request;
+mod requests;
+mod run;
+mod schedules;
+mod shutdown;
+mod state;
+mod status;
+pub(crate) mod stored_output;
+mod submit;
+mod system_tasks;
+mod task_index;
+mod telemetry;
+mod timed_scheduler;
+mod waiters;
+mod waits;
+mod watch;
+mod weak_handle;
+
+pub use attempts::ResultBody;
+pub use attempts::with_blobs;
+pub(crate) use blob_staging::BlobStaging;
+pub(crate) use boot_summary::BootSummary;
+pub(crate) use capacity::{LatestSample, OwnerSettings, PublishedCapacity};
+pub(crate) use device_records::DEVICE_CELL;
+pub(crate) use disk::DiskWriter;
+pub use handle::NodeHandle;
+pub(crate) use hosts::MemberAddresses;
+pub(crate) use internet::InternetProbe;
+pub(crate) use keys::{CLOCK_CELL, PURGED_CELL, decode_clock, decode_member, decode_purged, decode_record};
+pub(crate) use links::PeerLinks;
+pub(crate) use local_attempts::LocalAttempts;
+pub(crate) use membership::{OwnMembership, belongs};
+pub(crate) use needs::read_needs;
+pub(crate) use own_capacity::OwnCapacity;
+pub(crate) use peers::{PEER_CELL, PeerDirectory, VERSION_CELL, decode_addresses, decode_peer, decode_version};
+pub use pending::AcceptedTasks;
+pub(crate) use pending::PendingRequests;
+pub use queries::BatchList;
+pub(crate) use run::{DriverLoop, EventSources};
+pub use schedules::LocalSchedules;
+pub(crate) use schedules::ScheduleSignals;
+pub(crate) use shutdown::ShutdownState;
+pub(crate) use state::Driver;
+pub(crate) use submit::stage;
+pub(crate) use task_index::TaskIndex;
+pub(crate) use telemetry::{ALERT_CELL, DriverTelemetry};
+pub(crate) use timed_scheduler::TimedScheduler;
+pub(crate) use watch::{CapacityUpdate, SampleSignal, SamplingTask, first_capacity, watch as watch_capacity};

@@ -1,0 +1,237 @@
+//! Converts attempts between the scheduler's types and the executor's, and defines how a result is stored.
+
+use data_encoding::BASE64;
+use rc_node_base::usage::ResourceUsage;
+use rc_node_model::handler::TaskPermission;
+use rc_node_model::task_error::ErrorClass as HandlerErrorClass;
+use rc_node_model::task_limits::SandboxOptions;
+use rc_node_model::trace::TaskTrace;
+use rc_node_runner::executor::{self, AttemptAssignment, AttemptListener};
+use rc_node_store::blobs::BodyBlobs;
+use rc_scheduler::{AttemptOutcome, Bytes, DeviceFault, ErrorClass, StartAttempt, StopReason, TimeSpan};
+use serde::Serialize;
+use serde_json::value::{RawValue, to_raw_value};
+use std::time::Duration;
+
+/// The result of an attempt, as stored in [`AttemptOutcome::body`].
+#[derive(Serialize, Debug, Clone)]
+pub struct ResultBody {
+    /// The value that the handler returned, with its numbers as they were written.
+    pub result: Option<Box<RawValue>>,
+    /// The stored part of its standard output.
+    pub stdout: String,
+    /// The stored part of its standard error.
+    pub stderr: String,
+    /// The bytes of `stdout` if they are not UTF-8, which the text cannot hold.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stdout_base64: Option<String>,
+    /// The bytes of `stderr` if they are not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stderr_base64: Option<String>,
+    /// One of the fields above was too long and has been shortened.
+    pub truncated: bool,
+    /// The shortened fields: another task that uses one of them would get incomplete data.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cut: Vec<&'static str>,
+    /// The resources used.
+    pub resource_usage: ResourceUsage,
+}
+
+/// The fields that can be too long.
+const ALL: [&str; 3] = ["result", "stdout", "stderr"];
+
+impl ResultBody {
+    fn to_json(&self) -> Vec<u8> {
+        // Cannot fail, because there are only strings, numbers and valid JSON values.
+        serde_json::to_vec(self).unwrap_or_default()
+    }
+
+    /// JSON text of at most `limit` bytes. A field that is too long is removed as a whole and listed in `cut`.
+    fn into_bytes(mut self, limit: u64) -> Vec<u8> {
+        let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+        let json = self.to_json();
+        if json.len() <= limit {
+            return json;
+        }
+        self.truncated = true;
+        self.cut.push("result");
+        self.result = None;
+        let json = self.to_json();
+        if json.len() <= limit {
+            return json;
+        }
+        self.cut = ALL.to_vec();
+        self.stdout.clear();
+        self.stderr.clear();
+        (self.stdout_base64, self.stderr_base64) = (None, None);
+        self.to_json()
+    }
+}
+
+/// The body of an attempt that left nothing. `is_lost`: it had a result that cannot be stored.
+pub(super) fn no_body(is_lost: bool) -> Bytes {
+    let usage = ResourceUsage::default();
+    let body = ResultBody {
+        result: None,
+        stdout: String::new(),
+        stderr: String::new(),
+        stdout_base64: None,
+        stderr_base64: None,
+        truncated: is_lost,
+        cut: if is_lost { ALL.to_vec() } else { Vec::new() },
+        resource_usage: usage,
+    };
+    body.to_json().into()
+}
+
+/// Adds the blobs that the attempt produced to the beginning of a body.
+pub fn with_blobs(blobs: &BodyBlobs, body: &[u8]) -> Bytes {
+    let mut text = serde_json::to_vec(blobs).unwrap_or_default();
+    match (text.len(), body) {
+        // Joins two JSON objects into one.
+        (3.., [b'{', rest @ ..]) => {
+            text.pop();
+            text.push(b',');
+            text.extend_from_slice(rest);
+            text.into()
+        }
+        _ => body.into(),
+    }
+}
+
+/// The executor's assignment for an attempt.
+pub(super) fn assignment(start: &StartAttempt, payload: Vec<u8>) -> AttemptAssignment {
+    AttemptAssignment {
+        task: start.task.to_string().into(),
+        epoch: start.epoch.0,
+        attempt: start.attempt,
+        task_type: start.spec.task_type.clone(),
+        payload,
+        timeout: Duration::from_micros(start.timeout.0),
+        traceparent: Some(TaskTrace::of(start.task, Some(&start.spec)).of_attempt(start.task, start.epoch).to_string()),
+        sandbox: SandboxOptions {
+            writes: start.spec.required_permissions.contains(TaskPermission::WriteFiles.as_str()),
+            ..SandboxOptions::of(&start.spec.extra)
+        },
+        env: Vec::new(),
+        listener: AttemptListener::default(),
+    }
+}
+
+/// The scheduler's outcome for an ended attempt, with a body of at most `body_bytes_max` bytes.
+pub(super) fn outcome(
+    ended: executor::ExecutionOutcome,
+    started_wall_ms: u64,
+    finished_wall_ms: u64,
+    body_bytes_max: u64,
+) -> AttemptOutcome {
+    let stopped = ended.stopped.is_some();
+    let error = ended.error.map(|error| (class(error.class), error.message));
+    // A stopped attempt is not complete; the scheduler decides what that means.
+    let error = error.or_else(|| stopped.then(|| (ErrorClass::Preempted, "stopped before it finished".to_owned())));
+    let encoded = |bytes: Option<Vec<u8>>| bytes.map(|bytes| BASE64.encode(&bytes));
+    let result = match (ended.written_result, &ended.result) {
+        (Some(written), _) => RawValue::from_string(written).ok(),
+        (None, Some(value)) => to_raw_value(value).ok(),
+        (None, None) => None,
+    };
+    let body = ResultBody {
+        result,
+        stdout: ended.stdout,
+        stderr: ended.stderr,
+        stdout_base64: encoded(ended.stdout_bytes),
+        stderr_base64: encoded(ended.stderr_bytes),
+        truncated: !ended.cut.is_empty(),
+        cut: ended.cut,
+        resource_usage: ended.usage,
+    };
+    let outcome = AttemptOutcome {
+        error,
+        body: body.into_bytes(body_bytes_max).into(),
+        started_wall_ms,
+        finished_wall_ms,
+        run: TimeSpan(u64::try_from(ended.duration.as_micros()).unwrap_or(u64::MAX)),
+    };
+    marked(outcome, ended.device_fault, ended.over_own_limit)
+}
+
+/// Marks a failure as this device's fault, or as one that no retry can mend.
+pub(super) fn marked(outcome: AttemptOutcome, fault: Option<DeviceFault>, over_own_limit: bool) -> AttemptOutcome {
+    match fault {
+        Some(fault) => outcome.with_device_fault(fault),
+        None if over_own_limit => outcome.with_own_limit(),
+        None => outcome,
+    }
+}
+
+/// The executor's reason for stopping an attempt.
+pub(super) fn stop_reason(why: StopReason) -> executor::AttemptStopReason {
+    match why {
+        StopReason::Cancelled => executor::AttemptStopReason::Cancelled,
+        StopReason::Superseded | StopReason::Isolated | StopReason::Woke => executor::AttemptStopReason::LeaseLost,
+        StopReason::Drained => executor::AttemptStopReason::Preempted,
+    }
+}
+
+fn class(class: HandlerErrorClass) -> ErrorClass {
+    use HandlerErrorClass as From;
+    match class {
+        From::NetworkError => ErrorClass::Network,
+        From::TimeoutError => ErrorClass::Timeout,
+        From::ResourceExhausted => ErrorClass::ResourceExhausted,
+        From::DeviceLost => ErrorClass::DeviceLost,
+        From::Preempted => ErrorClass::Preempted,
+        From::InvalidPayload => ErrorClass::InvalidPayload,
+        From::PermissionDenied => ErrorClass::PermissionDenied,
+        From::UnsupportedOperation => ErrorClass::UnsupportedOperation,
+        From::TaskError => ErrorClass::Task,
+        From::DependencyFailed => ErrorClass::DependencyFailed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::Value;
+    use serde_json::json;
+
+    const MAX: u64 = 2 << 20;
+
+    #[test]
+    fn a_stopped_attempt_is_never_successful() {
+        for why in [executor::AttemptStopReason::Cancelled, executor::AttemptStopReason::LeaseLost] {
+            let ended = executor::ExecutionOutcome { stopped: Some(why), ..executor::ExecutionOutcome::default() };
+            assert!(!outcome(ended, 0, 0, MAX).is_ok());
+        }
+        let ended = executor::ExecutionOutcome { result: Some(json!(null)), ..executor::ExecutionOutcome::default() };
+        assert!(outcome(ended, 0, 0, MAX).is_ok());
+    }
+
+    #[test]
+    fn a_body_names_the_blobs_of_the_attempt_first() {
+        let blob = rc_scheduler::BlobRef { hash: rc_scheduler::BlobHash([3; 32]), bytes: 9 };
+        let blobs = BodyBlobs { made: vec![blob], disks: Some(2), body: None };
+        let ended = executor::ExecutionOutcome { result: Some(json!([1])), ..executor::ExecutionOutcome::default() };
+        let plain = outcome(ended, 0, 0, MAX).body;
+        assert_eq!(with_blobs(&BodyBlobs::default(), &plain), plain);
+        let named = with_blobs(&blobs, &plain);
+        assert_eq!(BodyBlobs::of(&named), blobs);
+        assert_eq!(BodyBlobs::of(&plain), BodyBlobs::default());
+        let value: Value = serde_json::from_slice(&named).unwrap();
+        assert_eq!((&value["result"], &value["stdout"]), (&json!([1]), &json!("")));
+    }
+
+    #[test]
+    fn a_result_that_is_too_long_is_marked() {
+        let ended = |bytes| executor::ExecutionOutcome {
+            result: Some(Value::String("x".repeat(bytes))),
+            stdout: "out".to_owned(),
+            ..executor::ExecutionOutcome::default()
+        };
+        let body = |bytes| -> Value { serde_json::from_slice(&outcome(ended(bytes), 0, 0, MAX).body).unwrap() };
+        assert_eq!(body(1 << 20)["truncated"], false);
+        let long = body(2 << 20);
+        assert_eq!((&long["truncated"], &long["result"], &long["stdout"]), (&json!(true), &json!(null), &json!("out")));
+        assert_eq!(long["cut"], json!(["result"]), "its output is complete");
+    }
+}

@@ -1,0 +1,298 @@
+//! Handles data that is too large for facts on the device that runs a task: fetches it before an attempt starts, and
+//! stores and copies results before the end is reported. The scheduler does not see this; to it, attempts just start
+//! and end later, and report their transfers meanwhile.
+
+use super::attempts;
+use super::log_fields::name_of;
+use super::placeholders::{self, PayloadError};
+use rc_node_base::units::show_size;
+use rc_node_base::{boxed, clock};
+use rc_node_model::conventions::blobs_read;
+use rc_node_store::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
+use rc_scheduler::{
+    AttemptOutcome, BlobHash, DeviceFault, DeviceId, Epoch, ErrorClass, PAYLOAD_BYTES_MAX, SchedulerView, StartAttempt,
+    StopReason, TaskId, TimeSpan,
+};
+use std::collections::HashMap;
+use std::pin::pin;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use tokio::task::AbortHandle;
+use tokio_util::sync::CancellationToken;
+
+/// A transfer is reported after this time, and then periodically. The period must stay well below the scheduler's
+/// `overrun`, because the reports keep the lease alive (rule 31c).
+const REPORT_FIRST: Duration = Duration::from_secs(2);
+const REPORT_PERIOD: Duration = Duration::from_secs(5);
+
+/// Copies of a result on other devices, made before its end is reported.
+const COPIES: usize = 1;
+
+/// Events for the driver.
+#[derive(Debug)]
+pub(crate) enum StagingEvent {
+    /// The data of an attempt has been fetched, or is unavailable.
+    Fetched { start: StartAttempt, payload: Result<Vec<u8>, PayloadError> },
+    /// The data or the result of an attempt is still being transferred.
+    Transfer { task: TaskId, epoch: Epoch, text: String },
+    /// The result of an attempt has been stored.
+    Stored { task: TaskId, epoch: Epoch, outcome: AttemptOutcome },
+}
+
+/// An attempt that has not started, because of its data.
+#[derive(Debug)]
+struct FetchingAttempt {
+    abort: AbortHandle,
+    /// A suspended attempt goes on fetching, which has no side effects, but does not start.
+    is_suspended: bool,
+    /// The attempt with its payload, once that is here.
+    ready: Option<(StartAttempt, Vec<u8>)>,
+    /// The lease under which the attempt continues.
+    later: Option<Epoch>,
+}
+
+/// An attempt whose data is here.
+pub(super) struct StagedAttempt {
+    pub(super) start: StartAttempt,
+    pub(super) payload: Vec<u8>,
+    /// The lease under which the attempt continues.
+    pub(super) later: Option<Epoch>,
+}
+
+/// The transfers for attempts of this device.
+#[derive(Debug)]
+pub(crate) struct BlobStaging {
+    blobs: BlobService,
+    fetching: HashMap<(TaskId, Epoch), FetchingAttempt>,
+    /// The attempts whose results are being stored, each with the token that ends its wait for a copy.
+    storing: HashMap<(TaskId, Epoch), CancellationToken>,
+    /// Each attempt that runs here sends at most one event in some seconds.
+    tell: mpsc::UnboundedSender<StagingEvent>,
+}
+
+impl BlobStaging {
+    /// Also returns the events of its transfers.
+    pub(crate) fn new(blobs: BlobService) -> (Self, mpsc::UnboundedReceiver<StagingEvent>) {
+        let (tell, events) = mpsc::unbounded_channel();
+        (Self { blobs, fetching: HashMap::new(), storing: HashMap::new(), tell }, events)
+    }
+
+    pub(super) const fn blobs(&self) -> &BlobService {
+        &self.blobs
+    }
+
+    /// Whether an attempt needs data that must be fetched or filled in first.
+    pub(super) fn needs_fetch(&self, start: &StartAttempt) -> bool {
+        let is_missing = |hash: &BlobHash| self.blobs.here(hash).is_none();
+        let reads_missing = blobs_read(&start.spec.task_type, &start.payload).iter().any(is_missing);
+        reads_missing || start.spec.all_blobs().next().is_some() || !start.inputs.is_empty()
+    }
+
+    /// Fetches the data of an attempt, however long that takes.
+    pub(super) fn fetch(&mut self, start: StartAttempt) {
+        let (task, epoch) = (start.task, start.epoch);
+        let (blobs, tell) = (self.blobs.clone(), self.tell.clone());
+        let fetch = boxed::spawn(async move {
+            let current = watch::Sender::new(None);
+            let mut before = (None, 0);
+            let report = || {
+                let hash = *current.borrow();
+                let (done, bytes) = hash.map_or((0, 0), |hash| blobs.arrived(&hash));
+                let text = if std::mem::replace(&mut before, (hash, done)) == (hash, done) || done == 0 {
+                    "waits for its data".to_owned()
+                } else {
+                    format!("fetching its data: {} of {}", show_size(done), show_size(bytes))
+                };
+                drop(tell.send(StagingEvent::Transfer { task, epoch, text }));
+            };
+            let payload = reporting(payload(&blobs, &start, &current), report).await;
+            // An error means that the node has stopped.
+            drop(tell.send(StagingEvent::Fetched { start, payload }));
+        });
+        let fetching = FetchingAttempt { abort: fetch.abort_handle(), is_suspended: false, ready: None, later: None };
+        self.fetching.insert((task, epoch), fetching);
+    }
+
+    /// Stops an attempt whose data is still being fetched; `false` if it is not waiting for any.
+    pub(super) fn stop(&mut self, task: TaskId, epoch: Epoch, why: StopReason) -> bool {
+        // The result of a device that stops working needs its copy most.
+        if let Some(copying) = self.storing.get(&(task, epoch)).filter(|_| why != StopReason::Drained) {
+            copying.cancel();
+        }
+        let Some(fetching) = self.fetching.remove(&(task, epoch)) else { return false };
+        fetching.abort.abort();
+        self.end(task, epoch, failed(ErrorClass::Preempted, "stopped before it started".to_owned()));
+        true
+    }
+
+    /// Keeps an attempt from starting; `false` if it has started.
+    pub(super) fn suspend(&mut self, task: TaskId, epoch: Epoch) -> bool {
+        self.fetching.get_mut(&(task, epoch)).map(|fetching| fetching.is_suspended = true).is_some()
+    }
+
+    /// Lets a suspended attempt start when its data is here; `false` if it has started before.
+    pub(super) fn resume(&mut self, task: TaskId, epoch: Epoch) -> bool {
+        self.fetching.get_mut(&(task, epoch)).map(|fetching| fetching.is_suspended = false).is_some()
+    }
+
+    /// Keeps the payload of an attempt until it may start, unless the attempt was stopped meanwhile.
+    pub(super) fn fetched(&mut self, start: StartAttempt, payload: Vec<u8>) {
+        if let Some(fetching) = self.fetching.get_mut(&(start.task, start.epoch)) {
+            fetching.ready = Some((start, payload));
+        }
+    }
+
+    /// Forgets an attempt that did not get its data; `false` if it was stopped meanwhile.
+    pub(super) fn fetch_failed(&mut self, task: TaskId, epoch: Epoch) -> bool {
+        self.fetching.remove(&(task, epoch)).is_some()
+    }
+
+    /// Takes out an attempt if its data is here and it is not suspended.
+    pub(super) fn take_ready(&mut self, task: TaskId, epoch: Epoch) -> Option<StagedAttempt> {
+        let fetching = self.fetching.get_mut(&(task, epoch)).filter(|fetching| !fetching.is_suspended)?;
+        let ((start, payload), later) = (fetching.ready.take()?, fetching.later);
+        self.fetching.remove(&(task, epoch));
+        Some(StagedAttempt { start, payload, later })
+    }
+
+    /// Forgets an attempt whose result has been stored.
+    pub(super) fn store_ended(&mut self, task: TaskId, epoch: Epoch) {
+        self.storing.remove(&(task, epoch));
+    }
+
+    /// Notes a later lease of an attempt; `false` if the attempt has started.
+    pub(super) fn continue_as(&mut self, task: TaskId, epoch: Epoch, later: Epoch) -> bool {
+        self.fetching.get_mut(&(task, epoch)).map(|fetching| fetching.later = Some(later)).is_some()
+    }
+
+    /// Reports the end of an attempt that never started.
+    pub(super) fn end(&self, task: TaskId, epoch: Epoch, outcome: AttemptOutcome) {
+        drop(self.tell.send(StagingEvent::Stored { task, epoch, outcome }));
+    }
+
+    /// Stores the result of an attempt and has it copied, preferably to one of `prefer`.
+    pub(super) fn store(
+        &mut self,
+        task: TaskId,
+        epoch: Epoch,
+        outcome: AttemptOutcome,
+        refs: BodyBlobs,
+        prefer: Vec<DeviceId>,
+    ) {
+        let (blobs, tell, stop) = (self.blobs.clone(), self.tell.clone(), CancellationToken::new());
+        self.storing.insert((task, epoch), stop.clone());
+        boxed::spawn(async move {
+            let text = "copying its result to another device";
+            let report = || drop(tell.send(StagingEvent::Transfer { task, epoch, text: text.to_owned() }));
+            let outcome = reporting(stored(&blobs, outcome, refs, &prefer, &stop), report).await;
+            drop(tell.send(StagingEvent::Stored { task, epoch, outcome }));
+        });
+    }
+}
+
+/// Waits for a transfer, and calls `report` from time to time.
+async fn reporting<T>(transfer: impl Future<Output = T>, mut report: impl FnMut()) -> T {
+    let (mut transfer, mut pause) = (pin!(transfer), REPORT_FIRST);
+    loop {
+        match tokio::time::timeout(pause, &mut transfer).await {
+            Ok(done) => return done,
+            Err(_) => report(),
+        }
+        pause = REPORT_PERIOD;
+    }
+}
+
+/// Fetches every blob that an attempt is known to need, and returns its payload. `current` names the blob under way.
+async fn payload(
+    blobs: &BlobService,
+    start: &StartAttempt,
+    current: &watch::Sender<Option<BlobHash>>,
+) -> Result<Vec<u8>, PayloadError> {
+    let fetch = |hash, bytes| async move {
+        current.send_replace(Some(hash));
+        blobs.ensure_for_task(hash, bytes).await.map_err(PayloadError::Blob)
+    };
+    let results = start.inputs.iter().filter_map(|(_, body)| BodyBlobs::of(body).body);
+    for blob in start.spec.all_blobs().chain(results).collect::<Vec<_>>() {
+        fetch(blob.hash, Some(blob.bytes)).await?;
+    }
+    let payload = match start.spec.payload_blob {
+        Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await?,
+        None => start.payload.to_vec(),
+    };
+    let payload = placeholders::filled(blobs, start, payload).await?;
+    for hash in blobs_read(&start.spec.task_type, &payload) {
+        fetch(hash, None).await?;
+    }
+    Ok(payload)
+}
+
+/// Moves a body that is too long for a fact into a blob, and replicates the blobs of the outcome.
+async fn stored(
+    blobs: &BlobService,
+    mut outcome: AttemptOutcome,
+    mut refs: BodyBlobs,
+    prefer: &[DeviceId],
+    stop: &CancellationToken,
+) -> AttemptOutcome {
+    let (mut fault, over_own_limit) = (outcome.device_fault(), outcome.is_over_own_limit());
+    let long = outcome.body.len() > PAYLOAD_BYTES_MAX;
+    if long {
+        match blobs.put(&outcome.body[..], Some(outcome.body.len() as u64), blobs.payload_bytes_max()).await {
+            Ok(blob) => refs.body = Some(blob),
+            Err(error) => {
+                let what = format!("cannot store the result of {} bytes: {error}", outcome.body.len());
+                if outcome.error.is_none() {
+                    // Another device may have room for it.
+                    fault = Some(DeviceFault::Killed);
+                }
+                outcome.error.get_or_insert((ErrorClass::ResourceExhausted, what));
+                outcome.body = attempts::no_body(true);
+            }
+        }
+    }
+    let all: Vec<_> = refs.body.iter().chain(&refs.made).copied().collect();
+    let _pins = blobs.pin(all.iter().map(|blob| blob.hash));
+    if !all.is_empty() {
+        let copying = blobs.copying(&all);
+        let holders = stop.run_until_cancelled(blobs.replicate(&all, COPIES, prefer, copying.time)).await;
+        // All blobs of the outcome are on this many disks.
+        refs.disks = refs.disks.or_else(|| u32::try_from(1 + holders.unwrap_or_default().len()).ok());
+    }
+    outcome.body = if refs.body.is_some() {
+        serde_json::to_vec(&refs).unwrap_or_default().into()
+    } else {
+        attempts::with_blobs(&refs, &outcome.body)
+    };
+    attempts::marked(outcome, fault, over_own_limit)
+}
+
+/// The outcome of an attempt that never started.
+pub(super) fn failed(class: ErrorClass, message: String) -> AttemptOutcome {
+    let now = clock::now().wall_ms;
+    AttemptOutcome {
+        error: Some((class, message)),
+        body: attempts::no_body(false),
+        started_wall_ms: now,
+        finished_wall_ms: now,
+        run: TimeSpan(0),
+    }
+}
+
+/// The outcome of an attempt that did not get its data. The task waits if a member may still have it (rule 31g).
+pub(super) fn without_data(view: SchedulerView<'_>, FetchError { error, lacking }: FetchError) -> AttemptOutcome {
+    let BlobError::Missing { hash, .. } = error else {
+        let class = if error.is_full() { ErrorClass::ResourceExhausted } else { ErrorClass::Network };
+        let outcome = failed(class, format!("cannot fetch the task's data: {error}"));
+        return attempts::marked(outcome, error.is_full().then_some(DeviceFault::Unable), false);
+    };
+    let away: Vec<_> = view.members().present().filter(|id| *id != view.me() && !lacking.contains(id)).collect();
+    if away.is_empty() {
+        let message = format!("the task's data is lost: no member of the cluster has blob {hash} any more");
+        return failed(ErrorClass::Network, message);
+    }
+    let name = |id: &DeviceId| Some(name_of(view, *id).to_owned()).filter(|name| !name.is_empty());
+    let names: Vec<_> = away.iter().map(|id| name(id).unwrap_or_else(|| id.to_string())).collect();
+    let message = format!("waits for its data, which no online device has; offline: {}", names.join(", "));
+    failed(ErrorClass::Network, message).with_data_on(&away)
+}

@@ -1,0 +1,207 @@
+//! The record that this device publishes: its measurements and its owner's settings, sent only when they have changed
+//! noticeably.
+
+use rc_node_device::capabilities::{DeviceCapabilities, NO_GPU};
+use rc_scheduler::{Capacity, Role, WhyNot};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, PoisonError, RwLock};
+
+/// The owner's settings for the device.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnerSettings {
+    pub(crate) name: String,
+    pub(crate) role: Role,
+    pub(crate) tags: BTreeSet<String>,
+    /// Sensors in addition to the detected ones.
+    pub(crate) sensors: BTreeSet<String>,
+    /// The speed of the network link, if the owner states it: most radios do not report theirs.
+    pub(crate) bandwidth_kbps: Option<u64>,
+    pub(crate) max_concurrent_tasks: u32,
+    pub(crate) task_types: BTreeSet<String>,
+    /// Task types that this device does not offer, and why.
+    pub(crate) lacks: BTreeMap<String, WhyNot>,
+    pub(crate) permissions: BTreeSet<String>,
+    /// Files and directories that tasks may use, if they may use any and the list is complete.
+    pub(crate) paths: Option<BTreeSet<String>>,
+    /// Limits that the sandbox for commands enforces on this device.
+    pub(crate) enforces: BTreeSet<String>,
+}
+
+/// The last sample, for the `system_info` task.
+pub(crate) type LatestSample = Arc<RwLock<DeviceCapabilities>>;
+
+/// The record that this device has published last, for the `system_info` task.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PublishedCapacity(Arc<RwLock<Capacity>>);
+
+impl PublishedCapacity {
+    pub(crate) fn set(&self, capacity: &Capacity) {
+        self.0.write().unwrap_or_else(PoisonError::into_inner).clone_from(capacity);
+    }
+
+    /// The fields that depend on the owner's settings, and not on measurements alone.
+    pub(crate) fn settings(&self) -> [(&'static str, Value); 8] {
+        let capacity = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        [
+            ("role", json!(capacity.role.map(Role::word))),
+            ("tags", json!(capacity.tags)),
+            ("sensors", json!(capacity.sensors)),
+            ("bandwidth_kbps", json!(capacity.bandwidth_kbps)),
+            ("max_concurrent_tasks", json!(capacity.max_concurrent_tasks)),
+            ("task_types", json!(capacity.task_types)),
+            ("permissions", json!(capacity.permissions)),
+            ("enforces", json!(capacity.enforces)),
+        ]
+    }
+}
+
+impl OwnerSettings {
+    /// Combines the measurements with the owner's settings.
+    pub(crate) fn capacity(&self, now: &DeviceCapabilities) -> Capacity {
+        let ppm = |permille: u32| permille.saturating_mul(1000).min(1_000_000);
+        Capacity {
+            name: self.name.clone(),
+            role: Some(self.role),
+            tags: self.tags.clone(),
+            platform: now.platform.clone(),
+            arch: now.arch.clone(),
+            os_version: now.os_version.clone().unwrap_or_default(),
+            cpu_cores_milli: Some(now.cpu_cores.saturating_mul(1000)),
+            cpu_usage_ppm: now.cpu_usage_permille.map(ppm),
+            load_milli: now.load_1m_milli,
+            memory_total_bytes: now.memory_total_bytes,
+            memory_available_bytes: now.memory_available_bytes,
+            storage_total_bytes: now.storage_total_bytes,
+            storage_available_bytes: now.storage_available_bytes,
+            gpu: now.gpu.as_ref().map(|gpu| gpu != NO_GPU),
+            sensors: self.sensors(now),
+            battery_ppm: now.battery.and_then(|b| b.level_percent).map(|percent| ppm(u32::from(percent) * 10)),
+            charging: now.battery.and_then(|b| b.charging),
+            mains: now.battery.map_or(now.no_battery, |battery| battery.charging == Some(true)),
+            temperature_milli_c: now.temperature_milli_c,
+            internet: now.internet,
+            bandwidth_kbps: self.bandwidth_kbps.or(now.bandwidth_kbps),
+            max_concurrent_tasks: self.max_concurrent_tasks,
+            task_types: self.task_types.clone(),
+            lacks: self.lacks.clone(),
+            permissions: self.permissions.clone(),
+            paths: self.paths.clone(),
+            sandbox_level: now.sandbox_level,
+            enforces: self.enforces.clone(),
+            blocked: BTreeSet::new(),
+            blocked_why: BTreeMap::new(),
+            blocked_until_wall_ms: BTreeMap::new(),
+        }
+    }
+}
+
+impl OwnerSettings {
+    /// The detected sensors and those that the owner names. Naming any makes the list known, even if none could be
+    /// detected.
+    fn sensors(&self, now: &DeviceCapabilities) -> Option<BTreeSet<String>> {
+        let found = now.sensors.as_ref();
+        let all = found.into_iter().flatten().chain(&self.sensors).cloned().collect();
+        (found.is_some() || !self.sensors.is_empty()).then_some(all)
+    }
+}
+
+/// Smooths the CPU use: a device in use may be busy in one second and idle in the next. The published value moves
+/// a quarter of the way with each sample; otherwise every change would wake all other devices.
+pub(super) fn smooth(old: Option<u32>, new: Option<u32>) -> Option<u32> {
+    let (Some(old), Some(new)) = (old, new) else { return new };
+    Some(if new >= old { old + (new - old).div_ceil(4) } else { old - (old - new).div_ceil(4) })
+}
+
+/// Returns whether something relevant to placement has changed: any fixed value, or a measured one by more than its
+/// step.
+pub(super) fn is_news(published: &Capacity, now: &Capacity) -> bool {
+    /// Keeps the published value unless the new one is at least a step away.
+    fn settle<T: Copy + Into<i128>>(published: Option<T>, now: &mut Option<T>, step: i128) {
+        if let (Some(old), Some(new)) = (published, *now)
+            && (old.into() - new.into()).abs() < step
+        {
+            *now = published;
+        }
+    }
+    let mut now = now.clone();
+    let part = |total: Option<u64>| total.map_or(1, |total| i128::from(total / 20)).max(1);
+    settle(published.cpu_usage_ppm, &mut now.cpu_usage_ppm, 100_000);
+    settle(published.load_milli, &mut now.load_milli, i128::from(published.load_milli.unwrap_or(0) / 4).max(500));
+    settle(published.memory_available_bytes, &mut now.memory_available_bytes, part(published.memory_total_bytes));
+    settle(published.storage_available_bytes, &mut now.storage_available_bytes, part(published.storage_total_bytes));
+    settle(published.battery_ppm, &mut now.battery_ppm, 50_000);
+    settle(published.temperature_milli_c, &mut now.temperature_milli_c, 5_000);
+    now != *published
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lasting_change_gets_through_and_a_short_one_hardly_does() {
+        assert_eq!((smooth(None, Some(7)), smooth(Some(7), None)), (Some(7), None));
+        assert_eq!(smooth(Some(100_000), Some(500_000)), Some(200_000));
+        let mut usage = Some(0);
+        for _ in 0..60 {
+            usage = smooth(usage, Some(1_000_000));
+        }
+        assert_eq!(usage, Some(1_000_000));
+        for _ in 0..60 {
+            usage = smooth(usage, Some(0));
+        }
+        assert_eq!(usage, Some(0));
+    }
+
+    #[test]
+    fn the_owner_can_state_what_is_not_detected() {
+        let owner = |sensors: &[&str]| OwnerSettings {
+            name: String::new(),
+            role: Role::Mobile,
+            tags: BTreeSet::new(),
+            sensors: sensors.iter().map(|name| (*name).to_owned()).collect(),
+            bandwidth_kbps: None,
+            max_concurrent_tasks: 1,
+            task_types: BTreeSet::new(),
+            lacks: BTreeMap::new(),
+            permissions: BTreeSet::new(),
+            paths: None,
+            enforces: BTreeSet::new(),
+        };
+        let found = |sensors: Option<&[&str]>| DeviceCapabilities {
+            sensors: sensors.map(|names| names.iter().map(|name| (*name).to_owned()).collect()),
+            ..DeviceCapabilities::default()
+        };
+        let published = |named: &[&str], seen: Option<&[&str]>| {
+            owner(named).capacity(&found(seen)).sensors.map(|all| all.into_iter().collect::<Vec<_>>().join(" "))
+        };
+        assert_eq!(published(&["gps"], Some(&["camera"])).as_deref(), Some("camera gps"));
+        assert_eq!(published(&["gps"], None).as_deref(), Some("gps"));
+        assert_eq!((published(&[], None), published(&[], Some(&[]))), (None, Some(String::new())));
+
+        let bandwidth = |stated, found| {
+            let now = DeviceCapabilities { bandwidth_kbps: found, ..DeviceCapabilities::default() };
+            OwnerSettings { bandwidth_kbps: stated, ..owner(&[]) }.capacity(&now).bandwidth_kbps
+        };
+        assert_eq!((bandwidth(Some(50), None), bandwidth(Some(50), Some(1_000))), (Some(50), Some(50)));
+        assert_eq!((bandwidth(None, Some(1_000)), bandwidth(None, None)), (Some(1_000), None));
+    }
+
+    #[test]
+    fn small_changes_are_not_published_and_drift_is() {
+        let published = Capacity {
+            cpu_usage_ppm: Some(300_000),
+            memory_total_bytes: Some(1 << 30),
+            memory_available_bytes: Some(1 << 29),
+            ..Capacity::default()
+        };
+        let with =
+            |cpu, memory| Capacity { cpu_usage_ppm: cpu, memory_available_bytes: Some(memory), ..published.clone() };
+        assert!(!is_news(&published, &with(Some(399_999), (1 << 29) + 1000)));
+        assert!(is_news(&published, &with(Some(200_000), 1 << 29)));
+        assert!(is_news(&published, &with(Some(300_000), 1 << 28)));
+        assert!(is_news(&published, &with(None, 1 << 29)), "unknown is not the same as unchanged");
+        assert!(is_news(&published, &Capacity { internet: Some(false), ..published.clone() }));
+    }
+}

@@ -1,0 +1,49 @@
+//! Lists the ended tasks that this device reports, from memory and disk, a limited number at a time.
+
+use super::answer::{ReplySender, answer};
+use super::disk::DiskWriter;
+use super::report;
+use rc_node_model::catalog::is_system_task;
+use rc_node_model::stats::row::{EndedPart, EndedRow};
+use rc_scheduler::{EndedAsk, FactRecord, SchedulerView, TimeSpan};
+
+fn row(record: &FactRecord) -> Option<EndedRow> {
+    EndedRow::of(record, report::spec_of(record)?.task_type)
+}
+
+/// Tasks that only store something are not counted: no user submitted them.
+fn counts(row: &EndedRow) -> bool {
+    !is_system_task(&row.task_type)
+}
+
+/// Sends no answer if the disk is too busy. `ran` is the running time of this device.
+pub(super) fn ended_part(
+    view: SchedulerView<'_>,
+    disk: &DiskWriter,
+    ran: TimeSpan,
+    ask: &EndedAsk,
+    to: ReplySender<EndedPart>,
+) {
+    let (tasks, next) = view.ended(ask);
+    let mut rows = Vec::with_capacity(tasks.len());
+    let mut on_disk = Vec::new();
+    for task in tasks {
+        match view.record(task) {
+            Some(record) => {
+                let task_type = view.spec(task).map(|spec| spec.task_type.clone());
+                rows.extend(EndedRow::of(record, task_type.unwrap_or_default()).filter(counts));
+            }
+            None => on_disk.push(task),
+        }
+    }
+    if on_disk.is_empty() {
+        return answer(to, Ok(EndedPart { rows, next, ran }));
+    }
+    let done = move |records: Vec<super::keys::StoredEntries>| {
+        rows.extend(records.into_iter().filter_map(|kept| row(&FactRecord::from_facts(kept.facts))).filter(counts));
+        answer(to, Ok(EndedPart { rows, next, ran }));
+    };
+    if !disk.read(&on_disk, done) {
+        tracing::debug!("the disk is too busy to list ended tasks");
+    }
+}

@@ -1,0 +1,190 @@
+//! The interface of the driver for the rest of the node: a cheap clone that sends requests over a bounded channel and
+//! waits for the answers. Uses the scheduler's types and knows nothing about HTTP, JSON or terminals.
+
+use super::answer::{ReplySender, answer};
+use super::request::DriverRequest;
+use super::schedules::ScheduleSignals;
+use super::state::Driver;
+use super::weak_handle::WeakHandle;
+use crate::aliases::AliasFinder;
+use crate::events::EventLog;
+use crate::node::checkup::Checkup;
+use crate::node::invitations::InvitationService;
+use crate::node::membership::MembershipRegistrar;
+use crate::node::subsystems::NodeServices;
+use crate::telemetry::otlp::SpanExporter;
+use rc_node_device::name::DeviceName;
+use rc_node_device::policy::{OrderSender, PolicyHandle};
+use rc_node_model::reports::DriverError;
+use rc_node_model::trace::TraceIds;
+use rc_node_runner::live::LiveService;
+use rc_node_sandbox::SandboxReport;
+use rc_node_store::blobs::BlobService;
+use rc_scheduler::SchedulerEvent;
+use std::sync::Arc;
+use tokio::sync::{broadcast, mpsc, oneshot};
+
+/// A handle to the driver. Requests wait for room in a bounded queue; when the node stops, they all end with
+/// [`DriverError::Stopping`].
+#[derive(Clone, Debug)]
+pub struct NodeHandle {
+    requests: RequestSender,
+    news: broadcast::Sender<SchedulerEvent>,
+    log: EventLog,
+    pub(super) traces: Arc<TraceIds>,
+    pub(super) spans: Option<SpanExporter>,
+    pub(super) services: NodeServices,
+    schedule_signals: Arc<ScheduleSignals>,
+}
+
+/// The way to the driver, which stops when no strong sender is left.
+#[derive(Clone, Debug)]
+enum RequestSender {
+    Strong(mpsc::Sender<DriverRequest>),
+    Weak(mpsc::WeakSender<DriverRequest>),
+}
+
+impl RequestSender {
+    fn downgrade(&self) -> mpsc::WeakSender<DriverRequest> {
+        match self {
+            Self::Strong(sender) => sender.downgrade(),
+            Self::Weak(sender) => sender.clone(),
+        }
+    }
+
+    async fn send(&self, request: DriverRequest) -> Result<(), DriverError> {
+        let sent = match self {
+            Self::Strong(sender) => sender.send(request).await,
+            Self::Weak(sender) => sender.upgrade().ok_or(DriverError::Stopping)?.send(request).await,
+        };
+        sent.map_err(|_| DriverError::Stopping)
+    }
+}
+
+impl NodeHandle {
+    /// Also connects the services that ask the driver themselves.
+    pub(super) fn new(requests: mpsc::Sender<DriverRequest>, driver: &Driver, services: NodeServices) -> Self {
+        let weak = WeakHandle(requests.downgrade());
+        services.live.ask(Arc::new(weak.clone()));
+        services.counter.ask(Arc::new(weak.clone()));
+        services.checkup.set_driver(Box::new(weak));
+        let (view, telemetry) = (driver.core.view(), &driver.telemetry);
+        Self {
+            requests: RequestSender::Strong(requests),
+            news: telemetry.news().clone(),
+            log: telemetry.events().clone(),
+            traces: Arc::new(TraceIds::new(view.me(), view.incarnation())),
+            spans: telemetry.spans().cloned(),
+            services,
+            schedule_signals: Arc::default(),
+        }
+    }
+
+    /// A handle that does not keep the node running, not even while it waits for an answer.
+    pub(crate) fn detached(&self) -> Self {
+        Self { requests: RequestSender::Weak(self.requests.downgrade()), ..self.clone() }
+    }
+
+    /// The link to this node's schedule runner.
+    pub(crate) const fn schedule_signals(&self) -> &Arc<ScheduleSignals> {
+        &self.schedule_signals
+    }
+
+    /// The live data of attempts.
+    pub(crate) const fn live(&self) -> &LiveService {
+        &self.services.live
+    }
+
+    /// Searches the cluster for names and keys.
+    pub(crate) const fn aliases(&self) -> &AliasFinder {
+        &self.services.aliases
+    }
+
+    /// The owner's policy of this device.
+    #[must_use]
+    pub const fn policy(&self) -> &PolicyHandle {
+        &self.services.policy
+    }
+
+    /// Sends orders to the other devices of the cluster.
+    #[must_use]
+    pub const fn orders(&self) -> &OrderSender {
+        &self.services.orders
+    }
+
+    /// Invites other devices to the cluster.
+    #[must_use]
+    pub const fn invitations(&self) -> &InvitationService {
+        &self.services.invitations
+    }
+
+    /// Signs who belongs to the cluster.
+    #[must_use]
+    pub const fn registrar(&self) -> &MembershipRegistrar {
+        &self.services.registrar
+    }
+
+    /// This device's name in the cluster.
+    #[must_use]
+    pub const fn name(&self) -> &DeviceName {
+        &self.services.name
+    }
+
+    /// Asks the other devices how they see this one.
+    #[must_use]
+    pub const fn checkup(&self) -> &Checkup {
+        &self.services.checkup
+    }
+
+    /// How well this device isolates commands.
+    #[must_use]
+    pub fn sandbox(&self) -> &SandboxReport {
+        &self.services.sandbox
+    }
+
+    /// The blobs of this node.
+    #[must_use]
+    pub const fn blobs(&self) -> &BlobService {
+        &self.services.blobs
+    }
+
+    /// The last events, also for listeners that reconnect.
+    #[must_use]
+    pub const fn events(&self) -> &EventLog {
+        &self.log
+    }
+
+    /// Subscribes to events. A reader that is too slow misses the oldest ones and is told how many.
+    #[must_use]
+    pub fn watch(&self) -> broadcast::Receiver<SchedulerEvent> {
+        self.news.subscribe()
+    }
+
+    pub(super) async fn ask<T>(&self, request: impl FnOnce(ReplySender<T>) -> DriverRequest) -> Result<T, DriverError> {
+        let (answer, answered) = oneshot::channel();
+        self.requests.send(request(answer)).await?;
+        answered.await.map_err(|_| DriverError::Stopping)?
+    }
+
+    /// Runs a closure in the driver and returns its result.
+    pub(super) async fn query<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&mut Driver) -> T + Send + 'static,
+    ) -> Result<T, DriverError> {
+        self.call(move |driver, to| answer(to, Ok(query(driver)))).await
+    }
+
+    /// Runs a closure in the driver that answers by itself, perhaps later.
+    pub(super) async fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Driver, ReplySender<T>) + Send + 'static,
+    ) -> Result<T, DriverError> {
+        self.ask(|answer| DriverRequest::call(answer, call)).await
+    }
+
+    /// Stops the node: informs the peers, stops attempts, writes everything to disk. Returns when that is done.
+    pub async fn shutdown(&self) {
+        // `Stopping` means that the node has already stopped.
+        let _: Result<(), DriverError> = self.ask(|answer| DriverRequest::Shutdown { answer }).await;
+    }
+}

@@ -1,0 +1,177 @@
+//! Turns events of the network, disk, executor and sampler into inputs of the scheduler.
+
+use super::answer::ReplySender;
+use super::blob_staging::StagingEvent;
+use super::device_records::{self, DEVICE_CELL};
+use super::keys;
+use super::links::log_rejection;
+use super::membership::accept_nothing;
+use super::state::Driver;
+use super::watch::CapacityUpdate;
+use rc_node_base::clock;
+use rc_node_base::network::device_id;
+use rc_node_runner::executor::ExecutorEvent;
+use rc_node_store::storage;
+use rc_scheduler::{Blocked, Capacity, DeviceId, PeerMessage, SchedulerInput, TaskId, wire};
+
+impl Driver {
+    pub(super) fn handle_disk(&mut self, event: storage::WriterEvent) {
+        let event = match event {
+            storage::WriterEvent::Loaded { task, record } => {
+                let task = TaskId(task);
+                let record = record.unwrap_or_else(|error| {
+                    tracing::error!(%task, %error, "cannot read the record of a task");
+                    None
+                });
+                let facts = record.map(keys::decode_record).unwrap_or_default().facts;
+                self.feed(SchedulerInput::Loaded { task, facts });
+                return;
+            }
+            event => event,
+        };
+        let update = self.disk.handle(clock::now().mono, event);
+        if let Some(healthy) = update.healthy {
+            self.feed(SchedulerInput::Storage { healthy });
+            let mut capacity = self.capacity.current().clone();
+            capacity.blocked.remove(&Blocked::Storage);
+            self.publish(capacity);
+        }
+        if let Some(upto) = update.persisted {
+            self.feed(SchedulerInput::Persisted { upto });
+        }
+    }
+
+    pub(super) fn handle_executor(&mut self, event: ExecutorEvent) {
+        if let Some(input) = self.attempts.handle_executor(event, self.core.view()) {
+            self.feed(input);
+        }
+    }
+
+    pub(super) fn handle_staging(&mut self, event: StagingEvent) {
+        if let Some(input) = self.attempts.handle_staging(event, self.core.view(), self.capacity.current()) {
+            self.feed(input);
+        }
+    }
+
+    pub(super) fn handle_capacity(&mut self, update: CapacityUpdate) {
+        let CapacityUpdate { capacity, own_cpu_ppm, gives_up } = update;
+        self.update_capacity(capacity);
+        if let Some(cpu_ppm) = own_cpu_ppm {
+            self.feed(SchedulerInput::OwnUsage { cpu_ppm });
+        }
+        if gives_up {
+            self.feed(SchedulerInput::Reclaim);
+        }
+    }
+
+    /// Tells the scheduler a capacity, without the work that the state of the node rules out.
+    pub(super) fn update_capacity(&mut self, mut capacity: Capacity) {
+        if self.shutdown.has_begun() {
+            capacity.stops();
+        } else if let Some(why) = self.membership.why_draining() {
+            accept_nothing(&mut capacity, why);
+        }
+        self.capacity.remove_withdrawn(&mut capacity);
+        self.publish(capacity);
+    }
+
+    fn publish(&mut self, capacity: Capacity) {
+        self.capacity.set(capacity, self.core.view().is_storage_healthy());
+        self.feed(self.capacity.input());
+    }
+
+    pub(super) fn handle_network(&mut self, event: rc_p2p::NetworkEvent) {
+        use rc_p2p::NetworkEvent;
+        match event {
+            NetworkEvent::Up { peer, address } => {
+                tracing::info!(%peer, %address, "connected");
+                // Must come before any message from that member is handled.
+                if self.capacity.withdraw_local_types() {
+                    self.update_capacity(self.capacity.current().clone());
+                }
+                let device = self.links.up(peer, address, &mut self.disk);
+                self.attempts.blobs().peer_up(device);
+                self.membership.greet(peer);
+                self.feed(SchedulerInput::PeerUp(device));
+            }
+            NetworkEvent::Down { peer } => {
+                tracing::info!(%peer, "disconnected");
+                let device = self.links.down(&peer);
+                self.attempts.blobs().peer_down(device);
+                self.feed(SchedulerInput::PeerDown(device));
+            }
+            NetworkEvent::Refused { peer } => {
+                self.attempts.blobs().peer_stopped(device_id(&peer));
+                self.feed(SchedulerInput::PeerRefused(device_id(&peer)));
+            }
+            NetworkEvent::Unreachable { peer } => tracing::debug!(%peer, "cannot reach this device"),
+            NetworkEvent::Frame { from, bytes } => {
+                let Some(message) = self.links.decode_message(from, &bytes) else { return };
+                let about = match &message {
+                    PeerMessage::Record(record) => Some(record.device),
+                    _ => None,
+                };
+                let input = SchedulerInput::Message { from: device_id(&from), message };
+                match about {
+                    Some(device) => self.handle_record(device, input),
+                    None => self.feed(input),
+                }
+            }
+            NetworkEvent::Gossip { via, bytes } => {
+                if let Some(record) = self.links.decode_record(via, &bytes) {
+                    self.handle_record(record.device, SchedulerInput::Device(Box::new(record)));
+                }
+            }
+            NetworkEvent::Addresses { peer, addresses } => self.links.learn_addresses(peer, addresses, &mut self.disk),
+            NetworkEvent::Listening(address) => self.links.listener_opened(address, &mut self.disk),
+            NetworkEvent::NotListening { address, reason } => self.links.listener_closed(&address, &reason),
+            NetworkEvent::NoMdns { reason } => {
+                tracing::warn!(
+                    reason,
+                    "cannot search the local network for devices: pass the address of one with --peer"
+                );
+            }
+            NetworkEvent::Rejected { address, reason } => log_rejection(&address, reason),
+        }
+    }
+
+    /// Handles a device record from another device. Its lasting parts are saved, so that they are known after a restart
+    /// even if that device is offline.
+    fn handle_record(&mut self, device: DeviceId, input: SchedulerInput) {
+        let lasting =
+            |driver: &Self| driver.core.view().device(device).map(|record| device_records::lasting(&record.capacity));
+        let before = lasting(self);
+        self.feed(input);
+        self.telemetry.device_named(device, self.core.view());
+        if lasting(self) != before
+            && let Some(record) = self.core.view().device(device)
+        {
+            self.disk.put_cell(&format!("{DEVICE_CELL}{device}"), &wire::encode_record(record));
+        }
+    }
+
+    /// Handles new statements: the network has already closed the connections to devices that are out.
+    pub(super) fn statements_changed(&mut self) {
+        let (client, events) = (self.links.client(), self.telemetry.events());
+        let Some(belongs) = self.membership.save_statements(client, &mut self.disk, events, self.core.view()) else {
+            return;
+        };
+        self.feed(SchedulerInput::Belongs(belongs));
+        if let Some(capacity) = self.membership.judge_itself(&self.links.client().me(), self.capacity.current()) {
+            let gives_up = self.membership.why_draining().is_some();
+            self.handle_capacity(CapacityUpdate { capacity, own_cpu_ppm: None, gives_up });
+        }
+    }
+
+    /// Accepts nothing new and stops running attempts. The loop continues until they have ended.
+    pub(super) fn begin_stop(&mut self, caller: Option<ReplySender<()>>) {
+        if !self.shutdown.begin(caller) {
+            return;
+        }
+        self.capacity.stop();
+        self.feed(self.capacity.input());
+        // Running and waiting tasks are given back, so that other devices can continue them while this one is still
+        // stopping.
+        self.feed(SchedulerInput::Reclaim);
+    }
+}

@@ -1,0 +1,171 @@
+//! The driver's side of the network: sends the scheduler's messages, decodes those of other devices, and saves addresses
+//! and ports for the next start.
+
+use super::disk::DiskWriter;
+use super::peers::PeerDirectory;
+use super::ports::{ListenPorts, PORTS_CELL};
+use rc_node_base::network::device_id;
+use rc_node_device::identity::SEEDS_CELL;
+use rc_p2p::{Multiaddr, NetworkClient, PeerId, RejectReason, SendError};
+use rc_scheduler::{DeviceId, DeviceRecord, PeerMessage, wire};
+use tokio::sync::watch;
+
+/// The connections to other devices.
+pub(crate) struct PeerLinks {
+    client: NetworkClient,
+    peers: PeerDirectory,
+    ports: ListenPorts,
+    listening: watch::Sender<Vec<Multiaddr>>,
+    has_seeds: bool,
+    /// Number of invalid messages and records received.
+    bad_messages: u64,
+}
+
+impl PeerLinks {
+    /// `has_seeds` says whether there are addresses from a ticket, to be deleted once a member has been reached.
+    pub(crate) const fn new(
+        client: NetworkClient,
+        peers: PeerDirectory,
+        ports: ListenPorts,
+        listening: watch::Sender<Vec<Multiaddr>>,
+        has_seeds: bool,
+    ) -> Self {
+        Self { client, peers, ports, listening, has_seeds, bad_messages: 0 }
+    }
+
+    pub(super) const fn client(&self) -> &NetworkClient {
+        &self.client
+    }
+
+    pub(super) const fn peers(&self) -> &PeerDirectory {
+        &self.peers
+    }
+
+    pub(super) const fn bad_messages(&self) -> u64 {
+        self.bad_messages
+    }
+
+    /// The addresses on which this device listens.
+    pub(super) fn listening(&self) -> Vec<String> {
+        self.listening.borrow().iter().map(ToString::to_string).collect()
+    }
+
+    pub(super) fn send(&self, to: DeviceId, message: &PeerMessage) {
+        let Some(peer) = self.peers.name(to) else {
+            tracing::debug!(device = %to, "cannot reach this device");
+            return;
+        };
+        let bytes = wire::encode(message);
+        let sent = match message {
+            PeerMessage::Beat(beat) if !beat.reply => self.client.ask(peer, bytes),
+            _ => self.client.send(peer, bytes),
+        };
+        match sent {
+            Ok(()) => {}
+            // The `Down` event of this peer is about to arrive.
+            Err(SendError::NotConnected) => tracing::debug!(%peer, "not connected"),
+            // The scheduler relies on frames arriving in order or the link going down, so a lost frame must reset the
+            // link.
+            Err(error @ (SendError::Full | SendError::TooLarge)) => {
+                tracing::warn!(%peer, %error, "restarting the connection");
+                self.reset(to);
+            }
+        }
+    }
+
+    /// Publishes this device's record.
+    pub(super) fn gossip(&self, record: &DeviceRecord) {
+        if let Err(error) = self.client.gossip(wire::encode_record(record)) {
+            tracing::debug!(%error, "cannot publish this device's record");
+        }
+    }
+
+    /// Restarts the connection to a device.
+    pub(super) fn reset(&self, device: DeviceId) {
+        if let Some(peer) = self.peers.name(device)
+            && let Err(error) = self.client.reset(peer)
+        {
+            tracing::warn!(%peer, %error, "cannot restart the connection");
+        }
+    }
+
+    /// Connects to a device through another one that hears it.
+    pub(super) fn connect_through(&self, device: DeviceId, by: DeviceId) {
+        if let Some(via) = self.peers.name(by) {
+            tracing::info!(%device, through = %by, "cannot reach this device; connecting through another one");
+            if let Err(error) = self.client.connect_through(via, move |peer| device_id(peer) == device) {
+                tracing::warn!(%error, "cannot connect through another device");
+            }
+        }
+    }
+
+    /// A connection is up.
+    pub(super) fn up(&mut self, peer: PeerId, address: Multiaddr, disk: &mut DiskWriter) -> DeviceId {
+        if std::mem::take(&mut self.has_seeds) {
+            disk.delete_cell(SEEDS_CELL);
+        }
+        self.peers.up(peer, address)
+    }
+
+    /// A connection is down.
+    pub(super) fn down(&mut self, peer: &PeerId) -> DeviceId {
+        self.peers.down(peer)
+    }
+
+    /// Decodes a frame; an invalid one is counted.
+    pub(super) fn decode_message(&mut self, from: PeerId, bytes: &[u8]) -> Option<PeerMessage> {
+        let invalid = |error: &wire::WireError| {
+            self.bad_messages += 1;
+            tracing::debug!(peer = %from, %error, "ignored an invalid message");
+        };
+        wire::decode(bytes).inspect_err(invalid).ok()
+    }
+
+    /// Decodes gossip; an invalid record is counted.
+    pub(super) fn decode_record(&mut self, via: PeerId, bytes: &[u8]) -> Option<DeviceRecord> {
+        let invalid = |error: &wire::WireError| {
+            self.bad_messages += 1;
+            tracing::debug!(%via, %error, "ignored an invalid device record");
+        };
+        wire::decode_record(bytes).inspect_err(invalid).ok()
+    }
+
+    /// Saves the addresses and the version of a peer, if they have changed.
+    pub(super) fn learn_addresses(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, disk: &mut DiskWriter) {
+        let version = self.client.version(&peer).and_then(|version| self.peers.learn_version(&peer, version));
+        for (name, value) in self.peers.learn(peer, addresses).into_iter().chain(version) {
+            disk.put_cell(&name, value.as_bytes());
+        }
+    }
+
+    /// A listener has opened.
+    pub(super) fn listener_opened(&mut self, address: Multiaddr, disk: &mut DiskWriter) {
+        tracing::info!(%address, "listening");
+        if let Some(value) = self.ports.learn(&address) {
+            disk.put_cell(PORTS_CELL, &value);
+        }
+        self.listening.send_modify(|list| {
+            if !list.contains(&address) {
+                list.push(address);
+            }
+        });
+    }
+
+    /// A listener has failed or closed.
+    pub(super) fn listener_closed(&self, address: &Multiaddr, reason: &str) {
+        tracing::warn!(%address, reason, "cannot listen on this address");
+        self.listening.send_modify(|list| list.retain(|other| other != address));
+    }
+}
+
+/// Logs why the network has closed a connection.
+pub(super) fn log_rejection(address: &Multiaddr, reason: RejectReason) {
+    let why = match reason {
+        RejectReason::NotAMember => {
+            "it belongs to another cluster, has removed this device, or takes no tickets from before it was \
+             certified: run `rc-node invite` there, then `rc-node leave` (if it refuses: `--force`) and `rc-node join` here"
+        }
+        RejectReason::FrameTooLarge => "it sent a message above the size limit",
+    };
+    tracing::warn!(%address, ?reason, "disconnected from a device: {why}");
+}

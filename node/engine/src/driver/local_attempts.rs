@@ -1,0 +1,248 @@
+//! The attempts on this device, from the scheduler's order to start one until the input that reports its end.
+
+use super::blob_staging::{BlobStaging, StagedAttempt, StagingEvent, failed, without_data};
+use super::log_fields::trace_id;
+use super::long_runs::LongRuns;
+use super::placeholders::PayloadError;
+use super::{attempts, overdue};
+use foldhash::HashMap;
+use rc_node_base::clock;
+use rc_node_model::conventions::{is_followed, keeps_files};
+use rc_node_runner::executor::{self, AttemptListener, ExecutorEvent, TaskExecutor};
+use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveService};
+use rc_node_store::blobs::{BlobService, BodyBlobs};
+use rc_scheduler::{
+    AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, MonoTime, NewTask,
+    PAYLOAD_BYTES_MAX, SchedulerInput, SchedulerView, StartAttempt, StopReason, TaskId,
+};
+use std::time::Duration;
+
+/// Time between asking an attempt to stop and killing it.
+const STOP_GRACE: Duration = Duration::from_secs(2);
+
+/// Runs attempts, and moves their data before and after.
+pub(crate) struct LocalAttempts {
+    executor: TaskExecutor,
+    staging: BlobStaging,
+    live: LiveService,
+    /// The start times of the attempts whose ends the scheduler has not been told.
+    started_at: HashMap<(TaskId, Epoch), MonoTime>,
+    long_runs: LongRuns,
+    /// An attempt has started since the last turn.
+    has_started: bool,
+}
+
+impl LocalAttempts {
+    /// Starts without attempts.
+    pub(crate) fn new(executor: TaskExecutor, staging: BlobStaging, live: LiveService) -> Self {
+        let (started_at, long_runs) = (HashMap::default(), LongRuns::default());
+        Self { executor, staging, live, started_at, long_runs, has_started: false }
+    }
+
+    pub(super) const fn blobs(&self) -> &BlobService {
+        self.staging.blobs()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.started_at.is_empty()
+    }
+
+    pub(super) fn contains(&self, task: TaskId, epoch: Epoch) -> bool {
+        self.started_at.contains_key(&(task, epoch))
+    }
+
+    /// Whether an attempt has started since the last call.
+    pub(super) fn take_started(&mut self) -> bool {
+        std::mem::take(&mut self.has_started)
+    }
+
+    /// The attempts that have become worth a notice since the last call.
+    pub(super) fn take_long_runs(&mut self, now: MonoTime) -> Vec<(TaskId, Epoch)> {
+        self.long_runs.take(now, |task, epoch| self.started_at.contains_key(&(task, epoch)))
+    }
+
+    /// Marks tasks as free of side effects if their handler on this device says so. Not those with a key: the same
+    /// request must be the same task on every device.
+    pub(super) fn ask_handlers(&self, tasks: &mut [NewTask]) {
+        for spec in tasks.iter_mut().map(|task| &mut task.spec) {
+            if spec.side_effects && spec.idempotency_key.is_none() {
+                let handler = self.executor.registry().get(&spec.task_type);
+                spec.side_effects = handler.is_none_or(|handler| handler.side_effects());
+            }
+        }
+    }
+
+    /// Starts an attempt, after fetching its data if necessary.
+    pub(super) fn start(&mut self, start: StartAttempt, now: MonoTime, view: SchedulerView<'_>, capacity: &Capacity) {
+        tracing::debug!(task = %start.task, epoch = %start.epoch, trace_id = %trace_id(view, start.task), "starting");
+        self.started_at.insert((start.task, start.epoch), now);
+        self.has_started = true;
+        if self.staging.needs_fetch(&start) {
+            self.staging.fetch(start);
+        } else {
+            self.execute(StagedAttempt { payload: start.payload.to_vec(), start, later: None }, view, capacity);
+        }
+    }
+
+    fn start_if_ready(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>, capacity: &Capacity) {
+        if let Some(attempt) = self.staging.take_ready(task, epoch) {
+            self.execute(attempt, view, capacity);
+        }
+    }
+
+    /// Checks the owner's permissions once more right before the task runs, because they may have changed since it was
+    /// placed or while its data was being fetched.
+    fn execute(&self, attempt: StagedAttempt, view: SchedulerView<'_>, capacity: &Capacity) {
+        let StagedAttempt { start, payload, later } = attempt;
+        let (task, epoch) = (start.task, start.epoch);
+        if overdue::is_over(&start.spec, clock::now().wall_ms) {
+            let outcome = failed(ErrorClass::Timeout, "not started: the time for it was over".to_owned());
+            self.staging.end(task, epoch, outcome.with_own_limit());
+            return;
+        }
+        if let Some(unmet) = rc_scheduler::refusal(&start.spec, capacity) {
+            tracing::warn!(%task, %epoch, trace_id = %trace_id(view, task), %unmet, "not started");
+            let outcome = failed(ErrorClass::Preempted, format!("not started: {unmet}"));
+            self.staging.end(task, epoch, outcome.with_device_fault(DeviceFault::Unable));
+            return;
+        }
+        let mut assignment = attempts::assignment(&start, payload);
+        // A follower that never comes must not use up the attempt's time.
+        let patience = is_followed(&start.spec).then(|| FOLLOWER_WAIT_MAX.min(assignment.timeout / 4));
+        assignment.listener = AttemptListener(Some(self.live.begin(task, epoch, patience)));
+        if let Some(later) = later {
+            self.live.continue_as(task, epoch, later);
+        }
+        if !self.executor.start(assignment) {
+            tracing::error!(%task, %epoch, trace_id = %trace_id(view, task), "the same attempt was started twice");
+        }
+    }
+
+    pub(super) fn stop(&mut self, task: TaskId, epoch: Epoch, why: StopReason, view: SchedulerView<'_>) {
+        tracing::debug!(%task, %epoch, trace_id = %trace_id(view, task), ?why, "stopping");
+        if !self.staging.stop(task, epoch, why) {
+            self.executor.stop(&task.to_string(), epoch.0, attempts::stop_reason(why), STOP_GRACE);
+        }
+    }
+
+    /// Suspends an attempt. One that cannot be suspended is stopped, as another device may be about to start the task.
+    pub(super) fn suspend(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>) {
+        let trace_id = trace_id(view, task);
+        tracing::info!(%task, %epoch, %trace_id, "suspending the attempt until other devices answer");
+        let name = task.to_string();
+        if !self.staging.suspend(task, epoch) && !self.executor.suspend(&name, epoch.0, true) {
+            self.executor.stop(&name, epoch.0, executor::AttemptStopReason::LeaseLost, STOP_GRACE);
+        }
+    }
+
+    pub(super) fn resume(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>, capacity: &Capacity) {
+        tracing::info!(%task, %epoch, trace_id = %trace_id(view, task), "continuing the attempt");
+        if self.staging.resume(task, epoch) {
+            self.start_if_ready(task, epoch, view, capacity);
+        } else {
+            self.executor.suspend(&task.to_string(), epoch.0, false);
+        }
+    }
+
+    /// Notes the later lease under which an attempt continues.
+    pub(super) fn continue_as(&mut self, task: TaskId, epoch: Epoch, later: Epoch) {
+        if !self.staging.continue_as(task, epoch, later) {
+            self.live.continue_as(task, epoch, later);
+        }
+    }
+
+    /// Handles an event of the executor, and returns what the scheduler must be told now.
+    pub(super) fn handle_executor(&mut self, event: ExecutorEvent, view: SchedulerView<'_>) -> Option<SchedulerInput> {
+        let named = |task: &str, epoch| task.parse::<TaskId>().ok().map(|task| (task, Epoch(epoch)));
+        match event {
+            ExecutorEvent::Started { task, epoch } => {
+                let (task, epoch) = named(&task, epoch)?;
+                let now = clock::now().mono;
+                self.started_at.insert((task, epoch), now);
+                self.long_runs.began(task, epoch, view.spec(task), now);
+                Some(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Started })
+            }
+            ExecutorEvent::Progress { task, epoch, percent, text } => {
+                let (task, epoch) = named(&task, epoch)?;
+                Some(SchedulerInput::Attempt {
+                    task,
+                    epoch,
+                    event: AttemptEvent::Progress { percent: Some(percent), text },
+                })
+            }
+            ExecutorEvent::Finished { task, epoch, outcome } => {
+                let (task, epoch) = named(&task, epoch)?;
+                self.live.end(task, epoch);
+                let now = clock::now();
+                let began = self.started_at.get(&(task, epoch)).copied().unwrap_or(now.mono);
+                // The wall clock may have been corrected since the start.
+                let began = now.wall_ms.saturating_sub(now.mono.since(began).as_ms());
+                let made = outcome.blobs.clone();
+                let outcome = attempts::outcome(outcome, began, now.wall_ms, self.blobs().payload_bytes_max());
+                self.ended(task, epoch, outcome, made, view)
+            }
+        }
+    }
+
+    /// Handles an event of a transfer, and returns what the scheduler must be told now.
+    pub(super) fn handle_staging(
+        &mut self,
+        event: StagingEvent,
+        view: SchedulerView<'_>,
+        capacity: &Capacity,
+    ) -> Option<SchedulerInput> {
+        match event {
+            StagingEvent::Fetched { start, payload: Ok(payload) } => {
+                let (task, epoch) = (start.task, start.epoch);
+                self.staging.fetched(start, payload);
+                self.start_if_ready(task, epoch, view, capacity);
+                None
+            }
+            StagingEvent::Fetched { start, payload: Err(error) } => {
+                if !self.staging.fetch_failed(start.task, start.epoch) {
+                    return None;
+                }
+                let outcome = match error {
+                    PayloadError::Fill(error) => failed(ErrorClass::InvalidPayload, format!("payload: {error}")),
+                    PayloadError::Blob(error) => without_data(view, error),
+                };
+                self.ended(start.task, start.epoch, outcome, Vec::new(), view)
+            }
+            StagingEvent::Transfer { task, epoch, text } => {
+                Some(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Progress { percent: None, text } })
+            }
+            StagingEvent::Stored { task, epoch, outcome } => {
+                self.staging.store_ended(task, epoch);
+                Some(self.report_end(task, epoch, outcome))
+            }
+        }
+    }
+
+    /// An attempt has ended. The scheduler is told at once, or after the attempt's blobs have been stored.
+    fn ended(
+        &mut self,
+        task: TaskId,
+        epoch: Epoch,
+        outcome: AttemptOutcome,
+        made: Vec<BlobRef>,
+        view: SchedulerView<'_>,
+    ) -> Option<SchedulerInput> {
+        let mut refs = BodyBlobs { made, ..BodyBlobs::default() };
+        if !refs.made.is_empty() && view.spec(task).is_some_and(|spec| !keeps_files(spec)) {
+            self.staging.blobs().await_reader(&std::mem::take(&mut refs.made));
+            refs.disks = Some(1);
+        }
+        if outcome.body.len() <= PAYLOAD_BYTES_MAX && refs == BodyBlobs::default() {
+            return Some(self.report_end(task, epoch, outcome));
+        }
+        let granter = view.record(task).and_then(|record| record.resolve().lease.map(|lease| lease.by));
+        let prefer = granter.into_iter().chain(view.replica_set(task)).filter(|device| *device != view.me()).collect();
+        self.staging.store(task, epoch, outcome, refs, prefer);
+        None
+    }
+
+    fn report_end(&mut self, task: TaskId, epoch: Epoch, outcome: AttemptOutcome) -> SchedulerInput {
+        self.started_at.remove(&(task, epoch));
+        SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) }
+    }
+}

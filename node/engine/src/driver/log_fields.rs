@@ -1,0 +1,14 @@
+//! Looks up what log messages say about a task or a device.
+
+use rc_node_model::trace::{TaskTrace, TraceId};
+use rc_scheduler::{DeviceId, SchedulerView, TaskId};
+
+/// The trace id of a task.
+pub(super) fn trace_id(view: SchedulerView<'_>, task: TaskId) -> TraceId {
+    TaskTrace::of(task, view.spec(task)).id
+}
+
+/// A device's name; empty if it is unknown.
+pub(super) fn name_of(view: SchedulerView<'_>, device: DeviceId) -> &str {
+    view.device(device).map_or("", |record| &record.capacity.name)
+}

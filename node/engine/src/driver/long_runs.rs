@@ -1,0 +1,77 @@
+//! Notices attempts that have run for an hour and have no timeout. Nothing else ends a command that hangs, and it keeps
+//! a task slot. Its device says so once, in its log and as an event, and every device where it shows the task.
+
+use rc_node_model::conventions::NO_TIMEOUT;
+use rc_node_model::reasons::ReasonKind;
+use rc_scheduler::{Epoch, LiveState, MonoTime, TaskId, TaskSpec, TimeSpan};
+
+/// Time after which an attempt is worth a notice.
+const LONG: TimeSpan = TimeSpan::from_secs(3_600);
+
+/// The running attempts without a timeout that were not reported yet, with their start.
+#[derive(Debug, Default)]
+pub(super) struct LongRuns(Vec<(TaskId, Epoch, MonoTime)>);
+
+impl LongRuns {
+    /// An attempt has started.
+    pub(super) fn began(&mut self, task: TaskId, epoch: Epoch, spec: Option<&TaskSpec>, now: MonoTime) {
+        if spec.is_some_and(|spec| spec.timeout >= NO_TIMEOUT) {
+            self.0.push((task, epoch, now));
+        }
+    }
+
+    /// Takes out the attempts that are due; `runs` tells whether an attempt still runs.
+    pub(super) fn take(&mut self, now: MonoTime, runs: impl Fn(TaskId, Epoch) -> bool) -> Vec<(TaskId, Epoch)> {
+        let mut due = Vec::new();
+        self.0.retain(|(task, epoch, since)| {
+            let (runs, long) = (runs(*task, *epoch), now.since(*since) >= LONG);
+            if runs && long {
+                due.push((*task, *epoch));
+            }
+            runs && !long
+        });
+        due
+    }
+}
+
+/// Says that a running task has run for long, by the clocks of two devices.
+pub(super) fn note(spec: Option<&TaskSpec>, live: Option<&LiveState>, now_wall_ms: u64) -> Option<ReasonKind> {
+    /// A longer run means that one of the clocks is not set.
+    const PLAUSIBLE: TimeSpan = TimeSpan::from_secs(366 * 24 * 3_600);
+    let began = live?.started_wall_ms.filter(|_| spec.is_some_and(|spec| spec.timeout >= NO_TIMEOUT))?;
+    let ran = TimeSpan::from_ms(now_wall_ms.checked_sub(began)?);
+    let hours = ran.as_ms() / LONG.as_ms();
+    (LONG..PLAUSIBLE).contains(&ran).then_some(ReasonKind::LongRun { hours })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_run_is_noted_unless_a_clock_is_wrong() {
+        let spec = |timeout| TaskSpec { timeout, ..TaskSpec::default() };
+        let live = LiveState { epoch: Epoch(1), started_wall_ms: Some(1_000), percent: None, text: String::new() };
+        let after = |hours: u64, timeout| {
+            note(Some(&spec(timeout)), Some(&live), 1_000 + hours * LONG.as_ms()).map(|kind| kind.words())
+        };
+        assert_eq!(after(0, NO_TIMEOUT), None);
+        assert!(after(3, NO_TIMEOUT).is_some_and(|text| text.starts_with("has run for 3 h")));
+        assert_eq!(after(3, TimeSpan::from_secs(86_400)), None);
+        assert_eq!(after(400_000, NO_TIMEOUT), None);
+    }
+
+    #[test]
+    fn an_attempt_is_reported_once_if_it_still_runs() {
+        let (long, ended, short) = (TaskId([1; 16]), TaskId([2; 16]), TaskId([3; 16]));
+        let late = MonoTime(LONG.0 / 2);
+        let mut runs =
+            LongRuns(vec![(long, Epoch(1), MonoTime(0)), (ended, Epoch(1), MonoTime(0)), (short, Epoch(1), late)]);
+        let running = |task, _| task != ended;
+        assert!(runs.take(MonoTime(LONG.0 - 1), running).is_empty());
+        assert_eq!(runs.take(MonoTime(LONG.0), running), [(long, Epoch(1))]);
+        assert!(runs.take(MonoTime(LONG.0), running).is_empty());
+        assert_eq!(runs.take(late + LONG, running), [(short, Epoch(1))]);
+        assert!(runs.0.is_empty());
+    }
+}

@@ -1,0 +1,80 @@
+//! Reads from tasks what they need of a device and the scheduler cannot see: the program that a command runs, and the
+//! files that it uses. Mistakes do no harm, because the device that runs a task decides by itself.
+
+use rc_node_base::shell::{ShellLine, line_of};
+use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::task_types::{PayloadNeeds, built_in};
+use rc_scheduler::{TaskNeeds, TaskSpec};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use std::collections::BTreeSet;
+
+/// Part of every encoded sandbox that names paths.
+const PATHS_MARK: &[u8] = b"\"allowed_paths\"";
+
+/// The fields of payloads that tell.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NeedsPayload<'a> {
+    #[serde(borrow)]
+    argv: Vec<&'a RawValue>,
+    command: Option<String>,
+    url: Option<String>,
+    path: Option<String>,
+    destination: Option<String>,
+}
+
+/// The program of a command, or all programs of its line for the shell.
+fn programs(payload: &NeedsPayload<'_>) -> String {
+    let words: Vec<String> =
+        payload.argv.iter().take(3).map_while(|word| serde_json::from_str(word.get()).ok()).collect();
+    match payload.command.as_deref().or_else(|| line_of(&words)) {
+        Some(line) => Vec::from_iter(BTreeSet::from_iter(ShellLine::plain(line).programs())).join(" "),
+        None => payload.argv.first().map(|program| program.get().to_owned()).unwrap_or_default(),
+    }
+}
+
+/// The needs of a task; see [`rc_scheduler::SchedulerConfig::read_needs`].
+pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> TaskNeeds {
+    let asked = TaskMetadata::mentioning(spec, PATHS_MARK).sandbox.read().unwrap_or_default().allowed_paths;
+    let mut paths: Vec<_> = asked.iter().filter_map(|path| path.to_str().map(str::to_owned)).collect();
+    let names = built_in(&spec.task_type).map_or(PayloadNeeds::Nothing, |known| known.needs);
+    let read = || serde_json::from_slice::<NeedsPayload<'_>>(payload).unwrap_or_default();
+    let program = match names {
+        PayloadNeeds::Nothing => None,
+        PayloadNeeds::Program => Some(programs(&read())),
+        PayloadNeeds::Host => read().url.map(|url| url.split('/').take(3).collect::<Vec<_>>().join("/")),
+        PayloadNeeds::Files => {
+            let payload = read();
+            let named = payload.path.into_iter().chain(payload.destination);
+            paths.extend(named.filter(|path| path.starts_with('/')));
+            None
+        }
+    };
+    TaskNeeds { program: program.unwrap_or_default(), paths }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn programs_hosts_and_paths_are_found() {
+        let read = |task_type: &str, extra: &str, payload: &str| {
+            let (task_type, extra) = (task_type.to_owned(), extra.as_bytes().into());
+            let TaskNeeds { program, paths } =
+                read_needs(&TaskSpec { task_type, extra, ..TaskSpec::default() }, payload.as_bytes());
+            (program, paths.join(" "))
+        };
+        let is = |program: &str, paths: &str| (program.to_owned(), paths.to_owned());
+        let sandbox = r#"{"sandbox":{"allowed_paths":["/srv","/data"]}}"#;
+        assert_eq!(read("command", "", r#"{"argv":["ffmpeg",1],"stdin":"x"}"#), is("\"ffmpeg\"", ""));
+        assert_eq!(read("command", sandbox, r#"{"command":"ls","shell":true}"#), is("ls", "/srv /data"));
+        assert_eq!(read("command", "", r#"{"argv":["bash","-c","f='a b'; wc \"$f\" | sort"]}"#), is("sort wc", ""));
+        assert_eq!(read("http_request", "", r#"{"url":"https://a.example:8/b/c"}"#), is("https://a.example:8", ""));
+        let copy = r#"{"operation":"copy","path":"/srv/a","destination":"b"}"#;
+        assert_eq!(read("file_operation", "", copy), is("", "/srv/a"));
+        assert_eq!(read("render", sandbox, r#"{"path":"/x"}"#), is("", "/srv /data"));
+        assert_eq!(read("command", "{", "no JSON"), is("", ""));
+    }
+}

@@ -1,0 +1,94 @@
+//! The capacity that the scheduler was told last, and the time of the next measurement.
+
+use super::capacity::PublishedCapacity;
+use super::watch::{SAMPLE_EVERY, SAMPLE_LATEST, SampleSignal};
+use rc_node_base::clock;
+use rc_scheduler::{Blocked, Capacity, MonoTime, SchedulerInput, WhyNot};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// The work that this device offers to do.
+#[derive(Debug)]
+pub(crate) struct OwnCapacity {
+    current: Capacity,
+    published: PublishedCapacity,
+    /// Task types that are offered only while this device is the only member.
+    alone: BTreeSet<String>,
+    /// Types from `alone` that have been withdrawn.
+    withdrawn: BTreeSet<String>,
+    signal: Arc<SampleSignal>,
+    sampled_at: MonoTime,
+}
+
+impl OwnCapacity {
+    /// Starts with the first measurement. `alone` has the task types that are withdrawn when another member joins.
+    pub(crate) fn new(
+        current: Capacity,
+        published: PublishedCapacity,
+        alone: BTreeSet<String>,
+        signal: Arc<SampleSignal>,
+    ) -> Self {
+        Self { current, published, alone, withdrawn: BTreeSet::new(), signal, sampled_at: clock::now().mono }
+    }
+
+    pub(super) const fn current(&self) -> &Capacity {
+        &self.current
+    }
+
+    /// The input that tells the scheduler the current capacity.
+    pub(super) fn input(&self) -> SchedulerInput {
+        SchedulerInput::Capacity(Box::new(self.current.clone()))
+    }
+
+    /// Replaces the capacity. A device can do nothing while its disk does not work.
+    pub(super) fn set(&mut self, mut capacity: Capacity, is_storage_healthy: bool) {
+        if !is_storage_healthy {
+            capacity.blocked.insert(Blocked::Storage);
+        }
+        self.published.set(&capacity);
+        self.current = capacity;
+    }
+
+    /// Accepts no more work, because the node stops.
+    pub(super) fn stop(&mut self) {
+        self.current.stops();
+    }
+
+    /// Withdraws the task types that are only offered to this device's own user; `false` if there are none.
+    pub(super) fn withdraw_local_types(&mut self) -> bool {
+        if self.alone.is_empty() {
+            return false;
+        }
+        tracing::info!(
+            types = ?self.alone,
+            "another device joined, so these task types no longer run here; to allow them, add them to --allow"
+        );
+        self.withdrawn.append(&mut self.alone);
+        true
+    }
+
+    /// Removes the withdrawn task types from a new capacity.
+    pub(super) fn remove_withdrawn(&self, capacity: &mut Capacity) {
+        capacity.task_types.retain(|name| !self.withdrawn.contains(name));
+        capacity.lacks.extend(self.withdrawn.iter().map(|name| (name.clone(), WhyNot::NotAllowed)));
+    }
+
+    /// Whether a node that is awake anyway should measure the device.
+    pub(super) fn is_sample_due(&self, now: MonoTime) -> bool {
+        now.since(self.sampled_at) >= SAMPLE_EVERY
+    }
+
+    /// When the node must wake up for the next measurement.
+    pub(super) fn wake(&self) -> MonoTime {
+        self.sampled_at + SAMPLE_LATEST
+    }
+
+    /// Asks the sampling task for a measurement.
+    pub(super) fn sample(&mut self, now: MonoTime, is_busy: bool, asks_internet: bool) {
+        self.sampled_at = now;
+        self.signal.busy.store(is_busy, Ordering::Relaxed);
+        self.signal.asks_internet.store(asks_internet, Ordering::Relaxed);
+        self.signal.notify.notify_one();
+    }
+}

@@ -1,0 +1,51 @@
+//! Fills the placeholders in an attempt's payload with the results of the tasks it depends on, when it starts. A result
+//! stored in a blob is read for that. A blob named in a result is passed on by its hash, and the record of the
+//! dependent task keeps it.
+
+use rc_node_model::interpolate::{InterpolationError, fill, used_names};
+use rc_node_model::number_literals::keep_spelling;
+use rc_node_runner::passed_files::with_passed_files;
+use rc_node_store::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
+use rc_scheduler::StartAttempt;
+use std::collections::BTreeMap;
+
+/// Why the payload of an attempt could not be prepared.
+#[derive(Debug)]
+pub(crate) enum PayloadError {
+    /// A blob is unavailable.
+    Blob(FetchError),
+    /// A placeholder cannot be filled.
+    Fill(InterpolationError),
+}
+
+impl From<BlobError> for PayloadError {
+    fn from(error: BlobError) -> Self {
+        Self::Blob(error.into())
+    }
+}
+
+/// Returns the payload with its placeholders filled, or unchanged if the task uses no results.
+pub(super) async fn filled(
+    blobs: &BlobService,
+    start: &StartAttempt,
+    payload: Vec<u8>,
+) -> Result<Vec<u8>, PayloadError> {
+    if start.inputs.is_empty() {
+        return Ok(payload);
+    }
+    let mut left = BTreeMap::new();
+    for (name, (_, body)) in used_names(&start.spec).into_iter().zip(&start.inputs) {
+        let body = match BodyBlobs::of(body).body {
+            Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await?,
+            None => body.to_vec(),
+        };
+        left.insert(name, String::from_utf8_lossy(&body).into_owned());
+    }
+    let text =
+        String::from_utf8(payload).map_err(|error| PayloadError::Fill(InterpolationError::Json(error.to_string())))?;
+    let bytes_max = usize::try_from(blobs.payload_bytes_max()).unwrap_or(usize::MAX);
+    let filled = fill(&text, &left, bytes_max).map_err(PayloadError::Fill)?;
+    let task_type = &start.spec.task_type;
+    let filled = keep_spelling(task_type, &filled).unwrap_or(filled);
+    Ok(with_passed_files(task_type, &text, filled, &left).map_err(PayloadError::Fill)?.into_bytes())
+}

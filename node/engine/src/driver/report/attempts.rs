@@ -1,0 +1,92 @@
+//! Lists every lease of a task and its result.
+
+use rc_node_model::reasons::AttemptEnd;
+use rc_node_model::reports::AttemptReport;
+use rc_node_model::states::OpenAttempt;
+use rc_scheduler::{
+    AttemptOutcome, ClosedFact, DeviceId, Epoch, Fact, FactRecord, LeaseEnd, LeasedFact, LiveState, ResolvedState,
+    Status, TaskVerdict,
+};
+
+/// All attempts, the oldest first: one for each lease, but a lease under which the attempt of the one before goes on is
+/// no attempt of its own.
+pub(super) fn attempts(record: &FactRecord, state: &ResolvedState<'_>, live: Option<&LiveState>) -> Vec<AttemptReport> {
+    let mut leases: Vec<_> = leases(record).collect();
+    leases.sort_by_key(|lease| lease.epoch);
+    let next = leases.iter().skip(1).map(|lease| Some(*lease)).chain([None]);
+    let goes_on = |lease: &LeasedFact, next: Option<&LeasedFact>| {
+        next.is_some_and(|next| next.continues(lease)) && close_of(lease, record).is_none()
+    };
+    let last = leases.iter().zip(next).filter(|(lease, next)| !goes_on(lease, *next)).map(|(lease, _)| *lease);
+    last.map(|lease| attempt(lease, record, state, live)).collect()
+}
+
+/// The device that received a lease.
+pub(in crate::driver) fn holder(record: &FactRecord, epoch: Epoch) -> Option<DeviceId> {
+    leases(record).find(|lease| lease.epoch == epoch).map(|lease| lease.to)
+}
+
+/// Returns whether an outcome came after the task had been decided otherwise. Uses the holders' clocks, which is
+/// precise enough for display.
+pub(super) fn is_late(closed: &ClosedFact, state: &ResolvedState<'_>) -> bool {
+    let LeaseEnd::Finished(own) = &closed.close else { return false };
+    match state.settled.map(|settled| &settled.verdict) {
+        None => false,
+        Some(TaskVerdict::Cancelled) => true,
+        Some(verdict) => {
+            verdict.epoch() != Some(closed.epoch)
+                && state.outcome.is_some_and(|decided| own.finished_wall_ms > decided.finished_wall_ms)
+        }
+    }
+}
+
+fn leases(record: &FactRecord) -> impl Iterator<Item = &LeasedFact> {
+    record.facts().filter_map(|fact| match fact {
+        Fact::Leased(lease) => Some(lease),
+        _ => None,
+    })
+}
+
+fn close_of<'a>(lease: &LeasedFact, record: &'a FactRecord) -> Option<&'a ClosedFact> {
+    record.facts().find_map(|fact| match fact {
+        Fact::Closed(closed) if closed.epoch == lease.epoch && closed.by == lease.to => Some(closed),
+        _ => None,
+    })
+}
+
+fn attempt(
+    lease: &LeasedFact,
+    record: &FactRecord,
+    state: &ResolvedState<'_>,
+    live: Option<&LiveState>,
+) -> AttemptReport {
+    let closed = close_of(lease, record);
+    let finished: Option<&AttemptOutcome> = closed.and_then(|closed| match &closed.close {
+        LeaseEnd::Finished(outcome) => Some(outcome).filter(|outcome| !outcome.waits_for_data()),
+        LeaseEnd::Released(_) => None,
+    });
+    let live = live.filter(|live| live.epoch == lease.epoch);
+    let is_current = [state.lease, state.copy].into_iter().flatten().any(|current| current.epoch == lease.epoch)
+        && state.settled.is_none();
+    let outcome = match closed.map(|closed| &closed.close) {
+        Some(LeaseEnd::Finished(outcome)) if outcome.waits_for_data() => AttemptEnd::NoData.outcome(),
+        Some(LeaseEnd::Finished(outcome)) => {
+            outcome.error.as_ref().map_or(Status::Completed.word(), |(class, _)| class.word())
+        }
+        Some(LeaseEnd::Released(why)) => AttemptEnd::from(*why).outcome(),
+        None if !is_current => AttemptEnd::Lost.outcome(),
+        None if live.is_some_and(|live| live.started_wall_ms.is_some()) => OpenAttempt::Running.word(),
+        None => OpenAttempt::Assigned.word(),
+    };
+    AttemptReport {
+        epoch: lease.epoch,
+        attempt: lease.attempt,
+        device: lease.to,
+        guardian: lease.by,
+        started_wall_ms: finished.map(|o| o.started_wall_ms).or_else(|| live.and_then(|live| live.started_wall_ms)),
+        finished_wall_ms: finished.map(|outcome| outcome.finished_wall_ms),
+        outcome: outcome.to_owned(),
+        late: closed.is_some_and(|closed| is_late(closed, state)),
+        beside: lease.copy_of,
+    }
+}

@@ -1,0 +1,188 @@
+//! Determines a task's status from its facts and live information, and why the task does not continue. Every command
+//! that shows a task uses this.
+
+use rc_node_model::reasons::{CodedReason, ReasonKind};
+use rc_scheduler::{
+    Blocked, ClockTimes, DeviceFault, DeviceId, DeviceWait, ExplanationRow, Fact, FactRecord, LiveState, Liveness,
+    Reason, ResolvedState, SchedulerView, Status, TaskId, TaskSpec, UnmetRequirement, dependency_groups, nearest,
+    why_it_waits,
+};
+
+/// The status of a task, with a reason.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct StatusNow {
+    pub(super) status: Status,
+    pub(super) reason: Option<Reason>,
+    pub(super) detail: Option<String>,
+    pub(super) cause: Option<CodedReason>,
+}
+
+impl StatusNow {
+    const fn plain(status: Status) -> Self {
+        Self { status, reason: None, detail: None, cause: None }
+    }
+
+    pub(super) fn waits(status: Status, reason: Reason, cause: ReasonKind) -> Self {
+        Self { reason: Some(reason), ..Self::plain(status).or_note(|| Some(cause)) }
+    }
+
+    /// Adds a reason, unless there is one.
+    pub(super) fn or_note(self, note: impl FnOnce() -> Option<ReasonKind>) -> Self {
+        if self.cause.is_some() {
+            return self;
+        }
+        let cause = note().map(CodedReason::from);
+        Self { detail: cause.as_ref().map(|cause| cause.text().to_owned()), cause, ..self }
+    }
+}
+
+/// The current status.
+pub(super) fn of(
+    view: SchedulerView<'_>,
+    id: TaskId,
+    record: &FactRecord,
+    live: Option<&LiveState>,
+    spec: Option<&TaskSpec>,
+    now: ClockTimes,
+) -> StatusNow {
+    let state = record.resolve();
+    let pause = || backoff(id, &state, spec, now);
+    by_facts(view, record, live, spec, pause, |spec| view.rows(id, spec, record))
+}
+
+/// Whether this device has declared another one dead.
+fn is_offline(view: SchedulerView<'_>, device: DeviceId) -> bool {
+    view.peers().any(|peer| peer.device == device && peer.liveness == Liveness::Offline)
+}
+
+/// Returns whether live information belongs to an attempt that still counts.
+pub(super) fn is_current(state: &ResolvedState<'_>, live: &LiveState) -> bool {
+    [state.lease, state.copy].into_iter().flatten().any(|lease| lease.epoch == live.epoch)
+}
+
+/// The same without a clock. `pause` tells whether the task waits after a failed attempt; `rows` is only called if
+/// the task waits for a device.
+pub(super) fn by_facts(
+    view: SchedulerView<'_>,
+    record: &FactRecord,
+    live: Option<&LiveState>,
+    spec: Option<&TaskSpec>,
+    pause: impl FnOnce() -> Option<StatusNow>,
+    rows: impl FnOnce(&TaskSpec) -> Vec<ExplanationRow>,
+) -> StatusNow {
+    let state = record.resolve();
+    let status = state.status();
+    let gone = state.lease.map(|lease| lease.to).filter(|_| status == Status::Assigned && state.copy.is_none());
+    let gone = gone.filter(|device| is_offline(view, *device));
+    let for_a_device = || {
+        let Some(spec) = spec else { return StatusNow::plain(status) };
+        let rows = rows(spec);
+        all_left(view, spec, &rows)
+            .unwrap_or_else(|| gone.map_or_else(|| waits(status, &rows), |device| went_offline(device, &rows)))
+    };
+    match status {
+        Status::Pending | Status::Queued => {
+            dependencies(record, spec).or_else(|| data_is_away(view, &state)).unwrap_or_else(for_a_device)
+        }
+        Status::Retrying if is_last(&state, spec) => StatusNow::plain(Status::Running),
+        Status::Retrying => pause().unwrap_or_else(for_a_device),
+        Status::Assigned if gone.is_some() => for_a_device(),
+        Status::Assigned => {
+            let live = live.filter(|live| is_current(&state, live));
+            let status = if live.is_some_and(|live| live.started_wall_ms.is_some()) { Status::Running } else { status };
+            StatusNow::plain(status).or_note(|| Some(ReasonKind::Transfer { message: live?.transfer()?.to_owned() }))
+        }
+        status => StatusNow::plain(status),
+    }
+}
+
+/// The status of a task that waits for its dependencies.
+pub(super) fn dependencies(record: &FactRecord, spec: Option<&TaskSpec>) -> Option<StatusNow> {
+    let ended = |dep: &TaskId| record.facts().any(|fact| matches!(fact, Fact::DepDone(done) if done.dep == *dep));
+    // When all tasks of a group have ended, a single fact under the first one's id records it.
+    let open = dependency_groups(spec?).into_iter().filter(|group| !group.tasks.first().is_some_and(ended));
+    let missing: Vec<_> = open.flat_map(|group| group.tasks).map(|task| task.to_string()).collect();
+    (!missing.is_empty()).then(|| {
+        StatusNow::waits(Status::Pending, Reason::WaitingDependency, ReasonKind::WaitsForTasks { tasks: missing })
+    })
+}
+
+/// The status of a task that waits for a device with its data.
+fn data_is_away(view: SchedulerView<'_>, state: &ResolvedState<'_>) -> Option<StatusNow> {
+    let outcome = state.data_wait()?;
+    let is_online = |device| view.peers().any(|peer| peer.device == device && peer.liveness == Liveness::Online);
+    let is_away = |device| device != view.me() && !is_online(device) && !view.members().has_left(device);
+    let (_, message) = outcome.error.as_ref().filter(|_| outcome.data_on().all(is_away))?;
+    Some(StatusNow::waits(
+        Status::Queued,
+        Reason::NotEnoughReplicas,
+        ReasonKind::WaitsForData { message: message.clone() },
+    ))
+}
+
+/// The status of a task that waits for a device: queued if a suitable one exists, otherwise pending.
+pub(super) fn waits(status: Status, rows: &[ExplanationRow]) -> StatusNow {
+    let word = |other| if status == Status::Retrying { status } else { other };
+    let fit = rows.iter().filter(|row| may_wait_there(row)).count();
+    if fit > 0 {
+        // A device with a free slot may not have been asked yet, may be emptying itself for an exclusive task, or may
+        // be slow.
+        let has_slot = |row: &&ExplanationRow| row.unmet.is_empty() && row.active_tasks < row.max_concurrent_tasks;
+        let free = rows.iter().filter(has_slot).count();
+        let (detail, cause) = (Some(why_it_waits(fit, free).to_owned()), Some(DeviceWait::of(fit, free).into()));
+        return StatusNow { status: word(Status::Queued), reason: Some(Reason::Resources), detail, cause };
+    }
+    match nearest(rows) {
+        Some((reason, detail)) => {
+            let cause = CodedReason::closest_device(rows);
+            StatusNow { status: word(Status::Pending), reason: Some(reason), detail: Some(detail), cause }
+        }
+        None => StatusNow::plain(status),
+    }
+}
+
+/// The status of a task that may only run on devices that have left. It fails within seconds, unless a device of an
+/// older version coordinates it. A device that was forgotten and has come back has a row.
+fn all_left(view: SchedulerView<'_>, spec: &TaskSpec, rows: &[ExplanationRow]) -> Option<StatusNow> {
+    let only = &spec.requirements.only_devices;
+    let has_left = |device: &DeviceId| view.members().has_left(*device) && rows.iter().all(|row| row.device != *device);
+    (!only.is_empty() && only.iter().all(has_left))
+        .then(|| StatusNow::waits(Status::Pending, Reason::NoEligibleDevice, ReasonKind::DevicesLeft))
+}
+
+/// The status of a task whose device went offline before it reported an end.
+fn went_offline(device: DeviceId, rows: &[ExplanationRow]) -> StatusNow {
+    let name = rows.iter().find(|row| row.device == device && !row.name.is_empty());
+    let name = name.map_or_else(|| device.to_string(), |row| row.name.clone());
+    if rows.iter().any(|row| row.device != device && may_wait_there(row)) {
+        return StatusNow::waits(Status::Queued, Reason::Resources, ReasonKind::Reassigning { device: name });
+    }
+    StatusNow::waits(Status::Pending, Reason::NoEligibleDevice, ReasonKind::Stranded { device: name })
+}
+
+/// Whether the only obstacle on this device is its current load, which will end.
+fn may_wait_there(row: &ExplanationRow) -> bool {
+    row.unmet.iter().all(|unmet| matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. }))
+}
+
+/// Returns whether no attempt follows the failed one. The task counts as failed only once that has been recorded.
+pub(super) fn is_last(state: &ResolvedState<'_>, spec: Option<&TaskSpec>) -> bool {
+    let (Some((_, outcome)), Some(lease), Some(spec)) = (state.failure(), state.lease, spec) else { return false };
+    let is_final = outcome.error.as_ref().is_some_and(|(class, _)| !spec.retry.retries(*class))
+        || outcome.is_over_own_limit()
+        || lease.attempt > spec.retry.max_retries;
+    // A killed task usually starts again, whatever its retry policy.
+    is_final && outcome.device_fault() != Some(DeviceFault::Killed)
+}
+
+/// The status of a task that waits before its next attempt.
+fn backoff(id: TaskId, state: &ResolvedState<'_>, spec: Option<&TaskSpec>, now: ClockTimes) -> Option<StatusNow> {
+    let (_, outcome) = state.failure()?;
+    let attempt = state.lease?.attempt;
+    let until = outcome.finished_wall_ms.saturating_add(spec?.retry.delay(id, attempt).as_ms());
+    // The wall clock is precise enough for display; the coordinator uses its own clock.
+    let left = until.checked_sub(now.wall_ms).filter(|left| *left > 0)?;
+    let error = outcome.error.as_ref().map(|(class, message)| format!("{class}: {message}"));
+    let cause = ReasonKind::RetryIn { attempt, error, seconds: left.div_ceil(1000) };
+    Some(StatusNow::waits(Status::Retrying, Reason::BackoffUntil, cause))
+}

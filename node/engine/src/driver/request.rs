@@ -1,0 +1,43 @@
+//! The requests that a [`NodeHandle`](super::NodeHandle) sends to the driver, each with the channel for its answer.
+
+use super::answer::ReplySender;
+use super::pending::AcceptedTasks;
+use super::state::Driver;
+use super::waiters::TaskWaiter;
+use rc_node_model::reports::TaskReport;
+use rc_scheduler::{NewTask, TaskId};
+
+/// A request. Almost all are a [`DriverRequest::Call`]; those that every task causes have variants of their own, which
+/// spares them an allocation.
+pub(super) enum DriverRequest {
+    Submit {
+        tasks: Vec<NewTask>,
+        disks: Option<usize>,
+        answer: ReplySender<AcceptedTasks>,
+    },
+    Task {
+        task: TaskId,
+        answer: ReplySender<TaskReport>,
+    },
+    /// Answered with `NotFound` at once if the task's record is not on this device.
+    Wait {
+        task: TaskId,
+        waiter: TaskWaiter,
+    },
+    /// Runs between two inputs of the scheduler, so it must not block.
+    Call(Box<dyn FnOnce(&mut Driver) + Send>),
+    /// The only request that a stopping driver handles.
+    Shutdown {
+        answer: ReplySender<()>,
+    },
+}
+
+impl DriverRequest {
+    /// A request that runs `call`, which must answer.
+    pub(super) fn call<T: Send + 'static>(
+        answer: ReplySender<T>,
+        call: impl FnOnce(&mut Driver, ReplySender<T>) + Send + 'static,
+    ) -> Self {
+        Self::Call(Box::new(move |driver| call(driver, answer)))
+    }
+}

@@ -1,0 +1,140 @@
+//! Handles requests, and passes the commands among them to the scheduler.
+
+use super::answer::{ReplySender, answer};
+use super::log_fields::trace_id;
+use super::pending::{PendingCommand, why_not};
+use super::report;
+use super::request::DriverRequest;
+use super::state::Driver;
+use rc_node_base::clock;
+use rc_node_model::reports::{DriverError, LeaveProgress, PeerReport};
+use rc_scheduler::{
+    ClusterMember, CommandReply, DeviceId, FoundTask, Liveness, PeerMessage, PeerSnapshot, SchedulerInput,
+    SchedulerView, Status, TaskId, UserCommand,
+};
+
+impl Driver {
+    pub(super) fn handle_request(&mut self, request: DriverRequest) {
+        if self.shutdown.has_begun() && !matches!(request, DriverRequest::Shutdown { .. }) {
+            // Dropping the request also drops its answer channel, which tells the caller that the node is stopping.
+            return;
+        }
+        match request {
+            DriverRequest::Submit { mut tasks, disks, answer } => {
+                self.attempts.ask_handlers(&mut tasks);
+                self.feed_command(UserCommand::Submit { tasks, disks }, PendingCommand::Submit(answer));
+            }
+            DriverRequest::Task { task, answer: to } => match report::kept(self.core.view(), task, clock::now()) {
+                Some(report) => answer(to, Ok(report)),
+                None => self.read_record(task, to, |view, found| Ok(report::found(view, found, clock::now()))),
+            },
+            DriverRequest::Wait { task, waiter } => {
+                if let Some(waiter) = self.requests.wait(task, waiter, self.core.view()) {
+                    waiter.answer(task, Err(DriverError::NotFound));
+                }
+            }
+            DriverRequest::Call(call) => call(self),
+            DriverRequest::Shutdown { answer } => self.begin_stop(Some(answer)),
+        }
+    }
+
+    fn feed_command(&mut self, command: UserCommand, pending: PendingCommand) {
+        let id = self.requests.add(pending);
+        self.feed(SchedulerInput::Command { id, command });
+    }
+
+    /// Gives the scheduler a command, and answers with what `read` makes of its reply.
+    pub(super) fn command<T: Send + 'static>(
+        &mut self,
+        command: UserCommand,
+        to: ReplySender<T>,
+        read: impl FnOnce(SchedulerView<'_>, CommandReply) -> Result<T, DriverError> + Send + 'static,
+    ) {
+        self.feed_command(command, PendingCommand::Other(Box::new(move |view, reply| answer(to, read(view, reply)))));
+    }
+
+    /// Gets a task's facts from the disk or from other devices, and answers with what `read` makes of them.
+    pub(super) fn read_record<T: Send + 'static>(
+        &mut self,
+        task: TaskId,
+        to: ReplySender<T>,
+        read: impl FnOnce(SchedulerView<'_>, FoundTask) -> Result<T, DriverError> + Send + 'static,
+    ) {
+        self.command(UserCommand::Read(task), to, move |view, reply| match reply {
+            CommandReply::Found(found) => read(view, found),
+            other => Err(why_not(other)),
+        });
+    }
+
+    /// The members of the cluster, starting with this device.
+    pub(super) fn peers(&self) -> Vec<PeerReport> {
+        report::peers(self.core.view(), clock::now().mono, self.links.peers(), |device| self.membership.waits(device))
+    }
+
+    /// Cancels tasks that have not started in time.
+    pub(super) fn cancel_overdue(&mut self) {
+        for task in self.tasks.take_overdue(clock::now().wall_ms) {
+            let view = self.core.view();
+            if matches!(view.status(task), Some(Status::Pending | Status::Queued)) {
+                tracing::info!(%task, trace_id = %trace_id(view, task), "cancelling: it has not started in time");
+                // Nobody waits for the reply.
+                self.feed_command(UserCommand::Cancel(task), PendingCommand::Other(Box::new(|_, _| {})));
+            }
+        }
+    }
+
+    /// Marks a device as one that has left, here and at all others.
+    pub(super) fn remove_member(&mut self, device: DeviceId) {
+        self.change_member(device, |member| ClusterMember { retired: true, ..member });
+    }
+
+    /// Says whether this device stores records for others. Does nothing if it has said so before.
+    pub(super) fn store_for_others(&mut self, hosts_replicas: bool) {
+        self.change_member(self.core.view().me(), |member| match member.hosts_replicas == hosts_replicas {
+            true => member,
+            false => ClusterMember { version: member.version + 1, hosts_replicas, ..member },
+        });
+    }
+
+    fn change_member(&mut self, device: DeviceId, change: impl FnOnce(ClusterMember) -> ClusterMember) {
+        if let Some(member) = self.core.view().members().get(device).copied() {
+            // The scheduler learns it in the same way as from another device, and passes it on.
+            let message = PeerMessage::Members(vec![change(member)]);
+            self.feed(SchedulerInput::Message { from: self.core.view().me(), message });
+        }
+    }
+
+    /// Continues to leave the cluster, or begins.
+    pub(super) fn leave(&mut self, force: bool) -> LeaveProgress {
+        let view = self.core.view();
+        let me = view.me();
+        let others = view.members().present().filter(|device| *device != me).count();
+        // One that was removed and came back stores nothing for others.
+        let takes_over = |peer: &PeerSnapshot<'_>| {
+            peer.liveness == Liveness::Online && view.members().replica_hosts().any(|device| device == peer.device)
+        };
+        let online = view.peers().filter(takes_over).count();
+        let tasks_only_here = view.only_here();
+        let can_begin = force || online > 0 || tasks_only_here == 0;
+        if !self.membership.is_leaving() && can_begin {
+            self.membership.begin_leaving();
+            self.update_capacity(self.capacity.current().clone());
+        }
+        let own = self.core.view().own();
+        let running = (own.active_tasks + own.queued_tasks) as usize;
+        if self.membership.is_leaving() && (running == 0 || force) {
+            self.store_for_others(false);
+        }
+        LeaveProgress {
+            id: me,
+            has_begun: self.membership.is_leaving(),
+            others,
+            online,
+            running,
+            // Before the others are asked, a record on disk only counts as one that nobody else has.
+            tasks_only_here: self.core.view().only_here(),
+            blobs_only_here: 0,
+            refused: None,
+        }
+    }
+}

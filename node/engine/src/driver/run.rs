@@ -1,0 +1,172 @@
+//! The main loop: waits for events, feeds them to the scheduler one by one, and carries out all effects after each.
+
+use super::alarm::DeadlineTimer;
+use super::blob_staging::StagingEvent;
+use super::handle::NodeHandle;
+use super::membership::REMOVED;
+use super::request::DriverRequest;
+use super::state::Driver;
+use super::watch::CapacityUpdate;
+use crate::node::subsystems::NodeServices;
+use rc_node_base::clock;
+use rc_node_runner::executor::ExecutorEvent;
+use rc_node_store::storage;
+use rc_scheduler::{MonoTime, SchedulerInput};
+use tokio::sync::{mpsc, watch};
+
+/// Requests waiting for the driver; when the queue is full, callers wait.
+const REQUESTS_MAX: usize = 1024;
+/// Inputs taken from one source before the others get their turn.
+const TURN_MAX: usize = 64;
+
+/// The channels that wake the driver.
+pub(crate) struct EventSources {
+    /// Holds at most one event for each job in the writer's queue.
+    pub(crate) disk: mpsc::UnboundedReceiver<storage::WriterEvent>,
+    /// Starts, progress and ends of attempts.
+    pub(crate) executor: mpsc::Receiver<ExecutorEvent>,
+    /// Transfers of the data of attempts.
+    pub(crate) staging: mpsc::UnboundedReceiver<StagingEvent>,
+    /// Connections and messages.
+    pub(crate) network: rc_p2p::EventReceiver,
+    /// Measurements, and changes of the owner's policy.
+    pub(crate) capacity: mpsc::Receiver<CapacityUpdate>,
+    /// Changes when the statements of a certified cluster do.
+    pub(crate) statements: watch::Receiver<u64>,
+}
+
+/// The task that owns the driver.
+pub(crate) struct DriverLoop {
+    driver: Driver,
+    sources: EventSources,
+    requests: mpsc::Receiver<DriverRequest>,
+    requests_ended: bool,
+}
+
+impl DriverLoop {
+    /// Builds the loop and a handle to it.
+    pub(crate) fn new(driver: Driver, sources: EventSources, services: NodeServices) -> (Self, NodeHandle) {
+        let (sender, requests) = mpsc::channel(REQUESTS_MAX);
+        let handle = NodeHandle::new(sender, &driver, services);
+        (Self { driver, sources, requests, requests_ended: false }, handle)
+    }
+
+    /// Runs until it is told to stop or all handles are gone; then writes everything to disk and disconnects.
+    pub(crate) async fn run(mut self) {
+        self.driver.begin();
+        let mut alarm = DeadlineTimer::new();
+        while !self.driver.has_stopped() {
+            let may_wait = self.driver.core.view().is_streaming() && !self.driver.shutdown.has_begun();
+            self.driver.disk.flush(clock::now().mono, may_wait);
+            alarm.set(self.driver.next_wake());
+            self.handle_next(&mut alarm).await;
+            self.take_turns();
+            if self.driver.attempts.take_started() && !self.driver.core.view().is_streaming() {
+                // Lets the attempt run first: if it ends at once, its end shares a sync with its lease.
+                tokio::task::yield_now().await;
+                self.take_turns();
+            }
+            self.driver.handle_time(clock::now().mono);
+        }
+        self.driver.disk.flush(clock::now().mono, false);
+        self.driver.telemetry.events().close();
+        drop(self.sources.disk);
+        let client = self.driver.links.client().clone();
+        self.driver.shutdown.close(client, self.sources.network, self.driver.disk).await;
+    }
+
+    /// Waits for one event or for the alarm.
+    async fn handle_next(&mut self, alarm: &mut DeadlineTimer) {
+        let Self { driver, sources, requests, requests_ended } = self;
+        tokio::select! {
+            biased;
+            Some(event) = sources.disk.recv() => driver.handle_disk(event),
+            Some(event) = sources.executor.recv() => driver.handle_executor(event),
+            Some(event) = sources.staging.recv() => driver.handle_staging(event),
+            event = sources.network.next() => match event {
+                Some(event) => driver.handle_network(event),
+                None => {
+                    tracing::error!("the network stopped unexpectedly; stopping the node");
+                    driver.begin_stop(None);
+                }
+            },
+            Some(update) = sources.capacity.recv() => driver.handle_capacity(update),
+            request = requests.recv(), if !*requests_ended => match request {
+                Some(request) => driver.handle_request(request),
+                None => {
+                    *requests_ended = true;
+                    driver.begin_stop(None);
+                }
+            },
+            Ok(()) = sources.statements.changed() => driver.statements_changed(),
+            () = alarm.ring() => {}
+        }
+    }
+
+    /// Handles further events that have arrived meanwhile, so that one wake-up serves many inputs.
+    fn take_turns(&mut self) {
+        for _ in 0..TURN_MAX {
+            let Ok(event) = self.sources.disk.try_recv() else { break };
+            self.driver.handle_disk(event);
+        }
+        for _ in 0..TURN_MAX {
+            let Ok(event) = self.sources.executor.try_recv() else { break };
+            self.driver.handle_executor(event);
+        }
+        for _ in 0..TURN_MAX {
+            let Some(event) = self.sources.network.try_next() else { break };
+            self.driver.handle_network(event);
+        }
+        for _ in 0..TURN_MAX {
+            let Ok(request) = self.requests.try_recv() else { break };
+            self.driver.handle_request(request);
+        }
+    }
+}
+
+impl Driver {
+    /// Gives the restored scheduler its first inputs.
+    fn begin(&mut self) {
+        self.drain();
+        self.feed(self.capacity.input());
+        if self.core.view().members().present().any(|device| device == self.core.view().me()) {
+            // It may have been stopped while it was leaving.
+            self.store_for_others(true);
+        } else {
+            tracing::warn!("{REMOVED}");
+        }
+        // The network may have heard something since it was started.
+        self.statements_changed();
+    }
+
+    /// Does what is due.
+    fn handle_time(&mut self, now: MonoTime) {
+        self.disk.retry(now);
+        if self.core.wake().is_some_and(|wake| wake <= now) {
+            self.feed(SchedulerInput::Tick);
+        }
+        if self.capacity.is_sample_due(now) {
+            self.capacity.sample(now, !self.attempts.is_empty(), self.core.view().asks_internet());
+            // These checks need no timers of their own.
+            for (task, epoch) in self.attempts.take_long_runs(now) {
+                self.telemetry.notice_long_run(task, epoch, now, self.core.view());
+            }
+            self.cancel_overdue();
+        }
+    }
+
+    fn next_wake(&self) -> Option<MonoTime> {
+        [self.core.wake(), self.disk.wake(), self.shutdown.deadline(), Some(self.capacity.wake())]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Returns whether nothing runs and everything is on disk, or the time limit has passed.
+    fn has_stopped(&self) -> bool {
+        self.shutdown.deadline().is_some_and(|deadline| {
+            let done = self.attempts.is_empty() && self.disk.is_idle();
+            done || clock::now().mono >= deadline
+        })
+    }
+}

@@ -1,0 +1,57 @@
+//! The stop of the driver: its time limit, the callers that wait for it, and the closing of network and log.
+
+use super::answer::{ReplySender, answer};
+use super::disk::DiskWriter;
+use rc_node_base::clock;
+use rc_p2p::{EventReceiver, NetworkClient};
+use rc_scheduler::{MonoTime, TimeSpan};
+
+/// Time limit for stopping. Attempts that do not end by then, and writes that a full disk refuses, are abandoned.
+const STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(6);
+
+/// Whether the driver stops, and who waits for that.
+#[derive(Debug, Default)]
+pub(crate) struct ShutdownState {
+    /// Set when the stop begins.
+    deadline: Option<MonoTime>,
+    callers: Vec<ReplySender<()>>,
+}
+
+impl ShutdownState {
+    /// Begins the stop; `false` if it has begun before.
+    pub(super) fn begin(&mut self, caller: Option<ReplySender<()>>) -> bool {
+        self.callers.extend(caller);
+        if self.has_begun() {
+            return false;
+        }
+        tracing::debug!("stopping");
+        self.deadline = Some(clock::now().mono + STOP_TIME_MAX);
+        true
+    }
+
+    pub(super) const fn has_begun(&self) -> bool {
+        self.deadline.is_some()
+    }
+
+    pub(super) const fn deadline(&self) -> Option<MonoTime> {
+        self.deadline
+    }
+
+    /// Sends queued messages, disconnects, and closes the log.
+    pub(super) async fn close(self, client: NetworkClient, mut events: EventReceiver, disk: DiskWriter) {
+        if !disk.is_idle() {
+            tracing::error!(writes = disk.unsafe_writes(), "stopping with records that could not be written to disk");
+        }
+        // The network can only end after its last events have been read.
+        tokio::join!(client.shutdown(), async { while events.next().await.is_some() {} });
+        let writer = disk.into_writer();
+        // It may also be cancelled, because the process ends.
+        if tokio::task::spawn_blocking(move || drop(writer)).await.is_err_and(|error| error.is_panic()) {
+            tracing::error!("the thread that writes to disk failed");
+        }
+        tracing::info!("stopped");
+        for caller in self.callers {
+            answer(caller, Ok(()));
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The output stored in a task's result: the beginning of each stream, up to a limit, and the blobs that hold all of a
+//! longer one.
+
+use super::handle::NodeHandle;
+use data_encoding::BASE64;
+use rc_node_model::command_result::ResultOutput;
+use rc_node_model::handler::{OutputStream, STREAM_BYTES_MAX};
+use rc_node_model::reports::TaskReport;
+use rc_node_store::blobs::BodyBlobs;
+use rc_scheduler::BlobRef;
+use serde::Deserialize;
+
+/// The stored part of both streams.
+#[derive(Debug)]
+pub(crate) struct StoredOutput {
+    pub(crate) streams: [StoredStream; 2],
+}
+
+/// The stored part of a stream.
+#[derive(Debug)]
+pub(crate) struct StoredStream {
+    pub(crate) stream: OutputStream,
+    pub(crate) bytes: Vec<u8>,
+    /// False if replacement characters may stand for other bytes, so that positions differ from those of the original:
+    /// older versions store only text.
+    pub(crate) exact: bool,
+    /// There is more than `bytes`.
+    pub(crate) is_cut: bool,
+    /// All of it, if it is longer.
+    whole: Option<BlobRef>,
+}
+
+impl StoredStream {
+    fn new(stream: OutputStream, text: String, base64: Option<String>) -> Self {
+        let decoded = base64.and_then(|base64| BASE64.decode(base64.as_bytes()).ok());
+        let exact = decoded.is_some() || !text.contains(char::REPLACEMENT_CHARACTER);
+        Self { stream, bytes: decoded.unwrap_or_else(|| text.into_bytes()), exact, is_cut: false, whole: None }
+    }
+
+    /// Replaces the beginning by all of the stream, if it was stored.
+    pub(crate) async fn complete(mut self, handle: &NodeHandle) -> Self {
+        if let Some(blob) = self.whole.take()
+            && let Ok(bytes) = handle.blobs().load(blob, STREAM_BYTES_MAX).await
+        {
+            (self.bytes, self.exact, self.is_cut) = (bytes, true, false);
+        }
+        self
+    }
+}
+
+impl StoredOutput {
+    /// Empty if there is no result or its blob is unavailable.
+    pub(crate) async fn of(handle: &NodeHandle, report: &TaskReport) -> Self {
+        #[derive(Default, Deserialize)]
+        #[serde(default)]
+        struct StoredOutputBody {
+            stdout: String,
+            stderr: String,
+            stdout_base64: Option<String>,
+            stderr_base64: Option<String>,
+            truncated: bool,
+            cut: Vec<String>,
+            result: serde_json::Value,
+        }
+        let named = report.outcome.as_ref().map(|outcome| BodyBlobs::of(&outcome.body)).unwrap_or_default();
+        let bytes = match &report.outcome {
+            None => Vec::new(),
+            Some(outcome) => match named.body {
+                Some(blob) => {
+                    let blobs = handle.blobs();
+                    blobs.load(blob, blobs.payload_bytes_max()).await.unwrap_or_default()
+                }
+                None => outcome.body.to_vec(),
+            },
+        };
+        let body: StoredOutputBody = serde_json::from_slice(&bytes).unwrap_or_default();
+        let result = Some(body.result).filter(serde_json::Value::is_object);
+        let result: ResultOutput = result.and_then(|result| serde_json::from_value(result).ok()).unwrap_or_default();
+        // If a program could not be started, the explanation is only in the result.
+        let is_command = result.return_code.is_some();
+        let kept = |text: String, said: String| if text.is_empty() && is_command { said } else { text };
+        let mut streams = [
+            StoredStream::new(OutputStream::Stdout, kept(body.stdout, result.stdout), body.stdout_base64),
+            StoredStream::new(OutputStream::Stderr, kept(body.stderr, result.stderr), body.stderr_base64),
+        ];
+        let blobs = [("stdout", result.stdout_blob), ("stderr", result.stderr_blob)];
+        for (stream, (name, hash)) in streams.iter_mut().zip(blobs) {
+            // Older versions do not say which stream is longer.
+            stream.is_cut = body.truncated && (body.cut.is_empty() || body.cut.iter().any(|cut| cut == name));
+            let hash = hash.and_then(|hash| hash.parse().ok());
+            stream.whole = hash.and_then(|hash| named.made.iter().find(|blob| blob.hash == hash).copied());
+        }
+        Self { streams }
+    }
+}

@@ -1,0 +1,138 @@
+//! Submits tasks: stores payloads that are too large for facts as blobs, and copies all named blobs to as many disks as
+//! requested before the tasks are accepted.
+
+use super::handle::NodeHandle;
+use super::pending::AcceptedTasks;
+use super::request::DriverRequest;
+use crate::telemetry::otlp::of_submit;
+use rc_node_base::clock;
+use rc_node_model::conventions::blobs_read;
+use rc_node_model::reports::DriverError;
+use rc_node_model::trace::{self, TaskTrace, TraceContext};
+use rc_node_store::blobs::{BlobService, PinGuard};
+use rc_scheduler::{BlobRef, Bytes, NewTask, PAYLOAD_BYTES_MAX};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Default number of disks that must hold a task before the answer.
+const DISKS_DEFAULT: usize = 2;
+
+impl NodeHandle {
+    /// Assigns trace ids: all tasks join the submitter's trace, or each gets its own, with one for all tasks of a
+    /// batch. [`NodeHandle::submit`] assigns ids to tasks that have none.
+    pub fn trace(&self, tasks: &mut [NewTask], context: Option<TraceContext>) {
+        let now = clock::now().wall_ms;
+        let next = || TaskTrace::new(self.traces.next(now));
+        let mut batches = BTreeMap::new();
+        for task in tasks {
+            let batch = task.spec.batch.map(|place| place.batch);
+            let own = || batch.map_or_else(next, |batch| *batches.entry(batch).or_insert_with(next));
+            trace::stamp(task, || context.map_or_else(own, TaskTrace::from));
+        }
+    }
+
+    /// Accepts all tasks or none. Answers when `disks` devices (`None`: the default) have stored them, or after 2 s
+    /// with the number reached.
+    ///
+    /// A payload above [`PAYLOAD_BYTES_MAX`] becomes a blob. Blobs are copied first, for as long as that makes
+    /// progress, and the answer counts only the disks that have them.
+    ///
+    /// # Errors
+    /// See [`DriverError`]; no task was accepted then.
+    pub async fn submit(&self, mut tasks: Vec<NewTask>, disks: Option<usize>) -> Result<AcceptedTasks, DriverError> {
+        clock::confirmed().await;
+        self.trace(&mut tasks, None);
+        let Some(spans) = &self.spans else { return Ok(self.submit_staged(tasks, disks).await?.0) };
+        let traces: Vec<_> = tasks.iter().map(|task| TaskTrace::from_spec(&task.spec)).collect();
+        let begun = clock::now().wall_ms;
+        let (accepted, staged) = self.submit_staged(tasks, disks).await?;
+        let times = [begun, staged, clock::now().wall_ms];
+        for (task, trace) in accepted.tasks.iter().zip(traces) {
+            let trace = trace.unwrap_or_else(|| TaskTrace::of(*task, None));
+            if trace.sampled {
+                spans.take(of_submit(*task, trace, accepted.disks.len(), times));
+            }
+        }
+        Ok(accepted)
+    }
+
+    /// Also returns the time when all data of the tasks was available, in milliseconds since 1970.
+    async fn submit_staged(
+        &self,
+        mut tasks: Vec<NewTask>,
+        disks: Option<usize>,
+    ) -> Result<(AcceptedTasks, u64), DriverError> {
+        let is_only_here = tasks.iter().any(reads_unnamed_blobs);
+        let (named, _pins) = stage(self.blobs(), &mut tasks).await?;
+        let staged = clock::now().wall_ms;
+        let mut accepted = if named.is_empty() {
+            self.ask(|answer| DriverRequest::Submit { tasks, disks, answer }).await?
+        } else {
+            self.submit_with_blobs(tasks, disks, &named).await?
+        };
+        if is_only_here {
+            accepted.disks.truncate(1);
+            accepted.least = 1;
+        }
+        Ok((accepted, staged))
+    }
+
+    async fn submit_with_blobs(
+        &self,
+        tasks: Vec<NewTask>,
+        disks: Option<usize>,
+        named: &[BlobRef],
+    ) -> Result<AcceptedTasks, DriverError> {
+        let blobs = self.blobs();
+        let copying = blobs.copying(named);
+        let copies = disks.unwrap_or(DISKS_DEFAULT).saturating_sub(1);
+        let mut holders = blobs.replicate(named, copies, &[], copying.time).await;
+        let mut accepted = self.ask(|answer| DriverRequest::Submit { tasks, disks, answer }).await?;
+        let is_spread = accepted.least > accepted.disks.len();
+        // The devices that stored the tasks may differ from those that got the blobs first.
+        let (whole, mut others): (Vec<_>, Vec<_>) = accepted.disks.iter().skip(1).partition(|id| holders.contains(*id));
+        others.truncate(copies.saturating_sub(whole.len()));
+        holders.extend(blobs.replicate_to(named, &others, copying.time).await);
+        let me = accepted.disks.first().copied();
+        accepted.disks.retain(|device| Some(*device) == me || holders.contains(device));
+        // If the tasks are on different devices, no device is named, and the number holds for each task and each blob.
+        accepted.least = accepted.least.min(if is_spread { 1 + holders.len() } else { accepted.disks.len() });
+        Ok(accepted)
+    }
+}
+
+/// Turns long payloads into blobs and fetches all named blobs. Returns them, protected until a record names them.
+pub(crate) async fn stage(
+    blobs: &BlobService,
+    tasks: &mut [NewTask],
+) -> Result<(Vec<BlobRef>, Vec<PinGuard>), DriverError> {
+    let limit = blobs.payload_bytes_max();
+    let long = |(index, task): (usize, &NewTask)| {
+        let bytes = task.payload.len() as u64;
+        (bytes > limit).then_some(DriverError::PayloadTooLarge { index, bytes, limit })
+    };
+    if let Some(error) = tasks.iter().enumerate().find_map(long) {
+        return Err(error);
+    }
+    let (mut named, mut pins) = (BTreeSet::new(), Vec::new());
+    for task in tasks {
+        if task.payload.len() > PAYLOAD_BYTES_MAX {
+            let payload = std::mem::take(&mut task.payload);
+            let bytes = Some(payload.len() as u64);
+            task.spec.payload_blob = Some(blobs.put(&payload[..], bytes, limit).await.map_err(DriverError::blob)?);
+            task.payload = Bytes::default();
+        }
+        for blob in task.spec.payload_blob.iter_mut().chain(&mut task.spec.blobs) {
+            // The submitter may not know the length of a blob, but it is known here.
+            pins.push(blobs.pin([blob.hash]));
+            *blob = blobs.ensure(blob.hash, None).await.map_err(DriverError::blob)?;
+            named.insert(*blob);
+        }
+    }
+    Ok((named.into_iter().collect(), pins))
+}
+
+/// Whether a task needs a blob that it does not name, so that nothing copies it to the devices that store the task.
+fn reads_unnamed_blobs(task: &NewTask) -> bool {
+    let is_named = |hash| task.spec.blobs.iter().any(|blob| blob.hash == hash);
+    !blobs_read(&task.spec.task_type, &task.payload).into_iter().all(is_named)
+}

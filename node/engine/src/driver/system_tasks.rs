@@ -1,0 +1,88 @@
+//! Tells the tasks of users from those that the product creates for itself to store something, such as templates. The
+//! latter are part of no count, event, metric, trace or alert.
+
+use rc_node_model::catalog::is_system_task;
+use rc_scheduler::{SchedulerEvent, SchedulerView, TaskId};
+use std::collections::BTreeSet;
+
+/// Tasks with a record here that only store something. After a restart, those that had ended are missing: their
+/// specifications are on disk only.
+#[derive(Debug, Default)]
+pub(super) struct SystemTasks(BTreeSet<TaskId>);
+
+/// How many of a device's tasks are not its users'.
+pub(super) struct SystemTaskCounts {
+    pub(super) open: usize,
+    pub(super) kept: usize,
+    /// Ended, with the record on disk only.
+    pub(super) resting: usize,
+}
+
+impl SystemTasks {
+    /// Looks through the tasks that the last run of the node left.
+    pub(super) fn of(view: SchedulerView<'_>) -> Self {
+        Self(view.tasks().filter(|task| !is_users(view, *task)).collect())
+    }
+
+    /// Adds a task if it only stores something; returns whether it is new here.
+    pub(super) fn note(&mut self, view: SchedulerView<'_>, task: TaskId) -> bool {
+        !is_users(view, task) && self.0.insert(task)
+    }
+
+    pub(super) fn contains(&self, task: TaskId) -> bool {
+        self.0.contains(&task)
+    }
+
+    /// The record of a task was removed from this device.
+    pub(super) fn forget(&mut self, task: TaskId) {
+        self.0.remove(&task);
+    }
+
+    /// The tasks of one type, as far as their specifications are in memory.
+    pub(super) fn of_type<'a>(
+        &'a self,
+        view: SchedulerView<'a>,
+        task_type: &'a str,
+    ) -> impl Iterator<Item = TaskId> + 'a {
+        let is_one = move |task: &TaskId| view.spec(*task).is_some_and(|spec| spec.task_type == task_type);
+        self.0.iter().copied().filter(is_one)
+    }
+
+    pub(super) fn counts(&self, view: SchedulerView<'_>) -> SystemTaskCounts {
+        let count = |is: &dyn Fn(TaskId) -> bool| self.0.iter().filter(|task| is(**task)).count();
+        SystemTaskCounts {
+            open: count(&|task| view.record(task).is_some_and(|record| !record.resolve().is_reportable())),
+            kept: count(&|task| view.keeps(task)),
+            resting: count(&|task| view.keeps(task) && view.record(task).is_none()),
+        }
+    }
+}
+
+/// The task that an event is about. Contradictory records concern people whatever the task is for.
+pub(super) const fn task_of(event: &SchedulerEvent) -> Option<TaskId> {
+    match event {
+        SchedulerEvent::Submitted { task }
+        | SchedulerEvent::Leased { task, .. }
+        | SchedulerEvent::Speculated { task, .. }
+        | SchedulerEvent::Started { task, .. }
+        | SchedulerEvent::Progress { task, .. }
+        | SchedulerEvent::Closed { task, .. }
+        | SchedulerEvent::Settled { task }
+        | SchedulerEvent::Alert { task, .. } => Some(*task),
+        _ => None,
+    }
+}
+
+/// Whether a user submitted the task, as far as is known.
+pub(super) fn is_users(view: SchedulerView<'_>, task: TaskId) -> bool {
+    view.spec(task).is_none_or(|spec| !is_system_task(&spec.task_type))
+}
+
+/// The newest task that a user submitted here, as far as it is known after a start.
+pub(super) fn newest_of_user(view: SchedulerView<'_>) -> Option<TaskId> {
+    let is_mine = |task: &TaskId| {
+        let submitted = view.record(*task).and_then(|record| record.resolve().submitted);
+        submitted.is_some_and(|submitted| submitted.by == view.me()) && is_users(view, *task)
+    };
+    view.newest_accepted().filter(|task| is_users(view, *task)).or_else(|| view.tasks().rev().find(is_mine))
+}

@@ -1,0 +1,84 @@
+//! Finds the tasks on this device by properties that the scheduler does not know: names and keys, a latest start, and
+//! whether a user submitted them.
+
+use super::answer::ReplySender;
+use super::overdue::StartDeadlines;
+use super::schedules::{LocalSchedules, ScheduleWatch};
+use super::system_tasks::{SystemTaskCounts, SystemTasks, is_users, newest_of_user, task_of};
+use crate::aliases::AliasFinder;
+use rc_scheduler::{Fact, SchedulerEvent, SchedulerView, TaskId};
+
+/// The indexes over the tasks on this device.
+pub(crate) struct TaskIndex {
+    aliases: AliasFinder,
+    overdue: StartDeadlines,
+    system_tasks: SystemTasks,
+    schedule_watch: ScheduleWatch,
+    last_accepted: Option<TaskId>,
+}
+
+impl TaskIndex {
+    /// Looks through the tasks that the last run of the node left.
+    pub(crate) fn new(view: SchedulerView<'_>, aliases: AliasFinder) -> Self {
+        Self {
+            aliases,
+            overdue: StartDeadlines::of(view),
+            system_tasks: SystemTasks::of(view),
+            schedule_watch: ScheduleWatch::default(),
+            last_accepted: newest_of_user(view),
+        }
+    }
+
+    /// A fact is about to be stored.
+    pub(super) fn note(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
+        self.aliases.index().note(task, fact);
+        self.overdue.note(task, fact, view);
+    }
+
+    /// The record of a task was removed from this device.
+    pub(super) fn forget(&mut self, task: TaskId) {
+        self.system_tasks.forget(task);
+        self.aliases.index().forget(task);
+    }
+
+    /// This device has accepted tasks.
+    pub(super) fn accepted(&mut self, tasks: &[TaskId], view: SchedulerView<'_>) {
+        // The later parts of a large batch are submitted by the node.
+        let part = |task| view.spec(task).and_then(|spec| spec.batch?.batch.part());
+        let own = tasks.iter().rev().copied().find(|task| is_users(view, *task) && part(*task) <= Some(1));
+        self.last_accepted = own.or(self.last_accepted);
+    }
+
+    /// The last task that a user submitted on this device.
+    pub(super) const fn last_accepted(&self) -> Option<TaskId> {
+        self.last_accepted
+    }
+
+    /// Takes out the tasks whose latest start has passed.
+    pub(super) fn take_overdue(&mut self, now_ms: u64) -> Vec<TaskId> {
+        self.overdue.take(now_ms)
+    }
+
+    /// Whether an event is about a task that only stores something. Notes such a task if it is new.
+    pub(super) fn is_about_system_task(&mut self, event: &SchedulerEvent, view: SchedulerView<'_>) -> bool {
+        let Some(task) = task_of(event) else { return false };
+        if self.system_tasks.note(view, task) {
+            self.schedule_watch.system_task_arrived(view, &self.system_tasks);
+        }
+        self.system_tasks.contains(task)
+    }
+
+    pub(super) fn system_task_counts(&self, view: SchedulerView<'_>) -> SystemTaskCounts {
+        self.system_tasks.counts(view)
+    }
+
+    /// Answers as soon as this device stores an open task of this type.
+    pub(super) fn wait_for_schedules(
+        &mut self,
+        task_type: &'static str,
+        to: ReplySender<LocalSchedules>,
+        view: SchedulerView<'_>,
+    ) {
+        self.schedule_watch.wait(task_type, to, view, &self.system_tasks);
+    }
+}

@@ -1,0 +1,215 @@
+//! Reports the scheduler's events: in the log, to listeners, and as metrics, spans and alerts.
+
+use super::disk::DiskWriter;
+use super::event_rows::{TWINS, attempt_row, event_row};
+use super::local_attempts::LocalAttempts;
+use super::log_fields::{name_of, trace_id};
+use crate::alerts::{AlertQueue, FailureAlert};
+use crate::events::EventLog;
+use crate::metrics::MetricCounts;
+use crate::telemetry::otlp::{self, SpanExporter};
+use rc_node_base::clock;
+use rc_node_model::event::{EventKind, EventRow};
+use rc_scheduler::{ClockTimes, DeviceId, Epoch, Fact, MonoTime, SchedulerEvent, SchedulerView, TaskId};
+use std::collections::BTreeSet;
+use tokio::sync::broadcast;
+
+/// Prefix of the cells with alerts that have not been sent yet.
+pub(crate) const ALERT_CELL: &str = "alert/";
+/// Events buffered for a slow watcher; after that it misses the oldest.
+const NEWS_MAX: usize = 1024;
+
+/// The receivers of the scheduler's events.
+pub(crate) struct DriverTelemetry {
+    news: broadcast::Sender<SchedulerEvent>,
+    log: EventLog,
+    counts: MetricCounts,
+    spans: Option<SpanExporter>,
+    alerts: Option<AlertQueue>,
+    /// Devices that came online and have not said their names yet.
+    nameless: BTreeSet<DeviceId>,
+}
+
+impl DriverTelemetry {
+    /// `spans` and `alerts` are set if the owner has configured receivers for them.
+    pub(crate) fn new(view: SchedulerView<'_>, spans: Option<SpanExporter>, alerts: Option<AlertQueue>) -> Self {
+        let (news, log) = (broadcast::Sender::new(NEWS_MAX), EventLog::new(view.incarnation().boots));
+        Self { news, log, counts: MetricCounts::default(), spans, alerts, nameless: BTreeSet::new() }
+    }
+
+    pub(super) const fn news(&self) -> &broadcast::Sender<SchedulerEvent> {
+        &self.news
+    }
+
+    pub(super) const fn events(&self) -> &EventLog {
+        &self.log
+    }
+
+    pub(super) const fn counts(&self) -> &MetricCounts {
+        &self.counts
+    }
+
+    pub(super) const fn spans(&self) -> Option<&SpanExporter> {
+        self.spans.as_ref()
+    }
+
+    pub(super) fn alerts_unsent(&self) -> u64 {
+        self.alerts.as_ref().map_or(0, AlertQueue::unsent)
+    }
+
+    /// Writes an event to the program's log.
+    pub(super) fn log_event(&mut self, event: &SchedulerEvent, view: SchedulerView<'_>) {
+        match event {
+            SchedulerEvent::Settled { task } => {
+                tracing::debug!(%task, trace_id = %trace_id(view, *task), "settled");
+            }
+            // Logged once, by the device that decided it, at the normal level: it leads to the trace of the failed
+            // task.
+            SchedulerEvent::Alert { task, class, message, attempts } => {
+                let class = class.word();
+                let trace_id = trace_id(view, *task);
+                tracing::info!(%task, %trace_id, class, attempts, error = message, "task failed");
+            }
+            // A device that this one has never met says its name in the next message.
+            SchedulerEvent::PeerHeard { device, .. } if name_of(view, *device).is_empty() => {
+                self.nameless.insert(*device);
+            }
+            SchedulerEvent::PeerHeard { device, .. } => log_online(view, *device),
+            SchedulerEvent::PeerLost { device, proven } => {
+                self.nameless.remove(device);
+                let why = if *proven { "its node has stopped" } else { "it does not answer" };
+                match name_of(view, *device) {
+                    // It has not been heard since this node started.
+                    "" => tracing::debug!(%device, why, "device offline"),
+                    name => tracing::warn!(name, %device, why, "device offline"),
+                }
+            }
+            // Logged when the connection is made.
+            SchedulerEvent::HeardThrough { .. } => {}
+            SchedulerEvent::Woke { incarnation } => {
+                tracing::info!(
+                    %incarnation,
+                    "this device may have missed something; asking the others"
+                )
+            }
+            SchedulerEvent::AddDevice { waiting, wait } => {
+                let wait_ms = wait.as_ms();
+                tracing::warn!(
+                    event = "cluster.add_device",
+                    waiting,
+                    wait_ms,
+                    "tasks are waiting and every suitable device is busy: add a device"
+                );
+            }
+            SchedulerEvent::Overloaded { is } => {
+                let now = if *is { "use too much of its CPU; it accepts no more" } else { "use less CPU again" };
+                tracing::warn!(event = "device.overloaded", "the tasks on this device {now}")
+            }
+            SchedulerEvent::Twins { device } => {
+                tracing::warn!(event = "peer.twins", %device, "duplicate identity: {}", TWINS);
+            }
+            SchedulerEvent::Alarm { task, what } => {
+                tracing::error!(%task, trace_id = %trace_id(view, *task), what, "contradictory records of a task");
+            }
+            other => tracing::trace!(event = ?other, "event"),
+        }
+    }
+
+    /// A device's record has arrived, so its name is known.
+    pub(super) fn device_named(&mut self, device: DeviceId, view: SchedulerView<'_>) {
+        if self.nameless.remove(&device) {
+            log_online(view, device);
+        }
+    }
+
+    /// Passes an event to alerts, metrics, traces and listeners.
+    pub(super) fn publish(
+        &mut self,
+        event: SchedulerEvent,
+        at: ClockTimes,
+        view: SchedulerView<'_>,
+        attempts: &LocalAttempts,
+        disk: &mut DiskWriter,
+    ) {
+        self.raise(&event, disk);
+        self.meter(&event, view, attempts);
+        self.trace_end(&event, view);
+        self.log.offer(at.mono, || event_row(view, &event, at.wall_ms));
+        // An error means that there are no watchers.
+        let _ = self.news.send(event);
+    }
+
+    /// Reports an attempt that has run for long.
+    pub(super) fn notice_long_run(&self, task: TaskId, epoch: Epoch, now: MonoTime, view: SchedulerView<'_>) {
+        let text = format!("has run for an hour and has no timeout; if it hangs: rc-node cancel {task}");
+        tracing::warn!(%task, trace_id = %trace_id(view, task), "{text}");
+        self.log.offer(now, || {
+            let row = attempt_row(view, EventKind::Alert, task, epoch, clock::now().wall_ms);
+            Some(EventRow { device: Some(view.me()), text, ..row })
+        });
+    }
+
+    /// Each event is counted by one device only: the one that accepted, granted or ran the task.
+    fn meter(&mut self, event: &SchedulerEvent, view: SchedulerView<'_>, attempts: &LocalAttempts) {
+        let me = view.me();
+        let counts = &mut self.counts;
+        match event {
+            SchedulerEvent::Submitted { task } => {
+                let by = view.record(*task).and_then(|record| record.resolve().submitted.map(|submitted| submitted.by));
+                counts.accepted += u64::from(by == Some(me));
+            }
+            SchedulerEvent::Leased { task, epoch, .. } | SchedulerEvent::Speculated { task, epoch, .. } => {
+                let mut facts = view.record(*task).into_iter().flat_map(|record| record.facts());
+                let own = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.epoch == *epoch && lease.by == me);
+                counts.leases += u64::from(facts.any(own));
+            }
+            SchedulerEvent::Started { task, epoch } => {
+                counts.started += u64::from(attempts.contains(*task, *epoch));
+            }
+            SchedulerEvent::Closed { task, epoch } => {
+                let closed = view.record(*task).and_then(|record| MetricCounts::close_of(record, *epoch));
+                if let (Some(closed), Some(spec)) = (closed.filter(|closed| closed.by == me), view.spec(*task)) {
+                    counts.attempt_over(&spec.task_type, &closed.close);
+                }
+            }
+            SchedulerEvent::Settled { task } => {
+                let record = view.record(*task);
+                let accepted = |by| by == me;
+                if let Some(record) =
+                    record.filter(|record| record.resolve().submitted.is_some_and(|submitted| accepted(submitted.by)))
+                {
+                    counts.task_ended(record);
+                }
+            }
+            SchedulerEvent::PeerHeard { .. } => counts.peers_heard += 1,
+            SchedulerEvent::PeerLost { .. } => counts.peers_lost += 1,
+            SchedulerEvent::Alert { .. } => counts.tasks_alerted += 1,
+            SchedulerEvent::Alarm { .. } => counts.records_alerted += 1,
+            _ => {}
+        }
+    }
+
+    /// Sends the trace spans of an ended task to the collector, if there is one.
+    fn trace_end(&self, event: &SchedulerEvent, view: SchedulerView<'_>) {
+        let (Some(spans), SchedulerEvent::Settled { task }) = (&self.spans, event) else { return };
+        if let Some(record) = view.record(*task) {
+            spans.take(otlp::of_task(view.me(), *task, record, view.spec(*task), clock::now().wall_ms));
+        }
+    }
+
+    /// Queues an alert for a task that has failed for good, if alerts are configured. It is saved before the task's
+    /// end, so that a restart between the two cannot lose it.
+    fn raise(&self, event: &SchedulerEvent, disk: &mut DiskWriter) {
+        let Some(outbox) = &self.alerts else { return };
+        if let Some(alert) = FailureAlert::of(event, clock::now().wall_ms) {
+            let (name, value) = (format!("{ALERT_CELL}{}", alert.name()), alert.to_bytes());
+            if outbox.take(alert) {
+                disk.put_cell(&name, &value);
+            }
+        }
+    }
+}
+
+fn log_online(view: SchedulerView<'_>, device: DeviceId) {
+    tracing::info!(name = name_of(view, device), %device, "device online");
+}

@@ -1,0 +1,49 @@
+//! The scheduler on this device's clock.
+
+use rc_node_base::clock;
+use rc_scheduler::{ClockTimes, Effect, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView};
+
+/// The scheduler, with the times of its last input and of its next tick.
+pub(crate) struct TimedScheduler {
+    core: Scheduler,
+    fed_at: ClockTimes,
+    wake: Option<MonoTime>,
+}
+
+impl TimedScheduler {
+    /// Takes over a restored scheduler, which may have effects already.
+    pub(crate) fn new(core: Scheduler) -> Self {
+        Self { core, fed_at: clock::now(), wake: None }
+    }
+
+    pub(super) fn view(&self) -> SchedulerView<'_> {
+        self.core.view()
+    }
+
+    /// Gives the scheduler an input. All effects must be polled before the next one.
+    pub(super) fn handle(&mut self, input: SchedulerInput) {
+        self.fed_at = clock::now();
+        self.core.handle(self.fed_at, input);
+    }
+
+    /// The next effect; `None` when the scheduler is idle.
+    pub(super) fn poll(&mut self) -> Option<Effect> {
+        match self.core.poll() {
+            PollOutput::Effect(effect) => Some(effect),
+            PollOutput::Idle { wake } => {
+                self.wake = wake;
+                None
+            }
+        }
+    }
+
+    /// The time of the last input.
+    pub(super) const fn fed_at(&self) -> ClockTimes {
+        self.fed_at
+    }
+
+    /// When the scheduler needs a tick.
+    pub(super) const fn wake(&self) -> Option<MonoTime> {
+        self.wake
+    }
+}

@@ -1,0 +1,85 @@
+//! Reports tasks and waits for their ends, on whatever devices their records are.
+
+use super::handle::NodeHandle;
+use super::request::DriverRequest;
+use super::waiters::TaskWaiter;
+use rc_node_base::boxed;
+use rc_node_model::reports::{DriverError, TaskReport};
+use rc_scheduler::TaskId;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
+
+/// Pause between two queries about a task whose record is only on other devices.
+const ELSEWHERE_PAUSE: Duration = Duration::from_millis(300);
+/// Number of such queries at once for one caller.
+const ELSEWHERE_MAX: usize = 32;
+
+impl NodeHandle {
+    /// Reports a task, on whatever device its record is.
+    pub async fn task(&self, task: TaskId) -> Result<TaskReport, DriverError> {
+        self.ask(|answer| DriverRequest::Task { task, answer }).await
+    }
+
+    /// Waits until the task has ended and reports it. Drop the future to stop waiting.
+    pub async fn wait(&self, task: TaskId) -> Result<TaskReport, DriverError> {
+        loop {
+            let here = self.ask(|answer| DriverRequest::Wait { task, waiter: TaskWaiter::One(answer) }).await;
+            match here {
+                // The record is only on other devices, so this one must ask repeatedly.
+                Err(DriverError::NotFound) => {}
+                here => return here,
+            }
+            let report = self.task(task).await?;
+            if report.status.is_terminal() {
+                return Ok(report);
+            }
+            tokio::time::sleep(ELSEWHERE_PAUSE).await;
+        }
+    }
+
+    /// Waits for many tasks at once and reports each one when it has ended. Drop the receiver to stop waiting.
+    pub async fn wait_many(
+        &self,
+        mut tasks: Vec<TaskId>,
+    ) -> Result<mpsc::Receiver<(TaskId, Result<TaskReport, DriverError>)>, DriverError> {
+        let (ended, ends) = mpsc::channel(tasks.len().max(1));
+        let here = ended.clone();
+        let elsewhere = self.query(move |driver| {
+            let view = driver.core.view();
+            tasks.retain(|task| driver.requests.wait(*task, TaskWaiter::Many(here.clone()), view).is_some());
+            tasks
+        });
+        let elsewhere = elsewhere.await?;
+        if !elsewhere.is_empty() {
+            let handle = self.clone();
+            boxed::spawn(async move { handle.wait_elsewhere(elsewhere, ended).await });
+        }
+        Ok(ends)
+    }
+
+    /// Waits for tasks whose records are not on this device, a limited number at a time.
+    async fn wait_elsewhere(self, tasks: Vec<TaskId>, ended: mpsc::Sender<(TaskId, Result<TaskReport, DriverError>)>) {
+        let turns = Arc::new(Semaphore::new(ELSEWHERE_MAX));
+        let mut open = tasks;
+        while !open.is_empty() && !ended.is_closed() {
+            let mut round = JoinSet::new();
+            for task in open.drain(..) {
+                let (handle, turns) = (self.clone(), Arc::clone(&turns));
+                round.spawn(async move {
+                    let _turn = turns.acquire().await;
+                    (task, handle.task(task).await)
+                });
+            }
+            while let Some(Ok((task, report))) = round.join_next().await {
+                match report {
+                    Ok(report) if !report.status.is_terminal() => open.push(task),
+                    // An error means that the caller no longer waits.
+                    report => drop(ended.send((task, report)).await),
+                }
+            }
+            tokio::time::sleep(ELSEWHERE_PAUSE).await;
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! A handle to the driver that does not keep the node running, for services that the driver itself uses.
+
+use super::answer::{ReplySender, answer};
+use super::ended_tasks::ended_part;
+use super::report;
+use super::request::DriverRequest;
+use super::state::Driver;
+use crate::node::checkup::DuplicateDetector;
+use crate::stats::EndedTasks;
+use async_trait::async_trait;
+use rc_node_model::reports::DriverError;
+use rc_node_model::stats::row::EndedPart;
+use rc_node_runner::live::LeaseLookup;
+use rc_scheduler::{DeviceId, EndedAsk, Epoch, SchedulerView, TaskId};
+use tokio::sync::{mpsc, oneshot};
+
+/// A [`NodeHandle`](super::NodeHandle) that does not keep the node running.
+#[derive(Clone, Debug)]
+pub(super) struct WeakHandle(pub(super) mpsc::WeakSender<DriverRequest>);
+
+impl WeakHandle {
+    /// Runs a closure in the driver that answers by itself. No answer counts as [`DriverError::Busy`].
+    async fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Driver, ReplySender<T>) + Send + 'static,
+    ) -> Result<T, DriverError> {
+        let (answer, answered) = oneshot::channel();
+        let requests = self.0.upgrade().ok_or(DriverError::Stopping)?;
+        requests.send(DriverRequest::call(answer, call)).await.map_err(|_| DriverError::Stopping)?;
+        answered.await.map_err(|_| DriverError::Busy)?
+    }
+
+    /// Reads the scheduler's state; `None` if the node is stopping.
+    async fn read<T: Send + 'static>(&self, read: impl FnOnce(SchedulerView<'_>) -> T + Send + 'static) -> Option<T> {
+        self.call(move |driver, to| answer(to, Ok(read(driver.core.view())))).await.ok()
+    }
+}
+
+#[async_trait]
+impl DuplicateDetector for WeakHandle {
+    async fn is_duplicate(&self, device: DeviceId) -> Option<bool> {
+        let peers = self.call(|driver, to| answer(to, Ok(driver.peers()))).await.ok()?;
+        Some(peers.iter().any(|peer| peer.id == device && peer.twins))
+    }
+}
+
+#[async_trait]
+impl LeaseLookup for WeakHandle {
+    async fn holder(&self, task: TaskId, epoch: Epoch) -> Option<DeviceId> {
+        self.read(move |view| report::holder(view.record(task)?, epoch)).await?
+    }
+
+    async fn copies(&self, task: TaskId) -> Vec<DeviceId> {
+        self.read(move |view| copies(view, task)).await.unwrap_or_default()
+    }
+}
+
+#[async_trait]
+impl EndedTasks for WeakHandle {
+    async fn ended(&self, ask: EndedAsk) -> Result<EndedPart, DriverError> {
+        self.call(move |driver, to| {
+            let view = driver.core.view();
+            ended_part(view, &driver.disk, driver.boot.ran(view), &ask, to);
+        })
+        .await
+    }
+}
+
+/// The devices that get copies of an attempt's live output: those that granted and accepted it, or otherwise one
+/// that stores its record.
+fn copies(view: SchedulerView<'_>, task: TaskId) -> Vec<DeviceId> {
+    let Some(state) = view.record(task).map(rc_scheduler::FactRecord::resolve) else { return Vec::new() };
+    let mut devices: Vec<_> = state.lease.iter().map(|lease| lease.by).collect();
+    devices.extend(state.submitted.iter().map(|submitted| submitted.by));
+    devices.retain(|device| *device != view.me());
+    devices.dedup();
+    if devices.is_empty() {
+        devices.extend(view.replica_set(task).into_iter().find(|device| *device != view.me()));
+    }
+    devices
+}

@@ -1,0 +1,14 @@
+//! A whole node in this process: the driver that connects scheduler, network, disk and runner, the services on top of it
+//! (submitting, batches, schedules, the catalog), and its events, metrics and logs. Knows neither HTTP nor the command line.
+
+#![forbid(unsafe_code)]
+
+mod alerts;
+pub mod aliases;
+pub mod driver;
+pub mod events;
+pub mod metrics;
+pub mod node;
+pub mod service;
+pub mod stats;
+pub mod telemetry;

@@ -1,0 +1,247 @@
+//! Finds out how the other devices see this one: whether they can connect to it, whether they hear its announcements,
+//! what time they have, and which version they run.
+//!
+//! A request is a [`CheckupRequest`], and the answer a [`CheckupReply`]. Older versions close the stream. The asked
+//! device connects only to the host that asks, so that no device can make another one connect to a third.
+
+use futures_util::future::join_all;
+use rc_node_base::clock;
+use rc_node_base::network::{PeerStream, device_id};
+use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
+use rc_node_model::routes::PortReachability;
+use rc_p2p::multiaddr::Protocol;
+use rc_p2p::{Multiaddr, MulticastStatus, NetworkClient, PeerId};
+use rc_scheduler::DeviceId;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::io::AsyncRead;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::Checkup, Duration::from_secs(8));
+/// Time for a connection on a LAN. A firewall that drops packets lets it pass.
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
+/// Ports that are tried; a node listens on one, or on a few that its owner chose.
+const PORTS_MAX: usize = 4;
+/// Most devices that are asked: enough to tell a fault here from one there.
+const ASKED_MAX: usize = 16;
+
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct CheckupRequest {
+    /// The ports on which the asking device listens.
+    ports: Vec<u16>,
+}
+
+/// The view of another device.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct CheckupReply {
+    version: String,
+    /// Its time in milliseconds since 1970, if its clock is set.
+    wall_ms: Option<u64>,
+    /// Whether it hears the announcements of the asking device; `None` if it does not listen for any.
+    hears: Option<bool>,
+    ports: BTreeMap<u16, PortReachability>,
+    twins: bool,
+}
+
+/// The answer of another device.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PeerCheckup {
+    /// The device.
+    pub device: DeviceId,
+    /// The version of its program.
+    pub version: String,
+    /// How far its clock is ahead of this device's, in milliseconds.
+    pub clock_ahead_ms: Option<i64>,
+    /// Whether it hears this device's announcements; `None` if it does not listen for any.
+    pub hears: Option<bool>,
+    /// Whether it could connect to the ports of this device.
+    pub ports: BTreeMap<u16, PortReachability>,
+    /// Whether it sees two hosts with the identity of this device, which neither of them can.
+    pub twins: bool,
+}
+
+/// The result of a check-up.
+#[derive(Debug, Clone, Default)]
+pub struct CheckupReport {
+    /// Whether this device looks for others by multicast DNS.
+    pub multicast: bool,
+    /// The system's error, if that does not work.
+    pub multicast_problem: Option<String>,
+    /// The devices whose announcements arrive, of any cluster, with their addresses.
+    pub heard: BTreeMap<DeviceId, BTreeSet<String>>,
+    /// Addresses of devices that do not let this one in.
+    pub rejected_by: BTreeSet<String>,
+    /// The devices that are connected only through another one.
+    pub relayed: BTreeSet<DeviceId>,
+    /// The devices that were asked and gave no answer, perhaps because their version is older.
+    pub silent: BTreeSet<DeviceId>,
+    /// The other answers.
+    pub checked: Vec<PeerCheckup>,
+}
+
+/// The scheduler's view of the identities of other devices.
+#[async_trait::async_trait]
+pub(crate) trait DuplicateDetector: Send + Sync {
+    /// Whether two hosts use the identity of a device; `None` if the node is stopping.
+    async fn is_duplicate(&self, device: DeviceId) -> Option<bool>;
+}
+
+/// Asks the connected devices.
+#[derive(Clone)]
+pub struct Checkup {
+    client: NetworkClient,
+    listening: watch::Receiver<Vec<Multiaddr>>,
+    driver: Arc<OnceLock<Box<dyn DuplicateDetector>>>,
+}
+
+impl std::fmt::Debug for Checkup {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Checkup")
+    }
+}
+
+impl Checkup {
+    pub(crate) fn new(client: NetworkClient, listening: watch::Receiver<Vec<Multiaddr>>) -> Self {
+        Self { client, listening, driver: Arc::default() }
+    }
+
+    /// Connects the driver, which is built later.
+    pub(crate) fn set_driver(&self, driver: Box<dyn DuplicateDetector>) {
+        self.driver.get_or_init(|| driver);
+    }
+
+    /// Asks all connected devices at the same time; takes some seconds if one of them cannot connect to this one.
+    pub async fn run(&self) -> CheckupReport {
+        let ports: BTreeSet<u16> = self.listening.borrow().iter().filter_map(socket).map(|own| own.port()).collect();
+        let question = CheckupRequest { ports: ports.into_iter().take(PORTS_MAX).collect() };
+        let linked = self.client.linked();
+        let asked =
+            linked.iter().take(ASKED_MAX).map(|peer| async { (device_id(peer), self.ask(*peer, &question).await) });
+        let MulticastStatus { is_on, problem, heard } = self.client.multicast();
+        let mut report = CheckupReport {
+            multicast: is_on,
+            multicast_problem: problem,
+            heard: heard
+                .iter()
+                .map(|(peer, at)| (device_id(peer), at.iter().filter_map(socket).map(|at| at.to_string()).collect()))
+                .collect(),
+            rejected_by: self.client.rejected_by().iter().filter_map(socket).map(|at| at.to_string()).collect(),
+            relayed: linked.iter().filter(|peer| self.client.address(peer).is_none()).map(device_id).collect(),
+            ..CheckupReport::default()
+        };
+        for (device, answer) in join_all(asked).await {
+            match answer {
+                Some(answer) => report.checked.push(answer),
+                None => drop(report.silent.insert(device)),
+            }
+        }
+        report
+    }
+
+    async fn ask(&self, peer: PeerId, question: &CheckupRequest) -> Option<PeerCheckup> {
+        match PROTOCOL.ask(&self.client, device_id(&peer), question).await {
+            Ok(CheckupReply { version, wall_ms, hears, ports, twins }) => {
+                let ahead = |ms: u64| i64::try_from(ms).ok()?.checked_sub_unsigned(clock::system_ms());
+                Some(PeerCheckup {
+                    device: device_id(&peer),
+                    version,
+                    clock_ahead_ms: wall_ms.and_then(ahead),
+                    hears,
+                    ports,
+                    twins,
+                })
+            }
+            Err(error) => {
+                tracing::debug!(%peer, %error, "a device did not answer a check-up");
+                None
+            }
+        }
+    }
+
+    /// Answers a request; its kind has already been read.
+    pub(crate) async fn serve(self, peer: PeerId, stream: Box<dyn PeerStream>) {
+        let answer = |question| async move { Ok(self.answer(peer, question).await) };
+        PROTOCOL.serve(device_id(&peer), stream, answer).await;
+    }
+
+    async fn answer(&self, peer: PeerId, question: CheckupRequest) -> CheckupReply {
+        // Without a direct connection, the address of its host is not certain, so nothing is tried.
+        let host = self.client.address(&peer).as_ref().and_then(socket).map(|address| address.ip());
+        let tried =
+            host.into_iter().flat_map(|host| question.ports.iter().take(PORTS_MAX).map(move |port| (host, *port)));
+        let ports = join_all(tried.map(|(host, port)| async move { (port, connect(host, port).await) })).await;
+        let multicast = self.client.multicast();
+        CheckupReply {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            wall_ms: clock::known_ms(),
+            hears: (multicast.is_on && multicast.problem.is_none()).then(|| multicast.heard.contains_key(&peer)),
+            ports: ports.into_iter().collect(),
+            twins: match self.driver.get() {
+                Some(driver) => driver.is_duplicate(device_id(&peer)).await == Some(true),
+                None => false,
+            },
+        }
+    }
+}
+
+/// Connects, and closes the connection at once.
+async fn connect(host: IpAddr, port: u16) -> PortReachability {
+    let began = Instant::now();
+    match timeout(CONNECT_TIME_MAX, TcpStream::connect((host, port))).await {
+        Ok(Ok(_)) => PortReachability::Open,
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => PortReachability::Refused,
+        // A firewall may also reject with "unreachable", which comes at once.
+        Ok(Err(_)) if began.elapsed() < CONNECT_TIME_MAX / 2 => PortReachability::Refused,
+        _ => PortReachability::Silent,
+    }
+}
+
+/// The address of a TCP port.
+fn socket(address: &Multiaddr) -> Option<SocketAddr> {
+    let mut parts = address.iter();
+    let host = match parts.next()? {
+        Protocol::Ip4(host) => IpAddr::V4(host),
+        Protocol::Ip6(host) => IpAddr::V6(host),
+        _ => return None,
+    };
+    match parts.next()? {
+        Protocol::Tcp(port) => Some(SocketAddr::new(host, port)),
+        _ => None,
+    }
+}
+
+/// Fuzz target: reads a question and an answer.
+pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
+    PROTOCOL.request.read_json::<CheckupRequest, _>(stream).await?;
+    PROTOCOL.answer.read_json::<CheckupReply, _>(stream).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_open_port_and_a_closed_one_are_told_apart() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        assert_eq!(connect(address.ip(), address.port()).await, PortReachability::Open);
+        drop(listener);
+        assert_eq!(connect(address.ip(), address.port()).await, PortReachability::Refused);
+    }
+
+    #[test]
+    fn later_versions_may_ask_and_tell_more() {
+        let question: CheckupRequest = serde_json::from_str(r#"{"ports": [4001], "mood": "good"}"#).unwrap();
+        assert_eq!(question.ports, [4001]);
+        let answer: CheckupReply = serde_json::from_str(r#"{"version": "9", "mood": "good"}"#).unwrap();
+        assert_eq!((answer.version.as_str(), answer.wall_ms), ("9", None));
+    }
+}

@@ -1,0 +1,127 @@
+//! Prepares this device for work when the node starts: measures it, and creates its sandbox, task types and policy.
+
+#[cfg(unix)]
+use super::command;
+use super::error::NodeError;
+use super::types::{self, OfferedTypes};
+use crate::driver::{
+    CapacityUpdate, InternetProbe, LatestSample, MemberAddresses, OwnCapacity, OwnerSettings, PublishedCapacity,
+    SampleSignal, SamplingTask, first_capacity, watch_capacity,
+};
+use rc_node_base::{boxed, clock};
+use rc_node_config::NodeConfig;
+use rc_node_device::capabilities::DeviceSampler;
+use rc_node_device::name::DeviceName;
+use rc_node_device::policy::{PolicyController, PolicyHandle, PolicyRules};
+use rc_node_runner::handlers::HandlerRegistry;
+use rc_node_sandbox::SandboxReport;
+use rc_scheduler::{Capacity, Role};
+use std::collections::BTreeSet;
+use std::sync::{Arc, RwLock};
+use tokio::sync::mpsc;
+
+/// This device, ready for work.
+pub(crate) struct LocalDevice {
+    pub(crate) name: DeviceName,
+    pub(crate) registry: HandlerRegistry,
+    pub(crate) sandbox: Arc<SandboxReport>,
+    pub(crate) hosts: Arc<MemberAddresses>,
+    pub(crate) policy: PolicyHandle,
+    pub(crate) monitor: DeviceMonitor,
+}
+
+/// The task that measures the device, before it is started.
+pub(crate) struct DeviceMonitor {
+    watch: SamplingTask,
+    updates: mpsc::Receiver<CapacityUpdate>,
+    first: Capacity,
+    published: PublishedCapacity,
+    /// Task types that are offered only while this device is the only member.
+    alone: BTreeSet<String>,
+}
+
+impl LocalDevice {
+    /// `is_alone` says that the cluster has no other member, which allows more task types.
+    pub(crate) async fn prepare(config: &mut NodeConfig, is_alone: bool) -> Result<Self, NodeError> {
+        let mut alone = BTreeSet::new();
+        if is_alone {
+            alone = config.allow_alone.difference(&config.allow).cloned().collect();
+            config.allow.append(&mut config.allow_alone);
+        }
+        let data_dir = config.data_dir.clone();
+        let mut sampler = tokio::task::spawn_blocking(move || DeviceSampler::new(&data_dir)).await?;
+        #[cfg(unix)]
+        let shelter = command::shelter(config).await?;
+        #[cfg(unix)]
+        let sandbox = shelter.as_ref().map(|shelter| shelter.report()).unwrap_or_default();
+        #[cfg(not(unix))]
+        let sandbox = SandboxReport::default();
+        sampler.set_sandbox_level(sandbox.tier.map_or(0, |tier| tier as u8));
+        let latest: LatestSample = Arc::new(RwLock::new(sampler.capabilities().clone()));
+        let hosts: Arc<MemberAddresses> = Arc::default();
+        #[cfg(unix)]
+        let scripts = shelter.as_ref().map_or_else(Vec::new, |shelter| command::scripts(config, shelter));
+        #[cfg(unix)]
+        let command = shelter.map(|shelter| command::handler(config, shelter));
+        #[cfg(unix)]
+        let enforces = command.iter().flat_map(|command| command.enforces()).map(str::to_owned).collect();
+        #[cfg(not(unix))]
+        let (command, scripts, enforces) = (None, Vec::new(), BTreeSet::new());
+        let name = DeviceName::new(config.name.clone(), &config.data_dir, config.name_from.take());
+        let published = PublishedCapacity::default();
+        let types = types::registry(config, name.clone(), (&latest, &published), &hosts, command, scripts)?;
+        let owner = owner(config, &types, enforces);
+        let mut controller = controller(config, &sampler)?;
+        let first = first_capacity(&mut controller, &owner, &sampler);
+        published.set(&first);
+
+        let (policy, asks) = PolicyHandle::new();
+        let (out, updates) = mpsc::channel(1);
+        let signal: Arc<SampleSignal> = Arc::default();
+        let internet = InternetProbe::new(config.internet_probe.clone());
+        let watch =
+            SamplingTask { sampler, controller, owner, names: name.changes(), latest, signal, internet, asks, out };
+        let monitor = DeviceMonitor { watch, updates, first, published, alone };
+        Ok(Self { name, registry: types.registry, sandbox: Arc::new(sandbox), hosts, policy, monitor })
+    }
+
+    /// The operating system, as the device reports it.
+    pub(crate) fn platform(&self) -> &str {
+        &self.monitor.first.platform
+    }
+}
+
+impl DeviceMonitor {
+    /// Starts the task. Returns the driver's side of it, and the changes that it reports.
+    pub(crate) fn start(self) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
+        let signal = Arc::clone(&self.watch.signal);
+        boxed::spawn(watch_capacity(self.watch, self.first.clone()));
+        (OwnCapacity::new(self.first, self.published, self.alone, signal), self.updates)
+    }
+}
+
+fn owner(config: &NodeConfig, types: &OfferedTypes, enforces: BTreeSet<String>) -> OwnerSettings {
+    OwnerSettings {
+        name: config.name.clone(),
+        role: config.role,
+        tags: config.tags.clone(),
+        sensors: config.sensors.clone(),
+        bandwidth_kbps: config.bandwidth_mbps.map(|mbps| u64::from(mbps) * 1_000),
+        max_concurrent_tasks: config.max_concurrent_tasks,
+        task_types: types.registry.task_types().map(str::to_owned).collect(),
+        lacks: types::lacks(&types.registry),
+        paths: types::granted_paths(&config.allowed_paths, &types.permissions),
+        permissions: types.permissions.clone(),
+        enforces,
+    }
+}
+
+fn controller(config: &NodeConfig, sampler: &DeviceSampler) -> Result<PolicyController, NodeError> {
+    Ok(match &config.policy {
+        Some(said) => {
+            let base = PolicyRules::new(config.role == Role::Mobile || sampler.capabilities().platform == "android");
+            PolicyController::open(base, &said.file, &said.flags, &config.data_dir, clock::moment())?
+        }
+        None => PolicyController::off(clock::moment()),
+    })
+}

@@ -1,0 +1,309 @@
+//! Builds a node in stages, and connects them: log, device, scheduler, network, services and driver.
+
+use super::boot::{self, RestoredNode};
+use super::checkup::Checkup;
+use super::error::NodeError;
+use super::invitations::InvitationService;
+use super::local_device::LocalDevice;
+use super::membership::MembershipRegistrar;
+use super::subsystems::NodeServices;
+use super::{multicast, streams};
+use crate::alerts::{self, AlertQueue, FailureAlert};
+use crate::aliases::AliasFinder;
+use crate::driver::ports::ListenPorts;
+use crate::driver::{
+    BlobStaging, BootSummary, DiskWriter, Driver, DriverLoop, DriverTelemetry, EventSources, LocalAttempts, NodeHandle,
+    OwnMembership, PeerDirectory, PeerLinks, PendingRequests, ShutdownState, TaskIndex, TimedScheduler, read_needs,
+};
+use crate::stats::StatsCollector;
+use crate::telemetry::otlp::SpanExporter;
+use rc_node_base::network::{PeerNetwork, device_id};
+use rc_node_base::outgoing::PostSender;
+use rc_node_base::{boxed, clock};
+use rc_node_config::NodeConfig;
+use rc_node_device::identity;
+use rc_node_device::policy::OrderSender;
+use rc_node_model::trace::TaskTrace;
+use rc_node_runner::executor::{ExecutorLimits, TaskExecutor};
+use rc_node_runner::live::LiveService;
+use rc_node_store::blobs::BlobService;
+use rc_node_store::storage::StorageWriter;
+use rc_p2p::statements::{SecretKey, StatementSet};
+use rc_p2p::{ClusterSecret, EventReceiver, Multiaddr, NetworkClient, StartError};
+use rc_scheduler::{BlobRef, DeviceId, SchedulerConfig, TaskId, TimeSpan};
+use std::mem::take;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+
+/// Batches waiting for the disk; each is one write of the scheduler.
+const DISK_QUEUE_MAX: usize = 1024;
+/// Executor events waiting for the driver.
+const EXECUTOR_EVENTS_MAX: usize = 1024;
+/// Time for the answer to a heartbeat, after which the link is renewed: the next one has not been answered either.
+const SILENCE_MAX: Duration = Duration::from_millis(1_500);
+
+/// A node whose driver does not run yet.
+pub(crate) struct AssembledNode {
+    pub(crate) id: DeviceId,
+    pub(crate) driver: DriverLoop,
+    pub(crate) handle: NodeHandle,
+    pub(crate) listening: watch::Receiver<Vec<Multiaddr>>,
+}
+
+/// The running network, with what it was started from.
+struct StartedNetwork {
+    client: NetworkClient,
+    events: EventReceiver,
+    ports: ListenPorts,
+    listening: watch::Sender<Vec<Multiaddr>>,
+    secret: ClusterSecret,
+    signing_key: Option<SecretKey>,
+    /// The statements of a certified cluster, as they are on disk.
+    statements: Option<StatementSet>,
+    /// Some other member has a known address.
+    has_members: bool,
+}
+
+/// Starts everything but the driver.
+pub(crate) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, NodeError> {
+    let poster = poster(config)?;
+    let mut boot = boot::open(&config.data_dir).await?;
+    let secret = identity::load_or_create_cluster(&config.data_dir)?;
+    let keypair = identity::load_or_create(&config.data_dir)?;
+    let id = device_id(&keypair.public().to_peer_id());
+    crate::telemetry::set_instance_id(&id.to_string(), boot.durable.incarnation.boots);
+    let device = LocalDevice::prepare(config, boot.durable.members.len() <= 1).await?;
+
+    let mut seed = [0; 32];
+    getrandom::fill(&mut seed).map_err(|error| NodeError::Randomness(error.to_string()))?;
+    let mut network = rc_p2p::NetworkConfig::new(keypair.clone(), secret.clone());
+    (network.statements, network.promised) = (boot.statements.take(), boot.promised);
+    let mut stored = boot.restore(id, scheduler_config(config), seed).await?;
+
+    if let Some(warning) = multicast::warning(config.mdns, device.platform()) {
+        tracing::warn!("{warning}");
+    }
+    let keys = (secret, rc_p2p::identity::signing_key(&keypair));
+    let network = start_network(config, network, keys, &mut stored).await?;
+    let listening = network.listening.subscribe();
+    let services = start_services(config, &device, &network, &mut stored).await?;
+
+    let (outbox, queued) = AlertQueue::new();
+    let unsent = take(&mut stored.alerts);
+    let spans = config.otlp.take().map(|to| SpanExporter::start(to, id, device.name.clone()));
+    let telemetry = DriverTelemetry::new(stored.core.view(), spans, poster.is_some().then(|| outbox.clone()));
+    let (driver, sources) = build_driver(config, stored, device, network, &services, telemetry)?;
+    let (driver, handle) = DriverLoop::new(driver, sources, services);
+    match poster {
+        Some(poster) => send_alerts(poster, unsent, (&outbox, queued), id, &handle),
+        None => drop_alerts(unsent, handle.clone()),
+    }
+    Ok(AssembledNode { id, driver, handle, listening })
+}
+
+fn scheduler_config(config: &NodeConfig) -> SchedulerConfig {
+    SchedulerConfig {
+        retention: TimeSpan(u64::try_from(config.retention.as_micros()).unwrap_or(u64::MAX)),
+        ended_tasks_max: config.keep_tasks,
+        queue_max: config.queue_max,
+        read_needs,
+        ..SchedulerConfig::default()
+    }
+}
+
+/// Adds the addresses to `network` and starts it.
+async fn start_network(
+    config: &NodeConfig,
+    mut network: rc_p2p::NetworkConfig,
+    (secret, signing_key): (ClusterSecret, Option<SecretKey>),
+    stored: &mut RestoredNode,
+) -> Result<StartedNetwork, NodeError> {
+    if !config.listen.is_empty() {
+        network.listen.clone_from(&config.listen);
+    }
+    network.peers = config.peers.iter().chain(&stored.seeds).cloned().collect();
+    network.known.clone_from(&stored.known);
+    network.mdns = config.mdns;
+    let has_members = !network.peers.is_empty() || !network.known.is_empty();
+    network.limits.silence_max = Some(SILENCE_MAX);
+    let ports = ListenPorts::new(network.listen.clone(), stored.ports.take());
+    let statements = network.statements.clone();
+    let (client, events) = listen(network, &ports).await?;
+    let listening = watch::Sender::new(Vec::new());
+    Ok(StartedNetwork { client, events, ports, listening, secret, signing_key, statements, has_members })
+}
+
+/// Starts the network on the ports of the previous run, or on others if one of those is taken.
+async fn listen(
+    mut config: rc_p2p::NetworkConfig,
+    ports: &ListenPorts,
+) -> Result<(NetworkClient, EventReceiver), NodeError> {
+    let asked = std::mem::replace(&mut config.listen, ports.remembered());
+    if config.listen == asked {
+        return Ok(rc_p2p::start(config).await?);
+    }
+    match rc_p2p::start(config.clone()).await {
+        Err(StartError::AddressInUse(address)) => {
+            tracing::warn!(%address, "another program uses the port of the previous run; choosing another port");
+            config.listen = asked;
+            Ok(rc_p2p::start(config).await?)
+        }
+        started => Ok(started?),
+    }
+}
+
+/// Starts the services, and lets other devices use them.
+async fn start_services(
+    config: &NodeConfig,
+    device: &LocalDevice,
+    network: &StartedNetwork,
+    stored: &mut RestoredNode,
+) -> Result<NodeServices, NodeError> {
+    let (id, client, listening) = (stored.core.view().me(), &network.client, network.listening.subscribe());
+    let blobs = blobs(config, client, take(&mut stored.blobs)).await?;
+    let shared: Arc<dyn PeerNetwork> = Arc::new(client.clone());
+    boxed::spawn(clock::learn(Arc::downgrade(&shared), network.has_members));
+    let registrar = MembershipRegistrar::new(client.clone(), network.signing_key.clone());
+    let services = NodeServices {
+        blobs,
+        live: LiveService::new(id, Arc::clone(&shared)),
+        policy: device.policy.clone(),
+        orders: OrderSender::new(Arc::clone(&shared)),
+        aliases: AliasFinder::new(take(&mut stored.aliases), Arc::clone(&shared)),
+        counter: StatsCollector::new(id, shared),
+        invitations: InvitationService::new(
+            client.clone(),
+            network.secret.clone(),
+            listening.clone(),
+            registrar.clone(),
+        ),
+        registrar,
+        checkup: Checkup::new(client.clone(), listening),
+        name: device.name.clone(),
+        sandbox: Arc::clone(&device.sandbox),
+    };
+    if let Some(incoming) = client.take_incoming() {
+        boxed::spawn(streams::serve(incoming, services.clone()));
+    }
+    Ok(services)
+}
+
+async fn blobs(
+    config: &NodeConfig,
+    client: &NetworkClient,
+    named: Vec<(TaskId, BlobRef)>,
+) -> Result<BlobService, NodeError> {
+    let dir = config.data_dir.join(identity::BLOBS_DIR);
+    let (limits, network) = (config.blobs, Arc::new(client.clone()));
+    let runtime = tokio::runtime::Handle::current();
+    let opened = tokio::task::spawn_blocking(move || {
+        let _within = runtime.enter();
+        BlobService::open(&dir, limits, network)
+    });
+    let blobs = opened.await?.map_err(NodeError::Blobs)?;
+    blobs.restore(named);
+    Ok(blobs)
+}
+
+/// Starts the executor, the writer of the log and the measurements, and builds the driver that they report to.
+fn build_driver(
+    config: &NodeConfig,
+    stored: RestoredNode,
+    device: LocalDevice,
+    network: StartedNetwork,
+    services: &NodeServices,
+    telemetry: DriverTelemetry,
+) -> Result<(Driver, EventSources), NodeError> {
+    let (executor_tell, executor_events) = mpsc::channel(EXECUTOR_EVENTS_MAX);
+    let blobs = Arc::new(services.blobs.clone());
+    let executor = TaskExecutor::with_blobs(device.registry, executor_limits(config), executor_tell, Some(blobs));
+    let (staging, staging_events) = BlobStaging::new(services.blobs.clone());
+    let (disk_tell, disk_events) = mpsc::unbounded_channel();
+    // An error means that the driver has ended and needs no more events.
+    let tell = move |event| drop(disk_tell.send(event));
+    let writer = StorageWriter::start(stored.storage, DISK_QUEUE_MAX, tell).map_err(NodeError::Thread)?;
+    let (capacity, capacity_events) = device.monitor.start();
+    let sources = EventSources {
+        disk: disk_events,
+        executor: executor_events,
+        staging: staging_events,
+        network: network.events,
+        capacity: capacity_events,
+        statements: network.client.statement_changes(),
+    };
+    let peers = PeerDirectory::new(&stored.known, stored.versions, device.hosts);
+    let driver = Driver {
+        disk: DiskWriter::new(writer),
+        links: PeerLinks::new(network.client, peers, network.ports, network.listening, !stored.seeds.is_empty()),
+        attempts: LocalAttempts::new(executor, staging, services.live.clone()),
+        capacity,
+        membership: OwnMembership::new(services.registrar.clone(), network.statements),
+        telemetry,
+        requests: PendingRequests::default(),
+        tasks: TaskIndex::new(stored.core.view(), services.aliases.clone()),
+        boot: BootSummary::new(stored.core.view(), stored.disk_found, stored.ran_least),
+        shutdown: ShutdownState::default(),
+        core: TimedScheduler::new(stored.core),
+    };
+    Ok((driver, sources))
+}
+
+fn executor_limits(config: &NodeConfig) -> ExecutorLimits {
+    let payload_bytes_max = usize::try_from(config.blobs.payload_bytes_max).unwrap_or(usize::MAX);
+    let mut limits = ExecutorLimits { payload_bytes_max, run_max: config.max_task_time, ..ExecutorLimits::default() };
+    limits.task.disk_bytes_max = config.max_task_disk.unwrap_or(limits.task.disk_bytes_max);
+    limits
+}
+
+/// The sender for alerts, if an address is configured.
+#[cfg(feature = "http")]
+fn poster(config: &NodeConfig) -> Result<Option<rc_node_runner::handlers::http::HttpPoster>, NodeError> {
+    let alerts = |why| NodeError::AlertWebhook { why };
+    config.alert_webhook.as_deref().map(rc_node_runner::handlers::http::HttpPoster::new).transpose().map_err(alerts)
+}
+
+/// This program was built without HTTP and cannot send alerts.
+#[cfg(not(feature = "http"))]
+fn poster(config: &NodeConfig) -> Result<Option<rc_node_base::outgoing::NoPostSender>, NodeError> {
+    match config.alert_webhook {
+        Some(_) => Err(NodeError::AlertWebhook {
+            why: "this rc-node was built without HTTP and cannot send alerts".to_owned(),
+        }),
+        None => Ok(None),
+    }
+}
+
+/// Sends the alerts that earlier runs left, and then those that the driver queues.
+fn send_alerts(
+    poster: impl PostSender + 'static,
+    unsent: Vec<FailureAlert>,
+    (outbox, queued): (&AlertQueue, mpsc::Receiver<FailureAlert>),
+    id: DeviceId,
+    handle: &NodeHandle,
+) {
+    let asked = handle.clone();
+    let over = move |alert: FailureAlert| {
+        let asked = asked.clone();
+        async move { asked.alert_over(alert.name()).await }
+    };
+    let asked = handle.clone();
+    let trace_id = move |task| {
+        let asked = asked.clone();
+        async move {
+            let spec = asked.task(task).await.ok().and_then(|report| report.spec);
+            TaskTrace::of(task, spec.as_ref()).id.to_string()
+        }
+    };
+    let told_by = (handle.name().clone(), id.to_string(), outbox.count());
+    boxed::spawn(alerts::serve(poster, unsent, queued, told_by, trace_id, over));
+}
+
+/// Drops the alerts of earlier runs, because alerts are switched off now.
+fn drop_alerts(unsent: Vec<FailureAlert>, handle: NodeHandle) {
+    boxed::spawn(async move {
+        for alert in unsent {
+            handle.alert_over(alert.name()).await;
+        }
+    });
+}

@@ -1,0 +1,47 @@
+//! Dispatches the streams that peers open, by their first byte. Does not know what they carry.
+
+use super::membership;
+use super::subsystems::NodeServices;
+use rc_node_base::network::device_id;
+use rc_node_base::side_protocol::{StreamKind, within};
+use rc_node_base::{boxed, clock};
+use rc_node_device::policy::serve_order;
+use rc_p2p::{IncomingStreams, PeerId, Stream};
+use std::io::Cursor;
+use std::time::Duration;
+use tokio::io::AsyncReadExt;
+use tokio_util::compat::FuturesAsyncReadCompatExt;
+
+/// Time for the first byte to arrive.
+const FIRST_BYTE_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// Passes each stream to its service, until the network ends.
+pub(crate) async fn serve(mut incoming: IncomingStreams, services: NodeServices) {
+    while let Some((peer, stream)) = incoming.next().await {
+        boxed::spawn(hand_over(peer, stream, services.clone()));
+    }
+}
+
+async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices) {
+    let mut stream = stream.compat();
+    let first = match within(FIRST_BYTE_TIME_MAX, stream.read_u8()).await {
+        Ok(first) => first,
+        Err(error) => return tracing::debug!(%peer, %error, "a stream failed before its first byte"),
+    };
+    let device = device_id(&peer);
+    match StreamKind::from_byte(first) {
+        Some(StreamKind::LiveOutput) => services.live.serve_stream(device, Box::new(stream)),
+        Some(StreamKind::PolicyOrder) => serve_order(services.policy, device, Box::new(stream)).await,
+        Some(StreamKind::Stats) => services.counter.serve(device, Box::new(stream)).await,
+        Some(StreamKind::Aliases) => services.aliases.serve(device, Box::new(stream)).await,
+        Some(StreamKind::Membership) => membership::serve(services.registrar, peer, stream).await,
+        Some(StreamKind::Checkup) => services.checkup.serve(peer, Box::new(stream)).await,
+        Some(StreamKind::Clock) => clock::serve(Box::new(stream)).await,
+        // The blob store reads the byte as the version of its protocol, and refuses unknown ones.
+        Some(StreamKind::Blobs) | None => {
+            let (reader, writer) = tokio::io::split(stream);
+            let reader = Cursor::new([first]).chain(reader);
+            services.blobs.serve_stream(device, Box::new(tokio::io::join(reader, writer)));
+        }
+    }
+}

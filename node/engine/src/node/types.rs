@@ -1,0 +1,146 @@
+//! Determines the task types that a node offers, from its handlers and the owner's settings, and the permissions that
+//! go with them.
+
+use super::allowed::PERMISSIONS;
+use super::error::NodeError;
+use crate::driver::{LatestSample, MemberAddresses, PublishedCapacity};
+use rc_node_config::NodeConfig;
+use rc_node_device::name::DeviceName;
+use rc_node_model::handler::{TaskHandler, TaskPermission};
+use rc_node_model::task_types::{BUILT_IN, built_in};
+use rc_node_runner::handlers::{HandlerRegistry, HandlerSetup, SetupError, built_in_handlers};
+use rc_scheduler::{TEXT_BYTES_MAX, WhyNot};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::{Arc, PoisonError};
+
+/// The offered task types.
+pub(crate) struct OfferedTypes {
+    pub(crate) registry: HandlerRegistry,
+    pub(crate) permissions: BTreeSet<String>,
+}
+
+/// The handler that runs programs, if this system supports it.
+#[cfg(unix)]
+type PlatformCommandHandler = rc_node_runner::handlers::command::CommandHandler;
+/// The handler that runs programs, if this system supports it.
+#[cfg(not(unix))]
+type PlatformCommandHandler = rc_node_runner::handlers::echo::EchoHandler;
+
+/// Collects all handlers, including `command`, if available, and the owner's scripts.
+pub(crate) fn registry(
+    config: &NodeConfig,
+    name: DeviceName,
+    (latest, published): (&LatestSample, &PublishedCapacity),
+    hosts: &Arc<MemberAddresses>,
+    command: Option<PlatformCommandHandler>,
+    scripts: Vec<Arc<dyn TaskHandler>>,
+) -> Result<OfferedTypes, NodeError> {
+    let (latest, published) = (Arc::clone(latest), published.clone());
+    let source = move || {
+        let now = latest.read().unwrap_or_else(PoisonError::into_inner);
+        // Uses the configured name of the device, not the host name.
+        let mut value = serde_json::to_value(&*now).unwrap_or_default();
+        value["name"] = name.to_string().into();
+        published.settings().into_iter().for_each(|(field, setting)| value[field] = setting);
+        value
+    };
+    let hosts = Arc::clone(hosts);
+    let mut handlers = built_in_handlers(&HandlerSetup {
+        allow: &config.allow,
+        data_dir: &config.data_dir,
+        allowed_paths: &config.allowed_paths,
+        http_allow: &config.http_allow,
+        worker_program: config.worker_program.as_deref(),
+        describe_device: Arc::new(source),
+        is_member: Arc::new(move |host| hosts.contains(host)),
+        command: command.map(|command| Arc::new(command) as Arc<dyn TaskHandler>),
+    })?;
+    handlers.extend(scripts);
+    handlers.extend(config.handlers.iter().cloned());
+    for word in &config.allow {
+        let permission = PERMISSIONS.iter().any(|permission| permission.as_str() == word);
+        let offered = handlers.iter().any(|handler| handler.task_type() == word);
+        if !permission && !offered && !built_in(word).is_some_and(|known| known.by_default) {
+            return Err(NodeError::UnknownType { word: word.clone() });
+        }
+    }
+
+    let mut registry = HandlerRegistry::new();
+    let granted = PERMISSIONS.iter().map(|permission| permission.as_str()).filter(|word| config.allow.contains(*word));
+    let mut permissions: BTreeSet<_> = granted.map(str::to_owned).collect();
+    for handler in handlers {
+        permissions.extend(handler.permissions().iter().map(|permission| permission.as_str().to_owned()));
+        registry.register(handler)?;
+    }
+    Ok(OfferedTypes { registry, permissions })
+}
+
+impl From<SetupError> for NodeError {
+    fn from(error: SetupError) -> Self {
+        match error {
+            SetupError::DataDir { path, source } => Self::DataDir { path, source },
+            #[cfg(all(unix, feature = "files"))]
+            SetupError::Files(error) => Self::Files(error),
+            #[cfg(feature = "http")]
+            SetupError::HttpAllow(error) => Self::HttpAllow(error),
+            SetupError::Workers(error) => Self::Workers(error),
+        }
+    }
+}
+
+/// The known task types that this device does not offer, with the reason.
+pub(crate) fn lacks(registry: &HandlerRegistry) -> BTreeMap<String, WhyNot> {
+    let lacks = BUILT_IN.iter().filter(|known| registry.get(known.name).is_none());
+    lacks.map(|known| (known.name.to_owned(), known.missing.unwrap_or(WhyNot::NotAllowed))).collect()
+}
+
+/// The paths that tasks may use, as they are published: as the owner wrote them, and without links. `None` if tasks may
+/// use none, or if the list would be too long or incomplete. Then other devices cannot tell.
+pub(crate) fn granted_paths(allowed: &[PathBuf], permissions: &BTreeSet<String>) -> Option<BTreeSet<String>> {
+    const PATHS_MAX: usize = 32;
+    const BYTES_MAX: usize = 2_048;
+    if !permissions.contains(TaskPermission::ReadFiles.as_str())
+        && !permissions.contains(TaskPermission::WriteFiles.as_str())
+    {
+        return None;
+    }
+    let real = allowed.iter().filter_map(|path| Some([path.clone(), path.canonicalize().ok()?]));
+    let text = |path: PathBuf| path.into_os_string().into_string().ok().filter(|text| text.len() <= TEXT_BYTES_MAX);
+    let paths: BTreeSet<String> = real.flatten().map(text).collect::<Option<_>>()?;
+    (paths.len() <= PATHS_MAX && paths.iter().map(String::len).sum::<usize>() <= BYTES_MAX).then_some(paths)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::allowed::like;
+
+    #[test]
+    fn an_unknown_word_after_allow_is_answered_with_the_known_ones() {
+        assert_eq!(like("comand"), "did you mean command?");
+        assert_eq!(like("read_file"), "did you mean read_files?");
+        assert!(like("everything").starts_with("it has command, file_operation, http_request, read_files"));
+    }
+
+    #[test]
+    fn granted_paths_are_published_with_and_without_links() {
+        let dir = tempfile::tempdir().unwrap();
+        let (real, link) = (dir.path().canonicalize().unwrap().join("films"), dir.path().join("link"));
+        std::fs::create_dir(&real).unwrap();
+        #[cfg(unix)]
+        std::os::unix::fs::symlink(&real, &link).unwrap();
+        let may: BTreeSet<_> = ["read_files".to_owned()].into();
+        let text = |path: &PathBuf| path.to_str().unwrap().to_owned();
+        let missing = dir.path().join("missing");
+        if cfg!(unix) {
+            let published = granted_paths(&[link.clone(), missing], &may);
+            assert_eq!(published, Some([text(&real), text(&link)].into()));
+        }
+        assert_eq!(granted_paths(&[], &may), Some(BTreeSet::new()));
+        assert_eq!(granted_paths(std::slice::from_ref(&real), &BTreeSet::new()), None);
+        let many: Vec<_> = (0..33).map(|n| real.join(n.to_string())).collect();
+        many.iter().for_each(|path| std::fs::create_dir(path).unwrap());
+        assert_eq!(granted_paths(&many, &may), None, "an incomplete list would mislead");
+    }
+}

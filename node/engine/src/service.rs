@@ -1,0 +1,70 @@
+//! The application on top of the driver: submits tasks, batches and flows, runs schedules, and finds things by their
+//! names. Reaches the node only through [`NodeApi`], and knows nothing about HTTP.
+
+mod accept;
+mod barriers;
+pub mod batches;
+mod catalog;
+mod concurrently;
+mod convert;
+mod each_device;
+mod earlier_releases;
+mod flows;
+mod known_devices;
+mod registered;
+mod resolve;
+mod schedules;
+mod simulate;
+pub mod submit;
+mod task_list;
+mod unfit;
+
+use super::driver::{NodeHandle, ScheduleSignals};
+use crate::node::api::NodeApi;
+use known_devices::DeviceCache;
+use rc_node_store::blobs::{BlobService, StoreLimits};
+use registered::ModuleLookup;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// The operations that the command line and the HTTP API offer, for any node; cheap to clone.
+#[derive(Clone)]
+pub struct ClusterService<N>(Arc<ServiceState<N>>);
+
+struct ServiceState<N> {
+    node: N,
+    devices: DeviceCache,
+    modules: ModuleLookup,
+    schedule_signals: Arc<ScheduleSignals>,
+}
+
+impl<N: NodeApi> ClusterService<N> {
+    /// Creates the service for `node`.
+    #[must_use]
+    pub fn new(node: N) -> Self {
+        let schedule_signals = node.driver_handle().map(NodeHandle::schedule_signals).cloned().unwrap_or_default();
+        let (devices, modules) = Default::default();
+        Self(Arc::new(ServiceState { node, devices, modules, schedule_signals }))
+    }
+
+    /// The node below the service.
+    #[doc(hidden)]
+    pub fn node(&self) -> &N {
+        &self.0.node
+    }
+
+    /// Longest payload that the node accepts, in bytes.
+    #[doc(hidden)]
+    pub fn payload_bytes_max(&self) -> u64 {
+        let default = || StoreLimits::default().payload_bytes_max;
+        self.0.node.blobs().map_or_else(default, BlobService::payload_bytes_max)
+    }
+}
+
+/// Starts running schedules and large batches, until the result is dropped. The runners do not keep the node alive.
+pub(crate) fn spawn_runners(handle: &NodeHandle) -> JoinSet<()> {
+    let (service, mut runners) = (ClusterService::new(handle.detached()), JoinSet::new());
+    runners.spawn(service.clone().run_schedules());
+    runners.spawn(service.run_large_batches());
+    runners
+}

@@ -1,0 +1,245 @@
+//! Submits, lists and shows batches, and cancels or retries all their tasks.
+
+mod accept;
+mod large;
+mod legacy;
+mod lines;
+mod parts;
+mod release;
+mod state;
+mod submission;
+
+pub(super) use accept::accept_batch;
+pub use parts::unpack as unpack_part;
+pub(super) use state::{BatchState, TaskFilter};
+
+use super::ClusterService;
+use super::concurrently::each;
+use super::submit::SubmitOptions;
+use super::task_list::open_statuses;
+use crate::node::api::NodeApi;
+use rc_node_base::suggest::did_you_mean;
+use rc_node_model::api::{
+    BatchAccepted, BatchDone, BatchHead, BatchRequest, BatchTaskView, BatchView, InvalidRequest, TaskView,
+    batch_wall_ms, input, is_bad_end, is_long, shorten,
+};
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::reports::DriverError;
+use rc_node_model::routes::{BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, RetryQuery};
+use rc_scheduler::{BatchFound, BatchId, Status, TaskId};
+
+const LIST_DEFAULT: u32 = 20;
+const LIST_MAX: u32 = 200;
+const TASKS_DEFAULT: usize = 100;
+/// Most tasks that one request retries, because open tasks take memory.
+const RETRIED_MAX: usize = 50_000;
+
+impl<N: NodeApi> ClusterService<N> {
+    /// Submits a batch, as a whole or not at all.
+    #[doc(hidden)]
+    pub async fn submit_batch(
+        &self,
+        request: BatchRequest,
+        options: &SubmitOptions<'_>,
+    ) -> Result<BatchAccepted, ApiProblem> {
+        let head = BatchHead::new(request.name, request.description, false)?;
+        accept_batch(self, request.tasks, head, options, &InvalidRequest::of_tasks).await
+    }
+
+    /// The newest batches and flows.
+    #[doc(hidden)]
+    pub async fn list_batches(&self, query: BatchListQuery) -> Result<Vec<BatchView>, ApiProblem> {
+        views(self, query, |_| true).await
+    }
+
+    /// The progress of the batch that `id` means, and some of its tasks.
+    #[doc(hidden)]
+    pub async fn show_batch(&self, id: &str, query: BatchQuery) -> Result<BatchView, ApiProblem> {
+        let limit = query.limit.unwrap_or(TASKS_DEFAULT);
+        if !(1..=BATCH_TASKS_SHOWN_MAX).contains(&limit) {
+            return Err(InvalidRequest::new("limit", format!("must be 1 to {BATCH_TASKS_SHOWN_MAX}")).into());
+        }
+        let which = statuses_meant(query.tasks.as_deref().unwrap_or("failed"))?;
+        let filter = TaskFilter { which: &which, from: query.from.unwrap_or(0), limit };
+        let looked = async { BatchState::of(self, self.resolve_batch(id).await?, filter).await };
+        let BatchState { found, mut view, wanted, .. } = match looked.await {
+            Ok(looked) => looked,
+            Err(none) if &*none.code == ErrorCode::NoBatch.word() => {
+                return legacy::view(self, id, &which, limit).await?.ok_or(none);
+            }
+            Err(error) => return Err(error),
+        };
+        let status_at = |index: u32| found.statuses.get(index as usize).copied().flatten();
+        let names = self.names().await;
+        let described = each(wanted.into_iter(), |(index, task)| {
+            let (service, names, status) = (self.clone(), names.clone(), status_at(index));
+            async move {
+                let mut row = BatchTaskView {
+                    index,
+                    task_id: task.to_string(),
+                    status: status.map_or("unknown", Status::word).to_owned(),
+                    name: None,
+                    input: None,
+                    device: None,
+                    error: None,
+                };
+                // If the details cannot be read, the task's status is still shown.
+                if let Ok(report) = service.node().task(task).await {
+                    let task = TaskView::new(&report, &names);
+                    (row.name, row.device, row.error) = (task.name, task.device, task.error);
+                    row.input = input(report.spec.as_ref(), &report.payload, limit);
+                }
+                row
+            }
+        });
+        view.tasks = described.await;
+        let other = match &view.tasks[..] {
+            [only] if only.input.as_deref().is_some_and(is_long) => input_of_another(self, &found, only.index).await,
+            _ => None,
+        };
+        shorten(view.tasks.iter_mut().filter_map(|task| task.input.as_mut()), other.as_slice());
+        Ok(view)
+    }
+
+    /// Cancels the tasks that have not ended, of the batch that `id` means.
+    #[doc(hidden)]
+    pub async fn cancel_batch(&self, id: &str) -> Result<BatchDone, ApiProblem> {
+        cancel_all(self, self.resolve_own_batch(id).await?).await
+    }
+
+    /// Retries failed and timed-out tasks; cancelled ones only on request, because cancelling was intended. In order, so
+    /// that dependent tasks find the tasks before them open again.
+    #[doc(hidden)]
+    pub async fn retry_batch(&self, id: &str, query: RetryQuery) -> Result<BatchDone, ApiProblem> {
+        let batch = self.resolve_own_batch(id).await?;
+        let cancelled = query.cancelled.then_some(Status::Cancelled);
+        let which: Vec<_> = [Status::Failed, Status::Timeout].into_iter().chain(cancelled).collect();
+        let state = BatchState::of(self, batch, TaskFilter::first(RETRIED_MAX, &which)).await?;
+        let mut tasks = state.in_order(self).await;
+        let parts = state.unsubmitted.iter().filter(|part| query.cancelled && !part.is_waiting);
+        tasks.extend(parts.map(|part| (part.system_task, part.tasks)));
+        let is_nothing = tasks.is_empty();
+        let answers =
+            each(tasks.into_iter(), |(task, counts)| async move { (counts, self.node().reopen(task).await) }).await;
+        if let Some((first, manifest)) = state.manifest.filter(|_| !is_nothing)
+            && self.node().reopen(first).await.is_ok()
+        {
+            // Devices notice a new task, but not a retried one.
+            self.node().submit(vec![manifest.task()], None).await?;
+        }
+        let (more, all) = (state.view.more, state.view.failed + if query.cancelled { state.view.cancelled } else { 0 });
+        let mut done = done_to(state.view, answers);
+        if more {
+            done.refused = all.saturating_sub(done.tasks);
+            done.why =
+                Some(format!("at most {RETRIED_MAX} tasks are retried at once; repeat this when they have ended"));
+        }
+        Ok(done)
+    }
+}
+
+/// The statuses that a word for some tasks of a batch stands for.
+fn statuses_meant(word: &str) -> Result<Vec<Status>, InvalidRequest> {
+    Ok(match word {
+        "failed" => Status::ALL.iter().copied().filter(|status| is_bad_end(*status)).collect(),
+        "cancelled" => vec![Status::Cancelled],
+        "open" => open_statuses(),
+        "all" => Status::ALL.to_vec(),
+        "none" => Vec::new(),
+        other => {
+            let allowed = did_you_mean(other, &["failed", "cancelled", "open", "all", "none"]);
+            let message = format!("{other:?} is unknown; {allowed}");
+            return Err(InvalidRequest::new("tasks", message));
+        }
+    })
+}
+
+/// The newest batches for which `which` is true.
+pub(super) async fn views<N: NodeApi>(
+    service: &ClusterService<N>,
+    query: BatchListQuery,
+    which: impl Fn(&BatchView) -> bool,
+) -> Result<Vec<BatchView>, ApiProblem> {
+    let limit = query.limit.unwrap_or(LIST_DEFAULT);
+    if !(1..=LIST_MAX).contains(&limit) {
+        return Err(InvalidRequest::new("limit", format!("must be 1 to {LIST_MAX}")).into());
+    }
+    let batches = service.newest_batches().await?;
+    // The id of a batch that was submitted with a key does not contain its time, so all of those are loaded, and of the
+    // others the newest.
+    let (keyed, timed): (Vec<_>, Vec<_>) = batches.into_iter().partition(|batch| batch_wall_ms(*batch) == 0);
+    // A batch that was deleted in the meantime is left out.
+    let view = |batch| {
+        let service = service.clone();
+        async move { batch_status(&service, batch).await.ok() }
+    };
+    let mut views: Vec<_> = each(keyed.into_iter(), view).await.into_iter().flatten().filter(&which).collect();
+    let enough = views.len() + limit as usize;
+    for batch in timed {
+        views.extend(view(batch).await.filter(&which));
+        if views.len() >= enough {
+            break;
+        }
+    }
+    // RFC 3339 timestamps sort by time.
+    views.sort_by(|a, b| b.submitted_at.cmp(&a.submitted_at));
+    views.truncate(limit as usize);
+    Ok(views)
+}
+
+/// The command of another task of the batch, to compare a single one with.
+async fn input_of_another<N: NodeApi>(service: &ClusterService<N>, found: &BatchFound, index: u32) -> Option<String> {
+    let is_other = |(other, _): &&(u32, TaskId)| *other != index;
+    let task = match found.tasks.iter().find(is_other) {
+        Some((_, task)) => *task,
+        None => {
+            let all = BatchState::of(service, found.batch, TaskFilter::first(2, Status::ALL)).await.ok()?;
+            all.wanted.iter().find(is_other)?.1
+        }
+    };
+    let report = service.node().task(task).await.ok()?;
+    input(report.spec.as_ref(), &report.payload, 1)
+}
+
+/// The counts of a batch, collected from all devices.
+pub(super) async fn batch_status<N: NodeApi>(
+    service: &ClusterService<N>,
+    batch: BatchId,
+) -> Result<BatchView, ApiProblem> {
+    Ok(BatchState::of(service, batch, TaskFilter::first(0, &[])).await?.view)
+}
+
+/// Cancels the tasks of a batch that have not ended.
+pub(super) async fn cancel_all<N: NodeApi>(
+    service: &ClusterService<N>,
+    batch: BatchId,
+) -> Result<BatchDone, ApiProblem> {
+    if batch.part().is_some() {
+        // From now on no further tasks are submitted.
+        service.node().cancel(BatchState::first_task(service, batch).await?.id).await?;
+    }
+    let open = open_statuses();
+    let state = BatchState::of(service, batch, TaskFilter::first(usize::MAX, &open)).await?;
+    // In reverse order, so that a dependent task is cancelled instead of failing because of the task before it.
+    let mut tasks = state.in_order(service).await;
+    tasks.extend(state.unsubmitted.iter().filter(|part| part.is_waiting).map(|part| (part.system_task, part.tasks)));
+    let answers =
+        each(tasks.into_iter().rev(), |(task, counts)| async move { (counts, service.node().cancel(task).await) })
+            .await;
+    Ok(done_to(state.view, answers))
+}
+
+/// Sums up answers, each of which counts for a number of the user's tasks.
+fn done_to(batch: BatchView, answers: Vec<(usize, Result<Status, DriverError>)>) -> BatchDone {
+    let mut done = BatchDone { batch_id: batch.batch_id, name: batch.name, tasks: 0, refused: 0, why: None };
+    for (tasks, answer) in answers {
+        match answer {
+            Err(error) if tasks > 0 => {
+                done.refused += tasks;
+                done.why.get_or_insert_with(|| ApiProblem::from(error).detail.into_string());
+            }
+            _ => done.tasks += tasks,
+        }
+    }
+    done
+}

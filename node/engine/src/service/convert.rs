@@ -1,0 +1,48 @@
+//! Converts requests into tasks for the scheduler, with everything that they name looked up in the cluster.
+
+use super::ClusterService;
+use super::concurrently::each;
+use super::known_devices::KnownDevices;
+use super::registered;
+use crate::node::api::NodeApi;
+use rc_node_base::blocking::compute;
+use rc_node_model::api::{InvalidRequest, TaskRequest};
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::reports::DriverError;
+use rc_scheduler::NewTask;
+use std::collections::BTreeMap;
+
+/// Converts requests for the scheduler, resolving names of devices and modules. `at` adds the task's place to an error.
+pub(super) async fn convert<N: NodeApi>(
+    service: &ClusterService<N>,
+    mut requests: Vec<TaskRequest>,
+    at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
+) -> Result<Vec<NewTask>, ApiProblem> {
+    if let Some(index) = requests.iter().position(|request| request.each_device.is_some()) {
+        let why = "works in batches and flows only: POST /v1/batches";
+        return Err(at(InvalidRequest::new("each_device", why), index).into());
+    }
+    registered::resolve(service, &mut requests, at).await?;
+    let named = requests.iter().any(|request| request.devices_named().next().is_some());
+    let names = if named { service.names_now().await } else { KnownDevices::default() };
+    let convert = |(index, request): (usize, TaskRequest)| {
+        request.into_task(&|text| names.find(text)).map_err(|error| at(error, index))
+    };
+    let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
+    let tasks = compute(bytes, || requests.into_iter().enumerate().map(convert).collect::<Result<Vec<_>, _>>())?;
+    let mut after = BTreeMap::new();
+    for (index, task) in tasks.iter().enumerate() {
+        task.spec.after.iter().for_each(|earlier| _ = after.entry(*earlier).or_insert(index));
+    }
+    let known = each(after.into_iter(), |(earlier, index)| {
+        let service = service.clone();
+        // A device that does not answer may have the task.
+        async move { (earlier, index, !matches!(service.node().task(earlier).await, Err(DriverError::NotFound))) }
+    });
+    match known.await.into_iter().find(|(.., is_known)| !is_known) {
+        Some((earlier, index, _)) => {
+            Err(at(InvalidRequest::new("after", format!("there is no task {earlier}")), index).into())
+        }
+        None => Ok(tasks),
+    }
+}

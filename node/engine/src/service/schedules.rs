@@ -1,0 +1,297 @@
+//! Stores, lists, pauses, runs and removes schedules.
+
+mod log;
+mod runner;
+mod work;
+
+use super::ClusterService;
+use super::batches::batch_status;
+use super::concurrently::each;
+use crate::node::api::NodeApi;
+use log::{ScheduleLog, logs};
+use rc_node_base::suggest::did_you_mean;
+use rc_node_base::timestamp::{known, rfc3339};
+use rc_node_base::{clock, names};
+use rc_node_model::api::{
+    AcceptedView, DeviceNames, InvalidRequest, ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork,
+    parse_json,
+};
+use rc_node_model::catalog::{NewEntry, ScheduleEntry, ScheduleKind, ScheduleRun, ScheduleSpec};
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::request::quantities::with_numbers;
+use rc_node_model::schedule::{DueTimes, canonical, own_zone};
+use rc_scheduler::schedule::{Missed, Overlap};
+use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX, Status};
+use std::collections::BTreeMap;
+use work::{check, devices, submit};
+
+/// Due times that an answer lists.
+const NEXT_SHOWN: usize = 5;
+/// Most schedules of a cluster; a device lists at most 1,000 tasks of one type.
+const SCHEDULES_MAX: usize = 500;
+
+impl<N: NodeApi> ClusterService<N> {
+    /// Stores a schedule, or replaces the one of its name.
+    ///
+    /// # Errors
+    /// The request is not valid, or the node cannot store it.
+    pub async fn add_schedule(&self, request: ScheduleRequest) -> Result<ScheduleView, ApiProblem> {
+        let mut request = portable(request)?;
+        request.name = checked_name(&request.name)?;
+        request.when = canonical(&request.when)?;
+        clock::confirmed().await;
+        let now_ms = clock::now().wall_ms;
+        let zone = request.zone.map_or_else(own_zone, Ok)?;
+        let times = DueTimes::read(&request.when, &zone, now_ms)?;
+        if times.next(now_ms).is_none() {
+            return Err(InvalidRequest::new("when", format!("{:?} has no due time in the future", request.when)).into());
+        }
+        let all = self.catalog().list::<ScheduleKind>().await?;
+        let older = all.get(&request.name);
+        if older.is_none() && all.len() >= SCHEDULES_MAX {
+            return Err(
+                InvalidRequest::new("schedule", format!("is one too many; the limit is {SCHEDULES_MAX}")).into()
+            );
+        }
+        let mut work = ScheduledWork { task: request.task, flow: request.flow, devices: BTreeMap::new() };
+        let (blobs, what) = check(self, &request.name, &work).await?;
+        work.devices = devices(self, &request.name, &work).await?;
+        let spec = ScheduleSpec {
+            id: older.map_or_else(new_id, |older| older.metadata.id.clone()),
+            when: request.when,
+            zone,
+            missed: word("missed", request.missed, Missed::ALL, Missed::word)?,
+            overlap: word("overlap", request.overlap, Overlap::ALL, Overlap::word)?,
+            begun_ms: now_ms,
+            after_ms: now_ms,
+            paused: false,
+            what,
+        };
+        let stored = store(self, &request.name, &spec, &work, &blobs).await?;
+        let mut view = view(self, &request.name, &spec, None).await;
+        view.ack_devices = stored.ack_devices;
+        Ok(view)
+    }
+
+    /// The cluster's schedules by name, without their tasks or flows.
+    ///
+    /// # Errors
+    /// The node is stopping or too busy.
+    pub async fn list_schedules(&self) -> Result<Vec<ScheduleView>, ApiProblem> {
+        let (all, logs) = (self.catalog().list::<ScheduleKind>().await?, logs(self).await?);
+        let views = each(all.into_values(), |schedule| {
+            let (service, log) = (self.clone(), logs.get(&schedule.metadata.id).cloned());
+            async move { view(&service, &schedule.name, &schedule.metadata, log.as_ref()).await }
+        });
+        Ok(views.await)
+    }
+
+    /// A schedule with its task or flow.
+    ///
+    /// # Errors
+    /// There is no such schedule, or the node is stopping.
+    pub async fn show_schedule(&self, name: &str) -> Result<ScheduleView, ApiProblem> {
+        let schedule = self.schedule_entry(name).await?;
+        let log = logs(self).await?.remove(&schedule.metadata.id);
+        let mut view = view(self, &schedule.name, &schedule.metadata, log.as_ref()).await;
+        ScheduledWork { task: view.task, flow: view.flow, .. } = self.catalog().payload(&schedule).await?;
+        Ok(view)
+    }
+
+    /// The latest runs of a schedule, newest first.
+    ///
+    /// # Errors
+    /// There is no such schedule, or the node is stopping.
+    pub async fn schedule_history(&self, name: &str) -> Result<Vec<ScheduleRunView>, ApiProblem> {
+        let schedule = self.schedule_entry(name).await?;
+        let log = logs(self).await?.remove(&schedule.metadata.id).unwrap_or_default();
+        // The latest first, as in every list.
+        let views = each(log.runs.into_iter().rev(), |run| {
+            let service = self.clone();
+            async move { run_view(&service, &run).await }
+        });
+        Ok(views.await)
+    }
+
+    /// Pauses a schedule, or ends its pause.
+    ///
+    /// # Errors
+    /// There is no such schedule, or the node is stopping.
+    pub async fn set_schedule_paused(&self, name: &str, paused: bool) -> Result<ScheduleView, ApiProblem> {
+        let schedule = self.schedule_entry(name).await?;
+        let (mut spec, mut ack_devices) = (schedule.metadata.clone(), Vec::new());
+        if spec.paused != paused {
+            // A due time during the pause is not missed, but not meant.
+            spec.after_ms = spec.after_ms.max(clock::now().wall_ms);
+            spec.paused = paused;
+            let work = self.catalog().payload(&schedule).await?;
+            ack_devices = store(self, &schedule.name, &spec, &work, &schedule.blobs).await?.ack_devices;
+        }
+        let view = view(self, &schedule.name, &spec, None).await;
+        Ok(ScheduleView { ack_devices, ..view })
+    }
+
+    /// Removes a schedule; the runs that it has submitted go on.
+    ///
+    /// # Errors
+    /// There is no such schedule, or the node is stopping.
+    pub async fn remove_schedule(&self, name: &str) -> Result<ScheduleView, ApiProblem> {
+        let schedule = self.schedule_entry(name).await?;
+        let log = logs(self).await?.remove(&schedule.metadata.id);
+        let view = view(self, &schedule.name, &schedule.metadata, log.as_ref()).await;
+        self.catalog().remove(schedule).await?;
+        self.catalog().remove_versions(log.unwrap_or_default().stored_as).await?;
+        Ok(view)
+    }
+
+    /// Starts a run now, beside those that are due.
+    ///
+    /// # Errors
+    /// There is no such schedule, or the node does not accept the run.
+    pub async fn run_schedule(&self, name: &str) -> Result<ScheduleRunView, ApiProblem> {
+        let schedule = self.schedule_entry(name).await?;
+        let work = self.catalog().payload(&schedule).await?;
+        let submitted = submit(self, &schedule.name, &work, None).await?;
+        let run = submitted.run(None);
+        let log = logs(self).await?.remove(&schedule.metadata.id).unwrap_or_default();
+        log.add(self, &schedule, run.clone()).await?;
+        Ok(run_view(self, &run).await)
+    }
+
+    async fn schedule_entry(&self, name: &str) -> Result<ScheduleEntry, ApiProblem> {
+        self.catalog().get(name, ErrorCode::NoSchedule).await
+    }
+}
+
+/// The request with its quantities as numbers, because older devices read the stored work, too. [`check`] reports
+/// quantities that are not valid.
+fn portable(request: ScheduleRequest) -> Result<ScheduleRequest, InvalidRequest> {
+    match serde_json::to_string(&request).ok().and_then(|json| with_numbers(&json).ok().flatten()) {
+        Some(rewritten) => parse_json(rewritten.as_bytes()),
+        None => Ok(request),
+    }
+}
+
+/// Stores a schedule in place of older ones of its name, and wakes the runner.
+async fn store<N: NodeApi>(
+    service: &ClusterService<N>,
+    name: &str,
+    spec: &ScheduleSpec,
+    work: &ScheduledWork,
+    blobs: &[BlobRef],
+) -> Result<AcceptedView, ApiProblem> {
+    let bytes = [&work.task, &work.flow].into_iter().flatten().map(|raw| raw.get().len()).sum::<usize>();
+    if bytes > PAYLOAD_BYTES_MAX - 64 {
+        let why = format!("its task or flow is {bytes} bytes long; the limit is {}", PAYLOAD_BYTES_MAX - 64);
+        return Err(InvalidRequest::too_large("schedule", why).into());
+    }
+    let blobs: Vec<_> = blobs.iter().map(|blob| blob.hash.to_string()).collect();
+    let stored =
+        service.catalog().put(&NewEntry::<ScheduleKind> { name, metadata: spec, payload: work, blobs: &blobs }).await?;
+    service.0.schedule_signals.stored.notify_one();
+    Ok(stored)
+}
+
+/// The name in its one Unicode form.
+fn checked_name(name: &str) -> Result<String, InvalidRequest> {
+    let checked = match name {
+        "." | ".." => Err("cannot be part of a URL".to_owned()),
+        name => names::checked(name, "_-., "),
+    };
+    checked.map_err(|why| InvalidRequest::new("name", format!("{name:?} is not a valid name: it {why}")))
+}
+
+/// One of the words of a choice, or its default.
+fn word<T: Copy>(
+    field: &str,
+    given: Option<String>,
+    all: &[T],
+    word: fn(T) -> &'static str,
+) -> Result<String, InvalidRequest> {
+    let words: Vec<_> = all.iter().map(|value| word(*value)).collect();
+    match given.map(|given| given.to_ascii_lowercase()) {
+        None => Ok(words[0].to_owned()),
+        Some(given) if words.contains(&given.as_str()) => Ok(given),
+        Some(given) => {
+            Err(InvalidRequest::new(field, format!("{given:?} is unknown; {}", did_you_mean(&given, &words))))
+        }
+    }
+}
+
+fn new_id() -> String {
+    let mut id = [0; 8];
+    // If there is no randomness, the time alone has to make the id unique.
+    if getrandom::fill(&mut id).is_err() {
+        id = clock::now().wall_ms.to_be_bytes();
+    }
+    data_encoding::HEXLOWER.encode(&id)
+}
+
+/// A schedule without its work.
+async fn view<N: NodeApi>(
+    service: &ClusterService<N>,
+    name: &str,
+    spec: &ScheduleSpec,
+    log: Option<&ScheduleLog>,
+) -> ScheduleView {
+    let now_ms = clock::now().wall_ms.max(spec.after_ms);
+    // A later version may have stored what this one cannot read.
+    let times = spec.due_times().ok().filter(|_| !spec.paused);
+    let next = times.map_or_else(Vec::new, |times| times.upcoming(now_ms, NEXT_SHOWN));
+    let last = match log.and_then(|log| log.runs.last()) {
+        Some(run) => Some(run_view(service, run).await),
+        None => None,
+    };
+    ScheduleView {
+        name: name.to_owned(),
+        when: spec.when.clone(),
+        zone: spec.zone.clone(),
+        paused: spec.paused,
+        missed: spec.missed.clone(),
+        overlap: spec.overlap.clone(),
+        runs: spec.what.clone(),
+        next: next.into_iter().map(rfc3339).collect(),
+        last,
+        task: None,
+        flow: None,
+        ack_devices: Vec::new(),
+    }
+}
+
+async fn run_view<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) -> ScheduleRunView {
+    let mut view = ScheduleRunView {
+        due_at: run.due_ms.and_then(known),
+        at: known(run.at_ms),
+        // Unless more is known: an ended run is purged some day.
+        status: "unknown".to_owned(),
+        task_id: run.task.clone(),
+        batch_id: run.batch.clone(),
+        device: None,
+        detail: None,
+        cause: None,
+    };
+    if let Some((status, why)) = &run.none {
+        (view.status, view.detail) = (status.clone(), Some(why.clone()).filter(|why| !why.is_empty()));
+    } else if let Some(Ok(task)) = run.task.as_ref().map(|task| task.parse())
+        && let Ok(report) = service.node().task(task).await
+    {
+        let names = service.names().await;
+        view.status = report.status.word().to_owned();
+        view.device = report.device.map(|device| names.name(device));
+        view.cause = report.cause.filter(|_| report.error.is_none());
+        view.detail = report.error.map(|(class, message)| format!("{class}: {message}")).or(report.detail);
+    } else if let Some(Ok(batch)) = run.batch.as_ref().map(|batch| batch.parse())
+        && let Ok(batch) = batch_status(service, batch).await
+    {
+        view.status = match batch.is_over() {
+            false => Status::Running,
+            true if batch.failed > 0 => Status::Failed,
+            true if batch.cancelled > 0 => Status::Cancelled,
+            true => Status::Completed,
+        }
+        .word()
+        .to_owned();
+        view.detail = Some(format!("{} of {} tasks completed", batch.completed, batch.total));
+    }
+    view
+}

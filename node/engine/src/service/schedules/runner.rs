@@ -1,0 +1,190 @@
+//! Submits the tasks of schedules when they are due. Each device does this for the schedules that it stores, and the rules
+//! in `scheduler/src/schedule.rs` decide which of them acts.
+
+use super::log::{ScheduleLog, logs};
+use super::work::submit;
+use crate::node::api::NodeApi;
+use crate::service::ClusterService;
+use crate::service::batches::{batch_status, cancel_all};
+use rc_node_base::clock;
+use rc_node_model::api::ScheduledWork;
+use rc_node_model::catalog::{CatalogKind, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries};
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::states::SkippedRun;
+use rc_scheduler::schedule::{SETTLE_MS, ScheduleState, ScheduleStep};
+use rc_scheduler::{TaskId, TimeSpan};
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+/// Longest pause between two looks at schedules: another device may have changed one, or somebody set the clock.
+const PAUSE_MS_MAX: u64 = 10_000;
+const PAUSE_MS_MIN: u64 = 5;
+/// Pause after an error, and while this device has not learned what the others did.
+const PAUSE_MS_AGAIN: u64 = 2_000;
+/// A pause that took this much longer means that the device was suspended.
+const OVERSLEPT: TimeSpan = TimeSpan::from_secs(5);
+
+/// The runner's knowledge of a schedule, in milliseconds since 1970.
+#[derive(Default)]
+struct ScheduleProgress {
+    /// The latest due time that is done.
+    done_ms: u64,
+    /// When its last run was last seen going.
+    busy_ms: u64,
+}
+
+/// The state of the runner on this device.
+#[derive(Default)]
+struct ScheduleRunner {
+    /// Since when it has known what the others do, in milliseconds since 1970.
+    since_ms: u64,
+    known: HashMap<String, ScheduleProgress>,
+}
+
+impl<N: NodeApi> ClusterService<N> {
+    /// Submits the tasks of the schedules that this device stores, until the node stops.
+    /// A second call for the same node waits until the first one has ended.
+    #[doc(hidden)]
+    pub async fn run_schedules(self) {
+        let _only_runner = self.0.schedule_signals.running.lock().await;
+        let mut runner = ScheduleRunner::default();
+        while let Ok(here) = self.node().schedules().await {
+            let now = clock::now();
+            let now_ms = now.wall_ms;
+            runner.since_ms = now_ms.saturating_sub(now.mono.since(here.since).as_ms()) + SETTLE_MS;
+            // Without a time from any clock that was set, nothing is due.
+            let knows = here.is_synced && clock::known_ms().is_some();
+            let mut next_ms = now_ms + if knows { PAUSE_MS_MAX } else { PAUSE_MS_AGAIN };
+            let mut logs = None;
+            let stored = newest_entries::<ScheduleKind>(here.stored.iter().filter(|_| knows).map(|(report, _)| report));
+            for schedule in stored.into_values() {
+                let Some((report, turn)) = here.stored.iter().find(|(report, _)| report.id == schedule.stored_as)
+                else {
+                    continue;
+                };
+                let work = || Ok(ScheduleKind::read_payload(&report.payload)?);
+                let ticked = runner.tick(&self, &schedule, &work, *turn, &mut logs).await;
+                next_ms = next_ms.min(ticked.unwrap_or_else(|problem| {
+                    tracing::warn!(schedule = schedule.name, error = %problem.detail, "cannot run a schedule now");
+                    now_ms + PAUSE_MS_AGAIN
+                }));
+            }
+            let pause_ms = next_ms.saturating_sub(clock::now().wall_ms).clamp(PAUSE_MS_MIN, PAUSE_MS_MAX);
+            let until = clock::now().mono + TimeSpan::from_ms(pause_ms);
+            tokio::select! {
+                () = tokio::time::sleep(Duration::from_millis(pause_ms)) => {}
+                () = self.0.schedule_signals.stored.notified() => {}
+            }
+            if clock::now().mono.since(until) > OVERSLEPT {
+                // Lets the scheduler notice it, too, and begin a new incarnation.
+                tokio::time::sleep(Duration::from_millis(PAUSE_MS_AGAIN)).await;
+            }
+        }
+    }
+}
+
+impl ScheduleRunner {
+    /// Does what is to be done for a schedule now, and returns when to look again, in milliseconds since 1970.
+    async fn tick<N: NodeApi>(
+        &mut self,
+        service: &ClusterService<N>,
+        schedule: &ScheduleEntry,
+        work: &(dyn Fn() -> Result<ScheduledWork, ApiProblem> + Sync),
+        turn: usize,
+        logs_now: &mut Option<BTreeMap<String, ScheduleLog>>,
+    ) -> Result<u64, ApiProblem> {
+        let now_ms = clock::now().wall_ms;
+        let spec = &schedule.metadata;
+        // A later version may have stored it, or this device does not know the time zone. Others do.
+        let Ok(times) = spec.due_times() else { return Ok(now_ms + PAUSE_MS_MAX) };
+        let known = self.known.entry(spec.id.clone()).or_default();
+        let done_ms = known.done_ms.max(spec.after_ms);
+        let next = times.next(done_ms).filter(|_| !spec.paused);
+        let Some(next_ms) = next else { return Ok(now_ms + PAUSE_MS_MAX) };
+        if next_ms > now_ms {
+            return Ok(next_ms);
+        }
+        let mut sight = ScheduleState {
+            now_ms,
+            due_ms: times.last(now_ms).unwrap_or(next_ms).max(next_ms),
+            done_ms,
+            since_ms: self.since_ms,
+            is_busy: false,
+            busy_ms: known.busy_ms,
+            turn,
+            missed: spec.missed(),
+            overlap: spec.overlap(),
+        };
+        let following_ms = times.next(sight.due_ms);
+        if let ScheduleStep::Wait(until_ms) = sight.step_before(following_ms) {
+            return Ok(until_ms);
+        }
+        // Only now is it worth asking the other devices.
+        if logs_now.is_none() {
+            *logs_now = Some(logs(service).await?);
+        }
+        let log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
+        known.done_ms = known.done_ms.max(log.done_ms);
+        sight.done_ms = sight.done_ms.max(log.done_ms);
+        let before = log.runs.iter().rev().find(|run| run.none.is_none()).cloned();
+        if sight.done_ms < sight.due_ms
+            && let Some(run) = &before
+            && is_open(service, run).await
+        {
+            (sight.is_busy, known.busy_ms) = (true, now_ms);
+        }
+        let step = sight.step_before(following_ms);
+        let due_ms = sight.due_ms;
+        let none = |status: SkippedRun, why: &str| ScheduleRun {
+            due_ms: Some(due_ms),
+            at_ms: now_ms,
+            task: None,
+            batch: None,
+            none: Some((status.word().to_owned(), why.to_owned())),
+        };
+        let run = match step {
+            ScheduleStep::Done => return Ok(now_ms),
+            ScheduleStep::Wait(until_ms) => return Ok(until_ms),
+            ScheduleStep::SkipMissed => none(SkippedRun::Missed, "no device was online"),
+            ScheduleStep::SkipBusy => none(SkippedRun::Busy, "the previous run was still going"),
+            ScheduleStep::Submit | ScheduleStep::Replace => {
+                if let Some(before) = before.filter(|_| step == ScheduleStep::Replace) {
+                    stop(service, &before).await?;
+                }
+                let key = format!("schedule/{}/{}", spec.id, due_ms / 1_000);
+                match submit(service, &schedule.name, &work()?, Some(&key)).await {
+                    Ok(submitted) => submitted.run(Some(due_ms)),
+                    // No device would accept it, and trying again would not help.
+                    Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::InvalidRequest) => {
+                        none(SkippedRun::Refused, &problem.detail)
+                    }
+                    Err(problem) => return Err(problem),
+                }
+            }
+        };
+        tracing::info!(schedule = schedule.name, due = times.show(due_ms), run = ?step, "a schedule was due");
+        log.add(service, schedule, run).await?;
+        known.done_ms = due_ms;
+        Ok(following_ms.unwrap_or(now_ms + PAUSE_MS_MAX))
+    }
+}
+
+/// Whether a run has not ended, as far as the devices that answer know.
+async fn is_open<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) -> bool {
+    if let Some(Ok(task)) = run.task.as_ref().map(|task| task.parse::<TaskId>()) {
+        return service.node().task(task).await.is_ok_and(|report| !report.status.is_terminal());
+    }
+    match run.batch.as_ref().map(|batch| batch.parse()) {
+        Some(Ok(batch)) => batch_status(service, batch).await.is_ok_and(|view| !view.is_over()),
+        _ => false,
+    }
+}
+
+async fn stop<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) -> Result<(), ApiProblem> {
+    if let Some(Ok(task)) = run.task.as_ref().map(|task| task.parse()) {
+        service.node().cancel(task).await?;
+    } else if let Some(Ok(batch)) = run.batch.as_ref().map(|batch| batch.parse()) {
+        cancel_all(service, batch).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,136 @@
+//! Turns the work of a schedule into the tasks of a run.
+
+use crate::node::api::NodeApi;
+use crate::service::ClusterService;
+use crate::service::batches::accept_batch;
+use crate::service::convert::convert;
+use crate::service::submit::SubmitOptions;
+use rc_node_base::clock;
+use rc_node_model::api::{
+    BatchHead, InvalidRequest, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_flow, parse_tasks,
+    shorten,
+};
+use rc_node_model::catalog::ScheduleRun;
+use rc_node_model::flow::FlowFileError;
+use rc_node_model::problem::ApiProblem;
+use rc_scheduler::BlobRef;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The tasks of a run.
+struct RunRequests {
+    tasks: Vec<TaskRequest>,
+    /// For a flow, and for a task that runs on each device; `None` for a single task.
+    head: Option<BatchHead>,
+}
+
+/// A submitted run: the id of its task or of its batch.
+pub(super) enum SubmittedRun {
+    Task(String),
+    Batch(String),
+}
+
+impl SubmittedRun {
+    /// The entry for the log.
+    pub(super) fn run(self, due_ms: Option<u64>) -> ScheduleRun {
+        let (task, batch) = match self {
+            Self::Task(task) => (Some(task), None),
+            Self::Batch(batch) => (None, Some(batch)),
+        };
+        ScheduleRun { due_ms, at_ms: clock::now().wall_ms, task, batch, none: None }
+    }
+}
+
+fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, InvalidRequest> {
+    let named = || Some(name.to_owned());
+    match (&work.task, &work.flow) {
+        (Some(task), None) => {
+            let within = |error: InvalidRequest| InvalidRequest { field: format!("task.{}", error.field), ..error };
+            let TaskRequests::One(mut task) = parse_tasks(task.get().as_bytes()).map_err(within)? else {
+                return Err(InvalidRequest::new("task", "is a list; several tasks are a flow"));
+            };
+            if task.idempotency_key.is_some() {
+                return Err(InvalidRequest::new("task.idempotency_key", "cannot be set: each run has its own"));
+            }
+            task.name.get_or_insert_with(|| name.to_owned());
+            let head = task.each_device.is_some().then(|| BatchHead::new(named(), None, false)).transpose()?;
+            Ok(RunRequests { tasks: vec![*task], head })
+        }
+        (None, Some(flow)) => {
+            let within = |field: &str| format!("flow:{}", field.trim_start_matches("body:"));
+            let plan = parse_flow(flow.get().as_bytes());
+            let plan = plan.map_err(|error| InvalidRequest { field: within(&error.field), ..error })?;
+            let refused =
+                |refused: FlowFileError| InvalidRequest::new(within(&refused.place.to_string()), refused.message);
+            let tasks = flow_tasks(&plan).map_err(refused)?;
+            let head = BatchHead::new(plan.name.clone().or_else(named), plan.description.clone(), true)?;
+            Ok(RunRequests { tasks, head: Some(head) })
+        }
+        _ => Err(InvalidRequest::new("task", "or `flow` is required, but not both")),
+    }
+}
+
+/// Checks the work of a new schedule. Returns the data that it uses, and a short text for people.
+pub(super) async fn check<N: NodeApi>(
+    service: &ClusterService<N>,
+    name: &str,
+    work: &ScheduledWork,
+) -> Result<(Vec<BlobRef>, String), ApiProblem> {
+    let RunRequests { mut tasks, head } = requests(name, work)?;
+    if tasks.iter().any(|task| !task.links.ids.is_empty()) {
+        return Err(
+            InvalidRequest::new("after", "cannot name a task that exists already: each run would wait for it").into()
+        );
+    }
+    tasks.iter_mut().for_each(|task| task.each_device = None);
+    let is_flow = head.as_ref().is_some_and(|head| head.flow);
+    let at = |error: InvalidRequest, index: usize| {
+        if is_flow { error.of_tasks(index) } else { InvalidRequest { field: format!("task.{}", error.field), ..error } }
+    };
+    let tasks = convert(service, tasks, &at).await?;
+    let blobs: BTreeSet<_> = tasks.iter().flat_map(|task| task.spec.all_blobs()).collect();
+    let what = match &tasks[..] {
+        [task] if !is_flow => {
+            let line = input(Some(&task.spec), &task.payload, 1).unwrap_or_default();
+            let is_command = task.spec.task_type == "command";
+            let mut line = if is_command { line } else { format!("{} {line}", task.spec.task_type) };
+            shorten(std::iter::once(&mut line), &[]);
+            let everywhere = if head.is_some() { " (on each device)" } else { "" };
+            format!("{}{everywhere}", line.trim_end())
+        }
+        tasks => format!("flow of {} tasks", tasks.len()),
+    };
+    Ok((blobs.into_iter().collect(), what))
+}
+
+/// The ids of the devices that the work names now: a device that gets one of these names later is not meant.
+pub(super) async fn devices<N: NodeApi>(
+    service: &ClusterService<N>,
+    name: &str,
+    work: &ScheduledWork,
+) -> Result<BTreeMap<String, String>, ApiProblem> {
+    let (tasks, names) = (requests(name, work)?.tasks, service.names_now().await);
+    let id = |name: &str| Some((name.to_owned(), names.find(name).ok()?.to_string()));
+    Ok(tasks.iter().flat_map(TaskRequest::devices_named).filter_map(id).collect())
+}
+
+/// Submits a run. With the same key, it is the same run on every device.
+pub(super) async fn submit<N: NodeApi>(
+    service: &ClusterService<N>,
+    name: &str,
+    work: &ScheduledWork,
+    key: Option<&str>,
+) -> Result<SubmittedRun, ApiProblem> {
+    let RunRequests { mut tasks, head } = requests(name, work)?;
+    tasks.iter_mut().for_each(|task| task.fix_devices(&work.devices));
+    if let Some(head) = head {
+        let options = SubmitOptions { key, is_scheduled: true, ..SubmitOptions::default() };
+        let accepted = accept_batch(service, tasks, head, &options, &InvalidRequest::of_tasks).await?;
+        return Ok(SubmittedRun::Batch(accepted.batch_id));
+    }
+    if let Some(key) = key {
+        tasks.iter_mut().try_for_each(|task| task.set_key(key))?;
+    }
+    let tasks = convert(service, tasks, &|error, _| error).await?;
+    let accepted = service.node().submit(tasks, None).await?;
+    Ok(SubmittedRun::Task(accepted.tasks.first().copied().unwrap_or_default().to_string()))
+}

@@ -1,0 +1,80 @@
+//! Submits or plans tasks that are not a batch, all or none.
+
+use super::ClusterService;
+use super::accept::accept;
+use super::convert::convert;
+use super::earlier_releases::{chosen, without_timeout};
+use crate::node::api::NodeApi;
+use rc_node_model::api::{AcceptedView, ExplainView, InvalidRequest, TaskRequest, TaskRequests};
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::trace::TraceContext;
+use rc_scheduler::{NewTask, TaskId};
+
+/// How tasks, a batch or a flow are submitted.
+#[derive(Default)]
+pub struct SubmitOptions<'a> {
+    /// The idempotency key of the whole request.
+    pub key: Option<&'a str>,
+    /// The number of disks to wait for; `None` is the default.
+    pub disks: Option<usize>,
+    /// The trace that the tasks join.
+    pub trace: Option<TraceContext>,
+    /// The client follows the output of the tasks.
+    pub follows: bool,
+    /// The tasks are a run of a schedule, which the first release never submits.
+    pub is_scheduled: bool,
+}
+
+/// The requests, and a function that adds the place of one to an error if they came as a list.
+fn listed(requests: TaskRequests) -> (Vec<TaskRequest>, fn(InvalidRequest, usize) -> InvalidRequest) {
+    match requests {
+        TaskRequests::One(task) => (vec![*task], |error, _| error),
+        TaskRequests::Many(tasks) => (tasks, |error, index| error.at(index)),
+    }
+}
+
+impl<N: NodeApi> ClusterService<N> {
+    /// Submits tasks and returns their state.
+    #[doc(hidden)]
+    pub async fn submit_tasks(
+        &self,
+        requests: TaskRequests,
+        options: &SubmitOptions<'_>,
+    ) -> Result<Vec<AcceptedView>, ApiProblem> {
+        accept(self, self.prepare(requests, options).await?, options.disks, options.trace).await
+    }
+
+    /// Submits a task and returns only its id, for a client that goes on to wait for the result.
+    #[doc(hidden)]
+    pub async fn submit_for_id(
+        &self,
+        request: TaskRequests,
+        options: &SubmitOptions<'_>,
+    ) -> Result<TaskId, ApiProblem> {
+        let mut tasks = self.prepare(request, options).await?;
+        self.node().trace(&mut tasks, options.trace);
+        Ok(self.node().submit(tasks, options.disks).await?.tasks.first().copied().unwrap_or_default())
+    }
+
+    /// Shows where tasks would run, without submitting them.
+    #[doc(hidden)]
+    pub async fn plan_tasks(&self, requests: TaskRequests) -> Result<Vec<ExplainView>, ApiProblem> {
+        let (requests, at) = listed(requests);
+        let plans = self.node().plan(convert(self, requests, &at).await?).await?;
+        Ok(plans.iter().map(ExplainView::new).collect())
+    }
+
+    async fn prepare(&self, requests: TaskRequests, options: &SubmitOptions<'_>) -> Result<Vec<NewTask>, ApiProblem> {
+        let many = matches!(requests, TaskRequests::Many(_));
+        let (mut requests, at) = listed(requests);
+        for (index, request) in requests.iter_mut().enumerate() {
+            if let Some(key) = options.key {
+                let own = if many { format!("{key}/{index}") } else { key.to_owned() };
+                request.set_key(&own).map_err(|error| at(error, index))?;
+            }
+            request.followed |= options.follows;
+        }
+        let unset = without_timeout(&requests);
+        Ok(chosen(self, convert(self, requests, &at).await?, unset).await)
+    }
+}

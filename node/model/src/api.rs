@@ -1,0 +1,75 @@
+//! The JSON types of the API: task requests coming in; tasks, results and devices going out. Knows the scheduler's
+//! words and limits, but nothing about HTTP, sockets or terminals.
+
+mod batch;
+mod blob;
+mod body;
+mod cluster;
+mod command_line;
+mod event;
+mod flow;
+mod forecast;
+mod log;
+mod log_place;
+mod names;
+mod outcome;
+mod policy;
+mod schedule;
+mod series;
+mod states;
+mod stats;
+mod task;
+mod template;
+mod why;
+
+#[cfg(test)]
+mod tests;
+
+pub use crate::catalog::{MODULE_KEPT_AS, SCHEDULE_KEPT_AS, SCHEDULE_LOG_KEPT_AS, TEMPLATE_KEPT_AS, is_system_task};
+pub use crate::conventions::{BUILT_IN_TYPES, NO_TIMEOUT, PURE_TASK_TYPES, SECONDS_MAX};
+pub use crate::interpolate::used_names;
+pub use crate::number_literals::{holds_text, is_meant_as_text, keep_spelling};
+pub use crate::reasons::{AttemptEnd, CodedReason, ReasonKind};
+pub use crate::request::head::BatchHead;
+pub use crate::request::links::TaskLinks;
+pub use crate::request::number::InvalidRequest;
+pub use crate::request::priority::parse_priority;
+pub use crate::request::registered::{RegisteredModule, check_type, mistyped};
+pub use crate::request::requirements::{GB_BYTES, REQUIREMENT_WORDS, unseen_device};
+pub use crate::request::{TaskRequest, current_name, noted_batch, task_fields};
+pub use crate::states::{DeviceState, OpenAttempt, SkippedRun};
+pub use batch::{BATCH_BYTES_MAX, JSON_LINES, LARGE_BATCH_TASKS_MAX};
+pub use batch::{
+    BatchAccepted, BatchDone, BatchRequest, BatchTaskView, BatchView, DeviceShareView, FORGOTTEN, OFFLINE, UnfitView,
+    WAITING, batch_tasks, batch_wall_ms, began_again, eta_seconds, is_bad_end, new_batch_id,
+};
+pub use blob::{BlobView, BlobsView};
+pub use body::{JSON_DEPTH_MAX, TASKS_PER_REQUEST_MAX, TaskRequests, parse_batch, parse_tasks};
+pub use body::{parse_json, parse_line};
+pub use cluster::{ClusterView, PeerView, QueueView, TermsView};
+pub use command_line::{input, is_long, shorten};
+pub use event::EventView;
+pub use flow::{FlowTaskView, FlowView, flow_tasks, parse_flow};
+pub use forecast::{ExtraRequest, ForecastView, SimulateRequest, SimulateView, TaskForecastView};
+pub use log::{LogLines, LogView};
+pub use log_place::LogPlace;
+pub use names::{distinct, matching};
+pub use outcome::{ErrorView, ResultView, UsageView};
+pub use policy::{LimitView, PauseRequest, PolicyView, ReadingsView, ReasonView, parse_limits, parse_pause};
+pub use schedule::{ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork};
+pub use series::{DeviceSeriesView, MeasureView, SeriesView};
+pub use stats::{PercentilesView, StatsRowView, StatsView};
+pub use task::{
+    AcceptedView, AttemptView, BatchPlaceView, CancelledView, HistoryView, PlacementView, TaskDetail, TaskView,
+    extra_name, status_filter,
+};
+pub use template::{check_template, check_types};
+pub use why::{ContentionView, DecidedView, ExplainRowView, ExplainView, ExplainedView, WouldRunView};
+
+use rc_scheduler::DeviceId;
+
+/// Maps devices to names.
+pub trait DeviceNames {
+    /// The device's name, or its id if the name is unknown.
+    fn name(&self, device: DeviceId) -> String;
+}

@@ -1,0 +1,262 @@
+//! The catalog: named things that the cluster stores, such as templates, modules and schedules. An entry is an open task
+//! of a type that no device runs, so it is on as many disks as any task, outlives the device where it was made, and
+//! keeps its blobs. Cancelling that task removes the entry. Of several entries with one name, the newest counts.
+
+mod schedule;
+
+pub use schedule::{ScheduleRun, ScheduleSpec, StoredScheduleLog};
+
+use super::task_metadata::TaskMetadata;
+use crate::api::ScheduledWork;
+use crate::reports::TaskReport;
+use crate::request::number::InvalidRequest;
+use crate::request::registered::RegisteredModule;
+use rc_node_base::suggest::nearest;
+use rc_scheduler::{BlobRef, Status, TaskId};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::value::{RawValue, to_raw_value};
+use std::collections::BTreeMap;
+
+/// The type of the open tasks that store names of modules.
+pub const MODULE_KEPT_AS: &str = "wasm_type";
+
+/// The type of the open tasks that store templates of flows.
+pub const TEMPLATE_KEPT_AS: &str = "flow_template";
+
+/// The type of the open tasks that store schedules.
+pub const SCHEDULE_KEPT_AS: &str = "task_schedule";
+
+/// The type of the open tasks that store which runs of a schedule are done.
+pub const SCHEDULE_LOG_KEPT_AS: &str = "task_schedule_log";
+
+/// The type of the open tasks that describe large batches.
+pub const LARGE_BATCH_KEPT_AS: &str = "large_batch";
+
+/// The type of the open tasks that store the parts of large batches until those are submitted.
+pub const BATCH_PART_KEPT_AS: &str = "large_batch_part";
+
+/// The types of all tasks that only store something: the kinds of entries, and the nameless tasks of large batches.
+const HIDDEN_TASK_TYPES: &[&str] = &[
+    ModuleKind::TASK_TYPE,
+    TemplateKind::TASK_TYPE,
+    ScheduleKind::TASK_TYPE,
+    ScheduleLogKind::TASK_TYPE,
+    LARGE_BATCH_KEPT_AS,
+    BATCH_PART_KEPT_AS,
+];
+
+/// Whether tasks of this type only store something and never run.
+#[must_use]
+pub fn is_system_task(task_type: &str) -> bool {
+    HIDDEN_TASK_TYPES.contains(&task_type)
+}
+
+/// Whether the task only stores something, such as a template, and was not submitted by a user.
+pub fn only_stores(report: &TaskReport) -> bool {
+    report.spec.as_ref().is_some_and(|spec| is_system_task(&spec.task_type))
+}
+
+/// A kind of entry. Devices of other versions read and write the same tasks, so new fields must be optional.
+pub trait CatalogKind {
+    /// The type of the tasks that store the entries.
+    const TASK_TYPE: &'static str;
+    /// The word for an entry in messages.
+    const NOUN: &'static str;
+    /// The command that lists the entries.
+    const LIST_COMMAND: &'static str;
+    /// The part of an entry that lists have: a JSON object of at most 32 KiB, or `()` for none.
+    type Metadata: Serialize + DeserializeOwned;
+    /// The part that is fetched for a single entry, or `()` for none.
+    type Payload: Serialize + DeserializeOwned;
+
+    /// Parses the payload of an entry's task.
+    fn read_payload(payload: &[u8]) -> Result<Self::Payload, InvalidRequest> {
+        serde_json::from_slice(payload)
+            .map_err(|error| InvalidRequest::new(Self::NOUN, format!("cannot be read: {error}")))
+    }
+
+    /// The hint for a name that is not among the `known` ones.
+    fn unknown_name_hint<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
+        match nearest(name, known) {
+            Some(meant) => format!("did you mean {meant:?}?"),
+            None => format!("`{}` lists them", Self::LIST_COMMAND),
+        }
+    }
+}
+
+/// WebAssembly modules that are registered as task types.
+pub struct ModuleKind;
+
+impl CatalogKind for ModuleKind {
+    const TASK_TYPE: &'static str = MODULE_KEPT_AS;
+    const NOUN: &'static str = "module";
+    const LIST_COMMAND: &'static str = "rc-node task types";
+    type Metadata = RegisteredModule;
+    type Payload = ();
+}
+
+/// Flows that are stored as templates.
+pub struct TemplateKind;
+
+impl CatalogKind for TemplateKind {
+    const TASK_TYPE: &'static str = TEMPLATE_KEPT_AS;
+    const NOUN: &'static str = "template";
+    const LIST_COMMAND: &'static str = "rc-node template ls";
+    type Metadata = ();
+    type Payload = Box<RawValue>;
+}
+
+/// Schedules, with the task or flow of their runs.
+pub struct ScheduleKind;
+
+impl CatalogKind for ScheduleKind {
+    const TASK_TYPE: &'static str = SCHEDULE_KEPT_AS;
+    const NOUN: &'static str = "schedule";
+    const LIST_COMMAND: &'static str = "rc-node schedule ls";
+    type Metadata = ScheduleSpec;
+    type Payload = ScheduledWork;
+}
+
+/// The logs of schedules. Two devices may write one at the same time, so readers merge all its versions.
+pub struct ScheduleLogKind;
+
+impl CatalogKind for ScheduleLogKind {
+    const TASK_TYPE: &'static str = SCHEDULE_LOG_KEPT_AS;
+    const NOUN: &'static str = "schedule";
+    const LIST_COMMAND: &'static str = "rc-node schedule ls";
+    type Metadata = StoredScheduleLog;
+    type Payload = ();
+}
+
+/// A stored entry, without its payload.
+pub struct CatalogEntry<K: CatalogKind> {
+    /// The task that stores it.
+    pub stored_as: TaskId,
+    /// The tasks with older entries of its name, oldest first. Both sides of a split network may have stored one.
+    pub replaces: Vec<TaskId>,
+    /// Its name.
+    pub name: String,
+    /// Its metadata.
+    pub metadata: K::Metadata,
+    /// The blobs that it keeps.
+    pub blobs: Vec<BlobRef>,
+}
+
+/// The entries of a kind, by name.
+pub type CatalogEntries<K> = BTreeMap<String, CatalogEntry<K>>;
+
+/// A stored schedule.
+pub type ScheduleEntry = CatalogEntry<ScheduleKind>;
+
+impl<K: CatalogKind> CatalogEntry<K> {
+    /// The entry that a task of its kind stores. `None` if it is invalid or the task has ended; not every device may
+    /// have heard of that end yet.
+    pub fn of(report: &TaskReport) -> Option<Self> {
+        let spec = report.spec.as_ref().filter(|_| matches!(report.status, Status::Pending | Status::Queued))?;
+        let TaskMetadata { name, metadata, .. } = TaskMetadata::of(spec);
+        // A kind without metadata has `()`, which is read from `null`.
+        let (name, metadata) = (name.read()?, metadata.read_as().or_else(|| serde_json::from_str("null").ok())?);
+        Some(Self { stored_as: report.id, replaces: Vec::new(), name, metadata, blobs: spec.blobs.clone() })
+    }
+}
+
+/// The newest entry of each name in these tasks.
+pub fn newest_entries<'a, K: CatalogKind>(reports: impl Iterator<Item = &'a TaskReport>) -> CatalogEntries<K> {
+    newest_of(reports.filter_map(CatalogEntry::of).collect())
+}
+
+fn newest_of<K: CatalogKind>(mut versions: Vec<CatalogEntry<K>>) -> CatalogEntries<K> {
+    versions.sort_by_key(|entry| entry.stored_as);
+    let mut newest = CatalogEntries::<K>::new();
+    for mut entry in versions {
+        if let Some(older) = newest.remove(&entry.name) {
+            entry.replaces = older.replaces;
+            entry.replaces.push(older.stored_as);
+        }
+        newest.insert(entry.name.clone(), entry);
+    }
+    newest
+}
+
+/// An entry to store.
+pub struct NewEntry<'a, K: CatalogKind> {
+    /// Its name.
+    pub name: &'a str,
+    /// Its metadata.
+    pub metadata: &'a K::Metadata,
+    /// Its payload.
+    pub payload: &'a K::Payload,
+    /// The hashes of the blobs that it keeps.
+    pub blobs: &'a [String],
+}
+
+impl<K: CatalogKind> NewEntry<'_, K> {
+    /// The request for the task that stores it, as JSON.
+    pub fn task_request(&self) -> Result<Vec<u8>, InvalidRequest> {
+        #[derive(Serialize)]
+        struct EntryRequest<'a> {
+            task_type: &'a str,
+            name: &'a str,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            metadata: Option<Box<RawValue>>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            payload: Option<Box<RawValue>>,
+            blobs: &'a [String],
+        }
+        let unless_unit = |json: Box<RawValue>| Some(json).filter(|json| json.get() != "null");
+        let write = || {
+            serde_json::to_vec(&EntryRequest {
+                task_type: K::TASK_TYPE,
+                name: self.name,
+                metadata: unless_unit(to_raw_value(self.metadata)?),
+                payload: unless_unit(to_raw_value(self.payload)?),
+                blobs: self.blobs,
+            })
+        };
+        write().map_err(|error| InvalidRequest::new(K::NOUN, error.to_string()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::request::TaskRequest;
+
+    /// The `extra` and the payload of the task that stores an entry.
+    fn stored<K: CatalogKind>(entry: &NewEntry<'_, K>) -> [String; 2] {
+        let request: TaskRequest = serde_json::from_slice(&entry.task_request().unwrap()).unwrap();
+        let task = request.into_task(&|name| Err(name.to_owned())).unwrap();
+        assert!(is_system_task(&task.spec.task_type));
+        [&task.spec.extra[..], &task.payload[..]].map(|json| String::from_utf8_lossy(json).into_owned())
+    }
+
+    #[test]
+    fn entries_are_stored_as_earlier_releases_read_them() {
+        let flow = RawValue::from_string(r#"{"tasks":{"b":{},"a":{}}}"#.to_owned()).unwrap();
+        let template = NewEntry::<TemplateKind> { name: "pair", metadata: &(), payload: &flow, blobs: &[] };
+        assert_eq!(stored(&template), [r#"{"name":"pair"}"#, flow.get()]);
+        let metadata = &RegisteredModule { module: "0b".to_owned(), function: None, params: Vec::new() };
+        let module = NewEntry::<ModuleKind> { name: "fib", metadata, payload: &(), blobs: &[] };
+        assert_eq!(stored(&module), [r#"{"name":"fib","metadata":{"function":null,"module":"0b","params":[]}}"#, "{}"]);
+    }
+
+    #[test]
+    fn the_newest_entry_of_a_name_counts_and_knows_the_older_ones() {
+        let id = |n: u8| {
+            let mut id = TaskId::default();
+            id.0[0] = n;
+            id
+        };
+        let entry = |(n, name): (u8, &str)| CatalogEntry::<TemplateKind> {
+            stored_as: id(n),
+            replaces: Vec::new(),
+            name: name.to_owned(),
+            metadata: (),
+            blobs: Vec::new(),
+        };
+        let newest = newest_of([(2, "a"), (4, "a"), (3, "b"), (1, "a")].map(entry).into());
+        let found: Vec<_> = newest.into_values().map(|entry| (entry.stored_as, entry.replaces)).collect();
+        assert_eq!(found, [(id(4), vec![id(1), id(2)]), (id(3), vec![])]);
+    }
+}

@@ -1,0 +1,76 @@
+//! The stored form of schedules and of their logs. Devices of other versions read and write it, too.
+
+use crate::request::number::InvalidRequest;
+use crate::schedule::DueTimes;
+use rc_scheduler::schedule::{Missed, Overlap};
+use serde::{Deserialize, Serialize};
+
+/// A schedule without its work.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ScheduleSpec {
+    /// Stays the same when the schedule changes, and is part of the idempotency key of each run.
+    pub id: String,
+    /// The due times.
+    pub when: String,
+    /// The time zone.
+    pub zone: String,
+    /// The word for the treatment of missed due times.
+    pub missed: String,
+    /// The word for the treatment of a run that is still going when the next one is due.
+    pub overlap: String,
+    /// Intervals begin here, in milliseconds since 1970.
+    pub begun_ms: u64,
+    /// Due times up to this one do not count, in milliseconds since 1970.
+    pub after_ms: u64,
+    /// Nothing is submitted until the schedule is resumed.
+    #[serde(default)]
+    pub paused: bool,
+    /// The work, for people.
+    pub what: String,
+}
+
+impl ScheduleSpec {
+    /// The due times.
+    pub fn due_times(&self) -> Result<DueTimes, InvalidRequest> {
+        DueTimes::read(&self.when, &self.zone, self.begun_ms)
+    }
+
+    /// A later version may know further words; then the default applies.
+    pub fn missed(&self) -> Missed {
+        Missed::from_word(&self.missed).unwrap_or(Missed::Once)
+    }
+
+    /// As [`Self::missed`].
+    pub fn overlap(&self) -> Overlap {
+        Overlap::from_word(&self.overlap).unwrap_or(Overlap::Skip)
+    }
+}
+
+/// A due time that is done, or a run that a user started.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScheduleRun {
+    /// Milliseconds since 1970; `None` if a user started it.
+    pub due_ms: Option<u64>,
+    /// When it was submitted or skipped.
+    pub at_ms: u64,
+    /// The id of its task, if it is a single one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task: Option<String>,
+    /// The id of its batch otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub batch: Option<String>,
+    /// If there was no run: `missed`, `skipped` or `refused`, and why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub none: Option<(String, String)>,
+}
+
+/// The log of a schedule, as one device has stored it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct StoredScheduleLog {
+    /// The id of the schedule.
+    pub schedule: String,
+    /// The latest due time that is done, in milliseconds since 1970.
+    pub done_ms: u64,
+    /// The latest runs, oldest first.
+    pub runs: Vec<ScheduleRun>,
+}

@@ -1,0 +1,150 @@
+//! The payload of `command` as it is written. Does not check it: a field may still hold a placeholder.
+//!
+//! The bytes are part of a task's id, so the fields stay in alphabetical order, and unset ones are left out.
+
+use super::lazy_field::LazyField;
+use rc_node_base::file_details::{DETAILS_VARIABLE, InputDetails};
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+use std::collections::BTreeMap;
+
+/// The environment of a command. Users may write numbers, too, which keep their spelling.
+pub type CommandEnvironment<'a> = BTreeMap<String, LazyField<'a, String>>;
+
+/// The payload of a `command` task.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, bound(deserialize = "'de: 'a"))]
+pub struct CommandPayload<'a> {
+    /// The program and its arguments.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub argv: LazyField<'a, Vec<String>>,
+    /// A line for the shell, in place of `argv`.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub command: LazyField<'a, String>,
+    /// The directory to start in: absolute, or relative to the work directory.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub cwd: LazyField<'a, String>,
+    /// Environment variables.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub env: LazyField<'a, CommandEnvironment<'a>>,
+    /// Files to copy into the work directory.
+    #[serde(rename = "in", skip_serializing_if = "LazyField::is_unset")]
+    pub files: LazyField<'a, Vec<CommandFile>>,
+    /// Patterns of the files to store after the command has ended.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub out: LazyField<'a, Vec<String>>,
+    /// `true` with `command`; older devices need it.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub shell: LazyField<'a, bool>,
+    /// The standard input.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub stdin: LazyField<'a, String>,
+    /// The hash of a blob with the standard input, in place of `stdin`.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub stdin_blob: LazyField<'a, String>,
+    /// Longest run in seconds, in addition to the task's own timeout.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub timeout: LazyField<'a, f64>,
+}
+
+/// A file in the `in` of a payload or in the `files` of a result, so that a result's files can be passed on.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct CommandFile {
+    /// The hash of its content.
+    pub blob: String,
+    /// Its length; only results have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
+    /// Whether it may be run; by default not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub executable: Option<bool>,
+    /// Its path below the work directory.
+    pub path: String,
+}
+
+impl<'a> CommandPayload<'a> {
+    /// The task type that takes this payload.
+    pub const TASK_TYPE: &'static str = "command";
+
+    /// Runs a program with arguments.
+    pub fn of_argv(argv: Vec<String>) -> Self {
+        Self { argv: LazyField::Value(argv), ..Self::default() }
+    }
+
+    /// Runs a line in the shell.
+    pub fn of_line(line: String) -> Self {
+        Self { command: LazyField::Value(line), shell: LazyField::Value(true), ..Self::default() }
+    }
+
+    /// Reads a payload. Invalid JSON has no fields.
+    pub fn decode(json: &'a [u8]) -> Self {
+        serde_json::from_slice(json).unwrap_or_default()
+    }
+
+    /// The payload as JSON.
+    pub fn encode(&self) -> Box<RawValue> {
+        to_raw_value(self).expect("all keys are strings")
+    }
+
+    /// Replaces the environment variables.
+    pub fn set_env(&mut self, variables: BTreeMap<String, String>) {
+        self.env.set(variables.into_iter().map(|(name, value)| (name, LazyField::Value(value))).collect());
+    }
+
+    /// The modes, dates and directories that go with the command; none if they are absent or invalid.
+    pub fn details(&self) -> InputDetails {
+        let json = self.env.clone().read().and_then(|mut env| env.remove(DETAILS_VARIABLE)?.read());
+        json.and_then(|json| serde_json::from_str(&json).ok()).unwrap_or_default()
+    }
+
+    /// Adds the details to `env`, unless that is not an object: it may be a placeholder.
+    pub fn set_details(&mut self, details: &InputDetails) {
+        let env = match &self.env {
+            LazyField::Unset => Some(CommandEnvironment::new()),
+            LazyField::Json(_) => self.env.read_as::<Option<_>>().map(Option::unwrap_or_default),
+            LazyField::Value(env) => Some(env.clone()),
+        };
+        if let Some(mut env) = env {
+            // A `Value` sorts the fields.
+            env.insert(DETAILS_VARIABLE.to_owned(), LazyField::Value(serde_json::json!(details).to_string()));
+            self.env.set(env);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fields_are_written_in_alphabetical_order() {
+        let mut payload = CommandPayload::of_line("ls".to_owned());
+        let file = CommandFile { blob: "b".to_owned(), bytes: None, executable: Some(false), path: "p".to_owned() };
+        payload.stdin.set("x".to_owned());
+        payload.out.set(vec!["*".to_owned()]);
+        payload.files.set(vec![file]);
+        payload.set_env([("A".to_owned(), "1".to_owned())].into());
+        payload.cwd.set("d".to_owned());
+        let expected = concat!(
+            r#"{"command":"ls","cwd":"d","env":{"A":"1"},"in":[{"blob":"b","executable":false,"path":"p"}],"#,
+            r#""out":["*"],"shell":true,"stdin":"x"}"#
+        );
+        assert_eq!(payload.encode().get(), expected);
+    }
+
+    #[test]
+    fn details_leave_numbers_and_placeholders_as_they_are() {
+        let details = InputDetails { umask: Some(18), archive: Some("a".to_owned()), ..InputDetails::default() };
+        let with_details = |json: &str| {
+            let mut payload = CommandPayload::decode(json.as_bytes());
+            payload.set_details(&details);
+            payload.encode().get().to_owned()
+        };
+        let written = with_details(r#"{"env": {"V": 1.50}, "argv": ["a", 1e3]}"#);
+        let expected = r#"{"argv":["a", 1e3],"env":{"RCNODE_FILES":"{\"archive\":\"a\",\"umask\":18}","V":1.50}}"#;
+        assert_eq!(written, expected);
+        assert_eq!(CommandPayload::decode(written.as_bytes()).details(), details);
+        assert_eq!(with_details(r#"{"env":null}"#), with_details("{}"));
+        assert_eq!(with_details(r#"{"env":"{{tasks.a.result}}"}"#), r#"{"env":"{{tasks.a.result}}"}"#);
+    }
+}

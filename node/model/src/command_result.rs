@@ -1,0 +1,134 @@
+//! The result of `command`: one JSON object with its output and the files that it left. Readers take the part that they
+//! need, and ignore fields that they do not know.
+
+use super::command_payload::CommandFile;
+use rc_node_base::file_details::OutputDetails;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The result of a `command` task.
+#[derive(Debug, Serialize)]
+pub struct CommandResult {
+    /// Its exit code and output.
+    #[serde(flatten)]
+    pub output: ResultOutput,
+    /// The files that it left.
+    #[serde(flatten)]
+    pub files: ResultFiles,
+}
+
+/// The exit code and the output in a command's result.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ResultOutput {
+    /// The exit code as a shell reports it; `None` in the results of other task types.
+    pub return_code: Option<i64>,
+    /// The beginning of the standard output.
+    pub stdout: String,
+    /// The beginning of the standard error.
+    pub stderr: String,
+    /// The blob with all of the standard output, if that is longer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stdout_blob: Option<String>,
+    /// The blob with all of the standard error, if that is longer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stderr_blob: Option<String>,
+    /// The length of the standard output in bytes, if it is longer and has no blob.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stdout_length: Option<u64>,
+    /// The length of the standard error in bytes, if it is longer and has no blob.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stderr_length: Option<u64>,
+}
+
+/// The files that a command left, as its result lists them.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ResultFiles {
+    /// The first files; `None` if the device did not look for files.
+    #[serde(rename = "files", skip_serializing_if = "Option::is_none")]
+    pub listed: Option<Vec<CommandFile>>,
+    /// Whether there are more. Older versions read this field, and do not know the following ones.
+    #[serde(rename = "files_omitted", skip_serializing_if = "Option::is_none")]
+    pub omitted: Option<bool>,
+    /// All files besides the first ones, and those whose names are not UTF-8.
+    #[serde(rename = "files_archive", skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ResultArchive>,
+    /// Files that stayed on the device, with the reason.
+    #[serde(rename = "files_skipped", skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<String>,
+    /// The limit because of which files are missing.
+    #[serde(rename = "files_limit", skip_serializing_if = "Option::is_none")]
+    pub limit: Option<String>,
+    /// Modes, dates, directories and removals; `None` from an older version.
+    #[serde(rename = "files_details", skip_serializing_if = "Option::is_none")]
+    pub details: Option<OutputDetails>,
+}
+
+/// A tar archive of files that a command left.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ResultArchive {
+    /// Its hash.
+    pub blob: String,
+    /// Its length.
+    #[serde(default)]
+    pub bytes: u64,
+    /// The number of files in it.
+    #[serde(default)]
+    pub files: usize,
+}
+
+impl CommandResult {
+    /// A result without files.
+    pub fn new(return_code: i32, stdout: String, stderr: String) -> Self {
+        let output = ResultOutput { return_code: Some(return_code.into()), stdout, stderr, ..ResultOutput::default() };
+        Self { output, files: ResultFiles::default() }
+    }
+
+    /// The result as a handler returns it.
+    pub fn to_value(&self) -> Value {
+        serde_json::to_value(self).expect("all keys are strings")
+    }
+}
+
+impl ResultFiles {
+    /// Reads the files from a result; none if that is not a command's.
+    pub fn decode(result: &str) -> Self {
+        serde_json::from_str(result).unwrap_or_default()
+    }
+
+    /// The files that are listed one by one.
+    pub fn single(&self) -> &[CommandFile] {
+        self.listed.as_deref().unwrap_or_default()
+    }
+
+    /// The blobs that hold the files.
+    pub fn blobs(&self) -> impl Iterator<Item = &str> {
+        let single = self.single().iter().map(|file| file.blob.as_str());
+        single.chain(self.archive.iter().map(|archive| archive.blob.as_str()))
+    }
+
+    /// Whether files are missing without an archive that holds them, as older versions leave it.
+    pub fn lacks_archive(&self) -> bool {
+        self.omitted == Some(true) && self.archive.is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_result_has_only_the_fields_that_are_set() {
+        let mut result = CommandResult::new(3, "out".to_owned(), String::new());
+        assert_eq!(result.to_value(), json!({ "return_code": 3, "stdout": "out", "stderr": "" }));
+        (result.files.listed, result.files.omitted) = (Some(Vec::new()), Some(true));
+        result.files.archive = Some(ResultArchive { blob: "b".to_owned(), bytes: 1024, files: 2 });
+        let written = result.to_value();
+        assert_eq!((&written["files"], &written["files_omitted"]), (&json!([]), &json!(true)));
+        assert_eq!(written["files_archive"], json!({ "blob": "b", "bytes": 1024, "files": 2 }));
+        let read = ResultFiles::decode(&written.to_string());
+        assert_eq!((read.blobs().collect::<Vec<_>>(), read.lacks_archive()), (vec!["b"], false));
+    }
+}

@@ -1,0 +1,125 @@
+//! Values with a meaning for tasks that the scheduler does not know: the names of the built-in types, the timeout that
+//! stands for none, the blobs in a payload, and how a task is treated that is not kept for long.
+
+use crate::task_metadata::TaskMetadata;
+use crate::task_types::BUILT_IN;
+use rc_node_base::file_details::{DETAILS_VARIABLE, InputDetails};
+use rc_node_base::text::mentions;
+use rc_scheduler::{BlobHash, TaskSpec, TimeSpan};
+use serde::Deserialize;
+
+/// Built-in task types, whose names cannot be registered.
+pub const BUILT_IN_TYPES: [&str; BUILT_IN.len()] = names(true);
+
+/// Task types that can run twice without harm.
+pub const PURE_TASK_TYPES: [&str; pure()] = names(false);
+
+/// The number of built-in types without side effects.
+const fn pure() -> usize {
+    let (mut at, mut count) = (0, 0);
+    while at < BUILT_IN.len() {
+        count += !BUILT_IN[at].side_effects as usize;
+        at += 1;
+    }
+    count
+}
+
+/// The names of all built-in types, or of those without side effects.
+const fn names<const N: usize>(all: bool) -> [&'static str; N] {
+    let (mut names, mut at, mut next) = ([""; N], 0, 0);
+    while at < BUILT_IN.len() {
+        if all || !BUILT_IN[at].side_effects {
+            names[next] = BUILT_IN[at].name;
+            next += 1;
+        }
+        at += 1;
+    }
+    names
+}
+
+/// Longest time in a request, in seconds: one year.
+pub const SECONDS_MAX: f64 = 31_536_000.0;
+
+/// The timeout of a task without one: a year, the longest that every version accepts.
+pub const NO_TIMEOUT: TimeSpan = TimeSpan::from_secs(SECONDS_MAX as u64);
+
+/// Whether the files of a task are kept with its record. Otherwise whoever submitted it has the input, waits for its
+/// end, and fetches the output at once.
+#[must_use]
+pub fn keeps_files(spec: &TaskSpec) -> bool {
+    TaskMetadata::of(spec).keep_files.read().unwrap_or(true)
+}
+
+/// The blobs that a built-in task type reads for this payload, whether the task names them or not. An invalid payload has
+/// none.
+#[must_use]
+pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct BlobPayload {
+        #[serde(rename = "in")]
+        files: Vec<Self>,
+        #[serde(alias = "stdin_blob", alias = "module")]
+        blob: Option<BlobHash>,
+        env: serde_json::Value,
+    }
+    let may_have = match task_type {
+        "command" | "file_operation" => mentions(payload, b"blob\"") || mentions(payload, b"archive"),
+        "wasm" => true,
+        _ => false,
+    };
+    let payload: BlobPayload = may_have.then(|| serde_json::from_slice(payload).ok()).flatten().unwrap_or_default();
+    let details = payload.env[DETAILS_VARIABLE].as_str().and_then(|json| serde_json::from_str(json).ok());
+    let archive = details.and_then(|details: InputDetails| details.archive?.parse().ok());
+    let mut hashes: Vec<_> =
+        payload.files.iter().filter_map(|file| file.blob).chain(payload.blob).chain(archive).collect();
+    hashes.sort_unstable();
+    hashes.dedup();
+    hashes
+}
+
+/// Whether the submitter of a task has announced that it follows the output.
+#[must_use]
+pub fn is_followed(spec: &TaskSpec) -> bool {
+    TaskMetadata::mentioning(spec, b"\"followed\"").followed.read().unwrap_or(false)
+}
+
+/// The time after which the task must not start any more, in milliseconds since 1970.
+#[must_use]
+pub fn start_before(spec: &TaskSpec) -> Option<u64> {
+    may_have_start_before(&spec.extra).then(|| TaskMetadata::of(spec).start_before.read())?
+}
+
+/// Whether a specification, or the part with that time, may have one. Almost none has, and reading each would take time.
+#[must_use]
+pub fn may_have_start_before(encoded: &[u8]) -> bool {
+    mentions(encoded, b"\"start_before\"")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_blobs_of_a_payload_are_found() {
+        let [a, b, c] = [1, 2, 3].map(|n| BlobHash([n; 32]));
+        let read = |task_type, payload: serde_json::Value| blobs_read(task_type, payload.to_string().as_bytes());
+        let env = json!({ DETAILS_VARIABLE: json!({ "archive": c }).to_string() });
+        assert_eq!(
+            read("command", json!({ "in": [{ "blob": b }, { "blob": b }], "stdin_blob": a, "env": env })),
+            [a, b, c]
+        );
+        assert_eq!(read("file_operation", json!({ "blob": a })), [a]);
+        assert_eq!(read("wasm", json!({ "module": a })), [a]);
+        assert_eq!(read("wasm", json!({ "module": "a.wasm" })), []);
+        assert_eq!(read("echo", json!({ "blob": a })), []);
+    }
+
+    #[test]
+    fn the_names_follow_from_the_descriptors() {
+        assert_eq!(PURE_TASK_TYPES, ["echo", "sleep", "system_info", "python_eval", "wasm"]);
+        assert_eq!(BUILT_IN_TYPES[..5], PURE_TASK_TYPES);
+        assert_eq!(BUILT_IN_TYPES[5..], ["command", "file_operation", "http_request"]);
+    }
+}

@@ -1,0 +1,40 @@
+//! The types that a node and its clients share: requests, flows, task types with their payloads, reports, reasons, and the
+//! routes of the API with their JSON. Runs no task and opens no connection.
+
+#![forbid(unsafe_code)]
+
+pub mod api;
+pub mod catalog;
+pub mod command_payload;
+pub mod command_result;
+pub mod conventions;
+pub mod endpoint;
+pub mod event;
+pub mod explanation;
+pub mod handler;
+pub mod headers;
+pub mod interpolate;
+mod lazy_field;
+pub mod log_event;
+pub mod member_role;
+pub mod number_literals;
+pub mod openapi;
+pub mod payload_fields;
+pub mod placeholder;
+pub mod problem;
+pub mod quantity;
+pub mod reasons;
+pub mod reports;
+pub mod routes;
+pub mod states;
+pub mod stats;
+pub mod task_error;
+pub mod task_limits;
+pub mod task_metadata;
+pub mod task_types;
+pub mod trace;
+
+pub mod flow;
+pub mod forecast;
+pub mod request;
+pub mod schedule;

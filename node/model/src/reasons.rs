@@ -1,0 +1,68 @@
+//! Reasons for people: why a task waits, what rules a device out, how an attempt ended. A reason stays a value until it
+//! is printed, and `kind.rs` has the words for all of them. JSON carries both, so every client says the same.
+
+mod attempt_end;
+mod kind;
+mod placement;
+#[cfg(test)]
+mod tests;
+
+pub use attempt_end::AttemptEnd;
+pub use kind::ReasonKind;
+pub use kind::failed_attempt;
+
+use serde::{Deserialize, Serialize};
+
+/// A reason with its code, its parts and its words.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct CodedReason {
+    #[serde(flatten)]
+    kind: Box<ReasonKind>,
+    /// The reason in plain words, which may change between versions.
+    text: String,
+}
+
+impl CodedReason {
+    /// The reason as a value.
+    #[must_use]
+    pub fn kind(&self) -> &ReasonKind {
+        &self.kind
+    }
+
+    /// The reason in the words of the node that gave it.
+    #[must_use]
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Changes the words, for example to put names in place of ids.
+    #[must_use]
+    pub fn map_text(self, change: impl FnOnce(String) -> String) -> Self {
+        Self { kind: self.kind, text: change(self.text) }
+    }
+}
+
+impl From<ReasonKind> for CodedReason {
+    fn from(kind: ReasonKind) -> Self {
+        Self { text: kind.words(), kind: Box::new(kind) }
+    }
+}
+
+/// The words of a coded reason, or else the text beside it, which is all that a node of an older release sends.
+pub fn words_or<'a>(cause: Option<&'a CodedReason>, text: &'a str) -> &'a str {
+    cause.map_or(text, CodedReason::text)
+}
+
+/// Like [`words_or`], for a text that may be absent.
+pub fn optional_words<'a>(cause: Option<&'a CodedReason>, text: Option<&'a String>) -> Option<&'a str> {
+    cause.map(CodedReason::text).or(text.map(String::as_str))
+}
+
+/// Like [`words_or`], for a list.
+pub fn listed_words<'a>(causes: &'a [CodedReason], texts: &'a [String]) -> Vec<&'a str> {
+    match causes {
+        [] => texts.iter().map(String::as_str).collect(),
+        causes => causes.iter().map(CodedReason::text).collect(),
+    }
+}

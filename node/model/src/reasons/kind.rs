@@ -1,0 +1,199 @@
+//! The table of reasons: for each one its code, its parts and its plain words. Codes and parts are promised to
+//! programs; the words are not. Parts may come from other devices, so the words escape control characters in names.
+
+use super::{AttemptEnd, CodedReason};
+use crate::request::requirements::REQUIREMENT_WORDS;
+use serde::{Deserialize, Serialize};
+
+macro_rules! reasons {
+    ($($name:ident $code:literal $({ $($part:ident: $type:ty),+ })? => $words:expr,)+) => {
+        /// The code of a reason, with its parts.
+        #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+        #[cfg_attr(test, derive(schemars::JsonSchema))]
+        #[serde(tag = "code")]
+        #[non_exhaustive]
+        #[expect(missing_docs, reason = "the words in the table say what each reason means")]
+        pub enum ReasonKind {
+            $(#[serde(rename = $code)] $name $({ $($part: $type),+ })?,)+
+            /// A reason that this version does not know.
+            #[serde(untagged)]
+            Unknown { code: String },
+        }
+
+        impl ReasonKind {
+            /// Every code, with the names of its parts.
+            pub const CODES: &'static [(&'static str, &'static [&'static str])] =
+                &[$(($code, &[$($(stringify!($part)),+)?]),)+];
+
+            /// The reason in plain words.
+            #[must_use]
+            pub fn words(&self) -> String {
+                match self {
+                    $(Self::$name $({ $($part),+ })? => String::from($words),)+
+                    Self::Unknown { code } => code.clone(),
+                }
+            }
+        }
+    };
+}
+
+reasons! {
+    // A task waits.
+    ClosestDevice "closest_device" { device: String, unmet: Vec<CodedReason> } => closest(device, unmet),
+    NoDevice "no_device" => "no device is suitable",
+    AllBusy "all_busy" => "all suitable devices are busy",
+    BusyMayBeSooner "busy_may_be_sooner" => "a busy device may finish it sooner than the free ones",
+    NotAcceptedYet "not_accepted_yet" => "no suitable device has accepted it yet",
+    DevicesLeft "devices_left" =>
+        "every device that it may run on has left the cluster; submit it again for another one",
+    Reassigning "reassigning" { device: String } =>
+        format!("{device} went offline; another device takes the task over"),
+    Stranded "stranded" { device: String } => format!("{device} went offline; no other device is suitable"),
+    WaitsForTasks "waits_for_tasks" { tasks: Vec<String> } => format!("waits for {}", tasks.join(", ")),
+    WaitsForRequest "waits_for_request" => "waits for other tasks of this request",
+    WaitsForData "waits_for_data" { message: String } => message,
+    WaitsForRetry "waits_for_retry" => "waits before the next attempt",
+    RetryIn "retry_in" { attempt: u32, error: Option<String>, seconds: u64 } =>
+        format!("{}; the next one begins in {seconds} s", failed_attempt(*attempt, error.as_deref())),
+    Transfer "transfer" { message: String } => message,
+    LongRun "long_run" { hours: u64 } => format!("has run for {hours} h and has no timeout; if it hangs, cancel it"),
+
+    // A device accepts no work.
+    Paused "paused" { detail: String } => detailed("paused", " ", detail),
+    Draining "draining" { detail: String } => detailed("draining", ": ", detail),
+    OwnerPolicy "owner_policy" { detail: String } =>
+        detailed(if detail.is_empty() { "paused by its owner's policy" } else { "paused" }, ": ", detail),
+    DiskUnhealthy "disk_unhealthy" { detail: String } => detailed("its disk accepts no new records", ": ", detail),
+    Overloaded "overloaded" { detail: String } => detailed("too busy", ": ", detail),
+
+    // A device is not suitable for a task.
+    Offline "offline" => "not online",
+    NeverSeen "never_seen" => "offline since this device started",
+    GaveTaskBack "gave_task_back" => "gave this task back",
+    SubmitOnly "submit_only" => "its role lets it submit tasks, not run them",
+    QueueFull "queue_full" { queued: u32, limit: u32 } => format!("queue full: {queued} of {limit} wait"),
+    TypeUnknown "type_unknown" { task_type: String } => of_type(task_type, "is unknown to the device"),
+    TypeNotAllowed "type_not_allowed" { task_type: String } =>
+        of_type(task_type, "is not allowed by the device's owner"),
+    TypeNotBuilt "type_not_built" { task_type: String } => of_type(task_type, "is not in the device's program"),
+    TypeNotPossible "type_not_possible" { task_type: String } =>
+        of_type(task_type, "is not possible on the device's system"),
+    LacksPermissions "lacks_permissions" { permissions: Vec<String> } =>
+        format!("its owner has not granted {}", list(permissions, escaped)),
+    LacksSandbox "lacks_sandbox" { limits: Vec<String> } =>
+        format!("its sandbox cannot enforce {}", list(limits, sandbox_limit)),
+    LacksTags "lacks_tags" { tags: Vec<String> } =>
+        format!("lacks the tag{} {}", plural(tags.len()), list(tags, |tag| format!("\"{}\"", escaped(tag)))),
+    LacksSensors "lacks_sensors" { sensors: Vec<String> } =>
+        format!("lacks the sensor{} {}", plural(sensors.len()), list(sensors, escaped)),
+    LacksFeature "lacks_feature" { field: String } => format!("has no {}", requirement_words(field).0),
+    ValueUnknown "value_unknown" { field: String } => format!("{} unknown", requirement_words(field).0),
+    ValueUnsuitable "value_unsuitable" { field: String, needed: String, actual: String } =>
+        unsuitable(field, needed, actual),
+    OtherRequirement "other_requirement" { message: String } => message,
+    Excluded "excluded" => "excluded by --exclude-devices",
+    NotIncluded "not_included" => "excluded by --only-devices",
+
+    // A change would let a task run on a device.
+    WithFlag "with_flag" { flag: String } => format!("with {flag}"),
+    WithoutFlag "without_flag" { flag: String } => format!("without {flag}"),
+    AfterCommand "after_command" { command: String } => format!("after `{command}`"),
+    OnceAllowed "once_allowed" { allow: Vec<String> } => once_allowed(allow),
+    OnceConfigured "once_configured" { task_type: String } =>
+        format!("once its configuration file has [handlers.{}]", escaped(task_type)),
+    OnceBandwidthSet "once_bandwidth_set" { mbps: u64 } =>
+        format!("once its node is restarted with --bandwidth {mbps}"),
+    WhenOnline "when_online" => "when it is online again",
+    WhenRestarted "when_restarted" => "when its node runs again",
+    WhenStateChanges "when_state_changes" => "when its state changes",
+    WhenQueueHasRoom "when_queue_has_room" => "when its queue has room",
+    WhenSlotIsFree "when_slot_is_free" => "when a task there has ended",
+    WhenPolicyAllows "when_policy_allows" => "when its owner's policy allows work",
+    WhenDiskIsHealthy "when_disk_is_healthy" => "when its disk accepts new records",
+    WhenLessBusy "when_less_busy" => "when its CPU is less busy",
+
+    // Attempts, histories and events.
+    AttemptEnded "attempt_ended" { how: AttemptEnd } => how.words(),
+    Assigned "assigned" { attempt: u32, is_copy: bool, score_ppm: u32 } => {
+        let copy = if *is_copy { "copy beside " } else { "" };
+        format!("{copy}attempt {attempt}, score {:.3}", f64::from(*score_ppm) / 1e6)
+    },
+    Stored "stored" { disks: u32 } => format!("on {disks} disk{}", if *disks == 1 { "" } else { "s" }),
+    ConflictingRecords "conflicting_records" => "two records of the task contradict each other",
+    EventsMissed "events_missed" { count: u64 } => format!("{count} events are no longer available"),
+    NodeRestarted "node_restarted" => "the node was restarted; earlier events may be missing",
+
+    // The source of a running time in a simulation.
+    OwnRun "own_run" => "its recorded run",
+    RunsThere "runs_there" { runs: usize } => format!("{runs} run{} on that device", plural(*runs)),
+    RunsElsewhere "runs_elsewhere" { runs: usize } => format!("{runs} run{} on other devices", plural(*runs)),
+    NoRuns "no_runs" => "assumed (no past runs)",
+}
+
+/// The part of [`ReasonKind::RetryIn`] that stays the same while its seconds run out.
+pub fn failed_attempt(attempt: u32, error: Option<&str>) -> String {
+    let error = error.map_or_else(String::new, |error| format!(" ({error})"));
+    format!("attempt {attempt} failed{error}")
+}
+
+fn closest(device: &str, unmet: &[CodedReason]) -> String {
+    let words = unmet.iter().map(|reason| match reason.kind() {
+        // No list of remedies follows this sentence.
+        ReasonKind::Draining { detail } if detail.is_empty() => {
+            "drained, so it accepts no tasks until `rc-node peers undrain`"
+        }
+        _ => reason.text(),
+    });
+    format!("closest match is {device}: {}", words.collect::<Vec<_>>().join("; "))
+}
+
+fn detailed(state: &str, separator: &str, detail: &str) -> String {
+    if detail.is_empty() { state.to_owned() } else { format!("{state}{separator}{}", escaped(detail)) }
+}
+
+fn of_type(task_type: &str, verdict: &str) -> String {
+    format!("task type {} {verdict}", escaped(task_type))
+}
+
+/// The property that a requirement asks for, and the words before and after a device's value.
+fn requirement_words(field: &str) -> (&str, &str, &str) {
+    let known = REQUIREMENT_WORDS.iter().find(|words| words.0 == field);
+    known.map_or((field, "has ", ", the task needs "), |&(_, noun, before, after)| (noun, before, after))
+}
+
+fn unsuitable(field: &str, needed: &str, actual: &str) -> String {
+    let (_, before, after) = requirement_words(field);
+    let unit = if field.ends_with("_gb") { " GiB" } else { "" };
+    format!("{before}{actual}{after}{needed}{unit}")
+}
+
+/// A limit of the sandbox as the user set it.
+fn sandbox_limit(name: &str) -> String {
+    match name {
+        "cpu" => "--cpu-limit".to_owned(),
+        "memory" => "--memory-limit".to_owned(),
+        "file_size" => "--max-file-size".to_owned(),
+        "network" => "a ban on the network".to_owned(),
+        "filesystem" => "a ban on the device's own files".to_owned(),
+        name => escaped(name),
+    }
+}
+
+fn once_allowed(allow: &[String]) -> String {
+    // These permissions alone open no file.
+    let needs_path = allow.iter().any(|name| matches!(name.as_str(), "read_files" | "write_files"));
+    let path = if needs_path { ", and with --allowed-path DIRECTORY" } else { "" };
+    format!("once its node is restarted with `{}` added to --allow{path}", escaped(&allow.join(",")))
+}
+
+fn list(names: &[String], show: impl Fn(&str) -> String) -> String {
+    names.iter().map(|name| show(name)).collect::<Vec<_>>().join(", ")
+}
+
+fn escaped(text: &str) -> String {
+    text.escape_debug().to_string()
+}
+
+const fn plural(count: usize) -> &'static str {
+    if count == 1 { "" } else { "s" }
+}

@@ -1,0 +1,293 @@
+//! A task's requirements in JSON: parsed from a request, and written again for `show`.
+
+use super::number::{InvalidRequest, count, scaled, scaled_u32, seconds, text, texts, word};
+use super::{WORD_BYTES_MAX, or_default};
+use crate::conventions::NO_TIMEOUT;
+use crate::quantity::QuantityKind;
+use rc_node_base::suggest::nearest;
+use rc_scheduler::{DeviceId, Requirements, Role, TimeSpan};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// Bytes per GB in `min_memory_gb` and `min_storage_gb`: 2^30, as memory is sold and as Retire-Cluster counted.
+pub const GB_BYTES: f64 = 1_073_741_824.0;
+
+const CORES_MAX: f64 = 4_096.0;
+const GB_MAX: f64 = 1_048_576.0;
+pub(crate) const MBPS_MAX: f64 = 1_000_000.0;
+const PPM_OF_PERCENT: f64 = 10_000.0;
+const LIST_MAX: usize = 64;
+const DEVICES_MAX: usize = 1_024;
+
+/// Words for people about requirements, by field: the property that it asks for, and the words around a device's value;
+/// the needed value follows.
+pub const REQUIREMENT_WORDS: [(&str, &str, &str, &str); 12] = [
+    ("min_cpu_cores", "number of CPU cores", "has ", " CPU cores, the task needs "),
+    ("min_memory_gb", "free memory", "has ", " GiB of free memory, the task needs "),
+    ("min_storage_gb", "free storage", "has ", " GiB of free storage, the task needs "),
+    ("min_cpu_available", "idle CPU share", "CPU is ", " idle, the task needs "),
+    ("required_platform", "operating system", "runs ", ", the task needs "),
+    ("required_arch", "architecture", "has the architecture ", ", the task needs "),
+    ("required_role", "role", "has the role ", ", the task needs "),
+    ("max_cpu_usage", "CPU usage", "CPU usage is ", ", the limit is "),
+    ("max_memory_usage", "memory usage", "memory usage is ", ", the limit is "),
+    ("requires_gpu", "GPU", "", ""),
+    ("requires_internet", "Internet access", "", ""),
+    ("bandwidth_mbps", "bandwidth", "has ", " Mbit/s, the task needs "),
+];
+
+/// A field of `requirements`.
+pub struct RequirementField {
+    /// Its name in JSON.
+    pub name: &'static str,
+    /// The type of its value.
+    pub value: RequirementValue,
+    /// Set if `rc-node mcp` offers it to assistants: its description, or nothing if the name says it all.
+    #[cfg_attr(not(feature = "mcp"), expect(dead_code, reason = "only `mcp` reads it"))]
+    pub for_assistants: Option<&'static str>,
+}
+
+/// The type of a requirement's value.
+#[derive(Clone, Copy)]
+pub enum RequirementValue {
+    /// A string.
+    Text,
+    /// A list of strings.
+    Texts,
+    /// A number or a boolean, which may also be written as text.
+    Quantity(QuantityKind),
+}
+
+/// Every field of [`RequirementsRequest`].
+pub const REQUIREMENT_FIELDS: &[RequirementField] = {
+    use QuantityKind::{Gigabytes, Number, Percent, Seconds, Switch};
+    use RequirementValue::{Quantity, Text, Texts};
+    const fn field(
+        name: &'static str,
+        value: RequirementValue,
+        for_assistants: Option<&'static str>,
+    ) -> RequirementField {
+        RequirementField { name, value, for_assistants }
+    }
+    &[
+        field("min_cpu_cores", Quantity(Number), Some("")),
+        field("min_memory_gb", Quantity(Gigabytes), Some("")),
+        field("min_storage_gb", Quantity(Gigabytes), Some("")),
+        field("min_cpu_available", Quantity(Percent), None),
+        field("required_platform", Text, Some("linux, android, macos or windows")),
+        field("required_arch", Text, Some("e.g. x86_64 or aarch64")),
+        field("required_role", Text, None),
+        field("required_tags", Texts, Some("Tags that the owner gave the device")),
+        field("max_cpu_usage", Quantity(Percent), None),
+        field("max_memory_usage", Quantity(Percent), None),
+        field("requires_gpu", Quantity(Switch), Some("")),
+        field("requires_internet", Quantity(Switch), Some("")),
+        field("gpu_required", Quantity(Switch), None),
+        field("internet_required", Quantity(Switch), None),
+        field("bandwidth_mbps", Quantity(Number), None),
+        field("requires_sensors", Texts, None),
+        field("exclusive", Quantity(Switch), None),
+        field("exclude_devices", Texts, None),
+        field("only_devices", Texts, Some("Names of devices")),
+        field("timeout_seconds", Quantity(Seconds), None),
+        field("max_retries", Quantity(Number), None),
+    ]
+};
+
+/// All fields are optional.
+#[derive(Debug, Clone, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct RequirementsRequest {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min_cpu_cores: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min_memory_gb: Option<f64>,
+    /// Free storage, in GiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_storage_gb: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min_cpu_available: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    required_platform: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    required_arch: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    required_role: Option<String>,
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    required_tags: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max_cpu_usage: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max_memory_usage: Option<f64>,
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
+    requires_gpu: bool,
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
+    requires_internet: bool,
+    /// Retire-Cluster's other name of `requires_gpu`. No alias, because programs send both.
+    #[serde(skip_serializing)]
+    gpu_required: Option<bool>,
+    /// Retire-Cluster's other name of `requires_internet`.
+    #[serde(skip_serializing)]
+    internet_required: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bandwidth_mbps: Option<f64>,
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    requires_sensors: Vec<String>,
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
+    exclusive: bool,
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    pub(crate) exclude_devices: Vec<String>,
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    pub only_devices: Vec<String>,
+    /// Longest run of one attempt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout_seconds: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) max_retries: Option<u32>,
+}
+
+impl RequirementsRequest {
+    pub const fn has_timeout(&self) -> bool {
+        self.timeout_seconds.is_some()
+    }
+
+    /// The time limit of one attempt.
+    pub(crate) fn timeout(&self) -> Result<TimeSpan, InvalidRequest> {
+        let given = seconds("requirements.timeout_seconds", self.timeout_seconds, true)?;
+        Ok(given.unwrap_or(NO_TIMEOUT))
+    }
+
+    /// Converts the requirements for the scheduler; `device` finds a device by name.
+    pub(crate) fn resolve(
+        self,
+        device: &dyn Fn(&str) -> Result<DeviceId, String>,
+    ) -> Result<Requirements, InvalidRequest> {
+        let gb = |field, value| scaled(field, value, GB_MAX, GB_BYTES);
+        let percent = |field, value| scaled_u32(field, value, 100.0, PPM_OF_PERCENT);
+        let role = |role: String| {
+            let field = "requirements.required_role";
+            word(field, &role, Role::ALL, Role::from_word, Role::word)
+        };
+        let words = |field, values| texts::<BTreeSet<_>>(field, values, LIST_MAX);
+        let exclude_devices = devices("requirements.exclude_devices", &self.exclude_devices, device)?;
+        let only_devices = devices("requirements.only_devices", &self.only_devices, device)?;
+        if !only_devices.is_empty() && only_devices.is_subset(&exclude_devices) {
+            let why = "lists only devices that `exclude_devices` excludes, so the task could never run";
+            return Err(InvalidRequest::new("requirements.only_devices", why));
+        }
+        let platform = |name| platform("requirements.required_platform", name);
+        let arch = |name| arch("requirements.required_arch", name);
+        Ok(Requirements {
+            min_cpu_cores_milli: scaled_u32("requirements.min_cpu_cores", self.min_cpu_cores, CORES_MAX, 1_000.0)?,
+            min_memory_bytes: gb("requirements.min_memory_gb", self.min_memory_gb)?,
+            min_storage_bytes: gb("requirements.min_storage_gb", self.min_storage_gb)?,
+            min_cpu_available_ppm: percent("requirements.min_cpu_available", self.min_cpu_available)?,
+            required_platform: self.required_platform.map(platform).transpose()?,
+            required_arch: self.required_arch.map(arch).transpose()?,
+            required_role: self.required_role.map(role).transpose()?,
+            required_tags: words("requirements.required_tags", self.required_tags)?,
+            max_cpu_usage_ppm: percent("requirements.max_cpu_usage", self.max_cpu_usage)?,
+            max_memory_usage_ppm: percent("requirements.max_memory_usage", self.max_memory_usage)?,
+            requires_gpu: self.requires_gpu || self.gpu_required == Some(true),
+            requires_internet: self.requires_internet || self.internet_required == Some(true),
+            bandwidth_kbps: scaled("requirements.bandwidth_mbps", self.bandwidth_mbps, MBPS_MAX, 1_000.0)?,
+            requires_sensors: words("requirements.requires_sensors", self.requires_sensors)?,
+            enforced: BTreeSet::new(),
+            exclusive: self.exclusive,
+            exclude_devices,
+            only_devices,
+        })
+    }
+
+    /// Converts the scheduler's requirements back into the form of a request.
+    pub(crate) fn describe(requirements: &Requirements, timeout: TimeSpan, name: &dyn Fn(DeviceId) -> String) -> Self {
+        let percent = |ppm: u32| f64::from(ppm) / PPM_OF_PERCENT;
+        let gb = |bytes: u64| bytes as f64 / GB_BYTES;
+        let list = |words: &BTreeSet<String>| words.iter().cloned().collect();
+        let devices = |ids: &BTreeSet<DeviceId>| ids.iter().map(|id| name(*id)).collect();
+        Self {
+            min_cpu_cores: requirements.min_cpu_cores_milli.map(|milli| f64::from(milli) / 1_000.0),
+            min_memory_gb: requirements.min_memory_bytes.map(gb),
+            min_storage_gb: requirements.min_storage_bytes.map(gb),
+            min_cpu_available: requirements.min_cpu_available_ppm.map(percent),
+            required_platform: requirements.required_platform.clone(),
+            required_arch: requirements.required_arch.clone(),
+            required_role: requirements.required_role.map(|role| role.word().to_owned()),
+            required_tags: list(&requirements.required_tags),
+            max_cpu_usage: requirements.max_cpu_usage_ppm.map(percent),
+            max_memory_usage: requirements.max_memory_usage_ppm.map(percent),
+            requires_gpu: requirements.requires_gpu,
+            requires_internet: requirements.requires_internet,
+            gpu_required: None,
+            internet_required: None,
+            bandwidth_mbps: requirements.bandwidth_kbps.map(|kbps| kbps as f64 / 1_000.0),
+            requires_sensors: list(&requirements.requires_sensors),
+            exclusive: requirements.exclusive,
+            exclude_devices: devices(&requirements.exclude_devices),
+            only_devices: devices(&requirements.only_devices),
+            timeout_seconds: Some(timeout.0 as f64 / 1_000_000.0),
+            max_retries: None,
+        }
+    }
+}
+
+/// Normalises a platform's name to the one that devices report.
+pub(crate) fn platform(field: &str, value: String) -> Result<String, InvalidRequest> {
+    const KNOWN: [&str; 4] = ["linux", "android", "windows", "macos"];
+    let lower = value.trim().to_ascii_lowercase();
+    let canonical = if lower == "darwin" { "macos" } else { &lower };
+    word(field, canonical, &KNOWN, |text| KNOWN.into_iter().find(|known| *known == text), |known| known)
+        .map(str::to_owned)
+}
+
+/// Normalises an architecture's name, also from `uname -m` or package names, to the one that devices report.
+pub(crate) fn arch(field: &str, value: String) -> Result<String, InvalidRequest> {
+    let lower = text(field, value.trim().to_ascii_lowercase(), WORD_BYTES_MAX)?;
+    Ok(match lower.as_str() {
+        "arm64" => "aarch64".into(),
+        "amd64" | "x64" | "x86-64" => "x86_64".into(),
+        // `armv8l` is what a 64-bit kernel reports to 32-bit programs.
+        "armv7l" | "armv7a" | "armhf" | "armv8l" => "armv7".into(),
+        "armv6l" => "armv6".into(),
+        "i386" | "i586" | "x86" => "i686".into(),
+        _ => match nearest(&lower, ["x86_64", "aarch64", "armv7", "armv6", "i686", "riscv64", "arm64", "amd64"]) {
+            Some(meant) => {
+                return Err(InvalidRequest::new(field, format!("{value:?} is unknown; did you mean {meant:?}?")));
+            }
+            None => lower,
+        },
+    })
+}
+
+/// Returns a made-up id for a device's name, where a request is only validated and no node can resolve names. Equal
+/// names get equal ids.
+///
+/// # Errors
+/// Never fails.
+pub fn unseen_device(name: &str) -> Result<DeviceId, String> {
+    let mut id = [0; 16];
+    id.copy_from_slice(&blake3::hash(name.as_bytes()).as_bytes()[..16]);
+    Ok(DeviceId(id))
+}
+
+fn devices(
+    field: &str,
+    names: &[String],
+    device: &dyn Fn(&str) -> Result<DeviceId, String>,
+) -> Result<BTreeSet<DeviceId>, InvalidRequest> {
+    count(field, names.len(), DEVICES_MAX)?;
+    names.iter().map(|name| device(name.trim()).map_err(|why| InvalidRequest::new(field, why))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fields::fields_of;
+    use super::*;
+
+    #[test]
+    fn the_table_has_every_field() {
+        let names: Vec<_> = REQUIREMENT_FIELDS.iter().map(|field| field.name).collect();
+        assert_eq!(names, fields_of::<RequirementsRequest>());
+    }
+}

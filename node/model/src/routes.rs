@@ -1,0 +1,38 @@
+//! The routes of the API as node and clients see them, by topic: method, path, and the types of query, body and answer.
+
+mod batches;
+mod blobs;
+mod cluster;
+mod legacy;
+mod members;
+mod monitoring;
+mod page;
+mod schedules;
+mod tasks;
+
+pub use batches::*;
+pub use blobs::*;
+pub use cluster::*;
+pub use legacy::*;
+pub use members::*;
+pub use monitoring::*;
+pub use page::*;
+pub use schedules::*;
+pub use tasks::*;
+
+/// The descriptions of all routes.
+#[cfg(test)]
+pub(super) fn all() -> Vec<super::openapi::tests::RouteDescription> {
+    let topics = [
+        batches::descriptions,
+        blobs::descriptions,
+        cluster::descriptions,
+        legacy::descriptions,
+        members::descriptions,
+        monitoring::descriptions,
+        page::descriptions,
+        schedules::descriptions,
+        tasks::descriptions,
+    ];
+    topics.into_iter().flat_map(|describe| describe()).collect()
+}

@@ -1,0 +1,64 @@
+//! The routes for batches and flows.
+
+use super::tasks::SubmitQuery;
+#[cfg(test)]
+use crate::api::BatchRequest;
+use crate::api::{BatchAccepted, BatchDone, BatchView, FlowView};
+use crate::endpoint::routes;
+#[cfg(test)]
+use crate::openapi::tests::FlowRequest;
+use serde::{Deserialize, Serialize};
+
+routes! {
+    /// The newest batches and flows.
+    BATCHES: Quick = GET "/v1/batches" (BatchListQuery) -> Vec<BatchView>;
+    /// The progress of a batch, and some of its tasks.
+    BATCH: Quick = GET "/v1/batches/{id}" (BatchQuery) -> BatchView;
+    /// The newest flows.
+    FLOWS: Quick = GET "/v1/flows" (BatchListQuery) -> Vec<BatchView>;
+    /// A flow with all its tasks.
+    FLOW: Quick = GET "/v1/flows/{id}" () -> FlowView;
+    /// Submits a batch, as a whole or not at all.
+    SUBMIT_BATCH: Bulk = POST "/v1/batches" (SubmitQuery; BatchRequest) -> BatchAccepted;
+    /// Cancels the tasks of a batch that have not ended.
+    CANCEL_BATCH: Bulk = DELETE "/v1/batches/{id}" () -> BatchDone;
+    /// Retries the failed and timed-out tasks of a batch.
+    RETRY_BATCH: Bulk = POST "/v1/batches/{id}/retry-failed" (RetryQuery) -> BatchDone;
+    /// Submits a flow, as a whole or not at all.
+    RUN_FLOW: Bulk = POST "/v1/flows" (SubmitQuery; FlowRequest) -> BatchAccepted;
+    /// Cancels the tasks of a flow that have not ended.
+    CANCEL_FLOW: Bulk = DELETE "/v1/flows/{id}" () -> BatchDone;
+    /// Retries the failed and timed-out tasks of a flow.
+    RETRY_FLOW: Bulk = POST "/v1/flows/{id}/retry-failed" (RetryQuery) -> BatchDone;
+}
+
+/// Most tasks in one answer.
+pub const BATCH_TASKS_SHOWN_MAX: usize = 10_000;
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BatchListQuery {
+    pub limit: Option<u32>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BatchQuery {
+    /// `failed` (default), `cancelled`, `open`, `all` or `none`.
+    pub tasks: Option<String>,
+    pub limit: Option<usize>,
+    /// Leaves out the tasks before this index.
+    pub from: Option<u32>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct RetryQuery {
+    /// Also retry cancelled tasks.
+    #[serde(default)]
+    #[serde(deserialize_with = "rc_node_base::switch::switch")]
+    pub cancelled: bool,
+}

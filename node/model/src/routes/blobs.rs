@@ -1,0 +1,19 @@
+//! The routes for blobs.
+
+use crate::api::{BlobView, BlobsView};
+use crate::endpoint::routes;
+
+routes! {
+    /// The blobs on this device, and the room for them.
+    BLOBS: Quick = GET "/v1/blobs" () -> BlobsView;
+    /// Stores a blob.
+    PUT_BLOB: Bulk = POST "/v1/blobs" (; Vec<u8>) -> BlobView;
+    /// Stores a blob.
+    PUT_BLOB_BY_PUT: Bulk = PUT "/v1/blobs" (; Vec<u8>) -> BlobView;
+    /// The bytes of a blob, from this device or another one.
+    GET_BLOB: Bulk = GET "/v1/blobs/{hash}" () -> Vec<u8>;
+    /// Releases a blob; this device keeps it only if a task names it.
+    RELEASE_BLOB: Bulk = DELETE "/v1/blobs/{hash}" () -> ();
+}
+
+pub const BLOBS_LISTED_MAX: usize = 10_000;

@@ -1,0 +1,130 @@
+//! The routes for the state of the cluster, and the name and policy of devices.
+
+#[cfg(test)]
+use crate::api::PauseRequest;
+use crate::api::{ClusterView, PeerView, PolicyView, ReasonView};
+use crate::endpoint::routes;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+routes! {
+    /// Stops the node.
+    SHUTDOWN: Owner = POST "/v1/shutdown" () -> Value;
+    /// All devices of the cluster.
+    PEERS: Quick = GET "/v1/peers" () -> Vec<PeerView>;
+    /// Pauses or drains a device, or ends that.
+    ORDER: Quick = POST "/v1/peers/{device}/{order}" (; PauseRequest) -> OrderOutcome;
+    /// The limits of this device's owner, and whether it works.
+    POLICY: Quick = GET "/v1/policy" () -> PolicyView;
+    /// Sets limits; `null` removes one.
+    SET_POLICY: Quick = PATCH "/v1/policy" (; BTreeMap<String, Value>) -> PolicyView;
+    /// Pauses this device.
+    PAUSE: Quick = POST "/v1/policy/pause" (; PauseRequest) -> PolicyView;
+    /// Ends the pause of this device.
+    RESUME: Quick = POST "/v1/policy/resume" () -> PolicyView;
+    /// Renames this device.
+    RENAME: Quick = POST "/v1/name" (; RenameRequest) -> DeviceNameView;
+    /// The state of this node, and what waits here.
+    CLUSTER: Quick = GET "/v1/cluster" () -> ClusterView;
+    /// How the other devices see this one.
+    CHECKUP: Quick = GET "/v1/checkup" () -> CheckupView;
+    /// Whether the process answers.
+    HEALTH: Open = GET "/healthz" () -> Value;
+    /// Whether the node accepts tasks.
+    READINESS: Open = GET "/readyz" () -> Value;
+}
+
+/// How the other devices see this one.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct CheckupView {
+    /// Whether this device looks for others by multicast DNS.
+    pub multicast: bool,
+    /// The system's error, if that does not work.
+    pub multicast_problem: Option<String>,
+    /// The devices whose announcements arrive, of this cluster and of others.
+    pub heard: Vec<HeardView>,
+    /// Addresses of devices that do not let this one in.
+    pub rejected_by: BTreeSet<String>,
+    /// The connected devices.
+    pub devices: Vec<CheckedView>,
+}
+
+/// A device whose announcements arrive.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct HeardView {
+    pub device_id: String,
+    pub addresses: BTreeSet<String>,
+}
+
+/// A connected device, and what it has answered.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct CheckedView {
+    pub device: String,
+    pub device_id: String,
+    /// It is connected only through another device.
+    pub relayed: bool,
+    /// The version of its program; `null` if it has not answered.
+    pub version: Option<String>,
+    /// How far its clock is ahead of this device's.
+    pub clock_ahead_seconds: Option<f64>,
+    /// Whether it hears this device's announcements; `null` if it does not listen for any.
+    pub hears: Option<bool>,
+    /// For each port of this device, whether that device could connect to it.
+    pub ports: BTreeMap<u16, PortReachability>,
+    /// Whether it sees two hosts with the identity of this device.
+    pub twins: bool,
+}
+
+/// The new name of a device.
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Rename"))]
+#[serde(deny_unknown_fields)]
+pub struct RenameRequest {
+    pub name: String,
+}
+
+/// The name of this device.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Named"))]
+pub struct DeviceNameView {
+    pub name: String,
+    /// The name from the next start on, if a setting decides that it is another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name_at_next_start: Option<String>,
+    /// This setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decided_by: Option<String>,
+}
+
+/// A device after an order.
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Ordered"))]
+pub struct OrderOutcome {
+    pub id: String,
+    pub name: String,
+    /// Why it accepts no work; empty if it does.
+    pub reasons: Vec<ReasonView>,
+}
+
+/// Whether a device could connect to a port of this one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+#[cfg_attr(test, schemars(rename = "Reached"))]
+pub enum PortReachability {
+    /// It was connected.
+    Open,
+    /// The host refused, or something before it.
+    Refused,
+    /// Nothing came back.
+    Silent,
+}
+
+/// The version of the first release, as its devices are listed.
+pub const FIRST_RELEASE: &str = "0.1.0+fd43b88";

@@ -1,0 +1,44 @@
+//! The routes for programs that were written for Retire-Cluster.
+
+use crate::endpoint::routes;
+use serde::Serialize;
+
+#[cfg(test)]
+use crate::api::TaskRequest;
+use serde_json::value::RawValue;
+
+routes! {
+    /// A task, as the older system showed it.
+    LEGACY_TASK: Quick = GET "/tasks/{id}" () -> LegacyTask;
+    /// Cancels a task, as in the older system.
+    LEGACY_CANCEL: Quick = DELETE "/tasks/{id}" () -> LegacyCancelled;
+    /// Submits a task, as in the older system.
+    LEGACY_SUBMIT: Bulk = POST "/tasks" (; TaskRequest) -> LegacySubmitted;
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Submitted"))]
+pub struct LegacySubmitted {
+    pub task_id: String,
+    pub status: &'static str,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Shown"))]
+pub struct LegacyTask {
+    pub task_id: String,
+    pub status: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<serde_json::Value>"))]
+    pub result: Option<Box<RawValue>>,
+    /// Why it failed, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Cancelled"))]
+pub struct LegacyCancelled {
+    pub task_id: String,
+    pub cancelled: bool,
+}

@@ -1,0 +1,54 @@
+//! The routes for events, statistics, metrics and simulations.
+
+#[cfg(test)]
+use crate::api::SimulateRequest;
+use crate::api::{EventView, SeriesView, SimulateView, StatsView};
+use crate::endpoint::routes;
+use crate::stats::tally::GroupBy;
+use serde::{Deserialize, Serialize};
+
+routes! {
+    /// Recent values of this device's metrics.
+    SERIES: Quick = GET "/v1/series" (SeriesQuery) -> SeriesView;
+    /// This device's metrics, for Prometheus.
+    METRICS: Quick = GET "/metrics" () -> String;
+    /// The events of the cluster.
+    EVENTS: Waiting = GET "/v1/events" (EventsQuery) -> EventView;
+    /// Statistics of a period.
+    STATS: Waiting = GET "/v1/stats" (StatsQuery) -> StatsView;
+    /// Simulates adding or removing devices, and replays past tasks.
+    SIMULATE: Waiting = POST "/v1/simulate" (; SimulateRequest) -> SimulateView;
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct EventsQuery {
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::switch::switch")]
+    pub follow: Option<bool>,
+    pub task: Option<String>,
+    #[serde(rename = "type")]
+    pub task_type: Option<String>,
+    pub device: Option<String>,
+    /// Event kinds, separated by commas.
+    pub kind: Option<String>,
+    /// Where to start, for clients that cannot set the header `Last-Event-ID`, which takes precedence.
+    pub last_event_id: Option<String>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct StatsQuery {
+    /// A duration, e.g. `24h`.
+    pub period: Option<String>,
+    pub by: Option<GroupBy>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SeriesQuery {
+    /// `1h` or `24h`.
+    pub period: Option<String>,
+}

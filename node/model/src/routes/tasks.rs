@@ -1,0 +1,134 @@
+//! The routes for submitting tasks, and for their states, results and output.
+
+#[cfg(test)]
+use crate::api::TaskRequests;
+use crate::api::{
+    AcceptedView, CancelledView, ExplainView, HistoryView, InvalidRequest, LogView, ResultView, TaskDetail, TaskView,
+};
+use crate::endpoint::routes;
+use crate::problem::{ApiProblem, ErrorCode};
+use rc_scheduler::TaskId;
+use serde::{Deserialize, Serialize};
+
+routes! {
+    /// The newest tasks.
+    TASKS: Quick = GET "/v1/tasks" (TaskListQuery) -> Vec<TaskView>;
+    /// A task in full, with its attempts.
+    TASK: Quick = GET "/v1/tasks/{id}" (TaskQuery) -> TaskDetail;
+    /// Cancels a task.
+    CANCEL: Quick = DELETE "/v1/tasks/{id}" () -> CancelledView;
+    /// Retries a failed, timed-out or cancelled task.
+    RETRY: Quick = POST "/v1/tasks/{id}/retry" () -> CancelledView;
+    /// Every recorded step of a task.
+    HISTORY: Quick = GET "/v1/tasks/{id}/history" () -> Vec<HistoryView>;
+    /// Why a task is where it is: every device with its score and what it lacks.
+    EXPLAIN: Quick = GET "/v1/tasks/{id}/explain" () -> ExplainView;
+    /// Where a task would go; nothing is submitted.
+    PLAN: Quick = POST "/v1/plan" (; TaskRequests) -> ExplainView;
+    /// Submits tasks, all or none.
+    SUBMIT: Waiting = POST "/v1/tasks" (SubmitQuery; TaskRequests) -> AcceptedView;
+    /// The result of a task, or its state if it has not ended.
+    RESULT: Waiting = GET "/v1/tasks/{id}/result" (ResultQuery) -> ResultView;
+    /// The results of many tasks, each as soon as its task has ended.
+    WAIT: Waiting = POST "/v1/wait" (; WaitRequest) -> ResultView;
+    /// The output of a task.
+    LOGS: Waiting = GET "/v1/tasks/{id}/logs" (LogsQuery) -> LogView;
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TaskListQuery {
+    pub limit: Option<u32>,
+    pub status: Option<String>,
+    /// Only tasks of this type that have not ended.
+    pub open_of: Option<String>,
+    #[serde(rename = "type")]
+    pub task_type: Option<String>,
+    pub device: Option<String>,
+    pub priority: Option<String>,
+    pub trace: Option<String>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ResultQuery {
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::units::seconds")]
+    pub wait: Option<f64>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TaskQuery {
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::switch::switch")]
+    pub live: Option<bool>,
+}
+
+/// Asks for a task without its progress.
+pub const NOT_LIVE: TaskQuery = TaskQuery { live: Some(false) };
+
+pub const DISKS_MAX: usize = 1_000;
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SubmitQuery {
+    pub disks: Option<usize>,
+    /// For a single task: wait this many seconds for its result.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::units::seconds")]
+    pub wait: Option<f64>,
+}
+
+impl SubmitQuery {
+    /// The number of disks, if it is valid.
+    pub fn checked(&self) -> Result<Option<usize>, InvalidRequest> {
+        match self.disks {
+            Some(disks) if !(1..=DISKS_MAX).contains(&disks) => {
+                Err(InvalidRequest::new("disks", format!("must be 1 to {DISKS_MAX}")))
+            }
+            disks => Ok(disks),
+        }
+    }
+
+    /// Like [`Self::checked`], for requests with many tasks.
+    pub fn of_many(&self) -> Result<Option<usize>, InvalidRequest> {
+        match self.wait {
+            Some(_) => Err(InvalidRequest::new("wait", "works for a single task only; for many, use POST /v1/wait")),
+            None => self.checked(),
+        }
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct WaitRequest {
+    pub ids: Vec<String>,
+}
+
+/// A task whose end could not be determined.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Unreported"))]
+pub struct UnreportedTask {
+    pub task_id: String,
+    pub status: &'static str,
+    pub problem: ApiProblem,
+}
+
+impl UnreportedTask {
+    pub fn new(id: TaskId, problem: ApiProblem) -> Self {
+        let is_gone = ErrorCode::from_word(&problem.code) == Some(ErrorCode::NotFound);
+        Self { task_id: id.to_string(), status: if is_gone { "not_found" } else { "unknown" }, problem }
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LogsQuery {
+    #[serde(default)]
+    #[serde(deserialize_with = "rc_node_base::switch::switch")]
+    pub follow: bool,
+}

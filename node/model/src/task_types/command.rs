@@ -1,0 +1,340 @@
+//! Reads and checks the payload of `command`.
+
+use rc_node_base::parse_error::{json_cause, reworded, without_place};
+use std::borrow::Cow;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
+
+use rc_scheduler::BlobHash;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+use crate::payload_fields::PayloadFields;
+use crate::task_error::TaskError;
+use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
+
+const FIELDS: [&str; 10] = ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "out"];
+
+/// Most arguments, and most environment variables. The system's own limit on their total size also applies.
+const ENTRIES_MAX: usize = 100_000;
+
+/// Longest path in `in`, bytes.
+const PATH_BYTES_MAX: usize = 1024;
+
+/// Most patterns in `out`.
+const PATTERNS_MAX: usize = 32;
+
+/// Longest pattern, bytes.
+const PATTERN_BYTES_MAX: usize = 256;
+
+/// One year, as for `sleep`.
+const TIMEOUT_SECONDS_MAX: f64 = 31_536_000.0;
+
+/// A checked payload.
+#[derive(Debug, PartialEq)]
+pub struct CheckedCommand {
+    /// Program and arguments; never empty.
+    pub argv: Vec<String>,
+    /// Absolute, or relative to the work directory.
+    pub cwd: Option<PathBuf>,
+    /// Environment variables.
+    pub env: Vec<(String, String)>,
+    /// The standard input.
+    pub stdin: Option<CommandStdin>,
+    /// Applies in addition to the task's own timeout.
+    pub timeout: Option<Duration>,
+    /// Files to copy into the work directory.
+    pub input_files: Vec<InputFile>,
+    /// Patterns of files to store after the command ended.
+    pub output_globs: Vec<String>,
+    /// An archive to unpack in the work directory.
+    pub input_archive: Option<BlobHash>,
+    /// Directories to make in it, in order, with their modes.
+    pub directories: Vec<(PathBuf, Option<u32>)>,
+    /// The submitter's umask.
+    pub umask: Option<u32>,
+}
+
+/// Data for the standard input.
+#[derive(Debug, Clone, PartialEq)]
+pub enum CommandStdin {
+    /// Given in the payload.
+    Text(String),
+    /// Stored as a blob.
+    Blob(BlobHash),
+}
+
+/// A file to copy into the work directory.
+#[derive(Debug, Clone, PartialEq)]
+pub struct InputFile {
+    /// Relative to the work directory.
+    pub path: PathBuf,
+    /// The content.
+    pub blob: BlobHash,
+    /// Whether the file may be run.
+    pub executable: bool,
+    /// Its mode and date.
+    pub details: FileDetails,
+}
+
+impl CheckedCommand {
+    /// Reads and checks a payload.
+    ///
+    /// # Errors
+    /// The message names the field that is wrong.
+    pub fn read(payload: &Value) -> Result<Self, TaskError> {
+        let fields = PayloadFields::new(payload, &FIELDS)?;
+        let shell = fields.boolean("shell")?;
+        let argv = match (fields.string("command")?, fields.words("argv")?) {
+            (Some(_), Some(_)) => {
+                return Err(TaskError::invalid("give `command` or `argv`, not both"));
+            }
+            (None, None) => {
+                return Err(TaskError::invalid("payload field `argv` (or `command`) is missing"));
+            }
+            (Some(_), None) if shell == Some(false) => {
+                return Err(TaskError::invalid("`command` is run by a shell; without a shell give `argv`"));
+            }
+            (Some(command), None) => ["/bin/sh", "-c", command].map(Cow::Borrowed).to_vec(),
+            (None, Some(_)) if shell == Some(true) => {
+                return Err(TaskError::invalid("`shell` goes with `command`, not with `argv`"));
+            }
+            (None, Some(argv)) => argv,
+        };
+        if argv.first().is_none_or(|program| program.is_empty()) {
+            return Err(TaskError::invalid("`argv` must begin with a program"));
+        }
+        let mut env = fields.word_map("env")?;
+        let wrong = |why: &str| TaskError::invalid(format!("`env.{DETAILS_VARIABLE}` is not valid: {why}"));
+        let details = env.iter().position(|(name, _)| *name == DETAILS_VARIABLE).map(|at| env.remove(at).1);
+        let details = details.map(|json| serde_json::from_str::<InputDetails>(&json)).transpose();
+        let details = details
+            .map_err(|error| wrong(&reworded(without_place(&error.to_string()), "an object")))?
+            .unwrap_or_default();
+        let outside = || wrong("it has a path that leads outside of the work directory");
+        let mut input_files = input_files(fields.value("in"))?;
+        for (file, details) in input_files.iter_mut().zip(details.files) {
+            if let Some(path) = &details.path {
+                file.path = path_below(&path.0).ok_or_else(outside)?;
+            }
+            file.details = details;
+        }
+        let directories = details.directories.into_iter().map(|dir| Some((path_below(&dir.path?.0)?, dir.mode)));
+        let mut directories = directories.collect::<Option<Vec<_>>>().ok_or_else(outside)?;
+        directories.sort_unstable();
+        let archive = details.archive.map(|hash| hash.parse().map_err(|_| wrong("`archive` is not a hash")));
+        for (field, entries) in [("argv", argv.len()), ("env", env.len())] {
+            if entries > ENTRIES_MAX {
+                return Err(TaskError::invalid(format!("`{field}` has {entries} entries; the limit is {ENTRIES_MAX}")));
+            }
+        }
+        if argv.iter().any(|arg| arg.contains('\0')) {
+            return Err(TaskError::invalid("an argument contains a NUL character"));
+        }
+        env.iter().try_for_each(|(name, value)| check_variable(name, value))?;
+        Ok(Self {
+            argv: argv.iter().map(|arg| shell_path(arg)).collect(),
+            cwd: fields.string("cwd")?.map(directory).transpose()?,
+            env: env.into_iter().map(|(k, v)| (k.to_owned(), v.into_owned())).collect(),
+            stdin: input(&fields)?,
+            timeout: fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?.map(Duration::from_secs_f64),
+            input_files,
+            input_archive: archive.transpose()?,
+            directories,
+            umask: details.umask,
+            output_globs: output_globs(fields.strings("out")?.unwrap_or_default())?,
+        })
+    }
+}
+
+fn input(fields: &PayloadFields<'_>) -> Result<Option<CommandStdin>, TaskError> {
+    match (fields.string("stdin")?, fields.string("stdin_blob")?) {
+        (Some(_), Some(_)) => Err(TaskError::invalid("give `stdin` or `stdin_blob`, not both")),
+        (text, None) => Ok(text.map(|text| CommandStdin::Text(text.to_owned()))),
+        (None, Some(hash)) => match hash.parse() {
+            Ok(hash) => Ok(Some(CommandStdin::Blob(hash))),
+            Err(_) => Err(TaskError::invalid("`stdin_blob` must be the hash of a blob")),
+        },
+    }
+}
+
+fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct PayloadFileEntry {
+        path: String,
+        blob: String,
+        #[serde(default)]
+        executable: bool,
+        /// Known from results, whose `files` can be passed on as they are.
+        #[serde(default, rename = "bytes")]
+        _bytes: IgnoredAny,
+    }
+    let Some(list) = list else { return Ok(Vec::new()) };
+    let entries = Vec::<PayloadFileEntry>::deserialize(list).map_err(|error| {
+        TaskError::invalid(format!("`in` must be a list of {{path, blob, executable}}: {}", json_cause(&error, "")))
+    })?;
+    // All files of a result can be passed on.
+    if entries.len() > SINGLE_FILES_MAX {
+        let why = format!("more than {SINGLE_FILES_MAX} files in `in` (--in); pack them into one, e.g. with tar");
+        return Err(TaskError::invalid(why));
+    }
+    let mut files: Vec<InputFile> = Vec::with_capacity(entries.len());
+    for PayloadFileEntry { path: text, blob, executable, .. } in entries {
+        let shown: String = text.chars().take(64).collect();
+        let bad = |what: &str| TaskError::invalid(format!("`in`: {shown:?} {what}"));
+        let rule = || format!("must be a path below the work directory, without `..`, of 1 to {PATH_BYTES_MAX} bytes");
+        let path = relative_path(&text).ok_or_else(|| bad(&rule()))?;
+        let blob = blob.parse().map_err(|_| bad("needs the hash of a blob"))?;
+        if files.iter().any(|other| other.path.starts_with(&path) || path.starts_with(&other.path)) {
+            return Err(bad("is used twice, or is both a file and a directory"));
+        }
+        files.push(InputFile { path, blob, executable, details: FileDetails::default() });
+    }
+    Ok(files)
+}
+
+/// Reads a path below the work directory; `None` if it is invalid or could lead outside.
+fn relative_path(text: &str) -> Option<PathBuf> {
+    path_below(text.as_bytes()).filter(|_| text.len() <= PATH_BYTES_MAX)
+}
+
+/// As [`relative_path`], for any bytes and any length.
+pub fn path_below(bytes: &[u8]) -> Option<PathBuf> {
+    let path = Path::new(OsStr::from_bytes(bytes));
+    let plain = path.components().all(|part| matches!(part, Component::Normal(_)));
+    (plain && !bytes.is_empty() && !bytes.contains(&0) && !bytes.ends_with(b"/")).then(|| path.components().collect())
+}
+
+fn output_globs(globs: Vec<&str>) -> Result<Vec<String>, TaskError> {
+    if globs.len() > PATTERNS_MAX {
+        return Err(TaskError::invalid(format!("more than {PATTERNS_MAX} patterns in `out`")));
+    }
+    if let Some(bad) = globs.iter().find(|glob| glob.is_empty() || glob.len() > PATTERN_BYTES_MAX) {
+        let shown: String = bad.chars().take(64).collect();
+        return Err(TaskError::invalid(format!(
+            "`out`: {shown:?} must be a pattern of 1 to {PATTERN_BYTES_MAX} bytes"
+        )));
+    }
+    Ok(globs.into_iter().map(out_pattern).collect())
+}
+
+/// Android has no `/bin/sh`; its shell is in `/system/bin`.
+fn shell_path(arg: &str) -> String {
+    if cfg!(target_os = "android") && arg == "/bin/sh" { "/system/bin/sh".to_owned() } else { arg.to_owned() }
+}
+
+fn check_variable(name: &str, value: &str) -> Result<(), TaskError> {
+    let shown: String = name.chars().take(64).collect();
+    if name.is_empty() || name.contains(['=', '\0']) || value.contains('\0') {
+        return Err(TaskError::invalid(format!("`env.{shown}` is not a valid environment variable")));
+    }
+    if name.starts_with("RC_") {
+        return Err(TaskError::invalid(format!("`env.{shown}`: names that begin with RC_ are reserved")));
+    }
+    Ok(())
+}
+
+fn directory(path: &str) -> Result<PathBuf, TaskError> {
+    let climbs = Path::new(path).components().any(|part| part == Component::ParentDir);
+    if path.is_empty() || path.contains('\0') || climbs {
+        return Err(TaskError::invalid(format!("`cwd` must be a path without `..`, not {path:?}")));
+    }
+    Ok(path.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command_payload::CommandPayload;
+    use crate::request::fields::fields_of;
+    use serde_json::json;
+
+    #[test]
+    fn paths_that_lead_outside_are_rejected() {
+        for good in ["a", "a/b.c", "a//b", ".hidden"] {
+            assert!(relative_path(good).is_some(), "{good}");
+        }
+        for bad in ["", "/a", "..", "a/../b", "./a", "a/", "a\0b", "../a", &"x".repeat(1025)] {
+            assert!(relative_path(bad).is_none(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn the_check_knows_the_fields_that_clients_write() {
+        let mut known = FIELDS;
+        known.sort_unstable();
+        assert_eq!(fields_of::<CommandPayload<'_>>(), known);
+    }
+
+    #[test]
+    fn both_forms_are_read() {
+        let read = CheckedCommand::read(&json!({"command": "echo $HOME", "shell": true})).unwrap();
+        assert_eq!(read.argv, ["/bin/sh", "-c", "echo $HOME"]);
+        let full = json!({
+            "argv": ["cat", "-", 1.5, true], "cwd": "sub", "env": {"A": "b", "N": 7}, "stdin": "text", "timeout": 1.5, "shell": false,
+            "in": [{"path": "d/x", "blob": "ab".repeat(32), "bytes": 7, "executable": true}], "out": ["*.png"]
+        });
+        let expected = CheckedCommand {
+            argv: ["cat", "-", "1.5", "true"].map(String::from).to_vec(),
+            cwd: Some("sub".into()),
+            env: vec![("A".into(), "b".into()), ("N".into(), "7".into())],
+            stdin: Some(CommandStdin::Text("text".into())),
+            timeout: Some(Duration::from_millis(1500)),
+            input_files: vec![InputFile {
+                path: "d/x".into(),
+                blob: BlobHash([0xab; 32]),
+                executable: true,
+                details: FileDetails::default(),
+            }],
+            input_archive: None,
+            directories: Vec::new(),
+            umask: None,
+            output_globs: vec!["*.png".into()],
+        };
+        assert_eq!(CheckedCommand::read(&full).unwrap(), expected);
+    }
+
+    #[test]
+    fn refusals_name_what_is_wrong() {
+        let cases = [
+            (json!({}), "`argv` (or `command`) is missing"),
+            (json!({"command": "ls", "shell": false}), "`command` is run by a shell"),
+            (json!({"command": "ls", "shell": "yes"}), "`shell` must be true or false"),
+            (json!({"command": "ls", "argv": ["ls"]}), "not both"),
+            (json!({"argv": ["ls"], "shell": true}), "`shell` goes with `command`"),
+            (json!({"argv": []}), "must begin with a program"),
+            (json!({"argv": [""]}), "must begin with a program"),
+            (json!({"argv": ["ls", [1]]}), "`argv[1]` must be a string"),
+            (json!({"argv": "ls"}), "`argv` must be a list of strings, not a string"),
+            (json!({"argv": ["a\u{0}b"]}), "NUL"),
+            (json!({"argv": ["ls"], "env": {"A=B": "c"}}), "`env.A=B`"),
+            (json!({"argv": ["ls"], "env": {"RC_TASK_ID": "x"}}), "`env.RC_TASK_ID`"),
+            (json!({"argv": ["ls"], "cwd": "a/../../b"}), "`cwd`"),
+            (json!({"argv": ["ls"], "timeout": -1}), "`timeout` must be between"),
+            (json!({"argv": ["ls"], "timout": 1}), "unknown payload field `timout`"),
+            (json!({"argv": ["ls"], "stdin": "a", "stdin_blob": "b"}), "not both"),
+            (json!({"argv": ["ls"], "stdin_blob": "b"}), "`stdin_blob` must be the hash"),
+            (json!({"argv": ["ls"], "in": [{"path": "../x", "blob": "ab".repeat(32)}]}), "without `..`"),
+            (json!({"argv": ["ls"], "in": [{"path": "x", "blob": "ab"}]}), "needs the hash of a blob"),
+            (json!({"argv": ["ls"], "in": [{"path": "x"}]}), "missing field `blob`"),
+            (json!({"argv": ["ls"], "in": vec![json!({"path": "x", "blob": ""}); 49]}), "more than 48 files"),
+            (
+                json!({"argv": ["ls"], "in": [{"path": "x", "blob": "ab".repeat(32)}, {"path": "x/y", "blob": "ab".repeat(32)}]}),
+                "both a file and a directory",
+            ),
+            (json!({"argv": ["ls"], "env": {"RCNODE_FILES": "{"}}), "`env.RCNODE_FILES` is not valid"),
+            (json!({"argv": ["ls"], "env": {"RCNODE_FILES": r#"{"directories":[{"path":"../x"}]}"#}}), "outside"),
+            (json!({"argv": ["ls"], "out": [""]}), "must be a pattern"),
+            (json!({"argv": ["ls"], "out": vec!["*"; 33]}), "more than 32 patterns"),
+            (json!({"argv": vec!["x"; ENTRIES_MAX + 1]}), "`argv` has 100001 entries; the limit is 100000"),
+        ];
+        for (payload, expected) in cases {
+            let error = CheckedCommand::read(&payload).unwrap_err();
+            assert!(error.message.contains(expected), "{expected}: {}", error.message);
+        }
+    }
+}

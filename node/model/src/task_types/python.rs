@@ -1,0 +1,18 @@
+//! Reads and checks the payload of `python_eval`.
+
+use crate::payload_fields::{PayloadFields, missing};
+use crate::task_error::TaskError;
+use serde_json::Value;
+
+/// Longest expression, bytes.
+const EXPRESSION_BYTES_MAX: usize = 256 * 1024;
+
+/// The expression in a payload.
+pub fn expression(payload: &Value) -> Result<&str, TaskError> {
+    let fields = PayloadFields::new(payload, &["expression"])?;
+    let expression = fields.string("expression")?.ok_or_else(|| missing("expression"))?;
+    if expression.len() > EXPRESSION_BYTES_MAX {
+        return Err(TaskError::invalid(format!("`expression` is longer than {EXPRESSION_BYTES_MAX} bytes")));
+    }
+    Ok(expression)
+}

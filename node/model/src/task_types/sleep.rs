@@ -1,0 +1,14 @@
+//! Reads and checks the payload of `sleep`.
+
+use crate::payload_fields::{PayloadFields, missing};
+use crate::task_error::TaskError;
+use serde_json::Value;
+
+/// One year. A longer duration is most likely a mistake in units.
+const SLEEP_SECONDS_MAX: f64 = 31_536_000.0;
+
+/// The duration in a payload.
+pub fn seconds(payload: &Value) -> Result<f64, TaskError> {
+    let fields = PayloadFields::new(payload, &["duration"])?;
+    fields.seconds("duration", SLEEP_SECONDS_MAX)?.ok_or_else(|| missing("duration"))
+}

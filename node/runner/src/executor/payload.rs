@@ -1,0 +1,114 @@
+//! Parses the payload of an attempt. A parsed value takes up to fifty times the memory of its text, so a long payload is
+//! parsed only as far as its handler looks at it.
+
+use rc_node_base::blocking::compute;
+use rc_node_base::pairs::OrderedFields;
+use rc_node_model::handler::TaskHandler;
+use rc_node_model::payload_fields::PassedOn;
+use rc_node_model::task_error::TaskError;
+use rc_node_model::task_types::built_in;
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_json::Value;
+
+/// Most values that the payload of a built-in type has, besides those that it passes on.
+const VALUES_MAX: usize = 200_000;
+
+/// Returns the payload for `handler`. In a long one, what it passes on is replaced by an empty list.
+pub(super) fn parse(payload: &[u8], bytes_max: usize, handler: &dyn TaskHandler) -> Result<Value, TaskError> {
+    if payload.len() > bytes_max {
+        let message = format!("the payload has {} bytes; the limit is {bytes_max}", payload.len());
+        return Err(TaskError::invalid(message));
+    }
+    // serde_json rejects more than 128 levels, so the depth is limited too.
+    let not_json = |error: serde_json::Error| TaskError::invalid(format!("the payload is not JSON: {error}"));
+    if !PassedOn::is_long(payload) {
+        return serde_json::from_slice(payload).map_err(not_json);
+    }
+    let read = |json: &[u8]| match built_in(handler.task_type()).map(|_| values(json)) {
+        Some(values) if values > VALUES_MAX => Err(TaskError::invalid(format!(
+            "the payload has {values} values; the limit for `{}` is {VALUES_MAX}",
+            handler.task_type()
+        ))),
+        _ => serde_json::from_slice(json).map_err(not_json),
+    };
+    let left_out = || Value::Array(Vec::new());
+    compute(payload.len(), || serde_json::from_slice::<CheckedJson>(payload)).map_err(not_json)?;
+    compute(payload.len(), || match (handler.passes_on(), serde_json::from_slice::<OrderedFields<'_>>(payload)) {
+        (PassedOn::Payload, _) => Ok(left_out()),
+        (PassedOn::Field(passed), Ok(OrderedFields(fields))) if fields.len() <= VALUES_MAX => {
+            let is_passed = |name: &str, json: &str| name == passed && json != "null";
+            let value =
+                |name: &str, json: &str| if is_passed(name, json) { Ok(left_out()) } else { read(json.as_bytes()) };
+            fields.into_iter().map(|(name, json)| Ok((name.to_string(), value(&name, json.get())?))).collect()
+        }
+        _ => read(payload),
+    })
+}
+
+/// JSON that would parse as a [`Value`]. Unlike `IgnoredAny`, it checks depth, numbers and characters.
+struct CheckedJson;
+
+impl<'de> Deserialize<'de> for CheckedJson {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(Self)
+    }
+}
+
+macro_rules! any_scalar {
+    ($($visit:ident($($kind:ty)?)),+) => { $(fn $visit<E>(self $(, _: $kind)?) -> Result<Self, E> { Ok(self) })+ };
+}
+
+impl<'de> Visitor<'de> for CheckedJson {
+    type Value = Self;
+
+    any_scalar!(visit_unit(), visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64), visit_str(&str));
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("JSON")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self, A::Error> {
+        while items.next_element::<Self>()?.is_some() {}
+        Ok(self)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Self, A::Error> {
+        while fields.next_entry::<Self, Self>()?.is_some() {}
+        Ok(self)
+    }
+}
+
+/// The approximate number of values in JSON text.
+fn values(json: &[u8]) -> usize {
+    let (mut values, mut in_string, mut escaped) = (1, false, false);
+    for byte in json {
+        match byte {
+            _ if escaped => escaped = false,
+            b'\\' => escaped = true,
+            b'"' => in_string = !in_string,
+            b',' | b'[' | b'{' if !in_string => values += 1,
+            _ => {}
+        }
+    }
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::handlers::echo::EchoHandler;
+    use crate::handlers::sleep::SleepHandler;
+    use serde_json::json;
+
+    #[test]
+    fn a_long_payload_is_parsed_only_as_far_as_needed() {
+        let rows = format!(r#"{{"duration": [{}0]}}"#, "0,".repeat(VALUES_MAX));
+        let parsed = |text: &str, handler: &dyn TaskHandler| parse(text.as_bytes(), usize::MAX, handler);
+        assert_eq!(parsed(&rows, &EchoHandler), Ok(json!([])));
+        assert!(parsed(&rows[1..], &EchoHandler).unwrap_err().message.starts_with("the payload is not JSON"));
+        let refused = parsed(&rows, &SleepHandler).unwrap_err().message;
+        assert_eq!(refused, "the payload has 200003 values; the limit for `sleep` is 200000");
+        let text = json!({ "duration": "\\\",".repeat(VALUES_MAX) });
+        assert_eq!(parsed(&text.to_string(), &SleepHandler), Ok(text), "a string is one value");
+    }
+}

@@ -1,0 +1,290 @@
+//! Runs one attempt: starts its handler, enforces its time limit and stops it on request.
+
+use std::future::Future;
+use std::panic::AssertUnwindSafe;
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::Poll;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::outcome::{AttemptStopReason, ExecutionOutcome};
+use super::{AttemptAssignment, AttemptListener, ExecutorEvent, ExecutorInner, task_info};
+use crate::handlers::DeviceFault;
+use rc_node_base::usage::ResourceUsage;
+use rc_node_model::handler::{OutputStream, TaskContext, TaskHandler, TaskSink};
+use rc_node_model::task_error::TaskError;
+use rc_node_model::task_limits::TaskLimits;
+
+/// Longest text of a progress report, bytes.
+const PROGRESS_TEXT_BYTES_MAX: usize = 256;
+
+/// Why the attempt has to end, and when it is abandoned if it does not.
+#[derive(Clone, Copy)]
+pub(super) struct AttemptDeadline {
+    why: InterruptCause,
+    abandon_at: Instant,
+}
+
+#[derive(Clone, Copy)]
+enum InterruptCause {
+    TimedOut,
+    Stopped(AttemptStopReason),
+}
+
+/// A running attempt.
+pub(super) struct RunningAttempt {
+    task: Arc<str>,
+    epoch: u64,
+    ctx: TaskContext,
+    cancel: CancellationToken,
+    started: Instant,
+    /// `None` if the limit is beyond the range of the clock, which means no limit.
+    deadline: Option<Instant>,
+    /// Names the limit on its time, with the flag that set it.
+    time_limit: &'static str,
+    /// The device's owner set that limit, so the task may succeed elsewhere.
+    is_owners_limit: bool,
+    /// As in [`ExecutorLimits`](super::ExecutorLimits).
+    let_go: Duration,
+    end: Mutex<Option<AttemptDeadline>>,
+    closed: AtomicBool,
+}
+
+impl RunningAttempt {
+    pub(super) fn new(inner: &Arc<ExecutorInner>, assignment: &AttemptAssignment) -> Self {
+        let rule = TaskLimits { timeout: assignment.timeout, ..inner.limits.task.clone() };
+        let mut limits = assignment.sandbox.clone().tighten(rule);
+        let mut time_limit = "its time limit (--timeout)";
+        if limits.timeout < assignment.timeout {
+            time_limit = "its time limit (--max-execution-time)";
+        }
+        let owners = inner.limits.run_max.filter(|run_max| *run_max < limits.timeout);
+        if let Some(run_max) = owners {
+            limits.timeout = run_max;
+            time_limit = "the longest run that the device's owner allows (--max-task-time)";
+        }
+        let started = Instant::now();
+        let deadline = started.checked_add(limits.timeout);
+        let cancel = CancellationToken::new();
+        let (task, epoch) = (assignment.task.clone(), assignment.epoch);
+        let listener = assignment.listener.clone();
+        let sink = AttemptSink { executor: Arc::downgrade(inner), task: task.clone(), epoch, listener };
+        let ctx = TaskContext::new(task_info(assignment), limits, cancel.clone(), Some(Arc::new(sink)));
+        let ctx = ctx.with_blobs(inner.blobs.clone());
+        let (end, closed, let_go) = (Mutex::new(None), AtomicBool::new(false), inner.limits.let_go);
+        let is_owners_limit = owners.is_some();
+        Self { task, epoch, ctx, cancel, started, deadline, time_limit, is_owners_limit, let_go, end, closed }
+    }
+
+    pub(super) fn key(&self) -> (Arc<str>, u64) {
+        (self.task.clone(), self.epoch)
+    }
+
+    /// The trace id, in hexadecimal.
+    pub(super) fn trace_id(&self) -> Option<&str> {
+        self.ctx.traceparent()?.split('-').nth(1)
+    }
+
+    /// Returns true only for the first caller, which reports the end.
+    pub(super) fn close(&self) -> bool {
+        !self.closed.swap(true, Ordering::AcqRel)
+    }
+
+    fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::Acquire)
+    }
+
+    pub(super) fn suspend(&self, suspended: bool) -> bool {
+        self.ctx.suspension().ask(suspended)
+    }
+
+    /// Tells the handler to stop. The first reason is kept; a shorter grace time replaces a longer one.
+    pub(super) fn stop(&self, why: AttemptStopReason, grace: Duration) {
+        self.request_end(InterruptCause::Stopped(why), grace);
+    }
+
+    fn request_end(&self, why: InterruptCause, grace: Duration) {
+        let now = Instant::now();
+        let abandon_at = now.checked_add(grace.saturating_add(self.let_go)).unwrap_or(now + self.let_go);
+        let mut end = self.end();
+        match end.as_mut() {
+            Some(end) => end.abandon_at = end.abandon_at.min(abandon_at),
+            None => *end = Some(AttemptDeadline { why, abandon_at }),
+        }
+        drop(end);
+        self.ctx.set_stop_grace(grace);
+        self.cancel.cancel();
+    }
+
+    fn end(&self) -> MutexGuard<'_, Option<AttemptDeadline>> {
+        self.end.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the handler has exceeded even its extra time, which happens only if it blocks its thread. Also stops a
+    /// handler whose deadline passed unnoticed for the same reason.
+    pub(super) fn is_overdue(&self, now: Instant) -> bool {
+        if self.deadline.is_some_and(|deadline| now > deadline + self.let_go) {
+            self.time_up();
+        }
+        self.end().is_some_and(|end| now > end.abandon_at + self.let_go)
+    }
+
+    fn time_up(&self) {
+        if self.end().is_none() {
+            self.request_end(InterruptCause::TimedOut, self.ctx.limits().stop_grace);
+        }
+    }
+
+    /// The outcome of a handler that returned, or (`None`) that was abandoned.
+    pub(super) fn outcome(&self, returned: Option<Result<Value, TaskError>>) -> ExecutionOutcome {
+        let abandoned = returned.is_none();
+        let outcome = ExecutionOutcome::of(returned.unwrap_or_else(|| Err(TaskError::stopped())));
+        let limit = self.ctx.limits().timeout;
+        // A handler that enforces the same limit may notice its end first.
+        let is_late = outcome.timed_out && self.started.elapsed() >= limit;
+        let outcome = match self.end().map(|end| end.why) {
+            None if !is_late => outcome,
+            None | Some(InterruptCause::TimedOut) => outcome.timed_out(limit, self.time_limit),
+            Some(InterruptCause::Stopped(why)) => outcome.stopped(why),
+        };
+        let outcome = outcome.with_context(&self.ctx);
+        // A handler may have ended earlier, because of a shorter time in the payload.
+        let is_ours = self.is_owners_limit && self.started.elapsed() >= limit;
+        let ended_here = (outcome.timed_out && is_ours).then_some(DeviceFault::Killed);
+        let device_fault = outcome.device_fault.or(ended_here);
+        ExecutionOutcome { abandoned, device_fault, duration: self.started.elapsed(), ..outcome }
+    }
+}
+
+/// Runs an attempt and reports `Started` and `Finished`.
+pub(super) async fn drive(
+    inner: Arc<ExecutorInner>,
+    run: Arc<RunningAttempt>,
+    handler: Arc<dyn TaskHandler>,
+    payload: Vec<u8>,
+) {
+    let started = ExecutorEvent::Started { task: run.task.clone(), epoch: run.epoch };
+    // An error means that the receiver is gone; the attempt is about to be stopped.
+    if let Ok(slot) = inner.events.reserve().await {
+        // `finish` takes this lock before it reports the end, so `Finished` cannot overtake `Started`.
+        let _order = inner.running();
+        if run.is_closed() {
+            // The event channel was full for so long that the watchdog abandoned this attempt before it started.
+            return;
+        }
+        slot.send(started);
+    }
+    let parsed = super::payload::parse(&payload, inner.limits.payload_bytes_max, &*handler);
+    run.ctx.set_payload(payload);
+    let returned = match parsed {
+        Ok(payload) => wait_for_handler(&run, handler.execute(run.ctx.clone(), payload)).await,
+        Err(error) => Some(Err(error)),
+    };
+    let outcome = run.outcome(returned);
+    inner.finish(&run, outcome).await;
+}
+
+/// Waits for the handler until its deadline, and after a stop until it is abandoned (`None`).
+async fn wait_for_handler(
+    run: &RunningAttempt,
+    handler: impl Future<Output = Result<Value, TaskError>>,
+) -> Option<Result<Value, TaskError>> {
+    let mut handler = pin!(guard_panics(handler));
+    let deadline = async {
+        match run.deadline {
+            Some(deadline) => tokio::time::sleep_until(deadline).await,
+            None => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        biased;
+        returned = &mut handler => return Some(returned),
+        () = run.cancel.cancelled() => {}
+        () = deadline => run.time_up(),
+    }
+    loop {
+        let abandon_at = (*run.end())?.abandon_at;
+        tokio::select! {
+            biased;
+            returned = &mut handler => return Some(returned),
+            () = tokio::time::sleep_until(abandon_at) => return None,
+            // Checks again, because a second, more urgent stop may have brought the end forward.
+            () = tokio::time::sleep(run.let_go) => {}
+        }
+    }
+}
+
+/// Turns a panic of the handler into a failure of its task.
+async fn guard_panics(handler: impl Future<Output = Result<Value, TaskError>>) -> Result<Value, TaskError> {
+    let mut handler = pin!(handler);
+    std::future::poll_fn(move |cx| {
+        let poll = || Pin::as_mut(&mut handler).poll(cx);
+        // The handler is not polled again after a panic, so a half-finished state is never used.
+        match std::panic::catch_unwind(AssertUnwindSafe(poll)) {
+            Ok(poll) => poll,
+            Err(panic) => {
+                let text = panic.downcast_ref::<&str>().copied();
+                let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
+                let message = format!("the handler panicked: {}", text.unwrap_or("no message"));
+                Poll::Ready(Err(TaskError::task(message)))
+            }
+        }
+    })
+    .await
+}
+
+/// Passes progress to the event channel if there is room, and everything to the listener.
+struct AttemptSink {
+    executor: Weak<ExecutorInner>,
+    task: Arc<str>,
+    epoch: u64,
+    listener: AttemptListener,
+}
+
+impl AttemptSink {
+    fn offer(&self, event: impl FnOnce(Arc<str>, u64) -> ExecutorEvent) {
+        let Some(inner) = self.executor.upgrade() else {
+            return;
+        };
+        if inner.events.capacity() == 0 {
+            return;
+        }
+        let event = event(self.task.clone(), self.epoch);
+        // Checked under the lock, so that reports of an abandoned handler do not follow its `Finished`.
+        let running = inner.running();
+        if running.contains_key(&(self.task.clone(), self.epoch)) {
+            let _ = inner.events.try_send(event);
+        }
+    }
+}
+
+impl TaskSink for AttemptSink {
+    fn progress(&self, percent: u8, text: &str) {
+        let text = text[..text.floor_char_boundary(PROGRESS_TEXT_BYTES_MAX)].to_owned();
+        if let Some(listener) = &self.listener.0 {
+            listener.progress(percent, &text);
+        }
+        self.offer(|task, epoch| ExecutorEvent::Progress { task, epoch, percent, text });
+    }
+
+    fn output(&self, stream: OutputStream, chunk: &[u8]) {
+        if let Some(listener) = &self.listener.0 {
+            listener.output(stream, chunk);
+        }
+    }
+
+    fn has_room(&self) -> bool {
+        self.listener.0.as_ref().is_none_or(|listener| listener.has_room())
+    }
+
+    fn usage(&self, usage: ResourceUsage) {
+        if let Some(listener) = &self.listener.0 {
+            listener.usage(usage);
+        }
+    }
+}

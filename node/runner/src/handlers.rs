@@ -1,0 +1,87 @@
+//! Runs tasks by type: one [`TaskHandler`] per task type, kept in a [`HandlerRegistry`].
+//!
+//! A handler takes one payload and a [`TaskContext`] and returns one value or one [`TaskError`]. Leases, retries,
+//! queues and the network are unknown to it. The executor enforces time limits, stops tasks and catches panics.
+
+mod registry;
+#[cfg(unix)]
+mod removal;
+mod setup;
+
+pub mod echo;
+pub mod sleep;
+pub mod system_info;
+
+#[cfg(unix)]
+pub mod command;
+#[cfg(all(unix, feature = "files"))]
+pub mod files;
+#[cfg(feature = "http")]
+pub mod http;
+#[cfg(all(unix, feature = "python"))]
+pub mod python;
+#[cfg(unix)]
+pub mod script;
+#[cfg(all(unix, feature = "wasm"))]
+pub mod wasm;
+#[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+pub mod workers;
+
+use rc_node_model::handler::TaskHandler;
+pub(crate) use rc_scheduler::DeviceFault;
+pub use registry::{HandlerRegistry, RegistryError};
+pub use setup::{HandlerSetup, SetupError};
+
+use std::sync::Arc;
+
+/// Creates the handlers of the built-in types that the owner allows. `command` is created with the node's sandbox.
+///
+/// # Errors
+/// A setting is invalid, or a directory or the program for workers cannot be used.
+pub fn built_in_handlers(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHandler>>, SetupError> {
+    let system_info = system_info::SystemInfo::new(Arc::clone(&setup.describe_device));
+    let mut handlers: Vec<Arc<dyn TaskHandler>> =
+        vec![Arc::new(echo::EchoHandler), Arc::new(sleep::SleepHandler), Arc::new(system_info)];
+    handlers.extend(setup.command.clone());
+    #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
+    handlers.extend(setup::processes(setup)?);
+    #[cfg(feature = "http")]
+    handlers.push(setup::http(setup)?);
+    #[cfg(all(unix, feature = "files"))]
+    handlers.extend(setup::files(setup)?);
+    handlers.retain(|handler| setup.allow.contains(handler.task_type()));
+    Ok(handlers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::handlers::echo::EchoHandler;
+    use crate::handlers::sleep::SleepHandler;
+    use crate::handlers::system_info::SystemInfo;
+    use rc_node_model::handler::TaskContext;
+    use rc_node_model::task_error::TaskError;
+    use serde_json::Value;
+
+    struct Render;
+
+    #[async_trait::async_trait]
+    impl TaskHandler for Render {
+        fn task_type(&self) -> &str {
+            "render"
+        }
+        async fn execute(&self, _: TaskContext, _: Value) -> Result<Value, TaskError> {
+            Ok(Value::Null)
+        }
+    }
+
+    #[test]
+    fn a_handler_finds_its_descriptor_by_name() {
+        let system_info = SystemInfo::new(Arc::new(|| Value::Null));
+        let pure: [&dyn TaskHandler; 3] = [&EchoHandler, &SleepHandler, &system_info];
+        for handler in pure {
+            assert!(!handler.side_effects(), "{}", handler.task_type());
+        }
+        assert!(Render.side_effects(), "a type that is not built in may do anything");
+    }
+}

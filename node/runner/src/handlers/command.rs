@@ -1,0 +1,398 @@
+//! `command`: runs a program on the device.
+//!
+//! The program gets a private work directory and a clean environment, and every process it started is killed when it
+//! ends. The [`Sandbox`] isolates it; it may reach files and the network only as far as it asks for them and the
+//! device's owner grants them.
+//!
+//! Blobs are copied into the work directory before the program starts (`in`). Files are stored as blobs after it ended
+//! by itself (`out`).
+//!
+//! The result is `{return_code, stdout, stderr}`, with `files` if `out` asked for any. As in a shell, the return code
+//! is 128 + the signal's number for a program that a signal ended, 127 for one that was not found and 126 for one that
+//! could not be started. Any code but 0 is a `task_error` that still carries the result. Invalid UTF-8 in the output
+//! becomes U+FFFD. Output that is too long for the result is stored [as a whole](whole).
+
+mod files;
+mod missing;
+mod output;
+mod output_spill;
+mod outputs;
+mod search;
+mod software;
+mod supervise;
+mod watch;
+mod workdir;
+
+#[cfg(test)]
+mod tests;
+
+use std::ffi::OsString;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use rustix::process::Signal;
+use serde_json::Value;
+
+use files::WorkDirSnapshot;
+use output::StdinFeed;
+use rc_node_base::text::strip_os_error_code;
+use rc_node_base::units::show_duration;
+use rc_node_model::command_result::CommandResult;
+use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_limits;
+use rc_node_model::task_types::command::{CheckedCommand, CommandStdin, InputFile};
+use rc_node_sandbox::{
+    AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier, TaskCgroup,
+};
+use rc_scheduler::DeviceFault;
+use software::SoftwarePaths;
+pub use software::is_closed;
+use supervise::{CommandEndCause, supervise};
+use watch::{ExceededLimit, UsageLimits};
+use workdir::WorkDir;
+pub use workdir::sweep_work_root;
+
+/// The umask of a command whose files go back to a submitter who has not sent one.
+const USUAL_UMASK: u32 = 0o022;
+
+/// Permissions that the owner of the device grants to commands, if a task asks for them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CommandGrants {
+    /// The network.
+    pub network: bool,
+    /// Reading files below [`paths`](Self::paths).
+    pub read: bool,
+    /// Changing files below [`paths`](Self::paths), too.
+    pub write: bool,
+    /// Files and directories, as absolute paths.
+    pub paths: Vec<PathBuf>,
+}
+
+/// The handler of `command`.
+pub struct CommandHandler {
+    shelter: Arc<Sandbox>,
+    work_root: PathBuf,
+    grants: CommandGrants,
+    software: SoftwarePaths,
+    path: OsString,
+}
+
+impl CommandHandler {
+    /// A handler that runs programs in `shelter`, with work directories below `work_root` (created when needed).
+    pub fn new(shelter: Arc<Sandbox>, work_root: PathBuf, grants: CommandGrants) -> Self {
+        let path = std::env::var_os("PATH").unwrap_or_else(|| software::PATH_DEFAULT.into());
+        // Commands run as another user, who may not be able to enter all of root's `PATH`.
+        let path = if shelter.other_user().is_some() { software::open_to_all(&path) } else { path };
+        Self { shelter, work_root, grants, software: SoftwarePaths::default(), path }
+    }
+
+    /// Lets every command read these files and directories, and find the programs in them.
+    #[must_use]
+    pub fn with_software(mut self, paths: &[PathBuf]) -> Self {
+        self.software = SoftwarePaths::new(paths, self.shelter.other_user());
+        self.path = self.software.in_path(&self.path);
+        self
+    }
+
+    /// The restrictions that this device can enforce on commands, as named in the device record.
+    pub fn enforces(&self) -> Vec<&'static str> {
+        let mut held = vec![task_limits::FILE_SIZE];
+        if self.shelter.tier() > SandboxTier::Limits {
+            held.extend([task_limits::NETWORK, task_limits::FILESYSTEM]);
+        }
+        if cfg!(target_os = "linux") {
+            held.push(task_limits::MEMORY);
+        }
+        if self.shelter.limits_cpu() {
+            held.push(task_limits::CPU);
+        }
+        held
+    }
+
+    /// `grouped`: a control group limits the memory that the program uses. A second limit, on the memory that it
+    /// reserves, would stop it earlier and in another way.
+    fn program(&self, ctx: &TaskContext, payload: &CheckedCommand, dir: &Path, grouped: bool) -> ProgramSpec {
+        let limits = ctx.limits();
+        let seen = self.shelter.work_seen(dir);
+        let mut argv = payload.argv.iter().map(OsString::from);
+        let mut env: Vec<(OsString, OsString)> = ctx.env().iter().map(|(k, v)| (k.into(), v.into())).collect();
+        env.push(("PATH".into(), self.path.clone()));
+        env.push(("LANG".into(), "C.UTF-8".into()));
+        env.push(("HOME".into(), seen.clone().into()));
+        env.push(("TMPDIR".into(), seen.into()));
+        // Last, so that the payload's variables override those above.
+        env.extend(payload.env.iter().map(|(k, v)| (k.into(), v.into())));
+        ProgramSpec {
+            program: argv.next().unwrap_or_default(),
+            args: argv.collect(),
+            env,
+            cwd: payload.cwd.clone().unwrap_or_default(),
+            stdin: payload.stdin.is_some(),
+            limits: ProcessLimits {
+                memory_bytes: limits.memory_bytes_max.filter(|_| !grouped),
+                file_bytes: Some(limits.file_bytes_max),
+                open_files: Some(limits.open_files_max),
+                stack_bytes: None,
+            },
+        }
+    }
+
+    /// Creates a control group, if the task asks for limits that need one.
+    fn group(&self, ctx: &TaskContext) -> Result<Option<TaskCgroup>, TaskError> {
+        let limits = ctx.limits();
+        let asked = GroupLimits {
+            cpu_percent: limits.sandbox.cpu_percent,
+            memory_bytes: limits.sandbox.memory_bytes.and(limits.memory_bytes_max),
+            processes: Some(limits.processes_max),
+        };
+        self.shelter.group(asked).map_err(group_failed)
+    }
+
+    /// Decides what the command may reach: all that it asks for, or an error if the owner does not grant it or the
+    /// device cannot enforce a restriction it asks for.
+    fn hold(&self, ctx: &TaskContext, dir: &Path) -> Result<AccessPolicy, TaskError> {
+        let asked = &ctx.limits().sandbox;
+        let denied = |what: String| Err(TaskError::new(ErrorClass::PermissionDenied, what));
+        let held = self.enforces();
+        if let Some(need) = asked.needs().into_iter().find(|need| !held.contains(need)) {
+            let message = format!("the task asks for a limit on {need}, which the device cannot enforce");
+            return Err(TaskError::new(ErrorClass::UnsupportedOperation, message));
+        }
+        let network = asked.allow_network == Some(true);
+        if network && !self.grants.network {
+            return denied("the device's owner does not let tasks use the network (--allow network_access)".to_owned());
+        }
+        let (mut read, mut write) = (Vec::new(), Vec::new());
+        if asked.wants_files() {
+            if !self.grants.read || (asked.writes && !self.grants.write) {
+                return denied(
+                    "the device's owner does not let tasks use these files (--allow read_files,write_files)".to_owned(),
+                );
+            }
+            let own = &self.grants.paths;
+            let paths = if asked.allowed_paths.is_empty() { own } else { &asked.allowed_paths };
+            for path in paths {
+                // Compares the resolved path, so that a symbolic link cannot lead out of the granted paths.
+                let real = path.canonicalize().ok().filter(|path| own.iter().any(|own| path.starts_with(own)));
+                let Some(real) = real else {
+                    return denied(format!(
+                        "{} is outside the paths that the device's owner allows (--allowed-path)",
+                        path.display()
+                    ));
+                };
+                if asked.writes { write.push(real) } else { read.push(real) }
+            }
+        }
+        read.extend(self.software.present());
+        let processes_max = ctx.limits().processes_max;
+        Ok(AccessPolicy { work: dir.to_owned(), network, read, write, processes_max, groups: Vec::new() })
+    }
+}
+
+#[async_trait]
+impl TaskHandler for CommandHandler {
+    fn task_type(&self) -> &str {
+        "command"
+    }
+
+    fn permissions(&self) -> &[TaskPermission] {
+        &[TaskPermission::SystemCommands]
+    }
+
+    fn runs_inline(&self) -> bool {
+        true
+    }
+
+    async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
+        let mut payload = CheckedCommand::read(&payload)?;
+        software::choose_shell(&mut payload.argv, &self.path);
+        // Files in the owner's directories are private unless the submitter's shell would make them otherwise.
+        let is_private = payload.output_globs.is_empty() || ctx.limits().sandbox.writes;
+        let umask = payload.umask.map_or(if is_private { PRIVATE_UMASK } else { USUAL_UMASK }, |umask| umask & 0o077);
+        let user = self.shelter.other_user();
+        // Until the program runs, only this device can be at fault.
+        ctx.set_device_fault(Some(DeviceFault::Unable));
+        let dir = WorkDir::create(&self.work_root, user).await?;
+        let done = match files::copy_inputs(&ctx, dir.path(), &payload, user, umask).await {
+            Ok(inputs) => self.run(&ctx, payload, inputs).await,
+            Err(error) => Err(error),
+        };
+        dir.remove().await;
+        done
+    }
+}
+
+impl CommandHandler {
+    async fn run(
+        &self,
+        ctx: &TaskContext,
+        payload: CheckedCommand,
+        inputs: WorkDirSnapshot,
+    ) -> Result<Value, TaskError> {
+        let dir = &inputs.work;
+        let mut hold = self.hold(ctx, dir)?;
+        let group = self.group(ctx)?;
+        if let Some(group) = &group {
+            hold.groups = group.procs_fds().map_err(group_failed)?;
+        }
+        let grouped = group.as_ref().is_some_and(TaskCgroup::limits_memory);
+        let program = self.program(ctx, &payload, dir, grouped);
+        let process = self.shelter.launch_with_umask(program, &hold, inputs.umask).await;
+        if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.kind() == ErrorKind::ArgumentListTooLong)
+        {
+            ctx.set_device_fault(None);
+        }
+        let process = process.map_err(not_started)?;
+        ctx.set_device_fault(None);
+        drop(hold);
+        let bounds = UsageLimits {
+            memory_bytes: ctx.limits().memory_bytes_max,
+            disk_bytes: ctx.limits().disk_bytes_max,
+            work: dir.to_owned(),
+            memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
+        };
+        let stdin = match payload.stdin {
+            Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(hash).await?)),
+            Some(CommandStdin::Text(text)) => Some(StdinFeed::Bytes(text.into_bytes())),
+            None => None,
+        };
+        let (memory_max, memory_kills) = (bounds.memory_bytes, bounds.memory_kills.clone());
+        let ended = supervise(ctx, process, stdin, payload.timeout, bounds).await;
+        let killed = memory_kills.count() > 0;
+        if let Some(group) = group {
+            group.remove().await;
+        }
+        let mut ended = ended.inspect_err(|_| ctx.set_device_fault(Some(DeviceFault::Killed)))?;
+        let code = ended.exit.code();
+        if matches!(ended.why, CommandEndCause::Exited) {
+            if killed {
+                // The exit code says nothing: a shell goes on without the process that was killed.
+                ended.why = CommandEndCause::OverLimit(ExceededLimit::Memory(memory_max));
+            } else if let limit = ctx.limits().file_bytes_max
+                && limit < u64::MAX
+                && code == 128 + libc::SIGXFSZ
+            {
+                ended.why = CommandEndCause::OverLimit(ExceededLimit::FileSize(limit));
+            }
+        }
+        let (stdout, stderr) = ctx.captured();
+        let mut result = CommandResult::new(code, stdout.text(), stderr.text());
+        if !matches!(ended.why, CommandEndCause::Stopped) {
+            // A stopped attempt must end soon: another device may wait for the task.
+            ended.whole.store(&mut result.output).await;
+        }
+        ended.whole.add_lengths(ctx, &mut result.output);
+        if matches!(ended.why, CommandEndCause::Exited)
+            && (!payload.output_globs.is_empty() || payload.umask.is_some())
+            && let Err(error) = outputs::store_outputs(ctx, inputs, payload.output_globs, &mut result.files).await
+        {
+            if error.class == ErrorClass::ResourceExhausted && !ctx.is_over_own_limit() {
+                // This device has no room for the files.
+                ctx.set_device_fault(Some(DeviceFault::Killed));
+            }
+            return Err(error.with_result(result.to_value()));
+        }
+        let error = match ended.why {
+            CommandEndCause::Exited => match ended.exit.signal() {
+                Some(signal) => {
+                    // A program that fails ends itself by other signals; these come from its system or its owner.
+                    if [Signal::KILL, Signal::TERM].iter().any(|sent| sent.as_raw() == signal) {
+                        ctx.set_device_fault(Some(DeviceFault::Killed));
+                    }
+                    TaskError::task(format!("the command was killed by signal {signal}"))
+                }
+                None => match exit_error(ctx, &payload.argv, &payload.input_files, code, &stderr.text()).await {
+                    Some(error) => error,
+                    None => return Ok(result.to_value()),
+                },
+            },
+            CommandEndCause::Stopped => TaskError::stopped(),
+            CommandEndCause::OverLimit(what) => {
+                // An owner's limit may be higher elsewhere, but not the task's own.
+                let own = &ctx.limits().sandbox;
+                let is_own = match what {
+                    ExceededLimit::Memory(limit) => limit == own.memory_bytes,
+                    ExceededLimit::FileSize(limit) => Some(limit) == own.file_bytes,
+                    _ => false,
+                };
+                if is_own {
+                    ctx.set_over_own_limit();
+                } else {
+                    ctx.set_device_fault(Some(DeviceFault::Killed));
+                }
+                TaskError::new(ErrorClass::ResourceExhausted, format!("the command was stopped: {what}"))
+            }
+            CommandEndCause::TimedOut(limit) => {
+                let limit = show_duration(limit);
+                let message = format!("the command did not finish within {limit} (`timeout` in its payload)");
+                TaskError::new(ErrorClass::TimeoutError, message)
+            }
+        };
+        Err(error.with_result(result.to_value()))
+    }
+}
+
+/// The error of a command that has exited with this code, if any. Notes whether the device is at fault.
+async fn exit_error(
+    ctx: &TaskContext,
+    argv: &[String],
+    files: &[InputFile],
+    code: i32,
+    stderr: &str,
+) -> Option<TaskError> {
+    let mut message = format!("the command exited with code {code}");
+    match missing::lacked(argv, &missing::reporting_scripts(ctx, files, stderr).await, code, stderr) {
+        None if code == 0 => return None,
+        // A shell reports in this way that a program below it was killed, as systems do to free memory.
+        _ if code == 128 + libc::SIGKILL => ctx.set_device_fault(Some(DeviceFault::Killed)),
+        None => {}
+        Some(program) => {
+            ctx.set_device_fault(Some(DeviceFault::Unable));
+            if let Some(program) = program {
+                let program: String = program.chars().take(64).collect();
+                message = format!("the shell cannot find `{program}` ({})", software::hint(&program));
+            }
+        }
+    }
+    Some(TaskError::task(message))
+}
+
+fn group_failed(error: std::io::Error) -> TaskError {
+    TaskError::new(ErrorClass::ResourceExhausted, format!("cannot create a control group for the command: {error}"))
+}
+
+/// A missing program will be missing next time too; a device that lacks room for one more process may have it later.
+fn not_started(error: LaunchError) -> TaskError {
+    let (program, source) = match &error {
+        LaunchError::Spawn { program, source } => (program, source),
+        LaunchError::Directory(why) => {
+            return TaskError::invalid(format!(
+                "cannot change to the directory in `cwd`: {}",
+                strip_os_error_code(why)
+            ));
+        }
+        _ => return TaskError::new(ErrorClass::ResourceExhausted, error.to_string()),
+    };
+    let failed = |code: i32| {
+        let mut why = format!("cannot start `{program}`: {}", strip_os_error_code(source));
+        if code == 127 {
+            why.push_str(&format!(" ({})", software::hint(program)));
+        }
+        // A shell reports this on stderr, and `exec` prints only the output.
+        let result = CommandResult::new(code, String::new(), format!("rc-node: {why}\n"));
+        TaskError::task(why).with_result(result.to_value())
+    };
+    match source.kind() {
+        ErrorKind::NotFound => failed(127),
+        ErrorKind::PermissionDenied => failed(126),
+        ErrorKind::ArgumentListTooLong => TaskError::invalid("the arguments and the environment are too long"),
+        ErrorKind::WouldBlock | ErrorKind::OutOfMemory => {
+            TaskError::new(ErrorClass::ResourceExhausted, error.to_string())
+        }
+        // Includes ENOEXEC: the file is not a program.
+        _ => failed(126),
+    }
+}

@@ -1,0 +1,271 @@
+//! Copies blobs into a command's work directory before it starts, and tells afterwards what it has done to them.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, chown};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use rc_scheduler::BlobRef;
+use rustix::fs::Stat;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+
+use super::watch::DISK_LIMIT;
+use rc_node_base::archive::{self, ArchiveEntry};
+use rc_node_base::disk_space::COMMAND_SPARE_BYTES;
+use rc_node_base::file_details::{MODE_BITS, from_nanoseconds, to_nanoseconds};
+use rc_node_base::units::show_size;
+use rc_node_model::handler::TaskContext;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_types::command::{CheckedCommand, InputFile, path_below};
+use rc_node_sandbox::TaskUser;
+
+/// How much older a copy without a date is made than it is. The system's clock for files moves in steps, and within one
+/// step a change would leave the same time.
+const OLDER: Duration = Duration::from_secs(1);
+
+/// The properties that change when a file is written or replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct FileFingerprint {
+    inode: i128,
+    bytes: i128,
+    mode: u32,
+    modified_ns: i64,
+    changed: (i128, i128),
+}
+
+impl FileFingerprint {
+    fn of(file: &Stat) -> Self {
+        Self {
+            inode: file.st_ino.into(),
+            bytes: file.st_size.into(),
+            mode: mode_of(file),
+            modified_ns: modified_ns_of(file),
+            changed: (file.st_ctime.into(), file.st_ctime_nsec.into()),
+        }
+    }
+}
+
+/// The permissions of a file.
+pub(super) fn mode_of(file: &Stat) -> u32 {
+    u32::try_from(i128::from(file.st_mode)).unwrap_or(0) & MODE_BITS
+}
+
+/// The date of a file in nanoseconds since 1970.
+pub(super) fn modified_ns_of(file: &Stat) -> i64 {
+    let date = i128::from(file.st_mtime) * 1_000_000_000 + i128::from(file.st_mtime_nsec);
+    i64::try_from(date).unwrap_or(if date < 0 { i64::MIN } else { i64::MAX })
+}
+
+/// A file as the command found it.
+#[derive(Debug)]
+pub(super) struct CopiedInput {
+    /// `None` for a file from an archive.
+    pub(super) blob: Option<BlobRef>,
+    mark: FileFingerprint,
+    /// While the file is open, no new one gets its inode.
+    _open: Option<File>,
+}
+
+impl CopiedInput {
+    pub(super) fn is_unchanged(&self, now: &Stat) -> bool {
+        self.mark == FileFingerprint::of(now)
+    }
+
+    /// Whether its name belongs to another file now.
+    pub(super) fn is_replaced(&self, now: &Stat) -> bool {
+        self.mark.inode != FileFingerprint::of(now).inode
+    }
+}
+
+/// A work directory as the command found it. Paths are below it.
+#[derive(Debug)]
+pub(super) struct WorkDirSnapshot {
+    pub(super) work: PathBuf,
+    user: Option<TaskUser>,
+    pub(super) umask: u32,
+    /// When the directory was made, by the clock for files, in nanoseconds since 1970.
+    pub(super) began_ns: i64,
+    pub(super) files: BTreeMap<PathBuf, CopiedInput>,
+    /// With their modes.
+    pub(super) directories: BTreeMap<PathBuf, u32>,
+    bytes: u64,
+}
+
+fn not_copied(error: io::Error) -> TaskError {
+    let message = format!("cannot copy a file of `in` into the work directory: {error}");
+    TaskError::new(ErrorClass::ResourceExhausted, message)
+}
+
+/// Copies the files of `in` into the work directory. The directory is new, so no other process has changed it yet.
+pub(super) async fn copy_inputs(
+    ctx: &TaskContext,
+    work: &Path,
+    payload: &CheckedCommand,
+    user: Option<TaskUser>,
+    umask: u32,
+) -> Result<WorkDirSnapshot, TaskError> {
+    let mut inputs = WorkDirSnapshot::new(work, user, umask).map_err(not_copied)?;
+    for (path, mode) in &payload.directories {
+        inputs.make_directories(path, *mode).map_err(not_copied)?;
+    }
+    for file in &payload.input_files {
+        let (blob, file) = (ctx.blob(file.blob).await?, file.clone());
+        inputs.make_room(ctx, &blob)?;
+        let copy = move || inputs.copy_in(&blob, &file).map(|()| inputs);
+        inputs = tokio::task::spawn_blocking(copy).await.map_err(io::Error::other).flatten().map_err(not_copied)?;
+    }
+    if let Some(archive) = payload.input_archive {
+        let blob = ctx.blob(archive).await?;
+        inputs.make_room(ctx, &blob)?;
+        inputs.unpack(&blob).await.map_err(not_copied)?;
+    }
+    Ok(inputs)
+}
+
+impl WorkDirSnapshot {
+    pub(super) fn new(work: &Path, user: Option<TaskUser>, umask: u32) -> io::Result<Self> {
+        let began_ns = to_nanoseconds(fs::metadata(work)?.modified()?).unwrap_or(0);
+        let (files, directories) = (BTreeMap::new(), BTreeMap::new());
+        Ok(Self { work: work.to_owned(), user, umask, began_ns, files, directories, bytes: 0 })
+    }
+
+    /// The mode of a directory that nobody has chosen one for.
+    pub(super) const fn directory_mode(&self) -> u32 {
+        MODE_BITS & !self.umask
+    }
+
+    /// Refuses a blob whose copy would exceed the task's limit or fill the disk.
+    fn make_room(&mut self, ctx: &TaskContext, blob: &Path) -> Result<(), TaskError> {
+        let (bytes, max) = (fs::metadata(blob).map_err(not_copied)?.len(), ctx.limits().disk_bytes_max);
+        self.bytes = self.bytes.saturating_add(bytes);
+        if self.bytes > max {
+            let message = format!("the files of `in` take more than {}, which {DISK_LIMIT}", show_size(max));
+            return Err(TaskError::new(ErrorClass::ResourceExhausted, message));
+        }
+        let room = rustix::fs::statvfs(&self.work).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        if bytes.saturating_add(COMMAND_SPARE_BYTES) > room {
+            return Err(not_copied(io::ErrorKind::StorageFull.into()));
+        }
+        Ok(())
+    }
+
+    /// Gives a new file or directory to the command's user.
+    fn hand_over(&self, path: &Path, mode: u32) -> io::Result<()> {
+        fs::set_permissions(path, PermissionsExt::from_mode(mode))?;
+        self.user.map_or(Ok(()), |user| chown(path, Some(user.uid), Some(user.gid)))
+    }
+
+    /// Makes a directory with this mode, and those above it.
+    fn make_directories(&mut self, path: &Path, mode: Option<u32>) -> io::Result<()> {
+        let mut dir = PathBuf::new();
+        for part in path.components() {
+            dir.push(part);
+            if !self.directories.contains_key(&dir) {
+                // The node has to put files into it.
+                let mode = mode.filter(|_| dir == path).unwrap_or(self.directory_mode()) & MODE_BITS | 0o700;
+                fs::create_dir(self.work.join(&dir))?;
+                self.hand_over(&self.work.join(&dir), mode)?;
+                self.directories.insert(dir.clone(), mode);
+            }
+        }
+        Ok(())
+    }
+
+    fn create(&mut self, path: &Path) -> io::Result<File> {
+        self.make_directories(path.parent().unwrap_or(Path::new("")), None)?;
+        File::options().write(true).create_new(true).mode(0o600).open(self.work.join(path))
+    }
+
+    /// Gives a file that is written its mode and date, and notes it.
+    fn finish(&mut self, path: &Path, file: &File, mode: u32, modified: SystemTime) -> io::Result<&mut CopiedInput> {
+        // Some file systems keep no dates.
+        drop(file.set_modified(modified));
+        // The node has to read it afterwards.
+        self.hand_over(&self.work.join(path), mode & MODE_BITS | 0o400)?;
+        let copied = CopiedInput { blob: None, mark: FileFingerprint::of(&rustix::fs::fstat(file)?), _open: None };
+        Ok(self.files.entry(path.to_owned()).or_insert(copied))
+    }
+
+    pub(super) fn copy_in(&mut self, blob: &Path, input: &InputFile) -> io::Result<()> {
+        let mut file = self.create(&input.path)?;
+        let bytes = io::copy(&mut File::open(blob)?, &mut file)?;
+        let usual = if input.executable { 0o777 } else { 0o666 } & !self.umask;
+        let mode = input.details.mode.unwrap_or(usual) | if input.executable { 0o100 } else { 0 };
+        let modified = input.details.modified_ns.map_or_else(|| SystemTime::now() - OLDER, from_nanoseconds);
+        // A program that is open for writing cannot be started.
+        let open = input.details.linked.then(|| File::open(self.work.join(&input.path))).transpose()?;
+        let copied = self.finish(&input.path, &file, mode, modified)?;
+        *copied = CopiedInput { blob: Some(BlobRef { hash: input.blob, bytes }), mark: copied.mark, _open: open };
+        Ok(())
+    }
+
+    async fn unpack(&mut self, blob: &Path) -> io::Result<()> {
+        let mut source = BufReader::new(tokio::fs::File::open(blob).await?);
+        while let Some(ArchiveEntry { path, bytes, mode, modified_ns }) = ArchiveEntry::read(&mut source).await? {
+            let path =
+                path_below(&path).ok_or_else(|| io::Error::other("its archive has a path that leads outside"))?;
+            let mut file = tokio::fs::File::from_std(self.create(&path)?);
+            tokio::io::copy(&mut (&mut source).take(bytes), &mut file).await?;
+            file.flush().await?;
+            archive::skip_padding(&mut source, bytes).await?;
+            self.finish(&path, &file.into_std().await, mode, from_nanoseconds(modified_ns))?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rc_node_base::file_details::FileDetails;
+    use rc_scheduler::BlobHash;
+
+    /// A change to a file, its name, and whether it replaces the file.
+    type Change<'a> = (&'a str, bool, &'a dyn Fn(&Path));
+
+    #[test]
+    fn a_copied_file_is_known_again_until_it_is_changed() {
+        let dir = tempfile::tempdir().unwrap();
+        let (blob, work) = (dir.path().join("blob"), dir.path().join("work"));
+        fs::write(&blob, "text").unwrap();
+        fs::create_dir(&work).unwrap();
+        let stat = |file: &Path| rustix::fs::stat(file).unwrap();
+        let changes: [Change<'_>; 6] = [
+            ("written in place", false, &|file| fs::write(file, "next").unwrap()),
+            ("renamed over", true, &|file| {
+                fs::write(file.with_extension("new"), "text").unwrap();
+                fs::rename(file.with_extension("new"), file).unwrap();
+            }),
+            ("removed and made again", true, &|file| {
+                fs::remove_file(file).unwrap();
+                fs::write(file, "text").unwrap();
+            }),
+            ("longer", false, &|file| fs::write(file, "text and more").unwrap()),
+            ("private", false, &|file| fs::set_permissions(file, PermissionsExt::from_mode(0o600)).unwrap()),
+            ("dated back", false, &|file| {
+                let (before, date) =
+                    (FileFingerprint::of(&stat(file)), fs::metadata(file).unwrap().modified().unwrap());
+                // Until the file system's clock moves on, the change leaves no trace.
+                while FileFingerprint::of(&stat(file)).changed == before.changed {
+                    fs::write(file, "next").unwrap();
+                    File::options().write(true).open(file).unwrap().set_modified(date).unwrap();
+                }
+            }),
+        ];
+        let mut inputs = WorkDirSnapshot::new(&work, None, 0o022).unwrap();
+        for (what, replaces, change) in changes {
+            let details = FileDetails { linked: true, ..FileDetails::default() };
+            let file =
+                InputFile { path: format!("d/{what}").into(), blob: BlobHash([7; 32]), executable: false, details };
+            inputs.copy_in(&blob, &file).unwrap();
+            let (copied, path) = (&inputs.files[&file.path], work.join(&file.path));
+            assert_eq!(copied.blob, Some(BlobRef { hash: file.blob, bytes: 4 }), "{what}");
+            assert!(copied.is_unchanged(&stat(&path)), "{what}");
+            change(&path);
+            assert!(!copied.is_unchanged(&stat(&path)), "{what}");
+            assert_eq!(copied.is_replaced(&stat(&path)), replaces, "{what}");
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Recognises that a command failed because this device lacks a program or a library that it starts. Another device may
+//! have it.
+
+use rc_node_base::shell::{ShellLine, ShellWord, WordRole, line_of};
+use rc_node_model::handler::TaskContext;
+use rc_node_model::task_types::command::InputFile;
+use std::path::Path;
+
+/// The exit code of shells, `env`, `xargs` and the dynamic linker for a program that is not there.
+const NOT_FOUND: i32 = 127;
+/// Words of their messages.
+const NOT_FOUND_WORDS: [&str; 3] = ["not found", "No such file or directory", "error while loading shared libraries"];
+
+/// Longest script that is read, in bytes.
+const SCRIPT_BYTES_MAX: u64 = 256 * 1024;
+
+/// The program that a line of a shell's error output names as missing.
+fn reported(line: &str) -> Option<&str> {
+    if let Some((_, program)) = line.split_once(": command not found: ") {
+        return Some(program);
+    }
+    let mut fields = line.rsplit(": ");
+    let (why, program, before) = (fields.next()?, fields.next()?, fields.next()?);
+    // Other programs write `NAME: not found`, too. A shell puts its name or the number of a line before that.
+    let is_shell = before.ends_with("sh") || before.trim_start_matches("line ").parse::<u32>().is_ok();
+    let is_missing =
+        ["command not found", "inaccessible or not found"].contains(&why) || (why == "not found" && is_shell);
+    is_missing.then_some(program)
+}
+
+/// Whether a line starts a program and tests no exit code, by which it could do without the program.
+fn relies_on(line: &str, program: &str) -> bool {
+    if !line.contains(program) {
+        return false;
+    }
+    let line = ShellLine::plain(line);
+    let is_if = |word: &ShellWord<()>| word.role == WordRole::Keyword && word.text() == Some("if");
+    line.programs().any(|named| named == program) && !line.operators.contains("||") && !line.words.iter().any(is_if)
+}
+
+/// The text of the files of `in` whose names a shell has put before its report of a missing program.
+pub(super) async fn reporting_scripts(ctx: &TaskContext, files: &[InputFile], stderr: &str) -> String {
+    let reports = stderr.lines().filter(|line| reported(line).is_some());
+    let names: Vec<_> = reports.filter_map(|line| Path::new(line.split(':').next()?).file_name()).collect();
+    let mut scripts = String::new();
+    for file in files.iter().filter(|file| file.path.file_name().is_some_and(|name| names.contains(&name))) {
+        let Ok(blob) = ctx.blob(file.blob).await else { continue };
+        if tokio::fs::metadata(&blob).await.is_ok_and(|about| about.len() <= SCRIPT_BYTES_MAX) {
+            scripts.push('\n');
+            scripts.push_str(&tokio::fs::read_to_string(&blob).await.unwrap_or_default());
+        }
+    }
+    scripts
+}
+
+/// `Some` if the command lacked something here, with the name of the program if a shell has reported it. `scripts` are
+/// the [`reporting_scripts`].
+pub(super) fn lacked<'a>(argv: &[String], scripts: &str, code: i32, stderr: &'a str) -> Option<Option<&'a str>> {
+    let mut programs = stderr.lines().filter_map(reported);
+    if code == 0 {
+        // A pipeline and a list end with the code of their last command, whatever became of the others.
+        let lines = || line_of(argv).unwrap_or_default().lines().chain(scripts.lines());
+        return programs.find(|program| lines().any(|line| relies_on(line, program))).map(Some);
+    }
+    let is_hidden = || line_of(argv).is_some_and(|line| line.contains("2>") || line.contains("&>"));
+    let is_told = || NOT_FOUND_WORDS.iter().any(|words| stderr.contains(words));
+    programs.next().map(Some).or_else(|| (code == NOT_FOUND && (is_told() || is_hidden())).then_some(None))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reports_of_all_shells_are_recognised() {
+        let argv = ["sh", "-c", "cd d || exit\ntool a | sort"].map(String::from);
+        for stderr in [
+            "/bin/sh: 1: tool: not found",
+            "bash: line 1: tool: command not found",
+            "sh: tool: not found",
+            "run.sh: line 3: tool: not found",
+            "/system/bin/sh: tool: inaccessible or not found",
+            "zsh:1: command not found: tool",
+        ] {
+            for code in [0, 1, 127] {
+                assert_eq!(
+                    lacked(&argv, "", code, &format!("before\n{stderr}\n")),
+                    Some(Some("tool")),
+                    "{stderr} {code}"
+                );
+            }
+        }
+        assert_eq!(lacked(&argv, "", 127, "env: 'python': No such file or directory"), Some(None));
+        for (code, stderr) in [
+            (1, "tool: key: not found"),
+            (1, "cat: x: No such file or directory"),
+            (127, ""),
+            (0, "build.log: 7: gcc: not found"),
+        ] {
+            assert_eq!(lacked(&argv, "", code, stderr), None, "{stderr} {code}");
+        }
+    }
+}

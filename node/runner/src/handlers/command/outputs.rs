@@ -1,0 +1,109 @@
+//! Stores the files that a command leaves as blobs: up to [`SINGLE_FILES_MAX`] one by one, so that other tasks can use
+//! them, and all others together in an archive.
+
+use std::io;
+use std::path::Path;
+
+use rustix::fs::Stat;
+
+use super::files::{WorkDirSnapshot, mode_of, modified_ns_of};
+use super::search::{open, search};
+use rc_node_base::archive::{self, ArchiveEntry};
+use rc_node_base::file_details::{FileDetails, SINGLE_FILES_MAX};
+use rc_node_model::command_payload::CommandFile;
+use rc_node_model::command_result::{ResultArchive, ResultFiles};
+use rc_node_model::handler::TaskContext;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+
+/// Size of the buffer between reading files and storing the archive.
+const PIPE_BYTES: usize = 256 * 1024;
+
+/// Stores the files that match `globs`, and adds them and their details to the result. Inputs that are unchanged are
+/// blobs already.
+pub(super) async fn store_outputs(
+    ctx: &TaskContext,
+    inputs: WorkDirSnapshot,
+    globs: Vec<String>,
+    result: &mut ResultFiles,
+) -> Result<(), TaskError> {
+    let is_asked = !globs.is_empty();
+    let searched = tokio::task::spawn_blocking(move || search(&inputs, &globs).map(|found| (inputs, found)));
+    let (inputs, (root, mut search)) =
+        searched.await.map_err(io::Error::other).flatten().map_err(|error| unread(&error))?;
+    if !is_asked {
+        result.details = Some(search.details);
+        return Ok(());
+    }
+    let (mut single, mut packed) = search.files.into_iter().partition::<Vec<_>, _>(|path| path.to_str().is_some());
+    if single.len() > SINGLE_FILES_MAX || !packed.is_empty() {
+        // The archive is a blob, too.
+        let rest = single.split_off(single.len().min(SINGLE_FILES_MAX - 1));
+        packed.splice(..0, rest);
+    }
+    let mut files = Vec::new();
+    for path in single {
+        let (file, about) = open(&root, &path).map_err(|error| unread(&error))?;
+        whole(ctx, &path, &about).map_err(|error| unread(&error))?;
+        let blob = match inputs.files.get(&path).and_then(|copied| copied.blob.filter(|_| copied.is_unchanged(&about)))
+        {
+            Some(blob) => ctx.leave_blob(blob)?,
+            None => ctx.put_blob(tokio::fs::File::from_std(file)).await?,
+        };
+        let (mode, modified_ns) = (mode_of(&about), Some(modified_ns_of(&about)));
+        files.push(CommandFile {
+            blob: blob.hash.to_string(),
+            bytes: Some(blob.bytes),
+            executable: (mode & 0o100 != 0).then_some(true),
+            path: path.to_string_lossy().into_owned(),
+        });
+        // Not in the entry, because older versions refuse an entry of `in` with further fields.
+        search.details.files.push(FileDetails { mode: Some(mode), modified_ns, ..FileDetails::default() });
+    }
+    result.details = Some(search.details);
+    result.omitted = Some(!packed.is_empty() || search.limit.is_some());
+    result.listed = Some(files);
+    if !packed.is_empty() {
+        let count = packed.len();
+        let (source, sink) = tokio::io::duplex(PIPE_BYTES);
+        let pack = async move {
+            // Dropped when packing fails, so that storing ends, too.
+            let mut sink = sink;
+            for path in packed {
+                let (file, about) = open(&root, &path)?;
+                whole(ctx, &path, &about)?;
+                let entry = ArchiveEntry {
+                    path: path.into_os_string().into_encoded_bytes(),
+                    bytes: u64::try_from(about.st_size).unwrap_or(0),
+                    mode: mode_of(&about),
+                    modified_ns: modified_ns_of(&about),
+                };
+                entry.write(tokio::fs::File::from_std(file), &mut sink).await?;
+            }
+            archive::finish(&mut sink).await
+        };
+        let (packed, stored) = tokio::join!(pack, ctx.put_blob(source));
+        // If storing fails, so does packing, and this is the better explanation.
+        let blob = stored?;
+        packed.map_err(|error| unread(&error))?;
+        result.archive = Some(ResultArchive { blob: blob.hash.to_string(), bytes: blob.bytes, files: count });
+    }
+    result.skipped = search.skipped;
+    result.limit = search.limit;
+    Ok(())
+}
+
+fn unread(error: &io::Error) -> TaskError {
+    TaskError::new(ErrorClass::ResourceExhausted, format!("cannot read the files of `out`: {error}"))
+}
+
+/// Refuses a file that has just reached the limit: a command that ignores the failed write leaves it incomplete. Longer
+/// ones are no output: they were copied in.
+fn whole(ctx: &TaskContext, path: &Path, about: &Stat) -> io::Result<()> {
+    let bytes_max = ctx.limits().file_bytes_max;
+    if u64::try_from(about.st_size).is_ok_and(|bytes| bytes != bytes_max) {
+        return Ok(());
+    }
+    ctx.set_over_own_limit();
+    let path = path.display();
+    Err(io::Error::other(format!("{path} has reached the limit of {bytes_max} bytes (--max-file-size) and may be cut")))
+}

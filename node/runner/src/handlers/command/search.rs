@@ -1,0 +1,253 @@
+//! Finds the files that a command leaves in its work directory, and what it has done to those that it got.
+//!
+//! Nothing outside the work directory is read: directories are opened one level at a time, symbolic links are not
+//! followed, and only regular files with a single name are returned.
+
+use std::collections::BTreeSet;
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat, fstat, openat, statat};
+
+use super::files::{WorkDirSnapshot, mode_of, modified_ns_of};
+use rc_node_base::file_details::{BytePath, FileDetails, OutputDetails, out_matches, to_nanoseconds};
+
+/// Most directory entries that are searched.
+const ENTRIES_MAX: usize = 1_000_000;
+/// Deepest level of subdirectories that is searched.
+const DEPTH_MAX: usize = 64;
+/// Most files that the result lists as skipped, and as left.
+const NAMED_MAX: usize = 10;
+
+/// The findings in a work directory.
+#[derive(Debug, Default)]
+pub(super) struct FoundOutputs {
+    /// Relative paths of the regular files that match, in order.
+    pub(super) files: Vec<PathBuf>,
+    /// Matches that are not stored, with the reason.
+    pub(super) skipped: Vec<String>,
+    /// The limit that ended the search early.
+    pub(super) limit: Option<String>,
+    /// Complete but for its `files`.
+    pub(super) details: OutputDetails,
+}
+
+struct OutputSearch<'a> {
+    inputs: &'a WorkDirSnapshot,
+    globs: &'a [String],
+    /// The inputs that were not met yet.
+    unmet: BTreeSet<&'a Path>,
+    entries: usize,
+    found: FoundOutputs,
+}
+
+/// Returns the open work directory, and the findings for the patterns of `out`.
+pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(OwnedFd, FoundOutputs)> {
+    let root = openat(CWD, &inputs.work, DIRECTORY, Mode::empty())?;
+    let ran_ns = (inputs.began_ns, to_nanoseconds(SystemTime::now()).unwrap_or(i64::MAX));
+    let details = OutputDetails { umask: inputs.umask, ran_ns, unmatched: globs.to_vec(), ..OutputDetails::default() };
+    let unmet = inputs.files.keys().chain(inputs.directories.keys()).map(PathBuf::as_path).collect();
+    let mut search =
+        OutputSearch { inputs, globs, unmet, entries: 0, found: FoundOutputs { details, ..FoundOutputs::default() } };
+    search.walk(&root, Path::new(""), 0)?;
+    if search.found.limit.is_none() {
+        // The deepest first, so that a reader can remove them in this order.
+        search.found.details.removed = search.unmet.iter().rev().map(|path| bytes_of(path)).collect();
+    }
+    Ok((root, search.found))
+}
+
+fn bytes_of(path: &Path) -> BytePath {
+    BytePath(path.as_os_str().as_bytes().to_vec())
+}
+
+const DIRECTORY: OFlags = OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC).union(OFlags::RDONLY);
+/// `NONBLOCK`, so that opening a pipe does not wait for a writer.
+const FILE: OFlags =
+    OFlags::NOFOLLOW.union(OFlags::CLOEXEC).union(OFlags::RDONLY).union(OFlags::NONBLOCK).union(OFlags::NOCTTY);
+
+/// Opens a regular file below `root` without following links. Checks the opened file, because the name may have been
+/// replaced since. A second hard link may be a file outside.
+pub(super) fn open(root: &OwnedFd, path: &Path) -> io::Result<(std::fs::File, Stat)> {
+    let mut dir = None;
+    for part in path.parent().into_iter().flat_map(Path::components) {
+        let at = dir.as_ref().unwrap_or(root).as_fd();
+        dir = Some(openat(at, part.as_os_str(), DIRECTORY, Mode::empty())?);
+    }
+    let name = path.file_name().unwrap_or_default();
+    let file = openat(dir.as_ref().unwrap_or(root), name, FILE, Mode::empty())?;
+    let about = fstat(&file)?;
+    match why_not(&about) {
+        None => Ok((file.into(), about)),
+        Some(why) => Err(io::Error::other(format!("{}: {why}", path.display()))),
+    }
+}
+
+/// Why a file is not stored.
+fn why_not(about: &Stat) -> Option<&'static str> {
+    match FileType::from_raw_mode(about.st_mode) {
+        FileType::RegularFile if about.st_nlink == 1 => None,
+        FileType::RegularFile => Some("has a second name (hard link)"),
+        FileType::Symlink => Some("is a symbolic link"),
+        _ => Some("is not a regular file"),
+    }
+}
+
+impl OutputSearch<'_> {
+    /// The names in a directory, in order.
+    fn names(&mut self, dir: &OwnedFd) -> io::Result<Vec<OsString>> {
+        let mut names = Vec::new();
+        for entry in Dir::read_from(dir)? {
+            let entry = entry?;
+            let name = OsStr::from_bytes(entry.file_name().to_bytes());
+            if name == "." || name == ".." {
+                continue;
+            }
+            self.entries += 1;
+            if self.entries > ENTRIES_MAX {
+                self.found.limit = Some(format!("only the first {ENTRIES_MAX} files and directories were searched"));
+                break;
+            }
+            names.push(name.to_owned());
+        }
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    /// Searches a directory. Returns whether it is empty.
+    fn walk(&mut self, dir: &OwnedFd, at: &Path, depth: usize) -> io::Result<bool> {
+        let names = self.names(dir)?;
+        for name in &names {
+            // The entry is gone.
+            let Ok(about) = statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) else { continue };
+            let path = at.join(name);
+            self.unmet.remove(path.as_path());
+            if FileType::from_raw_mode(about.st_mode) != FileType::Directory {
+                self.file(dir, name, path, &about);
+            } else if depth == DEPTH_MAX {
+                self.found.limit = Some(format!("directories more than {DEPTH_MAX} levels deep were not searched"));
+            } else {
+                match openat(dir, name, DIRECTORY, Mode::empty()) {
+                    Ok(below) => {
+                        let is_empty = self.walk(&below, &path, depth + 1)?;
+                        self.directory(&path, &about, is_empty);
+                    }
+                    Err(error) => {
+                        self.unmet.retain(|input| !input.starts_with(&path));
+                        self.skip(&path, &format!("cannot be read: {error}"));
+                    }
+                }
+            }
+        }
+        Ok(names.is_empty())
+    }
+
+    /// Whether any pattern matches.
+    fn matches(&mut self, path: &Path) -> bool {
+        let matches = |glob: &String| out_matches(glob.as_bytes(), path.as_os_str().as_bytes());
+        self.found.details.unmatched.retain(|glob| !matches(glob));
+        self.globs.iter().any(matches)
+    }
+
+    fn file(&mut self, dir: &OwnedFd, name: &OsStr, path: PathBuf, about: &Stat) {
+        let copied = self.inputs.files.get(&path);
+        let is_unchanged = copied.is_some_and(|copied| copied.is_unchanged(about));
+        if !self.matches(&path) {
+            if !is_unchanged {
+                self.leave(&path);
+            }
+            return;
+        }
+        if let Some(why) = why_not(about) {
+            return self.skip(&path, why);
+        }
+        if let Err(error) = openat(dir, name, FILE, Mode::empty()) {
+            return self.skip(&path, &format!("cannot be read: {error}"));
+        }
+        // The files of an archive are too many to be listed.
+        match copied.filter(|copied| copied.blob.is_some()) {
+            Some(_) if is_unchanged => self.found.details.unchanged.push(bytes_of(&path)),
+            Some(copied) if copied.is_replaced(about) => self.found.details.replaced.push(bytes_of(&path)),
+            _ => {}
+        }
+        self.found.files.push(path);
+    }
+
+    /// Lists a directory, unless its files say all about it.
+    fn directory(&mut self, path: &Path, about: &Stat, is_empty: bool) {
+        let (given, mode) = (self.inputs.directories.get(path).copied(), mode_of(about));
+        let modified_ns = self.found.details.chosen_date(modified_ns_of(about));
+        let is_usual = mode == given.unwrap_or(self.inputs.directory_mode()) && modified_ns.is_none();
+        if is_usual && (given.is_some() || !is_empty) {
+            return;
+        }
+        let has_files = self.found.files.last().is_some_and(|file| file.starts_with(path));
+        if has_files || (is_empty || given.is_some()) && self.matches(path) {
+            let details = FileDetails { path: Some(bytes_of(path)), mode: Some(mode), modified_ns, linked: false };
+            self.found.details.directories.push(details);
+        } else if is_empty {
+            self.leave(path);
+        }
+    }
+
+    fn leave(&mut self, path: &Path) {
+        let details = &mut self.found.details;
+        details.left_count += 1;
+        // Programs leave caches and settings in their home directory.
+        if details.left.len() < NAMED_MAX && !path.iter().any(|part| part.as_bytes().starts_with(b".")) {
+            details.left.push(bytes_of(path));
+        }
+    }
+
+    fn skip(&mut self, path: &Path, why: &str) {
+        if self.found.skipped.len() < NAMED_MAX {
+            self.found.skipped.push(format!("{} {why}", path.display()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    #[test]
+    fn only_regular_files_of_the_directory_are_stored() {
+        let place = tempfile::tempdir().unwrap();
+        let (work, outside) = (place.path().join("work"), place.path().join("outside"));
+        fs::create_dir_all(work.join("a/b")).unwrap();
+        fs::create_dir_all(&outside).unwrap();
+        fs::write(outside.join("secret.txt"), "secret").unwrap();
+        for name in ["one.txt", "a/two.txt", "a/b/three.txt", "a/b/four.png"] {
+            fs::write(work.join(name), name).unwrap();
+        }
+        symlink(outside.join("secret.txt"), work.join("link.txt")).unwrap();
+        symlink(&outside, work.join("dir")).unwrap();
+        symlink("..", work.join("a/up")).unwrap();
+        fs::hard_link(outside.join("secret.txt"), work.join("hard.txt")).unwrap();
+        #[cfg(target_os = "linux")]
+        rustix::fs::mknodat(CWD, work.join("pipe.txt"), FileType::Fifo, Mode::RWXU, 0).unwrap();
+        let inputs = WorkDirSnapshot::new(&work, None, 0o022).unwrap();
+        let found = |globs: &[&str]| -> Vec<String> {
+            let globs: Vec<_> = globs.iter().map(ToString::to_string).collect();
+            let (root, found) = search(&inputs, &globs).unwrap();
+            assert!(found.files.iter().all(|path| open(&root, path).is_ok()), "{found:?}");
+            found.files.into_iter().map(|path| path.to_str().unwrap().to_owned()).collect()
+        };
+        assert_eq!(found(&["**/*.txt"]), ["a/b/three.txt", "a/two.txt", "one.txt"]);
+        assert_eq!(found(&["*.txt"]), ["one.txt"]);
+        assert_eq!(found(&["a/*/*", "one.*"]), ["a/b/four.png", "a/b/three.txt", "one.txt"]);
+        assert_eq!(found(&["../outside/*", "/etc/passwd", "dir/*", "nothing"]), Vec::<String>::new());
+        let (root, all) = search(&inputs, &["*.txt".to_owned()]).unwrap();
+        assert!(all.skipped.iter().any(|why| why == "link.txt is a symbolic link"), "{all:?}");
+        assert!(all.skipped.iter().any(|why| why.starts_with("hard.txt has a second name")), "{all:?}");
+        for outside in ["link.txt", "hard.txt", "dir/secret.txt", "a/up/one.txt"] {
+            assert!(open(&root, Path::new(outside)).is_err(), "{outside}");
+        }
+    }
+}

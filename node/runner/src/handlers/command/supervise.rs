@@ -1,0 +1,105 @@
+//! Watches over a command's processes until all of them have ended.
+
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use super::output::{PipePumps, StdinFeed};
+use super::output_spill::OutputSpill;
+use super::watch::{ExceededLimit, PeakUsage, UsageLimits, watch};
+use rc_node_base::usage::ResourceUsage;
+use rc_node_model::handler::TaskContext;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_sandbox::{ProcessExit, SandboxTier, SandboxedProcess};
+
+/// How the command's main process ended.
+pub(super) struct CommandEnd {
+    pub(super) exit: ProcessExit,
+    pub(super) why: CommandEndCause,
+    pub(super) whole: OutputSpill,
+}
+
+/// The reason for the end.
+pub(super) enum CommandEndCause {
+    Exited,
+    Stopped,
+    TimedOut(Duration),
+    OverLimit(ExceededLimit),
+}
+
+/// Runs a process to its end: feeds its stdin, collects its output, stops it when needed and kills all its descendants.
+pub(super) async fn supervise(
+    ctx: &TaskContext,
+    mut process: SandboxedProcess,
+    stdin: Option<StdinFeed>,
+    timeout: Option<Duration>,
+    bounds: UsageLimits,
+) -> Result<CommandEnd, TaskError> {
+    let marks = marks(ctx);
+    let mut peak = PeakUsage::default();
+    let measure = process.usage_sampler();
+    let report = |peak: &PeakUsage| {
+        let (cpu_micros, memory_bytes_max) =
+            (Some(peak.cpu_micros), Some(peak.memory_bytes).filter(|bytes| *bytes > 0));
+        ctx.seen_usage(ResourceUsage { cpu_micros, memory_bytes_max });
+    };
+    let suspensions = ctx.suspension().follow(process.suspender());
+    let pumps = PipePumps::start(ctx, &mut process, stdin);
+    let time_up = async {
+        match timeout {
+            Some(timeout) => tokio::time::sleep(timeout).await,
+            None => std::future::pending().await,
+        }
+    };
+    let why = tokio::select! {
+        biased;
+        exit = process.wait() => exit.map(|_| CommandEndCause::Exited),
+        () = ctx.cancelled() => Ok(CommandEndCause::Stopped),
+        () = time_up => Ok(CommandEndCause::TimedOut(timeout.unwrap_or_default())),
+        what = watch(|| Box::new(measure.clone()), bounds, &mut peak, report) => Ok(CommandEndCause::OverLimit(what)),
+        () = suspensions => Ok(CommandEndCause::Stopped),
+    };
+    let why = match why {
+        Ok(why) => why,
+        Err(error) => {
+            process.kill_tree(marks).await;
+            return Err(wait_failed(error));
+        }
+    };
+    let whole = if matches!(why, CommandEndCause::Exited) {
+        let (closed, whole) = pumps.finish().await;
+        if !closed || process.tier() == SandboxTier::Limits {
+            // A process that left the group still holds a pipe, or may have closed it: search for it.
+            process.kill_tree(marks).await;
+        }
+        whole
+    } else {
+        // A process over its limits gets no grace time in which it could use even more, and a suspended one could not
+        // use it.
+        if !matches!(why, CommandEndCause::OverLimit(_)) && !ctx.suspension().is_wanted() {
+            process.signal_group(Signal::TERM);
+            // Whether it ended or not, all remaining processes are killed next.
+            let _ = tokio::time::timeout(ctx.stop_grace(), process.wait()).await;
+        }
+        process.kill_tree(marks).await;
+        pumps.finish().await.1
+    };
+    let exit = process.wait().await.map_err(wait_failed)?;
+    // The kernel reports the largest single process, sampling the largest total of all processes.
+    let most = |exact: Option<u64>, seen: u64| Some(exact.unwrap_or(0).max(seen)).filter(|most| *most > 0);
+    ctx.add_usage(ResourceUsage {
+        cpu_micros: most(exit.usage.cpu_micros, peak.cpu_micros),
+        memory_bytes_max: most(exit.usage.memory_bytes_max, peak.memory_bytes),
+    });
+    Ok(CommandEnd { exit, why, whole })
+}
+
+/// Environment variables that identify the processes of this attempt.
+fn marks(ctx: &TaskContext) -> Vec<String> {
+    let own = |(name, _): &&(String, String)| name == "RC_TASK_ID" || name == "RC_TASK_EPOCH";
+    ctx.env().iter().filter(own).map(|(name, value)| format!("{name}={value}")).collect()
+}
+
+fn wait_failed(error: std::io::Error) -> TaskError {
+    TaskError::new(ErrorClass::ResourceExhausted, format!("cannot wait for the command: {error}"))
+}

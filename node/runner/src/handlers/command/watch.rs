@@ -1,0 +1,145 @@
+//! Measures the memory, CPU time and disk space of a running command from time to time, and reports when it exceeds a
+//! limit. The caller then stops the command.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
+use rc_node_base::units::show_limit;
+use rc_node_sandbox::{MemoryKills, TreeUsage};
+
+/// Delay of the first measurement: most programs have ended by then.
+const FIRST: Duration = Duration::from_millis(60);
+/// Time between two measurements.
+const INTERVAL: Duration = Duration::from_millis(200);
+/// Measuring uses at most one part in this many of the CPU time of one core.
+const SHARE: u32 = 20;
+/// Most files and directories of one program. Too many are as harmful as too many bytes.
+const FILES_MAX: u64 = 100_000;
+/// Explains a limit on disk space.
+pub(super) const DISK_LIMIT: &str = "is the most that the device's owner allows (--max-task-disk)";
+
+/// Limits for one program.
+#[derive(Debug, Clone)]
+pub(super) struct UsageLimits {
+    pub(super) memory_bytes: Option<u64>,
+    pub(super) disk_bytes: u64,
+    pub(super) work: PathBuf,
+    /// The limits that the kernel enforced already. It kills one process, and the others might go on without its work.
+    pub(super) memory_kills: MemoryKills,
+}
+
+/// The limit for which a program was stopped; amounts are bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(super) enum ExceededLimit {
+    #[error("its processes used more than {} of memory (--memory-limit)", show_limit(.0.unwrap_or(0)))]
+    Memory(Option<u64>),
+    #[error("it wrote a file of more than {} (--max-file-size)", show_limit(*.0))]
+    FileSize(u64),
+    #[error("its directories were nested too deeply to measure")]
+    Depth,
+    #[error("its files took more than {}, which {}", show_limit(*.0), DISK_LIMIT)]
+    DiskSpace(u64),
+    #[error("it had more than {} files", FILES_MAX)]
+    FileCount,
+    #[error("its files took {0} bytes, and the device's disk is nearly full")]
+    FreeSpace(u64),
+}
+
+/// The highest values measured.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct PeakUsage {
+    pub(super) memory_bytes: u64,
+    pub(super) cpu_micros: u64,
+}
+
+/// Measures until a limit is exceeded, and returns which one. Otherwise it never returns. `report` receives each
+/// measurement.
+pub(super) async fn watch(
+    measure: impl Fn() -> UsageProbe,
+    bounds: UsageLimits,
+    peak: &mut PeakUsage,
+    report: impl Fn(&PeakUsage),
+) -> ExceededLimit {
+    let mut pause = FIRST;
+    loop {
+        tokio::time::sleep(pause).await;
+        let (sample, bounds) = (measure(), bounds.clone());
+        let seen = tokio::task::spawn_blocking(move || {
+            let begin = used();
+            let usage = sample();
+            let killed = bounds.memory_kills.count() > 0;
+            let excess =
+                killed.then_some(ExceededLimit::Memory(bounds.memory_bytes)).or_else(|| excess_on_disk(&bounds));
+            (usage, excess, used().saturating_sub(begin), bounds)
+        });
+        // An error means that the runtime is shutting down.
+        let Ok((usage, excess, took, bounds)) = seen.await else { return std::future::pending().await };
+        pause = INTERVAL.max(took * SHARE);
+        if let Some(usage) = usage {
+            peak.memory_bytes = peak.memory_bytes.max(usage.memory_bytes);
+            peak.cpu_micros = peak.cpu_micros.max(usage.cpu_micros);
+            report(peak);
+            if bounds.memory_bytes.is_some_and(|limit| usage.memory_bytes > limit) {
+                return ExceededLimit::Memory(bounds.memory_bytes);
+            }
+        }
+        if let Some(excess) = excess {
+            return excess;
+        }
+    }
+}
+
+/// CPU time of this thread. The time on the clock would include waiting for a CPU, and on a busy machine
+/// measurements would become so rare that limits are not enforced.
+fn used() -> Duration {
+    use rustix::time::{ClockId, clock_gettime};
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
+/// Takes one measurement; `None` if it fails.
+pub(super) type UsageProbe = Box<dyn FnOnce() -> Option<TreeUsage> + Send>;
+
+fn excess_on_disk(bounds: &UsageLimits) -> Option<ExceededLimit> {
+    let (mut bytes, mut files) = (0_u64, 0_u64);
+    if !add_up(&bounds.work, &mut bytes, &mut files, bounds.disk_bytes) {
+        return Some(ExceededLimit::Depth);
+    }
+    if bytes > bounds.disk_bytes {
+        return Some(ExceededLimit::DiskSpace(bounds.disk_bytes));
+    }
+    if files > FILES_MAX {
+        return Some(ExceededLimit::FileCount);
+    }
+    // Checks free space too, because deleted files that are still open do not show up in the directory.
+    let system = rustix::fs::statvfs(&bounds.work).ok()?;
+    let free = system.f_bavail.saturating_mul(system.f_frsize);
+    let keep = if bytes > COMMAND_LARGE_BYTES { LARGE_COMMAND_SPARE_BYTES } else { COMMAND_SPARE_BYTES };
+    (free < keep && bytes > 0).then_some(ExceededLimit::FreeSpace(bytes))
+}
+
+/// Adds up the files below a directory, until a limit is exceeded. Returns `false` if some lie too deep to have a path.
+/// Symbolic links are not followed. Directories that cannot be read are skipped: the program cannot write to them
+/// either.
+fn add_up(dir: &Path, bytes: &mut u64, files: &mut u64, bytes_max: u64) -> bool {
+    use std::os::unix::fs::MetadataExt;
+    let mut open = vec![dir.to_owned()];
+    while let Some(dir) = open.pop() {
+        let entries = std::fs::read_dir(dir);
+        if entries.as_ref().is_err_and(|error| error.raw_os_error() == Some(libc::ENAMETOOLONG)) {
+            return false;
+        }
+        for entry in entries.into_iter().flatten().flatten() {
+            let Ok(seen) = entry.metadata() else { continue };
+            *files += 1;
+            *bytes = bytes.saturating_add(seen.blocks().saturating_mul(512));
+            if *bytes > bytes_max || *files > FILES_MAX {
+                return true;
+            }
+            if seen.is_dir() {
+                open.push(entry.path());
+            }
+        }
+    }
+    true
+}

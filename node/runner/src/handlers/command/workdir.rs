@@ -1,0 +1,96 @@
+//! Creates a private work directory for each command and removes it afterwards.
+
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::super::removal::remove_path;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_sandbox::TaskUser;
+
+/// A directory that only its owner can enter. Dropping it removes it too, which covers tasks that are aborted.
+#[derive(Debug)]
+pub(super) struct WorkDir {
+    path: Option<PathBuf>,
+}
+
+impl WorkDir {
+    /// Creates a new directory below `root`. If commands run as another user, it belongs to that user.
+    pub(super) async fn create(root: &Path, user: Option<TaskUser>) -> Result<Self, TaskError> {
+        let root = root.to_owned();
+        let made = tokio::task::spawn_blocking(move || make(&root, user)).await.map_err(io::Error::other);
+        let path = made.flatten().map_err(|e| {
+            TaskError::new(
+                ErrorClass::ResourceExhausted,
+                format!("cannot create a work directory for the command: {e}"),
+            )
+        })?;
+        Ok(Self { path: Some(path) })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        self.path.as_deref().unwrap_or(Path::new("/nonexistent"))
+    }
+
+    /// Removes the directory and everything in it, without following symbolic links.
+    pub(super) async fn remove(mut self) {
+        if let Some(path) = self.path.take() {
+            // A failed join means that the runtime is shutting down. The next start removes the directory
+            // (`sweep_work_root`).
+            let _ = tokio::task::spawn_blocking(move || clear(&path)).await;
+        }
+    }
+}
+
+impl Drop for WorkDir {
+    fn drop(&mut self) {
+        if let Some(path) = self.path.take() {
+            clear(&path);
+        }
+    }
+}
+
+/// Removes work directories that a killed node left behind. Call it at the start of a node, before its first task: two
+/// nodes never share a work root.
+///
+/// # Errors
+/// The root cannot be read. Directories that cannot be removed are logged and left.
+pub fn sweep_work_root(root: &Path) -> io::Result<()> {
+    let entries = match std::fs::read_dir(root) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries?,
+    };
+    entries.flatten().filter(|e| e.file_type().is_ok_and(|t| t.is_dir())).for_each(|e| clear(&e.path()));
+    Ok(())
+}
+
+/// Creates a directory with an unused name. Names may collide with leftovers of an earlier process with the same id.
+fn make(root: &Path, user: Option<TaskUser>) -> io::Result<PathBuf> {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    let mut builder = std::fs::DirBuilder::new();
+    // The other user needs to pass through the root, but not to list it.
+    builder.mode(if user.is_some() { 0o711 } else { 0o700 });
+    builder.recursive(true).create(root)?;
+    builder.mode(0o700).recursive(false);
+    loop {
+        let path = root.join(format!("{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed)));
+        match builder.create(&path) {
+            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
+            made => {
+                made?;
+                if let Some(user) = user {
+                    std::os::unix::fs::chown(&path, Some(user.uid), Some(user.gid))?;
+                }
+                return Ok(path);
+            }
+        }
+    }
+}
+
+fn clear(path: &Path) {
+    // Copes with directories that the program made read-only or nested very deeply.
+    if let Err(e) = remove_path(path) {
+        tracing::warn!(error = %e, path = %path.display(), "cannot remove a work directory");
+    }
+}

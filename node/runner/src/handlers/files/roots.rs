@@ -1,0 +1,191 @@
+//! Holds the directories that the owner allows open, and finds the one that a path belongs to.
+
+use std::io::{self, ErrorKind};
+use std::path::{Component, Path, PathBuf};
+
+use cap_std::ambient_authority;
+use cap_std::fs::{Dir, File, MetadataExt, OpenOptions, OpenOptionsExt};
+
+use rc_node_base::units::show_limit;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+
+const PATH_BYTES_MAX: usize = 4096;
+
+/// Directories that tasks may work in.
+#[derive(Debug)]
+pub struct FileRoots(Vec<FileRoot>);
+
+#[derive(Debug)]
+struct FileRoot {
+    path: PathBuf,
+    dir: Dir,
+    /// If set, the only allowed file in the directory.
+    only: Option<PathBuf>,
+}
+
+/// A directory that cannot be allowed.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {source}", .path.display())]
+pub struct RootsError {
+    path: PathBuf,
+    source: io::Error,
+}
+
+/// A resolved path: a name below an open directory.
+#[derive(Debug)]
+pub(super) struct ResolvedPath<'a> {
+    pub(super) root: &'a Dir,
+    /// Relative to `root`, without `..`; `.` is the root itself.
+    pub(super) path: PathBuf,
+}
+
+impl FileRoots {
+    /// Opens the directory to which relative paths refer.
+    ///
+    /// # Errors
+    /// It is not a directory, or cannot be opened.
+    pub fn new(home: &Path) -> Result<Self, RootsError> {
+        let mut roots = Self(Vec::new());
+        roots.allow(home)?;
+        Ok(roots)
+    }
+
+    /// Allows another directory with everything in it, or a single file.
+    ///
+    /// # Errors
+    /// The path does not exist or cannot be opened.
+    pub fn allow(&mut self, path: &Path) -> Result<(), RootsError> {
+        let open = || {
+            let real = path.canonicalize()?;
+            let only = if real.is_dir() { None } else { real.file_name().map(PathBuf::from) };
+            let dir = if only.is_none() { real.as_path() } else { real.parent().unwrap_or(&real) };
+            let dir = Dir::open_ambient_dir(dir, ambient_authority())?;
+            Ok(FileRoot { path: real, dir, only })
+        };
+        self.0.push(open().map_err(|source| RootsError { path: path.to_owned(), source })?);
+        Ok(())
+    }
+
+    /// Restricts access to the files and directories that a task asks for; each must be below an allowed one.
+    pub(super) fn narrowed(&self, asked: &[PathBuf]) -> Result<Self, TaskError> {
+        let narrow = |path: &PathBuf| {
+            let text = path.to_str().ok_or_else(|| TaskError::invalid("`sandbox.allowed_paths` must be UTF-8"))?;
+            let place = self.place(text)?;
+            let open = || {
+                let (dir, only) = match place.root.metadata(&place.path)?.is_dir() {
+                    true => (place.root.open_dir(&place.path)?, None),
+                    false => place.parent().map(|(dir, name)| (dir, Some(name)))?,
+                };
+                Ok(FileRoot { path: path.clone(), dir, only })
+            };
+            open().map_err(|error: io::Error| failed(text, &error))
+        };
+        asked.iter().map(narrow).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Resolves a path: relative to the first directory, or absolute and below an allowed one.
+    pub(super) fn place(&self, text: &str) -> Result<ResolvedPath<'_>, TaskError> {
+        let path = Path::new(text);
+        if text.is_empty() || text.len() > PATH_BYTES_MAX || text.contains('\0') {
+            return Err(TaskError::invalid(format!(
+                "a path must have 1 to {PATH_BYTES_MAX} bytes and no NUL character"
+            )));
+        }
+        if path.components().any(|part| part == Component::ParentDir) {
+            return Err(refused(text, "the path must not contain `..`"));
+        }
+        let below = |root: &FileRoot| path.strip_prefix(&root.path).ok().map(Path::to_owned);
+        let (root, rest) = if path.is_absolute() {
+            // The innermost one, because allowed directories may contain each other.
+            let found = self.0.iter().filter_map(|root| below(root).map(|rest| (root, rest)));
+            found.min_by_key(|(_, rest)| rest.components().count()).ok_or_else(|| {
+                refused(text, "outside the directories that the device's owner allows (--allowed-path)")
+            })?
+        } else {
+            let first = self.0.first().ok_or_else(|| refused(text, "the device's owner allows no directory"))?;
+            (first, path.to_owned())
+        };
+        let rest: PathBuf = rest.components().filter(|part| matches!(part, Component::Normal(_))).collect();
+        let path = match &root.only {
+            Some(file) if rest.as_os_str().is_empty() => file.clone(),
+            Some(file) => file.join(rest),
+            None if rest.as_os_str().is_empty() => PathBuf::from("."),
+            None => rest,
+        };
+        Ok(ResolvedPath { root: &root.dir, path })
+    }
+
+    /// Reads a whole file of at most `bytes_max` bytes, for handlers of other task types.
+    ///
+    /// # Errors
+    /// The file is outside the allowed directories, cannot be read, or is too long.
+    pub fn read(&self, path: &str, bytes_max: u64) -> Result<Vec<u8>, TaskError> {
+        use std::io::Read;
+        let place = self.place(path)?;
+        let read = || {
+            let mut bytes = Vec::new();
+            place.open_read()?.take(bytes_max + 1).read_to_end(&mut bytes)?;
+            if bytes.len() as u64 > bytes_max { Err(too_long(bytes_max, "the most here")) } else { Ok(bytes) }
+        };
+        read().map_err(|error| failed(path, &error))
+    }
+}
+
+/// Converts a system error to a task error.
+pub(super) fn failed(path: &str, error: &io::Error) -> TaskError {
+    let class = match error.kind() {
+        ErrorKind::PermissionDenied => ErrorClass::PermissionDenied,
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::OutOfMemory => ErrorClass::ResourceExhausted,
+        // Some kernels report a path that leads out of the directory in this way.
+        ErrorKind::CrossesDevices => ErrorClass::PermissionDenied,
+        _ => ErrorClass::TaskError,
+    };
+    let shown: String = path.chars().take(200).collect();
+    TaskError::new(class, format!("{shown}: {error}"))
+}
+
+fn refused(path: &str, why: &str) -> TaskError {
+    let shown: String = path.chars().take(200).collect();
+    TaskError::new(ErrorClass::PermissionDenied, format!("{shown}: {why}"))
+}
+
+/// The error for a file beyond a limit. `by` says what set the limit.
+pub(super) fn too_long(bytes_max: u64, by: &str) -> io::Error {
+    let message = format!("the file is longer than {} ({by})", show_limit(bytes_max));
+    io::Error::new(io::ErrorKind::FileTooLarge, message)
+}
+
+impl ResolvedPath<'_> {
+    /// The parent directory, and the name in it.
+    pub(super) fn parent(&self) -> io::Result<(Dir, PathBuf)> {
+        let name = self.path.file_name().filter(|_| self.path != Path::new("."));
+        let name = name.ok_or_else(|| {
+            io::Error::new(io::ErrorKind::InvalidInput, "this is the allowed directory itself; name something in it")
+        })?;
+        let parent = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let dir = parent.map_or_else(|| self.root.try_clone(), |parent| self.root.open_dir(parent))?;
+        Ok((dir, name.into()))
+    }
+
+    /// Opens a regular file to read.
+    pub(super) fn open_read(&self) -> io::Result<File> {
+        self.open(OpenOptions::new().read(true))
+    }
+
+    /// Opens a regular file. Does not wait for a pipe's other end, and does not make a terminal the controlling one.
+    pub(super) fn open(&self, options: &mut OpenOptions) -> io::Result<File> {
+        let file = self.root.open_with(&self.path, options.custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY))?;
+        let about = file.metadata()?;
+        if about.is_dir() {
+            return Err(io::Error::new(io::ErrorKind::IsADirectory, "is a directory"));
+        }
+        if !about.is_file() {
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, "not a regular file"));
+        }
+        if about.nlink() > 1 {
+            let why = "the file has several hard links, and another one may be outside the allowed directories";
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
+        }
+        Ok(file)
+    }
+}

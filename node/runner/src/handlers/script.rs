@@ -1,0 +1,214 @@
+//! Runs a program of the device's owner, in any language, as a task type.
+//!
+//! Each task is one process. It gets the payload as JSON on stdin and prints the result as JSON to stdout. A line
+//! `{"progress": 40, "text": "…"}` on stderr reports progress; every other line there is the task's stderr. The handler
+//! of `command` starts the program, with the same limits and sandbox.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use async_trait::async_trait;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use rc_node_base::pairs::in_one_line;
+use rc_node_base::text::decode;
+use rc_node_model::command_payload::CommandPayload;
+
+use super::DeviceFault;
+use rc_node_base::usage::ResourceUsage;
+use rc_node_model::handler::{OutputStream, TaskContext, TaskHandler, TaskInfo, TaskSink};
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_limits::TaskLimits;
+
+/// Longest result, bytes.
+const RESULT_BYTES_MAX: usize = 1 << 20;
+
+/// Longest line on stderr that can report progress, bytes.
+const LINE_BYTES_MAX: usize = 4096;
+
+/// Longest part of stderr that is quoted in an error, bytes.
+const LAST_WORDS_BYTES_MAX: usize = 300;
+
+/// How programs say that a file or a module is missing.
+const MISSING: [&str; 3] = ["No such file", "ModuleNotFoundError", "Cannot find module"];
+/// Why it may be missing.
+const UNSEEN: &str = "a program sees only the files that its command names, and the directories of --software";
+
+/// A task type that runs a program.
+pub struct ScriptHandler {
+    task_type: String,
+    argv: Vec<String>,
+    files: Vec<PathBuf>,
+    runner: Arc<dyn TaskHandler>,
+}
+
+impl ScriptHandler {
+    /// The type `task_type`, which runs the program and arguments `argv` through `runner`, a handler of `command`.
+    /// `files` are the files of the program itself, to which it gets access.
+    pub fn new(task_type: &str, argv: &[String], files: Vec<PathBuf>, runner: Arc<dyn TaskHandler>) -> Self {
+        Self { task_type: task_type.to_owned(), argv: argv.to_vec(), files, runner }
+    }
+}
+
+impl ScriptHandler {
+    /// The context for the program: the same attempt, but progress lines are taken out of its stderr.
+    fn inside(&self, ctx: &TaskContext) -> TaskContext {
+        let info = TaskInfo {
+            task: ctx.task().into(),
+            attempt: ctx.attempt(),
+            epoch: ctx.epoch(),
+            traceparent: ctx.traceparent().map(str::to_owned),
+            env: ctx.env().to_vec(),
+        };
+        let mut limits =
+            TaskLimits { output_bytes_max: RESULT_BYTES_MAX, stop_grace: ctx.stop_grace(), ..ctx.limits().clone() };
+        if !self.files.is_empty() {
+            limits.sandbox.allow_filesystem = Some(true);
+            limits.sandbox.allowed_paths.extend(self.files.iter().cloned());
+        }
+        let sink = StderrSplitter { ctx: ctx.clone(), line: Mutex::default() };
+        TaskContext::new(info, limits, ctx.cancel_token().clone(), Some(Arc::new(sink))).with_suspension_of(ctx)
+    }
+}
+
+#[async_trait]
+impl TaskHandler for ScriptHandler {
+    fn task_type(&self) -> &str {
+        &self.task_type
+    }
+
+    fn runs_inline(&self) -> bool {
+        self.runner.runs_inline()
+    }
+
+    fn passes_on(&self) -> rc_node_model::payload_fields::PassedOn {
+        rc_node_model::payload_fields::PassedOn::Payload
+    }
+
+    async fn execute(&self, ctx: TaskContext, payload: Value) -> Result<Value, TaskError> {
+        let inner = self.inside(&ctx);
+        if let Some(missing) = self.files.iter().find(|file| !file.exists()) {
+            ctx.set_device_fault(Some(DeviceFault::Unable));
+            return Err(TaskError::task(format!("{} is missing on this device", missing.display())));
+        }
+        let payload = ctx.written_payload().map_or_else(|| payload.to_string(), in_one_line);
+        let mut command = CommandPayload::of_argv(self.argv.clone());
+        command.stdin.set(payload);
+        let done = self.runner.execute(inner.clone(), json!(command)).await;
+        ctx.add_usage(inner.usage());
+        ctx.set_device_fault(inner.device_fault());
+        if inner.is_over_own_limit() {
+            ctx.set_over_own_limit();
+        }
+        let (stdout, stderr) = inner.captured();
+        if let Err(mut error) = done {
+            // The output is no result of this type, but its last line may explain the error.
+            error.result = None;
+            if error.class == ErrorClass::TaskError
+                && let Some(words) = last_words(&stderr.bytes)
+            {
+                error.message = format!("{}: {words}", error.message);
+                if MISSING.iter().any(|missing| words.contains(missing)) {
+                    error.message.push_str(&format!(" ({UNSEEN})"));
+                    // Its interpreter did not find the program itself, so nothing of the task has run.
+                    if self.argv.iter().skip(1).any(|word| !word.starts_with('-') && words.contains(word)) {
+                        ctx.set_device_fault(Some(DeviceFault::Unable));
+                    }
+                }
+            }
+            return Err(error);
+        }
+        if stdout.truncated {
+            return Err(TaskError::task(format!(
+                "`{}` printed a result longer than {RESULT_BYTES_MAX} bytes",
+                self.task_type
+            )));
+        }
+        let wrong = |error: String| {
+            TaskError::task(format!("`{}` must print one JSON value to stdout: {error}", self.task_type))
+        };
+        let text = decode(stdout.bytes).map_err(|error| wrong(error.to_string()))?;
+        if text.trim_ascii().is_empty() {
+            return Ok(Value::Null);
+        }
+        let value = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
+        ctx.set_written_result(in_one_line(&text));
+        Ok(value)
+    }
+}
+
+fn last_words(stderr: &[u8]) -> Option<String> {
+    let text = String::from_utf8_lossy(stderr);
+    let line =
+        text.lines().rev().map(str::trim).find(|line| !line.is_empty() && progress(line.as_bytes()).is_none())?;
+    Some(line[..line.floor_char_boundary(LAST_WORDS_BYTES_MAX)].to_owned())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ScriptProgress {
+    progress: f64,
+    #[serde(default)]
+    text: String,
+}
+
+fn progress(line: &[u8]) -> Option<(u8, String)> {
+    let said: ScriptProgress = serde_json::from_slice(line).ok()?;
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "clamped to 0 to 100 before")]
+    let percent = said.progress.clamp(0.0, 100.0) as u8;
+    Some((percent, said.text))
+}
+
+/// Splits the program's stderr into lines and picks out progress reports.
+struct StderrSplitter {
+    ctx: TaskContext,
+    line: Mutex<Vec<u8>>,
+}
+
+impl StderrSplitter {
+    fn end(&self, line: &[u8]) {
+        match progress(line) {
+            Some((percent, text)) => self.ctx.progress(percent, &text),
+            None => self.ctx.output(OutputStream::Stderr, line),
+        }
+    }
+}
+
+impl TaskSink for StderrSplitter {
+    fn progress(&self, percent: u8, text: &str) {
+        self.ctx.progress(percent, text);
+    }
+
+    fn has_room(&self) -> bool {
+        self.ctx.has_room()
+    }
+
+    fn usage(&self, usage: ResourceUsage) {
+        self.ctx.seen_usage(usage);
+    }
+
+    fn output(&self, stream: OutputStream, chunk: &[u8]) {
+        if stream == OutputStream::Stdout {
+            return;
+        }
+        // A last line without a newline is passed on when `StderrSplitter` is dropped.
+        let mut line = self.line.lock().unwrap_or_else(PoisonError::into_inner);
+        for piece in chunk.split_inclusive(|byte| *byte == b'\n') {
+            line.extend_from_slice(piece);
+            if piece.ends_with(b"\n") || line.len() > LINE_BYTES_MAX {
+                self.end(&line);
+                line.clear();
+            }
+        }
+    }
+}
+
+impl Drop for StderrSplitter {
+    fn drop(&mut self) {
+        let line = std::mem::take(self.line.get_mut().unwrap_or_else(PoisonError::into_inner));
+        if !line.is_empty() {
+            self.end(&line);
+        }
+    }
+}

@@ -1,0 +1,266 @@
+//! Starts and stops the processes of tasks, isolated as well as this device can.
+//!
+//! A [`Sandbox`] starts commands and other programs that the node does not trust; [`SandboxTier`] says how they are
+//! isolated. [`PlainLauncher`] starts the node's own worker processes, which get a process group, limits, a clean
+//! environment and die with the node. A worker first calls [`restrict_worker`], after which it can only compute and use
+//! its pipes.
+//!
+//! Only this module uses `unsafe`: the steps between fork and exec, `wait4`, [`give_back_memory`] and a look at ignored
+//! signals have no safe form.
+
+#![cfg_attr(unix, expect(unsafe_code, reason = "system calls that have no safe form; each use states why it is sound"))]
+
+#[cfg(unix)]
+mod groups;
+#[cfg(unix)]
+mod launcher;
+#[cfg(unix)]
+mod limits;
+#[cfg(all(
+    target_os = "linux",
+    any(
+        target_arch = "x86_64",
+        target_arch = "x86",
+        target_arch = "aarch64",
+        target_arch = "riscv64",
+        target_arch = "arm"
+    )
+))]
+mod linux;
+#[cfg(unix)]
+mod memory;
+#[cfg(all(test, target_os = "linux"))]
+#[path = "../../../tests/rig/own_process.rs"]
+mod own_process;
+#[cfg(unix)]
+mod plain;
+#[cfg(unix)]
+mod process;
+mod report;
+#[cfg(unix)]
+mod survivors;
+#[cfg(unix)]
+mod sys;
+#[cfg(unix)]
+mod tree;
+#[cfg(all(
+    unix,
+    not(all(
+        target_os = "linux",
+        any(
+            target_arch = "x86_64",
+            target_arch = "x86",
+            target_arch = "aarch64",
+            target_arch = "riscv64",
+            target_arch = "arm"
+        )
+    ))
+))]
+mod unsupported;
+#[cfg(unix)]
+mod user;
+#[cfg(unix)]
+mod worker;
+
+#[cfg(all(
+    target_os = "linux",
+    any(
+        target_arch = "x86_64",
+        target_arch = "x86",
+        target_arch = "aarch64",
+        target_arch = "riscv64",
+        target_arch = "arm"
+    )
+))]
+use linux as platform;
+#[cfg(all(
+    unix,
+    not(all(
+        target_os = "linux",
+        any(
+            target_arch = "x86_64",
+            target_arch = "x86",
+            target_arch = "aarch64",
+            target_arch = "riscv64",
+            target_arch = "arm"
+        )
+    ))
+))]
+use unsupported as platform;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+#[cfg(unix)]
+pub use groups::{CgroupFactory, GroupLimits, MemoryKills, TaskCgroup};
+#[cfg(unix)]
+pub use launcher::{Sandbox, SandboxConfig};
+#[cfg(unix)]
+pub use memory::give_back as give_back_memory;
+#[cfg(target_os = "linux")]
+pub use memory::keep_pages_small;
+#[cfg(unix)]
+pub use plain::PlainLauncher;
+#[cfg(unix)]
+pub use platform::restrict_worker;
+#[cfg(unix)]
+pub use process::{ProcessExit, SandboxedProcess};
+pub use report::SandboxReport;
+#[cfg(unix)]
+pub use sys::ignores;
+#[cfg(unix)]
+pub use sys::own_usage;
+#[cfg(unix)]
+pub use tree::TreeUsage;
+#[cfg(unix)]
+pub use user::{TaskUser, task_user};
+#[cfg(unix)]
+pub use worker::{WorkerGrants, WorkerRestrictions};
+
+/// Path of the work directory, as a program with its own file system sees it. `/tmp` is a link to it.
+#[cfg(unix)]
+const WORK: &str = "/task";
+
+/// The kind of the process that starts programs, as passed to `worker_main`.
+pub const SPAWNER_KIND: &str = "spawner";
+
+/// How programs are isolated on this device. The number is the device record's `sandbox_level`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub enum SandboxTier {
+    /// Limits, a clean environment and a process group. A program can reach everything its user can.
+    #[default]
+    Limits = 0,
+    /// The kernel also filters system calls, file access and signals: no network, only granted files, no other
+    /// processes.
+    Filters = 1,
+    /// Also namespaces: what a program must not reach does not exist for it.
+    Namespaces = 2,
+}
+
+impl SandboxTier {
+    /// The name to show to people.
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Limits => "limits only",
+            Self::Filters => "filters",
+            Self::Namespaces => "namespaces",
+        }
+    }
+}
+
+/// The files and networks that a program may reach. Enforced from [`SandboxTier::Filters`] up.
+#[cfg(unix)]
+#[derive(Debug)]
+pub struct AccessPolicy {
+    /// The program's work directory: an absolute path to an existing directory that belongs to the program's user.
+    pub work: PathBuf,
+    /// Whether it may open IPv4 and IPv6 sockets.
+    pub network: bool,
+    /// Paths that it may read besides the system's programs.
+    pub read: Vec<PathBuf>,
+    /// Paths that it may read and change besides its work directory.
+    pub write: Vec<PathBuf>,
+    /// Most processes and threads at a time, on tiers that can count them per program.
+    pub processes_max: u64,
+    /// Open `cgroup.procs` files of the control groups to join.
+    pub groups: Vec<std::os::fd::OwnedFd>,
+}
+
+/// Limits that the kernel enforces on each process.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ProcessLimits {
+    /// Private memory, bytes (`RLIMIT_DATA`). A limit on address space would break runtimes that reserve more than they
+    /// use.
+    pub memory_bytes: Option<u64>,
+    /// Largest file it may write, bytes.
+    pub file_bytes: Option<u64>,
+    /// Most open files.
+    pub open_files: Option<u64>,
+    /// Stack of the main thread, bytes.
+    pub stack_bytes: Option<u64>,
+}
+
+/// A program to run. Its environment is exactly `env`: nothing is inherited.
+#[derive(Debug, Clone)]
+pub struct ProgramSpec {
+    /// The program, looked up in the `PATH` of `env` if it has no slash.
+    pub program: OsString,
+    /// Its arguments, without the program name.
+    pub args: Vec<OsString>,
+    /// Its environment.
+    pub env: Vec<(OsString, OsString)>,
+    /// Its working directory. With an [`AccessPolicy`], a relative path is below the work directory.
+    pub cwd: PathBuf,
+    /// Whether stdin is a pipe; otherwise it is `/dev/null`.
+    pub stdin: bool,
+    /// Its limits.
+    pub limits: ProcessLimits,
+}
+
+/// A process could not be started. Nothing of it is left running.
+#[derive(Debug, thiserror::Error)]
+pub enum LaunchError {
+    /// The system refused to start the program.
+    #[error("cannot start `{program}`: {source}")]
+    Spawn {
+        /// The program.
+        program: String,
+        /// The system's error.
+        source: std::io::Error,
+    },
+    /// The working directory does not exist or cannot be entered.
+    #[error("cannot enter the working directory: {0}")]
+    Directory(std::io::Error),
+    /// The program could not be isolated, so it was not run.
+    #[error("the sandbox failed: {0}")]
+    Hold(String),
+    /// The launcher has ended.
+    #[error("the process launcher is not running")]
+    Gone,
+}
+
+/// The umask of programs, unless their files go back to a user who expects another one.
+#[cfg(unix)]
+pub const PRIVATE_UMASK: u32 = 0o077;
+
+/// How long to wait for pipes that a process outside the task's group keeps open.
+pub const PIPE_GRACE: Duration = Duration::from_millis(500);
+
+/// Starts processes.
+#[cfg(unix)]
+#[async_trait::async_trait]
+pub trait ProcessLauncher: Send + Sync {
+    /// Starts a program as the leader of its own process group.
+    ///
+    /// # Errors
+    /// The program could not be started.
+    async fn launch(&self, program: ProgramSpec) -> Result<SandboxedProcess, LaunchError>;
+}
+
+/// Path of the running program. Still works after an update has replaced its file.
+///
+/// # Errors
+/// The system does not report the path.
+#[cfg(unix)]
+pub fn own_executable() -> std::io::Result<PathBuf> {
+    let link = PathBuf::from("/proc/self/exe");
+    if link.exists() { Ok(link) } else { std::env::current_exe() }
+}
+
+/// Prepares this process for systems that end a program for an unknown system call, as Android does to apps, and for
+/// parents that ignore SIGCHLD: that is inherited, and no exit code of a child could be read.
+#[cfg(unix)]
+pub fn survive_refusals() {
+    // Without it the program works on all other systems.
+    let _ = platform::survive();
+    // SAFETY: installs no handler, and runs before anything here has installed one.
+    unsafe { libc::signal(libc::SIGCHLD, libc::SIG_DFL) };
+}
+
+/// Runs the process that starts programs for a node. Serves requests on standard input, a socket, until the node closes
+/// it.
+#[cfg(unix)]
+pub fn serve_spawner() -> std::process::ExitCode {
+    platform::serve()
+}

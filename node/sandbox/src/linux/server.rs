@@ -1,0 +1,381 @@
+//! Runs the spawner: a small single-threaded process that starts programs for the node, and ends with it.
+//!
+//! The node cannot fork programs itself: it has many threads and much memory, so a copy of it is slow to make and
+//! unsafe to run code in. The spawner is another process of the node's own program. It holds no secrets and gives up
+//! root first. All programs are its children, so it learns when one ends and what it used.
+
+use std::collections::HashMap;
+use std::ffi::CString;
+use std::io;
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::rc::Rc;
+
+use rustix::fs::{Mode, OFlags};
+
+use super::super::sys::{check, convert};
+use super::super::user::{TaskUser, drop_root, task_user};
+use super::child::{PreparedLaunch, run_init};
+use super::root::map_user;
+use super::view::{VisiblePath, system_pieces};
+use super::wire::{LaunchMessage, LaunchStep, ProgramReport, SpawnerHello, SpawnerMessage, receive, send};
+
+/// Gives all programs together a lower CPU priority than the node, on kernels that schedule by session.
+const AUTOGROUP_NICE: &str = "5";
+/// Makes the kernel kill programs before the node when memory runs out.
+const OOM_SCORE_ADJ: &str = "500";
+
+/// A program that is still running.
+struct RunningChild {
+    id: u64,
+    namespaces: bool,
+    report: OwnedFd,
+}
+
+struct SpawnerServer {
+    socket: UnixStream,
+    user: TaskUser,
+    nothing: OwnedFd,
+    shown: Rc<[(PathBuf, VisiblePath)]>,
+    children: HashMap<libc::pid_t, RunningChild>,
+}
+
+/// Serves the node at the other end of standard input until the node closes it.
+pub(crate) fn serve() -> ExitCode {
+    let served = begin().and_then(|mut spawner| {
+        let served = spawner.serve();
+        spawner.end_all();
+        served
+    });
+    match served {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("rc-node spawner: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Takes the socket from standard input, sets up this process and reports to the node.
+fn begin() -> io::Result<SpawnerServer> {
+    close_inherited_files_on_exec();
+    let nothing = rustix::fs::open("/dev/null", OFlags::RDWR | OFlags::CLOEXEC, Mode::empty())?;
+    // SAFETY: standard input is open and nothing else in this process owns it. Afterwards another file replaces it.
+    let socket = unsafe {
+        let socket = check(libc::fcntl(0, libc::F_DUPFD_CLOEXEC, 3))?;
+        check(libc::dup2(nothing.as_raw_fd(), 0))?;
+        check(libc::dup2(nothing.as_raw_fd(), 1))?;
+        OwnedFd::from_raw_fd(socket)
+    };
+    let mut socket = UnixStream::from(socket);
+    let Some((SpawnerMessage::Configure { network }, _)) = receive(&mut socket)? else {
+        return Err(io::Error::other("the first message is not the configuration"));
+    };
+    let user = task_user();
+    let (hello, user) = set_up(user, network);
+    send(&mut socket, &hello, &[])?;
+    let shown = system_pieces(network).into();
+    Ok(SpawnerServer { socket, user, nothing, shown, children: HashMap::new() })
+}
+
+/// Keeps files that the node has inherited from its shell or service manager out of the programs, where /proc lists
+/// them.
+fn close_inherited_files_on_exec() {
+    let open = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
+    let numbers = open.filter_map(|file| file.file_name().to_str()?.parse::<libc::c_int>().ok());
+    for number in numbers.filter(|number| *number > 2) {
+        // SAFETY: plain integers; a file that is closed by now is an error without effect.
+        unsafe { libc::fcntl(number, libc::F_SETFD, libc::FD_CLOEXEC) };
+    }
+}
+
+/// Sets up this process, so that all programs inherit the same environment. Returns the user's ids from then on.
+fn set_up(user: TaskUser, network: bool) -> (SpawnerHello, TaskUser) {
+    let prepared = (|| {
+        // These three only improve priorities, and some systems refuse them.
+        let _ = rustix::process::setsid();
+        let _ = std::fs::write("/proc/self/autogroup", AUTOGROUP_NICE);
+        let _ = std::fs::write("/proc/self/oom_score_adj", OOM_SCORE_ADJ);
+        if user.uid != 0 {
+            drop_root(user)?;
+        }
+        // Else there is only root, whose rights it takes to map root into a namespace. Each program drops them.
+        // SAFETY: plain integers. `DUMPABLE` gives this process access to its own files in /proc again, which it lost
+        // by changing its user. As subreaper it collects the processes that programs leave behind.
+        unsafe {
+            libc::umask(0o022);
+            check(libc::prctl(libc::PR_SET_DUMPABLE, 1 as libc::c_ulong, 0, 0, 0))?;
+            check(libc::prctl(libc::PR_SET_CHILD_SUBREAPER, 1 as libc::c_ulong, 0, 0, 0))?;
+        }
+        rustix::process::chdir("/")?;
+        io::Result::Ok(())
+    })();
+    if let Err(error) = prepared {
+        return (SpawnerHello { own_network: false, trouble: Some(error.to_string()) }, user);
+    }
+    if network {
+        return (SpawnerHello { own_network: false, trouble: None }, user);
+    }
+    // All programs share one network namespace, because creating one takes as long as all other namespaces together.
+    let own_network = can_enter_empty_network(user) && enter_empty_network(user).is_ok();
+    (SpawnerHello { own_network, trouble: None }, if own_network { user.within_namespace() } else { user })
+}
+
+/// Moves this process into an empty network namespace.
+fn enter_empty_network(user: TaskUser) -> io::Result<()> {
+    // SAFETY: this process has one thread.
+    check(unsafe { libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET) })?;
+    map_user(user)
+}
+
+/// Whether [`enter_empty_network`] works. Tested in a child process, because some systems allow the namespace and then
+/// forbid the mapping that makes it usable.
+fn can_enter_empty_network(user: TaskUser) -> bool {
+    // SAFETY: this process has one thread; the child exits at once and only this function collects it.
+    unsafe {
+        let pid = libc::fork();
+        if pid == 0 {
+            libc::_exit(i32::from(enter_empty_network(user).is_err()));
+        }
+        let mut status = -1;
+        pid > 0 && libc::waitpid(pid, &mut status, 0) == pid && status == 0
+    }
+}
+
+impl SpawnerServer {
+    fn serve(&mut self) -> io::Result<()> {
+        let ended = child_signals()?;
+        loop {
+            let mut waits = [
+                libc::pollfd { fd: self.socket.as_raw_fd(), events: libc::POLLIN, revents: 0 },
+                libc::pollfd { fd: ended.as_raw_fd(), events: libc::POLLIN, revents: 0 },
+            ];
+            // SAFETY: two structures, alive for the call.
+            match check(unsafe { libc::poll(waits.as_mut_ptr(), 2, -1) }) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                polled => polled?,
+            };
+            if waits[1].revents != 0 {
+                let mut signals = [0_u8; 8 * size_of::<libc::signalfd_siginfo>()];
+                // The content does not matter: `collect` checks all children.
+                let _ = rustix::io::read(&ended, &mut signals);
+                self.collect();
+            }
+            if waits[0].revents != 0 {
+                match receive(&mut self.socket)? {
+                    None => return Ok(()),
+                    Some((SpawnerMessage::Launch(launch), files)) => self.launch(*launch, files)?,
+                    Some((SpawnerMessage::Signal { id, signal }, _)) => self.signal(id, signal),
+                    Some((SpawnerMessage::Configure { .. }, _)) => return Err(io::Error::other("configured twice")),
+                }
+            }
+        }
+    }
+
+    fn launch(&mut self, launch: LaunchMessage, files: Vec<OwnedFd>) -> io::Result<()> {
+        let start = match self.prepare(launch, files) {
+            Ok(start) => start,
+            Err(error) => {
+                // This closes the program's files, which tells the node. Other programs are not affected.
+                eprintln!("rc-node spawner: invalid launch request: {error}");
+                return Ok(());
+            }
+        };
+        match self.clone_process(&start) {
+            Ok(0) if start.launch.namespaces => run_init(&start),
+            Ok(0) => match start.join_groups() {
+                Ok(()) => start.execute(),
+                Err(failure) => start.fail(&failure),
+            },
+            Ok(pid) => {
+                // An error means that the node has closed its end; it then also sends a signal.
+                let _ = rustix::io::write(&start.report, &ProgramReport::Pid(pid).encode());
+                let (id, namespaces) = (start.launch.id, start.launch.namespaces);
+                self.children.insert(pid, RunningChild { id, namespaces, report: start.report });
+            }
+            Err(error) => {
+                let mut bytes = [0; 8];
+                bytes[..4].copy_from_slice(&(LaunchStep::Clone as u32).to_le_bytes());
+                bytes[4..].copy_from_slice(&error.raw_os_error().unwrap_or(libc::EIO).to_le_bytes());
+                let _ = rustix::io::write(&start.exec_pipe, &bytes);
+            }
+        }
+        Ok(())
+    }
+
+    fn prepare(&self, launch: LaunchMessage, files: Vec<OwnedFd>) -> io::Result<PreparedLaunch> {
+        let mut files = files.into_iter();
+        let mut next = || files.next().ok_or_else(|| io::Error::other("a file is missing"));
+        let (exec_pipe, report, stdout, stderr, work) = (next()?, next()?, next()?, next()?, next()?);
+        let stdin = if launch.stdin { next()? } else { self.nothing.try_clone()? };
+        let text = |text: &super::wire::OsBytes| CString::new(text.to_vec()).map_err(io::Error::other);
+        let argv: Vec<CString> = launch.argv.iter().map(text).collect::<Result<_, _>>()?;
+        let env: Vec<CString> = launch.env.iter().map(text).collect::<Result<_, _>>()?;
+        let program = launch.argv.first().ok_or_else(|| io::Error::other("no program"))?;
+        let candidates = candidates(program, &launch.env)?;
+        let groups = files.collect();
+        let (user, shown) = (self.user, Rc::clone(&self.shown));
+        Ok(PreparedLaunch {
+            launch,
+            exec_pipe,
+            report,
+            stdout,
+            stderr,
+            work,
+            stdin,
+            groups,
+            user,
+            shown,
+            candidates,
+            argv,
+            env,
+        })
+    }
+
+    /// Forks this process, into new namespaces if requested. Returns 0 in the child.
+    fn clone_process(&self, start: &PreparedLaunch) -> io::Result<libc::pid_t> {
+        let namespaces = if start.launch.namespaces {
+            // The working directory is the only one that a new mount namespace inherits independent of its path.
+            rustix::process::fchdir(&start.work)?;
+            libc::CLONE_NEWUSER | libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWIPC | libc::CLONE_NEWUTS
+        } else {
+            0
+        };
+        let flags = (namespaces | libc::SIGCHLD) as libc::c_ulong;
+        // SAFETY: like fork, without shared memory or a new stack. This process has one thread, so the child may run
+        // any code.
+        let pid = check(unsafe { libc::syscall(libc::SYS_clone, flags, 0_usize, 0_usize, 0_usize, 0_usize) });
+        let pid = pid.map(|pid| pid as libc::pid_t);
+        if start.launch.namespaces && !matches!(pid, Ok(0)) {
+            rustix::process::chdir("/")?;
+        }
+        pid
+    }
+
+    fn signal(&self, id: u64, signal: i32) {
+        if let Some((pid, child)) = self.children.iter().find(|(_, child)| child.id == id) {
+            send_signal(*pid, child.namespaces, signal);
+        }
+    }
+
+    /// Collects all children that have ended, and reports them to the node.
+    fn collect(&mut self) {
+        loop {
+            // SAFETY: plain data to fill in.
+            let pid = unsafe {
+                let mut info: libc::siginfo_t = std::mem::zeroed();
+                let look = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
+                if libc::waitid(libc::P_ALL, 0, &mut info, look) != 0 {
+                    return;
+                }
+                info.si_pid()
+            };
+            if pid == 0 {
+                return;
+            }
+            let child = self.children.remove(&pid);
+            if child.as_ref().is_some_and(|child| !child.namespaces) {
+                // The group's id cannot be reused before its leader is collected.
+                send_signal(pid, false, libc::SIGKILL);
+            }
+            let mut status = 0;
+            // SAFETY: a child of this process that has ended, and plain data to fill in.
+            let usage = unsafe {
+                let mut usage: libc::rusage = std::mem::zeroed();
+                libc::wait4(pid, &mut status, libc::WNOHANG, &mut usage);
+                convert(&usage)
+            };
+            if let Some(child) = child {
+                let (cpu_micros, memory_bytes) = (usage.cpu_micros.unwrap_or(0), usage.memory_bytes_max.unwrap_or(0));
+                let record = ProgramReport::Over { status, cpu_micros, memory_bytes };
+                let _ = rustix::io::write(&child.report, &record.encode());
+            }
+        }
+    }
+
+    /// Kills all programs. Called when the node is gone.
+    fn end_all(&mut self) {
+        for (pid, child) in &self.children {
+            send_signal(*pid, child.namespaces, libc::SIGKILL);
+        }
+    }
+}
+
+/// Sends a signal to the init process of a namespace, or to a whole group. The process must not have been collected.
+fn send_signal(pid: libc::pid_t, namespaces: bool, signal: i32) {
+    // SAFETY: plain integers. An error means that the process has ended.
+    unsafe {
+        let reached_in_group = !namespaces && libc::kill(-pid, signal) == 0 && libc::getpgid(pid) == pid;
+        // A child may not lead its group yet, or may have left it.
+        if !reached_in_group {
+            libc::kill(pid, signal);
+        }
+    }
+}
+
+/// A file that becomes readable when a child has ended. Blocks the signals themselves.
+fn child_signals() -> io::Result<OwnedFd> {
+    // SAFETY: a signal set is plain data that `sigemptyset` fills in; nothing else owns the new descriptor.
+    unsafe {
+        let mut set: libc::sigset_t = std::mem::zeroed();
+        libc::sigemptyset(&mut set);
+        libc::sigaddset(&mut set, libc::SIGCHLD);
+        check(libc::sigprocmask(libc::SIG_BLOCK, &set, std::ptr::null_mut()))?;
+        let fd = check(libc::signalfd(-1, &set, libc::SFD_CLOEXEC | libc::SFD_NONBLOCK))?;
+        Ok(OwnedFd::from_raw_fd(fd))
+    }
+}
+
+/// Paths at which a program may be found: its own if it contains a slash, otherwise one in each directory of `PATH`.
+fn candidates(program: &[u8], env: &[super::wire::OsBytes]) -> io::Result<Vec<CString>> {
+    let text = |bytes: Vec<u8>| CString::new(bytes).map_err(io::Error::other);
+    if program.contains(&b'/') {
+        return Ok(vec![text(program.to_vec())?]);
+    }
+    // The first of two variables with the same name counts, as in programs.
+    let path = env.iter().find_map(|variable| variable.strip_prefix(b"PATH=")).unwrap_or(b"/usr/bin:/bin");
+    path.split(|byte| *byte == b':')
+        .map(|dir| {
+            let dir = if dir.is_empty() { b"." } else { dir };
+            text([dir, b"/", program].concat())
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Many programs take a second SIGTERM for an order to give up their cleanup.
+    #[test]
+    fn a_program_gets_a_signal_once() {
+        // Real-time signals are queued, so they can be counted; the one with the lower number arrives first.
+        let (counted, last) = (libc::SIGRTMIN(), libc::SIGRTMIN() + 1);
+        for leads_group in [true, false] {
+            let mut status = 0;
+            // SAFETY: plain data and integers; the child only makes system calls, and is collected here.
+            unsafe {
+                let mut both: libc::sigset_t = std::mem::zeroed();
+                libc::sigemptyset(&mut both);
+                libc::sigaddset(&mut both, counted);
+                libc::sigaddset(&mut both, last);
+                libc::pthread_sigmask(libc::SIG_BLOCK, &both, std::ptr::null_mut());
+                let pid = libc::fork();
+                if pid == 0 {
+                    let (mut count, mut signal) = (0, 0);
+                    while libc::sigwait(&both, &mut signal) == 0 && signal == counted {
+                        count += 1;
+                    }
+                    libc::_exit(count);
+                }
+                assert!(pid > 0 && (!leads_group || libc::setpgid(pid, pid) == 0));
+                send_signal(pid, false, counted);
+                libc::kill(pid, last);
+                libc::waitpid(pid, &mut status, 0);
+            }
+            assert_eq!(libc::WEXITSTATUS(status), 1, "leads its group: {leads_group}");
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! Represents a running process of a task and its group: waits for it, signals it, and kills it when dropped.
+
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::ExitStatus;
+use std::sync::mpsc;
+
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::plain::LauncherRequest;
+use super::sys::convert;
+use super::tree::{self, TreeUsage};
+use super::{SandboxTier, survivors};
+use crate::linux::SpawnedProgram;
+use rc_node_base::usage::ResourceUsage;
+
+/// How a process ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ProcessExit {
+    /// Exit code or signal.
+    pub status: ExitStatus,
+    /// Resources used by the process and the children it waited for.
+    pub usage: ResourceUsage,
+}
+
+impl ProcessExit {
+    /// The code as a shell reports it: the exit code, or 128 plus the number of the signal that ended the process.
+    pub fn code(&self) -> i32 {
+        self.status.code().or_else(|| self.status.signal().map(|n| 128 + n)).unwrap_or(-1)
+    }
+
+    /// The signal that ended the process.
+    pub fn signal(&self) -> Option<i32> {
+        self.status.signal()
+    }
+}
+
+/// A process that leads its own group or runs in its own namespaces. Dropping it kills all of its processes; the
+/// launcher then collects their exit status.
+#[derive(Debug)]
+pub struct SandboxedProcess {
+    pid: Pid,
+    tier: SandboxTier,
+    exit: Option<ProcessExit>,
+    parent: ProcessParent,
+    /// Standard input, if requested and not taken yet.
+    pub stdin: Option<ChildStdin>,
+    /// Standard output.
+    pub stdout: Option<ChildStdout>,
+    /// Standard error.
+    pub stderr: Option<ChildStderr>,
+}
+
+/// The parent of the process.
+#[derive(Debug)]
+enum ProcessParent {
+    /// The node. Has the channel to the thread that collects abandoned children, and the tag that finds processes
+    /// outside the group.
+    Node(mpsc::Sender<LauncherRequest>, Option<u32>),
+    /// The spawner process.
+    Spawner(SpawnedProgram),
+}
+
+impl SandboxedProcess {
+    /// Takes over a program that the spawner started.
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has a spawner"))]
+    pub(super) fn from_spawner(
+        pid: i32,
+        tier: SandboxTier,
+        program: SpawnedProgram,
+        stdin: Option<ChildStdin>,
+        stdout: ChildStdout,
+        stderr: ChildStderr,
+    ) -> io::Result<Self> {
+        let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("the program has no process id"))?;
+        let parent = ProcessParent::Spawner(program);
+        Ok(Self { pid, tier, exit: None, parent, stdin, stdout: Some(stdout), stderr: Some(stderr) })
+    }
+
+    /// Takes over a child that leads a group. Must be called on a runtime.
+    pub(super) fn new(
+        mut child: std::process::Child,
+        tag: Option<u32>,
+        reaper: mpsc::Sender<LauncherRequest>,
+    ) -> io::Result<Self> {
+        let raw = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
+        let pid = raw.ok_or_else(|| io::Error::other("the child has no process id"))?;
+        let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+        // From here on, an error drops `process`, which kills the group.
+        let parent = ProcessParent::Node(reaper, tag);
+        let mut process =
+            Self { pid, tier: SandboxTier::Limits, exit: None, parent, stdin: None, stdout: None, stderr: None };
+        process.stdin = stdin.map(ChildStdin::from_std).transpose()?;
+        process.stdout = stdout.map(ChildStdout::from_std).transpose()?;
+        process.stderr = stderr.map(ChildStderr::from_std).transpose()?;
+        Ok(process)
+    }
+
+    /// How the process is isolated.
+    pub fn tier(&self) -> SandboxTier {
+        self.tier
+    }
+
+    /// Returns a function that measures what all processes of the task use at the moment. It returns `None` if they
+    /// have ended or cannot be seen, and takes a millisecond or more below [`SandboxTier::Namespaces`]. Do not call it
+    /// after [`wait`](Self::wait) has returned.
+    pub fn usage_sampler(&self) -> impl FnOnce() -> Option<TreeUsage> + Clone + Send + 'static {
+        let (pid, tier) = (self.id(), self.tier);
+        move || tree::usage(Path::new("/proc"), pid, tier)
+    }
+
+    /// The former name of [`usage_sampler`](Self::usage_sampler).
+    #[deprecated(since = "0.2.0", note = "use `usage_sampler`")]
+    pub fn looker(&self) -> impl FnOnce() -> Option<TreeUsage> + Clone + Send + 'static {
+        self.usage_sampler()
+    }
+
+    /// Returns a function that suspends all processes of the task (`true`) or lets them go on, and returns whether that
+    /// worked. Takes a millisecond or more. Do not call it after [`wait`](Self::wait) has returned.
+    pub fn suspender(&self) -> impl Fn(bool) -> bool + Clone + Send + 'static {
+        let (pid, tier) = (self.id(), self.tier);
+        move |suspend| tree::signal(Path::new("/proc"), pid, tier, if suspend { Signal::STOP } else { Signal::CONT })
+    }
+
+    /// The process id of the leader, which is also the id of its group.
+    pub fn id(&self) -> i32 {
+        self.pid.as_raw_nonzero().get()
+    }
+
+    /// Waits for the leader to end, then kills the rest of its group. Can be called again, also after the future was
+    /// dropped.
+    ///
+    /// # Errors
+    /// The system does not know the child, or the runtime cannot receive signals.
+    pub async fn wait(&mut self) -> io::Result<ProcessExit> {
+        if let ProcessParent::Spawner(program) = &mut self.parent {
+            let exit = program.wait().await?;
+            self.exit = Some(exit);
+            return Ok(exit);
+        }
+        // Subscribes before the first check, so that no signal is missed between the two.
+        let mut children = signal(SignalKind::child())?;
+        loop {
+            if let Some(exit) = self.try_wait()? {
+                return Ok(exit);
+            }
+            if children.recv().await.is_none() {
+                return Err(io::Error::other("the runtime does not report signals any more"));
+            }
+        }
+    }
+
+    fn try_wait(&mut self) -> io::Result<Option<ProcessExit>> {
+        if self.exit.is_none() {
+            let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+            if waitid(WaitId::Pid(self.pid), look)?.is_none() {
+                return Ok(None);
+            }
+            // The group's id cannot be reused before the leader is collected, so this cannot hit another group.
+            self.signal_group(Signal::KILL);
+            self.exit = wait4(self.pid)?;
+        }
+        Ok(self.exit)
+    }
+
+    /// Kills the group and the processes that left it, as far as `/proc` shows them: descendants of the leader,
+    /// processes with its tag, and those whose environment contains all of `marks` (`NAME=value`).
+    pub async fn kill_tree(&self, marks: Vec<String>) {
+        if let ProcessParent::Spawner(_) = self.parent {
+            self.signal_group(Signal::KILL);
+            if self.tier == SandboxTier::Namespaces {
+                // No process can leave the namespace, and none outlives its init process.
+                return;
+            }
+            // The spawner does this too, but it may have died.
+            if self.exit.is_none() {
+                let _ = kill_process_group(self.pid, Signal::KILL);
+            }
+        }
+        let leader = self.id();
+        // Walking /proc takes a millisecond or more, too long for a runtime thread.
+        let walk = tokio::task::spawn_blocking(move || {
+            (rc_node_base::processes::descendants(Path::new("/proc"), leader), marks)
+        });
+        let walked = walk.await;
+        self.signal_group(Signal::KILL);
+        if let Ok((descendants, marks)) = walked {
+            let tag = if let ProcessParent::Node(_, tag) = self.parent { tag } else { None };
+            let kill = move || survivors::kill(Path::new("/proc"), tag, &marks, &descendants);
+            // An error means that the runtime is shutting down. The group is dead already.
+            let _ = tokio::task::spawn_blocking(kill).await;
+        }
+    }
+
+    /// Sends a signal to the whole group. Does nothing after the leader was collected, because the group's id may have
+    /// been reused.
+    pub fn signal_group(&self, signal: Signal) {
+        if let ProcessParent::Spawner(program) = &self.parent {
+            program.signal(signal.as_raw());
+        } else if self.exit.is_none() {
+            let _ = kill_process_group(self.pid, signal);
+        }
+    }
+}
+
+impl Drop for SandboxedProcess {
+    fn drop(&mut self) {
+        let ProcessParent::Node(reaper, tag) = &self.parent else { return };
+        self.signal_group(Signal::KILL);
+        if self.exit.is_none() {
+            // If the launcher is gone, this process is about to end, and its parent collects the child.
+            let _ = reaper.send(LauncherRequest::Collect(self.pid, *tag));
+        }
+    }
+}
+
+/// Collects the exit status of a child that has ended, without waiting.
+pub(super) fn wait4(pid: Pid) -> io::Result<Option<ProcessExit>> {
+    let mut status = 0;
+    // SAFETY: both pointers are to valid integers (rusage consists of them) that the call fills in. Nothing else
+    // collects this child: its `Child` was taken apart in `SandboxedProcess::new`, which does not wait.
+    let (pid, usage) = unsafe {
+        let mut usage: libc::rusage = std::mem::zeroed();
+        let pid = libc::wait4(pid.as_raw_nonzero().get(), &mut status, libc::WNOHANG, &mut usage);
+        (pid, usage)
+    };
+    match pid {
+        -1 => Err(io::Error::last_os_error()),
+        0 => Ok(None),
+        _ => Ok(Some(ProcessExit { status: ExitStatus::from_raw(status), usage: convert(&usage) })),
+    }
+}

@@ -1,0 +1,46 @@
+//! Small system calls: their errors, the resource usage of this process, and whether it ignores a signal.
+
+use rc_node_base::usage::ResourceUsage;
+use std::io;
+use std::mem::MaybeUninit;
+
+/// Turns -1 into the system's last error.
+pub(super) fn check<T: PartialEq + From<i8>>(returned: T) -> io::Result<T> {
+    if returned == T::from(-1) { Err(io::Error::last_os_error()) } else { Ok(returned) }
+}
+
+/// Whether a signal is ignored, as `nohup` arranges for programs that must outlive their terminal, and scripts for those
+/// in the background. Ask before installing a handler, which replaces that setting.
+#[must_use]
+pub fn ignores(signal: i32) -> bool {
+    let mut action = MaybeUninit::<libc::sigaction>::zeroed();
+    // SAFETY: without a new action the call only writes the current one to `action`, which has the right type.
+    let read = unsafe { libc::sigaction(signal, std::ptr::null(), action.as_mut_ptr()) };
+    // SAFETY: all fields are plain numbers or pointers that are only compared, so zeros are valid, too.
+    read == 0 && unsafe { action.assume_init() }.sa_sigaction == libc::SIG_IGN
+}
+
+/// Resources that this process has used so far.
+pub fn own_usage() -> ResourceUsage {
+    // SAFETY: rusage consists of integers, for which zero is valid; the call fills it in.
+    let usage = unsafe {
+        let mut usage: libc::rusage = std::mem::zeroed();
+        if libc::getrusage(libc::RUSAGE_SELF, &mut usage) != 0 {
+            return ResourceUsage::default();
+        }
+        usage
+    };
+    convert(&usage)
+}
+
+/// `ru_maxrss` counts kibibytes on Linux and bytes on macOS.
+pub(super) fn convert(usage: &libc::rusage) -> ResourceUsage {
+    let micros = |t: libc::timeval| {
+        u64::try_from(t.tv_sec).unwrap_or(0).saturating_mul(1_000_000) + u64::try_from(t.tv_usec).unwrap_or(0)
+    };
+    let unit = if cfg!(any(target_os = "macos", target_os = "ios")) { 1 } else { 1024 };
+    ResourceUsage {
+        cpu_micros: Some(micros(usage.ru_utime) + micros(usage.ru_stime)),
+        memory_bytes_max: u64::try_from(usage.ru_maxrss).ok().map(|rss| rss * unit),
+    }
+}

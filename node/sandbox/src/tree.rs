@@ -1,0 +1,143 @@
+//! All processes of a task together, found in `/proc`: measures what they use, suspends them and lets them go on.
+
+use rc_node_base::processes::{PROCESSES_MAX, ProcessStat, below};
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+
+use super::SandboxTier;
+
+/// Usage of all processes of a task together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct TreeUsage {
+    /// Number of processes.
+    pub processes: u32,
+    /// User and system time in microseconds, of running processes and the children they waited for.
+    pub cpu_micros: u64,
+    /// Private and shared memory in bytes. Mapped files do not count; a page shared by several processes counts for
+    /// each.
+    pub memory_bytes: u64,
+}
+
+/// Measures the processes of a task. `None` if there are none or they cannot be seen.
+pub(super) fn usage(proc: &Path, leader: i32, tier: SandboxTier) -> Option<TreeUsage> {
+    let members = members(proc, leader, tier);
+    let mut sum = TreeUsage::default();
+    for pid in members.into_iter().take(PROCESSES_MAX) {
+        let dir = proc.join(pid.to_string());
+        if let Some(stat) = ProcessStat::read(&dir) {
+            sum.processes += 1;
+            sum.cpu_micros = sum.cpu_micros.saturating_add(ticks_to_micros(stat.ticks));
+            sum.memory_bytes = sum.memory_bytes.saturating_add(memory(&dir).unwrap_or(0));
+        }
+    }
+    (sum.processes > 0).then_some(sum)
+}
+
+/// Sends a signal that stops processes or lets them go on to all processes of a task. Returns `false` if one of them
+/// cannot be signalled.
+pub(super) fn signal(proc: &Path, leader: i32, tier: SandboxTier, signal: Signal) -> bool {
+    /// A process may fork between the search and its stop; the next round finds the child.
+    const ROUNDS_MAX: usize = 20;
+    let mut done = BTreeSet::new();
+    if tier != SandboxTier::Namespaces
+        && let Some(group) = Pid::from_raw(leader)
+    {
+        // Where there is no `/proc`, this is all that can be done.
+        let _ = kill_process_group(group, signal);
+    }
+    for _ in 0..ROUNDS_MAX {
+        let new: Vec<_> = members(proc, leader, tier).difference(&done).copied().collect();
+        if new.is_empty() {
+            break;
+        }
+        for pid in new {
+            let sent = Pid::from_raw(pid).map_or(Ok(()), |pid| kill_process(pid, signal));
+            // It may have ended in the meantime.
+            if !matches!(sent, Ok(()) | Err(Errno::SRCH)) {
+                return false;
+            }
+            done.insert(pid);
+        }
+    }
+    true
+}
+
+fn members(proc: &Path, leader: i32, tier: SandboxTier) -> BTreeSet<i32> {
+    match tier {
+        SandboxTier::Namespaces => below(proc, leader),
+        SandboxTier::Limits | SandboxTier::Filters => group(proc, leader),
+    }
+}
+
+/// All processes in a group, and the descendants of its leader.
+fn group(proc: &Path, leader: i32) -> BTreeSet<i32> {
+    let mut found = below(proc, leader);
+    let entries = fs::read_dir(proc).into_iter().flatten().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    let in_group = |pid: &i32| ProcessStat::read(&proc.join(pid.to_string())).is_some_and(|stat| stat.group == leader);
+    found.extend(pids.filter(in_group));
+    found
+}
+
+/// Number of processes and threads of a user, as the kernel counts them for `RLIMIT_NPROC`.
+pub(super) fn threads_of(proc: &Path, uid: u32) -> u64 {
+    let entries = fs::read_dir(proc).into_iter().flatten().flatten();
+    let dirs = entries.filter(|entry| entry.file_name().to_str().is_some_and(|name| name.parse::<i32>().is_ok()));
+    let threads = |status: &str| -> Option<u64> {
+        let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name));
+        let own = field("Uid:")?.split_whitespace().next()?.parse::<u32>().ok()?;
+        (own == uid).then(|| field("Threads:")?.trim().parse().ok()).flatten()
+    };
+    dirs.filter_map(|dir| threads(&fs::read_to_string(dir.path().join("status")).ok()?)).sum()
+}
+
+/// A tick is 1/100 s on all Linux systems; the kernel's interface fixes this value.
+fn ticks_to_micros(ticks: u64) -> u64 {
+    ticks.saturating_mul(10_000)
+}
+
+fn memory(dir: &Path) -> Option<u64> {
+    let status = fs::read_to_string(dir.join("status")).ok()?;
+    let kib = |name: &str| -> Option<u64> {
+        let line = status.lines().find_map(|line| line.strip_prefix(name))?;
+        line.split_whitespace().next()?.parse().ok()
+    };
+    Some((kib("RssAnon:")? + kib("RssShmem:").unwrap_or(0)) * 1024)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tree_is_summed_whatever_the_process_names() {
+        let dir = tempfile::tempdir().unwrap();
+        let process = |pid: i32, name: &str, parent: i32, group: i32, ticks: u64, kib: u64, children: &str| {
+            let at = dir.path().join(pid.to_string());
+            fs::create_dir_all(at.join(format!("task/{pid}"))).unwrap();
+            let stat = format!("{pid} ({name}) S {parent} {group} 1 0 -1 0 0 0 0 0 {ticks} 1 2 3 20 0 1 0 9 9 9");
+            fs::write(at.join("stat"), stat).unwrap();
+            fs::write(at.join("status"), format!("Name:\tx\nRssAnon:\t{kib} kB\nRssFile:\t77 kB\nRssShmem:\t1 kB\n"))
+                .unwrap();
+            fs::write(at.join(format!("task/{pid}/children")), children).unwrap();
+        };
+        process(10, "a b) S 9", 1, 10, 4, 100, "11 12 ");
+        process(11, "sh", 10, 10, 14, 10, "");
+        process(12, "left", 10, 12, 94, 1000, "");
+        process(13, "orphan", 1, 10, 0, 1, "");
+        process(14, "stranger", 1, 14, 5000, 5000, "");
+        let tree = usage(dir.path(), 10, SandboxTier::Namespaces).unwrap();
+        assert_eq!((tree.processes, tree.cpu_micros, tree.memory_bytes), (3, 1_300_000, 1113 * 1024));
+        let group = usage(dir.path(), 10, SandboxTier::Filters).unwrap();
+        assert_eq!((group.processes, group.memory_bytes), (4, 1115 * 1024));
+        assert_eq!(usage(dir.path(), 99, SandboxTier::Namespaces), None);
+        // The same on a kernel that does not list children.
+        (10..15).for_each(|pid| fs::remove_file(dir.path().join(format!("{pid}/task/{pid}/children"))).unwrap());
+        assert_eq!(usage(dir.path(), 10, SandboxTier::Namespaces), Some(tree));
+        assert_eq!(usage(dir.path(), 10, SandboxTier::Filters), Some(group));
+    }
+}

@@ -1,0 +1,24 @@
+//! The node's HTTP API, on a unix socket for this device's own commands, and on a TCP port for programs that have the
+//! token. Reaches the node only through [`NodeApi`] and decides nothing about tasks.
+
+#![forbid(unsafe_code)]
+
+mod body;
+mod guard;
+mod hints;
+mod large;
+mod middleware;
+mod page;
+mod recorder;
+mod route_table;
+mod routes;
+mod series;
+mod serve;
+mod state;
+mod token;
+
+pub use middleware::ApiService;
+pub use routes::{door_http, door_socket};
+pub use serve::{HttpServer, SocketServer, TlsCertificate, serve_http, serve_https, serve_socket};
+pub use state::AppState;
+pub use token::{ApiToken, TokenError};

@@ -1,0 +1,36 @@
+//! Collects the handlers of the routes, sorted by the rules under which they are served.
+
+use super::state::AppState;
+use axum::Router;
+use axum::handler::Handler;
+use axum::routing::{MethodFilter, MethodRouter, on};
+use rc_node_engine::node::api::NodeApi;
+use rc_node_model::endpoint::{ApiEndpoint, RouteClass};
+use serde::Serialize;
+
+/// The routes with their handlers.
+pub(super) struct RouteTable<N>(Vec<(RouteClass, &'static str, MethodRouter<AppState<N>>)>);
+
+impl<N: NodeApi> RouteTable<N> {
+    /// Lets each topic add its routes.
+    pub(super) fn of(topics: &[fn(&mut Self)]) -> Self {
+        let mut table = Self(Vec::new());
+        topics.iter().for_each(|register| register(&mut table));
+        table
+    }
+
+    pub(super) fn add<A, Q: Serialize, T: 'static>(
+        &mut self,
+        route: ApiEndpoint<A, Q>,
+        handler: impl Handler<T, AppState<N>>,
+    ) {
+        let method = MethodFilter::try_from(route.method().clone()).expect("routes have standard methods");
+        self.0.push((route.class(), route.path(), on(method, handler)));
+    }
+
+    /// Takes the routes of one class out of the table.
+    pub(super) fn take(&mut self, class: RouteClass) -> Router<AppState<N>> {
+        let routes = self.0.extract_if(.., |(own, ..)| *own == class);
+        routes.fold(Router::new(), |router, (_, path, handler)| router.route(path, handler))
+    }
+}

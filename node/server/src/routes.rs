@@ -1,0 +1,137 @@
+//! The routes of the API, and which listener serves them.
+
+mod batches;
+mod blobs;
+mod checkup;
+mod cluster;
+mod docs;
+mod events;
+mod flows;
+mod invitations;
+mod legacy;
+mod logs;
+mod members;
+mod metrics;
+mod name;
+mod page;
+mod plan;
+mod policy;
+mod schedules;
+mod series;
+mod simulate;
+mod stats;
+mod submit;
+mod tasks;
+mod wait;
+
+use super::guard;
+use super::middleware::ApiService;
+use super::route_table::RouteTable;
+use super::state::AppState;
+use super::token::ApiToken;
+use axum::Router;
+use axum::extract::Request;
+use axum::middleware::{self, Next};
+use axum::response::Response;
+use rc_node_engine::node::api::NodeApi;
+use rc_node_model::endpoint::RouteClass;
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::routes::{PLAN, SIMULATE, WAIT};
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Time limit for requests that do not wait for a task.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// Longest pause in the body of a request with large data; it may come from a slow pipe.
+const BODY_PAUSE_MAX: Duration = Duration::from_secs(4 * 3600);
+
+fn table<N: NodeApi>() -> RouteTable<N> {
+    RouteTable::of(&[
+        batches::register,
+        blobs::register,
+        checkup::register,
+        cluster::register,
+        docs::register,
+        events::register,
+        flows::register,
+        invitations::register,
+        legacy::register,
+        logs::register,
+        members::register,
+        metrics::register,
+        name::register,
+        page::register,
+        plan::register,
+        policy::register,
+        schedules::register,
+        series::register,
+        simulate::register,
+        stats::register,
+        submit::register,
+        tasks::register,
+        wait::register,
+    ])
+}
+
+/// All routes, for the unix socket.
+pub fn door_socket<N: NodeApi>(app: AppState<N>) -> ApiService<N> {
+    let mut table = table();
+    finish(
+        common(&mut table)
+            .merge(table.take(RouteClass::Owner))
+            .merge(table.take(RouteClass::Open).layer(middleware::from_fn(in_time))),
+        app,
+    )
+}
+
+/// The routes for the TCP port: all except those for the owner, behind the token; what only informs is open.
+pub fn door_http<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiService<N> {
+    let keys = guard::AccessSecrets {
+        token,
+        page: Arc::clone(app.page()),
+        questions: [PLAN.path(), SIMULATE.path(), WAIT.path()],
+    };
+    let mut table = table();
+    let common = common(&mut table).layer(middleware::from_fn_with_state(keys, guard::check));
+    finish(
+        common.merge(
+            table.take(RouteClass::Open).merge(table.take(RouteClass::Site)).layer(middleware::from_fn(in_time)),
+        ),
+        app,
+    )
+}
+
+/// The routes for every client that has the token.
+fn common<N: NodeApi>(table: &mut RouteTable<N>) -> Router<AppState<N>> {
+    let quick = table.take(RouteClass::Quick).layer(middleware::from_fn(in_time));
+    quick
+        .merge(table.take(RouteClass::Waiting))
+        .merge(table.take(RouteClass::Bulk).layer(middleware::map_request(limit_pauses)))
+}
+
+fn finish<N: NodeApi>(router: Router<AppState<N>>, app: AppState<N>) -> ApiService<N> {
+    ApiService::new(app, router.fallback(no_route).method_not_allowed_fallback(method))
+}
+
+async fn no_route(request: Request) -> ApiProblem {
+    ApiProblem::new(ErrorCode::NoRoute, format!("no {} {}", request.method(), request.uri().path()))
+}
+
+async fn method(request: Request) -> ApiProblem {
+    ApiProblem::new(ErrorCode::Method, format!("{} does not take {}", request.uri().path(), request.method()))
+}
+
+async fn in_time(request: Request, next: Next) -> Result<Response, ApiProblem> {
+    within(REQUEST_TIME_MAX, next.run(request)).await
+}
+
+async fn limit_pauses(request: Request) -> Request {
+    request.map(|body| super::body::with_pauses_up_to(BODY_PAUSE_MAX, body))
+}
+
+async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, ApiProblem> {
+    let done = tokio::time::timeout(limit, work).await;
+    done.map_err(|_| ApiProblem::new(ErrorCode::Timeout, format!("it took longer than {} s", limit.as_secs())))
+}

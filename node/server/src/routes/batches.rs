@@ -1,0 +1,84 @@
+//! `/v1/batches`: submits, lists and shows batches, and cancels or retries all their tasks.
+
+use super::submit;
+use super::tasks::TRACERESPONSE;
+use crate::body;
+use crate::route_table::RouteTable;
+use crate::state::AppState;
+use axum::Json;
+use axum::body::Body;
+use axum::extract::{Path, Query, State, rejection::QueryRejection};
+use axum::http::{HeaderMap, StatusCode, header};
+use futures_util::StreamExt;
+use rc_node_base::blocking::compute;
+use rc_node_engine::node::api::NodeApi;
+use rc_node_model::api::{BatchAccepted, BatchDone, BatchView, JSON_LINES, parse_batch};
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::routes::{self, BatchListQuery, BatchQuery, RetryQuery, SubmitQuery};
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::BATCHES, list::<N>);
+    table.add(routes::BATCH, show::<N>);
+    table.add(routes::SUBMIT_BATCH, submit::<N>);
+    table.add(routes::CANCEL_BATCH, cancel::<N>);
+    table.add(routes::RETRY_BATCH, retry_failed::<N>);
+    table.add(routes::CANCEL_FLOW, cancel::<N>);
+    table.add(routes::RETRY_FLOW, retry_failed::<N>);
+}
+
+pub(super) async fn submit<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    query: Result<Query<SubmitQuery>, QueryRejection>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<AcceptedReply, ApiProblem> {
+    let options = submit::options(&headers, query?.0.of_many()?)?;
+    if headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(JSON_LINES.as_bytes())) {
+        let mut data = body.into_data_stream().map(|data| data.map_err(|error| body::ends_early(&error)));
+        let accepted = app.submit_batch_lines(&mut data, &options).await;
+        if accepted.is_err() {
+            body::discard(data.get_mut()).await;
+        }
+        return Ok(accepted_reply(accepted?));
+    }
+    let body = body::read_many(&headers, body, app.payload_bytes_max()).await?;
+    let request = compute(body.len(), move || parse_batch(&body))?;
+    Ok(accepted_reply(app.submit_batch(request, &options).await?))
+}
+
+/// The answer to a submitted batch or flow.
+pub(super) type AcceptedReply = (StatusCode, [(&'static str, String); 1], Json<BatchAccepted>);
+
+pub(super) fn accepted_reply(accepted: BatchAccepted) -> AcceptedReply {
+    (StatusCode::ACCEPTED, [(TRACERESPONSE, accepted.traceresponse.clone())], Json(accepted))
+}
+
+pub(super) async fn list<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    query: Result<Query<BatchListQuery>, QueryRejection>,
+) -> Result<Json<Vec<BatchView>>, ApiProblem> {
+    Ok(Json(app.list_batches(query?.0).await?))
+}
+
+pub(super) async fn show<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+    query: Result<Query<BatchQuery>, QueryRejection>,
+) -> Result<Json<BatchView>, ApiProblem> {
+    Ok(Json(app.show_batch(&id, query?.0).await?))
+}
+
+pub(super) async fn cancel<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+) -> Result<Json<BatchDone>, ApiProblem> {
+    Ok(Json(app.cancel_batch(&id).await?))
+}
+
+pub(super) async fn retry_failed<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+    query: Result<Query<RetryQuery>, QueryRejection>,
+) -> Result<Json<BatchDone>, ApiProblem> {
+    Ok(Json(app.retry_batch(&id, query?.0).await?))
+}

@@ -1,0 +1,47 @@
+//! `/openapi.json` describes the API, and `/v1/manual` has the manual. `/docs` shows both in a browser.
+
+use crate::route_table::RouteTable;
+use crate::state::AppState;
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, header};
+use axum::response::IntoResponse;
+use rc_node_base::suggest::suggestion;
+use rc_node_engine::node::api::NodeApi;
+use rc_node_manual::{ManualPage, PAGES};
+use rc_node_model::openapi::DOCUMENT;
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::routes::{self, TopicView};
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::OPENAPI, openapi::<N>);
+    table.add(routes::MANUAL, topics::<N>);
+    table.add(routes::MANUAL_PAGE, page::<N>);
+}
+
+pub(super) async fn openapi<N: NodeApi>(_: State<AppState<N>>) -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "application/json")], DOCUMENT)
+}
+
+pub(super) async fn topics<N: NodeApi>(_: State<AppState<N>>) -> Json<Vec<TopicView>> {
+    let view = |page: &ManualPage| TopicView { topic: page.topic.into(), title: page.title().into() };
+    Json(PAGES.iter().map(view).collect())
+}
+
+pub(super) async fn page<N: NodeApi>(
+    _: State<AppState<N>>,
+    Path(topic): Path<String>,
+    headers: HeaderMap,
+) -> Result<impl IntoResponse, ApiProblem> {
+    let page = ManualPage::find(&topic).ok_or_else(|| {
+        let like = suggestion(&topic, PAGES.iter().map(|page| page.topic));
+        ApiProblem::new(ErrorCode::NoRoute, format!("the manual has no page {topic:?}{like}"))
+    })?;
+    let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    // The HTML is only a fragment, so a browser that opens the address and accepts anything gets Markdown.
+    let (kind, text) = match accepted {
+        "text/html" => ("text/html; charset=utf-8", page.html()),
+        _ => ("text/markdown; charset=utf-8", page.markdown.to_owned()),
+    };
+    Ok(([(header::CONTENT_TYPE, kind), (header::VARY, "accept")], text))
+}

@@ -1,0 +1,60 @@
+//! The paths of the older system, Retire-Cluster: `/tasks`. Statuses are those of this program.
+
+use super::submit::context;
+use super::tasks::whole_id;
+use crate::route_table::RouteTable;
+use crate::state::AppState;
+use crate::{body, large};
+use axum::Json;
+use axum::body::Body;
+use axum::extract::{Path, State};
+use axum::http::HeaderMap;
+use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::service::submit::SubmitOptions;
+use rc_node_model::api::{InvalidRequest, ResultView, TaskRequests, parse_tasks};
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::routes::{self, LegacyCancelled, LegacySubmitted, LegacyTask};
+use rc_scheduler::Status;
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::LEGACY_TASK, show::<N>);
+    table.add(routes::LEGACY_CANCEL, cancel::<N>);
+    table.add(routes::LEGACY_SUBMIT, submit::<N>);
+}
+
+pub(super) async fn submit<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<LegacySubmitted>, ApiProblem> {
+    let TaskRequests::One(request) = parse_tasks(&body::read(&headers, body, app.payload_bytes_max()).await?)? else {
+        return Err(InvalidRequest::new("body", "must be a JSON object with one task; send lists to /v1/tasks").into());
+    };
+    let options = SubmitOptions { trace: context(&headers), ..SubmitOptions::default() };
+    let accepted = app.submit_tasks(TaskRequests::One(request), &options).await?.pop();
+    let task_id = accepted.map_or_else(String::new, |view| view.task_id);
+    Ok(Json(LegacySubmitted { task_id, status: "submitted" }))
+}
+
+pub(super) async fn show<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+) -> Result<Json<LegacyTask>, ApiProblem> {
+    let mut report = app.node().task(whole_id(&id)?).await?;
+    large::whole(app.node(), &mut report).await?;
+    let view = ResultView::new(&report, &app.names().await);
+    let error = view.error.map(|error| error.message);
+    Ok(Json(LegacyTask { task_id: view.task_id, status: view.status, result: view.result, error }))
+}
+
+pub(super) async fn cancel<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+) -> Result<Json<LegacyCancelled>, ApiProblem> {
+    let id = whole_id(&id)?;
+    let status = app.node().cancel(id).await?;
+    Ok(Json(LegacyCancelled {
+        task_id: id.to_string(),
+        cancelled: matches!(status, Status::Cancelled | Status::Cancelling),
+    }))
+}

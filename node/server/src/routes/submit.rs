@@ -1,0 +1,86 @@
+//! `POST /v1/tasks`: submits tasks, all or none. With `wait`, submits one task and answers with its result.
+
+use super::tasks::{TRACERESPONSE, patience, result_within};
+use super::{BODY_PAUSE_MAX, within};
+use crate::body;
+use crate::route_table::RouteTable;
+use crate::state::AppState;
+use axum::Json;
+use axum::extract::{Query, Request, State, rejection::QueryRejection};
+use axum::http::{HeaderMap, StatusCode, request::Parts};
+use axum::response::{IntoResponse, Response};
+use rc_node_base::blocking::compute;
+use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::service::submit::SubmitOptions;
+use rc_node_model::api::{TaskRequests, parse_tasks};
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::routes::{self, SubmitQuery, UnreportedTask};
+use rc_node_model::trace::TraceContext;
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::SUBMIT, tasks::<N>);
+}
+
+pub(super) async fn tasks<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    query: Result<Query<SubmitQuery>, QueryRejection>,
+    request: Request,
+) -> Result<Response, ApiProblem> {
+    let Query(query) = query?;
+    let (disks, wait) = (query.checked()?, query.wait.map(patience).transpose()?);
+    let (Parts { headers, .. }, body) = request.into_parts();
+    let options = options(&headers, disks)?;
+    let body = within(BODY_PAUSE_MAX, body::read(&headers, body, app.payload_bytes_max())).await??;
+    let requests = compute(body.len(), move || parse_tasks(&body))?;
+    let many = matches!(requests, TaskRequests::Many(_));
+    if many {
+        query.of_many()?;
+    }
+    if let Some(wait) = wait {
+        let id = app.submit_for_id(requests, &options).await?;
+        // Frees the buffer of the connection, which a long wait would otherwise keep in memory.
+        drop(headers);
+        // The task is accepted, whatever happens now, and only this answer can tell the client its id.
+        let unreported = |problem| (StatusCode::ACCEPTED, Json(UnreportedTask::new(id, problem))).into_response();
+        return Ok(result_within(&app, id, wait).await.unwrap_or_else(unreported));
+    }
+    let views = app.submit_tasks(requests, &options).await?;
+    Ok(if many {
+        (StatusCode::ACCEPTED, Json(views)).into_response()
+    } else {
+        let view = views.into_iter().next();
+        let header = [(TRACERESPONSE, view.as_ref().map_or_else(String::new, |view| view.traceresponse.clone()))];
+        (StatusCode::ACCEPTED, header, Json(view)).into_response()
+    })
+}
+
+/// The options that the headers of a request set.
+pub(super) fn options(headers: &HeaderMap, disks: Option<usize>) -> Result<SubmitOptions<'_>, ApiProblem> {
+    let (key, trace, follows) = (key(headers)?, context(headers), follows(headers));
+    Ok(SubmitOptions { key, disks, trace, follows, is_scheduled: false })
+}
+
+/// The trace of the request. An invalid header is ignored, as the standard demands.
+pub(super) fn context(headers: &HeaderMap) -> Option<TraceContext> {
+    let mut values = headers.get_all("traceparent").iter();
+    let value = values.next()?.to_str().ok()?.trim().parse().ok()?;
+    values.next().is_none().then_some(value)
+}
+
+/// Whether the client has sent `Prefer: follow` (RFC 7240). Older versions ignore the header, but would refuse a field.
+fn follows(headers: &HeaderMap) -> bool {
+    let values = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
+    values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case("follow"))
+}
+
+fn key(headers: &HeaderMap) -> Result<Option<&str>, ApiProblem> {
+    let Some(value) = headers.get("idempotency-key") else {
+        return Ok(None);
+    };
+    value.to_str().map(|key| Some(key.trim())).map_err(|_| {
+        ApiProblem::new(
+            ErrorCode::InvalidRequest,
+            "the Idempotency-Key header has characters other than printable ASCII",
+        )
+    })
+}

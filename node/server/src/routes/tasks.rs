@@ -1,0 +1,154 @@
+//! `/v1/tasks`: lists tasks; shows a task, its result, its history and its placement; cancels and retries.
+
+use crate::large;
+use crate::route_table::RouteTable;
+use crate::state::AppState;
+use axum::Json;
+use axum::extract::{Path, Query, State, rejection::QueryRejection};
+use axum::http::{HeaderMap, HeaderValue};
+use axum::response::{IntoResponse, Response};
+use rc_node_engine::node::api::NodeApi;
+use rc_node_model::api::{
+    CancelledView, DeviceNames, ExplainView, HistoryView, InvalidRequest, ResultView, SECONDS_MAX, TaskDetail, TaskView,
+};
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::reports::TaskReport;
+use rc_node_model::routes::{self, ResultQuery, TaskListQuery, TaskQuery};
+use rc_node_model::trace::TaskTrace;
+use rc_scheduler::{DeviceId, Status, TaskId};
+use std::time::Duration;
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::TASKS, list::<N>);
+    table.add(routes::TASK, show::<N>);
+    table.add(routes::CANCEL, cancel::<N>);
+    table.add(routes::RETRY, retry::<N>);
+    table.add(routes::HISTORY, history::<N>);
+    table.add(routes::EXPLAIN, explain::<N>);
+    table.add(routes::RESULT, result::<N>);
+}
+
+/// Lists tasks. The header `rc-more` says that there are more; `rc-silent` names members that did not answer;
+/// `rc-searched` says how many of the newest tasks were compared, if older ones may match as well. Tasks that only store
+/// names are left out.
+pub(super) async fn list<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    query: Result<Query<TaskListQuery>, QueryRejection>,
+) -> Result<(HeaderMap, Json<Vec<TaskView>>), ApiProblem> {
+    let listing = app.list_tasks(query?.0).await?;
+    let mut headers = HeaderMap::new();
+    if let Some(searched) = listing.searched {
+        headers.insert("rc-searched", HeaderValue::from(searched));
+    }
+    if listing.has_more {
+        headers.insert("rc-more", HeaderValue::from_static("true"));
+    }
+    if !listing.silent.is_empty() {
+        // Other characters are not allowed in a header.
+        let is_plain = |name: &str| name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b',');
+        let called = |(device, name): (DeviceId, String)| if is_plain(&name) { name } else { device.to_string() };
+        let called: Vec<_> = listing.silent.into_iter().take(64).map(called).collect();
+        if let Ok(value) = HeaderValue::from_str(&called.join(", ")) {
+            headers.insert("rc-silent", value);
+        }
+    }
+    Ok((headers, Json(listing.tasks)))
+}
+
+/// Shows a task. With `live=false`, the device that runs the task is not asked for its progress.
+pub(super) async fn show<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+    query: Result<Query<TaskQuery>, QueryRejection>,
+) -> Result<([(&'static str, String); 1], Json<TaskDetail>), ApiProblem> {
+    let Query(query) = query?;
+    let id = app.resolve(&id).await?;
+    let report = app.node().task(id).await?;
+    let runs = matches!(report.status, Status::Assigned | Status::Running);
+    let live = if runs && query.live != Some(false) { app.node().live_state(id).await? } else { None };
+    Ok(([traceresponse(&report)], Json(TaskDetail::new(&report, &app.names().await).with_live(live))))
+}
+
+/// Returns a task's result. With `wait`, waits up to this many seconds for the end; then returns the current state.
+pub(super) async fn result<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+    query: Result<Query<ResultQuery>, QueryRejection>,
+) -> Result<Response, ApiProblem> {
+    let wait = patience(query?.0.wait.unwrap_or_default())?;
+    let id = app.resolve(&id).await?;
+    result_within(&app, id, wait).await
+}
+
+/// Converts the `wait` parameter, in seconds.
+pub(super) fn patience(seconds: f64) -> Result<Duration, InvalidRequest> {
+    if (0.0..=SECONDS_MAX).contains(&seconds) {
+        return Ok(Duration::from_secs_f64(seconds));
+    }
+    Err(InvalidRequest::new("wait", format!("must be 0 to {SECONDS_MAX} seconds")))
+}
+
+/// Waits for a task's end, and returns its result or its current state.
+pub(super) async fn result_within<N: NodeApi>(
+    app: &AppState<N>,
+    id: TaskId,
+    wait: Duration,
+) -> Result<Response, ApiProblem> {
+    let waited = if wait.is_zero() { None } else { tokio::time::timeout(wait, app.node().wait(id)).await.ok() };
+    let report = match waited {
+        Some(report) => report?,
+        None => app.node().task(id).await?,
+    };
+    let view = ResultView::new(&report, &app.names().await);
+    Ok(([traceresponse(&report)], large::result(app.node(), &report, view).await?).into_response())
+}
+
+fn traceresponse(report: &TaskReport) -> (&'static str, String) {
+    let trace = TaskTrace::of(report.id, report.spec.as_ref());
+    (TRACERESPONSE, trace.response(report.id).to_string())
+}
+
+pub(super) async fn cancel<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+) -> Result<Json<CancelledView>, ApiProblem> {
+    let id = app.resolve_open(&id).await?;
+    let status = app.node().cancel(id).await?;
+    Ok(Json(CancelledView { task_id: id.to_string(), status: status.word().to_owned() }))
+}
+
+/// Retries a task that ended without a result.
+pub(super) async fn retry<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+) -> Result<Json<CancelledView>, ApiProblem> {
+    let id = app.resolve_own(&id).await?;
+    let status = app.retry_task(id).await?;
+    Ok(Json(CancelledView { task_id: id.to_string(), status: status.word().to_owned() }))
+}
+
+pub(super) async fn history<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+) -> Result<Json<Vec<HistoryView>>, ApiProblem> {
+    let rows = app.node().history(app.resolve(&id).await?).await?;
+    let names = app.names().await;
+    let names: &dyn DeviceNames = &names;
+    Ok(Json(rows.iter().map(|row| HistoryView::new(row, names)).collect()))
+}
+
+pub(super) async fn explain<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+) -> Result<Json<ExplainView>, ApiProblem> {
+    let explanation = app.node().explain(app.resolve(&id).await?).await?;
+    Ok(Json(ExplainView::new(&explanation)))
+}
+
+/// Parses a complete task id, for the older API.
+pub(super) fn whole_id(id: &str) -> Result<TaskId, ApiProblem> {
+    id.parse().map_err(|error: rc_scheduler::ParseIdError| ApiProblem::new(ErrorCode::NotFound, error.to_string()))
+}
+
+/// Response header with the task's trace.
+pub(crate) const TRACERESPONSE: &str = "traceresponse";

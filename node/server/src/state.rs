@@ -1,0 +1,69 @@
+//! The state that all request handlers share: the node's service, the web page, and a stop signal.
+
+use super::page::WebPage;
+use super::series::MetricSeries;
+use rc_node_config::PageReach;
+use rc_node_engine::node::api::NodeApi;
+use rc_node_engine::service::ClusterService;
+use std::net::SocketAddr;
+use std::ops::Deref;
+use std::path::Path;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The shared state; cheap to clone. Has all methods of the [`ClusterService`] in it.
+#[derive(Clone)]
+pub struct AppState<N>(Arc<AppStateInner<N>>);
+
+struct AppStateInner<N> {
+    service: ClusterService<N>,
+    stop: watch::Sender<bool>,
+    page: Arc<WebPage>,
+    series: MetricSeries,
+}
+
+impl<N> Deref for AppState<N> {
+    type Target = ClusterService<N>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0.service
+    }
+}
+
+impl<N: NodeApi> AppState<N> {
+    /// Creates the state for `node`. The receiver reports a request to stop.
+    #[must_use]
+    pub fn new(node: N) -> (Self, watch::Receiver<bool>) {
+        let (stop, stopped) = watch::channel(false);
+        let shared = AppStateInner {
+            service: ClusterService::new(node),
+            stop,
+            page: Arc::default(),
+            series: MetricSeries::default(),
+        };
+        (Self(Arc::new(shared)), stopped)
+    }
+
+    /// Submits the tasks of the schedules that this device stores, until the node stops. A [`Node`](rc_node_engine::node::Node)
+    /// does that by itself; then this only waits until it stops.
+    pub async fn run_schedules(self) {
+        self.0.service.clone().run_schedules().await;
+    }
+
+    /// Opens the web page on the HTTP port `address`.
+    pub fn open_page(&self, reach: PageReach, address: SocketAddr, is_encrypted: bool, data_dir: &Path) {
+        self.0.page.open(reach, address, is_encrypted, data_dir);
+    }
+
+    pub(super) fn page(&self) -> &Arc<WebPage> {
+        &self.0.page
+    }
+
+    pub(super) fn series(&self) -> &MetricSeries {
+        &self.0.series
+    }
+
+    pub(super) fn stop(&self) {
+        self.0.stop.send_replace(true);
+    }
+}

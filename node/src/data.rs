@@ -1,4 +1,0 @@
-//! The data on this device's disk: a log of records, and files for large data.
-
-pub mod blobs;
-pub mod storage;

@@ -1,6 +1,0 @@
-//! This device: its identity, its abilities, and when its owner lets it work.
-
-pub mod capabilities;
-pub mod identity;
-pub mod name;
-pub mod policy;

@@ -1,0 +1,91 @@
+//! Turns a flow file into tasks, ordered so that they can be submitted in one request.
+
+pub use rc_node_model::flow::{
+    DocumentNode, FlowDefinition, FlowFileError, FlowFormat, FlowPlan, PlannedTask, SourcePosition,
+};
+
+// The names of earlier releases.
+pub use rc_node_model::flow::{
+    DocumentNode as Node, FlowDefinition as Definition, FlowFileError as Refused, FlowFormat as Format,
+    FlowPlan as Plan, PlannedTask as Planned, SourcePosition as Place,
+};
+
+/// Checks what a flow's file says: tasks, groups, chains and variables. Rejects everything that is wrong for any values
+/// of the variables.
+pub mod definition {
+    pub use rc_node_model::flow::definition::FlowDefinition;
+
+    // The names of earlier releases.
+    pub use rc_node_model::flow::definition::FlowDefinition as Definition;
+}
+
+/// Fills the placeholders of a JSON text with the results of other tasks.
+pub mod fill {
+    pub use rc_node_model::interpolate::{InterpolationError, fill, references, used_names};
+
+    // The names of earlier releases.
+    pub use rc_node_model::interpolate::InterpolationError as FillError;
+}
+
+/// Draws a flow as text, for people, Graphviz or Mermaid.
+pub mod graph {
+    pub use rc_node_model::flow::graph::{DiagramFormat, draw};
+
+    // The names of earlier releases.
+    pub use rc_node_model::flow::graph::DiagramFormat as Picture;
+}
+
+/// Turns a flow file into tasks, ordered so that they can be submitted in one request.
+pub mod hole {
+    pub use rc_node_model::flow::hole::{
+        MalformedPlaceholder, NAME_CHARS_MAX, PathStep, ROOTS, ResultReference, StringPart, escaped, is_name, parts,
+    };
+
+    // The names of earlier releases.
+    pub use rc_node_model::flow::hole::{
+        MalformedPlaceholder as Malformed, PathStep as Step, ResultReference as Reference, StringPart as Part,
+    };
+}
+
+/// Keeps numbers of a YAML or TOML file, and of `--set`, as they are written, although the flow travels as JSON, which
+/// has no `007` and no `0x1F`, and whose numbers devices write in their own way. Such a number becomes text where a task
+/// needs text, and stays a number where it is used as one.
+pub mod number_literals {
+    pub use rc_node_model::flow::number_literals::{kept_set, read};
+}
+
+/// Parses placeholders in strings: `{{variable}}` and `{{tasks.NAME.result.field}}`, with `{{{{` for two literal
+/// braces.
+pub mod placeholder {
+    pub use rc_node_model::placeholder::{
+        MalformedPlaceholder, NAME_CHARS_MAX, PathStep, ROOTS, ResultReference, StringPart, escaped, is_name, parts,
+    };
+
+    // The names of earlier releases.
+    pub use rc_node_model::placeholder::{
+        MalformedPlaceholder as Malformed, PathStep as Step, ResultReference as Reference, StringPart as Part,
+    };
+}
+
+/// Fills in a flow's variables and puts its tasks in order. Finds all remaining errors before anything is submitted.
+pub mod plan {
+    pub use rc_node_model::flow::plan::{
+        AFTER_MAX, FlowPlan, PlannedTask, TASKS_MAX, USES_MAX, set_of, set_of_table, without,
+    };
+
+    // The names of earlier releases.
+    pub use rc_node_model::flow::plan::{FlowPlan as Plan, PlannedTask as Planned};
+}
+
+/// Parses TOML, YAML and JSON files into the same kind of tree, in which each value has its position in the file.
+pub mod tree {
+    pub use rc_node_model::flow::tree::{
+        DocumentField, DocumentNode, DocumentValue, FlowFileError, FlowFormat, SourcePosition,
+    };
+
+    // The names of earlier releases.
+    pub use rc_node_model::flow::tree::{
+        DocumentField as Field, DocumentNode as Node, DocumentValue as Kind, FlowFileError as Refused,
+        FlowFormat as Format, SourcePosition as Place,
+    };
+}

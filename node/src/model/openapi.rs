@@ -1,8 +1,0 @@
-//! The document that describes the API, for clients and for programs that write clients. The tests make it from the
-//! routes and their types, so the node only serves a file.
-
-#[cfg(test)]
-pub(super) mod tests;
-
-/// The document, in OpenAPI 3.2.
-pub(crate) static DOCUMENT: &str = include_str!("openapi.json");

@@ -1,0 +1,41 @@
+//! Blobs: large data, addressed by its blake3 hash, stored in files, and copied between devices on separate streams.
+//!
+//! A fact carries only a few KiB; longer data is a blob that the fact names, and the blob is stored before that fact.
+//! [`store`] holds the files, [`tree`] checks single groups of bytes, [`serve`] and [`fetch`] are the two ends of a
+//! stream, [`service`] is the interface for the rest of the node, and [`refs`] records which tasks name which blobs.
+//! None of them knows what a blob contains.
+
+mod copies;
+mod error;
+mod fetch;
+mod reader;
+mod refs;
+mod search;
+mod serve;
+mod service;
+mod store;
+mod tree;
+mod wire;
+
+pub use error::BlobError;
+pub use reader::BlobReader;
+pub use refs::BodyBlobs;
+pub use refs::named_by;
+pub use search::FetchError;
+pub use service::{BlobService, BlobStats};
+pub use store::PinGuard;
+pub use store::{BlobRow, StoreLimits, StoreUsage};
+pub use tree::GROUP_BYTES;
+pub use wire::fuzz_decode;
+
+use std::time::Duration;
+
+/// How long to wait for a device that is asked to copy this many bytes and does not fetch them: 2 s plus the time they
+/// take at 1 MiB/s, at most 15 minutes.
+#[must_use]
+pub fn copy_time(bytes: u64) -> Duration {
+    Duration::from_secs((2 + (bytes >> 20)).min(900))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,418 @@
+//! The blob service of a node, used by the driver, the API and the task handlers. In the background it fetches blobs
+//! that local records name, and removes them with the last record that names them.
+
+use super::error::BlobError;
+use super::fetch::SharedFetch;
+use super::refs::named_by;
+use super::search::{DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
+use super::store::{BlobRow, BlobStore, PinGuard, StoreLimits, StoreUsage};
+use super::{copies, reader::BlobReader, serve};
+use rc_node_base::boxed;
+use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_scheduler::{BlobHash, BlobRef, DeviceId, Fact, TaskId};
+use std::collections::{HashMap, HashSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::Instant;
+
+/// Peers served at once; further ones wait.
+const SERVING_MAX: usize = 16;
+/// Requests to store a blob that are handled at once; further ones wait.
+const HOLDING_MAX: usize = 64;
+/// Blobs fetched at once.
+const FETCHES_MAX: usize = 4;
+/// Blobs fetched at once in the background.
+const BACKGROUND_MAX: usize = 2;
+/// How long a peer that sent wrong data is not asked again for the same blob.
+const AVOID_TIME: Duration = Duration::from_secs(600);
+const AVOIDED_MAX: usize = 1024;
+/// Pause between two checks for missing and unneeded blobs.
+const PERIOD: Duration = Duration::from_secs(60);
+/// The same pause when unnamed blobs are only kept for a short time.
+const PERIOD_MIN: Duration = Duration::from_secs(15);
+/// Pause between two attempts to fetch a blob that no peer seems to have.
+const PAUSE_FIRST: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Bytes read from a source at a time.
+const READ_BYTES: usize = 64 * 1024;
+
+/// Counters since the start.
+#[derive(Debug, Default)]
+pub(super) struct BlobCounters {
+    pub(super) fetched: AtomicU64,
+    pub(super) bytes_in: AtomicU64,
+    pub(super) refused: AtomicU64,
+}
+
+/// Statistics of the blob service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BlobStats {
+    /// Disk usage of the store.
+    pub usage: StoreUsage,
+    /// Blobs that local records name but that are not on this disk.
+    pub missing: usize,
+    /// Blobs fetched from peers.
+    pub fetched: u64,
+    /// Bytes of groups that passed the check.
+    pub bytes_in: u64,
+    /// Times that a peer sent wrong data.
+    pub refused: u64,
+}
+
+pub(super) struct BlobServiceInner {
+    pub(super) store: Arc<BlobStore>,
+    pub(super) network: Arc<dyn PeerNetwork>,
+    pub(super) serving: Semaphore,
+    pub(super) holding: Semaphore,
+    pub(super) asking: Semaphore,
+    /// Bytes of the blobs that other devices are asked to store.
+    pub(super) copying: AtomicU64,
+    pub(super) counters: BlobCounters,
+    pub(super) fetching: Semaphore,
+    pub(super) flights: Mutex<HashMap<BlobHash, Weak<SharedFetch>>>,
+    /// The peers that were connected and are not any more.
+    pub(super) down: Mutex<HashMap<DeviceId, DisconnectReason>>,
+    /// When each peer last asked for a group.
+    pub(super) served: Mutex<HashMap<DeviceId, Instant>>,
+    avoided: Mutex<HashMap<(BlobHash, DeviceId), Instant>>,
+    /// Time of the next attempt, and the pause after it.
+    pauses: Mutex<HashMap<BlobHash, (Instant, Duration)>>,
+    background: Arc<Semaphore>,
+    /// Blobs being fetched in the background.
+    trying: Mutex<HashSet<BlobHash>>,
+    wake: Notify,
+}
+
+/// The blobs of a node; a cheap clone.
+#[derive(Clone)]
+pub struct BlobService(Arc<BlobServiceInner>);
+
+impl std::fmt::Debug for BlobService {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("BlobService").field(&self.0.store).finish()
+    }
+}
+
+pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // No code that can panic runs under these locks, so a poisoned lock still guards valid data.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl BlobService {
+    /// Opens the store below `dir` and starts its background work, within a tokio runtime. Blocks for a moment.
+    ///
+    /// # Errors
+    /// The directory cannot be used.
+    pub fn open(dir: &Path, limits: StoreLimits, network: Arc<dyn PeerNetwork>) -> io::Result<Self> {
+        let blobs = Self(Arc::new(BlobServiceInner {
+            store: BlobStore::open(dir, limits)?,
+            network,
+            serving: Semaphore::new(SERVING_MAX),
+            holding: Semaphore::new(HOLDING_MAX),
+            asking: Semaphore::new(copies::ASKING_MAX),
+            copying: AtomicU64::new(0),
+            counters: BlobCounters::default(),
+            fetching: Semaphore::new(FETCHES_MAX),
+            flights: Mutex::default(),
+            down: Mutex::default(),
+            served: Mutex::default(),
+            avoided: Mutex::default(),
+            pauses: Mutex::default(),
+            background: Arc::new(Semaphore::new(BACKGROUND_MAX)),
+            trying: Mutex::default(),
+            wake: Notify::new(),
+        }));
+        boxed::spawn(maintain(Arc::downgrade(&blobs.0)));
+        Ok(blobs)
+    }
+
+    pub(super) fn inner(&self) -> &BlobServiceInner {
+        &self.0
+    }
+
+    /// Serves one stream in the background.
+    pub fn serve_stream(&self, peer: DeviceId, stream: Box<dyn PeerStream>) {
+        boxed::spawn(serve::serve(self.clone(), peer, stream));
+    }
+
+    pub(super) async fn blocking<T: Send + 'static>(
+        &self,
+        act: impl FnOnce() -> Result<T, BlobError> + Send + 'static,
+    ) -> Result<T, BlobError> {
+        tokio::task::spawn_blocking(act).await.map_err(io::Error::other)?
+    }
+
+    /// Stores all bytes of a source. `bytes` is their number, if known; more than `limit` is refused.
+    ///
+    /// # Errors
+    /// See [`BlobError`]; nothing is stored then.
+    pub async fn put(
+        &self,
+        mut source: impl AsyncRead + Unpin + Send,
+        bytes: Option<u64>,
+        limit: u64,
+    ) -> Result<BlobRef, BlobError> {
+        if bytes.is_some_and(|bytes| bytes > limit) {
+            return Err(BlobError::TooLong { limit });
+        }
+        let store = self.0.store.clone();
+        let mut writer = self.blocking(move || store.create(bytes)).await?;
+        let mut buffer = Vec::with_capacity(READ_BYTES);
+        loop {
+            buffer.clear();
+            while buffer.len() < READ_BYTES && source.read_buf(&mut buffer).await? > 0 {}
+            if buffer.is_empty() {
+                return self.blocking(move || writer.finish()).await;
+            }
+            if writer.bytes() + buffer.len() as u64 > limit {
+                return Err(BlobError::TooLong { limit });
+            }
+            (writer, buffer) = self
+                .blocking(move || {
+                    writer.write(&buffer)?;
+                    Ok((writer, buffer))
+                })
+                .await?;
+        }
+    }
+
+    /// Protects blobs that no record names yet until the returned value is dropped; after that they stay for the grace
+    /// period.
+    #[doc(hidden)]
+    pub fn pin(&self, blobs: impl IntoIterator<Item = BlobHash>) -> PinGuard {
+        self.0.store.pin(blobs)
+    }
+
+    /// Notes that this device does not need a blob any more. It gives way when space is needed, and goes soon unless a
+    /// task names it. Returns `false` if it is not here.
+    #[must_use]
+    pub fn release(&self, hash: &BlobHash) -> bool {
+        self.0.store.release(hash)
+    }
+
+    /// Notes that unnamed blobs were made for one reader: each is released once another device has all of it.
+    #[doc(hidden)]
+    pub fn await_reader(&self, blobs: &[BlobRef]) {
+        blobs.iter().for_each(|blob| self.0.store.await_reader(&blob.hash));
+    }
+
+    /// Longest payload or result in bytes; those are held in memory as a whole.
+    #[must_use]
+    pub fn payload_bytes_max(&self) -> u64 {
+        self.0.store.limits().payload_bytes_max
+    }
+
+    /// Longest blob in bytes: the size limit of the store.
+    #[must_use]
+    pub fn bytes_max(&self) -> u64 {
+        self.0.store.limits().bytes_max
+    }
+
+    /// Adds the references found on disk at startup.
+    #[doc(hidden)]
+    pub fn restore(&self, named: Vec<(TaskId, BlobRef)>) {
+        for (task, blob) in named {
+            self.0.store.refer(task, &[blob]);
+        }
+        self.0.wake.notify_one();
+    }
+
+    /// Returns the blob if it is complete on this disk, and restarts its grace period.
+    #[must_use]
+    pub fn here(&self, hash: &BlobHash) -> Option<BlobRef> {
+        self.0.store.touch(hash)
+    }
+
+    /// Opens a blob for reading; fetches it first if it is not here.
+    ///
+    /// # Errors
+    /// See [`BlobError`].
+    pub async fn open_blob(&self, hash: BlobHash, bytes: Option<u64>) -> Result<BlobReader, BlobError> {
+        self.ensure(hash, bytes).await?;
+        let store = self.0.store.clone();
+        Ok(BlobReader::new(self.blocking(move || store.read(&hash)).await?))
+    }
+
+    /// Reads a whole blob of at most `limit` bytes.
+    ///
+    /// # Errors
+    /// See [`BlobError`].
+    pub async fn load(&self, blob: BlobRef, limit: u64) -> Result<Vec<u8>, BlobError> {
+        if blob.bytes > limit {
+            return Err(BlobError::TooLong { limit });
+        }
+        let mut reader = self.open_blob(blob.hash, Some(blob.bytes)).await?;
+        let mut all = Vec::new();
+        while let Some(part) = reader.next().await? {
+            all.extend_from_slice(&part);
+        }
+        Ok(all)
+    }
+
+    /// Returns the file of a blob after checking its whole content; fetches the blob first if necessary. The file stays
+    /// as long as a task names it, or for the grace period.
+    ///
+    /// # Errors
+    /// See [`BlobError`].
+    pub async fn file(&self, hash: BlobHash) -> Result<PathBuf, BlobError> {
+        let mut reader = self.open_blob(hash, None).await?;
+        while reader.next().await?.is_some() {}
+        self.0.store.file(&hash).ok_or(BlobError::Damaged(hash))
+    }
+
+    /// Fetches a blob unless it is on this disk. Goes on as long as data arrives, also after dropouts of up to a minute.
+    ///
+    /// # Errors
+    /// See [`BlobError`].
+    pub async fn ensure(&self, hash: BlobHash, bytes: Option<u64>) -> Result<BlobRef, BlobError> {
+        self.fetch(hash, bytes, None, READER_DROPOUT_MAX).await.map_err(|failed| failed.error)
+    }
+
+    /// The same for a task, which tries again later and so waits only for short dropouts.
+    #[doc(hidden)]
+    pub async fn ensure_for_task(&self, hash: BlobHash, bytes: Option<u64>) -> Result<BlobRef, FetchError> {
+        self.fetch(hash, bytes, None, DROPOUT_MAX).await
+    }
+
+    pub(super) fn avoids(&self, hash: BlobHash, peer: DeviceId) -> bool {
+        locked(&self.0.avoided).get(&(hash, peer)).is_some_and(|until| *until > Instant::now())
+    }
+
+    pub(super) fn avoid(&self, hash: BlobHash, peer: DeviceId) {
+        let now = Instant::now();
+        let mut avoided = locked(&self.0.avoided);
+        avoided.retain(|_, until| *until > now);
+        if avoided.len() < AVOIDED_MAX {
+            avoided.insert((hash, peer), now + AVOID_TIME);
+        }
+    }
+
+    /// Called when a fact is about to be stored: keeps the blobs it names, and fetches missing ones.
+    #[doc(hidden)]
+    pub fn refer(&self, task: TaskId, fact: &Fact) {
+        let named = named_by(fact);
+        if !named.is_empty() && self.0.store.refer(task, &named) {
+            self.0.wake.notify_one();
+        }
+    }
+
+    /// Called when a record is about to be removed.
+    #[doc(hidden)]
+    pub fn forget(&self, task: TaskId) {
+        self.0.store.forget(task);
+    }
+
+    /// Another device is connected; it may have missing blobs.
+    #[doc(hidden)]
+    pub fn peer_up(&self, peer: DeviceId) {
+        locked(&self.0.down).remove(&peer);
+        locked(&self.0.pauses).clear();
+        self.0.wake.notify_one();
+    }
+
+    /// The link to another device is lost.
+    #[doc(hidden)]
+    pub fn peer_down(&self, peer: DeviceId) {
+        locked(&self.0.down).insert(peer, DisconnectReason::Since(Instant::now()));
+    }
+
+    /// The node of another device has stopped, so no transfer waits for it.
+    #[doc(hidden)]
+    pub fn peer_stopped(&self, peer: DeviceId) {
+        locked(&self.0.down).entry(peer).and_modify(|down| *down = DisconnectReason::Stopped);
+    }
+
+    /// The blobs on this disk, at most `limit`.
+    #[must_use]
+    pub fn list(&self, limit: usize) -> Vec<BlobRow> {
+        self.0.store.rows(limit)
+    }
+
+    /// The statistics of the service.
+    #[must_use]
+    pub fn stats(&self) -> BlobStats {
+        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        let counters = &self.0.counters;
+        BlobStats {
+            usage: self.0.store.usage(),
+            missing: self.0.store.missing().len(),
+            fetched: read(&counters.fetched),
+            bytes_in: read(&counters.bytes_in),
+            refused: read(&counters.refused),
+        }
+    }
+
+    /// Missing blobs whose next attempt is due.
+    fn due(&self) -> Vec<BlobRef> {
+        let now = Instant::now();
+        let missing = self.0.store.missing();
+        let mut pauses = locked(&self.0.pauses);
+        pauses.retain(|hash, _| missing.iter().any(|blob| blob.hash == *hash));
+        missing.into_iter().filter(|blob| pauses.get(&blob.hash).is_none_or(|(at, _)| *at <= now)).collect()
+    }
+
+    /// Starts fetching missing blobs while there is capacity; each finished fetch checks again.
+    fn fetch_missing(&self) {
+        for blob in self.due() {
+            if locked(&self.0.trying).contains(&blob.hash) {
+                continue;
+            }
+            let Ok(turn) = Arc::clone(&self.0.background).try_acquire_owned() else { return };
+            locked(&self.0.trying).insert(blob.hash);
+            let blobs = self.clone();
+            boxed::spawn(async move {
+                let fetched = blobs.ensure_for_task(blob.hash, Some(blob.bytes)).await;
+                let mut pauses = locked(&blobs.0.pauses);
+                match fetched {
+                    Ok(_) => drop(pauses.remove(&blob.hash)),
+                    Err(FetchError { error, .. }) => {
+                        tracing::debug!(blob = %blob.hash, %error, "cannot yet fetch a blob that a task needs");
+                        let again = |(_, pause): &(Instant, Duration)| (*pause * 2).min(PAUSE_MAX);
+                        let pause = pauses.get(&blob.hash).map_or(PAUSE_FIRST, again);
+                        pauses.insert(blob.hash, (Instant::now() + pause, pause));
+                    }
+                }
+                drop(pauses);
+                locked(&blobs.0.trying).remove(&blob.hash);
+                drop(turn);
+                blobs.0.wake.notify_one();
+            });
+        }
+    }
+
+    #[cfg(test)]
+    pub(super) fn next_pause(&self, hash: &BlobHash) -> Option<Duration> {
+        locked(&self.0.pauses).get(hash).map(|(_, pause)| *pause)
+    }
+
+    fn next_try(&self) -> Option<Instant> {
+        locked(&self.0.pauses).values().map(|(at, _)| *at).min()
+    }
+}
+
+/// Fetches missing blobs and removes unneeded ones, until the node stops.
+async fn maintain(inner: Weak<BlobServiceInner>) {
+    let mut collected = Instant::now();
+    loop {
+        let Some(strong) = inner.upgrade() else { return };
+        let blobs = BlobService(strong);
+        blobs.fetch_missing();
+        let period = blobs.0.store.grace().clamp(PERIOD_MIN, PERIOD);
+        if collected.elapsed() >= period {
+            collected = Instant::now();
+            let store = blobs.0.store.clone();
+            if let Ok(1..) = blobs.blocking(move || Ok(store.collect())).await {
+                let used = blobs.0.store.usage();
+                tracing::info!(blobs = used.blobs, bytes = used.used, "removed blobs that no task uses; stored now");
+            }
+        }
+        let next = blobs.next_try().map_or(period, |at| at.saturating_duration_since(Instant::now()).min(period));
+        // Wakes at once when notified. The time limit also lets the loop notice that the node has stopped.
+        let _ = tokio::time::timeout(next, blobs.0.wake.notified()).await;
+    }
+}

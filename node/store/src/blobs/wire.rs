@@ -1,0 +1,203 @@
+//! The protocol between two blob stores. Each stream carries one request; the side that asks opens and closes it.
+//!
+//! A request has a version, a kind, a hash (32 bytes), the length of the blob (u64, 0 = unknown) and the longest wait
+//! (u32, ms). Numbers are big-endian. The answer to `Get` is a status, the blob's length (u64) and the list of its
+//! groups. Then the asking side sends group numbers (u32), as many ahead as it likes, and receives each group as its
+//! length (u32) and its bytes, in that order. `Hold` asks the peer to fetch the blob, first from the asking side; the
+//! answer is a status, sent once the blob is on the peer's disk or cannot be stored.
+
+use super::tree;
+use rc_node_base::side_protocol::StreamKind;
+use rc_scheduler::{BlobHash, BlobRef};
+use std::io;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+const VERSION: u8 = StreamKind::Blobs.byte();
+const GET: u8 = 1;
+const HOLD: u8 = 2;
+/// Sent instead of a group's length when the group can no longer be read.
+const GONE: u32 = u32::MAX;
+
+/// A request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BlobWireRequest {
+    /// Send the blob, group by group.
+    Get {
+        /// The blob.
+        hash: BlobHash,
+    },
+    /// Store a copy of the blob.
+    Hold {
+        /// The blob.
+        blob: BlobRef,
+        /// Give up after this time.
+        wait: Duration,
+    },
+}
+
+/// The start of every answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BlobWireStatus {
+    /// The blob is on this disk.
+    Here,
+    /// The blob is missing, or could not be fetched in time.
+    Absent,
+    /// Too many requests at once.
+    Busy,
+    /// There is no space for the blob.
+    Full,
+}
+
+fn invalid(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what)
+}
+
+pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request: BlobWireRequest) -> io::Result<()> {
+    let (kind, hash, bytes, wait) = match request {
+        BlobWireRequest::Get { hash } => (GET, hash, 0, 0),
+        BlobWireRequest::Hold { blob, wait } => {
+            (HOLD, blob.hash, blob.bytes, u32::try_from(wait.as_millis()).unwrap_or(u32::MAX))
+        }
+    };
+    let mut frame = vec![VERSION, kind];
+    frame.extend_from_slice(&hash.0);
+    frame.extend_from_slice(&bytes.to_be_bytes());
+    frame.extend_from_slice(&wait.to_be_bytes());
+    stream.write_all(&frame).await?;
+    stream.flush().await
+}
+
+pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<BlobWireRequest> {
+    if stream.read_u8().await? != VERSION {
+        return Err(invalid("unsupported version of the blob protocol"));
+    }
+    let kind = stream.read_u8().await?;
+    let mut hash = BlobHash([0; 32]);
+    stream.read_exact(&mut hash.0).await?;
+    let bytes = stream.read_u64().await?;
+    let wait = Duration::from_millis(stream.read_u32().await?.into());
+    match kind {
+        GET => Ok(BlobWireRequest::Get { hash }),
+        HOLD => Ok(BlobWireRequest::Hold { blob: BlobRef { hash, bytes }, wait }),
+        _ => Err(invalid("unknown kind of request")),
+    }
+}
+
+pub(super) async fn send_status<W: AsyncWrite + Unpin>(stream: &mut W, status: BlobWireStatus) -> io::Result<()> {
+    stream.write_u8(status as u8).await?;
+    stream.flush().await
+}
+
+pub(super) async fn read_status<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<BlobWireStatus> {
+    match stream.read_u8().await? {
+        0 => Ok(BlobWireStatus::Here),
+        1 => Ok(BlobWireStatus::Absent),
+        2 => Ok(BlobWireStatus::Busy),
+        3 => Ok(BlobWireStatus::Full),
+        _ => Err(invalid("unknown status")),
+    }
+}
+
+/// Sends the start of the answer to `Get` for a blob that is here.
+pub(super) async fn send_head<W: AsyncWrite + Unpin>(stream: &mut W, bytes: u64, list: &[u8]) -> io::Result<()> {
+    stream.write_u8(BlobWireStatus::Here as u8).await?;
+    stream.write_u64(bytes).await?;
+    stream.write_all(list).await?;
+    stream.flush().await
+}
+
+/// Reads the blob's length as the peer reports it.
+pub(super) async fn read_bytes<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<u64> {
+    stream.read_u64().await
+}
+
+/// Reads the list of a blob whose length is known to be within the limits.
+pub(super) async fn read_list<R: AsyncRead + Unpin>(stream: &mut R, bytes: u64) -> io::Result<Vec<u8>> {
+    let length = tree::list_bytes(bytes);
+    // The buffer grows with the bytes received, because the announced length may be false.
+    let mut list = Vec::new();
+    stream.take(length).read_to_end(&mut list).await?;
+    if list.len() as u64 == length { Ok(list) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+}
+
+pub(super) async fn ask_group<W: AsyncWrite + Unpin>(stream: &mut W, group: u64) -> io::Result<()> {
+    stream.write_u32(u32::try_from(group).map_err(|_| invalid("too many groups"))?).await
+}
+
+/// Reads the number of the next group; `None` at the end.
+pub(super) async fn read_ask<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<Option<u64>> {
+    match stream.read_u32().await {
+        Ok(group) => Ok(Some(group.into())),
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Sends a group; `None` means that it can no longer be read.
+pub(super) async fn send_group<W: AsyncWrite + Unpin>(stream: &mut W, data: Option<&[u8]>) -> io::Result<()> {
+    match data {
+        // The cast is safe: a group is far shorter than 4 GiB.
+        Some(data) => {
+            stream.write_u32(data.len() as u32).await?;
+            stream.write_all(data).await?;
+        }
+        None => stream.write_u32(GONE).await?,
+    }
+    stream.flush().await
+}
+
+/// Reads a group of exactly `bytes` bytes; `None` if the peer can no longer read it.
+pub(super) async fn read_group<R: AsyncRead + Unpin>(stream: &mut R, bytes: usize) -> io::Result<Option<Vec<u8>>> {
+    let length = stream.read_u32().await?;
+    if length == GONE {
+        return Ok(None);
+    }
+    if length as usize != bytes {
+        return Err(invalid("the group has the wrong length"));
+    }
+    let mut data = vec![0; bytes];
+    stream.read_exact(&mut data).await?;
+    Ok(Some(data))
+}
+
+/// Fuzz target: reads everything that a peer may send on a stream, a request with its groups and the answer to one.
+/// `bytes_max` limits a blob as its store would.
+pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R, bytes_max: u64) -> io::Result<()> {
+    if let BlobWireRequest::Hold { blob, .. } = read_request(stream).await? {
+        tree::HashTree::read(blob, &[]);
+    }
+    while let Some(group) = read_ask(stream).await? {
+        if group > u64::from(u16::MAX) {
+            break;
+        }
+    }
+    if read_status(stream).await? != BlobWireStatus::Here {
+        return Ok(());
+    }
+    let bytes = read_bytes(stream).await?.min(bytes_max);
+    let list = read_list(stream, bytes).await?;
+    let Some(tree) = tree::HashTree::read(BlobRef { hash: BlobHash([0; 32]), bytes }, &list) else { return Ok(()) };
+    for group in 0..tree.groups() {
+        let Some(data) = read_group(stream, tree::group_bytes(bytes, group)).await? else { return Ok(()) };
+        tree.fits(group, &data);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_list_uses_memory_for_received_bytes_not_for_the_announced_length() {
+        // A list of this length would not fit into memory, and must only cause an error.
+        let error = read_list(&mut &[7; 100][..], u64::MAX).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+        let two = u64::try_from(tree::GROUP_BYTES).unwrap() + 1;
+        let length = usize::try_from(tree::list_bytes(two)).unwrap();
+        let bytes = vec![7; length + 1];
+        assert_eq!(read_list(&mut &bytes[..], two).await.unwrap(), bytes[1..]);
+        assert!(read_list(&mut &bytes[..length - 1], two).await.is_err());
+    }
+}
