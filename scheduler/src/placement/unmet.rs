@@ -290,6 +290,13 @@ impl UnmetRequirement {
         let (needed, actual) = lack.values()?;
         Some(Shortfall { field, needed, actual })
     }
+
+    /// The field of an unmet requirement that is a switch, and whether the device is known to lack the feature.
+    #[must_use]
+    pub fn missing_feature(&self) -> Option<(&'static str, bool)> {
+        let (field, ShortfallKind::Thing(is_known)) = self.requirement()? else { return None };
+        Some((field, is_known))
+    }
 }
 
 impl ShortfallKind<'_> {

@@ -86,9 +86,18 @@ fn blocked(by: Blocked, detail: String) -> ReasonKind {
     }
 }
 
-fn feature(field: &str, actual: Option<bool>) -> ReasonKind {
-    let field = field.to_owned();
-    if actual.is_some() { ReasonKind::LacksFeature { field } } else { ReasonKind::ValueUnknown { field } }
+/// The reason for a requirement that has no code of its own.
+fn by_field(unmet: &UnmetRequirement) -> ReasonKind {
+    match (unmet.shortfall(), unmet.missing_feature()) {
+        (Some(Shortfall { field, needed, actual: Some(actual), .. }), _) => {
+            ReasonKind::ValueUnsuitable { field: field.to_owned(), needed, actual }
+        }
+        (Some(Shortfall { field, .. }), _) | (_, Some((field, false))) => {
+            ReasonKind::ValueUnknown { field: field.to_owned() }
+        }
+        (_, Some((field, true))) => ReasonKind::LacksFeature { field: field.to_owned() },
+        (None, None) => ReasonKind::OtherRequirement { message: unmet.to_string() },
+    }
 }
 
 impl From<&UnmetRequirement> for CodedReason {
@@ -111,15 +120,7 @@ impl From<&UnmetRequirement> for CodedReason {
             UnmetRequirement::OnlyDevices => ReasonKind::NotIncluded,
             UnmetRequirement::RequiredTags { missing } => ReasonKind::LacksTags { tags: missing },
             UnmetRequirement::RequiresSensors { missing, known: true } => ReasonKind::LacksSensors { sensors: missing },
-            UnmetRequirement::RequiresGpu { actual } => feature("requires_gpu", actual),
-            UnmetRequirement::RequiresInternet { actual } => feature("requires_internet", actual),
-            _ => match unmet.shortfall() {
-                Some(Shortfall { field, needed, actual: Some(actual), .. }) => {
-                    ReasonKind::ValueUnsuitable { field: field.to_owned(), needed, actual }
-                }
-                Some(Shortfall { field, .. }) => ReasonKind::ValueUnknown { field: field.to_owned() },
-                None => ReasonKind::OtherRequirement { message: unmet.to_string() },
-            },
+            _ => by_field(unmet),
         })
     }
 }
