@@ -3,9 +3,8 @@
 use clap::Args;
 use rc_node_base::switch::parse_switch;
 use rc_node_base::units;
-use rc_node_model::api::GB_BYTES;
+use rc_node_model::request::requirements::RequirementsRequest;
 use rc_node_model::trace::TraceContext;
-use serde::Serialize;
 use std::ffi::OsString;
 use std::time::Duration;
 
@@ -17,18 +16,8 @@ fn size(text: &str) -> Result<u64, units::UnitError> {
     units::parse_size(text)
 }
 
-fn number(text: &str) -> Result<f64, units::UnitError> {
-    units::parse_number(text)
-}
-
 fn percent(text: &str) -> Result<f64, units::UnitError> {
     units::parse_percent(text)
-}
-
-/// Parses a size into GiB (2^30 bytes), the unit of the request; a number without a unit is in GiB.
-fn gigabytes(text: &str) -> Result<f64, units::UnitError> {
-    // Below 2^53, so the quotient by a power of two is exact.
-    units::parse_size_in(text, GB_BYTES).map(|bytes| bytes as f64 / GB_BYTES)
 }
 
 /// Flags for the files, input and environment of a command.
@@ -63,74 +52,6 @@ impl CommandFlags {
     }
 }
 
-// Each flag fills the field of the same name in the `requirements` of a request.
-#[derive(Args, Debug, Default, Clone, Serialize)]
-pub(crate) struct RequirementFlags {
-    /// Minimum number of CPU cores
-    #[arg(long, value_name = "N", value_parser = number, help_heading = "Requirements")]
-    pub(crate) min_cpu_cores: Option<f64>,
-    /// Minimum free memory, e.g. 512MiB; a number without a unit is in GiB (2^30 bytes), 1GB is 10^9 bytes
-    #[arg(long, visible_alias = "min-memory", value_name = "SIZE", value_parser = gigabytes, help_heading = "Requirements")]
-    pub(crate) min_memory_gb: Option<f64>,
-    /// Minimum free storage, e.g. 20GB; a number without a unit is in GiB
-    #[arg(long, visible_alias = "min-storage", value_name = "SIZE", value_parser = gigabytes, help_heading = "Requirements")]
-    pub(crate) min_storage_gb: Option<f64>,
-    /// Minimum idle share of the CPU, e.g. 50%
-    #[arg(long, value_name = "PERCENT", value_parser = percent, help_heading = "Requirements")]
-    pub(crate) min_cpu_available: Option<f64>,
-    /// The operating system: linux, android, windows or macos
-    #[arg(long, visible_alias = "platform", value_name = "NAME", help_heading = "Requirements")]
-    pub(crate) required_platform: Option<String>,
-    /// The CPU architecture: x86_64, aarch64, armv7, … or what `uname -m` prints on the device
-    #[arg(long, visible_alias = "arch", value_name = "NAME", help_heading = "Requirements")]
-    pub(crate) required_arch: Option<String>,
-    /// The device's role: worker, compute, storage or mobile
-    #[arg(long, visible_alias = "role", value_name = "ROLE", help_heading = "Requirements")]
-    pub(crate) required_role: Option<String>,
-    /// Tags that the device must have, all of them, separated by commas
-    #[arg(long, visible_aliases = ["required-tag", "tag"], value_name = "TAG", value_delimiter = ',', help_heading = "Requirements")]
-    pub(crate) required_tags: Vec<String>,
-    /// Maximum CPU usage of the device when the task is placed
-    #[arg(long, value_name = "PERCENT", value_parser = percent, help_heading = "Requirements")]
-    pub(crate) max_cpu_usage: Option<f64>,
-    /// Maximum memory usage of the device when the task is placed
-    #[arg(long, value_name = "PERCENT", value_parser = percent, help_heading = "Requirements")]
-    pub(crate) max_memory_usage: Option<f64>,
-    /// Require a GPU
-    #[arg(long, visible_alias = "gpu", help_heading = "Requirements")]
-    pub(crate) requires_gpu: bool,
-    /// Require Internet access
-    #[arg(long, visible_alias = "internet", help_heading = "Requirements")]
-    pub(crate) requires_internet: bool,
-    /// Minimum network bandwidth
-    #[arg(long, value_name = "MBPS", value_parser = number, help_heading = "Requirements")]
-    pub(crate) bandwidth_mbps: Option<f64>,
-    /// Sensors that the device must have, all of them, e.g. gps,camera
-    #[arg(long, visible_alias = "sensor", value_name = "NAME", value_delimiter = ',', help_heading = "Requirements")]
-    pub(crate) requires_sensors: Vec<String>,
-    /// Run alone: the device finishes its other tasks first and starts no others meanwhile
-    #[arg(long, help_heading = "Requirements")]
-    pub(crate) exclusive: bool,
-    /// Never run on these devices: names or ids, separated by commas
-    #[arg(
-        long,
-        visible_alias = "exclude-device",
-        value_name = "DEVICE",
-        value_delimiter = ',',
-        help_heading = "Requirements"
-    )]
-    pub(crate) exclude_devices: Vec<String>,
-    /// Run only on these devices: names or ids, separated by commas
-    #[arg(
-        long,
-        visible_alias = "only-device",
-        value_name = "DEVICE",
-        value_delimiter = ',',
-        help_heading = "Requirements"
-    )]
-    pub(crate) only_devices: Vec<String>,
-}
-
 #[derive(Args, Debug, Default, Clone)]
 pub(crate) struct TaskFlags {
     /// The priority: urgent, high, normal, low or background
@@ -156,7 +77,7 @@ pub(crate) struct TaskFlags {
     pub(crate) timeout: Option<Duration>,
 
     #[command(flatten)]
-    pub(crate) requirements: RequirementFlags,
+    pub(crate) requirements: RequirementsRequest,
     /// Permissions that the device's owner must have granted, separated by commas: read_files, write_files,
     /// network_access, system_commands (which `rc-node --allow command` grants)
     #[arg(
@@ -218,12 +139,4 @@ pub(crate) struct TaskFlags {
     /// Give up after this many devices have crashed while running the task, 1 to 8; 0 is no limit [default: 3]
     #[arg(long, value_name = "N", help_heading = "Retries")]
     pub(crate) crash_limit: Option<u32>,
-}
-
-impl TaskFlags {
-    /// The flags that take lists of names.
-    pub(crate) fn name_lists(&mut self) -> Vec<&mut Vec<String>> {
-        let needs = &mut self.requirements;
-        vec![&mut needs.only_devices, &mut needs.exclude_devices, &mut needs.required_tags, &mut needs.requires_sensors]
-    }
 }

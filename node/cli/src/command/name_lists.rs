@@ -10,16 +10,16 @@ use rc_node_model::routes::PEERS;
 /// The lists of names in a verb's flags that have several parts.
 pub(super) fn of(verb: &mut CliVerb) -> Vec<&mut Vec<String>> {
     let mut lists = match verb {
-        CliVerb::Submit(args) | CliVerb::Plan(args) => args.task.name_lists(),
-        CliVerb::Exec(args) => args.task.name_lists(),
-        CliVerb::Map(args) => args.each.task.name_lists(),
-        CliVerb::Watch(args) => args.each.task.name_lists(),
+        CliVerb::Submit(args) | CliVerb::Plan(args) => args.task.requirements.name_lists(),
+        CliVerb::Exec(args) => args.task.requirements.name_lists(),
+        CliVerb::Map(args) => args.each.task.requirements.name_lists(),
+        CliVerb::Watch(args) => args.each.task.requirements.name_lists(),
         CliVerb::Batch(args) => match &mut args.verb {
-            BatchVerb::Submit(args) => args.task.name_lists(),
+            BatchVerb::Submit(args) => args.task.requirements.name_lists(),
             _ => Vec::new(),
         },
         CliVerb::Schedule(args) => match &mut args.verb {
-            ScheduleVerb::Add(args) => args.task.name_lists(),
+            ScheduleVerb::Add(args) => args.task.requirements.name_lists(),
             _ => Vec::new(),
         },
         CliVerb::Sched(args) => match &mut args.verb {

@@ -2,7 +2,7 @@
 //! programs; the words are not. Parts may come from other devices, so the words escape control characters in names.
 
 use super::{AttemptEnd, CodedReason};
-use crate::request::requirements::REQUIREMENT_WORDS;
+use crate::request::requirements::PROPERTY_WORDS;
 use serde::{Deserialize, Serialize};
 
 macro_rules! reasons {
@@ -157,7 +157,7 @@ fn of_type(task_type: &str, verdict: &str) -> String {
 
 /// The property that a requirement asks for, and the words before and after a device's value.
 fn requirement_words(field: &str) -> (&str, &str, &str) {
-    let known = REQUIREMENT_WORDS.iter().find(|words| words.0 == field);
+    let known = PROPERTY_WORDS.iter().find(|words| words.0 == field);
     known.map_or((field, "has ", ", the task needs "), |&(_, noun, before, after)| (noun, before, after))
 }
 

@@ -1,10 +1,11 @@
-//! A task's requirements in JSON: parsed from a request, and written again for `show`.
+//! A task's requirements as JSON and as flags: parsed from a request, and written again for `show`.
 
 use super::number::{InvalidRequest, count, scaled, scaled_u32, seconds, text, texts, word};
 use super::{WORD_BYTES_MAX, or_default};
 use crate::conventions::NO_TIMEOUT;
 use crate::quantity::QuantityKind;
 use rc_node_base::suggest::nearest;
+use rc_node_base::units::{UnitError, parse_number, parse_percent, parse_size_in};
 use rc_scheduler::{DeviceId, Requirements, Role, TimeSpan};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -18,10 +19,11 @@ pub(crate) const MBPS_MAX: f64 = 1_000_000.0;
 const PPM_OF_PERCENT: f64 = 10_000.0;
 const LIST_MAX: usize = 64;
 const DEVICES_MAX: usize = 1_024;
+const HEADING: &str = "Requirements";
 
 /// Words for people about requirements, by field: the property that it asks for, and the words around a device's value;
 /// the needed value follows.
-pub const REQUIREMENT_WORDS: [(&str, &str, &str, &str); 12] = [
+pub(crate) const PROPERTY_WORDS: &[(&str, &str, &str, &str)] = &[
     ("min_cpu_cores", "number of CPU cores", "has ", " CPU cores, the task needs "),
     ("min_memory_gb", "free memory", "has ", " GiB of free memory, the task needs "),
     ("min_storage_gb", "free storage", "has ", " GiB of free storage, the task needs "),
@@ -35,6 +37,13 @@ pub const REQUIREMENT_WORDS: [(&str, &str, &str, &str); 12] = [
     ("requires_internet", "Internet access", "", ""),
     ("bandwidth_mbps", "bandwidth", "has ", " Mbit/s, the task needs "),
 ];
+
+/// Words for people about the first twelve requirements: the field, its property, and the words around a device's value.
+// The length is part of a public type, so later requirements stay out.
+pub const REQUIREMENT_WORDS: [(&str, &str, &str, &str); 12] = match PROPERTY_WORDS.first_chunk() {
+    Some(first) => *first,
+    None => unreachable!(),
+};
 
 /// A field of `requirements`.
 pub struct RequirementField {
@@ -95,61 +104,105 @@ pub const REQUIREMENT_FIELDS: &[RequirementField] = {
 };
 
 /// All fields are optional.
-#[derive(Debug, Clone, Default, Deserialize, Serialize)]
+// Doc comments go into the description of the API, `help` into that of the flags.
+#[derive(Debug, Clone, Default, Deserialize, Serialize, clap::Args)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RequirementsRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "N", value_parser = parse_number)]
+    #[arg(help_heading = HEADING, help = "Minimum number of CPU cores")]
     min_cpu_cores: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, visible_alias = "min-memory", value_name = "SIZE", value_parser = gigabytes)]
+    #[arg(help_heading = HEADING, help = "Minimum free memory, e.g. 512MiB; a number without a unit is in GiB (2^30 bytes), 1GB is 10^9 bytes")]
     min_memory_gb: Option<f64>,
     /// Free storage, in GiB.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, visible_alias = "min-storage", value_name = "SIZE", value_parser = gigabytes)]
+    #[arg(help_heading = HEADING, help = "Minimum free storage, e.g. 20GB; a number without a unit is in GiB")]
     pub min_storage_gb: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+    #[arg(help_heading = HEADING, help = "Minimum idle share of the CPU, e.g. 50%")]
     min_cpu_available: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, visible_alias = "platform", value_name = "NAME")]
+    #[arg(help_heading = HEADING, help = "The operating system: linux, android, windows or macos")]
     required_platform: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, visible_alias = "arch", value_name = "NAME")]
+    #[arg(help_heading = HEADING, help = "The CPU architecture: x86_64, aarch64, armv7, … or what `uname -m` prints on the device")]
     required_arch: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, visible_alias = "role", value_name = "ROLE")]
+    #[arg(help_heading = HEADING, help = "The device's role: worker, compute, storage or mobile")]
     required_role: Option<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    #[arg(long, visible_aliases = ["required-tag", "tag"], value_name = "TAG", value_delimiter = ',')]
+    #[arg(help_heading = HEADING, help = "Tags that the device must have, all of them, separated by commas")]
     required_tags: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+    #[arg(help_heading = HEADING, help = "Maximum CPU usage of the device when the task is placed")]
     max_cpu_usage: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+    #[arg(help_heading = HEADING, help = "Maximum memory usage of the device when the task is placed")]
     max_memory_usage: Option<f64>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
+    #[arg(long, visible_alias = "gpu")]
+    #[arg(help_heading = HEADING, help = "Require a GPU")]
     requires_gpu: bool,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
+    #[arg(long, visible_alias = "internet")]
+    #[arg(help_heading = HEADING, help = "Require Internet access")]
     requires_internet: bool,
     /// Retire-Cluster's other name of `requires_gpu`. No alias, because programs send both.
     #[serde(skip_serializing)]
+    #[arg(skip)]
     gpu_required: Option<bool>,
     /// Retire-Cluster's other name of `requires_internet`.
     #[serde(skip_serializing)]
+    #[arg(skip)]
     internet_required: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "MBPS", value_parser = parse_number)]
+    #[arg(help_heading = HEADING, help = "Minimum network bandwidth")]
     bandwidth_mbps: Option<f64>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    #[arg(long, visible_alias = "sensor", value_name = "NAME", value_delimiter = ',')]
+    #[arg(help_heading = HEADING, help = "Sensors that the device must have, all of them, e.g. gps,camera")]
     requires_sensors: Vec<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
+    #[arg(long)]
+    #[arg(help_heading = HEADING, help = "Run alone: the device finishes its other tasks first and starts no others meanwhile")]
     exclusive: bool,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    #[arg(long, visible_alias = "exclude-device", value_name = "DEVICE", value_delimiter = ',')]
+    #[arg(help_heading = HEADING, help = "Never run on these devices: names or ids, separated by commas")]
     pub(crate) exclude_devices: Vec<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    #[arg(long, visible_alias = "only-device", value_name = "DEVICE", value_delimiter = ',')]
+    #[arg(help_heading = HEADING, help = "Run only on these devices: names or ids, separated by commas")]
     pub only_devices: Vec<String>,
     /// Longest run of one attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(skip)]
     pub timeout_seconds: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(skip)]
     pub(crate) max_retries: Option<u32>,
 }
 
 impl RequirementsRequest {
     pub const fn has_timeout(&self) -> bool {
         self.timeout_seconds.is_some()
+    }
+
+    /// The fields that are lists of names.
+    pub fn name_lists(&mut self) -> Vec<&mut Vec<String>> {
+        vec![&mut self.only_devices, &mut self.exclude_devices, &mut self.required_tags, &mut self.requires_sensors]
     }
 
     /// The time limit of one attempt.
@@ -230,6 +283,12 @@ impl RequirementsRequest {
             max_retries: None,
         }
     }
+}
+
+/// Parses a size into GiB (2^30 bytes), the unit of the request; a number without a unit is in GiB.
+fn gigabytes(text: &str) -> Result<f64, UnitError> {
+    // Below 2^53, so the quotient by a power of two is exact.
+    parse_size_in(text, GB_BYTES).map(|bytes| bytes as f64 / GB_BYTES)
 }
 
 /// Normalises a platform's name to the one that devices report.
