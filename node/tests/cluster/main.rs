@@ -1,6 +1,8 @@
 //! Whole nodes in one process on loopback.
 #![cfg(test)]
 
+#[cfg(feature = "http")]
+mod alerts;
 mod blobs;
 mod embedder;
 #[path = "../../../tests/rig/eventually.rs"]

@@ -274,7 +274,7 @@ fn poster(config: &NodeConfig) -> Result<Option<rc_node_base::outgoing::NoPostSe
     }
 }
 
-/// Sends the alerts that earlier runs left, and then those that the driver queues.
+/// Sends the alerts that earlier runs left, and then those that the driver queues. Does not keep the node alive.
 fn send_alerts(
     poster: impl PostSender + 'static,
     unsent: Vec<FailureAlert>,
@@ -282,12 +282,12 @@ fn send_alerts(
     id: DeviceId,
     handle: &NodeHandle,
 ) {
-    let asked = handle.clone();
+    let asked = handle.detached();
     let over = move |alert: FailureAlert| {
         let asked = asked.clone();
         async move { asked.alert_over(alert.name()).await }
     };
-    let asked = handle.clone();
+    let asked = handle.detached();
     let trace_id = move |task| {
         let asked = asked.clone();
         async move {
