@@ -7,6 +7,7 @@ mod blobs;
 mod embedder;
 #[path = "../../../tests/rig/eventually.rs"]
 mod eventually;
+mod large_batches;
 mod liar;
 mod life;
 #[path = "../../../tests/rig/own_process.rs"]
