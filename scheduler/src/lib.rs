@@ -58,9 +58,9 @@ pub use invariant::InvariantViolation;
 pub use member::{ClusterMember, MemberRights, MemberSet};
 pub use message::*;
 pub use placement::{
-    ContentionTerms, ExplanationRow, GB_BYTES, PPM, PickedDevice, PlacementCandidate, PlacementRemedy, QUEUE_MAX,
-    Requirements, ResourceDemand, ResourceSupply, ScoreTerms, Shortfall, UnmetRequirement, contention, explain, fits,
-    namesakes, nearest, nearest_row, pick, rank, refusal, score, unmet, view_hash,
+    ContentionTerms, ExplanationRow, FlagChange, GB_BYTES, PPM, PickedDevice, PlacementCandidate, PlacementRemedy,
+    QUEUE_MAX, Requirements, ResourceDemand, ResourceSupply, ScoreTerms, Shortfall, UnmetRequirement, contention,
+    explain, fits, namesakes, nearest, nearest_row, pick, rank, refusal, score, unmet, view_hash,
 };
 pub use queue::WaitingTasks;
 pub use record::{

@@ -22,7 +22,7 @@ pub use explain::{ExplanationRow, explain, nearest, nearest_row};
 pub use filter::{QUEUE_MAX, Requirements, fits, refusal, unmet};
 pub use names::namesakes;
 pub use pick::{PickedDevice, pick, rank};
-pub use remedy::PlacementRemedy;
+pub use remedy::{FlagChange, PlacementRemedy};
 pub use score::{PPM, ScoreTerms, score};
 pub use unmet::{GB_BYTES, Shortfall, UnmetRequirement};
 pub use view::view_hash;

@@ -7,9 +7,6 @@ use std::borrow::Cow;
 use super::task_error::TaskError;
 use rc_node_base::suggest::nearest;
 
-/// The start of the message about an unknown field. [`TaskError`] has no finer kind than its class.
-const UNKNOWN_FIELD: &str = "unknown payload field";
-
 /// The fields of a payload that is a JSON object.
 #[derive(Debug)]
 pub struct PayloadFields<'a> {
@@ -36,7 +33,7 @@ impl<'a> PayloadFields<'a> {
                 (_, Some(meant)) => format!("did you mean `{meant}`?"),
                 (known, None) => format!("valid fields: {}", known.join(", ")),
             };
-            return Err(TaskError::invalid(format!("{UNKNOWN_FIELD} `{short}`; {hint}")));
+            return Err(TaskError::invalid(format!("unknown payload field `{short}`; {hint}")));
         }
         Ok(Self { map: Some(map) })
     }
@@ -147,9 +144,20 @@ impl<'a> PayloadFields<'a> {
     }
 }
 
-/// Whether [`PayloadFields::new`] has refused a field by its name, whatever its value.
-pub(crate) fn is_unknown_field(error: &TaskError) -> bool {
-    error.message.starts_with(UNKNOWN_FIELD)
+/// Checks the payloads of a task type without running them.
+#[derive(Clone, Copy)]
+pub(crate) struct PayloadCheck {
+    /// The names that this payload's fields may have.
+    pub(crate) fields: fn(&Value) -> &'static [&'static str],
+    /// Checks the names, and then the values.
+    pub(crate) read: fn(&Value) -> Result<(), TaskError>,
+}
+
+impl PayloadCheck {
+    /// Whether a field is wrong by its name, whatever its value.
+    pub(crate) fn has_unknown_field(self, payload: &Value) -> bool {
+        payload.is_object() && PayloadFields::new(payload, (self.fields)(payload)).is_err()
+    }
 }
 
 /// An error for a required field that is absent.

@@ -13,9 +13,8 @@ pub mod sleep;
 #[cfg(all(unix, feature = "wasm"))]
 pub mod wasm;
 
-use super::payload_fields::PayloadFields;
+use super::payload_fields::{PayloadCheck, PayloadFields};
 use super::quantity::QuantityKind::{self, Seconds, Switch};
-use super::task_error::TaskError;
 use super::task_limits::{CPU, MEMORY, NETWORK};
 use rc_scheduler::WhyNot;
 use serde_json::Value;
@@ -35,18 +34,18 @@ macro_rules! if_built {
 pub const BUILT_IN: &[TypeDescriptor] = &[
     TypeDescriptor { example: Some(("message", "hi")), ..TypeDescriptor::pure("echo") },
     TypeDescriptor {
-        check: Some(|payload| sleep::seconds(payload).map(drop)),
+        check: Some(sleep::CHECK),
         example: Some(("duration", "5")),
         quantities: &[("duration", Seconds)],
         ..TypeDescriptor::pure("sleep")
     },
     TypeDescriptor {
-        check: Some(|payload| PayloadFields::new(payload, &[]).map(drop)),
+        check: Some(PayloadCheck { fields: |_| &[], read: |payload| PayloadFields::new(payload, &[]).map(drop) }),
         ..TypeDescriptor::pure("system_info")
     },
     TypeDescriptor {
         missing: missing(cfg!(feature = "python"), cfg!(unix)),
-        check: if_built!(all(unix, feature = "python"), |payload| python::expression(payload).map(drop)),
+        check: if_built!(all(unix, feature = "python"), python::CHECK),
         texts: &["expression"],
         line: &["expression"],
         example: Some(("expression", "2**32")),
@@ -54,7 +53,7 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
     },
     TypeDescriptor {
         missing: missing(cfg!(feature = "wasm"), cfg!(unix)),
-        check: if_built!(all(unix, feature = "wasm"), |payload| wasm::WasmPayload::read(payload).map(drop)),
+        check: if_built!(all(unix, feature = "wasm"), wasm::CHECK),
         texts: &["stdin"],
         text_lists: &["env"],
         quantities: &[("pure", Switch)],
@@ -63,7 +62,7 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
     TypeDescriptor {
         missing: missing(true, cfg!(unix)),
         own_limits: false,
-        check: if_built!(unix, |payload| command::CheckedCommand::read(payload).map(drop)),
+        check: if_built!(unix, command::CHECK),
         texts: &["command", "cwd", "stdin"],
         text_lists: &["argv", "env"],
         line: &["command", "argv"],
@@ -73,7 +72,7 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
     },
     TypeDescriptor {
         missing: missing(cfg!(feature = "files"), cfg!(unix)),
-        check: if_built!(all(unix, feature = "files"), |payload| files::FilePayload::read(payload).map(drop)),
+        check: if_built!(all(unix, feature = "files"), files::CHECK),
         texts: &["path", "content", "destination"],
         needs: PayloadNeeds::Files,
         refuses: &[MEMORY, CPU],
@@ -82,7 +81,7 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
     },
     TypeDescriptor {
         missing: missing(cfg!(feature = "http"), true),
-        check: if_built!(feature = "http", |payload| http::HttpPayload::read(payload).map(drop)),
+        check: if_built!(feature = "http", http::CHECK),
         texts: &["url"],
         text_lists: &["headers", "data"],
         example: Some(("url", "https://example.org/")),
@@ -92,9 +91,6 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
         ..TypeDescriptor::on_request("http_request")
     },
 ];
-
-/// Checks a payload without running it.
-pub(crate) type PayloadCheck = fn(&Value) -> Result<(), TaskError>;
 
 /// A built-in task type.
 pub struct TypeDescriptor {
@@ -197,6 +193,6 @@ const fn missing(is_built: bool, is_possible: bool) -> Option<WhyNot> {
 pub fn fuzz_payloads(bytes: &[u8]) {
     let Ok(payload) = serde_json::from_slice::<Value>(bytes) else { return };
     for check in BUILT_IN.iter().filter_map(|known| known.check) {
-        drop(check(&payload));
+        drop((check.read)(&payload));
     }
 }

@@ -5,6 +5,7 @@ use super::filter::one_name;
 use super::score::PPM;
 use super::unmet::{AmountUnit, GB_BYTES, ShortfallKind, UnmetRequirement};
 use crate::device::{Blocked, DeviceRecord, STOPPING, WhyNot};
+use crate::id::DeviceId;
 use crate::shell::shell_word;
 use alloc::borrow::ToOwned;
 use alloc::format;
@@ -25,19 +26,22 @@ pub enum PlacementRemedy {
     Never,
 }
 
-/// Begins a [`PlacementRemedy::Ask`] that leaves a flag out.
-const WITHOUT: &str = "without ";
+/// A change to the flags of `submit`. Each holds a flag with its value.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum FlagChange {
+    /// Add the flag, or give it this value.
+    With(String),
+    /// Leave the flag out.
+    Without(String),
+}
 
-impl PlacementRemedy {
-    fn without(flag: &str) -> Self {
-        Self::Ask(format!("{WITHOUT}{flag}"))
-    }
-
-    /// The flag that the task has to leave out, with its value, if that is the remedy.
-    #[must_use]
-    pub fn dropped_flag(&self) -> Option<&str> {
-        let Self::Ask(change) = self else { return None };
-        change.strip_prefix(WITHOUT)
+impl From<FlagChange> for PlacementRemedy {
+    fn from(change: FlagChange) -> Self {
+        Self::Ask(match change {
+            FlagChange::With(flag) => flag,
+            FlagChange::Without(flag) => format!("without {flag}"),
+        })
     }
 }
 
@@ -50,20 +54,17 @@ impl UnmetRequirement {
 
     /// Like [`Self::remedy`], for a device whose name in commands is `name`, because another one has the same.
     pub(super) fn remedy_as(&self, record: &DeviceRecord, name: &str) -> PlacementRemedy {
-        // Written by a peer: a name that is not printable could control a terminal.
-        let is_printable = |c: char| "'\"\\".contains(c) || c.escape_debug().count() == 1;
-        let has_name = !name.is_empty() && name.chars().all(is_printable);
-        let name = || if has_name { shell_word(name) } else { record.device.to_string() };
+        let word = || device_word(record.device, name);
         match self {
             Self::Unreachable => PlacementRemedy::When("it is heard again"),
             Self::Refused => PlacementRemedy::When("it says something new of itself"),
-            Self::MayNotRun => PlacementRemedy::Owner(format!("rc-node peers role {} worker", name())),
+            Self::MayNotRun => PlacementRemedy::Owner(format!("rc-node peers role {} worker", word())),
             Self::QueueFull { .. } => PlacementRemedy::When("its queue is shorter"),
             Self::Blocked { by, why } => match (record.capacity.blocked_until_wall_ms.get(by), by) {
                 (Some(until), _) => PlacementRemedy::At(*until),
-                (None, Blocked::Paused) => PlacementRemedy::Owner(format!("rc-node peers resume {}", name())),
+                (None, Blocked::Paused) => PlacementRemedy::Owner(format!("rc-node peers resume {}", word())),
                 (None, Blocked::Draining) if *why == STOPPING => PlacementRemedy::When("its node runs again"),
-                (None, Blocked::Draining) => PlacementRemedy::Owner(format!("rc-node peers undrain {}", name())),
+                (None, Blocked::Draining) => PlacementRemedy::Owner(format!("rc-node peers undrain {}", word())),
                 (None, Blocked::Policy) => PlacementRemedy::When("its owner's policy lets it work"),
                 (None, Blocked::Storage) => PlacementRemedy::When("its disk takes something new"),
                 (None, Blocked::Busy) => PlacementRemedy::When("its processor has less to do"),
@@ -74,24 +75,38 @@ impl UnmetRequirement {
             }
             Self::TaskType { needed, .. } => PlacementRemedy::Owner(format!("--allow {} there", needed.escape_debug())),
             Self::Permissions { missing } => PlacementRemedy::Owner(format!("--allow {} there", list(missing))),
-            Self::Sandbox { missing, .. } => match missing.as_slice() {
-                [only] if only == "cpu" => PlacementRemedy::without("--cpu-limit"),
-                _ => PlacementRemedy::Never,
-            },
-            Self::ExcludeDevices => PlacementRemedy::without(&format!("--exclude-devices {}", name())),
-            Self::OnlyDevices => PlacementRemedy::Ask(format!("--only-devices {}", name())),
             // Most Wi-Fi does not report its speed, but the owner may know it.
             Self::Bandwidth { needed_kbps, actual_kbps: None } => {
                 PlacementRemedy::Owner(format!("--bandwidth {} there", needed_kbps.div_ceil(1_000)))
             }
-            _ => self.requirement().map_or(PlacementRemedy::Never, |(field, lack)| lack.remedy(field)),
+            _ => self.flag_change(record.device, name).map_or(PlacementRemedy::Never, PlacementRemedy::from),
+        }
+    }
+
+    /// The change to the task behind a [`PlacementRemedy::Ask`], for `device`, whose name in commands is `name`.
+    #[must_use]
+    pub fn flag_change(&self, device: DeviceId, name: &str) -> Option<FlagChange> {
+        match self {
+            Self::Sandbox { missing, .. } => (missing == &["cpu"]).then(|| FlagChange::Without("--cpu-limit".into())),
+            Self::ExcludeDevices => {
+                Some(FlagChange::Without(format!("--exclude-devices {}", device_word(device, name))))
+            }
+            Self::OnlyDevices => Some(FlagChange::With(format!("--only-devices {}", device_word(device, name)))),
+            _ => self.requirement().map(|(field, lack)| lack.flag_change(field)),
         }
     }
 }
 
+/// A device as a word of a command.
+fn device_word(device: DeviceId, name: &str) -> String {
+    // Written by a peer: a name that is not printable could control a terminal.
+    let is_printable = |c: char| "'\"\\".contains(c) || c.escape_debug().count() == 1;
+    if !name.is_empty() && name.chars().all(is_printable) { shell_word(name) } else { device.to_string() }
+}
+
 impl ShortfallKind<'_> {
     /// Asks for less: for what the device has, or not for this at all.
-    fn remedy(&self, field: &str) -> PlacementRemedy {
+    fn flag_change(&self, field: &str) -> FlagChange {
         let flag = format!("--{}", field.replace('_', "-"));
         let instead = match self {
             Self::Less(unit, _, actual) => {
@@ -99,13 +114,13 @@ impl ShortfallKind<'_> {
             }
             Self::More(unit, _, actual) => actual.map(|actual| thousandths(unit.on_flag(actual, true))),
             Self::Other(_, actual) => actual.map(|actual| one_name(actual).escape_debug().to_string()),
-            Self::Words(missing, _) => return PlacementRemedy::without(&format!("{flag} {}", list(missing))),
+            Self::Words(missing, _) => return FlagChange::Without(format!("{flag} {}", list(missing))),
             Self::Thing(_) => None,
         };
-        instead.map_or_else(
-            || PlacementRemedy::without(&flag),
-            |instead| PlacementRemedy::Ask(format!("{flag} {instead}")),
-        )
+        match instead {
+            Some(instead) => FlagChange::With(format!("{flag} {instead}")),
+            None => FlagChange::Without(flag),
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::api as model;
 use rc_node_model::api::{BUILT_IN_TYPES, FlowView, flow_tasks};
-use rc_node_model::flow::plan::{set_of, without};
+use rc_node_model::flow::plan::{PlanningError, set_of, without};
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{
     DocumentNode, FlowDefinition, FlowFileError, FlowFormat, FlowPlan, PlannedTask, graph, number_literals,
@@ -95,12 +95,9 @@ pub(super) fn read(file: &str, set: &SetFlags) -> Result<(DocumentNode, FlowPlan
     Ok((root, plan))
 }
 
-/// Says what is wrong with a flow, or with the variables that were set for it. `why` is the message with its place.
+/// Says what is wrong with a flow. `why` is the message with its place.
 fn refused(refused: &FlowFileError, why: &str) -> CliError {
     match refused {
-        FlowFileError { message, .. } if refused.is_unknown_variable() => {
-            CliError::new(ExitKind::Usage, "--set has an unknown variable", message.as_str(), "correct its name")
-        }
         // The message ends with what to do.
         FlowFileError { is_open: true, .. } => CliError { hint: String::new(), ..not_valid(why) },
         _ => not_valid(why),
@@ -113,7 +110,14 @@ pub(super) fn not_valid(why: &str) -> CliError {
 
 fn plan(root: &DocumentNode, set: &SetFlags) -> Result<Result<FlowPlan, FlowFileError>, CliError> {
     let set = variables(root, set)?;
-    Ok(FlowDefinition::new(root).and_then(|definition| FlowPlan::new(&definition, &set)))
+    let definition = FlowDefinition::new(root).map_err(PlanningError::File);
+    match definition.and_then(|definition| FlowPlan::with_variables(&definition, &set)) {
+        Ok(plan) => Ok(Ok(plan)),
+        Err(PlanningError::File(error)) => Ok(Err(error)),
+        Err(PlanningError::UnknownVariable(why)) => {
+            Err(CliError::new(ExitKind::Usage, "--set has an unknown variable", why, "correct its name"))
+        }
+    }
 }
 
 /// Reads a template from a file and checks all that does not depend on the variables of `--set`.

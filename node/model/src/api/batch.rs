@@ -1,7 +1,7 @@
 //! Batches in requests and answers: progress, counts by status, and failed tasks.
 
 use super::ErrorView;
-use crate::reasons::CodedReason;
+use crate::reasons::{CodedReason, ReasonKind};
 use crate::request::TaskRequest;
 use crate::request::head::BatchHead;
 use crate::request::number::InvalidRequest;
@@ -89,6 +89,18 @@ pub struct DeviceShareView {
     /// The reason with its code, in plain words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<CodedReason>,
+}
+
+impl DeviceShareView {
+    /// Whether the device is left out, or runs the task only later, because it is offline.
+    #[must_use]
+    pub fn is_offline(&self) -> bool {
+        match &self.cause {
+            Some(cause) => *cause.kind() == ReasonKind::Offline,
+            // Nodes of earlier releases send no code.
+            None => self.why.as_deref() == Some(OFFLINE),
+        }
+    }
 }
 
 /// Accepted tasks with the same requirements, which no device meets now.

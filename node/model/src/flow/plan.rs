@@ -103,20 +103,41 @@ impl PlannedTask {
     }
 }
 
+/// Why a flow cannot be planned with the variables that were set.
+#[derive(Debug)]
+pub enum PlanningError {
+    /// The file has an error.
+    File(FlowFileError),
+    /// The message about a variable that is set and that the flow does not have.
+    UnknownVariable(String),
+}
+
 impl FlowPlan {
     /// Fills in the variables: those of the file, overridden by `set`.
     ///
     /// # Errors
     /// Names the position of a variable without a value, an unknown dependency, a cycle or an invalid placeholder.
     pub fn new(definition: &FlowDefinition, set: &BTreeMap<String, DocumentNode>) -> Result<Self, FlowFileError> {
+        Self::with_variables(definition, set).map_err(|error| match error {
+            PlanningError::File(error) => error,
+            PlanningError::UnknownVariable(why) => FlowFileError::new(SourcePosition { line: 1, column: 1 }, why),
+        })
+    }
+
+    /// Like [`Self::new`], but tells a fault of `set` from a fault of the file.
+    #[doc(hidden)]
+    pub fn with_variables(
+        definition: &FlowDefinition,
+        set: &BTreeMap<String, DocumentNode>,
+    ) -> Result<Self, PlanningError> {
         let mut planner = FlowPlanner::new(definition);
         planner.variables.extend(set.iter().map(|(name, node)| (name.clone(), node.clone())));
-        let plan = planner.plan()?;
+        let plan = planner.plan().map_err(PlanningError::File)?;
         let known = |name: &String| definition.variables.contains_key(name) || planner.used.contains(name);
         if let Some(typo) = set.keys().find(|name| !known(name)) {
             let all: BTreeSet<_> = definition.variables.keys().chain(&planner.used).map(String::as_str).collect();
             let all: Vec<_> = all.into_iter().collect();
-            return Err(no_variable(typo, &all));
+            return Err(PlanningError::UnknownVariable(no_variable(typo, &all)));
         }
         Ok(plan)
     }

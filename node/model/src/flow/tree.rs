@@ -41,21 +41,7 @@ pub struct FlowFileError {
     pub is_open: bool,
 }
 
-/// Begins the message about a variable that is set and that the flow does not have.
-const NO_VARIABLE: &str = "the flow has no variable";
-
 impl FlowFileError {
-    /// A variable is set that the flow does not have, which has no place in the file.
-    pub(super) fn unknown_variable(typed: &str, hint: &str) -> Self {
-        Self::new(SourcePosition { line: 1, column: 1 }, format!("{NO_VARIABLE} `{typed}`; {hint}"))
-    }
-
-    /// Whether the fault lies with a variable that was set, and not with the file.
-    #[must_use]
-    pub fn is_unknown_variable(&self) -> bool {
-        self.message.starts_with(NO_VARIABLE)
-    }
-
     pub(super) fn new(place: SourcePosition, message: impl Into<String>) -> Self {
         Self { place, message: message.into(), is_open: false }
     }

@@ -2,7 +2,8 @@
 
 use super::{AttemptEnd, CodedReason, ReasonKind};
 use rc_scheduler::{
-    Blocked, Capacity, DeviceWait, ExplanationRow, PlacementRemedy, Shortfall, UnmetRequirement, WhyNot, nearest_row,
+    Blocked, Capacity, DeviceWait, ExplanationRow, FlagChange, PlacementRemedy, Shortfall, UnmetRequirement, WhyNot,
+    nearest_row,
 };
 
 impl CodedReason {
@@ -35,9 +36,9 @@ impl CodedReason {
             match (remedy, unmet) {
                 (PlacementRemedy::At(_) | PlacementRemedy::Never, _) => {}
                 (PlacementRemedy::When(_), _) => waits.push(awaited(unmet)),
-                (PlacementRemedy::Ask(flag), _) => others.push(match remedy.dropped_flag() {
-                    Some(flag) => ReasonKind::WithoutFlag { flag: flag.to_owned() },
-                    None => ReasonKind::WithFlag { flag: flag.clone() },
+                (PlacementRemedy::Ask(flag), _) => others.push(match unmet.flag_change(row.device, &row.name) {
+                    Some(FlagChange::Without(flag)) => ReasonKind::WithoutFlag { flag },
+                    _ => ReasonKind::WithFlag { flag: flag.clone() },
                 }),
                 (PlacementRemedy::Owner(_), UnmetRequirement::TaskType { needed, why: None }) => {
                     others.push(ReasonKind::OnceConfigured { task_type: needed.clone() });

@@ -1,7 +1,6 @@
 //! Refuses payloads that every device would refuse, before a task is accepted that can only fail.
 
 use super::number::InvalidRequest;
-use crate::payload_fields::is_unknown_field;
 use crate::task_types::built_in;
 use serde::Deserialize;
 use serde_json::Value;
@@ -45,8 +44,8 @@ pub(crate) fn check(task_type: &str, payload: &RawValue) -> Result<(), InvalidRe
         return Ok(());
     }
     let value = serde_json::from_str(text).map_err(|error| InvalidRequest::new("payload", error.to_string()))?;
-    match check(&value) {
-        Err(error) if !text.contains(PLACEHOLDER) || is_unknown_field(&error) => {
+    match (check.read)(&value) {
+        Err(error) if !text.contains(PLACEHOLDER) || check.has_unknown_field(&value) => {
             Err(InvalidRequest::new("payload", error.message.strip_prefix("payload ").unwrap_or(&error.message)))
         }
         _ => Ok(()),
@@ -81,6 +80,12 @@ mod tests {
                 r#"{"task_type": "command", "after": ["01arz3ndektsv4rrffq69g5fav"],
                     "payload": {"cmd": "{{tasks.01arz3ndektsv4rrffq69g5fav.result}}"}}"#,
                 "`payload`: unknown payload field `cmd`",
+            ),
+            #[cfg(all(unix, feature = "files"))]
+            (
+                r#"{"task_type": "file_operation", "after": ["01arz3ndektsv4rrffq69g5fav"], "payload":
+                    {"operation": "read", "path": "a", "recursive": "{{tasks.01arz3ndektsv4rrffq69g5fav.result}}"}}"#,
+                "`payload`: unknown payload field `recursive`",
             ),
         ] {
             let refused = refusal(task).unwrap_or_default();

@@ -12,11 +12,14 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use crate::payload_fields::PayloadFields;
+use crate::payload_fields::{PayloadCheck, PayloadFields};
 use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 
 const FIELDS: [&str; 10] = ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "out"];
+
+pub(super) const CHECK: PayloadCheck =
+    PayloadCheck { fields: |_| &FIELDS, read: |payload| CheckedCommand::read(payload).map(drop) };
 
 /// Most arguments, and most environment variables. The system's own limit on their total size also applies.
 const ENTRIES_MAX: usize = 100_000;

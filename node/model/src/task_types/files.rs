@@ -4,11 +4,15 @@ use data_encoding::BASE64;
 use rc_scheduler::BlobHash;
 use serde_json::Value;
 
-use crate::payload_fields::{PayloadFields, missing};
+use crate::payload_fields::{PayloadCheck, PayloadFields, missing};
 use crate::task_error::TaskError;
 
 const OPERATIONS: [&str; 11] =
     ["read", "write", "append", "list", "stat", "exists", "mkdir", "copy", "move", "delete", "hash"];
+const FIELDS: [&str; 8] = ["operation", "path", "content", "blob", "encoding", "destination", "overwrite", "recursive"];
+
+pub(super) const CHECK: PayloadCheck =
+    PayloadCheck { fields: operation_fields, read: |payload| FilePayload::read(payload).map(drop) };
 
 /// The operation, with its own fields.
 #[derive(Debug, PartialEq, Eq)]
@@ -80,21 +84,10 @@ impl FilePayload {
     /// # Errors
     /// The message names the field that is wrong.
     pub fn read(payload: &Value) -> Result<Self, TaskError> {
-        let all = ["operation", "path", "content", "blob", "encoding", "destination", "overwrite", "recursive"];
-        let fields = PayloadFields::new(payload, &all)?;
+        let fields = PayloadFields::new(payload, &FIELDS)?;
         let name = fields.string("operation")?.ok_or_else(|| missing("operation"))?;
         // Rejects fields of other operations: `recursive` on a read is a mistake.
-        let own: &[&str] = match name {
-            "read" => &["encoding"],
-            "write" | "append" => &["content", "blob", "encoding"],
-            "mkdir" | "delete" => &["recursive"],
-            "copy" | "move" => &["destination", "overwrite"],
-            _ => &[],
-        };
-        let known: Vec<_> = ["operation", "path"].iter().chain(own).copied().collect();
-        if OPERATIONS.contains(&name) {
-            PayloadFields::new(payload, &known)?;
-        }
+        PayloadFields::new(payload, operation_fields(payload))?;
         let flag = |name| fields.boolean(name).map(Option::unwrap_or_default);
         let to = || fields.string("destination")?.map(str::to_owned).ok_or_else(|| missing("destination"));
         let operation = match name {
@@ -113,6 +106,18 @@ impl FilePayload {
         };
         let path = fields.string("path")?.ok_or_else(|| missing("path"))?;
         Ok(Self { operation, path: path.to_owned() })
+    }
+}
+
+/// The fields of the payload's operation; those of all operations if it names none.
+fn operation_fields(payload: &Value) -> &'static [&'static str] {
+    match payload["operation"].as_str() {
+        Some("read") => &["operation", "path", "encoding"],
+        Some("write" | "append") => &["operation", "path", "content", "blob", "encoding"],
+        Some("mkdir" | "delete") => &["operation", "path", "recursive"],
+        Some("copy" | "move") => &["operation", "path", "destination", "overwrite"],
+        Some(name) if OPERATIONS.contains(&name) => &["operation", "path"],
+        _ => &FIELDS,
     }
 }
 

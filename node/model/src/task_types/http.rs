@@ -8,10 +8,13 @@ use http::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
 use url::Url;
 
-use crate::payload_fields::{PayloadFields, missing};
+use crate::payload_fields::{PayloadCheck, PayloadFields, missing};
 use crate::task_error::TaskError;
 
 const FIELDS: [&str; 6] = ["url", "method", "headers", "data", "json", "timeout"];
+
+pub(super) const CHECK: PayloadCheck =
+    PayloadCheck { fields: |_| &FIELDS, read: |payload| HttpPayload::read(payload).map(drop) };
 const METHODS: [Method; 7] =
     [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::PATCH, Method::DELETE, Method::OPTIONS];
 const URL_BYTES_MAX: usize = 8 * 1024;

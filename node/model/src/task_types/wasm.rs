@@ -5,10 +5,13 @@ use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::payload_fields::{PayloadFields, missing};
+use crate::payload_fields::{PayloadCheck, PayloadFields, missing};
 use crate::task_error::TaskError;
 
 const FIELDS: [&str; 7] = ["module", "function", "args", "stdin", "env", "fuel", "pure"];
+
+pub(super) const CHECK: PayloadCheck =
+    PayloadCheck { fields: |_| &FIELDS, read: |payload| WasmPayload::read(payload).map(drop) };
 
 /// Longest module, bytes.
 pub const MODULE_BYTES_MAX: usize = 16 << 20;

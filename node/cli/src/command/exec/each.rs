@@ -15,7 +15,7 @@ use crate::watch::{NO_FIT_AFTER, end_of};
 use futures_util::future::join_all;
 use rc_node_base::names::padded;
 use rc_node_base::units::show_duration;
-use rc_node_model::api::{BatchAccepted, DeviceShareView, LogView, OFFLINE, ResultView};
+use rc_node_model::api::{BatchAccepted, DeviceShareView, LogView, ResultView};
 use rc_node_model::reasons::words_or;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::request::each_device::{EachDevice, EachDeviceRequest};
@@ -238,11 +238,11 @@ impl EachDeviceSummary {
     }
 
     fn left_out(&mut self, accepted: &BatchAccepted) {
-        for DeviceShareView { device, task_id, why, cause } in &accepted.devices {
+        for share @ DeviceShareView { device, task_id, why, cause } in &accepted.devices {
             match why {
                 None => {}
                 Some(_) if task_id.is_some() => self.later.push(device.clone()),
-                Some(why) if why == OFFLINE => self.offline.push(device.clone()),
+                Some(_) if share.is_offline() => self.offline.push(device.clone()),
                 Some(why) => self.refused.push(format!("{device} ({})", words_or(cause.as_ref(), why))),
             }
         }

@@ -81,14 +81,14 @@ pub fn set_of(pairs: &[(String, String)]) -> BTreeMap<String, DocumentNode> {
     pairs.iter().map(|(name, text)| (composed(name), value(text))).collect()
 }
 
-/// The error for a variable that is set but does not exist. `all` are those of the flow.
-pub(super) fn no_variable(typed: &str, all: &[&str]) -> FlowFileError {
+/// The message for a variable that is set but does not exist. `all` are those of the flow.
+pub(super) fn no_variable(typed: &str, all: &[&str]) -> String {
     let hint = match nearest(typed, all.iter().copied()) {
         Some(meant) => format!("did you mean `{meant}`?"),
         None if all.is_empty() => "it has none".to_owned(),
         None => format!("it has {}", all.join(", ")),
     };
-    FlowFileError::unknown_variable(typed, &hint)
+    format!("the flow has no variable `{typed}`; {hint}")
 }
 
 /// Splits a field off a tree.
