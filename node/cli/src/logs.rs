@@ -7,13 +7,14 @@ use crate::client::ApiClient;
 use rc_node_model::api::LogView;
 use rc_node_model::reasons::AttemptEnd;
 use rc_node_model::routes::{LOGS, LogsQuery};
-use rc_scheduler::ErrorClass;
+use rc_node_model::states::StateWord;
+use rc_scheduler::{ErrorClass, Status};
 
 /// The state of a printed log.
 #[derive(Debug, Default)]
 pub(super) struct PrintedLog {
     /// The task's status, if it has ended.
-    pub(super) status: Option<String>,
+    pub(super) status: Option<StateWord<Status>>,
     /// Part of the output was not kept.
     pub(super) truncated: bool,
     /// The output cannot be written any more; an error with [`ExitKind::Ok`] means that its reader is gone.
@@ -86,7 +87,7 @@ impl PrintedLog {
 
     fn note(&mut self, view: &LogView) {
         if let LogView::Ended { status, truncated } = view {
-            self.status = Some(status.clone());
+            self.status = Some(StateWord::from_word(status));
             self.truncated = *truncated;
         }
     }

@@ -5,7 +5,8 @@
 
 use rc_node_base::outgoing::PostSender;
 use rc_node_base::timestamp::rfc3339;
-use rc_scheduler::{SchedulerEvent, TaskId};
+use rc_node_model::states::StateWord;
+use rc_scheduler::{ErrorClass, SchedulerEvent, TaskId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::fmt::Display;
@@ -26,7 +27,7 @@ const SEND_TIME_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FailureAlert {
     task: String,
-    class: String,
+    class: StateWord<ErrorClass>,
     message: String,
     attempts: u32,
     /// Milliseconds since 1970.
@@ -37,7 +38,7 @@ impl FailureAlert {
     /// Creates an alert from an event; `None` for other events.
     pub(crate) fn of(event: &SchedulerEvent, at_wall_ms: u64) -> Option<Self> {
         let SchedulerEvent::Alert { task, class, message, attempts } = event else { return None };
-        let (task, class, message) = (task.to_string(), class.word().to_owned(), message.clone());
+        let (task, class, message) = (task.to_string(), StateWord::Known(*class), message.clone());
         Some(Self { task, class, message, attempts: *attempts, at_wall_ms })
     }
 
@@ -164,7 +165,6 @@ async fn send(post: &impl PostSender, body: Vec<u8>, pauses: &[Duration]) -> boo
 mod tests {
     use super::*;
     use rc_node_base::outgoing::PostResponse;
-    use rc_scheduler::ErrorClass;
     use std::sync::{Arc, Mutex};
 
     /// Accepts every second request.

@@ -8,6 +8,7 @@ use crate::output::OutputFormat;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::routes::RESULT;
+use rc_node_model::states::StateWord;
 use rc_scheduler::Status;
 
 pub(super) async fn logs(place: &NodePaths, args: LogsArgs) -> Result<u8, CliError> {
@@ -46,12 +47,13 @@ pub(super) async fn logs(place: &NodePaths, args: LogsArgs) -> Result<u8, CliErr
     if !args.follow {
         return Ok(ExitKind::Ok.code());
     }
-    match seen.status.as_deref() {
-        Some(status) if Status::from_word(status) == Some(Status::Completed) => Ok(ExitKind::Ok.code()),
+    match &seen.status {
+        Some(StateWord::Known(Status::Completed)) => Ok(ExitKind::Ok.code()),
         Some(status) => {
             if !raw {
                 progress.notice(&format!(
-                    "rc-node: the task ended with status {status}; for details: rc-node show {}",
+                    "rc-node: the task ended with status {}; for details: rc-node show {}",
+                    status.word(),
                     args.task.id
                 ));
             }

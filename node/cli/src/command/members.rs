@@ -7,6 +7,7 @@ use crate::progress::ProgressReporter;
 use crate::session::NodeSession;
 use rc_node_model::api::PeerView;
 use rc_node_model::endpoint::ApiEndpoint;
+use rc_node_model::member_role::MembershipRole;
 use rc_node_model::routes::{
     APPROVE, CERTIFY, CertifyRequest, MemberChangeRequest, MembershipUpdate, PEERS, REVOKE, SCHEDULES, SET_ROLE,
 };
@@ -37,7 +38,7 @@ pub(super) async fn certify(session: &mut NodeSession, certify: &CertifyRequest)
 pub(super) async fn warn_of_one_member(session: &mut NodeSession) {
     // The command has already done its work, so an error here must not change its exit code.
     let peers = session.client.call(PEERS.call()).await.unwrap_or_default();
-    let members: Vec<_> = peers.iter().filter(|peer| peer.membership.as_deref() == Some("member")).collect();
+    let members: Vec<_> = peers.iter().filter(|peer| peer.membership_role() == Some(MembershipRole::Member)).collect();
     if let [only] = members[..] {
         let name = only.shown_name();
         ProgressReporter::stderr().notice(&format!("{name} is the only full member: if it is lost, nobody can invite or revoke devices without the recovery phrase. To make another device a full member, run `rc-node peers role DEVICE member --phrase`."));

@@ -33,7 +33,7 @@ pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliE
         None => {
             let peers = session.client.call(PEERS.call()).await?;
             FormatPrinter::stdout(args.output.output).list(&peers)?;
-            for peer in peers.iter().filter(|peer| peer.membership.as_deref() == Some("waiting")) {
+            for peer in peers.iter().filter(|peer| peer.awaits_approval()) {
                 let (name, id) = (peer.shown_name(), &peer.id);
                 let why = "the device that had let it in was revoked";
                 let what = "if it is yours, run `rc-node peers approve` for it";

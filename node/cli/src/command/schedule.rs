@@ -212,7 +212,7 @@ impl TableRow for ScheduleView {
             StyledCell::new(&self.name),
             StyledCell::new(&self.when),
             StyledCell::new(next),
-            self.last.as_ref().map_or_else(|| StyledCell::new(""), |last| StyledCell::state(&last.status)),
+            self.last.as_ref().map_or_else(|| StyledCell::new(""), |last| StyledCell::status(&last.status)),
             StyledCell::new(&self.runs),
             StyledCell::new(&self.zone),
             StyledCell::new(&self.missed),
@@ -258,7 +258,7 @@ impl TableRow for ScheduleRunView {
         vec![
             StyledCell::new(self.id()),
             StyledCell::new(due),
-            StyledCell::state(&self.status),
+            StyledCell::status(&self.status),
             StyledCell::some(self.device.as_ref()),
             StyledCell::some(optional_words(self.cause.as_ref(), self.detail.as_ref())),
             StyledCell::some(self.at.as_ref()),

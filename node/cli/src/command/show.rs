@@ -64,7 +64,7 @@ impl TableRow for AttemptDetails<'_> {
             cells[0].text.push_str(" again");
         }
         if self.outcome != self.attempt.outcome {
-            cells[2] = StyledCell::state(self.outcome);
+            cells[2] = StyledCell::status(self.outcome);
         }
         cells
     }

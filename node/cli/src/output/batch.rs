@@ -92,7 +92,7 @@ impl TableRow for BatchTaskView {
         vec![
             StyledCell::new((self.index + 1).to_string()),
             StyledCell::new(&self.task_id),
-            StyledCell::state(&self.status),
+            StyledCell::status(&self.status),
             StyledCell::some(self.device.as_ref()),
             StyledCell::some(self.name.as_ref().or(self.input.as_ref())),
             StyledCell::some(note),
@@ -119,7 +119,7 @@ impl TableRow for FlowTaskView {
         }
         vec![
             StyledCell::some(self.name.as_ref()),
-            StyledCell::state(&self.status),
+            StyledCell::status(&self.status),
             StyledCell::some(self.task_type.as_ref()),
             StyledCell::some(self.device.as_ref()),
             StyledCell::new(after.join(", ")),

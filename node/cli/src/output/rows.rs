@@ -8,6 +8,7 @@ use rc_node_model::api::{
     QueueView, ResultView, SECONDS_MAX, TaskDetail, TaskView, UsageView,
 };
 use rc_node_model::reasons::{CodedReason, ReasonKind, listed_words, optional_words, words_or};
+use rc_node_model::states::StateWord;
 use rc_scheduler::Priority;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -65,7 +66,7 @@ impl TableRow for TaskView {
         vec![
             StyledCell::new(&self.task_id),
             StyledCell::some(self.task_type.as_ref()),
-            StyledCell::state(&self.status),
+            StyledCell::status(&self.status),
             StyledCell::some(self.device.as_ref()),
             style.age(self.submitted_at.as_ref()),
             // People recognise a command by its words.
@@ -118,7 +119,7 @@ impl TableRow for PeerView {
         });
         vec![
             StyledCell::new(name),
-            StyledCell::state(&self.state),
+            StyledCell::device_state(&StateWord::from_word(&self.state)),
             StyledCell::some(self.role.as_ref()),
             StyledCell::some(self.membership.as_ref()),
             StyledCell::some(self.platform.as_ref()),
@@ -218,7 +219,7 @@ impl TableRow for AttemptView {
             StyledCell::new(&self.device),
             StyledCell {
                 text: words_or(self.cause.as_ref(), &self.outcome).to_owned(),
-                ..StyledCell::state(&self.outcome)
+                ..StyledCell::status(&self.outcome)
             },
             StyledCell::some(self.started_at.as_ref()),
             StyledCell::some(self.finished_at.as_ref()),
@@ -235,7 +236,7 @@ impl TableRow for CancelledView {
         self.task_id.clone()
     }
     fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
-        vec![StyledCell::new(&self.task_id), StyledCell::state(&self.status)]
+        vec![StyledCell::new(&self.task_id), StyledCell::status(&self.status)]
     }
 }
 
@@ -247,7 +248,7 @@ impl TableRow for AcceptedView {
     fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
         vec![
             StyledCell::new(&self.task_id),
-            StyledCell::state(&self.status),
+            StyledCell::status(&self.status),
             StyledCell::new(self.acks.to_string()),
             StyledCell::some(self.placement.as_ref().map(|place| &place.device)),
             StyledCell::new(self.ack_devices.join(",")),
@@ -267,7 +268,7 @@ impl TableRow for ResultView {
         let error = self.error.as_ref().map(error_line);
         vec![
             StyledCell::new(&self.task_id),
-            StyledCell::state(&self.status),
+            StyledCell::status(&self.status),
             StyledCell::some(self.device.as_ref()),
             StyledCell::some(error.or(result)),
             StyledCell::some(self.attempt),
@@ -346,7 +347,7 @@ impl DetailCard for TaskDetail {
             ("name", StyledCell::some(extra.name)),
             ("labels", StyledCell::new(extra.labels)),
             ("type", StyledCell::some(self.task_type.as_ref())),
-            ("status", StyledCell::state(&self.status)),
+            ("status", StyledCell::status(&self.status)),
             ("note", StyledCell::new(note)),
             ("device", StyledCell::some(self.device.as_ref())),
             ("done", StyledCell::some(done(self.progress, self.progress_text.as_ref()))),
@@ -388,7 +389,7 @@ impl DetailCard for CancelledView {
         self.task_id.clone()
     }
     fn lines(&self, _: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
-        vec![("task", StyledCell::new(&self.task_id)), ("status", StyledCell::state(&self.status))]
+        vec![("task", StyledCell::new(&self.task_id)), ("status", StyledCell::status(&self.status))]
     }
 }
 

@@ -5,6 +5,7 @@ use anstyle::AnsiColor;
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::DeviceState;
+use rc_node_model::states::StateWord;
 use rc_scheduler::Status;
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -41,18 +42,21 @@ impl StyledCell {
         Self::new(text.map_or_else(String::new, |text| text.to_string()))
     }
 
-    /// A task's status or a device's state, with a colour for its meaning.
-    pub(crate) fn state(word: &str) -> Self {
-        if let Some(state) = DeviceState::from_word(word) {
-            let (text, paint) = match state {
-                DeviceState::Idle => (word, ColourRole::Good),
-                DeviceState::Working => (word, ColourRole::Busy),
-                DeviceState::Paused | DeviceState::Draining => (word, ColourRole::Dim),
-                DeviceState::NotResponding => ("not responding", ColourRole::Bad),
-                DeviceState::Offline => ("offline", ColourRole::Bad),
-            };
-            return Self { text: text.to_owned(), paint };
-        }
+    /// A device's state, with a colour for its meaning.
+    pub(crate) fn device_state(state: &StateWord<DeviceState>) -> Self {
+        let (text, paint) = match state {
+            StateWord::Known(DeviceState::Idle) => (state.word(), ColourRole::Good),
+            StateWord::Known(DeviceState::Working) => (state.word(), ColourRole::Busy),
+            StateWord::Known(DeviceState::Paused | DeviceState::Draining) => (state.word(), ColourRole::Dim),
+            StateWord::Known(DeviceState::NotResponding) => ("not responding", ColourRole::Bad),
+            StateWord::Known(DeviceState::Offline) => ("offline", ColourRole::Bad),
+            StateWord::Unknown(word) => (word.as_str(), ColourRole::Plain),
+        };
+        Self { text: text.to_owned(), paint }
+    }
+
+    /// The status of a task, an attempt or a schedule's run, with a colour if tasks have that status.
+    pub(crate) fn status(word: &str) -> Self {
         let paint = Status::from_word(word).map_or(ColourRole::Plain, |status| match status {
             Status::Pending | Status::Queued => ColourRole::Plain,
             Status::Assigned | Status::Running | Status::Retrying | Status::Cancelling => ColourRole::Busy,

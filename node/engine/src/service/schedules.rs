@@ -270,8 +270,8 @@ async fn run_view<N: NodeApi>(service: &ClusterService<N>, run: &ScheduleRun) ->
         detail: None,
         cause: None,
     };
-    if let Some((status, why)) = &run.none {
-        (view.status, view.detail) = (status.clone(), Some(why.clone()).filter(|why| !why.is_empty()));
+    if let Some((status, why)) = &run.skipped {
+        (view.status, view.detail) = (status.word().to_owned(), Some(why.clone()).filter(|why| !why.is_empty()));
     } else if let Some(Ok(task)) = run.task.as_ref().map(|task| task.parse())
         && let Ok(report) = service.node().task(task).await
     {

@@ -1,6 +1,7 @@
 //! Devices and the state of this node, as the API shows them. An unknown value is `null`, never a number.
 
 use super::distinct;
+use crate::member_role::MembershipRole;
 use crate::reasons::CodedReason;
 use crate::reports::{NodeStatus, PeerReport};
 use crate::request::requirements::GB_BYTES;
@@ -206,7 +207,7 @@ impl PeerView {
     /// Whether its role in the cluster keeps it from running tasks.
     #[must_use]
     pub fn only_submits(&self) -> bool {
-        self.membership.as_deref() == Some("submit-only")
+        self.membership_role() == Some(MembershipRole::SubmitOnly)
     }
 
     /// Why the device accepts no new work, as text.

@@ -10,6 +10,7 @@ use super::policy::PolicyView;
 use super::schedule::ScheduleRunView;
 use super::task::{AcceptedView, AttemptView, CancelledView, TaskDetail, TaskView};
 use super::why::{DecidedView, ExplainedView};
+use crate::member_role::MembershipRole;
 use crate::states::{DeviceState, OpenAttempt, SkippedRun};
 use rc_scheduler::{ErrorClass, Reason, Status};
 
@@ -65,7 +66,28 @@ impl ScheduleRunView {
     }
 }
 
+/// The `membership` of a device that has no role, because no member certifies it.
+const AWAITS_APPROVAL: &str = "waiting";
+
 impl PeerView {
+    /// The device's role in a certified cluster; `None` if it has none, or if this version does not know it.
+    #[must_use]
+    pub fn membership_role(&self) -> Option<MembershipRole> {
+        MembershipRole::from_word(self.membership.word()?)
+    }
+
+    /// Whether the device belongs to a certified cluster only once a member approves it.
+    #[must_use]
+    pub fn awaits_approval(&self) -> bool {
+        self.membership.word() == Some(AWAITS_APPROVAL)
+    }
+
+    /// Sets the device's role in a certified cluster; without one, it awaits approval.
+    #[doc(hidden)]
+    pub fn set_membership(&mut self, role: Option<MembershipRole>) {
+        self.membership = Some(role.map_or(AWAITS_APPROVAL, MembershipRole::word).to_owned());
+    }
+
     /// Whether the device answers.
     #[must_use]
     pub fn answers(&self) -> bool {

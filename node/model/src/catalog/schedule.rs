@@ -2,6 +2,7 @@
 
 use crate::request::number::InvalidRequest;
 use crate::schedule::DueTimes;
+use crate::states::{SkippedRun, StateWord};
 use rc_scheduler::schedule::{Missed, Overlap};
 use serde::{Deserialize, Serialize};
 
@@ -59,9 +60,9 @@ pub struct ScheduleRun {
     /// The id of its batch otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch: Option<String>,
-    /// If there was no run: `missed`, `skipped` or `refused`, and why.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub none: Option<(String, String)>,
+    /// If there was no run: its status, and the reason in words.
+    #[serde(rename = "none", default, skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<(StateWord<SkippedRun>, String)>,
 }
 
 /// The log of a schedule, as one device has stored it.

@@ -1,6 +1,8 @@
 //! The routes for programs that were written for Retire-Cluster.
 
 use crate::endpoint::routes;
+use crate::states::StateWord;
+use rc_scheduler::Status;
 use serde::Serialize;
 
 #[cfg(test)]
@@ -20,14 +22,24 @@ routes! {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Submitted"))]
 pub struct LegacySubmitted {
     pub task_id: String,
-    pub status: &'static str,
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub status: LegacySubmitStatus,
+}
+
+/// The only status with which the older system answered a submission.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LegacySubmitStatus {
+    /// The task was accepted.
+    Submitted,
 }
 
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Shown"))]
 pub struct LegacyTask {
     pub task_id: String,
-    pub status: String,
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub status: StateWord<Status>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<serde_json::Value>"))]
     pub result: Option<Box<RawValue>>,

@@ -113,14 +113,29 @@ pub struct WaitRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Unreported"))]
 pub struct UnreportedTask {
     pub task_id: String,
-    pub status: &'static str,
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub status: UnreportedStatus,
     pub problem: ApiProblem,
+}
+
+/// Stands where a task that has ended has its status.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum UnreportedStatus {
+    /// No device has the task.
+    NotFound,
+    /// The task may exist.
+    Unknown,
 }
 
 impl UnreportedTask {
     pub fn new(id: TaskId, problem: ApiProblem) -> Self {
         let is_gone = ErrorCode::from_word(&problem.code) == Some(ErrorCode::NotFound);
-        Self { task_id: id.to_string(), status: if is_gone { "not_found" } else { "unknown" }, problem }
+        Self {
+            task_id: id.to_string(),
+            status: if is_gone { UnreportedStatus::NotFound } else { UnreportedStatus::Unknown },
+            problem,
+        }
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) async fn peers<N: NodeApi>(State(app): State<AppState<N>>) -> Result<
     let roles = app.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
     for (peer, view) in peers.iter().zip(&mut views) {
         let Some((role, by)) = roles.get(&peer.id) else { continue };
-        view.membership = Some(role.map_or("waiting", MembershipRole::word).to_owned());
+        view.set_membership(*role);
         view.let_in_by = by.map(|by| by.to_string());
     }
     Ok(Json(views))

@@ -13,7 +13,8 @@ use rc_node_engine::node::api::NodeApi;
 use rc_node_engine::service::submit::SubmitOptions;
 use rc_node_model::api::{InvalidRequest, ResultView, TaskRequests, parse_tasks};
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::routes::{self, LegacyCancelled, LegacySubmitted, LegacyTask};
+use rc_node_model::routes::{self, LegacyCancelled, LegacySubmitStatus, LegacySubmitted, LegacyTask};
+use rc_node_model::states::StateWord;
 use rc_scheduler::Status;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
@@ -33,7 +34,7 @@ pub(super) async fn submit<N: NodeApi>(
     let options = SubmitOptions { trace: context(&headers), ..SubmitOptions::default() };
     let accepted = app.submit_tasks(TaskRequests::One(request), &options).await?.pop();
     let task_id = accepted.map_or_else(String::new, |view| view.task_id);
-    Ok(Json(LegacySubmitted { task_id, status: "submitted" }))
+    Ok(Json(LegacySubmitted { task_id, status: LegacySubmitStatus::Submitted }))
 }
 
 pub(super) async fn show<N: NodeApi>(
@@ -44,7 +45,7 @@ pub(super) async fn show<N: NodeApi>(
     large::whole(app.node(), &mut report).await?;
     let view = ResultView::new(&report, &app.names().await);
     let error = view.error.map(|error| error.message);
-    Ok(Json(LegacyTask { task_id: view.task_id, status: view.status, result: view.result, error }))
+    Ok(Json(LegacyTask { task_id: view.task_id, status: StateWord::Known(report.status), result: view.result, error }))
 }
 
 pub(super) async fn cancel<N: NodeApi>(

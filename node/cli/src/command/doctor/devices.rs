@@ -17,8 +17,6 @@ pub(in crate::command) const DUPLICATE: &str =
 /// The way out of that.
 pub(in crate::command) const ONE_EACH: &str = "on all but one of them, or on the device whose data was restored, \
     stop the node, delete its data directory and join again";
-/// A worker that no member certifies.
-pub(super) const WAITING: &str = "waiting";
 
 pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     let mut found = clocks(facts);
@@ -63,8 +61,8 @@ fn clocks(facts: &DoctorInputs) -> Vec<DoctorFinding> {
 /// This device still belongs to its certified cluster.
 pub(super) fn membership(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let me = facts.me()?;
-    match me.membership.as_deref() {
-        Some(WAITING) => {
+    match me.membership {
+        Some(_) if me.awaits_approval() => {
             let cause = "this device waits for approval, because the device that had let it in was revoked";
             let advice = format!(
                 "on a device whose CLUSTER ROLE is member, run `rc-node peers approve {}`",
@@ -82,7 +80,7 @@ pub(super) fn membership(facts: &DoctorInputs) -> Option<DoctorFinding> {
 }
 
 fn approval(facts: &DoctorInputs) -> Option<DoctorFinding> {
-    let waiting: Vec<_> = facts.others().filter(|peer| peer.membership.as_deref() == Some(WAITING)).collect();
+    let waiting: Vec<_> = facts.others().filter(|peer| peer.awaits_approval()).collect();
     let first = waiting.first()?;
     let cause = format!(
         "waiting for approval, because the device that had let them in was revoked: {}",

@@ -1,6 +1,5 @@
 //! Whether this device and the others can find and reach each other.
 
-use super::devices::WAITING;
 use super::facts::{DoctorInputs, FirewallKind};
 use super::finding::{DoctorFinding, names};
 use rc_node_model::api::PeerView;
@@ -82,7 +81,7 @@ fn blocked_between(facts: &DoctorInputs, who: &str) -> String {
 /// Other members are online; if none is, says why.
 fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
     // A device that waits for approval is not let in, whatever the network does.
-    let others = || facts.others().filter(|peer| peer.membership.as_deref() != Some(WAITING));
+    let others = || facts.others().filter(|peer| !peer.awaits_approval());
     let offline: Vec<_> = others().filter(|peer| !peer.answers()).collect();
     // A neighbour's cluster lets nobody in, and says nothing about the own one.
     let is_foreign = |address: &str| {

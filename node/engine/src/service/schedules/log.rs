@@ -73,7 +73,7 @@ mod tests {
             at_ms,
             task: Some(at_ms.to_string()),
             batch: None,
-            none: None,
+            skipped: None,
         };
         let mut log = ScheduleLog { runs: (0..25).chain(20..40).map(run).collect(), ..ScheduleLog::default() };
         log.tidy();

@@ -10,7 +10,7 @@ use rc_node_base::clock;
 use rc_node_model::api::ScheduledWork;
 use rc_node_model::catalog::{CatalogKind, ScheduleEntry, ScheduleKind, ScheduleRun, newest_entries};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
-use rc_node_model::states::SkippedRun;
+use rc_node_model::states::{SkippedRun, StateWord};
 use rc_scheduler::schedule::{SETTLE_MS, ScheduleState, ScheduleStep};
 use rc_scheduler::{TaskId, TimeSpan};
 use std::collections::{BTreeMap, HashMap};
@@ -126,7 +126,7 @@ impl ScheduleRunner {
         let log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
         known.done_ms = known.done_ms.max(log.done_ms);
         sight.done_ms = sight.done_ms.max(log.done_ms);
-        let before = log.runs.iter().rev().find(|run| run.none.is_none()).cloned();
+        let before = log.runs.iter().rev().find(|run| run.skipped.is_none()).cloned();
         if sight.done_ms < sight.due_ms
             && let Some(run) = &before
             && is_open(service, run).await
@@ -135,18 +135,18 @@ impl ScheduleRunner {
         }
         let step = sight.step_before(following_ms);
         let due_ms = sight.due_ms;
-        let none = |status: SkippedRun, why: &str| ScheduleRun {
+        let skipped = |status: SkippedRun, why: &str| ScheduleRun {
             due_ms: Some(due_ms),
             at_ms: now_ms,
             task: None,
             batch: None,
-            none: Some((status.word().to_owned(), why.to_owned())),
+            skipped: Some((StateWord::Known(status), why.to_owned())),
         };
         let run = match step {
             ScheduleStep::Done => return Ok(now_ms),
             ScheduleStep::Wait(until_ms) => return Ok(until_ms),
-            ScheduleStep::SkipMissed => none(SkippedRun::Missed, "no device was online"),
-            ScheduleStep::SkipBusy => none(SkippedRun::Busy, "the previous run was still going"),
+            ScheduleStep::SkipMissed => skipped(SkippedRun::Missed, "no device was online"),
+            ScheduleStep::SkipBusy => skipped(SkippedRun::Busy, "the previous run was still going"),
             ScheduleStep::Submit | ScheduleStep::Replace => {
                 if let Some(before) = before.filter(|_| step == ScheduleStep::Replace) {
                     stop(service, &before).await?;
@@ -156,7 +156,7 @@ impl ScheduleRunner {
                     Ok(submitted) => submitted.run(Some(due_ms)),
                     // No device would accept it, and trying again would not help.
                     Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::InvalidRequest) => {
-                        none(SkippedRun::Refused, &problem.detail)
+                        skipped(SkippedRun::Refused, &problem.detail)
                     }
                     Err(problem) => return Err(problem),
                 }
