@@ -139,8 +139,8 @@ fn a_collector_that_is_not_there_holds_nothing_up() {
     let id = node.submit(&["echo"]);
     assert_eq!(node.result(&id, PATIENCE)["status"], "completed");
     until("what was dropped is counted", PATIENCE, || {
-        let figures = node.say(&["metrics"]).out;
-        let dropped = figures.lines().find_map(|line| line.strip_prefix("rcnode_spans_dropped_total "));
+        let metrics = node.say(&["metrics"]).out;
+        let dropped = metrics.lines().find_map(|line| line.strip_prefix("rcnode_spans_dropped_total "));
         let some = dropped.is_some_and(|count| count.parse::<u64>().is_ok_and(|count| count >= 6));
         if some { Ok(()) } else { Err(format!("{dropped:?}")) }
     });

@@ -77,8 +77,8 @@ fn two_clusters_and_a_stranger_share_a_lan_and_never_mix() {
     lan.join(&[2, 3]);
     lan.start(&[0, 1, 2, 3]);
     // The last device has no ticket, but an address of the first cluster.
-    let door = dialable(&lan, 0);
-    lan.devices[4].flags = ["--peer", &door].map(String::from).into();
+    let address = dialable(&lan, 0);
+    lan.devices[4].flags = ["--peer", &address].map(String::from).into();
     lan.start(&[4]);
     let groups: [&[usize]; 3] = [&[0, 1], &[2, 3], &[4]];
     for group in groups {

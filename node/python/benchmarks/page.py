@@ -4,7 +4,7 @@
     PYTHONPATH=node/python:node/python/tests python node/python/benchmarks/page.py DEVICES SECONDS
 
 Prints for each view: the time until it has content in a new browser, the longest time for which the browser was blocked
-afterwards (it reports 50 ms and more), and the node's processor time beyond what it uses without a viewer.
+afterwards (it reports 50 ms and more), and the node's CPU time beyond what it uses without a viewer.
 """
 
 import shutil

@@ -32,7 +32,7 @@ pub struct FakeNode {
     tasks: Arc<Mutex<Vec<TaskReport>>>,
     changed: Arc<Notify>,
     /// Stands for the driver's bounded queue: requests pass one at a time, and one that is not polled blocks the rest.
-    door: Arc<Semaphore>,
+    gate: Arc<Semaphore>,
     /// The events of the node.
     pub log: EventLog,
     /// The identity of the other device.
@@ -44,7 +44,7 @@ impl Default for FakeNode {
         Self {
             tasks: Arc::default(),
             changed: Arc::default(),
-            door: Arc::new(Semaphore::new(1)),
+            gate: Arc::new(Semaphore::new(1)),
             log: EventLog::new(3),
             cellar: Arc::new(Mutex::new(CELLAR)),
         }
@@ -86,7 +86,7 @@ impl FakeNode {
     }
 
     async fn pass(&self) {
-        let _turn = self.door.acquire().await;
+        let _turn = self.gate.acquire().await;
         tokio::task::yield_now().await;
     }
 

@@ -69,13 +69,13 @@ fn sample(line: &str) -> Sample {
 async fn page() -> String {
     let served = serve().await;
     let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
-    let answer = client.request(Method::GET, "/metrics", None).await.expect("figures");
+    let answer = client.request(Method::GET, "/metrics", None).await.expect("metrics");
     assert_eq!(answer.headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
     String::from_utf8(answer.body.to_vec()).expect("text")
 }
 
 #[tokio::test]
-async fn a_strict_reader_understands_the_figures() {
+async fn a_strict_reader_understands_the_metrics() {
     let families = read(&page().await);
     let word = |c: char| c.is_ascii_lowercase() || c == '_';
     for (name, (kind, samples)) in &families {
@@ -129,7 +129,7 @@ fn names(text: &str) -> BTreeSet<String> {
 }
 
 #[tokio::test]
-async fn the_board_and_the_rules_ask_for_figures_that_there_are() {
+async fn the_board_and_the_rules_ask_for_metrics_that_there_are() {
     let families = read(&page().await);
     let known: BTreeSet<_> = families.values().flat_map(|(_, samples)| samples.iter().map(|s| s.0.clone())).collect();
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/observability");

@@ -6,10 +6,10 @@ use rc_node::client::{ApiClient, ClientError};
 use serde_json::{Value, json};
 
 #[tokio::test]
-async fn figures_have_the_units_that_their_names_say() {
+async fn statistics_have_the_units_that_their_names_say() {
     let served = serve().await;
     let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
-    let told: Value = client.get("/v1/stats?period=10s").await.expect("figures");
+    let told: Value = client.get("/v1/stats?period=10s").await.expect("statistics");
     assert_eq!((&told["period_seconds"], &told["by"]), (&json!(10.0), &json!("device")));
     assert_eq!((&told["from"], &told["to"]), (&json!("2023-11-14T22:13:10.000Z"), &json!("2023-11-14T22:13:20.000Z")));
     assert_eq!(told["silent"], json!(["attic"]));
@@ -30,7 +30,7 @@ async fn figures_have_the_units_that_their_names_say() {
     }
     assert!(row["execution_seconds"]["p99"].as_f64().is_some_and(|p99| (p99 / 0.05 - 1.0).abs() < 0.04), "{row:#}");
     assert_eq!(told["total"]["utilisation"], 0.005, "of both devices");
-    let told: Value = client.get("/v1/stats?by=type").await.expect("figures");
+    let told: Value = client.get("/v1/stats?by=type").await.expect("statistics");
     assert_eq!((&told["rows"][0]["task_type"], &told["period_seconds"]), (&json!("echo"), &json!(86_400.0)));
     for query in ["period=soon", "period=0s", "period=-1h", "period=2000d", "by=colour", "since=1h"] {
         match client.request(Method::GET, &format!("/v1/stats?{query}"), None).await {

@@ -128,10 +128,10 @@ fn request(bytes: &[u8]) {
     }
     // An invalid request is refused before it reaches a route.
     let Ok(request) = built.body(Body::from(Bytes::copy_from_slice(body))) else { return };
-    let door = door_socket(AppState::new(EmptyNode).0);
+    let service = door_socket(AppState::new(EmptyNode).0);
     let answered = runtime.block_on(async {
         tokio::time::timeout(ANSWER_TIME_MAX, async {
-            let answer = door.answer(request).await;
+            let answer = service.answer(request).await;
             let (status, kind) = (answer.status(), answer.headers().get(header::CONTENT_TYPE).cloned());
             let body = axum::body::to_bytes(answer.into_body(), 1 << 24).await;
             (status, kind, body.is_ok())

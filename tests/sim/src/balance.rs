@@ -251,7 +251,7 @@ fn print_mixed() -> Result<(), String> {
 /// The tasks did not end.
 pub fn print_place(tasks: usize, devices: usize) -> Result<(), String> {
     println!(
-        "| classes | tasks of 1 s | devices | tasks of each device | makespan / lower bound | processor, s | µs per task |"
+        "| classes | tasks of 1 s | devices | tasks of each device | makespan / lower bound | CPU, s | µs per task |"
     );
     println!("|---|---|---|---|---|---|---|");
     let machines: Vec<_> = (0..devices).map(|device| GridMachine::equal(device, 5)).collect();

@@ -206,7 +206,7 @@ fn table(rows: &[ScaleRow]) {
         per_device(row, row.burst.credit.messages)
     });
     line("submit to end of these tasks, ms", &|row| format!("{:.1}", row.burst_ms));
-    line("to accept and place a task, µs of processor time", &|row| format!("{:.0}", row.submit_us));
+    line("to accept and place a task, µs of CPU time", &|row| format!("{:.0}", row.submit_us));
     line("choosing one of all devices, all different, µs", &|row| format!("{:.1}", row.pick_us));
     line("choosing one of all devices, all equal, µs", &|row| format!("{:.1}", row.pick_equal_us));
     let per_second =

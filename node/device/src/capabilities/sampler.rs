@@ -282,7 +282,7 @@ mod tests {
         fixture.write(&format!("proc/{me}/task/{me}/children"), &format!("{} ", me + 1));
         assert_eq!(look("cpu  2000 0 0 1000\n", true), (Some(1000), None), "there is no earlier reading");
         process(me, 20);
-        assert_eq!(look("cpu  3000 0 0 1000\n", true), (Some(1000), Some(10)), "other programs use the processor");
+        assert_eq!(look("cpu  3000 0 0 1000\n", true), (Some(1000), Some(10)), "other programs use the CPU");
         process(me + 1, 1400);
         assert_eq!(look("cpu  4000 0 0 1000\n", true), (Some(1000), Some(900)));
         // A killed program's CPU time disappears from the sum.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The figures of a period. Lists have one value for each step, the newest last; `null` is unknown.
+/// The metrics of a period. Lists have one value for each step, the newest last; `null` is unknown.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
@@ -11,13 +11,13 @@ pub struct SeriesView {
     pub step_seconds: u64,
     /// The time of the newest value; `None` before there is one.
     pub to: Option<String>,
-    /// This device's figures.
+    /// This device's metrics.
     pub series: Vec<MeasureView>,
     /// The load of all devices, as this one has heard it. Only for the last hour.
     pub devices: Vec<DeviceSeriesView>,
 }
 
-/// One figure.
+/// One metric.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]

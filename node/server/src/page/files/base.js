@@ -75,12 +75,12 @@ export async function ask(method, path, body, options = {}) {
 
 export const get = async (path, signal) => (await ask("GET", path, undefined, { signal })).json()
 
-// The figures, which get new values every 15 seconds.
-export async function figures(period, signal) {
-  const known = figures[period]
+// The metrics, which get new values every 15 seconds.
+export async function metrics(period, signal) {
+  const known = metrics[period]
   if (known && Date.now() - known.at < 15000) return known.series
   const series = await get(`/v1/series?period=${period}`, signal)
-  if (series.to) figures[period] = { series, at: Date.now() }
+  if (series.to) metrics[period] = { series, at: Date.now() }
   return series
 }
 

@@ -1,4 +1,4 @@
-// Line charts of the recorded figures.
+// Line charts of the recorded metrics.
 
 import { el, svg, seconds } from "./base.js"
 import { t } from "./words.js"

@@ -1,6 +1,6 @@
 // The devices as cards, with their load and what their owners may order.
 
-import { ask, button, el, figures, fill, get, keep, part, search, state } from "./base.js"
+import { ask, button, el, fill, get, keep, metrics, part, search, state } from "./base.js"
 import { chart } from "./charts.js"
 import { t } from "./words.js"
 
@@ -14,7 +14,7 @@ function facts(peer) {
       : `${percent(peer.battery_level)}${peer.charging ? ` ${t("charging")}` : ""}`
   const rows = {
     tasks: peer.max_concurrent_tasks && `${peer.active_tasks} / ${peer.max_concurrent_tasks}`,
-    processor: percent(peer.cpu_usage),
+    cpu: percent(peer.cpu_usage),
     memory: percent(memory),
     battery: battery,
     temperature: peer.temperature_c === null ? undefined : `${Math.round(peer.temperature_c)} °C`,
@@ -58,13 +58,13 @@ export function devices(body, query, signal) {
   body.append(el("h1", {}, t("Devices")), filter, cards, rules)
   let peers = []
   let lines, linesOf, removing
-  // The lines of a device are drawn once for each set of figures.
+  // The lines of a device are drawn once for each set of metrics.
   const draw = (id, series) => {
     if (linesOf !== series) [lines, linesOf] = [new Map(), series]
     const line = (name, values) =>
       values?.some((value) => value !== null) && chart({ name, unit: "%", values }, series.step_seconds)
     const load = series.devices.find((device) => device.device_id === id)
-    if (!lines.has(id)) lines.set(id, [line("processor", load?.cpu_usage), line("memory", load?.memory_usage)])
+    if (!lines.has(id)) lines.set(id, [line("cpu", load?.cpu_usage), line("memory", load?.memory_usage)])
     return lines.get(id)
   }
   const show = (series) => {
@@ -108,7 +108,7 @@ export function devices(body, query, signal) {
   const update = async () => {
     const [found, series, policy] = await Promise.all([
       get("/v1/peers", signal),
-      figures("1h", signal),
+      metrics("1h", signal),
       get("/v1/policy", signal).catch(() => undefined),
     ])
     peers = found

@@ -1,6 +1,6 @@
-// The figures that people look at most, the devices, the newest tasks, and an hour of everything.
+// The metrics that people look at most, the devices, the newest tasks, and an hour of everything.
 
-import { el, figures, fill, get, keep, link } from "./base.js"
+import { el, fill, get, keep, link, metrics } from "./base.js"
 import { chart, figure, newest } from "./charts.js"
 import { card, shown } from "./devices.js"
 import { list } from "./tasks.js"
@@ -37,7 +37,7 @@ export function overview(body, query, signal) {
       el(
         "h2",
         {},
-        t("Figures of this device"),
+        t("Metrics of this device"),
         " ",
         el("span", { class: "choice" }, choice("1h", "one hour"), choice("24h", "one day")),
       ),
@@ -72,12 +72,12 @@ export function overview(body, query, signal) {
           own.length > 0 && el("section", {}, el("h3", {}, t(label)), el("div", { class: "charts" }, own.map(line)))
         )
       }),
-      !series.to && el("p", {}, t("The first figures come half a minute after the node's start.")),
+      !series.to && el("p", {}, t("The first metrics come half a minute after the node's start.")),
     )
   }
   const update = async () => {
     const [series, peers, tasks] = await Promise.all([
-      figures(period, signal),
+      metrics(period, signal),
       get("/v1/peers", signal),
       get(`/v1/tasks?limit=${TASKS_MAX}`, signal),
     ])
