@@ -9,7 +9,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;
 
 /// The environment of a command. Users may write numbers, too, which keep their spelling.
-pub type CommandEnvironment<'a> = BTreeMap<String, LazyField<'a, String>>;
+type CommandEnvironment<'a> = BTreeMap<String, LazyField<'a, String>>;
 
 /// The payload of a `command` task.
 #[derive(Debug, Default, Serialize, Deserialize)]

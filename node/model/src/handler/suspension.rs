@@ -20,14 +20,12 @@ impl SuspensionState {
     }
 
     /// Whether the attempt is to be suspended now.
-    #[cfg_attr(not(unix), expect(dead_code, reason = "only processes can be suspended"))]
     pub fn is_wanted(&self) -> bool {
         *self.wanted.borrow()
     }
 
     /// Follows the wishes with `act`, which blocks for a moment. Returns only if it fails to suspend the attempt, which
     /// must end then.
-    #[cfg_attr(not(unix), expect(dead_code, reason = "only processes can be suspended"))]
     pub async fn follow(&self, act: impl Fn(bool) -> bool + Clone + Send + 'static) {
         let mut wishes = self.wanted.subscribe();
         self.able.store(true, Ordering::Release);

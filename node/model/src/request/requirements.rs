@@ -52,7 +52,6 @@ pub struct RequirementField {
     /// The type of its value.
     pub value: RequirementValue,
     /// Set if `rc-node mcp` offers it to assistants: its description, or nothing if the name says it all.
-    #[cfg_attr(not(feature = "mcp"), expect(dead_code, reason = "only `mcp` reads it"))]
     pub for_assistants: Option<&'static str>,
 }
 

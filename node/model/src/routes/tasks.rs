@@ -69,7 +69,7 @@ pub struct TaskQuery {
 /// Asks for a task without its progress.
 pub const NOT_LIVE: TaskQuery = TaskQuery { live: Some(false) };
 
-pub const DISKS_MAX: usize = 1_000;
+const DISKS_MAX: usize = 1_000;
 
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
