@@ -28,5 +28,4 @@ pub use node::{INTERNET_PROBE_DEFAULT, NodeConfig, PolicySources};
 pub use settings::NodeSettings;
 pub use sources::{LoadError, load_config};
 pub use telemetry::LogFormat;
-pub use values::addresses;
-pub use values::{HandlerLayer, SettingsError};
+pub use values::{HandlerLayer, SettingsError, multiaddrs};

@@ -100,6 +100,12 @@ fn addresses_become_multiaddrs() {
 }
 
 #[test]
+fn a_malformed_multiaddr_is_refused_by_name() {
+    let error = crate::multiaddrs("peer", &["127.0.0.1:4001".into(), " /ip4/x".into()]).expect_err("it is malformed");
+    assert_eq!((error.name, error.value.as_str()), ("peer", "/ip4/x"));
+}
+
+#[test]
 fn a_socket_path_always_fits_and_is_one_per_directory() {
     let long = std::env::temp_dir().join("x".repeat(120));
     let runtime = env(&[]);

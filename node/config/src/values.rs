@@ -109,31 +109,24 @@ pub(super) fn paths(setting: &'static str, texts: &[String]) -> Result<Vec<PathB
     texts.iter().map(path).collect()
 }
 
-/// Converts to multiaddr strings, the only format that the network layer reads.
-pub fn addresses(setting: &'static str, texts: &[String]) -> Result<Vec<String>, SettingsError> {
+/// Reads the addresses of `listen` or `peer`: `ADDR:PORT`, a multiaddr, or for `listen` a port.
+pub fn multiaddrs(setting: &'static str, texts: &[String]) -> Result<Vec<Multiaddr>, SettingsError> {
     at_most(setting, texts.len(), LIST_MAX)?;
     let allowed = "write an IP address and a port, e.g. 192.168.1.7:4001, or a multiaddr; names are not looked up";
-    let read = |text: &String| -> Result<String, SettingsError> {
+    let read = |text: &String| {
         let text = text.trim();
-        if text.starts_with('/') && text.len() <= 512 {
-            return Ok(text.to_owned());
-        }
-        if setting == "listen"
-            && let Ok(port) = text.parse::<u16>()
-        {
-            return Ok(format!("/ip4/0.0.0.0/tcp/{port}"));
-        }
-        let address: SocketAddr = text.parse().map_err(|_| SettingsError::new(setting, text, allowed))?;
-        let family = if address.is_ipv4() { "ip4" } else { "ip6" };
-        Ok(format!("/{family}/{}/tcp/{}", address.ip(), address.port()))
+        let spelt = if text.starts_with('/') && text.len() <= 512 {
+            text.to_owned()
+        } else if let ("listen", Ok(port)) = (setting, text.parse::<u16>()) {
+            format!("/ip4/0.0.0.0/tcp/{port}")
+        } else {
+            let address: SocketAddr = text.parse().map_err(|_| SettingsError::new(setting, text, allowed))?;
+            let family = if address.is_ipv4() { "ip4" } else { "ip6" };
+            format!("/{family}/{}/tcp/{}", address.ip(), address.port())
+        };
+        spelt.parse::<Multiaddr>().map_err(|error| SettingsError::new(setting, text, error.to_string()))
     };
     texts.iter().map(read).collect()
-}
-
-pub(super) fn multiaddrs(setting: &'static str, texts: &[String]) -> Result<Vec<Multiaddr>, SettingsError> {
-    let parse =
-        |text: &String| text.parse::<Multiaddr>().map_err(|error| SettingsError::new(setting, text, error.to_string()));
-    addresses(setting, texts)?.iter().map(parse).collect()
 }
 
 pub(super) fn name(text: &str) -> Result<String, SettingsError> {

@@ -91,14 +91,14 @@ async fn by_words(
     invitation: DiscoveredInvitation,
 ) -> Result<JoinCredentials, CliError> {
     let DiscoveredInvitation { words, inviter, addresses } = invitation;
-    let peers = config::addresses("peer", &args.peers)
+    let peers = config::multiaddrs("peer", &args.peers)
         .map_err(|error| CliError::usage(error.to_string(), "write e.g. --peer 192.168.1.7:4001"))?;
     // The invitation is for one device, so everything else is checked first.
     identity::may_join(&place.data_dir).map_err(refused)?;
     let keypair = identity::load_or_create(&place.data_dir).map_err(|error| refused(error.into()))?;
     let mut progress = ProgressReporter::stderr();
     progress.tell("looking for the device that gives this invitation", "");
-    let peers = peers.iter().filter_map(|address| address.parse().ok()).chain(addresses).collect();
+    let peers = peers.into_iter().chain(addresses).collect();
     let found = search(InviterSearch { keypair, words, inviter, peers, mdns: true, time_max: SEARCH_TIME_MAX }).await;
     progress.clear();
     found.map_err(|error| {
