@@ -38,14 +38,13 @@ pub use crate::request::registered::{RegisteredModule, check_type, mistyped};
 pub use crate::request::requirements::{GB_BYTES, REQUIREMENT_WORDS, unseen_device};
 pub use crate::request::{TaskRequest, current_name, noted_batch, task_fields};
 pub use crate::states::{DeviceState, OpenAttempt, SkippedRun};
-pub use batch::{BATCH_BYTES_MAX, JSON_LINES, LARGE_BATCH_TASKS_MAX};
 pub use batch::{
-    BatchAccepted, BatchDone, BatchRequest, BatchTaskView, BatchView, DeviceShareView, FORGOTTEN, OFFLINE, UnfitView,
-    WAITING, batch_tasks, batch_wall_ms, began_again, eta_seconds, is_bad_end, new_batch_id,
+    BATCH_BYTES_MAX, BatchAccepted, BatchDone, BatchRequest, BatchTaskView, BatchView, DeviceShareView, FORGOTTEN,
+    JSON_LINES, LARGE_BATCH_TASKS_MAX, OFFLINE, UnfitView, WAITING, batch_tasks, batch_wall_ms, began_again,
+    eta_seconds, is_bad_end, new_batch_id,
 };
 pub use blob::{BlobView, BlobsView};
-pub use body::{JSON_DEPTH_MAX, TASKS_PER_REQUEST_MAX, TaskRequests, parse_batch, parse_tasks};
-pub use body::{parse_json, parse_line};
+pub use body::{JSON_DEPTH_MAX, TASKS_PER_REQUEST_MAX, TaskRequests, parse_batch, parse_json, parse_line, parse_tasks};
 pub use cluster::{ClusterView, PeerView, QueueView, TermsView};
 pub use command_line::{input, is_long, shorten};
 pub use event::EventView;

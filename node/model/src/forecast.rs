@@ -12,8 +12,7 @@ mod setup;
 mod tests;
 mod times;
 
-pub use setup::{AddedDevice, ForecastChanges};
-pub use setup::{extra_of, forecast};
+pub use setup::{AddedDevice, ForecastChanges, extra_of, forecast};
 
 use crate::reasons::CodedReason;
 use rc_scheduler::{DeviceId, TaskId};

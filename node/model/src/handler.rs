@@ -6,8 +6,7 @@ mod context;
 mod suspension;
 
 pub use blobs::BlobAccess;
-pub use context::STREAM_BYTES_MAX;
-pub use context::{CapturedOutput, OutputStream, TaskContext, TaskInfo, TaskSink};
+pub use context::{CapturedOutput, OutputStream, STREAM_BYTES_MAX, TaskContext, TaskInfo, TaskSink};
 
 use super::payload_fields::PassedOn;
 use super::task_error::TaskError;

@@ -8,8 +8,7 @@ mod placement;
 mod tests;
 
 pub use attempt_end::AttemptEnd;
-pub use kind::ReasonKind;
-pub use kind::failed_attempt;
+pub use kind::{ReasonKind, failed_attempt};
 
 use serde::{Deserialize, Serialize};
 

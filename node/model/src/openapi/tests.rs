@@ -27,7 +27,8 @@ pub(crate) struct RouteDescription {
     pub(crate) answer: SchemaFn,
 }
 
-/// A flow, as in a flow file. `Definition` reads it by hand, because it keeps the places of what it reads.
+/// A flow, as in a flow file.
+// `FlowDefinition` reads it by hand, because it keeps the places of what it reads.
 #[derive(JsonSchema)]
 #[schemars(deny_unknown_fields)]
 #[expect(dead_code, reason = "only describes the fields")]
