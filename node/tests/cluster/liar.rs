@@ -223,8 +223,8 @@ async fn a_forged_device_record_makes_nobody_run_anything_and_is_forgotten() {
         of_victim.is_some_and(|record| !record.capacity.task_types.contains("ghost"))
     })
     .await;
-    let report = friend.task(id).await.unwrap();
-    assert_eq!(report.status, Status::Pending, "{report:#?}");
+    // A lease on the last lie may still be on its way.
+    eventually("the task waits again", async || friend.task(id).await.unwrap().status == Status::Pending).await;
     assert!(!street.started(id));
     let echo = wait(&victim, submit(&friend, task("echo", "7")).await).await;
     assert_eq!(result(&echo), json!(7));
