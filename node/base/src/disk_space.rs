@@ -11,6 +11,7 @@ pub const COMMAND_LARGE_BYTES: u64 = 1_000_000_000;
 /// Free space that a command with large files leaves to the device's other users.
 pub const LARGE_COMMAND_SPARE_BYTES: u64 = 1 << 30;
 
+/// The size of the file system that holds `path`, and its free space, in bytes.
 #[cfg(unix)]
 pub fn file_system_space(path: &Path) -> Option<(u64, u64)> {
     let stat = rustix::fs::statvfs(path).ok()?;

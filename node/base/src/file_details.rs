@@ -52,6 +52,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 /// The details of one file or directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct FileDetails {
     /// Below the work directory. A file has it only if `in` cannot hold its path.
     #[serde(skip_serializing_if = "is_default")]

@@ -13,6 +13,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(3600);
 
 /// An answer of any status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct PostResponse {
     pub status: u16,
     /// The pause that the server asks for.
@@ -22,11 +23,13 @@ pub struct PostResponse {
 }
 
 impl PostResponse {
+    /// An answer with this status, headers and body.
     pub fn new(status: u16, headers: &HeaderMap, body: Bytes) -> Self {
         let retry_after = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok());
         Self { status, retry_after: retry_after.and_then(|text| pause(text, Timestamp::now())), body }
     }
 
+    /// Whether the status is 2xx.
     pub const fn is_success(&self) -> bool {
         matches!(self.status, 200..=299)
     }

@@ -42,6 +42,8 @@ pub fn below(proc: &Path, root: i32) -> BTreeSet<i32> {
     found
 }
 
+/// The fields of `/proc/PID/stat` that the node uses.
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct ProcessStat {
     pub group: i32,
     pub ticks: u64,
@@ -80,6 +82,7 @@ pub fn descendants(proc: &Path, root: i32) -> BTreeSet<i32> {
     found
 }
 
+/// The ids of the processes below `proc`.
 pub fn pids(proc: &Path) -> impl Iterator<Item = i32> {
     let entries = fs::read_dir(proc).into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())

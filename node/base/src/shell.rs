@@ -11,6 +11,7 @@ const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ksh", "zsh"];
 
 /// The quotes around a place in the line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub enum ShellQuoting {
     Bare,
     Single,
@@ -21,6 +22,7 @@ pub enum ShellQuoting {
 
 /// A part of the line that the caller replaces before the shell reads it.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct ShellPlaceholder<T> {
     pub value: T,
     /// Its bytes in the line.
@@ -32,6 +34,7 @@ pub struct ShellPlaceholder<T> {
 
 /// A piece of a word.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub enum WordPiece<T> {
     /// Text without its quotes.
     Text(String),
@@ -42,6 +45,7 @@ pub enum WordPiece<T> {
 
 /// The role of a word in its command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub enum WordRole {
     Program,
     /// `if`, `then` and others that a program follows.
@@ -59,6 +63,7 @@ pub enum WordRole {
 
 /// A word of the line.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct ShellWord<T> {
     pub pieces: Vec<WordPiece<T>>,
     pub role: WordRole,

@@ -53,6 +53,7 @@ fn hash(text: &str) -> u64 {
 
 /// A search for a name or a key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct AliasQuery {
     pub text: String,
     /// It is for batches, not for single tasks.
@@ -61,6 +62,7 @@ pub struct AliasQuery {
 
 /// A task that a search has found. The best match is the greatest: keys count before names, then the newer one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct AliasMatch {
     is_key: bool,
     submitted_wall_ms: u64,

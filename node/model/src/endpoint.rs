@@ -60,6 +60,7 @@ pub struct ApiEndpoint<A, Q = ()> {
 }
 
 /// A request to a route.
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct ApiCall<A, Q = ()> {
     pub method: Method,
     /// The path with its parameters filled in, and the query.
@@ -108,6 +109,7 @@ impl<A, Q: Serialize> ApiCall<A, Q> {
         self
     }
 
+    /// Appends the query.
     pub fn query(mut self, query: &Q) -> Self {
         let query = serde_urlencoded::to_string(query).expect("queries have fields with single values");
         if !query.is_empty() {
@@ -116,6 +118,7 @@ impl<A, Q: Serialize> ApiCall<A, Q> {
         self
     }
 
+    /// Sets the body.
     pub fn body(self, json: Vec<u8>) -> Self {
         Self { body: Some(json), ..self }
     }

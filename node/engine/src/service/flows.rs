@@ -111,7 +111,7 @@ fn row(
         status: view.status,
         reason: view.reason,
         detail: view.detail.map(&by_name),
-        cause: view.cause.map(|cause| cause.map_text(&by_name)),
+        cause: view.cause.map(|cause| cause.map_text(by_name)),
         device: view.device,
         error: view.error.map(|error| ErrorView { message: by_name(error.message), ..error }),
         started_at: view.started_at,

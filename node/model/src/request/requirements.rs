@@ -107,6 +107,7 @@ pub const REQUIREMENT_FIELDS: &[RequirementField] = {
 #[derive(Debug, Clone, Default, Deserialize, Serialize, clap::Args)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct RequirementsRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[arg(long, value_name = "N", value_parser = parse_number)]
@@ -194,6 +195,7 @@ pub struct RequirementsRequest {
     pub(crate) max_retries: Option<u32>,
 }
 
+/// Whether the request names a timeout.
 impl RequirementsRequest {
     pub const fn has_timeout(&self) -> bool {
         self.timeout_seconds.is_some()

@@ -35,16 +35,20 @@ routes! {
 /// Most tasks in one answer.
 pub const BATCH_TASKS_SHOWN_MAX: usize = 10_000;
 
+/// The query of [`BATCHES`] and [`FLOWS`].
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct BatchListQuery {
     pub limit: Option<u32>,
 }
 
+/// The query of [`BATCH`].
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct BatchQuery {
     /// `failed` (default), `cancelled`, `open`, `all` or `none`.
     pub tasks: Option<String>,
@@ -53,6 +57,7 @@ pub struct BatchQuery {
     pub from: Option<u32>,
 }
 
+/// The query of [`RETRY_BATCH`].
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

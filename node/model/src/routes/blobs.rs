@@ -16,4 +16,5 @@ routes! {
     RELEASE_BLOB: Bulk = DELETE "/v1/blobs/{hash}" () -> ();
 }
 
+/// Most blobs in the answer of [`BLOBS`].
 pub const BLOBS_LISTED_MAX: usize = 10_000;

@@ -55,6 +55,7 @@ pub struct CheckupView {
 /// A device whose announcements arrive.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct HeardView {
     pub device_id: String,
     pub addresses: BTreeSet<String>,
@@ -64,6 +65,7 @@ pub struct HeardView {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct CheckedView {
     pub device: String,
     pub device_id: String,
@@ -85,6 +87,7 @@ pub struct CheckedView {
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Rename"))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct RenameRequest {
     pub name: String,
 }
@@ -92,6 +95,7 @@ pub struct RenameRequest {
 /// The name of this device.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Named"))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct DeviceNameView {
     pub name: String,
     /// The name from the next start on, if a setting decides that it is another one.
@@ -105,6 +109,7 @@ pub struct DeviceNameView {
 /// A device after an order.
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Ordered"))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct OrderOutcome {
     pub id: String,
     pub name: String,

@@ -18,8 +18,10 @@ routes! {
     LEGACY_SUBMIT: Bulk = POST "/tasks" (; TaskRequest) -> LegacySubmitted;
 }
 
+/// A task that was accepted.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Submitted"))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct LegacySubmitted {
     pub task_id: String,
     #[cfg_attr(test, schemars(with = "String"))]
@@ -34,8 +36,10 @@ pub enum LegacySubmitStatus {
     Submitted,
 }
 
+/// A task with its result.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Shown"))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct LegacyTask {
     pub task_id: String,
     #[cfg_attr(test, schemars(with = "String"))]
@@ -48,8 +52,10 @@ pub struct LegacyTask {
     pub error: Option<String>,
 }
 
+/// The answer to a cancellation.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Cancelled"))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct LegacyCancelled {
     pub task_id: String,
     pub cancelled: bool,

@@ -31,6 +31,7 @@ routes! {
 /// A ticket for another device.
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Ticket"))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct TicketView {
     pub ticket: String,
 }
@@ -57,11 +58,13 @@ pub struct InviteRequest {
 /// A device that is no longer a member.
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Forgotten"))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct ForgottenDevice {
     pub id: String,
     pub name: String,
 }
 
+/// The query of [`LEAVE`].
 #[derive(Serialize, Deserialize, Default)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -109,6 +112,7 @@ pub struct MemberChangeRequest {
 /// A changed device, and the devices that have heard of it.
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Told"))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct MembershipUpdate {
     pub id: String,
     pub name: String,

@@ -20,9 +20,11 @@ routes! {
     SIMULATE: Waiting = POST "/v1/simulate" (; SimulateRequest) -> SimulateView;
 }
 
+/// The query of [`EVENTS`].
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct EventsQuery {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::switch::switch")]
     pub follow: Option<bool>,
@@ -36,15 +38,18 @@ pub struct EventsQuery {
     pub last_event_id: Option<String>,
 }
 
+/// The query of [`STATS`].
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct StatsQuery {
     /// A duration, e.g. `24h`.
     pub period: Option<String>,
     pub by: Option<GroupBy>,
 }
 
+/// The query of [`SERIES`].
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

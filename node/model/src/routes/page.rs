@@ -31,6 +31,7 @@ routes! {
 /// A page of the manual.
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct TopicView {
     pub topic: String,
     pub title: String,
@@ -39,6 +40,7 @@ pub struct TopicView {
 /// The address that signs one browser in.
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Started"))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct SignInLink {
     pub url: String,
     pub expires_seconds: u64,
@@ -48,6 +50,7 @@ pub struct SignInLink {
 /// A signed-in browser.
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct SessionView {
     pub id: String,
     pub browser: String,
@@ -61,6 +64,7 @@ pub struct SessionView {
 #[derive(Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct CodeRequest {
     /// For a browser on another device.
     #[serde(deserialize_with = "or_default")]
@@ -69,8 +73,10 @@ pub struct CodeRequest {
     pub read_only: bool,
 }
 
+/// The code that signs a browser in.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct SignInRequest {
     pub code: String,
 }

@@ -35,9 +35,11 @@ routes! {
     LOGS: Waiting = GET "/v1/tasks/{id}/logs" (LogsQuery) -> LogView;
 }
 
+/// The query of [`TASKS`].
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct TaskListQuery {
     pub limit: Option<u32>,
     pub status: Option<String>,
@@ -50,17 +52,21 @@ pub struct TaskListQuery {
     pub trace: Option<String>,
 }
 
+/// The query of [`RESULT`].
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct ResultQuery {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::units::seconds")]
     pub wait: Option<f64>,
 }
 
+/// The query of [`TASK`].
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct TaskQuery {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rc_node_base::switch::switch")]
     pub live: Option<bool>,
@@ -71,9 +77,11 @@ pub const NOT_LIVE: TaskQuery = TaskQuery { live: Some(false) };
 
 const DISKS_MAX: usize = 1_000;
 
+/// The query of the routes that submit.
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct SubmitQuery {
     pub disks: Option<usize>,
     /// For a single task: wait this many seconds for its result.
@@ -101,9 +109,11 @@ impl SubmitQuery {
     }
 }
 
+/// The tasks to wait for.
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct WaitRequest {
     pub ids: Vec<String>,
 }
@@ -111,6 +121,7 @@ pub struct WaitRequest {
 /// A task whose end could not be determined.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Unreported"))]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct UnreportedTask {
     pub task_id: String,
     #[cfg_attr(test, schemars(with = "String"))]
@@ -129,6 +140,7 @@ pub enum UnreportedStatus {
 }
 
 impl UnreportedTask {
+    /// A task that cannot be reported because of `problem`.
     pub fn new(id: TaskId, problem: ApiProblem) -> Self {
         let is_gone = ErrorCode::from_word(&problem.code) == Some(ErrorCode::NotFound);
         Self {
@@ -139,9 +151,11 @@ impl UnreportedTask {
     }
 }
 
+/// The query of [`LOGS`].
 #[derive(Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct LogsQuery {
     #[serde(default)]
     #[serde(deserialize_with = "rc_node_base::switch::switch")]

@@ -5,6 +5,7 @@ use rc_scheduler::{AttemptOutcome, DeviceId, Fact, FactRecord, LeaseEnd, Status,
 
 /// A part of the list of ended tasks, and where the next part starts.
 #[derive(Debug)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct EndedPart {
     pub rows: Vec<EndedRow>,
     pub next: Option<TaskId>,
@@ -14,6 +15,7 @@ pub struct EndedPart {
 
 /// An ended task.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct EndedRow {
     pub task_type: String,
     pub(crate) status: Status,

@@ -11,6 +11,7 @@ const PIECE_COST: usize = 64;
 
 /// Consecutive bytes of one stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct OutputChunk {
     /// Bytes of both streams before it.
     pub at: u64,

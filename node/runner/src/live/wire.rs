@@ -29,6 +29,7 @@ const ABOUT: u8 = 6;
 
 /// The purpose of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub enum LiveRequest {
     /// Read the output of an attempt from a position on; with `stay`, also future output.
     Follow { key: AttemptKey, from: u64, stay: bool },

@@ -54,6 +54,7 @@ impl From<BlobError> for DeliveryFailure {
 
 /// A failed fetch.
 #[derive(Debug)]
+#[expect(missing_docs, reason = "the names explain themselves")]
 pub struct FetchError {
     pub error: BlobError,
     /// The peers that certainly cannot provide the blob. Any other member may have it.
