@@ -5,13 +5,16 @@ pub use rc_node_config::paths::TOKEN_FILE;
 pub use rc_node_engine::node::api::NodeApi;
 pub use rc_node_model::problem::{ApiProblem, ErrorCode};
 pub use rc_node_server::{
-    ApiService, ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, TokenError, door_http, door_socket,
-    serve_http, serve_https, serve_socket,
+    ApiService, ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, TokenError, serve_http, serve_https,
+    serve_socket, socket_service, tcp_service,
 };
 
 // The names of earlier releases.
 pub use rc_node_model::problem::{ApiProblem as Problem, ErrorCode as Code};
-pub use rc_node_server::{ApiService as Door, ApiToken as Token, AppState as App, TlsCertificate as Certificate};
+pub use rc_node_server::{
+    ApiService as Door, ApiToken as Token, AppState as App, TlsCertificate as Certificate,
+    socket_service as door_socket, tcp_service as door_http,
+};
 
 /// The JSON types of the API: task requests coming in; tasks, results and devices going out. Knows the scheduler's
 /// words and limits, but nothing about HTTP, sockets or terminals.

@@ -8,7 +8,8 @@ use rc_node_engine::driver::NodeHandle;
 use rc_node_engine::node::{Node, NodeError};
 use rc_node_model::reports::NodeStatus;
 use rc_node_server::{
-    ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, door_http, door_socket, serve_https, serve_socket,
+    ApiToken, AppState, HttpServer, SocketServer, TlsCertificate, serve_https, serve_socket, socket_service,
+    tcp_service,
 };
 use rc_p2p::StartError;
 use std::io::Read;
@@ -72,7 +73,7 @@ impl NodeDaemon {
             tracing::debug!(%error, "cannot write the socket's path into the data directory");
         }
         let (app, stopped) = AppState::new(handle.clone());
-        let server = match serve_socket(socket, door_socket(app.clone()), stopped.clone()).await {
+        let server = match serve_socket(socket, socket_service(app.clone()), stopped.clone()).await {
             Ok(server) => server,
             Err(error) => {
                 handle.shutdown().await;
@@ -100,7 +101,7 @@ impl NodeDaemon {
             files => Some(TlsCertificate::read(files).map_err(NodeLaunchError::Certificate)?),
         };
         let is_encrypted = certificate.is_some();
-        match serve_https(address, door_http(app.clone(), token), self.stopped.clone(), certificate).await {
+        match serve_https(address, tcp_service(app.clone(), token), self.stopped.clone(), certificate).await {
             Ok(server) => {
                 app.open_page(settings.page, server.address(), is_encrypted, &settings.node.data_dir);
                 self.http = Some(server);

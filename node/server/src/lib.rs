@@ -18,7 +18,7 @@ mod state;
 mod token;
 
 pub use middleware::ApiService;
-pub use routes::{door_http, door_socket};
+pub use routes::{socket_service, tcp_service};
 pub use serve::{HttpServer, SocketServer, TlsCertificate, serve_http, serve_https, serve_socket};
 pub use state::AppState;
 pub use token::{ApiToken, TokenError};

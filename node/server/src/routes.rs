@@ -76,7 +76,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
 }
 
 /// All routes, for the unix socket.
-pub fn door_socket<N: NodeApi>(app: AppState<N>) -> ApiService<N> {
+pub fn socket_service<N: NodeApi>(app: AppState<N>) -> ApiService<N> {
     let mut table = table();
     finish(
         common(&mut table)
@@ -87,7 +87,7 @@ pub fn door_socket<N: NodeApi>(app: AppState<N>) -> ApiService<N> {
 }
 
 /// The routes for the TCP port: all except those for the owner, behind the token; what only informs is open.
-pub fn door_http<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiService<N> {
+pub fn tcp_service<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiService<N> {
     let keys = guard::AccessSecrets {
         token,
         page: Arc::clone(app.page()),
