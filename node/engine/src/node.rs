@@ -50,13 +50,11 @@ impl Node {
     /// See [`NodeError`]; nothing is left running then.
     pub async fn start(mut config: NodeConfig) -> Result<Self, NodeError> {
         let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config).await?;
-        if let Some(hooks) = config.hooks.take() {
-            boxed::spawn(hooks::tell(hooks, handle.clone()));
-        }
+        let hooks = config.hooks.take().map(|hooks| hooks::spawn(hooks, &handle));
         let runners = crate::service::spawn_runners(&handle);
         boxed::spawn(async move {
             driver.run().await;
-            drop(runners);
+            drop((runners, hooks));
         });
         // Only waits to know the addresses; the node also works if its listeners open later.
         let _ = tokio::time::timeout(LISTEN_TIME_MAX, listening.wait_for(|list| !list.is_empty())).await;

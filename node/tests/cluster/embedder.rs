@@ -101,3 +101,17 @@ async fn a_type_in_rust_is_offered_and_all_six_hooks_are_called_in_order() {
     }
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopped_node_releases_its_hooks() {
+    let dir = tempfile::tempdir().unwrap();
+    let heard = Arc::new(RecordedHooks::default());
+    let mut own = config(dir.path(), "own", &[]);
+    own.hooks = Some(Arc::<RecordedHooks>::clone(&heard));
+    Node::start(own).await.unwrap().stop().await;
+    let released = async || match Arc::strong_count(&heard) {
+        1 => Ok(()),
+        owners => Err(owners),
+    };
+    eventually("the hooks are dropped", released).await;
+}
