@@ -1,5 +1,5 @@
-//! The application on top of the driver: submits tasks, batches and flows, runs schedules, and finds things by their
-//! names. Reaches the node only through [`NodeApi`], and knows nothing about HTTP.
+//! The application on top of the driver: submits tasks, batches and flows, runs schedules, manages the members,
+//! and finds things by their names. Reaches the node only through [`NodeApi`], and knows nothing about HTTP.
 
 mod accept;
 mod barriers;
@@ -7,19 +7,25 @@ pub mod batches;
 mod catalog;
 mod concurrently;
 mod convert;
+mod devices;
 mod each_device;
 mod earlier_releases;
 mod flows;
 mod known_devices;
+mod listed_devices;
+mod members;
 mod registered;
 mod resolve;
 mod schedules;
 mod simulate;
-pub mod submit;
+mod submit;
 mod task_list;
 mod unfit;
 
-use super::driver::{NodeHandle, ScheduleSignals};
+pub use members::MemberChange;
+pub use submit::SubmitOptions;
+
+use crate::driver::{NodeHandle, ScheduleSignals};
 use crate::node::api::NodeApi;
 use known_devices::DeviceCache;
 use rc_node_store::blobs::{BlobService, StoreLimits};

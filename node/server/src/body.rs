@@ -1,18 +1,22 @@
 //! Reads a request's body with a size limit that depends on whether it holds one task or many.
 
-use axum::body::{Body, BodyDataStream};
+use axum::body::{Body, BodyDataStream, to_bytes};
 use axum::http::{HeaderMap, header};
 use futures_util::{StreamExt, stream};
 use http_body_util::BodyExt;
 use rc_node_base::blocking::compute;
 use rc_node_base::text::{self, NotText};
+use rc_node_model::api::parse_json;
 use rc_node_model::problem::{ApiProblem, ErrorCode, LARGE_HINT, MANY_HINT};
+use serde::de::DeserializeOwned;
 use std::time::Duration;
 
 /// Longest part of a single task's body besides its payload, in bytes.
 const REST_BYTES_MAX: usize = 1024 * 1024;
 /// Longest body with an array of tasks, in bytes; a longer single payload raises it.
 const MANY_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Longest body that holds a few words, in bytes.
+const SHORT_BYTES_MAX: usize = 16 * 1024;
 /// Largest buffer that is allocated before data has arrived.
 const START_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// How much of a refused body is still read, so that a client that reads only after writing gets the answer.
@@ -27,6 +31,21 @@ pub(super) async fn read(headers: &HeaderMap, body: Body, payload_bytes_max: u64
 /// Reads the body of a batch or a flow, which can be too large as a whole even if no task is.
 pub(super) async fn read_many(headers: &HeaderMap, body: Body, payload_bytes_max: u64) -> Result<Vec<u8>, ApiProblem> {
     read_if(headers, body, payload_bytes_max, |_| true).await
+}
+
+/// Reads a body that holds a few words.
+pub(super) async fn read_short(body: Body) -> Result<Vec<u8>, ApiProblem> {
+    let read = to_bytes(body, SHORT_BYTES_MAX).await;
+    let why = |error: axum::Error| format!("cannot read the body, which may have {SHORT_BYTES_MAX} bytes: {error}");
+    decoded(read.map_err(|error| ApiProblem::new(ErrorCode::InvalidRequest, why(error)))?.into())
+}
+
+/// Parses a short body of JSON, which may be empty.
+pub(super) async fn read_or_default<T: DeserializeOwned + Default>(body: Body) -> Result<T, ApiProblem> {
+    match read_short(body).await?.trim_ascii() {
+        b"" => Ok(T::default()),
+        text => Ok(parse_json(text)?),
+    }
 }
 
 /// `has_many` tells from its beginning whether the body has many tasks.

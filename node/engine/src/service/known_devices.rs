@@ -104,8 +104,7 @@ impl<N: NodeApi> ClusterService<N> {
     }
 
     /// A device was renamed.
-    #[doc(hidden)]
-    pub async fn forget_names(&self) {
+    pub(super) async fn forget_names(&self) {
         self.0.devices.lock().await.0 = None;
     }
 }

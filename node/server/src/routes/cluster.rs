@@ -6,9 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use rc_node_engine::node::api::NodeApi;
-use rc_node_engine::node::membership::MembershipRegistrar;
-use rc_node_model::api::{ClusterView, PeerView, distinct};
-use rc_node_model::member_role::MembershipRole;
+use rc_node_model::api::{ClusterView, PeerView};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, TicketView};
 use serde_json::{Value, json};
@@ -23,40 +21,15 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 pub(super) async fn peers<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Vec<PeerView>>, ApiProblem> {
-    app.node().look().await;
-    let peers = app.node().peers().await?;
-    let mut views = PeerView::all(&peers);
-    let roles = app.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
-    for (peer, view) in peers.iter().zip(&mut views) {
-        let Some((role, by)) = roles.get(&peer.id) else { continue };
-        view.set_membership(*role);
-        view.let_in_by = by.map(|by| by.to_string());
-    }
-    Ok(Json(views))
+    Ok(Json(app.list_peers().await?))
 }
 
 pub(super) async fn status<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<ClusterView>, ApiProblem> {
-    let status = app.node().status().await?;
-    // Not from the remembered names: whoever asks for the state may be waiting for a device to appear.
-    let peers = app.node().peers().await?;
-    let mut names = distinct(peers.iter().map(|peer| (peer.id, peer.name())));
-    let distinct_name = names.remove(&status.id).filter(|shown| *shown != status.name);
-    let view = ClusterView { distinct_name, ..status.into() };
-    Ok(Json(match app.node().sandbox() {
-        Some(sandbox) => view.with_sandbox(sandbox),
-        None => view,
-    }))
+    Ok(Json(app.cluster_status().await?))
 }
 
 pub(super) async fn invite<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<TicketView>, ApiProblem> {
-    if let Some(invitations) = app.node().invitations()
-        && app.node().registrar().is_some_and(MembershipRegistrar::is_certified)
-    {
-        // The secret alone lets nobody in, but an invitation does.
-        let invited = invitations.invite(1, super::invitations::TIME_DEFAULT, MembershipRole::default(), None)?;
-        return Ok(Json(TicketView { ticket: invited.ticket }));
-    }
-    Ok(Json(TicketView { ticket: app.node().invite().await? }))
+    Ok(Json(TicketView { ticket: app.ticket().await? }))
 }
 
 pub(super) async fn shutdown<N: NodeApi>(State(app): State<AppState<N>>) -> (StatusCode, Json<Value>) {

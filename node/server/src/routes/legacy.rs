@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use rc_node_engine::node::api::NodeApi;
-use rc_node_engine::service::submit::SubmitOptions;
+use rc_node_engine::service::SubmitOptions;
 use rc_node_model::api::{InvalidRequest, ResultView, TaskRequests, parse_tasks};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, LegacyCancelled, LegacySubmitStatus, LegacySubmitted, LegacyTask};
