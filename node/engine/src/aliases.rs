@@ -53,20 +53,18 @@ fn hash(text: &str) -> u64 {
 
 /// A search for a name or a key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the names explain themselves")]
-pub struct AliasQuery {
-    pub text: String,
+pub(crate) struct AliasQuery {
+    pub(crate) text: String,
     /// It is for batches, not for single tasks.
-    pub of_batch: bool,
+    pub(crate) of_batch: bool,
 }
 
 /// A task that a search has found. The best match is the greatest: keys count before names, then the newer one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the names explain themselves")]
-pub struct AliasMatch {
+pub(crate) struct AliasMatch {
     is_key: bool,
     submitted_wall_ms: u64,
-    pub task: TaskId,
+    pub(crate) task: TaskId,
 }
 
 impl AliasQuery {
@@ -77,7 +75,7 @@ impl AliasQuery {
     }
 
     /// Compares one task.
-    pub fn matches(&self, task: TaskId, spec: &TaskSpec, submitted_wall_ms: u64) -> Option<AliasMatch> {
+    pub(crate) fn matches(&self, task: TaskId, spec: &TaskSpec, submitted_wall_ms: u64) -> Option<AliasMatch> {
         let same = aliases(spec).filter(|(_, text)| is_same(text, &self.text));
         same.filter_map(|(kind, _)| self.hit(task, kind, submitted_wall_ms)).max()
     }
@@ -123,7 +121,7 @@ impl AliasIndex {
 
 /// Searches the cluster for names and keys; cheap to clone.
 #[derive(Clone)]
-pub struct AliasFinder {
+pub(crate) struct AliasFinder {
     index: Arc<Mutex<AliasIndex>>,
     network: Arc<dyn PeerNetwork>,
 }
@@ -144,7 +142,7 @@ impl AliasFinder {
     }
 
     /// The best matches of each device that is connected, and whether all have answered. Older versions do not.
-    pub async fn search(&self, query: &AliasQuery) -> (Vec<AliasMatch>, bool) {
+    pub(crate) async fn search(&self, query: &AliasQuery) -> (Vec<AliasMatch>, bool) {
         let asked = self.network.linked().into_iter().map(|device| PROTOCOL.ask(&*self.network, device, query));
         let answers: Vec<Option<Vec<AliasMatch>>> = join_all(asked).await.into_iter().map(Result::ok).collect();
         let is_complete = answers.iter().all(Option::is_some);

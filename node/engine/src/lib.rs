@@ -1,5 +1,6 @@
-//! A whole node in this process: the driver that connects scheduler, network, disk and runner, the services on top of it
-//! (submitting, batches, schedules, the catalog), and its events, metrics and logs. Knows neither HTTP nor the command line.
+//! A whole node in this process: the driver that connects scheduler, network, disk and runner, the services on top of
+//! it (submitting, batches, schedules, the catalog), and its events, metrics and logs. Knows neither HTTP nor the
+//! command line.
 
 #![forbid(unsafe_code)]
 

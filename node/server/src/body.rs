@@ -103,7 +103,7 @@ pub(super) fn ends_early(error: &axum::Error) -> ApiProblem {
 }
 
 /// The body as UTF-8 without a byte-order mark, as the JSON parsers need it.
-pub(super) fn decoded(bytes: Vec<u8>) -> Result<Vec<u8>, ApiProblem> {
+fn decoded(bytes: Vec<u8>) -> Result<Vec<u8>, ApiProblem> {
     let refused =
         |error: NotText| ApiProblem::new(ErrorCode::InvalidRequest, format!("`body`: {error}")).hint(error.hint());
     text::decode(bytes).map(String::into_bytes).map_err(refused)

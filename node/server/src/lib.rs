@@ -1,5 +1,5 @@
 //! The node's HTTP API, on a unix socket for this device's own commands, and on a TCP port for programs that have the
-//! token. Reaches the node only through [`NodeApi`] and decides nothing about tasks.
+//! token. Reaches the node only through `NodeApi` and decides nothing about tasks.
 
 #![forbid(unsafe_code)]
 

@@ -44,8 +44,8 @@ impl<N: NodeApi> AppState<N> {
         (Self(Arc::new(shared)), stopped)
     }
 
-    /// Submits the tasks of the schedules that this device stores, until the node stops. A [`Node`](rc_node_engine::node::Node)
-    /// does that by itself; then this only waits until it stops.
+    /// Submits the tasks of the schedules that this device stores, until the node stops. A real node does that by
+    /// itself; then this only waits until it stops.
     pub async fn run_schedules(self) {
         self.0.service.clone().run_schedules().await;
     }

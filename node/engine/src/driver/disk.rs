@@ -1,8 +1,8 @@
 //! The driver's interface to the disk: writes in order, and confirms a write only when it and all earlier ones are
 //! safe.
 //!
-//! A batch that the disk refuses is kept and retried about once a second; everything after it waits. Only tasks that are
-//! dropped meanwhile leave the disk at once. Knows the kinds of entries, but not their meaning.
+//! A batch that the disk refuses is kept and retried about once a second; everything after it waits. Only tasks that
+//! are dropped meanwhile leave the disk at once. Knows the kinds of entries, but not their meaning.
 
 use super::keys::{self, StoredEntries};
 use rc_node_store::storage::{
@@ -149,8 +149,8 @@ impl<W: BatchSink> DiskWriter<W> {
         self.push(batch, Some(upto));
     }
 
-    /// Removes dropped tasks from a full disk, which still accepts removals: a part of a refused submit may be there, and
-    /// must not run after a restart. What waits to be written of them is left out.
+    /// Removes dropped tasks from a full disk, which still accepts removals: a part of a refused submit may be there,
+    /// and must not run after a restart. What waits to be written of them is left out.
     fn drop_now(&mut self, entries: &[DiskEntry]) {
         // Purged tasks may only go when their numbers are on disk.
         if entries.iter().any(|entry| matches!(entry, DiskEntry::PurgedNumbers(..))) {

@@ -1,4 +1,5 @@
-//! Feeds the scheduler and hands each of its effects to the part that carries it out. No effect causes an input at once.
+//! Feeds the scheduler and hands each of its effects to the part that carries it out. No effect causes an input at
+//! once.
 
 use super::state::Driver;
 use rc_scheduler::{DiskEntry, Effect, SchedulerEvent, SchedulerInput};

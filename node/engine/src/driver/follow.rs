@@ -396,8 +396,8 @@ const fn about(event: &SchedulerEvent) -> Option<TaskId> {
     }
 }
 
-/// The present state of an attempt. If it goes on under a later lease, which its device granted to itself, only that lease
-/// is listed.
+/// The present state of an attempt. If it goes on under a later lease, which its device granted to itself, only that
+/// lease is listed.
 fn present(report: &TaskReport, attempt: AttemptReport) -> AttemptReport {
     let listed = report.attempts.iter().find(|row| row.epoch == attempt.epoch);
     let goes_on = |row: &&AttemptReport| {

@@ -13,14 +13,14 @@ use tokio::time::Instant;
 const BLOBS_TIME_MAX: Duration = Duration::from_secs(20);
 
 impl NodeHandle {
-    /// Removes a device that is gone for good from the members. If it returns, it works for the cluster as long as it is
-    /// online, but stores nothing for others.
+    /// Removes a device that is gone for good from the members. If it returns, it works for the cluster as long as it
+    /// is online, but stores nothing for others.
     pub async fn forget(&self, device: DeviceId) -> Result<(), DriverError> {
         self.query(move |driver| driver.remove_member(device)).await
     }
 
-    /// Prepares this device for leaving the cluster, and reports what is still missing; to be repeated until nothing is.
-    /// Nothing happens if no other device is online to take over, unless `force` is set.
+    /// Prepares this device for leaving the cluster, and reports what is still missing; to be repeated until nothing
+    /// is. Nothing happens if no other device is online to take over, unless `force` is set.
     pub async fn leave(&self, force: bool) -> Result<LeaveProgress, DriverError> {
         let mut leaving = self.query(move |driver| driver.leave(force)).await?;
         if leaving.has_begun && leaving.running == 0 && leaving.tasks_only_here == 0 && !force {

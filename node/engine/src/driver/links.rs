@@ -1,5 +1,5 @@
-//! The driver's side of the network: sends the scheduler's messages, decodes those of other devices, and saves addresses
-//! and ports for the next start.
+//! The driver's side of the network: sends the scheduler's messages, decodes those of other devices, and saves
+//! addresses and ports for the next start.
 
 use super::disk::DiskWriter;
 use super::peers::PeerDirectory;

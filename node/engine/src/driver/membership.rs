@@ -1,5 +1,5 @@
-//! Tracks whether this device belongs to the cluster: saves the statements of a certified cluster, and knows whether the
-//! device leaves or was revoked.
+//! Tracks whether this device belongs to the cluster: saves the statements of a certified cluster, and knows whether
+//! the device leaves or was revoked.
 
 use super::disk::DiskWriter;
 use super::log_fields::name_of;

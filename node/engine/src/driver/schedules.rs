@@ -1,5 +1,5 @@
 //! Lists the schedules or the large batches whose records are on this device, with its place in line for each.
-//! `node/service` acts on them.
+//! `service` acts on them.
 
 use super::answer::{ReplySender, answer};
 use super::report;

@@ -18,7 +18,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How often the end of an invitation is checked. The clock goes on while the device sleeps; the runtime's timers do not.
+/// How often the end of an invitation is checked. The clock goes on while the device sleeps; the runtime's timers do
+/// not.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]

@@ -1,7 +1,7 @@
 //! Certified clusters: signs who belongs to the cluster, and tells the other devices.
 //!
-//! Knows nothing about tasks. The rules are in `rc_membership`, the network refuses devices by itself, and the driver saves
-//! the statements and tells the scheduler.
+//! Knows nothing about tasks. The rules are in `rc_membership`, the network refuses devices by itself, and the driver
+//! saves the statements and tells the scheduler.
 
 mod problem;
 mod recent;
@@ -150,8 +150,8 @@ impl MembershipRegistrar {
         inside.chain(all.view().waiting().map(|key| (id(key), (None, by(key))))).collect()
     }
 
-    /// Certifies the cluster: from now on, only signed statements make members. Every member must be connected and agree;
-    /// those in `without` are left out. Returns the recovery phrase, which is stored nowhere.
+    /// Certifies the cluster: from now on, only signed statements make members. Every member must be connected and
+    /// agree; those in `without` are left out. Returns the recovery phrase, which is stored nowhere.
     ///
     /// # Errors
     /// See [`MembershipError`]; nothing has changed then.
@@ -222,8 +222,8 @@ impl MembershipRegistrar {
         }
     }
 
-    /// Takes a device out of the cluster, for ever. Devices that it had let in stay if `keeps` names them. With the phrase,
-    /// this is the last word: what the device has signed against those in `keeps` does not count any more.
+    /// Takes a device out of the cluster, for ever. Devices that it had let in stay if `keeps` names them. With the
+    /// phrase, this is the last word: what the device has signed against those in `keeps` does not count any more.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -305,8 +305,8 @@ impl MembershipRegistrar {
         Ok(())
     }
 
-    /// The key for a certificate with this role: of the phrase, if it is given; else of this device, if it may; else of the
-    /// phrase that was typed or printed here within the last hour.
+    /// The key for a certificate with this role: of the phrase, if it is given; else of this device, if it may; else of
+    /// the phrase that was typed or printed here within the last hour.
     fn signer(
         &self,
         all: &StatementSet,
@@ -323,8 +323,8 @@ impl MembershipRegistrar {
         own.or_else(|error| self.0.recent.get().map(|(phrase, _)| phrase.key()).ok_or(error))
     }
 
-    /// Whether this device can let others in with this role, and until when, if not for ever: with the recovery phrase for
-    /// an hour.
+    /// Whether this device can let others in with this role, and until when, if not for ever: with the recovery phrase
+    /// for an hour.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -344,8 +344,8 @@ impl MembershipRegistrar {
         Ok(self.0.recent.get().filter(|_| needs_phrase).map(|(_, until)| until))
     }
 
-    /// Lets in a device that knew the words of an invitation. Returns what it needs to know; nothing if the cluster is not
-    /// certified.
+    /// Lets in a device that knew the words of an invitation. Returns what it needs to know; nothing if the cluster is
+    /// not certified.
     pub(crate) fn welcome(&self, peer: &PeerId, role: MembershipRole) -> Result<Vec<u8>, MembershipError> {
         let Ok(all) = self.statements() else { return Ok(Vec::new()) };
         let key = key_of(peer).ok_or(MembershipError::Unknown)?;

@@ -51,8 +51,8 @@ pub(super) async fn accept<N: NodeApi>(
     Ok(views)
 }
 
-/// The number of online devices that store tasks, if only one disk has stored this one: it tells the user whether others
-/// could.
+/// The number of online devices that store tasks, if only one disk has stored this one: it tells the user whether
+/// others could.
 pub(super) async fn devices_up<N: NodeApi>(service: &ClusterService<N>, disks: usize) -> Option<usize> {
     if disks > 1 {
         return None;

@@ -107,8 +107,8 @@ impl<N: NodeApi> ClusterService<N> {
         cancel_all(self, self.resolve_own_batch(id).await?).await
     }
 
-    /// Retries failed and timed-out tasks; cancelled ones only on request, because cancelling was intended. In order, so
-    /// that dependent tasks find the tasks before them open again.
+    /// Retries failed and timed-out tasks; cancelled ones only on request, because cancelling was intended. In order,
+    /// so that dependent tasks find the tasks before them open again.
     #[doc(hidden)]
     pub async fn retry_batch(&self, id: &str, query: RetryQuery) -> Result<BatchDone, ApiProblem> {
         let batch = self.resolve_own_batch(id).await?;

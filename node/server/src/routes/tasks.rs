@@ -29,8 +29,8 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
 }
 
 /// Lists tasks. The header `rc-more` says that there are more; `rc-silent` names members that did not answer;
-/// `rc-searched` says how many of the newest tasks were compared, if older ones may match as well. Tasks that only store
-/// names are left out.
+/// `rc-searched` says how many of the newest tasks were compared, if older ones may match as well. Tasks that only
+/// store names are left out.
 pub(super) async fn list<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<TaskListQuery>, QueryRejection>,

@@ -1,5 +1,5 @@
-//! Remembers the recovery phrase for an hour after it was typed or printed at this node, in memory only, so that a person
-//! who invites several members types it once.
+//! Remembers the recovery phrase for an hour after it was typed or printed at this node, in memory only, so that a
+//! person who invites several members types it once.
 
 use rc_node_base::{boxed, clock};
 use rc_p2p::RecoveryPhrase;

@@ -5,8 +5,10 @@
 //! | byte | then | answer |
 //! |---|---|---|
 //! | 1 | a root key, 32 bytes | 1: agrees to certify the cluster with it; 0: it does so itself, or has |
-//! | 2 | the hash of all statements, 32 bytes | 1: has them; 0: lacks some. Then these follow, with their length, and are answered with 1 |
+//! | 2 | the hash of all statements, 32 bytes | 1: has them; 0: lacks some |
 //! | 3 | | 1: has signed the sender out |
+//!
+//! A device that lacks some is then sent all statements, behind their length, and answers with 1.
 
 use super::MembershipRegistrar;
 use rc_node_base::boxed;

@@ -2,8 +2,8 @@
 //! part becomes a compressed blob. The batch itself consists of tasks that never run: first its manifest, then one for
 //! each part, which keeps the blob. So it is accepted as a whole, and survives devices as any batch does.
 //!
-//! [`release`](super::release) submits the parts one after the other, each as a batch with an id derived from that of the
-//! whole. All tasks have idempotency keys, so they are the same whichever device submits them.
+//! [`release`](super::release) submits the parts one after the other, each as a batch with an id derived from that of
+//! the whole. All tasks have idempotency keys, so they are the same whichever device submits them.
 
 use super::parts::{LargeBatchManifest, PART_BYTES, PartSize, never_run, pack, stored_bytes};
 use super::release::submit_part;

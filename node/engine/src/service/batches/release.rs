@@ -1,5 +1,5 @@
-//! Submits the next part of a [large batch](super::large) when less than one part of it is open. Every device that stores
-//! the manifest watches the batch. The first in line acts at once, the others if nothing happens.
+//! Submits the next part of a [large batch](super::large) when less than one part of it is open. Every device that
+//! stores the manifest watches the batch. The first in line acts at once, the others if nothing happens.
 
 use super::parts::{LargeBatchManifest, stored_bytes, unpack};
 use super::state::is_open;

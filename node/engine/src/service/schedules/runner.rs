@@ -1,5 +1,5 @@
-//! Submits the tasks of schedules when they are due. Each device does this for the schedules that it stores, and the rules
-//! in `scheduler/src/schedule.rs` decide which of them acts.
+//! Submits the tasks of schedules when they are due. Each device does this for the schedules that it stores, and the
+//! rules in `scheduler/src/schedule.rs` decide which of them acts.
 
 use super::log::{ScheduleLog, logs};
 use super::work::submit;
