@@ -17,8 +17,8 @@ macro_rules! routes {
         };)+
 
         #[cfg(test)]
-        pub(super) fn descriptions() -> Vec<$crate::openapi::tests::RouteDescription> {
-            use $crate::openapi::tests::{RouteDescription, SchemaFn, shape};
+        pub(super) fn descriptions() -> Vec<$crate::openapi::RouteDescription> {
+            use $crate::openapi::{RouteDescription, SchemaFn, shape};
             vec![$(RouteDescription {
                 about: $about,
                 class: $name.class(),

@@ -20,7 +20,8 @@ mod lazy_field;
 pub mod log_event;
 pub mod member_role;
 pub mod number_literals;
-pub mod openapi;
+#[cfg(test)]
+mod openapi;
 pub mod payload_fields;
 pub mod placeholder;
 pub mod problem;

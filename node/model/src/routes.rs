@@ -22,7 +22,7 @@ pub use tasks::*;
 
 /// The descriptions of all routes.
 #[cfg(test)]
-pub(super) fn all() -> Vec<super::openapi::tests::RouteDescription> {
+pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
     let topics = [
         batches::descriptions,
         blobs::descriptions,

@@ -6,7 +6,7 @@ use crate::api::BatchRequest;
 use crate::api::{BatchAccepted, BatchDone, BatchView, FlowView};
 use crate::endpoint::routes;
 #[cfg(test)]
-use crate::openapi::tests::FlowRequest;
+use crate::openapi::FlowRequest;
 use serde::{Deserialize, Serialize};
 
 routes! {

@@ -9,9 +9,11 @@ use axum::response::IntoResponse;
 use rc_node_base::suggest::suggestion;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_manual::{ManualPage, PAGES};
-use rc_node_model::openapi::DOCUMENT;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, TopicView};
+
+/// The description of the API. A test in the model writes it.
+const DOCUMENT: &str = include_str!("../openapi.json");
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::OPENAPI, openapi::<N>);
