@@ -11,6 +11,7 @@ import io
 import json
 import re
 import sys
+import threading
 import time
 import types
 import unittest
@@ -22,6 +23,7 @@ from unittest import mock
 import rc_node
 import retire_cluster
 from retire_cluster import tasks
+from retire_cluster.tasks._hooks import HookDispatcher
 from support import PATIENCE, NodeCase
 
 DOCUMENTS = Path(__file__).with_name("documents")
@@ -187,10 +189,17 @@ def hooks(case, names):
     seen = []
     names["print"] = seen.append
     scheduler = tasks.TaskScheduler(case.client)
-    scheduler.add_handler(names["TaskLifecycleHandler"]())
+    # The thread that follows the events connects only after a task has ended.
+    ended, follow = threading.Event(), HookDispatcher._follow
+    with mock.patch.object(HookDispatcher, "_follow", lambda *args: ended.wait() and follow(*args)):
+        scheduler.add_handler(names["TaskLifecycleHandler"]())
     good = scheduler.submit_task(tasks.Task("echo", 1))
+    case.client.wait(good)
+    ended.set()
+    deadline = time.monotonic() + PATIENCE
     bad = scheduler.submit_task(tasks.Task("python_eval", {"expression": "1 / 0"}))
     while not (any("完成" in line for line in seen) and any("出错" in line for line in seen)):
+        case.assertLess(time.monotonic(), deadline, seen)
         time.sleep(0.01)
     text = "\n".join(seen)
     for line in (f"任务 {good} 已提交", f"任务 {good} 调度到设备 one", f"任务 {good} 开始执行", f"任务 {bad} 出错"):

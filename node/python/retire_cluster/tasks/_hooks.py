@@ -60,8 +60,9 @@ class HookDispatcher:
         self._devices: dict[str, Any] = {}
         self._lock = threading.RLock()
         # A node records events once somebody has asked for them.
-        last = [event.get("id") for event in client.events(follow=False)]
-        threading.Thread(target=self._follow, args=(last[-1] if last else None,), daemon=True).start()
+        recorded = [event["id"] for event in client.events(follow=False) if "id" in event]
+        # Without an id, the thread would miss the events before it has connected. No event precedes "0.0".
+        threading.Thread(target=self._follow, args=(recorded[-1] if recorded else "0.0",), daemon=True).start()
 
     def add(self, handler: Any) -> None:
         self._handlers.append(handler)
@@ -75,7 +76,7 @@ class HookDispatcher:
             for task in tasks:
                 self._call("on_submit", task)
 
-    def _follow(self, last: str | None) -> None:
+    def _follow(self, last: str) -> None:
         try:
             for event in self._client.events(last_event_id=last):
                 try:
