@@ -9,6 +9,7 @@ pub use rc_node_model::flow::{
     DocumentNode as Node, FlowDefinition as Definition, FlowFileError as Refused, FlowFormat as Format,
     FlowPlan as Plan, PlannedTask as Planned, SourcePosition as Place,
 };
+pub use {number_literals as spelling, placeholder as hole};
 
 /// Checks what a flow's file says: tasks, groups, chains and variables. Rejects everything that is wrong for any values
 /// of the variables.
@@ -33,18 +34,6 @@ pub mod graph {
 
     // The names of earlier releases.
     pub use rc_node_model::flow::graph::DiagramFormat as Picture;
-}
-
-/// Turns a flow file into tasks, ordered so that they can be submitted in one request.
-pub mod hole {
-    pub use rc_node_model::flow::hole::{
-        MalformedPlaceholder, NAME_CHARS_MAX, PathStep, ROOTS, ResultReference, StringPart, escaped, is_name, parts,
-    };
-
-    // The names of earlier releases.
-    pub use rc_node_model::flow::hole::{
-        MalformedPlaceholder as Malformed, PathStep as Step, ResultReference as Reference, StringPart as Part,
-    };
 }
 
 /// Keeps numbers of a YAML or TOML file, and of `--set`, as they are written, although the flow travels as JSON, which

@@ -11,12 +11,6 @@ mod order;
 pub mod plan;
 pub mod tree;
 
-/// The former name of [`placeholder`].
-#[deprecated(note = "use `flow::placeholder`")]
-pub mod hole {
-    pub use crate::placeholder::*;
-}
-
 pub use definition::FlowDefinition;
 pub use plan::{FlowPlan, PlannedTask};
 pub use tree::{DocumentNode, FlowFileError, FlowFormat, SourcePosition};

@@ -35,6 +35,7 @@ impl LocalListener {
         Ok(Some(std::mem::replace(&mut self.next, next)))
     }
 
+    /// Most connections at once.
     pub const fn connections_max() -> usize {
         CONNECTIONS_MAX
     }

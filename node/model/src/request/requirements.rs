@@ -195,8 +195,8 @@ pub struct RequirementsRequest {
     pub(crate) max_retries: Option<u32>,
 }
 
-/// Whether the request names a timeout.
 impl RequirementsRequest {
+    /// Whether the request names a timeout.
     pub const fn has_timeout(&self) -> bool {
         self.timeout_seconds.is_some()
     }

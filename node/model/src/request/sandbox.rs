@@ -20,7 +20,7 @@ const CPU_PERCENT_MIN: f64 = 1.0;
 
 /// A size: a number of bytes, or a text such as `100MB`.
 #[derive(Debug, Clone, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Size"))]
 #[serde(untagged, expecting = "write a number of bytes, or a size such as \"100MB\"")]
 pub enum SizeRequest {
     /// In bytes.
