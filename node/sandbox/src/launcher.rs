@@ -9,13 +9,13 @@ use tokio::io::AsyncReadExt;
 
 use super::WORK;
 use super::groups::{CgroupController, CgroupFactory, GroupLimits, TaskCgroup};
+use super::platform::{SpawnerClient, guards_signals};
 use super::report::{SandboxReport, advice};
 use super::tree;
 use super::user::{TaskUser, task_user};
 use super::{
     AccessPolicy, LaunchError, PRIVATE_UMASK, PlainLauncher, ProcessLimits, ProgramSpec, SandboxTier, SandboxedProcess,
 };
-use crate::linux::{SpawnerClient, guards_signals};
 
 /// Time limit for testing a tier.
 const TRIAL_TIME_MAX: Duration = Duration::from_secs(10);

@@ -11,10 +11,10 @@ use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::plain::LauncherRequest;
+use super::platform::SpawnedProgram;
 use super::sys::convert;
 use super::tree::{self, TreeUsage};
 use super::{SandboxTier, survivors};
-use crate::linux::SpawnedProgram;
 use rc_node_base::usage::ResourceUsage;
 
 /// How a process ended.

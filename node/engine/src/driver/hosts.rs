@@ -23,7 +23,6 @@ impl MemberAddresses {
     }
 
     /// Returns whether a member was seen at this address.
-    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only used by http_request"))]
     pub(crate) fn contains(&self, address: IpAddr) -> bool {
         self.0.read().unwrap_or_else(PoisonError::into_inner).contains(&address)
     }

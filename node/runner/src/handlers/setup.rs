@@ -9,10 +9,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The settings and services of a node that built-in handlers need.
-#[cfg_attr(
-    not(all(unix, feature = "files", feature = "http", any(feature = "python", feature = "wasm"))),
-    expect(dead_code, reason = "some fields serve handlers that are not built")
-)]
 pub struct HandlerSetup<'a> {
     /// The task types and permissions that the owner allows.
     pub allow: &'a BTreeSet<String>,
@@ -34,10 +30,6 @@ pub struct HandlerSetup<'a> {
 
 /// Why a built-in handler cannot be created.
 #[derive(Debug)]
-#[cfg_attr(
-    not(all(unix, feature = "files", any(feature = "python", feature = "wasm"))),
-    expect(dead_code, reason = "some variants belong to handlers that are not built")
-)]
 pub enum SetupError {
     /// A directory in the data directory cannot be created.
     DataDir {
