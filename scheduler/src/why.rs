@@ -23,6 +23,7 @@ pub struct PlacementExplanation {
 
 /// Why a task waits although devices fit it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum DeviceWait {
     /// None of them has a free slot.
     AllBusy,

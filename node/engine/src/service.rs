@@ -35,6 +35,7 @@ use tokio::task::JoinSet;
 
 /// The operations that the command line and the HTTP API offer, for any node; cheap to clone.
 #[derive(Clone)]
+#[non_exhaustive]
 pub struct ClusterService<N>(Arc<ServiceState<N>>);
 
 struct ServiceState<N> {

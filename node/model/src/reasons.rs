@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 /// A reason with its code, its parts and its words.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
 pub struct CodedReason {
     #[serde(flatten)]
     kind: Box<ReasonKind>,

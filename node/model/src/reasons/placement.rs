@@ -131,7 +131,7 @@ impl From<DeviceWait> for CodedReason {
         Self::from(match wait {
             DeviceWait::AllBusy => ReasonKind::AllBusy,
             DeviceWait::BusyMayBeSooner => ReasonKind::BusyMayBeSooner,
-            DeviceWait::NotAcceptedYet => ReasonKind::NotAcceptedYet,
+            _ => ReasonKind::NotAcceptedYet,
         })
     }
 }
