@@ -109,7 +109,7 @@ fn paths_of_routes_stand_in_their_table() {
     let repeats = |(name, text): &(String, String)| {
         // Traces go to other programs, which have routes of their own.
         let may = name.starts_with("node/model/src/routes/")
-            || name == "node/model/src/endpoint.rs"
+            || name == "node/model/src/openapi.rs"
             || name.contains("/src/telemetry");
         if may || !(name.starts_with("node/") && name.contains("/src/")) || name.ends_with("tests.rs") {
             return None;

@@ -28,6 +28,12 @@ impl<N: NodeApi> RouteTable<N> {
         self.0.push((route.class(), route.path(), on(method, handler)));
     }
 
+    /// The path of each route.
+    #[cfg(test)]
+    pub(super) fn paths(&self) -> Vec<&'static str> {
+        self.0.iter().map(|(_, path, _)| *path).collect()
+    }
+
     /// Takes the routes of one class out of the table.
     pub(super) fn take(&mut self, class: RouteClass) -> Router<AppState<N>> {
         let routes = self.0.extract_if(.., |(own, ..)| *own == class);

@@ -135,3 +135,19 @@ async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, 
     let done = tokio::time::timeout(limit, work).await;
     done.map_err(|_| ApiProblem::new(ErrorCode::Timeout, format!("it took longer than {} s", limit.as_secs())))
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_declared_route_has_a_handler() {
+        let document: serde_json::Value = serde_json::from_str(include_str!("openapi.json")).expect("JSON");
+        let mut declared = Vec::new();
+        for (path, methods) in document["paths"].as_object().expect("paths") {
+            declared.extend(methods.as_object().expect("methods").keys().map(|_| path.as_str()));
+        }
+        let mut served = super::table::<rc_node_engine::driver::NodeHandle>().paths();
+        declared.sort_unstable();
+        served.sort_unstable();
+        assert_eq!(served, declared, "add the route to `register` in the file of its topic");
+    }
+}
