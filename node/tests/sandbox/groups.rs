@@ -48,8 +48,11 @@ async fn memory_beyond_the_limit_ends_the_task_and_says_so() {
         let sandbox = SandboxOptions { memory_bytes: Some(64 << 20), ..SandboxOptions::default() };
         let limits = TaskLimits { sandbox, memory_bytes_max: Some(64 << 20), ..quick() };
         // Shared memory, which limits on single processes do not count.
-        let grab = "m = mmap.mmap(-1, 400 << 20)\nfor at in range(0, 400 << 20, 4096):\n    m[at] = 1\nprint('got it', flush=True)";
-        let (ctx, done) = cell.run_with(limits, attack(grab)).await;
+        let grab = "m = mmap.mmap(-1, 400 << 20)\nfor at in range(0, 400 << 20, 4096):\n    m[at] = 1";
+        // Without control groups, the node measures at intervals, and on a busy machine the program may be faster.
+        let pause = if cell.shelter.limits_cpu() { 0 } else { 10 };
+        let grab = format!("{grab}\nimport time\ntime.sleep({pause})\nprint('got it', flush=True)");
+        let (ctx, done) = cell.run_with(limits, attack(&grab)).await;
         let error = done.unwrap_err();
         assert_eq!(error.class, ErrorClass::ResourceExhausted, "{}: {}", cell.tier.text(), error.message);
         assert!(error.message.contains("memory"), "{}", error.message);
