@@ -59,9 +59,10 @@ pub(super) async fn put<K: CatalogKind>(
     Ok(stored)
 }
 
-/// Removes entries.
+/// Removes entries that are listed newest first. Begins with the oldest, which could otherwise take the place of a newer
+/// one after an interruption.
 pub(super) async fn remove(session: &mut NodeSession, entries: Vec<ListedEntry>) -> Result<(), CliError> {
-    for entry in entries {
+    for entry in entries.into_iter().rev() {
         session.client.call(CANCEL.of(&entry.task_id)).await?;
     }
     Ok(())
