@@ -59,8 +59,8 @@ pub use member::{ClusterMember, MemberRights, MemberSet};
 pub use message::*;
 pub use placement::{
     ContentionTerms, ExplanationRow, FlagChange, GB_BYTES, PPM, PickedDevice, PlacementCandidate, PlacementRemedy,
-    QUEUE_MAX, Requirements, ResourceDemand, ResourceSupply, ScoreTerms, Shortfall, UnmetRequirement, contention,
-    explain, fits, namesakes, nearest, nearest_row, pick, rank, refusal, score, unmet, view_hash,
+    QUEUE_MAX, RequirementShortfall, Requirements, ResourceDemand, ResourceSupply, ScoreTerms, UnmetRequirement,
+    contention, explain, fits, namesakes, nearest, nearest_row, pick, rank, refusal, score, unmet, view_hash,
 };
 pub use queue::WaitingTasks;
 pub use record::{

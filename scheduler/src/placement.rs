@@ -24,5 +24,5 @@ pub use names::namesakes;
 pub use pick::{PickedDevice, pick, rank};
 pub use remedy::{FlagChange, PlacementRemedy};
 pub use score::{PPM, ScoreTerms, score};
-pub use unmet::{GB_BYTES, Shortfall, UnmetRequirement};
+pub use unmet::{GB_BYTES, RequirementShortfall, UnmetRequirement};
 pub use view::view_hash;

@@ -273,7 +273,7 @@ impl UnmetRequirement {
 /// The two values of a requirement that a device misses, as text in the units of the request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
-pub struct Shortfall {
+pub struct RequirementShortfall {
     /// The field of the request.
     pub field: &'static str,
     /// The task's value.
@@ -285,10 +285,10 @@ pub struct Shortfall {
 impl UnmetRequirement {
     /// The values of an unmet requirement that asks for an amount or a name.
     #[must_use]
-    pub fn shortfall(&self) -> Option<Shortfall> {
+    pub fn shortfall(&self) -> Option<RequirementShortfall> {
         let (field, lack) = self.requirement()?;
         let (needed, actual) = lack.values()?;
-        Some(Shortfall { field, needed, actual })
+        Some(RequirementShortfall { field, needed, actual })
     }
 
     /// The field of an unmet requirement that is a switch, and whether the device is known to lack the feature.

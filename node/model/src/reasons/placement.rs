@@ -2,8 +2,8 @@
 
 use super::{AttemptEnd, CodedReason, ReasonKind};
 use rc_scheduler::{
-    Blocked, Capacity, DeviceWait, ExplanationRow, FlagChange, PlacementRemedy, Shortfall, UnmetRequirement, WhyNot,
-    nearest_row,
+    Blocked, Capacity, DeviceWait, ExplanationRow, FlagChange, PlacementRemedy, RequirementShortfall, UnmetRequirement,
+    WhyNot, nearest_row,
 };
 
 impl CodedReason {
@@ -90,10 +90,10 @@ fn blocked(by: Blocked, detail: String) -> ReasonKind {
 /// The reason for a requirement that has no code of its own.
 fn by_field(unmet: &UnmetRequirement) -> ReasonKind {
     match (unmet.shortfall(), unmet.missing_feature()) {
-        (Some(Shortfall { field, needed, actual: Some(actual), .. }), _) => {
+        (Some(RequirementShortfall { field, needed, actual: Some(actual), .. }), _) => {
             ReasonKind::ValueUnsuitable { field: field.to_owned(), needed, actual }
         }
-        (Some(Shortfall { field, .. }), _) | (_, Some((field, false))) => {
+        (Some(RequirementShortfall { field, .. }), _) | (_, Some((field, false))) => {
             ReasonKind::ValueUnknown { field: field.to_owned() }
         }
         (_, Some((field, true))) => ReasonKind::LacksFeature { field: field.to_owned() },
