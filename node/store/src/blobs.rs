@@ -8,6 +8,7 @@
 mod copies;
 mod error;
 mod fetch;
+mod list;
 mod reader;
 mod refs;
 mod search;
@@ -18,6 +19,7 @@ mod tree;
 mod wire;
 
 pub use error::BlobError;
+pub use list::{LIST_MEMBERS_MAX, encode_list, read_list};
 pub use reader::BlobReader;
 pub use refs::BodyBlobs;
 pub use refs::named_by;

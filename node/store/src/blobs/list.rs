@@ -1,0 +1,73 @@
+//! A blob that lists other blobs, as the root of a directory does. A task names only the list; the store keeps and
+//! copies the members with it, so the limit on a task's blobs does not apply to them. Members are never read as lists.
+//!
+//! A list is [`MARK`], the number of its members (u32), each member's hash and length (u64), and then bytes that only
+//! its writer understands. Numbers are big-endian.
+
+use super::error::BlobError;
+use super::search::FetchError;
+use super::service::BlobService;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use rc_scheduler::{BlobHash, BlobRef};
+use std::io::{self, Read};
+
+/// The beginning of every list.
+const MARK: &[u8; 16] = b"\0rc-node list 1\n";
+/// Most members of a list.
+pub const LIST_MEMBERS_MAX: usize = 1_000_000;
+/// Members that are asked for at once, so that short ones do not each cost a round trip.
+const MEMBERS_AHEAD: usize = 8;
+
+/// The beginning of a list of these members, of which there are at most [`LIST_MEMBERS_MAX`].
+#[must_use]
+pub fn encode_list(members: &[BlobRef]) -> Vec<u8> {
+    let mut list = MARK.to_vec();
+    list.extend_from_slice(&u32::try_from(members.len()).unwrap_or(u32::MAX).to_be_bytes());
+    for member in members {
+        list.extend_from_slice(&member.hash.0);
+        list.extend_from_slice(&member.bytes.to_be_bytes());
+    }
+    list
+}
+
+/// Reads the members of a list, and leaves `source` behind them; `None` if the bytes are no list.
+///
+/// # Errors
+/// The source fails.
+pub fn read_list(source: &mut impl Read) -> io::Result<Option<Vec<BlobRef>>> {
+    fn array<const N: usize>(source: &mut impl Read) -> io::Result<[u8; N]> {
+        let mut bytes = [0; N];
+        source.read_exact(&mut bytes).map(|()| bytes)
+    }
+    let mut read = || {
+        if array(source)? != *MARK {
+            return Ok(None);
+        }
+        let count = u32::from_be_bytes(array(source)?) as usize;
+        let member = |_| Ok(BlobRef { hash: BlobHash(array(source)?), bytes: u64::from_be_bytes(array(source)?) });
+        (count <= LIST_MEMBERS_MAX).then(|| (0..count).map(member).collect::<io::Result<_>>()).transpose()
+    };
+    read().or_else(|error| if error.kind() == io::ErrorKind::UnexpectedEof { Ok(None) } else { Err(error) })
+}
+
+impl BlobService {
+    /// The members of a blob on this disk; none if it is no list.
+    ///
+    /// # Errors
+    /// The blob is not here, or cannot be read.
+    #[doc(hidden)]
+    pub async fn members(&self, hash: BlobHash) -> Result<Vec<BlobRef>, BlobError> {
+        let path = self.inner().store.file(&hash).ok_or(BlobError::Missing { hash, asked: 0, why: String::new() })?;
+        let read = move || Ok(read_list(&mut io::BufReader::new(std::fs::File::open(path)?))?.unwrap_or_default());
+        self.blocking(read).await
+    }
+
+    /// Fetches a blob for a task, and its members if it is a list.
+    #[doc(hidden)]
+    pub async fn ensure_with_members(&self, hash: BlobHash, bytes: Option<u64>) -> Result<BlobRef, FetchError> {
+        let blob = self.ensure_for_task(hash, bytes).await?;
+        let fetch = |member: BlobRef| async move { self.ensure_for_task(member.hash, Some(member.bytes)).await };
+        let fetches = stream::iter(self.members(hash).await?).map(fetch).buffer_unordered(MEMBERS_AHEAD);
+        fetches.try_fold(blob, |blob, _| async move { Ok(blob) }).await
+    }
+}
