@@ -5,6 +5,7 @@
 //! stream, [`service`] is the interface for the rest of the node, and [`refs`] records which tasks name which blobs.
 //! None of them knows what a blob contains.
 
+mod background;
 mod copies;
 mod error;
 mod fetch;

@@ -1,6 +1,7 @@
 //! The blob service of a node, used by the driver, the API and the task handlers. In the background it fetches blobs
 //! that local records name, and removes them with the last record that names them.
 
+use super::background::BackgroundFetches;
 use super::error::BlobError;
 use super::fetch::SharedFetch;
 use super::refs::named_by;
@@ -10,7 +11,7 @@ use super::{copies, reader::BlobReader, serve};
 use rc_node_base::boxed;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, Fact, TaskId};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,8 +27,6 @@ const SERVING_MAX: usize = 16;
 const HOLDING_MAX: usize = 64;
 /// Blobs fetched at once.
 const FETCHES_MAX: usize = 4;
-/// Blobs fetched at once in the background.
-const BACKGROUND_MAX: usize = 2;
 /// How long a peer that sent wrong data is not asked again for the same blob.
 const AVOID_TIME: Duration = Duration::from_secs(600);
 const AVOIDED_MAX: usize = 1024;
@@ -35,9 +34,6 @@ const AVOIDED_MAX: usize = 1024;
 const PERIOD: Duration = Duration::from_secs(60);
 /// The same pause when unnamed blobs are only kept for a short time.
 const PERIOD_MIN: Duration = Duration::from_secs(15);
-/// Pause between two attempts to fetch a blob that no peer seems to have.
-const PAUSE_FIRST: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Bytes read from a source at a time.
 const READ_BYTES: usize = 64 * 1024;
 
@@ -80,12 +76,8 @@ pub(super) struct BlobServiceInner {
     /// When each peer last asked for a group.
     pub(super) served: Mutex<HashMap<DeviceId, Instant>>,
     avoided: Mutex<HashMap<(BlobHash, DeviceId), Instant>>,
-    /// Time of the next attempt, and the pause after it.
-    pauses: Mutex<HashMap<BlobHash, (Instant, Duration)>>,
-    background: Arc<Semaphore>,
-    /// Blobs being fetched in the background.
-    trying: Mutex<HashSet<BlobHash>>,
-    wake: Notify,
+    pub(super) background: BackgroundFetches,
+    pub(super) wake: Notify,
 }
 
 /// The blobs of a node; a cheap clone.
@@ -122,9 +114,7 @@ impl BlobService {
             down: Mutex::default(),
             served: Mutex::default(),
             avoided: Mutex::default(),
-            pauses: Mutex::default(),
-            background: Arc::new(Semaphore::new(BACKGROUND_MAX)),
-            trying: Mutex::default(),
+            background: BackgroundFetches::default(),
             wake: Notify::new(),
         }));
         boxed::spawn(maintain(Arc::downgrade(&blobs.0)));
@@ -311,7 +301,7 @@ impl BlobService {
     #[doc(hidden)]
     pub fn peer_up(&self, peer: DeviceId) {
         locked(&self.0.down).remove(&peer);
-        locked(&self.0.pauses).clear();
+        self.0.background.peer_up();
         self.0.wake.notify_one();
     }
 
@@ -345,53 +335,6 @@ impl BlobService {
             bytes_in: read(&counters.bytes_in),
             refused: read(&counters.refused),
         }
-    }
-
-    /// Missing blobs whose next attempt is due.
-    fn due(&self) -> Vec<BlobRef> {
-        let now = Instant::now();
-        let missing = self.0.store.missing();
-        let mut pauses = locked(&self.0.pauses);
-        pauses.retain(|hash, _| missing.iter().any(|blob| blob.hash == *hash));
-        missing.into_iter().filter(|blob| pauses.get(&blob.hash).is_none_or(|(at, _)| *at <= now)).collect()
-    }
-
-    /// Starts fetching missing blobs while there is capacity; each finished fetch checks again.
-    fn fetch_missing(&self) {
-        for blob in self.due() {
-            if locked(&self.0.trying).contains(&blob.hash) {
-                continue;
-            }
-            let Ok(turn) = Arc::clone(&self.0.background).try_acquire_owned() else { return };
-            locked(&self.0.trying).insert(blob.hash);
-            let blobs = self.clone();
-            boxed::spawn(async move {
-                let fetched = blobs.ensure_for_task(blob.hash, Some(blob.bytes)).await;
-                let mut pauses = locked(&blobs.0.pauses);
-                match fetched {
-                    Ok(_) => drop(pauses.remove(&blob.hash)),
-                    Err(FetchError { error, .. }) => {
-                        tracing::debug!(blob = %blob.hash, %error, "cannot yet fetch a blob that a task needs");
-                        let again = |(_, pause): &(Instant, Duration)| (*pause * 2).min(PAUSE_MAX);
-                        let pause = pauses.get(&blob.hash).map_or(PAUSE_FIRST, again);
-                        pauses.insert(blob.hash, (Instant::now() + pause, pause));
-                    }
-                }
-                drop(pauses);
-                locked(&blobs.0.trying).remove(&blob.hash);
-                drop(turn);
-                blobs.0.wake.notify_one();
-            });
-        }
-    }
-
-    #[cfg(test)]
-    pub(super) fn next_pause(&self, hash: &BlobHash) -> Option<Duration> {
-        locked(&self.0.pauses).get(hash).map(|(_, pause)| *pause)
-    }
-
-    fn next_try(&self) -> Option<Instant> {
-        locked(&self.0.pauses).values().map(|(at, _)| *at).min()
     }
 }
 
