@@ -75,15 +75,7 @@ impl Scheduler {
     /// Handles one input. Infallible: invalid messages from peers are counted and dropped, bad commands are answered.
     /// `poll` must have been drained to `Idle` since the previous input.
     pub fn handle(&mut self, now: ClockTimes, input: SchedulerInput) {
-        let planned = self.agenda.planned();
-        let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated);
-        self.env.advance(now, planned.filter(|_| overslept).unwrap_or(now.mono));
-        if overslept && self.peers.knows_any() {
-            self.wake();
-        }
-        while let Some(timer) = self.agenda.next_due(self.env.now()) {
-            self.timer_due(timer);
-        }
+        self.advance(now);
         match input {
             SchedulerInput::Tick => {}
             SchedulerInput::PeerUp(device) => self.peer_up(device),
@@ -109,6 +101,19 @@ impl Scheduler {
     /// do the `Send` effects to one device.
     pub fn poll(&mut self) -> PollOutput {
         self.agenda.poll()
+    }
+
+    /// Handles the time that has passed since the previous input.
+    pub(crate) fn advance(&mut self, now: ClockTimes) {
+        let planned = self.agenda.planned();
+        let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated);
+        self.env.advance(now, planned.filter(|_| overslept).unwrap_or(now.mono));
+        if overslept && self.peers.knows_any() {
+            self.wake();
+        }
+        while let Some(timer) = self.agenda.next_due(self.env.now()) {
+            self.timer_due(timer);
+        }
     }
 
     /// Derives everything that follows from an input.

@@ -1,6 +1,7 @@
 //! Handles commands of this device's users and reports of the device itself, one file for each.
 
 mod accepted;
+mod annotate;
 mod batch;
 mod capacity;
 mod query;

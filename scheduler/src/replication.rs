@@ -51,6 +51,11 @@ pub(crate) struct ReplicationState {
 }
 
 impl ReplicationState {
+    /// Whether facts of this task wait until its record is read from disk.
+    pub(crate) fn has_late_facts(&self, task: TaskId) -> bool {
+        self.loads.has_facts_of(task)
+    }
+
     /// Adds a peer that is new here. `first_frame` is the number of the first frame to it.
     pub(crate) fn add_peer(&mut self, peer: DeviceId, first_frame: u64) {
         self.deliveries.add(peer, first_frame);

@@ -46,6 +46,11 @@ macro_rules! facts {
         }
 
         impl FactKind {
+            /// Whether this number has no meaning for this version of the core.
+            pub(crate) const fn is_free(number: u8) -> bool {
+                Self::of(number).is_none() && !super::kind::is_reserved(number)
+            }
+
             /// The kind with this number; `None` if this version does not know it.
             pub(crate) const fn of(number: u8) -> Option<Self> {
                 match number {

@@ -71,6 +71,11 @@ impl RecordLoads {
         self.wanted.is_empty()
     }
 
+    /// Whether facts of this task wait for its record.
+    pub(crate) fn has_facts_of(&self, task: TaskId) -> bool {
+        self.wanted.get(&task).is_some_and(|load| !load.facts.is_empty())
+    }
+
     /// Whether a record that this peer lacks facts of is still to be read.
     pub(crate) fn are_awaited_by(&self, device: DeviceId) -> bool {
         self.wanted.values().any(|load| load.readers.contains(&LoadPurpose::Peer(device)))

@@ -92,6 +92,26 @@ fn a_late_fact_is_acknowledged_when_it_is_in_its_record_and_on_disk() {
 }
 
 #[test]
+fn an_annotation_is_saved_with_an_evicted_record() {
+    let mut core = Core::new();
+    let (task, facts) = rested(&mut core);
+    let of_kind = |kind| Fact::Unknown { kind, body: [0].as_slice().into() };
+    let cancel = Fact::CancelAsked(CancelAsked { by: device(ME), round: 0 });
+    let ignored = [(task, cancel), (task, of_kind(7)), (task, of_kind(9)), (TaskId([9; 16]), of_kind(128))];
+    core.core.annotate(core.now, ignored);
+    assert!(core.drain().is_empty());
+    core.core.annotate(core.now, [(task, of_kind(128))]);
+    assert!(matches!(core.drain()[..], [Effect::Load { .. }]));
+    assert!(!core.core.view().is_saved(task), "it waits for the record");
+    core.does(SchedulerInput::Loaded { task, facts });
+    assert!(!core.core.view().is_saved(task), "it waits for the disk");
+    core.persisted();
+    assert!(core.core.view().is_saved(task));
+    assert!(core.core.view().record(task).expect("it is in memory").facts().any(|fact| *fact == of_kind(128)));
+    assert_eq!(core.status(), Status::Completed);
+}
+
+#[test]
 fn a_record_that_the_disk_has_lost_is_reported_as_not_found() {
     let mut core = Core::new();
     let (task, facts) = rested(&mut core);

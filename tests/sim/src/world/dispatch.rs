@@ -66,6 +66,15 @@ impl SimWorld {
         self.drain(device);
     }
 
+    /// Lets a running device add facts of its own to its records.
+    pub fn annotate(&mut self, device: usize, annotations: Vec<(TaskId, rc_scheduler::Fact)>) {
+        let now = self.devices[device].clock.read(self.now);
+        if let Some(core) = self.devices[device].core.as_mut() {
+            core.annotate(now, annotations);
+            self.drain(device);
+        }
+    }
+
     /// Polls a scheduler until it has no more effects.
     pub(crate) fn drain(&mut self, device: usize) {
         let Some(core) = self.devices[device].core.as_mut() else {
