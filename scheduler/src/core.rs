@@ -97,6 +97,19 @@ impl Scheduler {
         self.finish();
     }
 
+    /// Moves the clock on, and handles the timers that are due.
+    pub(crate) fn advance(&mut self, now: ClockTimes) {
+        let planned = self.agenda.planned();
+        let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated);
+        self.env.advance(now, planned.filter(|_| overslept).unwrap_or(now.mono));
+        if overslept && self.peers.knows_any() {
+            self.wake();
+        }
+        while let Some(timer) = self.agenda.next_due(self.env.now()) {
+            self.timer_due(timer);
+        }
+    }
+
     /// The next thing to do. Effects may be carried out in any order, except that `Persist` effects keep theirs, and so
     /// do the `Send` effects to one device.
     pub fn poll(&mut self) -> PollOutput {

@@ -12,6 +12,7 @@ mod purge;
 mod purged_numbers;
 mod replica_set;
 mod replicator;
+mod share;
 mod strays;
 mod sums;
 

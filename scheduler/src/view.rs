@@ -222,6 +222,13 @@ impl<'a> SchedulerView<'a> {
         crate::replication::first(self.0.peers.members().replica_hosts(), task, size).into_vec()
     }
 
+    /// Whether another device has acknowledged that it has a task on its disk.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_stored_by(&self, task: TaskId, device: DeviceId) -> bool {
+        self.0.store.is_stored_by(task, device)
+    }
+
     /// The progress of a running attempt, if this device holds or granted it.
     #[must_use]
     pub fn live(&self, task: TaskId) -> Option<LiveState> {

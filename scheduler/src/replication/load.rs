@@ -22,6 +22,8 @@ const WAITING_MAX: usize = 4_096;
 pub(crate) enum LoadPurpose {
     /// A peer lacks facts of the record.
     Peer(DeviceId),
+    /// A peer is to become a replica.
+    Share(DeviceId),
     /// A query of this device's user.
     Question(u64),
     /// A peer's query.
@@ -171,7 +173,9 @@ impl Scheduler {
             Some(cold) => self.replicator().loaded_record(task, cold, facts),
             None => self.store.get(task).map(|entry| entry.record().clone()),
         };
-        let to_peer = |reader: &LoadPurpose| matches!(reader, LoadPurpose::Peer(_) | LoadPurpose::Reopen(_));
+        let to_peer = |reader: &LoadPurpose| {
+            matches!(reader, LoadPurpose::Peer(_) | LoadPurpose::Share(_) | LoadPurpose::Reopen(_))
+        };
         let needed = !load.facts.is_empty() || load.readers.iter().any(to_peer);
         if let (Some(_), Some(record), true) = (rested, &record, needed) {
             let sharers = sharers(&self.env, self.peers.members(), task, numbers(record).into_iter().map(|(by, _)| by));
@@ -187,6 +191,7 @@ impl Scheduler {
                         self.agenda.recheck(task);
                     }
                 }
+                LoadPurpose::Share(device) => self.replicator().share(task, device),
                 LoadPurpose::Question(id) => self.question_loaded(id, task, record.as_ref()),
                 LoadPurpose::Coordinator | LoadPurpose::Awaiting(_) => {
                     self.coordinator.awaits_mut().loaded(&mut self.agenda, reader, task, record.as_ref())

@@ -15,6 +15,7 @@ pub mod a_reported_end_never_changes_without_a_split;
 pub mod a_restored_device_repeats_nothing;
 pub mod a_retry_waits_as_long_as_asked;
 pub mod a_revoked_device_stays_out;
+pub mod a_shared_record_arrives_with_its_end;
 pub mod a_short_silence_costs_no_work;
 pub mod a_task_fails_when_its_devices_have_left;
 pub mod a_task_is_placed_by_current_readings;

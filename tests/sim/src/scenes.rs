@@ -80,7 +80,7 @@ pub const ALL: &[Scene] = &[
     Scene {
         name: "two-lose-power-at-once",
         about: "two of four working devices lose power together; records left on one device must reach the other",
-        draw: two_lose_power_at_once,
+        draw: losses::two_lose_power_at_once,
     },
     Scene {
         name: "an-old-disk-image",
@@ -96,6 +96,11 @@ pub const ALL: &[Scene] = &[
         name: "a-cloned-disk-starts",
         about: "a copy of a disk starts as a second device while the original, which has worked on since, is running",
         draw: losses::a_cloned_disk_starts,
+    },
+    Scene {
+        name: "records-follow-their-blobs",
+        about: "an acceptor gives records to devices outside their replica sets, and may then be lost",
+        draw: faults::records_follow_their_blobs,
     },
     Scene {
         name: "the-last-replica",
@@ -383,24 +388,6 @@ fn crowd(scenario: &mut Scenario, within: TrueMicros, rng: &mut SimRng) {
     for script in scenario.scripts.values_mut() {
         script.at = CALM_BEFORE + rng.between(0, within);
     }
-}
-
-fn two_lose_power_at_once(seed: u64) -> Scenario {
-    let (mut scenario, mut rng) = stage(seed, FaultClass::Crash, 4, 60);
-    let (one, next) = (rng.index(4), 1 + rng.index(3));
-    crowd(&mut scenario, SECOND / 2, &mut rng);
-    for script in scenario.scripts.values_mut() {
-        let device = rng.index(4);
-        brief(script, device, &mut rng);
-    }
-    let at = CALM_BEFORE + rng.between(6 * SECOND / 10, SECOND);
-    for device in [one, (one + next) % 4] {
-        put(&mut scenario, at, InjectedFault::PowerOff(device, 0));
-        put(&mut scenario, at + 40 * SECOND, InjectedFault::Boot(device));
-    }
-    // Five seconds to detect the loss, and some more to run the tasks again.
-    scenario.told_by = Some(at + 25 * SECOND);
-    scenario
 }
 
 /// A short task that every device can run, submitted at this device.

@@ -72,6 +72,9 @@ pub struct TaskScript {
     /// The time that another device needs to fetch this data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transfer: Option<TrueMicros>,
+    /// The device to which the acceptor gives the record for its blobs, and how long after the reply to the submit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared_with: Option<(usize, TrueMicros)>,
     /// Requests for a report of the batch, each with the time after the reply to the submit and the device asked. If
     /// there are any, the scripts submitted together form a batch.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -147,6 +150,8 @@ pub enum ClientOp {
     Submit(usize, usize, bool),
     /// Checks whether the submit was answered, and may repeat it if not.
     Check(usize),
+    /// Has the first device give the record of a task to the second one.
+    Share(TaskId, usize, usize),
     /// Cancels a task.
     Cancel(TaskId, usize),
     /// Retries a task that has ended.

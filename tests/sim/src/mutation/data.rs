@@ -4,6 +4,10 @@ use super::HuntTarget::Scene;
 use super::mutations;
 
 mutations! {
+    "a record is not sent to the device that has its blobs" breaks "14b" in Scene("records-follow-their-blobs") => {
+        "replication/share.rs": "note_coming(device, true)" => "note_coming(device, !MUTANT)";
+    }
+
     "waiting for data counts as a failure" breaks "31g" in Scene("data-that-is-away") => {
         "record/resolve.rs": "&& !outcome.waits_for_data() =>" => "&& (MUTANT || !outcome.waits_for_data()) =>";
     }

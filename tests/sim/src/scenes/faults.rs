@@ -137,3 +137,30 @@ pub(super) fn a_disk_fills_up_under_submits(seed: u64) -> Scenario {
     put(&mut scenario, at + 20 * SECOND, InjectedFault::Boot(fills));
     scenario
 }
+
+/// The acceptor gives each record to another device: at once, after which it is lost, or when the record may have been
+/// evicted.
+pub(super) fn records_follow_their_blobs(seed: u64) -> Scenario {
+    let (devices, is_lost) = (6, seed % 2 == 1);
+    let class = FaultClass::PowerOne;
+    let plan =
+        RunPlan { devices: Some(devices), tasks: Some(8), seconds: 60, ..RunPlan::of_seed(seed).with_class(class) };
+    let (mut scenario, mut rng) = stage_with(seed, plan);
+    for script in scenario.scripts.values_mut() {
+        brief(script, 0, &mut rng);
+        script.at = CALM_BEFORE + rng.between(0, SECOND);
+        script.spec.requirements = Requirements::default();
+        (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
+        script.spec.idempotency_key = None;
+        script.shared_with = Some((1 + rng.index(devices - 1), if is_lost { 0 } else { rng.between(0, 20 * SECOND) }));
+        if is_lost {
+            (script.length, script.spec.timeout) = (rng.between(SECOND, 4 * SECOND), TimeSpan::from_secs(60));
+        }
+    }
+    if is_lost {
+        put(&mut scenario, CALM_BEFORE + 3 * SECOND, InjectedFault::PowerOff(0, 0));
+        put(&mut scenario, CALM_BEFORE + 55 * SECOND, InjectedFault::Boot(0));
+    }
+    scenario.told_by = Some(CALM_BEFORE + 50 * SECOND);
+    scenario
+}

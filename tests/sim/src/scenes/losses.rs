@@ -317,3 +317,21 @@ pub(super) fn a_split_ends_link_by_link(seed: u64) -> Scenario {
     }
     scenario
 }
+
+pub(super) fn two_lose_power_at_once(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = stage(seed, FaultClass::Crash, 4, 60);
+    let (one, next) = (rng.index(4), 1 + rng.index(3));
+    crowd(&mut scenario, SECOND / 2, &mut rng);
+    for script in scenario.scripts.values_mut() {
+        let device = rng.index(4);
+        brief(script, device, &mut rng);
+    }
+    let at = CALM_BEFORE + rng.between(6 * SECOND / 10, SECOND);
+    for device in [one, (one + next) % 4] {
+        put(&mut scenario, at, InjectedFault::PowerOff(device, 0));
+        put(&mut scenario, at + 40 * SECOND, InjectedFault::Boot(device));
+    }
+    // Five seconds to detect the loss, and some more to run the tasks again.
+    scenario.told_by = Some(at + 25 * SECOND);
+    scenario
+}

@@ -38,6 +38,7 @@ enum ClientCommandKind {
 impl SimWorld {
     pub(crate) fn client(&mut self, op: ClientOp) {
         let (ClientOp::Submit(_, device, _)
+        | ClientOp::Share(_, device, _)
         | ClientOp::Cancel(_, device)
         | ClientOp::Reopen(_, device)
         | ClientOp::Read(_, device)
@@ -83,6 +84,11 @@ impl SimWorld {
             ClientOp::ListOpen(device) => {
                 let which = Status::ALL.iter().copied().filter(|status| !status.is_terminal()).collect();
                 self.ask(device, ClientCommandKind::ListOpen, UserCommand::List { limit: 1_000, which });
+            }
+            ClientOp::Share(task, device, with) => {
+                let (now, with) = (self.devices[device].clock.read(self.now), self.devices[with].id);
+                self.devices[device].core.iter_mut().for_each(|core| core.share(now, &[task], with));
+                self.drain(device);
             }
             ClientOp::Check(_) => {}
         }
@@ -288,6 +294,9 @@ impl SimWorld {
                 for device in 0..n {
                     self.queue.push(self.now, SimEvent::Client(ClientOp::Read(*task, device)));
                 }
+            }
+            if let Some((with, after)) = self.scripts[script].shared_with {
+                self.queue.push(self.now + after, SimEvent::Client(ClientOp::Share(*task, device, with)));
             }
             if let Some(after) = self.scripts[script].cancel_after {
                 let client = self.dice.clients.index(n);
