@@ -7,11 +7,14 @@
 mod blobs;
 mod cluster;
 mod cost;
+mod data;
 mod idle;
 mod load;
 mod map;
 mod nodes;
 mod peers;
+#[expect(dead_code, reason = "the tests use more of it")]
+mod rig;
 mod sandbox;
 mod shell;
 mod state;
@@ -19,6 +22,7 @@ mod sweep;
 mod watch;
 mod workers;
 
+use rig::{api, device, host, lan, net, pace, wait};
 use serde_json::json;
 use std::error::Error;
 use std::process::ExitCode;
@@ -40,13 +44,14 @@ fn main() -> ExitCode {
         "state" => state::run(args),
         "sweep" => sweep::run(args),
         "blobs" => blobs::run(args),
+        "data" => data::run(args),
         "workers" => workers::run(),
         "sandbox" => sandbox::run(args),
         // A node starts its workers and the spawner as `PROGRAM __worker KIND`.
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose cluster, load, idle, map, watch, state, sweep, blobs, workers or sandbox"
+            "unknown benchmark `{what}`; choose cluster, load, idle, map, watch, state, sweep, blobs, data, workers or sandbox"
         )
         .into()),
     };

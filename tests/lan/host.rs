@@ -3,7 +3,7 @@
 //!
 //! Does not know the host's network, or what runs on the host.
 
-use crate::device::{CliOutput, finish};
+use crate::device::{CliOutput, finish, tested_program};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::chown;
@@ -70,7 +70,7 @@ impl Host {
         fs::create_dir(dir).expect("it is new");
         let mut setup = Command::new("ip");
         setup.args(["netns", "exec", network, "unshare", "--mount", "--uts", "sh", "-c", SETUP, "sh", name]);
-        setup.args([&USER_ID.to_string(), env!("CARGO_BIN_EXE_rc-node")]).arg(shared).current_dir(dir);
+        setup.arg(USER_ID.to_string()).arg(tested_program()).arg(shared).current_dir(dir);
         let mut host = Self { anchor: setup.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts") };
         let mut line = String::new();
         BufReader::new(host.anchor.stdout.take().expect("piped")).read_line(&mut line).expect("a pipe");

@@ -17,6 +17,7 @@ mod host;
 mod hosts;
 mod lan;
 mod logs;
+mod movement;
 mod net;
 mod outage;
 #[path = "../rig/pace.rs"]

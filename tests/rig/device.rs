@@ -21,6 +21,12 @@ const COMMAND_TIME_MAX: Duration = Duration::from_secs(600);
 /// How many lines of a node's log a failed test prints.
 const LOG_LINES_SHOWN: usize = 60;
 
+/// The `rc-node` that is tested. For the benchmark, which uses these devices too, it is the one beside its own program.
+pub fn tested_program() -> PathBuf {
+    let beside = || std::env::current_exe().expect("a program has a path").with_file_name("rc-node");
+    option_env!("CARGO_BIN_EXE_rc-node").map_or_else(beside, PathBuf::from)
+}
+
 /// The exit code and output of a command.
 #[derive(Debug)]
 pub struct CliOutput {
@@ -58,7 +64,7 @@ impl Device {
         Self {
             name: name.to_owned(),
             dir: base.join(name),
-            program: env!("CARGO_BIN_EXE_rc-node").into(),
+            program: tested_program(),
             prefix: prefix.iter().map(ToString::to_string).collect(),
             flags: Vec::new(),
             log_level: None,

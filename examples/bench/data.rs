@@ -1,0 +1,63 @@
+//! Measures how often the files of everyday jobs cross the network or are written, on hosts with their own files and
+//! links. Needs root.
+//!
+//! `data [--quick]`: files of 100 MB and a model of 300 MB; a twentieth of that with `--quick`. A figure that ends in
+//! `_times` is a multiple of the files' size.
+
+use super::net::Link;
+use super::rig::movement::{self, ELSEWHERE, HERE};
+use super::{BenchArgs, BenchResult, figure, ms};
+use std::time::Instant;
+
+const MB: u64 = 1_000_000;
+const TASKS: usize = 30;
+
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
+    let bytes = match args.next().as_deref() {
+        None => 100 * MB,
+        Some("--quick") => 5 * MB,
+        Some(other) => return Err(format!("{other}: unknown; --quick").into()),
+    };
+    let cluster = |count, flags| movement::cluster(count, flags).ok_or("this machine cannot make a LAN");
+
+    let lan = cluster(8, &[])?;
+    figure("directory_mb", bytes as f64 / 1e7);
+    let [first, edited] = movement::directory_and_edit(&lan, bytes / 10);
+    figure("directory_times", first);
+    figure("directory_after_an_edit_times", edited);
+    figure("file_mb", bytes as f64 / 1e6);
+    figure("exec_here_times", movement::one_file(&lan, bytes, &format!("exec {HERE}")));
+    figure("exec_elsewhere_times", movement::one_file(&lan, bytes, &format!("exec {ELSEWHERE}")));
+    figure("exec_detach_times", movement::one_file(&lan, bytes, &format!("exec --detach {ELSEWHERE}")));
+    figure("submit_times", movement::one_file(&lan, bytes, &format!("submit {ELSEWHERE}")));
+    figure("flow_on_one_device_times", movement::flow_on_one_device(&lan, bytes));
+    figure("seven_devices_most_sent_times", movement::most_sent_for_all(&lan, bytes));
+
+    figure("model_mb", 3.0 * bytes as f64 / 1e6);
+    figure("model_for_30_tasks_most_written_times", movement::most_written_for_data(&lan, 3 * bytes, TASKS));
+    let median_ms = |flags: &str| {
+        let line = format!("for n in $(seq {TASKS}); do rc-node exec {ELSEWHERE} {flags} -- true || exit; done");
+        let mut rounds = [(); 5].map(|()| {
+            let begun = Instant::now();
+            lan.hosts[0].run(&line);
+            ms(begun.elapsed()) / TASKS as f64
+        });
+        rounds.sort_by(f64::total_cmp);
+        rounds[2]
+    };
+    let (without, with) = (median_ms(""), median_ms("--data model"));
+    figure("task_without_model_ms", without);
+    figure("task_with_model_more_ms", with - without);
+    drop(lan);
+
+    let mut lan = cluster(3, &[])?;
+    lan.net.shape(0, Link { mbit: Some(20), ..Link::default() });
+    figure("slow_link_exec_all_times", movement::most_sent_for_all(&lan, bytes / 4));
+    figure("slow_link_submit_times", movement::sent_by_first(&lan, bytes / 4));
+    drop(lan);
+
+    let limit = (bytes * 5 / 2).to_string();
+    let lan = cluster(3, &["--blobs-max-bytes", &limit])?;
+    figure("films_left_after_prune_times", movement::left_of_films(&lan, bytes));
+    Ok(())
+}

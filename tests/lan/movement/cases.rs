@@ -1,0 +1,147 @@
+//! Everyday jobs with files, typed on the first host. Each checks its output, and returns the bytes that it has moved
+//! as a multiple of its files' size. The tests set limits to these figures, and `rc-bench data` prints them.
+
+use crate::lan::{Lan, PATIENCE};
+use crate::wait::until;
+use serde_json::{Value, json};
+use std::fs;
+use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
+
+/// The flags for a task on the first host, and on another one.
+pub const HERE: &str = "--only-device attic";
+pub const ELSEWHERE: &str = "--only-device cellar";
+
+/// A cluster in which fewer bytes than these move in [`QUIET_TIME`] copies no file.
+const QUIET_BYTES: u64 = 100_000;
+/// Longer than a device waits before it fetches the files of a new record.
+const QUIET_TIME: Duration = Duration::from_millis(1_500);
+
+/// A cluster that allows commands.
+pub fn cluster(count: usize, flags: &[&str]) -> Option<Lan> {
+    Lan::cluster(count, &[&["--allow", "command"], flags].concat())
+}
+
+/// The growth of a counter of each host during a job and the copying that follows it, as multiples of `bytes`.
+fn growth(lan: &Lan, bytes: u64, counter: fn(&Lan, usize) -> u64, job: impl FnOnce()) -> Vec<f64> {
+    let read = |counter: fn(&Lan, usize) -> u64| (0..lan.hosts.len()).map(move |host| counter(lan, host));
+    let before: Vec<_> = read(counter).collect();
+    job();
+    until("the network is quiet", PATIENCE, || {
+        let before: u64 = read(sent).sum();
+        sleep(QUIET_TIME);
+        let moved = read(sent).sum::<u64>() - before;
+        if moved < QUIET_BYTES { Ok(()) } else { Err(format!("{moved} bytes")) }
+    });
+    read(counter).zip(before).map(|(now, before)| now.saturating_sub(before) as f64 / bytes as f64).collect()
+}
+
+fn sent(lan: &Lan, host: usize) -> u64 {
+    lan.hosts[host].traffic().sent
+}
+
+/// The bytes that the running processes of a host have written to disks.
+fn written(lan: &Lan, host: usize) -> u64 {
+    let pids = Command::new("ip").args(["netns", "pids", &lan.net.host(host)]).output().expect("it ran before").stdout;
+    let of_process = |pid: &str| {
+        let io = fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
+        io.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse::<u64>().ok())
+    };
+    String::from_utf8_lossy(&pids).split_whitespace().filter_map(of_process).sum()
+}
+
+fn most(figures: Vec<f64>) -> f64 {
+    figures.into_iter().fold(0.0, f64::max)
+}
+
+/// Makes a file with new content, and returns what `cksum` prints for it.
+fn new_file(lan: &Lan, name: &str, bytes: u64) -> String {
+    lan.hosts[0].run(&format!("head -c {bytes} /dev/urandom > {name}; cksum {name}"))
+}
+
+/// Runs `cksum film` with `exec` or `submit` and their flags, and returns the output.
+fn check_film(lan: &Lan, verb: &str) -> String {
+    let user = &lan.hosts[0];
+    let id = match verb.strip_prefix("submit") {
+        Some(flags) => user.run(&format!("rc-node submit command {flags} --in film -p 'command=cksum film' -o id")),
+        None => user.run(&format!("rc-node {verb} --in film -- cksum film")),
+    };
+    if verb.starts_with("exec") && !verb.contains("--detach") {
+        return id;
+    }
+    let result = lan.devices[0].result(&id, PATIENCE);
+    result["result"]["stdout"].as_str().unwrap_or_else(|| panic!("{result:#}")).trim_end().to_owned()
+}
+
+/// The traffic of all hosts for one command with one file.
+pub fn one_file(lan: &Lan, bytes: u64, verb: &str) -> f64 {
+    let sum = new_file(lan, "film", bytes);
+    growth(lan, bytes, sent, || assert_eq!(check_film(lan, verb), sum)).iter().sum()
+}
+
+/// The traffic of the first host for a file that two others need: one runs the task, and one is its second disk.
+pub fn sent_by_first(lan: &Lan, bytes: u64) -> f64 {
+    let sum = new_file(lan, "film", bytes);
+    let job = || {
+        for device in ["barn", "cellar"] {
+            assert_eq!(check_film(lan, &format!("submit --only-device {device}")), sum);
+        }
+    };
+    growth(lan, bytes, sent, job)[0]
+}
+
+/// The traffic of the host that sends most when all need one file at once.
+pub fn most_sent_for_all(lan: &Lan, bytes: u64) -> f64 {
+    let sum = new_file(lan, "film", bytes);
+    let job = || assert_eq!(check_film(lan, "exec --all").matches(&sum).count(), lan.hosts.len());
+    most(growth(lan, bytes, sent, job))
+}
+
+/// The traffic of all hosts for a directory of small files, and for the same one after one file was edited.
+pub fn directory_and_edit(lan: &Lan, bytes: u64) -> [f64; 2] {
+    const FILE_BYTES: u64 = 4_000;
+    let user = &lan.hosts[0];
+    user.run(&format!("mkdir project; cd project; head -c {bytes} /dev/urandom | split -b {FILE_BYTES} -a 5 -d"));
+    ["true", "echo edited >> x00007"].map(|edit| {
+        let sum = user.run(&format!("cd project; {edit}; cat x* | cksum"));
+        let line = format!("cd project; rc-node exec {ELSEWHERE} --in . -- sh -c 'cat x* | cksum'");
+        growth(lan, bytes, sent, || assert_eq!(user.run(&line), sum)).iter().sum()
+    })
+}
+
+/// The traffic of all hosts for three steps on one device, each of which leaves a file for the next one.
+pub fn flow_on_one_device(lan: &Lan, bytes: u64) -> f64 {
+    let step = |name: &str, before: Option<&str>, command: String| {
+        let mut payload = json!({ "command": command, "out": [name] });
+        if let Some(before) = before {
+            payload["in"] = format!("{{{{tasks.{before}.result.files}}}}").into();
+        }
+        json!({ "name": name, "task_type": "command", "payload": payload, "requirements": { "only_devices": ["cellar"] } })
+    };
+    let tasks = [
+        step("a", None, format!("head -c {bytes} /dev/urandom > a")),
+        step("b", Some("a"), "tr a-z n-za-m < a > b".to_owned()),
+        step("c", Some("b"), format!("tr 0-9 1-90 < b > c; test $(wc -c < c) = {bytes}")),
+    ];
+    lan.hosts[0].write("flow.json", json!({ "tasks": tasks }).to_string());
+    growth(lan, 3 * bytes, sent, || drop(lan.hosts[0].run("rc-node flow run flow.json --wait"))).iter().sum()
+}
+
+/// The disk writes of the host that writes most for tasks that all read the file `model`, which stays in place.
+pub fn most_written_for_data(lan: &Lan, bytes: u64, tasks: usize) -> f64 {
+    let sum = new_file(lan, "model", bytes);
+    let line = format!("rc-node exec {ELSEWHERE} --data model -- cksum model");
+    most(growth(lan, bytes, written, || (0..tasks).for_each(|_| assert_eq!(lan.hosts[0].run(&line), sum))))
+}
+
+/// Sends more films through stores than these hold, and returns the size of all stores after `blob prune`.
+pub fn left_of_films(lan: &Lan, bytes: u64) -> f64 {
+    for verb in ["exec", "submit"].repeat(3) {
+        let sum = new_file(lan, "film", bytes);
+        assert_eq!(check_film(lan, &format!("{verb} {ELSEWHERE}")), sum);
+    }
+    lan.hosts[1].run("rc-node blob prune");
+    let used = |store: Value| store["used"].as_u64().expect("a number");
+    lan.devices.iter().map(|device| used(device.json(&["blob", "ls"]))).sum::<u64>() as f64 / bytes as f64
+}
