@@ -2,12 +2,14 @@
 //! the task.
 
 mod arrival;
+mod data;
 mod fetch;
 mod save;
 mod sent;
 mod writer;
 
 pub(super) use arrival::{FetchedFile, OverwriteBasis};
+pub(super) use data::LocalData;
 pub(super) use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
 pub(super) use save::{FileSaver, backup_notice, why_none};
 pub(super) use sent::{COPIERS, NO_HASH, SentFile, list_files, stand_in};
@@ -52,6 +54,7 @@ enum StdinSource {
 /// Everything that goes with a command.
 pub(super) struct CommandFiles {
     ins: Vec<LocalInput>,
+    data: Vec<LocalData>,
     stdin: Option<StdinSource>,
     outs: Vec<String>,
     env: Vec<String>,
@@ -149,6 +152,7 @@ impl CommandFiles {
         let input = flags.stdin.as_deref().or(stdin.then_some(OsStr::new("-")));
         Ok(Self {
             ins: flags.ins.iter().map(|text| LocalInput::open(text)).collect::<Result<_, _>>()?,
+            data: flags.data.iter().map(|text| LocalData::open(text)).collect::<Result<_, _>>()?,
             stdin: input.map(StdinSource::open).transpose()?,
             outs: patterns(&flags.outs),
             env: flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?,
@@ -157,7 +161,11 @@ impl CommandFiles {
 
     /// Whether the flags ask for no files, input or variables.
     pub(super) fn is_empty(&self) -> bool {
-        self.ins.is_empty() && self.stdin.is_none() && self.outs.is_empty() && self.env.is_empty()
+        self.ins.is_empty()
+            && self.data.is_empty()
+            && self.stdin.is_none()
+            && self.outs.is_empty()
+            && self.env.is_empty()
     }
 
     /// Uploads files and long input as blobs.
@@ -168,6 +176,9 @@ impl CommandFiles {
                 let unread = |error: &io::Error| CliError::file("read", local.path.display(), error);
                 local.sent.blob = view.map_err(|error| CliError::transfer(error, unread))?.blob;
             }
+        }
+        for data in &mut self.data {
+            data.upload(place).await?;
         }
         if let Some(StdinSource::Long(..)) = &self.stdin
             && let Some(StdinSource::Long(head, rest)) = self.stdin.take()
@@ -186,7 +197,9 @@ impl CommandFiles {
         if self.ins.is_empty() && self.outs.is_empty() {
             return BTreeSet::new();
         }
-        unsent_files(payload, &self.ins.iter().map(|local| &local.sent).collect::<Vec<_>>())
+        let mut unsent = unsent_files(payload, &self.ins.iter().map(|local| &local.sent).collect::<Vec<_>>());
+        unsent.retain(|path| !self.data.iter().any(|data| path.starts_with(&data.entry.path)));
+        unsent
     }
 
     /// Takes out the files, each with its path here and its name for the command.
@@ -203,7 +216,10 @@ impl CommandFiles {
             }
             StdinSource::Long(..) => None,
         });
-        variables.map(|(name, value)| (format!("the value of {name}"), value)).chain(stdin)
+        let data = self.data.iter().filter_map(|LocalData { entry, .. }| {
+            Some((format!("the data {}", entry.path), entry.blob.as_deref().or(entry.url.as_deref())?))
+        });
+        variables.map(|(name, value)| (format!("the value of {name}"), value)).chain(stdin).chain(data)
     }
 
     /// Adds files, input and variables to the payload; `is_keyed` if its task has an idempotency key. Before
@@ -211,6 +227,10 @@ impl CommandFiles {
     pub(super) fn apply(&self, payload: &mut CommandPayload<'_>, is_keyed: bool) -> Result<(), CliError> {
         if !self.env.is_empty() {
             payload.set_env(texts("--env", &self.env)?);
+        }
+        if !self.data.is_empty() {
+            let given = payload.data.clone().read().unwrap_or_default();
+            payload.data.set(given.into_iter().chain(self.data.iter().map(|data| data.entry.clone())).collect());
         }
         let sent: Vec<_> = self.ins.iter().map(|local| local.sent.clone()).collect();
         set_files(payload, &sent, &self.outs, is_keyed);

@@ -2,6 +2,7 @@
 //!
 //! The bytes are part of a task's id, so the fields stay in alphabetical order, and unset ones are left out.
 
+use super::data_entry::DataEntry;
 use super::lazy_field::LazyField;
 use rc_node_base::file_details::{DETAILS_VARIABLE, InputDetails};
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,9 @@ pub struct CommandPayload<'a> {
     /// The directory to start in: absolute, or relative to the work directory.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub cwd: LazyField<'a, String>,
+    /// Read-only input that stays on the device.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub data: LazyField<'a, Vec<DataEntry>>,
     /// Environment variables.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub env: LazyField<'a, CommandEnvironment<'a>>,

@@ -59,6 +59,7 @@ pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
     struct BlobPayload {
         #[serde(rename = "in")]
         files: Vec<Self>,
+        data: Vec<Self>,
         #[serde(alias = "stdin_blob", alias = "module")]
         blob: Option<BlobHash>,
         env: serde_json::Value,
@@ -71,8 +72,14 @@ pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
     let payload: BlobPayload = may_have.then(|| serde_json::from_slice(payload).ok()).flatten().unwrap_or_default();
     let details = payload.env[DETAILS_VARIABLE].as_str().and_then(|json| serde_json::from_str(json).ok());
     let archive = details.and_then(|details: InputDetails| details.archive?.parse().ok());
-    let mut hashes: Vec<_> =
-        payload.files.iter().filter_map(|file| file.blob).chain(payload.blob).chain(archive).collect();
+    let mut hashes: Vec<_> = payload
+        .files
+        .iter()
+        .chain(&payload.data)
+        .filter_map(|file| file.blob)
+        .chain(payload.blob)
+        .chain(archive)
+        .collect();
     hashes.sort_unstable();
     hashes.dedup();
     hashes
@@ -110,6 +117,7 @@ mod tests {
             read("command", json!({ "in": [{ "blob": b }, { "blob": b }], "stdin_blob": a, "env": env })),
             [a, b, c]
         );
+        assert_eq!(read("command", json!({ "data": [{ "url": "u" }, { "blob": b }] })), [b]);
         assert_eq!(read("file_operation", json!({ "blob": a })), [a]);
         assert_eq!(read("wasm", json!({ "module": a })), [a]);
         assert_eq!(read("wasm", json!({ "module": "a.wasm" })), []);

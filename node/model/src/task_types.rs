@@ -3,6 +3,8 @@
 
 #[cfg(unix)]
 pub mod command;
+#[cfg(unix)]
+pub mod data;
 #[cfg(all(unix, feature = "files"))]
 pub mod files;
 #[cfg(feature = "http")]

@@ -26,6 +26,9 @@ pub(crate) struct CommandFlags {
     /// Copy this file into the command's directory before it starts, optionally as NAME; may be repeated
     #[arg(long = "in", value_name = "FILE[:NAME]", help_heading = "Files of a command")]
     pub(crate) ins: Vec<OsString>,
+    /// Give the command this file, directory or download as read-only input that stays on the device for later tasks, optionally as NAME; URL#sha256=HASH pins the content; may be repeated
+    #[arg(long, value_name = "FILE|DIR|URL[:NAME]", help_heading = "Files of a command")]
+    pub(crate) data: Vec<OsString>,
     /// Fetch the files that the command leaves and whose paths match, e.g. '*.png' or results/; with --all, each device's are in a directory with its name; may be repeated
     #[arg(long = "out", value_name = "GLOB", help_heading = "Files of a command")]
     pub(crate) outs: Vec<String>,
@@ -49,6 +52,7 @@ impl CommandFlags {
     /// Whether any of them is given.
     pub(crate) const fn is_given(&self) -> bool {
         !(self.ins.is_empty() && self.outs.is_empty() && self.stdin.is_none() && self.env.is_empty())
+            || !self.data.is_empty()
     }
 }
 

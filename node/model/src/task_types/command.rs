@@ -12,11 +12,13 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
+use super::data::{DataInput, data_inputs};
 use crate::payload_fields::{PayloadCheck, PayloadFields};
 use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 
-const FIELDS: [&str; 10] = ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "out"];
+const FIELDS: [&str; 11] =
+    ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "data", "out"];
 
 pub(super) const CHECK: PayloadCheck =
     PayloadCheck { fields: |_| &FIELDS, read: |payload| CheckedCommand::read(payload).map(drop) };
@@ -25,7 +27,7 @@ pub(super) const CHECK: PayloadCheck =
 const ENTRIES_MAX: usize = 100_000;
 
 /// Longest path in `in`, bytes.
-const PATH_BYTES_MAX: usize = 1024;
+pub(super) const PATH_BYTES_MAX: usize = 1024;
 
 /// Most patterns in `out`.
 const PATTERNS_MAX: usize = 32;
@@ -51,6 +53,8 @@ pub struct CheckedCommand {
     pub timeout: Option<Duration>,
     /// Files to copy into the work directory.
     pub input_files: Vec<InputFile>,
+    /// Read-only input to link into it.
+    pub data: Vec<DataInput>,
     /// Patterns of files to store after the command ended.
     pub output_globs: Vec<String>,
     /// An archive to unpack in the work directory.
@@ -144,6 +148,7 @@ impl CheckedCommand {
             env: env.into_iter().map(|(k, v)| (k.to_owned(), v.into_owned())).collect(),
             stdin: input(&fields)?,
             timeout: fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?.map(Duration::from_secs_f64),
+            data: data_inputs(fields.value("data"), &input_files)?,
             input_files,
             input_archive: archive.transpose()?,
             directories,
@@ -201,7 +206,7 @@ fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
 }
 
 /// Reads a path below the work directory; `None` if it is invalid or could lead outside.
-fn relative_path(text: &str) -> Option<PathBuf> {
+pub(super) fn relative_path(text: &str) -> Option<PathBuf> {
     path_below(text.as_bytes()).filter(|_| text.len() <= PATH_BYTES_MAX)
 }
 
@@ -293,6 +298,7 @@ mod tests {
                 executable: true,
                 details: FileDetails::default(),
             }],
+            data: Vec::new(),
             input_archive: None,
             directories: Vec::new(),
             umask: None,

@@ -80,6 +80,33 @@ impl HttpPayload {
     }
 }
 
+/// The checked `url` of an entry in a command's `data`.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct DataUrl {
+    /// The address, without its fragment.
+    pub url: Url,
+    /// The SHA-256 that the content must have, in lower-case hexadecimal digits.
+    pub sha256: Option<String>,
+}
+
+impl DataUrl {
+    /// Reads `URL` or `URL#sha256=HASH`.
+    ///
+    /// # Errors
+    /// The URL cannot be requested, or has another fragment: a mistyped pin must not go unnoticed.
+    pub fn read(text: &str) -> Result<Self, TaskError> {
+        let mut url = target(text)?;
+        let is_hash = |hash: &&str| hash.len() == 64 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let pin = |fragment: &str| fragment.strip_prefix("sha256=").filter(is_hash).map(str::to_ascii_lowercase);
+        let wrong =
+            || TaskError::invalid("the only fragment that `url` may have is #sha256= with 64 hexadecimal digits");
+        let sha256 = url.fragment().map(|fragment| pin(fragment).ok_or_else(wrong)).transpose()?;
+        url.set_fragment(None);
+        Ok(Self { url, sha256 })
+    }
+}
+
 /// Parses a URL and checks everything that does not need the network.
 fn target(text: &str) -> Result<Url, TaskError> {
     if text.len() > URL_BYTES_MAX {

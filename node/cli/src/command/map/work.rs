@@ -98,8 +98,10 @@ impl FileCommand {
 
         let is_own = |text: &OsString| text.to_str().is_some_and(is_in) && !std::path::Path::new(text).exists();
         let (own_ins, ins): (Vec<_>, _) = files.ins.into_iter().partition(is_own);
-        let mut input =
-            CommandFiles::open(&CommandFlags { ins, outs: Vec::new(), stdin: files.stdin, env: files.env }, false)?;
+        let mut input = CommandFiles::open(
+            &CommandFlags { ins, data: files.data, outs: Vec::new(), stdin: files.stdin, env: files.env },
+            false,
+        )?;
         let own_ins = own_ins.into_iter().filter_map(|text| text.into_string().ok()).collect();
         let file_flags = FileFlags { common_ins: input.take_ins(), own_ins, outs: patterns(&files.outs) };
         let (deletes, backs_up) = (delete, !backup.no_backup);

@@ -1,0 +1,44 @@
+//! The words of `--data`: read-only input that stays on the devices.
+
+use super::{LocalInput, NO_HASH};
+use crate::error::CliError;
+use crate::session::NodePaths;
+use crate::stored::store;
+use rc_node_model::data_entry::DataEntry;
+use std::ffi::OsStr;
+
+/// A file, a directory or a URL for the command.
+pub(crate) struct LocalData {
+    /// Until it is uploaded.
+    local: Option<LocalInput>,
+    /// Its hash is a placeholder until the upload.
+    pub(crate) entry: DataEntry,
+}
+
+impl LocalData {
+    /// Opens `FILE`, `DIR` or `URL`, each with an optional `:NAME`; nothing is sent yet.
+    pub(crate) fn open(text: &OsStr) -> Result<Self, CliError> {
+        if let Some(word) = text.to_str().filter(|word| DataEntry::is_url(word)) {
+            let entry = DataEntry::of_url(word);
+            if entry.path.is_empty() {
+                let what = format!("--data {word}: the URL does not end in a file's name");
+                return Err(CliError::usage(what, "give it a name for the command: --data URL:NAME"));
+            }
+            return Ok(Self { local: None, entry });
+        }
+        let local = LocalInput::open(text)?;
+        let (path, executable) = (local.sent.name.to_string(), local.sent.executable.then_some(true));
+        let entry = DataEntry { blob: Some(NO_HASH.to_owned()), executable, path, ..DataEntry::default() };
+        Ok(Self { local: Some(local), entry })
+    }
+
+    /// Gives the node what it lacks of a file or a directory.
+    pub(crate) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
+        if let Some(LocalInput { path, file: Some((file, about)), .. }) = self.local.take() {
+            let unread = |error: &std::io::Error| CliError::file("read", path.display(), error);
+            let view = store(place, &file, &about).await.map_err(|error| CliError::transfer(error, unread))?;
+            (self.entry.blob, self.entry.bytes) = (Some(view.blob), Some(about.len()));
+        }
+        Ok(())
+    }
+}
