@@ -16,6 +16,7 @@ mod search;
 mod serve;
 mod service;
 mod store;
+mod traffic;
 mod tree;
 mod wire;
 
@@ -28,6 +29,7 @@ pub use search::FetchError;
 pub use service::{BlobService, BlobStats};
 pub use store::PinGuard;
 pub use store::{BlobRow, StoreLimits, StoreUsage};
+pub use traffic::BlobTransfer;
 pub use tree::GROUP_BYTES;
 pub use wire::fuzz_decode;
 

@@ -8,6 +8,7 @@ use super::error::BlobError;
 use super::search::{BlobSearch, DeliveryFailure, FetchError};
 use super::service::{BlobService, locked};
 use super::store::PartialBlob;
+use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
 use super::wire::{self, BlobWireRequest, BlobWireStatus};
 use rc_node_base::network::{PeerNetwork, PeerStream};
@@ -134,7 +135,9 @@ impl BlobService {
         let (mut asked, mut window) = (next, 2);
         let mut times = VecDeque::new();
         flight.bytes.store(blob.bytes, Ordering::Relaxed);
+        let listed = ListedTransfer::new(self, blob, None);
         while next < groups {
+            listed.reached(next * GROUP_BYTES as u64);
             flight.bytes_done.store(next * GROUP_BYTES as u64, Ordering::Relaxed);
             while asked < groups && times.len() < window {
                 in_time(STALL_TIME_MAX, wire::ask_group(&mut stream, asked)).await?;
@@ -144,6 +147,9 @@ impl BlobService {
             in_time(STALL_TIME_MAX, tokio::io::AsyncWriteExt::flush(&mut stream)).await?;
             let length = tree::group_bytes(blob.bytes, next);
             let data = wire::read_group(&mut watched(&mut stream), length).await?.ok_or(DeliveryFailure::Absent)?;
+            if let Some(asked) = times.front().filter(|_| groups >= 4) {
+                self.inner().traffic.received(length as u64, *asked);
+            }
             let took = times.pop_front().map_or(Duration::ZERO, |at| at.elapsed());
             window = match took {
                 took if took > SLOW_GROUP => (window - 1).max(1),

@@ -5,11 +5,12 @@
 //! its writer understands. Numbers are big-endian.
 
 use super::error::BlobError;
-use super::search::FetchError;
+use super::search::{DROPOUT_MAX, FetchError};
 use super::service::BlobService;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use rc_scheduler::{BlobHash, BlobRef};
+use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::io::{self, Read};
+use std::time::Duration;
 
 /// The beginning of every list.
 const MARK: &[u8; 16] = b"\0rc-node list 1\n";
@@ -65,8 +66,19 @@ impl BlobService {
     /// Fetches a blob for a task, and its members if it is a list.
     #[doc(hidden)]
     pub async fn ensure_with_members(&self, hash: BlobHash, bytes: Option<u64>) -> Result<BlobRef, FetchError> {
-        let blob = self.ensure_for_task(hash, bytes).await?;
-        let fetch = |member: BlobRef| async move { self.ensure_for_task(member.hash, Some(member.bytes)).await };
+        self.fetch_with_members(hash, bytes, None, DROPOUT_MAX).await
+    }
+
+    /// The same with the arguments of [`Self::fetch`].
+    pub(super) async fn fetch_with_members(
+        &self,
+        hash: BlobHash,
+        bytes: Option<u64>,
+        first: Option<DeviceId>,
+        dropout_max: Duration,
+    ) -> Result<BlobRef, FetchError> {
+        let blob = self.fetch(hash, bytes, first, dropout_max).await?;
+        let fetch = |member: BlobRef| self.fetch(member.hash, Some(member.bytes), first, dropout_max);
         let fetches = stream::iter(self.members(hash).await?).map(fetch).buffer_unordered(MEMBERS_AHEAD);
         fetches.try_fold(blob, |blob, _| async move { Ok(blob) }).await
     }

@@ -7,6 +7,7 @@ use super::fetch::SharedFetch;
 use super::refs::named_by;
 use super::search::{DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
 use super::store::{BlobRow, BlobStore, PinGuard, StoreLimits, StoreUsage};
+use super::traffic::BlobTraffic;
 use super::{copies, reader::BlobReader, serve};
 use rc_node_base::boxed;
 use rc_node_base::network::{PeerNetwork, PeerStream};
@@ -69,6 +70,7 @@ pub(super) struct BlobServiceInner {
     /// Bytes of the blobs that other devices are asked to store.
     pub(super) copying: AtomicU64,
     pub(super) counters: BlobCounters,
+    pub(super) traffic: BlobTraffic,
     pub(super) fetching: Semaphore,
     pub(super) flights: Mutex<HashMap<BlobHash, Weak<SharedFetch>>>,
     /// The peers that were connected and are not any more.
@@ -109,6 +111,7 @@ impl BlobService {
             asking: Semaphore::new(copies::ASKING_MAX),
             copying: AtomicU64::new(0),
             counters: BlobCounters::default(),
+            traffic: BlobTraffic::default(),
             fetching: Semaphore::new(FETCHES_MAX),
             flights: Mutex::default(),
             down: Mutex::default(),

@@ -99,12 +99,9 @@ pub(super) async fn read_status<R: AsyncRead + Unpin>(stream: &mut R) -> io::Res
     }
 }
 
-/// Sends the start of the answer to `Get` for a blob that is here.
-pub(super) async fn send_head<W: AsyncWrite + Unpin>(stream: &mut W, bytes: u64, list: &[u8]) -> io::Result<()> {
-    stream.write_u8(BlobWireStatus::Here as u8).await?;
-    stream.write_u64(bytes).await?;
-    stream.write_all(list).await?;
-    stream.flush().await
+/// The start of the answer to `Get` for a blob of this length that is here. Its list follows.
+pub(super) fn head(bytes: u64) -> Vec<u8> {
+    [&[BlobWireStatus::Here as u8][..], &bytes.to_be_bytes()].concat()
 }
 
 /// Reads the blob's length as the peer reports it.
@@ -134,17 +131,10 @@ pub(super) async fn read_ask<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result
     }
 }
 
-/// Sends a group; `None` means that it can no longer be read.
-pub(super) async fn send_group<W: AsyncWrite + Unpin>(stream: &mut W, data: Option<&[u8]>) -> io::Result<()> {
-    match data {
-        // The cast is safe: a group is far shorter than 4 GiB.
-        Some(data) => {
-            stream.write_u32(data.len() as u32).await?;
-            stream.write_all(data).await?;
-        }
-        None => stream.write_u32(GONE).await?,
-    }
-    stream.flush().await
+/// The bytes that precede a group; `None` means that it can no longer be read.
+pub(super) fn group_head(data: Option<&[u8]>) -> [u8; 4] {
+    // The cast is safe: a group is far shorter than 4 GiB.
+    data.map_or(GONE, |data| data.len() as u32).to_be_bytes()
 }
 
 /// Reads a group of exactly `bytes` bytes; `None` if the peer can no longer read it.

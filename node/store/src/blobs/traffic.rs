@@ -1,0 +1,113 @@
+//! Measures the transfers of this device: the bytes sent, the rate at which it receives, and what is under way.
+
+use super::service::{BlobService, locked};
+use rc_scheduler::{BlobRef, DeviceId};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Bytes of one measurement of the rate. Fewer would measure the link's delay.
+const SAMPLE_BYTES: u64 = 1 << 20;
+/// Weight that the earlier measurements keep at each new one.
+const SMOOTHING: f64 = 0.875;
+
+/// A blob that is under way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BlobTransfer {
+    /// Hash and length.
+    pub blob: BlobRef,
+    /// The peer to which this device sends it; `None` if this device fetches it.
+    pub to: Option<DeviceId>,
+    /// Bytes that the receiver has, or that are on their way to it.
+    pub bytes_done: u64,
+}
+
+/// The rate of all fetches together, during the time in which at least one of them receives.
+#[derive(Debug, Default)]
+struct RateMeter {
+    /// The time up to which the wait for groups is counted.
+    counted: Option<Instant>,
+    sample: (u64, Duration),
+    /// Smoothed bytes and seconds.
+    smoothed: (f64, f64),
+}
+
+/// The measurements of one device.
+#[derive(Debug, Default)]
+pub(super) struct BlobTraffic {
+    pub(super) bytes_out: AtomicU64,
+    meter: Mutex<RateMeter>,
+    numbers: AtomicU64,
+    transfers: Mutex<BTreeMap<u64, BlobTransfer>>,
+}
+
+impl BlobTraffic {
+    /// Notes a group that was awaited from `since` until now.
+    pub(super) fn received(&self, bytes: u64, since: Instant) {
+        let (mut meter, now) = (locked(&self.meter), Instant::now());
+        let since = meter.counted.replace(now).map_or(since, |counted| counted.max(since));
+        let (bytes, time) = (meter.sample.0 + bytes, meter.sample.1 + (now - since));
+        meter.sample = (bytes, time);
+        if bytes >= SAMPLE_BYTES {
+            let (earlier_bytes, earlier_seconds) = meter.smoothed;
+            meter.smoothed =
+                (earlier_bytes * SMOOTHING + bytes as f64, earlier_seconds * SMOOTHING + time.as_secs_f64());
+            meter.sample = (0, Duration::ZERO);
+        }
+    }
+}
+
+/// An entry of [`BlobService::transfers`], until it is dropped.
+pub(super) struct ListedTransfer {
+    blobs: BlobService,
+    number: u64,
+}
+
+impl ListedTransfer {
+    pub(super) fn new(blobs: &BlobService, blob: BlobRef, to: Option<DeviceId>) -> Self {
+        let traffic = &blobs.inner().traffic;
+        let number = traffic.numbers.fetch_add(1, Ordering::Relaxed);
+        locked(&traffic.transfers).insert(number, BlobTransfer { blob, to, bytes_done: 0 });
+        Self { blobs: blobs.clone(), number }
+    }
+
+    /// Notes that the receiver has the blob up to this offset.
+    pub(super) fn reached(&self, bytes: u64) {
+        if let Some(transfer) = locked(&self.blobs.inner().traffic.transfers).get_mut(&self.number) {
+            transfer.bytes_done = bytes.min(transfer.blob.bytes);
+        }
+    }
+}
+
+impl Drop for ListedTransfer {
+    fn drop(&mut self) {
+        locked(&self.blobs.inner().traffic.transfers).remove(&self.number);
+    }
+}
+
+impl BlobService {
+    /// Bytes of blobs that were sent to peers since the start.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn bytes_out(&self) -> u64 {
+        self.inner().traffic.bytes_out.load(Ordering::Relaxed)
+    }
+
+    /// Bytes per second at which this device has lately received blobs of 1 MiB or more; `None` before the first one.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn receive_rate(&self) -> Option<u64> {
+        let (bytes, seconds) = locked(&self.inner().traffic.meter).smoothed;
+        (seconds > 0.0).then(|| (bytes / seconds) as u64)
+    }
+
+    /// The blobs that this device is fetching or sending, the oldest transfer first.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn transfers(&self) -> Vec<BlobTransfer> {
+        locked(&self.inner().traffic.transfers).values().copied().collect()
+    }
+}
