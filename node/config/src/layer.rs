@@ -171,7 +171,7 @@ settings! {
         => |to, table| to.node.policy.get_or_insert_default().file = values::policy_file(table)?,
 
     /// Maximum disk space for large files (blobs), e.g. 20GiB
-    #[arg(long, value_name = "SIZE", shown_default = defaults::size(DEFAULTS.node.blobs.bytes_max))]
+    #[arg(long, value_name = "SIZE", shown_default = "3/4 of the disk")]
     blobs_max_bytes: String = "RC_NODE_BLOBS_MAX_BYTES"
         => |to, text| to.node.blobs.bytes_max = values::blobs_max_bytes(text)?,
 

@@ -48,6 +48,7 @@ mod status;
 pub(crate) mod stored_output;
 mod submit;
 mod system_tasks;
+pub(crate) mod task_blobs;
 mod task_index;
 mod telemetry;
 mod timed_scheduler;

@@ -58,6 +58,7 @@ pub static PAGES: &[ManualPage] = pages! {
     "tasks"
     "task-types"
     "files"
+    "storage"
     "batches-and-flows"
     "schedules"
     "placement"

@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 pub const MANY_HINT: &str = "submit several smaller requests, or store large data as blobs (`rc-node blob put`)";
 /// Suggestion for a task that is too large.
 pub const LARGE_HINT: &str = "store large data as a blob (`rc-node blob put`) and list it in the task's `blobs`";
-const FULL_HINT: &str = "free some space, raise blobs_max_bytes, or use another device; running tasks continue";
+const FULL_HINT: &str = "`rc-node blob ls` says what is kept and why; `rc-node rm TASK` removes the files of a task, and \
+                         `rc-node blob prune` cached ones; or raise --blobs-max-bytes";
 const MISSING_HINT: &str = "store it again, or try again when the devices that have it are online";
 
 macro_rules! codes {

@@ -2,13 +2,15 @@
 //!
 //! A fact carries only a few KiB; longer data is a blob that the fact names, and the blob is stored before that fact.
 //! [`store`] holds the files, [`tree`] checks single groups of bytes, [`serve`] and [`fetch`] are the two ends of a
-//! stream, [`service`] is the interface for the rest of the node, and [`refs`] records which tasks name which blobs.
+//! stream, [`service`] is the interface for the rest of the node, and [`refs`] records which tasks need which blobs.
 //! None of them knows what a blob contains.
 
 mod background;
 mod copies;
 mod error;
 mod fetch;
+mod holdings;
+mod keeping;
 mod list;
 mod reader;
 mod refs;
@@ -21,10 +23,10 @@ mod tree;
 mod wire;
 
 pub use error::BlobError;
+pub use holdings::{BlobHolding, BlobUse, FreedSpace, WantedBlob};
 pub use list::{LIST_MEMBERS_MAX, encode_list, read_list};
 pub use reader::BlobReader;
-pub use refs::BodyBlobs;
-pub use refs::named_by;
+pub use refs::{BodyBlobs, TaskBlobs, TaskStage};
 pub use search::FetchError;
 pub use service::{BlobService, BlobStats};
 pub use store::PinGuard;

@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn a_body_names_the_blobs_of_the_attempt_first() {
         let blob = rc_scheduler::BlobRef { hash: rc_scheduler::BlobHash([3; 32]), bytes: 9 };
-        let blobs = BodyBlobs { made: vec![blob], disks: Some(2), body: None };
+        let blobs = BodyBlobs { made: vec![blob], disks: Some(2), ..BodyBlobs::default() };
         let ended = executor::ExecutionOutcome { result: Some(json!([1])), ..executor::ExecutionOutcome::default() };
         let plain = outcome(ended, 0, 0, MAX).body;
         assert_eq!(with_blobs(&BodyBlobs::default(), &plain), plain);

@@ -2,6 +2,7 @@
 //! once.
 
 use super::state::Driver;
+use super::task_blobs;
 use rc_scheduler::{DiskEntry, Effect, SchedulerEvent, SchedulerInput};
 
 impl Driver {
@@ -40,7 +41,7 @@ impl Driver {
         for entry in &entries {
             match entry {
                 DiskEntry::Fact(task, fact) | DiskEntry::Ended(task, fact, _) => {
-                    self.attempts.blobs().refer(*task, fact);
+                    task_blobs::note(self.attempts.blobs(), *task, fact, view);
                     self.tasks.note(*task, fact, view);
                 }
                 DiskEntry::Drop(task) | DiskEntry::Purge(task, _) => {

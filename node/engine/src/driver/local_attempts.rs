@@ -229,7 +229,7 @@ impl LocalAttempts {
     ) -> Option<SchedulerInput> {
         let mut refs = BodyBlobs { made, ..BodyBlobs::default() };
         if !refs.made.is_empty() && view.spec(task).is_some_and(|spec| !keeps_files(spec)) {
-            self.staging.blobs().await_reader(&std::mem::take(&mut refs.made));
+            refs.awaited = std::mem::take(&mut refs.made);
             refs.disks = Some(1);
         }
         if outcome.body.len() <= PAYLOAD_BYTES_MAX && refs == BodyBlobs::default() {

@@ -88,7 +88,8 @@ impl StoredOutput {
             // Older versions do not say which stream is longer.
             stream.is_cut = body.truncated && (body.cut.is_empty() || body.cut.iter().any(|cut| cut == name));
             let hash = hash.and_then(|hash| hash.parse().ok());
-            stream.whole = hash.and_then(|hash| named.made.iter().find(|blob| blob.hash == hash).copied());
+            stream.whole =
+                hash.and_then(|hash| named.made.iter().chain(&named.awaited).find(|blob| blob.hash == hash).copied());
         }
         Self { streams }
     }

@@ -6,19 +6,19 @@ use crate::aliases::AliasIndex;
 use crate::driver::ports::PORTS_CELL;
 use crate::driver::{
     ALERT_CELL, CLOCK_CELL, DEVICE_CELL, PEER_CELL, PURGED_CELL, VERSION_CELL, belongs, decode_addresses, decode_clock,
-    decode_member, decode_peer, decode_purged, decode_record, decode_version,
+    decode_member, decode_peer, decode_purged, decode_record, decode_version, task_blobs,
 };
 use rc_node_base::clock;
 use rc_node_base::network::device_id;
 use rc_node_device::identity::{self, LOG_DIR, MEMBER_CELL, SEEDS_CELL};
-use rc_node_store::blobs::named_by;
+use rc_node_store::blobs::TaskBlobs;
 use rc_node_store::storage::{
     DamageKind, DurableCounter, LogStore, RecoveryReport, StorageOpenError, StorageOptions, WriteBatch,
 };
 use rc_p2p::statements::{StatementSet, VerificationKey};
 use rc_p2p::{Multiaddr, PeerId};
 use rc_scheduler::{
-    BlobRef, DeviceId, DurableState, Incarnation, Scheduler, SchedulerConfig, SchedulerRestore, TaskId, TimeSpan, wire,
+    DeviceId, DurableState, Incarnation, Scheduler, SchedulerConfig, SchedulerRestore, TaskId, TimeSpan, wire,
 };
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -38,8 +38,8 @@ pub(crate) struct RestoredNode {
     pub(crate) versions: BTreeMap<DeviceId, String>,
     pub(crate) seeds: Vec<Multiaddr>,
     pub(crate) ports: Option<Vec<u8>>,
-    /// The blobs that tasks name.
-    pub(crate) blobs: Vec<(TaskId, BlobRef)>,
+    /// The blobs of the tasks that have any.
+    pub(crate) blobs: Vec<(TaskId, TaskBlobs)>,
     pub(crate) aliases: AliasIndex,
     /// Alerts that were not sent yet, the oldest first.
     pub(crate) alerts: Vec<FailureAlert>,
@@ -86,7 +86,7 @@ impl BootState {
                 match kept.tombstone {
                     Some(tombstone) if kept.facts.is_empty() => restore.tombstone(task, &tombstone),
                     _ => {
-                        blobs.extend(kept.facts.iter().flat_map(named_by).map(|blob| (task, blob)));
+                        blobs.extend(task_blobs::of_stored(&kept.facts).map(|blobs| (task, blobs)));
                         kept.facts.iter().for_each(|fact| aliases.note(task, fact));
                         restore.task(task, kept.facts, kept.ended);
                     }

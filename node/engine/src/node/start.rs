@@ -26,11 +26,11 @@ use rc_node_device::policy::OrderSender;
 use rc_node_model::trace::TaskTrace;
 use rc_node_runner::executor::{ExecutorLimits, TaskExecutor};
 use rc_node_runner::live::LiveService;
-use rc_node_store::blobs::BlobService;
+use rc_node_store::blobs::{BlobService, TaskBlobs};
 use rc_node_store::storage::StorageWriter;
 use rc_p2p::statements::{SecretKey, StatementSet};
 use rc_p2p::{ClusterSecret, EventReceiver, Multiaddr, NetworkClient, StartError};
-use rc_scheduler::{BlobRef, DeviceId, SchedulerConfig, TaskId, TimeSpan};
+use rc_scheduler::{DeviceId, SchedulerConfig, TaskId, TimeSpan};
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
@@ -192,18 +192,16 @@ async fn start_services(
 async fn blobs(
     config: &NodeConfig,
     client: &NetworkClient,
-    named: Vec<(TaskId, BlobRef)>,
+    tasks: Vec<(TaskId, TaskBlobs)>,
 ) -> Result<BlobService, NodeError> {
     let dir = config.data_dir.join(identity::BLOBS_DIR);
     let (limits, network) = (config.blobs, Arc::new(client.clone()));
     let runtime = tokio::runtime::Handle::current();
     let opened = tokio::task::spawn_blocking(move || {
         let _within = runtime.enter();
-        BlobService::open(&dir, limits, network)
+        BlobService::open_for_tasks(&dir, limits, network, tasks)
     });
-    let blobs = opened.await?.map_err(NodeError::Blobs)?;
-    blobs.restore(named);
-    Ok(blobs)
+    opened.await?.map_err(NodeError::Blobs)
 }
 
 /// Starts the executor, the writer of the log and the measurements, and builds the driver that they report to.

@@ -9,11 +9,11 @@ use std::io;
 pub enum BlobError {
     /// The store's own limit is reached.
     #[error(
-        "the blob store is full: {} of {} are in use, {} more are needed; raise --blobs-max-bytes or lower --retention",
+        "the blob store is full: {} of {} are kept for open tasks, results and new uploads, and {} more are needed",
         show_size(*.used), show_size(*.limit), show_size(*.asked)
     )]
     Full {
-        /// Bytes in use and reserved.
+        /// Bytes in use and reserved that do not give way.
         used: u64,
         /// `blobs.max_bytes`.
         limit: u64,
@@ -26,7 +26,7 @@ pub enum BlobError {
         show_size(*.free), show_size(*.asked), show_size(rc_node_base::disk_space::BLOB_SPARE_BYTES)
     )]
     NoSpace {
-        /// Bytes free.
+        /// Bytes free, with those of blobs that would give way.
         free: u64,
         /// Bytes needed.
         asked: u64,

@@ -1,15 +1,12 @@
-//! Records which tasks name which blobs: a blob is kept while a record on this disk names it. Held in memory and
-//! rebuilt at every start.
+//! The claims of tasks on blobs. They are a function of each task's record, held in memory and rebuilt at every start.
 
-use rc_node_base::text::mentions;
-use rc_scheduler::{BlobHash, BlobRef, Fact, LeaseEnd, TaskId, wire};
+use super::holdings::BlobUse;
+use rc_scheduler::{BlobHash, BlobRef, Fact, LeaseEnd, TaskId, TaskSpec};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 /// The start of an outcome's body that names blobs; no other body starts like this.
 const BODY_MARK: &[u8] = b"{\"blob";
-/// Appears in the encoded spec of every task that names blobs: the key of a reference.
-const SPEC_MARK: &[u8] = b"blob";
 
 /// The fields of an outcome's body that name blobs. The rest of the body is ignored here.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,146 +20,199 @@ pub struct BodyBlobs {
     /// The blobs that the attempt produced.
     #[serde(rename = "blobs", default, skip_serializing_if = "Vec::is_empty")]
     pub made: Vec<BlobRef>,
+    /// The same for a task that does not keep its files. These are not copied, and wait for their reader.
+    #[serde(rename = "blobs_awaited", default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited: Vec<BlobRef>,
 }
 
 impl BodyBlobs {
     /// Reads them from an outcome's body, which may have other fields.
     #[must_use]
     pub fn of(body: &[u8]) -> Self {
-        if body.starts_with(BODY_MARK) { serde_json::from_slice(body).unwrap_or_default() } else { Self::default() }
+        if Self::may_be_in(body) { serde_json::from_slice(body).unwrap_or_default() } else { Self::default() }
     }
 
-    fn all(&self) -> impl Iterator<Item = BlobRef> + '_ {
+    /// Whether a body may name blobs; much faster than reading it.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn may_be_in(body: &[u8]) -> bool {
+        body.starts_with(BODY_MARK)
+    }
+
+    fn named(&self) -> impl Iterator<Item = BlobRef> + '_ {
         self.body.iter().chain(&self.made).copied()
     }
 }
 
-/// The blobs named in a fact.
-pub fn named_by(fact: &Fact) -> Vec<BlobRef> {
-    match fact {
-        Fact::Submitted(submitted) => {
-            let names_some = mentions(&submitted.spec, SPEC_MARK);
-            let spec = names_some.then(|| wire::decode_spec(&submitted.spec).ok()).flatten();
-            spec.map(|spec| spec.all_blobs().collect()).unwrap_or_default()
+/// How far a task is, as far as its files are concerned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TaskStage {
+    /// It may still run: its end is not committed.
+    Open,
+    /// Its end is committed.
+    Ended,
+    /// A user has removed its files.
+    Removed,
+}
+
+/// Why a task claims a blob, the weakest reason first. A *named* input is copied to other disks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ClaimKind {
+    EndedUnnamedInput,
+    EndedNamedInput,
+    AwaitedResult,
+    Result,
+    OpenUnnamedInput,
+    OpenNamedInput,
+}
+
+/// The blobs of one task.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TaskBlobs {
+    pub(super) stage: TaskStage,
+    /// Without duplicates. The length of an unnamed input is unknown, and 0 here.
+    pub(super) blobs: Vec<(BlobRef, ClaimKind)>,
+}
+
+impl TaskBlobs {
+    /// The blobs of a task with this specification and these facts, whose payload reads the blobs `read`.
+    pub fn new<'a>(
+        stage: TaskStage,
+        spec: Option<&TaskSpec>,
+        read: Vec<BlobHash>,
+        facts: impl Iterator<Item = &'a Fact>,
+    ) -> Self {
+        let (named, unnamed) = match stage {
+            TaskStage::Open => (ClaimKind::OpenNamedInput, ClaimKind::OpenUnnamedInput),
+            TaskStage::Ended | TaskStage::Removed => (ClaimKind::EndedNamedInput, ClaimKind::EndedUnnamedInput),
+        };
+        let mut blobs: Vec<_> = spec.into_iter().flat_map(TaskSpec::all_blobs).map(|blob| (blob, named)).collect();
+        for hash in read {
+            if blobs.iter().all(|(blob, _)| blob.hash != hash) {
+                blobs.push((BlobRef { hash, bytes: 0 }, unnamed));
+            }
         }
-        Fact::Closed(closed) => match &closed.close {
-            LeaseEnd::Finished(outcome) => BodyBlobs::of(&outcome.body).all().collect(),
-            LeaseEnd::Released(_) => Vec::new(),
-        },
-        Fact::DepDone(done) => BodyBlobs::of(&done.values).all().collect(),
-        Fact::Leased(_) | Fact::CancelAsked(_) | Fact::Reopened(_) | Fact::Settled(_) => Vec::new(),
-        // This version cannot read unknown facts.
-        Fact::Committed(_) | Fact::Unknown { .. } => Vec::new(),
+        for fact in facts {
+            let (body, [kept, awaited]) = match fact {
+                Fact::Closed(closed) => match &closed.close {
+                    LeaseEnd::Finished(outcome) => (&outcome.body, [ClaimKind::Result, ClaimKind::AwaitedResult]),
+                    LeaseEnd::Released(_) => continue,
+                },
+                Fact::DepDone(done) => (&done.values, [named, unnamed]),
+                Fact::Submitted(_) | Fact::Leased(_) | Fact::CancelAsked(_) | Fact::Reopened(_) => continue,
+                Fact::Settled(_) | Fact::Committed(_) | Fact::Unknown { .. } => continue,
+            };
+            let body = BodyBlobs::of(body);
+            blobs.extend(body.named().map(|blob| (blob, kept)).chain(body.awaited.iter().map(|blob| (*blob, awaited))));
+        }
+        blobs.sort_unstable();
+        blobs.dedup_by_key(|(blob, kind)| (blob.hash, *kind));
+        blobs.shrink_to_fit();
+        Self { stage, blobs }
+    }
+
+    /// Whether the task has no blobs.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.blobs.is_empty()
+    }
+
+    /// The blobs that must be somewhere for the task to run.
+    pub fn inputs(&self) -> impl Iterator<Item = BlobHash> + '_ {
+        let is_input = |kind: &ClaimKind| !matches!(kind, ClaimKind::Result | ClaimKind::AwaitedResult);
+        self.blobs.iter().filter(move |(_, kind)| is_input(kind)).map(|(blob, _)| blob.hash)
+    }
+
+    pub(super) fn claims(&self) -> &[(BlobRef, ClaimKind)] {
+        if self.stage == TaskStage::Removed { &[] } else { &self.blobs }
     }
 }
 
-/// The references between tasks and blobs.
+/// The claims on one blob.
+#[derive(Debug, Default)]
+pub(super) struct BlobClaims {
+    pub(super) bytes: u64,
+    tasks: BTreeSet<(ClaimKind, TaskId)>,
+    /// The number of claims as an awaited result, and of those whose reader has the blob.
+    pub(super) awaited: u32,
+    pub(super) taken: u32,
+}
+
+impl BlobClaims {
+    fn of_kind(&self, kind: ClaimKind) -> impl Iterator<Item = TaskId> + '_ {
+        self.tasks.range((kind, TaskId([0; 16]))..=(kind, TaskId([u8::MAX; 16]))).map(|(_, task)| *task)
+    }
+
+    pub(super) fn has(&self, kind: ClaimKind) -> bool {
+        self.of_kind(kind).next().is_some()
+    }
+
+    /// The strongest use that the claims give the blob.
+    pub(super) fn used_as(&self) -> BlobUse {
+        match self.tasks.last().map(|(kind, _)| kind) {
+            Some(ClaimKind::OpenNamedInput | ClaimKind::OpenUnnamedInput) => BlobUse::OpenTask,
+            Some(ClaimKind::Result) => BlobUse::Result,
+            _ if self.awaited > self.taken => BlobUse::AwaitedResult,
+            _ if self.has(ClaimKind::EndedNamedInput) || self.has(ClaimKind::EndedUnnamedInput) => BlobUse::EndedInput,
+            _ => BlobUse::Cached,
+        }
+    }
+
+    /// The tasks whose records want a copy on this disk.
+    pub(super) fn wanting(&self) -> impl Iterator<Item = TaskId> + '_ {
+        self.of_kind(ClaimKind::OpenNamedInput).chain(self.of_kind(ClaimKind::Result))
+    }
+
+    /// The tasks, each once, those with the strongest claims first.
+    pub(super) fn tasks(&self) -> impl Iterator<Item = TaskId> + '_ {
+        let mut seen = BTreeSet::new();
+        self.tasks.iter().rev().map(|(_, task)| *task).filter(move |task| seen.insert(*task))
+    }
+}
+
+/// The claims of all tasks on this disk.
 #[derive(Debug, Default)]
 pub(super) struct BlobReferences {
-    tasks: HashMap<TaskId, Vec<BlobRef>>,
-    blobs: HashMap<BlobHash, (u64, usize)>,
+    pub(super) tasks: HashMap<TaskId, TaskBlobs>,
+    pub(super) blobs: HashMap<BlobHash, BlobClaims>,
 }
 
 impl BlobReferences {
-    /// Records that a task names a blob. Returns true if no task did before.
-    pub(super) fn add(&mut self, task: TaskId, blob: BlobRef) -> bool {
-        let named = self.tasks.entry(task).or_default();
-        if named.iter().any(|other| other.hash == blob.hash) {
-            return false;
+    /// Replaces the blobs of a task, and returns those that it had.
+    pub(super) fn replace(&mut self, task: TaskId, new: Option<TaskBlobs>) -> Option<TaskBlobs> {
+        let old = self.tasks.remove(&task);
+        let [before, after] = [&old, &new].map(|blobs| blobs.as_ref().map_or(&[][..], TaskBlobs::claims));
+        for (blob, kind) in after {
+            let claims = self.blobs.entry(blob.hash).or_default();
+            claims.bytes = claims.bytes.max(blob.bytes);
+            claims.awaited += u32::from(claims.tasks.insert((*kind, task)) && *kind == ClaimKind::AwaitedResult);
         }
-        named.push(blob);
-        let (_, count) = self.blobs.entry(blob.hash).or_insert((blob.bytes, 0));
-        *count += 1;
-        *count == 1
-    }
-
-    /// A task's record was removed. Returns the blobs that no task names any more.
-    pub(super) fn drop_task(&mut self, task: TaskId) -> Vec<BlobHash> {
-        let mut free = Vec::new();
-        for blob in self.tasks.remove(&task).unwrap_or_default() {
-            if let Some((_, count)) = self.blobs.get_mut(&blob.hash) {
-                *count -= 1;
-                if *count == 0 {
-                    self.blobs.remove(&blob.hash);
-                    free.push(blob.hash);
-                }
+        let stays = |hash, kind| after.iter().any(|(blob, other)| (blob.hash, *other) == (hash, kind));
+        for (blob, kind) in before.iter().filter(|(blob, kind)| !stays(blob.hash, *kind)) {
+            let Some(claims) = self.blobs.get_mut(&blob.hash) else { continue };
+            if claims.tasks.remove(&(*kind, task)) && *kind == ClaimKind::AwaitedResult {
+                // Readers are not told apart. Assuming that this one had come errs towards keeping the blob.
+                (claims.awaited, claims.taken) = (claims.awaited - 1, claims.taken.saturating_sub(1));
+            }
+            if claims.tasks.is_empty() {
+                self.blobs.remove(&blob.hash);
             }
         }
-        free
+        self.tasks.extend(new.filter(|new| !new.is_empty()).map(|new| (task, new)));
+        old
     }
 
-    /// Number of tasks that name the blob.
-    pub(super) fn count(&self, hash: &BlobHash) -> usize {
-        self.blobs.get(hash).map_or(0, |(_, count)| *count)
-    }
-
-    /// All blobs that tasks name.
-    pub(super) fn named(&self) -> impl Iterator<Item = BlobRef> + '_ {
-        self.blobs.iter().map(|(hash, (bytes, _))| BlobRef { hash: *hash, bytes: *bytes })
+    /// Whether a record wants a copy of the blob on this disk.
+    pub(super) fn is_wanted(&self, hash: &BlobHash) -> bool {
+        self.blobs.get(hash).is_some_and(|claims| claims.wanting().next().is_some())
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use rc_scheduler::{AttemptOutcome, ClosedFact, DeviceId, Epoch, Incarnation, SubmittedFact, TaskSpec, TimeSpan};
-
-    fn blob(n: u8) -> BlobRef {
-        BlobRef { hash: BlobHash([n; 32]), bytes: 100_000 + u64::from(n) }
-    }
-
-    #[test]
-    fn a_blob_is_free_when_the_last_task_that_names_it_is_gone() {
-        let [one, two] = [1, 2].map(|n| TaskId([n; 16]));
-        let mut refs = BlobReferences::default();
-        assert!(refs.add(one, blob(1)));
-        assert!(!refs.add(one, blob(1)), "named twice by the same task counts once");
-        assert!(!refs.add(two, blob(1)));
-        assert!(refs.add(two, blob(2)));
-        assert_eq!((refs.count(&blob(1).hash), refs.named().count()), (2, 2));
-        assert_eq!(refs.drop_task(one), []);
-        assert_eq!(refs.drop_task(one), []);
-        assert_eq!(refs.drop_task(two), [blob(1).hash, blob(2).hash]);
-        assert_eq!(refs.named().count(), 0);
-    }
-
-    #[test]
-    fn facts_name_their_blobs() {
-        let spec = TaskSpec { payload_blob: Some(blob(1)), blobs: vec![blob(2), blob(3)], ..TaskSpec::default() };
-        let submitted = |spec: &TaskSpec| {
-            Fact::Submitted(SubmittedFact {
-                by: DeviceId([1; 16]),
-                by_inc: Incarnation::default(),
-                number: 1,
-                nonce: 1,
-                wall_ms: 1,
-                spec: wire::encode_spec(spec),
-                payload: rc_scheduler::Bytes::default(),
-            })
-        };
-        assert_eq!(named_by(&submitted(&spec)), [blob(1), blob(2), blob(3)]);
-        assert_eq!(named_by(&submitted(&TaskSpec { task_type: "blob".into(), ..TaskSpec::default() })), []);
-        let closed = |body: Vec<u8>| {
-            let outcome = AttemptOutcome {
-                error: None,
-                body: body.into(),
-                started_wall_ms: 0,
-                finished_wall_ms: 0,
-                run: TimeSpan(0),
-            };
-            Fact::Closed(ClosedFact {
-                epoch: Epoch(1),
-                by: DeviceId([1; 16]),
-                by_inc: Incarnation::default(),
-                close: LeaseEnd::Finished(outcome),
-            })
-        };
-        let body = BodyBlobs { body: Some(blob(4)), disks: Some(2), made: vec![blob(5)] };
-        assert_eq!(named_by(&closed(serde_json::to_vec(&body).unwrap())), [blob(4), blob(5)]);
-        let made = BodyBlobs { made: vec![blob(5)], ..BodyBlobs::default() };
-        assert_eq!(named_by(&closed(serde_json::to_vec(&made).unwrap())), [blob(5)]);
-        for other in [&b""[..], b"{}", b"{\"result\":{\"blobs\":[]}}", b"{\"blob nonsense"] {
-            assert_eq!(named_by(&closed(other.to_vec())), []);
-        }
+impl TaskBlobs {
+    /// An open task that names these blobs.
+    pub(super) fn naming(blobs: &[BlobRef]) -> Self {
+        Self { stage: TaskStage::Open, blobs: blobs.iter().map(|blob| (*blob, ClaimKind::OpenNamedInput)).collect() }
     }
 }

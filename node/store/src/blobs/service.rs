@@ -4,14 +4,14 @@
 use super::background::BackgroundFetches;
 use super::error::BlobError;
 use super::fetch::SharedFetch;
-use super::refs::named_by;
+use super::refs::TaskBlobs;
 use super::search::{DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
-use super::store::{BlobRow, BlobStore, PinGuard, StoreLimits, StoreUsage};
+use super::store::{BlobRow, BlobStore, StoreLimits, StoreUsage};
 use super::traffic::BlobTraffic;
 use super::{copies, reader::BlobReader, serve};
 use rc_node_base::boxed;
 use rc_node_base::network::{PeerNetwork, PeerStream};
-use rc_scheduler::{BlobHash, BlobRef, DeviceId, Fact, TaskId};
+use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -103,8 +103,19 @@ impl BlobService {
     /// # Errors
     /// The directory cannot be used.
     pub fn open(dir: &Path, limits: StoreLimits, network: Arc<dyn PeerNetwork>) -> io::Result<Self> {
+        Self::open_for_tasks(dir, limits, network, Vec::new())
+    }
+
+    /// The same for a node, which must name the blobs of its tasks before any can be removed.
+    #[doc(hidden)]
+    pub fn open_for_tasks(
+        dir: &Path,
+        limits: StoreLimits,
+        network: Arc<dyn PeerNetwork>,
+        tasks: Vec<(TaskId, TaskBlobs)>,
+    ) -> io::Result<Self> {
         let blobs = Self(Arc::new(BlobServiceInner {
-            store: BlobStore::open(dir, limits)?,
+            store: BlobStore::open(dir, limits, tasks)?,
             network,
             serving: Semaphore::new(SERVING_MAX),
             holding: Semaphore::new(HOLDING_MAX),
@@ -174,26 +185,6 @@ impl BlobService {
         }
     }
 
-    /// Protects blobs that no record names yet until the returned value is dropped; after that they stay for the grace
-    /// period.
-    #[doc(hidden)]
-    pub fn pin(&self, blobs: impl IntoIterator<Item = BlobHash>) -> PinGuard {
-        self.0.store.pin(blobs)
-    }
-
-    /// Notes that this device does not need a blob any more. It gives way when space is needed, and goes soon unless a
-    /// task names it. Returns `false` if it is not here.
-    #[must_use]
-    pub fn release(&self, hash: &BlobHash) -> bool {
-        self.0.store.release(hash)
-    }
-
-    /// Notes that unnamed blobs were made for one reader: each is released once another device has all of it.
-    #[doc(hidden)]
-    pub fn await_reader(&self, blobs: &[BlobRef]) {
-        blobs.iter().for_each(|blob| self.0.store.await_reader(&blob.hash));
-    }
-
     /// Longest payload or result in bytes; those are held in memory as a whole.
     #[must_use]
     pub fn payload_bytes_max(&self) -> u64 {
@@ -204,15 +195,6 @@ impl BlobService {
     #[must_use]
     pub fn bytes_max(&self) -> u64 {
         self.0.store.limits().bytes_max
-    }
-
-    /// Adds the references found on disk at startup.
-    #[doc(hidden)]
-    pub fn restore(&self, named: Vec<(TaskId, BlobRef)>) {
-        for (task, blob) in named {
-            self.0.store.refer(task, &[blob]);
-        }
-        self.0.wake.notify_one();
     }
 
     /// Returns the blob if it is complete on this disk, and restarts its grace period.
@@ -248,7 +230,7 @@ impl BlobService {
     }
 
     /// Returns the file of a blob after checking its whole content; fetches the blob first if necessary. The file stays
-    /// as long as a task names it, or for the grace period.
+    /// as long as an open task needs it, and then until its room is needed or the grace period ends.
     ///
     /// # Errors
     /// See [`BlobError`].
@@ -283,21 +265,6 @@ impl BlobService {
         if avoided.len() < AVOIDED_MAX {
             avoided.insert((hash, peer), now + AVOID_TIME);
         }
-    }
-
-    /// Called when a fact is about to be stored: keeps the blobs it names, and fetches missing ones.
-    #[doc(hidden)]
-    pub fn refer(&self, task: TaskId, fact: &Fact) {
-        let named = named_by(fact);
-        if !named.is_empty() && self.0.store.refer(task, &named) {
-            self.0.wake.notify_one();
-        }
-    }
-
-    /// Called when a record is about to be removed.
-    #[doc(hidden)]
-    pub fn forget(&self, task: TaskId) {
-        self.0.store.forget(task);
     }
 
     /// Another device is connected; it may have missing blobs.

@@ -2,11 +2,17 @@
 //!
 //! A blob is a file named by its hash, next to the list that its groups are checked against. Both are written
 //! elsewhere, synced and then renamed into place, so every file in place is complete. Blobs being fetched are in
-//! `partial/`; they count towards the limit and are checked again when a fetch continues. Knows nothing about peers.
+//! `partial/`; they count towards the limit and are checked again when a fetch continues. [`index`] knows why each blob
+//! is here, and [`eviction`] chooses those that go. Knows nothing about peers.
 
+mod eviction;
+mod index;
+mod journal;
 mod opened;
 mod partial;
+mod reports;
 mod room;
+mod scan;
 mod writer;
 
 pub(super) use opened::OpenBlob;
@@ -14,29 +20,33 @@ pub(super) use partial::PartialBlob;
 pub(super) use writer::BlobWriter;
 
 use super::error::BlobError;
-use super::refs::BlobReferences;
+use super::list::read_list;
+use super::refs::TaskBlobs;
+use super::service::locked;
 use super::tree;
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use index::{BlobEntry, BlobIndex, RECENT, RECENT_COPY, REMOVAL_DELAY};
+use rc_node_base::disk_space::file_system_space;
 use rc_scheduler::{BlobHash, BlobRef, TaskId};
-use room::RetentionClass;
-use std::collections::BTreeMap;
+use room::SpaceReservation;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// Least size counted for a blob, because even a short file uses disk space.
 const BLOB_BYTES_MIN: u64 = 4096;
-/// How long a blob stays after its last record was removed: that removal must reach the disk first.
-const REMOVAL_DELAY: Duration = Duration::from_secs(60);
+/// The default limit on a small disk, where only the free space limits the store.
+const DEFAULT_BYTES_MIN: u64 = 10 << 30;
 const LIST_ENDING: &str = "tree";
+const UNPACKED_DIR: &str = "unpacked";
 
 /// The limits of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreLimits {
-    /// Total size of all blobs in bytes, including those being fetched.
+    /// Total size of all blobs in bytes, including those being fetched. The default, `u64::MAX`, stands for three
+    /// quarters of the disk, and at least 10 GiB.
     pub bytes_max: u64,
     /// How long a blob stays that no task names.
     pub grace: Duration,
@@ -46,39 +56,28 @@ pub struct StoreLimits {
 
 impl Default for StoreLimits {
     fn default() -> Self {
-        Self { bytes_max: 10 << 30, grace: Duration::from_secs(86_400), payload_bytes_max: 64 << 20 }
+        Self { bytes_max: u64::MAX, grace: Duration::from_secs(86_400), payload_bytes_max: 64 << 20 }
     }
 }
 
-/// A blob on this disk.
-#[derive(Debug)]
-struct BlobEntry {
-    bytes: u64,
-    /// When it was last stored, requested or released.
-    touched: Instant,
-    /// Kept at least until then, even if no task names it.
-    until: Instant,
-    worth: RetentionClass,
-}
-
-#[derive(Debug, Default)]
-struct BlobIndex {
-    blobs: BTreeMap<BlobHash, BlobEntry>,
-    /// Bytes of blobs and reservations.
-    used: u64,
-    refs: BlobReferences,
-    /// Blobs in use right now, with the number of users.
-    pins: BTreeMap<BlobHash, usize>,
-}
-
-impl BlobIndex {
-    /// Returns whether no task names the blob and nothing uses it.
-    fn is_idle(&self, hash: &BlobHash) -> bool {
-        self.refs.count(hash) == 0 && !self.pins.contains_key(hash)
+impl StoreLimits {
+    /// These limits on a disk of `disk_bytes`. A file and its result fit wherever their copies in a work directory do.
+    fn on_disk(self, disk_bytes: u64) -> Self {
+        let of_disk = (disk_bytes / 4 * 3).max(DEFAULT_BYTES_MIN);
+        Self { bytes_max: if self.bytes_max == u64::MAX { of_disk } else { self.bytes_max }, ..self }
     }
 }
 
-/// Protects blobs that no task names yet. When dropped, they stay for the grace period.
+/// Where a new blob comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum BlobOrigin {
+    /// A client or a task wrote it, so no other device may have it.
+    Original,
+    /// It was fetched from a device that has it.
+    Copy,
+}
+
+/// Protects blobs and their members. When dropped, they stay for the grace period unless their room is needed.
 #[derive(Debug)]
 pub struct PinGuard {
     store: Arc<BlobStore>,
@@ -87,14 +86,11 @@ pub struct PinGuard {
 
 impl Drop for PinGuard {
     fn drop(&mut self) {
+        let mut index = self.store.index();
         for hash in &self.blobs {
-            self.store.touch(hash);
-            let mut index = self.store.index();
-            if let Some(count) = index.pins.get_mut(hash) {
-                *count -= 1;
-                if *count == 0 {
-                    index.pins.remove(hash);
-                }
+            index.touch(hash);
+            if let Some(count) = index.pins.remove(hash).filter(|count| *count > 1) {
+                index.pins.insert(*hash, count - 1);
             }
         }
     }
@@ -126,19 +122,21 @@ pub(super) struct BlobStore {
     dir: PathBuf,
     limits: StoreLimits,
     index: Mutex<BlobIndex>,
+    /// Shared while a file is moved into place, and exclusive while files are chosen and deleted, so that the index and
+    /// the files agree. Taken before `index`.
+    files: RwLock<()>,
+    /// The number of lines in the journal; `None` if it must be written anew. Taken before `index`.
+    journal_lines: Mutex<Option<usize>>,
+    /// The bytes that gave way at the last collection.
+    evictable: AtomicU64,
+    /// The size of an imagined disk that has only this store on it.
+    #[cfg(test)]
+    disk_bytes: std::sync::OnceLock<u64>,
 }
 
-/// Space reserved for arriving bytes. Dropping it releases what was not used.
-#[derive(Debug)]
-struct SpaceReservation {
-    store: Arc<BlobStore>,
-    bytes: u64,
-}
-
-impl Drop for SpaceReservation {
+impl Drop for BlobStore {
     fn drop(&mut self) {
-        let mut index = self.store.index();
-        index.used = index.used.saturating_sub(self.bytes);
+        self.save();
     }
 }
 
@@ -147,40 +145,25 @@ fn weight(bytes: u64) -> u64 {
 }
 
 impl BlobStore {
-    /// Opens the store below `dir`, and creates it if necessary. Removes unfinished writes of an earlier run, but keeps
-    /// unfinished fetches.
-    pub(super) fn open(dir: &Path, limits: StoreLimits) -> io::Result<Arc<Self>> {
-        let store = Self { dir: dir.to_owned(), limits, index: Mutex::default() };
-        for part in ["objects", "partial", "new"] {
-            fs::create_dir_all(dir.join(part))?;
-        }
-        for left in fs::read_dir(dir.join("new"))?.flatten() {
-            fs::remove_file(left.path())?;
-        }
-        let mut index = BlobIndex::default();
-        let now = Instant::now();
-        for shard in fs::read_dir(dir.join("objects"))?.flatten() {
-            for file in fs::read_dir(shard.path())?.flatten() {
-                let path = file.path();
-                if path.extension().is_some() && !path.with_extension("").exists() {
-                    // The list of a blob that was never moved into place.
-                    fs::remove_file(&path)?;
-                }
-                let Some(hash) = file.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
-                let bytes = file.metadata()?.len();
-                index.used += weight(bytes);
-                let kept =
-                    BlobEntry { bytes, touched: now, until: now + limits.grace, worth: RetentionClass::Original };
-                index.blobs.insert(hash, kept);
-            }
-        }
-        *store.index() = index;
+    /// Opens the store below `dir` for the tasks on this disk, and creates it if necessary.
+    pub(super) fn open(dir: &Path, limits: StoreLimits, tasks: Vec<(TaskId, TaskBlobs)>) -> io::Result<Arc<Self>> {
+        let (journal, lines) = journal::read(dir);
+        let store = Self {
+            index: Mutex::new(scan::scan(dir, limits.grace, &journal, tasks)?),
+            dir: dir.to_owned(),
+            limits: limits.on_disk(file_system_space(dir).map_or(0, |(total, _)| total)),
+            files: RwLock::default(),
+            journal_lines: Mutex::new(lines),
+            evictable: AtomicU64::new(0),
+            #[cfg(test)]
+            disk_bytes: std::sync::OnceLock::new(),
+        };
+        store.collect();
         Ok(Arc::new(store))
     }
 
-    /// No code that can panic runs under the lock, so a poisoned lock still guards valid data.
     fn index(&self) -> MutexGuard<'_, BlobIndex> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.index)
     }
 
     fn path(&self, hash: &BlobHash) -> PathBuf {
@@ -196,17 +179,18 @@ impl BlobStore {
         self.limits
     }
 
-    /// Returns the blob if it is here, and restarts its grace period.
+    pub(super) fn unpacked_dir(&self, hash: &BlobHash) -> PathBuf {
+        self.dir.join(UNPACKED_DIR).join(hash.to_string())
+    }
+
+    /// Returns the blob if it is here, and notes its use.
     pub(super) fn touch(&self, hash: &BlobHash) -> Option<BlobRef> {
-        let mut index = self.index();
-        let kept = index.blobs.get_mut(hash)?;
-        let now = Instant::now();
-        kept.touched = now;
-        kept.until = kept.until.max(now + self.limits.grace);
-        if kept.worth == RetentionClass::Released {
-            kept.worth = RetentionClass::Original;
-        }
-        Some(BlobRef { hash: *hash, bytes: kept.bytes })
+        self.index().touch(hash).map(|entry| BlobRef { hash: *hash, bytes: entry.bytes })
+    }
+
+    /// The same, and protects the blob like a new upload.
+    pub(super) fn expect_task(&self, hash: &BlobHash) -> Option<BlobRef> {
+        self.index().expect_task(hash, None, RECENT)
     }
 
     #[cfg(test)]
@@ -244,149 +228,69 @@ impl BlobStore {
         OpenBlob::open(self, blob)
     }
 
-    fn reserve(self: &Arc<Self>, bytes: u64) -> Result<SpaceReservation, BlobError> {
-        let free = free_bytes(&self.dir)?;
-        let asked = weight(bytes);
-        if asked.saturating_add(BLOB_SPARE_BYTES) > free {
-            return Err(BlobError::NoSpace { free, asked: bytes });
-        }
-        let (used, limit) = (self.index().used, self.limits.bytes_max);
-        if used.saturating_add(asked) > limit && asked <= limit {
-            self.make_room(used + asked - limit);
-        }
+    /// Moves a finished file into place, and replaces its reservation by its real size. Blocks.
+    fn place(
+        &self,
+        tree: &tree::HashTree,
+        from: &Path,
+        reserved: &mut SpaceReservation,
+        origin: BlobOrigin,
+    ) -> io::Result<()> {
+        let (blob, members) = (tree.blob(), read_members(from)?);
+        let _files = self.files.read().unwrap_or_else(PoisonError::into_inner);
+        put_in_place(self, tree, from)?;
         let mut index = self.index();
-        if index.used.saturating_add(asked) > limit {
-            return Err(BlobError::Full { used: index.used, limit, asked: bytes });
+        if !index.blobs.contains_key(&blob.hash) {
+            index.insert(blob.hash, BlobEntry { bytes: blob.bytes, ..BlobEntry::default() }, members);
         }
-        index.used += asked;
+        index.used = index.used.saturating_sub(std::mem::take(&mut reserved.bytes));
+        index.touch(&blob.hash);
+        if origin == BlobOrigin::Original {
+            index.expect_task(&blob.hash, Some(reserved.began), RECENT);
+        } else if index.claimed_as(&blob.hash).gives_way() {
+            index.expect_task(&blob.hash, Some(reserved.began), RECENT_COPY);
+        }
+        Ok(())
+    }
+
+    /// Replaces the blobs of a task; `None` if its record is gone. Returns whether it wants one that is missing.
+    pub(super) fn set_task(&self, task: TaskId, blobs: Option<TaskBlobs>) -> bool {
+        self.index().set_task(task, blobs)
+    }
+
+    /// Notes that a client does not need a blob any more. Returns `false` if it is not here.
+    pub(super) fn release(&self, hash: &BlobHash) -> bool {
+        let mut index = self.index();
+        let Some(entry) = index.blobs.get_mut(hash) else { return false };
+        entry.fresh = None;
+        index.release(hash, REMOVAL_DELAY);
+        if let Some(claims) = index.refs.blobs.get_mut(hash) {
+            claims.taken = claims.awaited.min(claims.taken + 1);
+        }
         drop(index);
-        Ok(SpaceReservation { store: Arc::clone(self), bytes: asked })
+        self.save();
+        true
     }
 
-    /// Records a blob that is in place, and replaces its reservation by its real size.
-    fn placed(&self, blob: BlobRef, mut reserved: SpaceReservation, worth: RetentionClass) {
-        let now = Instant::now();
+    /// Another device has all of a blob. If it is an awaited result, that device keeps it for its readers from now on.
+    pub(super) fn delivered(&self, hash: &BlobHash) {
         let mut index = self.index();
-        let kept = BlobEntry { bytes: blob.bytes, touched: now, until: now + self.limits.grace, worth };
-        if index.blobs.insert(blob.hash, kept).is_none() {
-            // From here on the blob itself counts instead of the reservation.
-            reserved.bytes = reserved.bytes.saturating_sub(weight(blob.bytes));
-        }
-        // Dropping the reservation takes the lock.
+        let Some(claims) = index.refs.blobs.get_mut(hash).filter(|claims| claims.awaited > 0) else { return };
+        claims.taken = claims.awaited;
+        index.release(hash, RECENT);
         drop(index);
-        drop(reserved);
-    }
-
-    /// Removes a blob.
-    pub(super) fn remove(&self, hash: &BlobHash) {
-        let mut index = self.index();
-        let Some(kept) = index.blobs.remove(hash) else { return };
-        index.used = index.used.saturating_sub(weight(kept.bytes));
-        drop(index);
-        let path = self.path(hash);
-        for path in [path.with_extension(LIST_ENDING), path] {
-            if let Err(error) = fs::remove_file(&path)
-                && error.kind() != io::ErrorKind::NotFound
-            {
-                tracing::warn!(path = %path.display(), %error, "cannot remove a blob's file now; the next start removes it");
-            }
-        }
-    }
-
-    /// Records that a task names these blobs. Returns true if one of them is missing.
-    pub(super) fn refer(&self, task: TaskId, blobs: &[BlobRef]) -> bool {
-        let mut index = self.index();
-        let mut missing = false;
-        for blob in blobs {
-            index.refs.add(task, *blob);
-            missing |= !index.blobs.contains_key(&blob.hash);
-        }
-        missing
-    }
-
-    /// A record was removed; blobs that no other task names are released.
-    pub(super) fn forget(&self, task: TaskId) {
-        let mut index = self.index();
-        let until = Instant::now() + REMOVAL_DELAY.min(self.limits.grace);
-        for hash in index.refs.drop_task(task) {
-            if let Some(kept) = index.blobs.get_mut(&hash) {
-                kept.until = until;
-            }
-        }
-    }
-
-    /// Blobs that local records name but that are missing.
-    pub(super) fn missing(&self) -> Vec<BlobRef> {
-        let index = self.index();
-        index.refs.named().filter(|blob| !index.blobs.contains_key(&blob.hash)).collect()
-    }
-
-    /// Returns whether a local record names the blob.
-    pub(super) fn is_named(&self, hash: &BlobHash) -> bool {
-        self.index().refs.count(hash) > 0
-    }
-
-    /// Removes unnamed blobs whose time is over. Blocks. Returns how many were removed.
-    pub(super) fn collect(&self) -> usize {
-        let now = Instant::now();
-        let over: Vec<_> = {
-            let index = self.index();
-            let over = index.blobs.iter().filter(|(hash, kept)| kept.until <= now && index.is_idle(hash));
-            over.map(|(hash, _)| *hash).collect()
-        };
-        over.iter().for_each(|hash| self.remove(hash));
-        self.collect_partials();
-        over.len()
-    }
-
-    /// Removes partial blobs that no task names and that have not grown during the grace period.
-    fn collect_partials(&self) {
-        let Ok(files) = fs::read_dir(self.dir.join("partial")) else { return };
-        for file in files.flatten() {
-            let path = file.path();
-            let hash = path.file_stem().and_then(|name| name.to_str()?.parse::<BlobHash>().ok());
-            let named = hash.is_some_and(|hash| self.is_named(&hash));
-            // Both times come from the file system's clock.
-            let age = file.metadata().and_then(|meta| meta.modified()).ok().and_then(|at| at.elapsed().ok());
-            if !named && age.is_some_and(|age| age > self.limits.grace) {
-                // The file may already be gone; a remaining one is tried again next time.
-                let _ = fs::remove_file(&path);
-            }
-        }
+        self.save();
     }
 
     /// How long an unnamed blob is kept.
     pub(super) fn grace(&self) -> Duration {
         self.limits.grace
     }
-
-    /// The store's disk usage.
-    pub(super) fn usage(&self) -> StoreUsage {
-        let index = self.index();
-        StoreUsage { blobs: index.blobs.len(), used: index.used, bytes_max: self.limits.bytes_max }
-    }
-
-    /// The blobs on this disk, ordered by hash, at most `limit`.
-    pub(super) fn rows(&self, limit: usize) -> Vec<BlobRow> {
-        let index = self.index();
-        let row = |(hash, kept): (&BlobHash, &BlobEntry)| BlobRow {
-            blob: BlobRef { hash: *hash, bytes: kept.bytes },
-            tasks: index.refs.count(hash),
-        };
-        index.blobs.iter().take(limit).map(row).collect()
-    }
 }
 
-#[cfg(unix)]
-fn free_bytes(dir: &Path) -> io::Result<u64> {
-    let stat = rustix::fs::statvfs(dir)?;
-    Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
-}
-
-#[cfg(not(unix))]
-fn free_bytes(dir: &Path) -> io::Result<u64> {
-    let space = rc_node_base::disk_space::file_system_space(dir);
-    space.map(|(_, available)| available).ok_or_else(|| io::Error::other("the disk's free space is unknown"))
+/// The members of the list in a file; `None` if it is no list.
+fn read_members(path: &Path) -> io::Result<Option<Vec<BlobRef>>> {
+    read_list(&mut io::BufReader::new(File::open(path)?))
 }
 
 /// Makes renames within a directory durable. Only Unix can sync directories.

@@ -127,19 +127,6 @@ async fn load(blobs: &BlobService, blob: BlobRef) -> Vec<u8> {
     blobs.load(blob, u64::MAX).await.unwrap()
 }
 
-fn submitted(blob: BlobRef) -> rc_scheduler::Fact {
-    let spec = rc_scheduler::TaskSpec { payload_blob: Some(blob), ..Default::default() };
-    rc_scheduler::Fact::Submitted(rc_scheduler::SubmittedFact {
-        by: device(1),
-        by_inc: rc_scheduler::Incarnation::default(),
-        number: 1,
-        nonce: 1,
-        wall_ms: 1,
-        spec: rc_scheduler::wire::encode_spec(&spec),
-        payload: rc_scheduler::Bytes::default(),
-    })
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_blob_is_fetched_from_whoever_has_it() {
     let (_, [a, b, c], _dir) = stores();
@@ -295,13 +282,13 @@ async fn blobs_follow_the_records_that_name_them() {
     let (lan, [a, b], _dir) = stores();
     let blob = put(&a, &data(2 * MIB, 0)).await;
     let task = TaskId([1; 16]);
-    b.refer(task, &submitted(blob));
+    b.refer(task, TaskBlobs::naming(&[blob]));
     eventually("it is fetched in the background", async || b.here(&blob.hash).is_some()).await;
     assert_eq!(b.stats().missing, 0);
     // No peer has this blob, so it is tried again when one connects.
     let late = put(&a, &data(2 * MIB, 1)).await;
     lan.leave(0);
-    b.refer(TaskId([2; 16]), &submitted(late));
+    b.refer(TaskId([2; 16]), TaskBlobs::naming(&[late]));
     eventually("a fetch was tried", async || b.next_pause(&late.hash).is_some()).await;
     assert_eq!(b.stats().missing, 1);
     lan.0.lock().unwrap().insert(device(0), (a.clone(), Fault::None));
@@ -318,7 +305,7 @@ async fn a_damaged_blob_is_not_served_and_is_fetched_again() {
     let data = data(2 * MIB, 0);
     let blob = put(&a, &data).await;
     put(&b, &data).await;
-    a.refer(TaskId([1; 16]), &submitted(blob));
+    a.refer(TaskId([1; 16]), TaskBlobs::naming(&[blob]));
     let name = blob.hash.to_string();
     let file = dir.path().join("0/objects").join(&name[..2]).join(&name);
     let mut bytes = std::fs::read(&file).unwrap();

@@ -19,7 +19,7 @@ const DESCRIBED: [&str; 10] = [
     "otlp",
 ];
 /// Settings whose default cannot be typed: it has several parts, or typing it makes the port mandatory.
-const COMPOUND: [&str; 4] = ["internet_probe", "max_concurrent_tasks", "max_task_disk", "http"];
+const COMPOUND: [&str; 5] = ["blobs_max_bytes", "internet_probe", "max_concurrent_tasks", "max_task_disk", "http"];
 
 #[test]
 fn the_help_and_the_manual_show_the_defaults_in_effect() {

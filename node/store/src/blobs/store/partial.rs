@@ -1,7 +1,7 @@
 //! A blob being fetched: groups are written in order, each checked first. After a restart the fetch continues from the
 //! groups on disk, which are checked again against the list.
 
-use super::{BlobError, BlobStore, LIST_ENDING, RetentionClass, SpaceReservation, put_in_place};
+use super::{BlobError, BlobOrigin, BlobStore, LIST_ENDING, SpaceReservation};
 use crate::blobs::tree::{self, GROUP_BYTES, HashTree};
 use rc_scheduler::BlobRef;
 use std::fs::{self, File, OpenOptions};
@@ -20,25 +20,18 @@ pub(in crate::blobs) struct PartialBlob {
     tree: Option<HashTree>,
     /// Groups that are on disk and checked.
     done: u64,
-    reserved: Option<SpaceReservation>,
+    reserved: SpaceReservation,
 }
 
 impl PartialBlob {
     /// Fails before anything is written if there is no space.
     pub(super) fn open(store: &Arc<BlobStore>, blob: BlobRef) -> Result<Self, BlobError> {
-        let reserved = store.reserve(blob.bytes)?;
+        let reserved = store.reserve_partial(blob)?;
         let path = store.partial_path(&blob.hash);
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path)?;
         let list = fs::read(path.with_extension(LIST_ENDING)).unwrap_or_default();
-        let mut partial = Self {
-            store: Arc::clone(store),
-            blob,
-            path,
-            file,
-            tree: HashTree::read(blob, &list),
-            done: 0,
-            reserved: Some(reserved),
-        };
+        let mut partial =
+            Self { store: Arc::clone(store), blob, path, file, tree: HashTree::read(blob, &list), done: 0, reserved };
         partial.find_done()?;
         Ok(partial)
     }
@@ -99,12 +92,9 @@ impl PartialBlob {
         let Some(tree) = self.tree.take() else { return Ok(()) };
         self.file.set_len(self.blob.bytes)?;
         self.file.sync_all()?;
-        put_in_place(&self.store, &tree, &self.path)?;
+        self.store.place(&tree, &self.path, &mut self.reserved, BlobOrigin::Copy)?;
         // The list is no longer needed; if this fails, a later cleanup removes it.
         let _ = fs::remove_file(self.path.with_extension(LIST_ENDING));
-        if let Some(reserved) = self.reserved.take() {
-            self.store.placed(self.blob, reserved, RetentionClass::Copy);
-        }
         Ok(())
     }
 }

@@ -1,83 +1,228 @@
-//! Decides which blobs give way to others. Only those go that no task names and nothing uses.
+//! Reserves room for arriving bytes, within the store's limit and on its disk, and deletes the files that give way.
 
-use super::{BlobStore, REMOVAL_DELAY, weight};
-use rc_scheduler::BlobHash;
-use std::time::Duration;
-use tokio::time::Instant;
+use super::eviction::EvictedFiles;
+use super::index::{BlobIndex, RECENT, StoreTime, StoredFile};
+use super::{BLOB_BYTES_MIN, BlobError, BlobStore, LIST_ENDING, weight};
+use crate::blobs::holdings::FreedSpace;
+use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_scheduler::{BlobHash, BlobRef, TaskId};
+use std::collections::VecDeque;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
+use std::{fs, io};
 
-/// How long an unnamed blob stays after its last use, even if space is needed.
-pub(super) const RECENT: Duration = Duration::from_secs(600);
-/// The same for a blob that another device has, too.
-const RECENT_COPY: Duration = Duration::from_secs(60);
+/// With less free space than this, blobs give way to the disk's other users.
+const LOW_DISK_BYTES: u64 = 2 * BLOB_SPARE_BYTES;
 
-/// The worth of a blob that no task names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RetentionClass {
-    /// Nobody else may have it.
-    Original,
-    /// It was fetched from a device that has it.
-    Copy,
-    /// It waits for one reader, and is released when another device has all of it.
-    Awaited,
-    /// It is not needed any more.
-    Released,
+/// Space reserved for arriving bytes. Dropping it releases what was not used.
+#[derive(Debug)]
+pub(super) struct SpaceReservation {
+    store: Arc<BlobStore>,
+    pub(super) bytes: u64,
+    pub(super) began: StoreTime,
+    /// The blob that is being fetched. Its unfinished file goes on counting afterwards.
+    pub(super) partial: Option<BlobHash>,
 }
 
-impl RetentionClass {
-    const fn stays(self) -> Duration {
-        match self {
-            Self::Original | Self::Awaited => RECENT,
-            Self::Copy => RECENT_COPY,
-            Self::Released => Duration::ZERO,
+impl Drop for SpaceReservation {
+    fn drop(&mut self) {
+        let files = |hash| [self.store.partial_path(hash), self.store.partial_path(hash).with_extension(LIST_ENDING)];
+        let lengths = self.partial.iter().flat_map(files).filter_map(|path| Some(path.metadata().ok()?.len()));
+        let left = lengths.reduce(u64::saturating_add);
+        let mut index = self.store.index();
+        index.used = index.used.saturating_sub(self.bytes);
+        index.arriving.remove(&self.began);
+        if let (Some(hash), Some(bytes)) = (self.partial, left) {
+            index.take(StoredFile::Partial(hash));
+            let now = index.now();
+            index.partials.insert(hash, (bytes, now));
+            index.used += bytes;
         }
+    }
+}
+
+impl SpaceReservation {
+    /// Raises the reservation to `total` bytes, of which `written` are on the disk. Blocks.
+    pub(super) fn raise(&mut self, total: u64, written: u64) -> Result<(), BlobError> {
+        let (store, more) = (&self.store, total.saturating_sub(self.bytes));
+        let on_disk = total.saturating_sub(written).saturating_add(BLOB_SPARE_BYTES);
+        let over_limit = |index: &BlobIndex| index.used.saturating_add(more).saturating_sub(store.limits.bytes_max);
+        let has_disk = on_disk <= store.free_bytes()?;
+        let mut index = store.index();
+        if has_disk && over_limit(&index) == 0 {
+            index.used += more;
+        } else {
+            drop(index);
+            let _files = store.files.write().unwrap_or_else(PoisonError::into_inner);
+            let free = store.free_bytes()?;
+            let mut index = store.index();
+            let (for_limit, for_disk) = (over_limit(&index), on_disk.saturating_sub(free));
+            let Some(evicted) = index.evict(for_limit.max(for_disk)) else {
+                let (asked, evictable) = (more.max(BLOB_BYTES_MIN), index.survey());
+                return Err(if for_disk > evictable {
+                    BlobError::NoSpace { free: free + evictable, asked }
+                } else {
+                    BlobError::Full { used: index.used.saturating_sub(evictable), limit: store.limits.bytes_max, asked }
+                });
+            };
+            index.used += more;
+            drop(index);
+            store.delete(evicted);
+        }
+        self.bytes += more;
+        Ok(())
     }
 }
 
 impl BlobStore {
-    /// Removes unnamed blobs, the least recently used first.
-    pub(super) fn make_room(&self, mut bytes: u64) {
-        let now = Instant::now();
-        let mut idle: Vec<_> = {
-            let index = self.index();
-            let idle = index.blobs.iter().filter(|(hash, kept)| {
-                index.is_idle(hash) && now.duration_since(kept.touched) >= kept.worth.stays().min(self.limits.grace)
-            });
-            idle.map(|(hash, kept)| (kept.touched, *hash, weight(kept.bytes))).collect()
-        };
-        idle.sort_unstable();
-        for (_, hash, weight) in idle {
-            if bytes == 0 {
-                break;
-            }
-            self.remove(&hash);
-            bytes = bytes.saturating_sub(weight);
-        }
-    }
-
-    /// Notes that a blob is not needed here any more: it gives way at once, and otherwise goes soon. It stays while a
-    /// task names it. Returns `false` if it is not here.
-    pub(in crate::blobs) fn release(&self, hash: &BlobHash) -> bool {
+    /// An empty reservation.
+    pub(super) fn reservation(self: &Arc<Self>) -> SpaceReservation {
         let mut index = self.index();
-        let Some(kept) = index.blobs.get_mut(hash) else { return false };
-        kept.worth = RetentionClass::Released;
-        kept.until = Instant::now() + REMOVAL_DELAY.min(self.limits.grace);
-        true
+        let began = index.now();
+        index.arriving.insert(began);
+        SpaceReservation { store: Arc::clone(self), bytes: 0, began, partial: None }
     }
 
-    /// Notes that a blob waits for one reader, unless another device has it already.
-    pub(in crate::blobs) fn await_reader(&self, hash: &BlobHash) {
-        if let Some(kept) = self.index().blobs.get_mut(hash)
-            && kept.worth == RetentionClass::Original
-        {
-            kept.worth = RetentionClass::Awaited;
-        }
+    /// Reserves room for a blob that is fetched, and takes over its unfinished file. Blocks.
+    pub(super) fn reserve_partial(self: &Arc<Self>, blob: BlobRef) -> Result<SpaceReservation, BlobError> {
+        let mut reserved = self.reservation();
+        let files = self.files.read().unwrap_or_else(PoisonError::into_inner);
+        let written = self.index().partials.remove(&blob.hash).map_or(0, |(bytes, _)| bytes);
+        drop(files);
+        (reserved.bytes, reserved.partial) = (written, Some(blob.hash));
+        reserved.raise(weight(blob.bytes), written)?;
+        Ok(reserved)
     }
 
-    /// Another device has all of a blob.
-    pub(in crate::blobs) fn delivered(&self, hash: &BlobHash) {
-        let awaited = self.index().blobs.get(hash).is_some_and(|kept| kept.worth == RetentionClass::Awaited);
-        if awaited {
-            self.release(hash);
+    /// Counts the unpacked directory of a blob with `bytes`, until the blob is removed. Blocks.
+    pub(in crate::blobs) fn reserve_unpacked(self: &Arc<Self>, hash: BlobHash, bytes: u64) -> Result<(), BlobError> {
+        let missing = || BlobError::Missing { hash, asked: 0, why: String::new() };
+        let _pin = self.pin([hash]);
+        let counted = self.index().blobs.get(&hash).ok_or_else(missing)?.unpacked;
+        if counted.is_some_and(|counted| counted >= bytes) {
+            return Ok(());
+        }
+        let mut reserved = self.reservation();
+        reserved.raise(bytes - counted.unwrap_or(0), 0)?;
+        let mut index = self.index();
+        let entry = index.touch(&hash).ok_or_else(missing)?;
+        let before = entry.unpacked.unwrap_or(0);
+        entry.unpacked = Some(before.max(bytes));
+        index.used += bytes.saturating_sub(before);
+        drop(index);
+        self.save();
+        Ok(())
+    }
+
+    /// Removes blobs so that the disk has `bytes` free; none if that is not enough. Returns whether it has. Blocks.
+    pub(in crate::blobs) fn make_disk_room(&self, bytes: u64) -> bool {
+        let short = || bytes.saturating_sub(self.free_bytes().unwrap_or(u64::MAX));
+        short() == 0 || self.remove_files(|index| index.evict(short()).unwrap_or_default()).blobs > 0
+    }
+
+    /// Removes all that gives way. Blocks.
+    pub(in crate::blobs) fn prune(&self) -> FreedSpace {
+        self.remove_files(BlobIndex::prune)
+    }
+
+    /// Removes the blobs of an ended task that nothing else needs. Blocks.
+    pub(in crate::blobs) fn discard(&self, task: TaskId) -> FreedSpace {
+        self.remove_files(|index| index.discard(task))
+    }
+
+    /// Removes a damaged blob. The members of a list wait for its return. Blocks.
+    pub(super) fn remove(&self, hash: &BlobHash) {
+        self.remove_files(|index| {
+            let is_needed = !index.claimed_as(hash).gives_way();
+            let Some((entry, members)) = index.remove(hash) else { return Vec::new() };
+            for member in members.iter().filter(|_| is_needed) {
+                index.expect_task(member, None, RECENT);
+            }
+            vec![(StoredFile::of(*hash, &entry), entry.weight())]
+        });
+    }
+
+    /// Removes the blobs whose time is over, and others if the disk is nearly full. Blocks. Returns their number.
+    pub(in crate::blobs) fn collect(&self) -> usize {
+        let expired = self.remove_files(BlobIndex::expire).blobs;
+        let short = LOW_DISK_BYTES.saturating_sub(self.free_bytes().unwrap_or(u64::MAX));
+        let evicted = self.remove_files(|index| {
+            let evictable = index.survey();
+            let evicted = index.evict(short.min(evictable)).unwrap_or_default();
+            let freed = evicted.iter().map(|(_, bytes)| bytes).sum();
+            self.evictable.store(evictable.saturating_sub(freed), Ordering::Relaxed);
+            // An idle node needs no queue in its memory.
+            index.queue = VecDeque::new();
+            evicted
+        });
+        self.save();
+        expired + evicted.blobs
+    }
+
+    fn remove_files(&self, choose: impl FnOnce(&mut BlobIndex) -> EvictedFiles) -> FreedSpace {
+        let _files = self.files.write().unwrap_or_else(PoisonError::into_inner);
+        let evicted = choose(&mut self.index());
+        self.delete(evicted)
+    }
+
+    /// Every file leaves through this function. The caller holds the lock on the files.
+    fn delete(&self, evicted: EvictedFiles) -> FreedSpace {
+        let freed = FreedSpace { blobs: evicted.len(), bytes: evicted.iter().map(|(_, bytes)| bytes).sum() };
+        for (file, _) in evicted {
+            let (path, unpacked) = match file {
+                StoredFile::List(hash) | StoredFile::Blob(hash) => (self.path(&hash), Some(self.unpacked_dir(&hash))),
+                StoredFile::Partial(hash) => (self.partial_path(&hash), None),
+            };
+            for path in [&path, &path.with_extension(LIST_ENDING)] {
+                warn_unless_gone(path, fs::remove_file(path));
+            }
+            unpacked.iter().for_each(|dir| remove_directory(dir));
+        }
+        freed
+    }
+
+    /// The free space of the disk.
+    fn free_bytes(&self) -> io::Result<u64> {
+        #[cfg(test)]
+        if let Some(disk) = self.disk_bytes.get() {
+            return Ok(disk.saturating_sub(super::tests::bytes_below(&self.dir)));
+        }
+        free_bytes(&self.dir)
+    }
+}
+
+#[cfg(unix)]
+fn free_bytes(dir: &Path) -> io::Result<u64> {
+    let stat = rustix::fs::statvfs(dir)?;
+    Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+}
+
+#[cfg(not(unix))]
+fn free_bytes(dir: &Path) -> io::Result<u64> {
+    let space = rc_node_base::disk_space::file_system_space(dir);
+    space.map(|(_, available)| available).ok_or_else(|| io::Error::other("the disk's free space is unknown"))
+}
+
+fn warn_unless_gone(path: &Path, removed: io::Result<()>) {
+    if let Some(error) = removed.err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
+        tracing::warn!(path = %path.display(), %error, "cannot remove a blob's file now; trying again after a restart");
+    }
+}
+
+/// Removes a directory, also if it or directories in it are read-only. Follows no links.
+pub(super) fn remove_directory(dir: &Path) {
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::PermissionsExt;
+        let mut locked: Vec<_> =
+            dir.symlink_metadata().iter().filter(|it| it.is_dir()).map(|_| dir.to_owned()).collect();
+        while let Some(dir) = locked.pop() {
+            // If this fails, so does the removal, which reports it.
+            let _ = fs::set_permissions(&dir, fs::Permissions::from_mode(0o700));
+            let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+            locked.extend(entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path()));
         }
     }
+    warn_unless_gone(dir, fs::remove_dir_all(dir));
 }

@@ -1,4 +1,3 @@
-use super::room::RECENT;
 use super::*;
 use crate::blobs::tree::GROUP_BYTES;
 
@@ -8,6 +7,10 @@ fn data(bytes: usize, seed: usize) -> Vec<u8> {
 
 fn limits(bytes_max: u64) -> StoreLimits {
     StoreLimits { bytes_max, grace: Duration::from_secs(3600), ..StoreLimits::default() }
+}
+
+fn open(dir: &Path, bytes_max: u64) -> Arc<BlobStore> {
+    BlobStore::open(dir, limits(bytes_max), Vec::new()).unwrap()
 }
 
 fn put(store: &Arc<BlobStore>, data: &[u8], announce: bool) -> Result<BlobRef, BlobError> {
@@ -31,13 +34,18 @@ fn files(dir: &Path) -> Vec<PathBuf> {
             if entry.path().is_dir() { dirs.push(entry.path()) } else { found.push(entry.path()) }
         }
     }
+    found.retain(|path| !path.ends_with("uses"));
     found
+}
+
+pub(super) fn bytes_below(dir: &Path) -> u64 {
+    files(dir).iter().map(|path| path.metadata().unwrap().len()).sum()
 }
 
 #[test]
 fn blobs_are_read_back_and_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let store = BlobStore::open(dir.path(), limits(64 << 20)).unwrap();
+    let store = open(dir.path(), 64 << 20);
     let mut used = 0;
     for bytes in [0, 1, GROUP_BYTES, GROUP_BYTES + 1, 5 * GROUP_BYTES + 3] {
         for announce in [false, true] {
@@ -51,7 +59,7 @@ fn blobs_are_read_back_and_survive_a_restart() {
     }
     let rows = store.rows(100);
     drop(store);
-    let store = BlobStore::open(dir.path(), limits(64 << 20)).unwrap();
+    let store = open(dir.path(), 64 << 20);
     assert_eq!((store.usage().used, store.rows(100)), (used, rows.clone()));
     for row in rows {
         assert_eq!(*blake3::hash(&read(&store, &row.blob.hash).unwrap()).as_bytes(), row.blob.hash.0);
@@ -62,7 +70,7 @@ fn blobs_are_read_back_and_survive_a_restart() {
 fn a_full_store_refuses_and_leaves_nothing_behind() {
     let dir = tempfile::tempdir().unwrap();
     let limit = 20 << 20;
-    let store = BlobStore::open(dir.path(), limits(limit)).unwrap();
+    let store = open(dir.path(), limit);
     let first = put(&store, &data(3 << 20, 1), true).unwrap();
     let used = store.usage().used;
     // With an announced length it is refused at once, otherwise when the limit is reached.
@@ -81,9 +89,9 @@ fn a_full_store_refuses_and_leaves_nothing_behind() {
 #[tokio::test(start_paused = true)]
 async fn unnamed_blobs_make_room_unless_used_recently() {
     let dir = tempfile::tempdir().unwrap();
-    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = open(dir.path(), 10 << 20);
     let named = put(&store, &data(4 << 20, 1), true).unwrap();
-    store.refer(TaskId([1; 16]), &[named]);
+    store.set_task(TaskId([1; 16]), Some(TaskBlobs::naming(&[named])));
     let idle = put(&store, &data(4 << 20, 2), true).unwrap();
     assert!(put(&store, &data(4 << 20, 3), true).unwrap_err().is_full(), "the unnamed blob was used too recently");
     tokio::time::advance(RECENT + Duration::from_secs(1)).await;
@@ -92,38 +100,15 @@ async fn unnamed_blobs_make_room_unless_used_recently() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_blob_gives_way_early_once_another_device_has_it_or_nobody_needs_it() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
-    let [awaited, original] = [1, 2].map(|n| put(&store, &data(4 << 20, n), true).unwrap());
-    let third = |seed| put(&store, &data(4 << 20, seed), true);
-    store.await_reader(&awaited.hash);
-    assert!(third(3).unwrap_err().is_full(), "nobody has read it");
-    store.delivered(&original.hash);
-    store.delivered(&awaited.hash);
-    let third_blob = third(3).unwrap();
-    assert_eq!([awaited, original].map(|blob| store.has(&blob.hash)), [false, true], "only the one for one reader");
-    assert!(store.release(&original.hash) && !store.release(&awaited.hash));
-    assert!(store.touch(&original.hash).is_some());
-    assert!(third(4).unwrap_err().is_full(), "somebody needed it again");
-    store.release(&original.hash);
-    store.release(&third_blob.hash);
-    store.refer(TaskId([1; 16]), &[third_blob]);
-    tokio::time::advance(REMOVAL_DELAY).await;
-    store.collect();
-    assert_eq!([original, third_blob].map(|blob| store.has(&blob.hash)), [false, true], "a task names the other one");
-}
-
-#[tokio::test(start_paused = true)]
 async fn blobs_are_removed_after_their_last_task_and_unnamed_ones_after_the_grace_period() {
     let dir = tempfile::tempdir().unwrap();
-    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = open(dir.path(), 10 << 20);
     let [one, two] = [1, 2].map(|n| TaskId([n; 16]));
     let [shared, own, loose] = [1, 2, 3].map(|n| put(&store, &data(100_000 + n, n), false).unwrap());
-    store.refer(one, &[shared, own]);
-    store.refer(two, &[shared]);
+    store.set_task(one, Some(TaskBlobs::naming(&[shared, own])));
+    store.set_task(two, Some(TaskBlobs::naming(&[shared])));
     let here = || [shared, own, loose].map(|blob| store.has(&blob.hash));
-    store.forget(one);
+    store.set_task(one, None);
     store.collect();
     assert_eq!(here(), [true; 3], "blobs stay until the removal of the record is on disk");
     tokio::time::advance(REMOVAL_DELAY).await;
@@ -132,7 +117,7 @@ async fn blobs_are_removed_after_their_last_task_and_unnamed_ones_after_the_grac
     tokio::time::advance(Duration::from_secs(3600)).await;
     store.collect();
     assert_eq!(here(), [true, false, false]);
-    store.forget(two);
+    store.set_task(two, None);
     tokio::time::advance(REMOVAL_DELAY).await;
     assert_eq!(store.collect(), 1);
     assert_eq!((store.usage().used, files(dir.path()).len()), (0, 0));
@@ -141,7 +126,7 @@ async fn blobs_are_removed_after_their_last_task_and_unnamed_ones_after_the_grac
 #[tokio::test(start_paused = true)]
 async fn pinned_blobs_stay() {
     let dir = tempfile::tempdir().unwrap();
-    let store = BlobStore::open(dir.path(), limits(6 << 20)).unwrap();
+    let store = open(dir.path(), 6 << 20);
     let blob = put(&store, &data(4 << 20, 1), true).unwrap();
     let pins = [store.pin([blob.hash]), store.pin([blob.hash])];
     let grace = Duration::from_secs(3601);
@@ -162,10 +147,10 @@ async fn pinned_blobs_stay() {
 #[test]
 fn a_damaged_blob_is_detected_and_counts_as_missing() {
     let dir = tempfile::tempdir().unwrap();
-    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = open(dir.path(), 10 << 20);
     for (seed, hurt) in [(1, "flip"), (2, "cut"), (3, "list"), (4, "no list")] {
         let blob = put(&store, &data(3 * GROUP_BYTES, seed), false).unwrap();
-        store.refer(TaskId([seed as u8; 16]), &[blob]);
+        store.set_task(TaskId([seed as u8; 16]), Some(TaskBlobs::naming(&[blob])));
         let path = store.path(&blob.hash);
         let list = path.with_extension(LIST_ENDING);
         let mut bytes = fs::read(if hurt == "list" { &list } else { &path }).unwrap();
@@ -189,12 +174,12 @@ fn a_fetch_continues_after_a_restart_from_the_valid_groups() {
     let dir = tempfile::tempdir().unwrap();
     let elsewhere = tempfile::tempdir().unwrap();
     let bytes = data(6 * GROUP_BYTES + 5, 1);
-    let source = BlobStore::open(elsewhere.path(), limits(10 << 20)).unwrap();
+    let source = open(elsewhere.path(), 10 << 20);
     let blob = put(&source, &bytes, false).unwrap();
     let list = source.read(&blob.hash).unwrap().list();
     let parts: Vec<_> = bytes.chunks(GROUP_BYTES).collect();
 
-    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = open(dir.path(), 10 << 20);
     let mut partial = store.partial(blob).unwrap();
     assert!(!partial.write(parts[0]).unwrap(), "without the list nothing can be checked");
     assert!(!partial.learn(&list[1..]).unwrap());
@@ -212,7 +197,7 @@ fn a_fetch_continues_after_a_restart_from_the_valid_groups() {
     torn[last] ^= 1;
     fs::write(&path, torn).unwrap();
 
-    let store = BlobStore::open(dir.path(), limits(10 << 20)).unwrap();
+    let store = open(dir.path(), 10 << 20);
     let mut partial = store.partial(blob).unwrap();
     assert!(partial.has_tree());
     assert_eq!(partial.next(), 3);

@@ -1,6 +1,6 @@
 //! Writes a blob whose hash is only known at the end. An unfinished blob leaves nothing behind.
 
-use super::{BlobError, BlobStore, RetentionClass, SpaceReservation, put_in_place, weight};
+use super::{BlobError, BlobOrigin, BlobStore, RECENT, SpaceReservation, weight};
 use crate::blobs::tree::{GROUP_BYTES, HashTreeBuilder};
 use rc_scheduler::BlobRef;
 use std::fs::{self, File};
@@ -8,9 +8,6 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-/// Space reserved at a time while the length is unknown.
-const STEP_BYTES: u64 = 1 << 20;
 
 /// A blob that is being written.
 #[derive(Debug)]
@@ -20,7 +17,7 @@ pub(in crate::blobs) struct BlobWriter {
     path: PathBuf,
     builder: HashTreeBuilder,
     group: Vec<u8>,
-    reserved: Vec<SpaceReservation>,
+    reserved: SpaceReservation,
     room: u64,
     placed: bool,
 }
@@ -29,7 +26,8 @@ impl BlobWriter {
     pub(super) fn new(store: &Arc<BlobStore>, bytes: Option<u64>) -> Result<Self, BlobError> {
         static NUMBER: AtomicU64 = AtomicU64::new(0);
         let room = bytes.unwrap_or(0);
-        let reserved = store.reserve(room)?;
+        let mut reserved = store.reservation();
+        reserved.raise(weight(room), 0)?;
         let path = store.dir.join("new").join(NUMBER.fetch_add(1, Ordering::Relaxed).to_string());
         let file = File::create(&path)?;
         Ok(Self {
@@ -38,7 +36,7 @@ impl BlobWriter {
             path,
             builder: HashTreeBuilder::default(),
             group: Vec::new(),
-            reserved: vec![reserved],
+            reserved,
             room,
             placed: false,
         })
@@ -65,8 +63,8 @@ impl BlobWriter {
     fn flush_group(&mut self) -> Result<(), BlobError> {
         let bytes = self.builder.bytes() + self.group.len() as u64;
         if bytes > self.room {
-            self.reserved.push(self.store.reserve(STEP_BYTES)?);
-            self.room += STEP_BYTES;
+            self.room = bytes;
+            self.reserved.raise(weight(bytes), self.builder.bytes())?;
         }
         self.file.write_all(&self.group)?;
         self.builder.push(&self.group);
@@ -81,22 +79,14 @@ impl BlobWriter {
         }
         let tree = std::mem::take(&mut self.builder).finish();
         let blob = tree.blob();
-        if self.store.touch(&blob.hash).is_some() {
-            return Ok(blob);
+        let is_here = self.store.index().expect_task(&blob.hash, Some(self.reserved.began), RECENT).is_some();
+        if !is_here {
+            self.file.sync_all()?;
+            self.store.place(&tree, &self.path, &mut self.reserved, BlobOrigin::Original)?;
+            self.placed = true;
         }
-        self.file.sync_all()?;
-        put_in_place(&self.store, &tree, &self.path)?;
-        self.placed = true;
-        // Joins the step reservations into one of the blob's real size.
-        let mut all = self.reserved.swap_remove(0);
-        for mut more in self.reserved.drain(..) {
-            all.bytes += std::mem::take(&mut more.bytes);
-        }
-        if let Some(short) = weight(blob.bytes).checked_sub(all.bytes) {
-            self.store.index().used += short;
-            all.bytes += short;
-        }
-        self.store.placed(blob, all, RetentionClass::Original);
+        // An older line of the journal may say that the blob was released.
+        self.store.save();
         Ok(blob)
     }
 }

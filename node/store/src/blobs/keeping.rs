@@ -1,0 +1,159 @@
+//! The part of the blob service that tells the store what is needed, and asks it what it holds and why.
+
+use super::error::BlobError;
+use super::holdings::{BlobHolding, BlobUse, FreedSpace, WantedBlob};
+use super::refs::TaskBlobs;
+use super::service::BlobService;
+use super::store::{BlobStore, PinGuard};
+use rc_scheduler::{BlobHash, BlobRef, TaskId};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+impl BlobService {
+    async fn with_store<T: Default + Send + 'static>(&self, act: impl FnOnce(&BlobStore) -> T + Send + 'static) -> T {
+        let store = Arc::clone(&self.inner().store);
+        // An error means that the node is stopping.
+        self.blocking(move || Ok(act(&store))).await.unwrap_or_default()
+    }
+
+    /// Called when a record is about to change on disk: keeps its blobs as it needs them now, and fetches missing ones.
+    #[doc(hidden)]
+    pub fn refer(&self, task: TaskId, blobs: TaskBlobs) {
+        if self.inner().store.set_task(task, Some(blobs)) {
+            self.inner().wake.notify_one();
+        }
+    }
+
+    /// Called when a record is about to be removed.
+    #[doc(hidden)]
+    pub fn forget(&self, task: TaskId) {
+        self.inner().store.set_task(task, None);
+    }
+
+    /// Whether the record of a task on this disk has blobs.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn has_blobs_of(&self, task: TaskId) -> bool {
+        self.inner().store.has_blobs_of(task)
+    }
+
+    /// Protects blobs and their members, present or still to come, until the returned value is dropped.
+    #[doc(hidden)]
+    pub fn pin(&self, blobs: impl IntoIterator<Item = BlobHash>) -> PinGuard {
+        self.inner().store.pin(blobs)
+    }
+
+    /// Returns the blob if it is here, and protects it and its members like a new upload, until a task names it.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn expect_task(&self, hash: &BlobHash) -> Option<BlobRef> {
+        self.inner().store.expect_task(hash)
+    }
+
+    /// Notes that this device does not need a blob any more, or that one reader has it as its result. It gives way
+    /// first, and goes soon unless a task names or needs it. Returns `false` if it is not here.
+    #[must_use]
+    pub fn release(&self, hash: &BlobHash) -> bool {
+        self.inner().store.release(hash)
+    }
+
+    /// The blobs on this disk, the most recently used first, without members that no task names.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn holdings(&self) -> Vec<BlobHolding> {
+        self.inner().store.holdings()
+    }
+
+    /// The bytes that count towards the limit, by their use.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn bytes_by_use(&self) -> BTreeMap<BlobUse, u64> {
+        self.inner().store.bytes_by_use()
+    }
+
+    /// The bytes that gave way at the last periodic check.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn evictable_bytes(&self) -> u64 {
+        self.inner().store.evictable_bytes()
+    }
+
+    /// The blobs of which records want a copy on this disk, without their members.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn wanted(&self) -> Vec<WantedBlob> {
+        self.inner().store.wanted()
+    }
+
+    /// The same, once for each task that wants them; with `only_missing`, those that are not whole.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn wanted_by_task(&self, only_missing: bool) -> Vec<(TaskId, BlobRef)> {
+        self.inner().store.wanted_by_task(only_missing)
+    }
+
+    /// Whether the record of a task wants a copy of a blob on this disk.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn wants_for(&self, task: TaskId, hash: &BlobHash) -> bool {
+        self.inner().store.wants_for(task, hash)
+    }
+
+    /// The length of a blob on this disk, with those of its members.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn total_bytes(&self, hash: &BlobHash) -> Option<u64> {
+        self.inner().store.total_bytes(hash)
+    }
+
+    /// Whether a blob is here with all its members.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_whole(&self, hash: &BlobHash) -> bool {
+        self.inner().store.is_whole(hash)
+    }
+
+    /// Whether a blob is here with all its members, and a record wants it here.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn keeps_whole(&self, hash: &BlobHash) -> bool {
+        self.inner().store.keeps_whole(hash)
+    }
+
+    /// Removes all blobs that give way.
+    #[doc(hidden)]
+    pub async fn prune(&self) -> FreedSpace {
+        self.with_store(BlobStore::prune).await
+    }
+
+    /// Removes the blobs of an ended task that nothing else needs.
+    #[doc(hidden)]
+    pub async fn discard(&self, task: TaskId) -> FreedSpace {
+        self.with_store(move |store| store.discard(task)).await
+    }
+
+    /// Removes blobs that give way until the disk has `bytes` free; none if that is not enough. Returns whether it has.
+    #[doc(hidden)]
+    pub async fn make_disk_room(&self, bytes: u64) -> bool {
+        self.with_store(move |store| store.make_disk_room(bytes)).await
+    }
+
+    /// The place for the unpacked files of a blob, or for links to it. It is removed with the blob.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn unpacked_dir(&self, hash: &BlobHash) -> PathBuf {
+        self.inner().store.unpacked_dir(hash)
+    }
+
+    /// Makes room for the `bytes` in that place that are not links to blobs, before they are written. From then on the
+    /// blob stays until its room is needed.
+    ///
+    /// # Errors
+    /// There is no room, or the blob is not here.
+    #[doc(hidden)]
+    pub async fn reserve_unpacked(&self, hash: BlobHash, bytes: u64) -> Result<(), BlobError> {
+        let store = Arc::clone(&self.inner().store);
+        self.blocking(move || store.reserve_unpacked(hash, bytes)).await
+    }
+}

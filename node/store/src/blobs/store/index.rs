@@ -1,0 +1,304 @@
+//! The blobs of a store in memory, and why each is there. Touches no file.
+//!
+//! A member knows the lists that it is in, and its use and age are derived from theirs when somebody asks. So a task on
+//! a list costs the same however many members it has.
+
+use super::weight;
+use crate::blobs::holdings::BlobUse;
+use crate::blobs::refs::{BlobClaims, BlobReferences, TaskBlobs, TaskStage};
+use rc_scheduler::{BlobHash, BlobRef, TaskId};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A time of the store: about microseconds since 1970, but never the same twice and never earlier than before.
+pub(super) type StoreTime = u64;
+
+/// How long an upload waits for its task, even if room is needed.
+pub(super) const RECENT: Duration = Duration::from_secs(600);
+/// The same for a blob that another device has, too.
+pub(super) const RECENT_COPY: Duration = Duration::from_secs(60);
+/// How long a blob stays after its last record was removed: that removal must reach the disk first.
+pub(super) const REMOVAL_DELAY: Duration = Duration::from_secs(60);
+
+pub(super) fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}
+
+/// The arrival of a blob whose task is expected.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FreshArrival {
+    pub(super) began: StoreTime,
+    pub(super) ended: StoreTime,
+    /// The end of its protection, unless further blobs arrive before then.
+    pub(super) until: StoreTime,
+}
+
+/// The members of a list.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ListSummary {
+    pub(super) members: usize,
+    pub(super) bytes: u64,
+    pub(super) missing: usize,
+}
+
+/// A blob on this disk.
+#[derive(Debug, Default)]
+pub(super) struct BlobEntry {
+    pub(super) bytes: u64,
+    /// The bytes of its unpacked directory, if it has one.
+    pub(super) unpacked: Option<u64>,
+    pub(super) used: StoreTime,
+    /// It is removed then if nothing needs it.
+    pub(super) until: StoreTime,
+    /// When a task last began to claim it. Members that arrived before were expecting that task.
+    pub(super) claimed: StoreTime,
+    pub(super) fresh: Option<FreshArrival>,
+    /// Nobody is likely to want it again, so it gives way first.
+    pub(super) is_released: bool,
+    pub(super) list: Option<Box<ListSummary>>,
+}
+
+impl BlobEntry {
+    /// The bytes that it counts towards the limit.
+    pub(super) fn weight(&self) -> u64 {
+        weight(self.bytes).saturating_add(self.unpacked.unwrap_or(0))
+    }
+}
+
+/// A member of lists on this disk, which may be missing itself.
+#[derive(Debug, Default)]
+pub(super) struct ListedBlob {
+    pub(super) bytes: u64,
+    pub(super) lists: Vec<Arc<BlobHash>>,
+}
+
+/// A file that can give way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum StoredFile {
+    /// A list goes before its members, whose files its unpacked directory links to.
+    List(BlobHash),
+    Blob(BlobHash),
+    Partial(BlobHash),
+}
+
+#[derive(Debug)]
+pub(super) struct BlobIndex {
+    pub(super) blobs: BTreeMap<BlobHash, BlobEntry>,
+    pub(super) listed: HashMap<BlobHash, ListedBlob>,
+    /// Unfinished fetches that nothing continues now, with their bytes and their last use.
+    pub(super) partials: HashMap<BlobHash, (u64, StoreTime)>,
+    /// Bytes of blobs, unfinished fetches and reservations.
+    pub(super) used: u64,
+    pub(super) refs: BlobReferences,
+    /// Blobs in use right now, with the number of users.
+    pub(super) pins: HashMap<BlobHash, usize>,
+    /// When each of the blobs that are arriving began to.
+    pub(super) arriving: BTreeSet<StoreTime>,
+    /// The blobs whose lines in the journal are out of date.
+    pub(super) unsaved: HashSet<BlobHash>,
+    /// The files that gave way at the last survey with their ranks, the next one first.
+    pub(super) queue: VecDeque<(StoreTime, StoredFile)>,
+    /// The time of that survey, and the beginning of the series of arrivals then.
+    pub(super) surveyed: (StoreTime, StoreTime),
+    pub(super) grace: Duration,
+    opened: (Instant, StoreTime),
+    latest: StoreTime,
+}
+
+impl BlobIndex {
+    pub(super) fn new(grace: Duration, now: StoreTime) -> Self {
+        let (blobs, listed, partials, refs, pins, arriving, unsaved, queue) = Default::default();
+        let (opened, latest) = ((Instant::now(), now), now);
+        Self {
+            blobs,
+            listed,
+            partials,
+            used: 0,
+            refs,
+            pins,
+            arriving,
+            unsaved,
+            queue,
+            surveyed: (0, 0),
+            grace,
+            opened,
+            latest,
+        }
+    }
+
+    pub(super) fn now(&mut self) -> StoreTime {
+        self.latest = self.latest.saturating_add(1).max(self.opened.1.saturating_add(micros(self.opened.0.elapsed())));
+        self.latest
+    }
+
+    /// The time that is `wait` after `from`; no wait is longer than the grace period.
+    pub(super) fn after(&self, from: StoreTime, wait: Duration) -> StoreTime {
+        from.saturating_add(micros(wait.min(self.grace)))
+    }
+
+    /// Adds a blob that is not here yet, with its members if it is a list.
+    pub(super) fn insert(&mut self, hash: BlobHash, mut entry: BlobEntry, members: Option<Vec<BlobRef>>) {
+        self.count_missing(&hash, |missing| missing - 1);
+        if let Some(members) = members {
+            let (root, mut list) = (Arc::new(hash), ListSummary::default());
+            for member in members {
+                let listed = self.listed.entry(member.hash).or_default();
+                if listed.lists.last() != Some(&root) {
+                    listed.bytes = member.bytes;
+                    listed.lists.push(Arc::clone(&root));
+                    (list.members, list.bytes) = (list.members + 1, list.bytes.saturating_add(member.bytes));
+                    list.missing += usize::from(!self.blobs.contains_key(&member.hash));
+                }
+            }
+            entry.list = Some(Box::new(list));
+        }
+        self.used = self.used.saturating_add(entry.weight());
+        self.blobs.insert(hash, entry);
+    }
+
+    fn count_missing(&mut self, member: &BlobHash, change: fn(usize) -> usize) {
+        for root in self.listed.get(member).into_iter().flat_map(|listed| &listed.lists) {
+            if let Some(list) = self.blobs.get_mut(&**root).and_then(|root| root.list.as_mut()) {
+                list.missing = change(list.missing);
+            }
+        }
+    }
+
+    /// Takes a blob out. Also returns its members that are in no other list; they keep the age that it gave them.
+    pub(super) fn remove(&mut self, hash: &BlobHash) -> Option<(BlobEntry, Vec<BlobHash>)> {
+        let entry = self.blobs.remove(hash)?;
+        self.used = self.used.saturating_sub(entry.weight());
+        self.count_missing(hash, |missing| missing + 1);
+        let mut unlisted = Vec::new();
+        if entry.list.is_some() {
+            self.listed.retain(|member, listed| {
+                let Some(at) = listed.lists.iter().position(|root| **root == *hash) else { return true };
+                listed.lists.swap_remove(at);
+                if let Some(kept) = self.blobs.get_mut(member) {
+                    kept.used = kept.used.max(entry.used);
+                    kept.fresh.take_if(|fresh| fresh.ended < entry.claimed);
+                    self.unsaved.insert(*member);
+                    unlisted.extend(listed.lists.is_empty().then_some(*member));
+                }
+                !listed.lists.is_empty()
+            });
+        }
+        Some((entry, unlisted))
+    }
+
+    /// Notes a use of a blob, and restarts its grace period.
+    pub(super) fn touch(&mut self, hash: &BlobHash) -> Option<&mut BlobEntry> {
+        let now = self.now();
+        let until = self.after(now, self.grace);
+        let entry = self.blobs.get_mut(hash)?;
+        (entry.used, entry.until, entry.is_released) = (now, until, false);
+        self.unsaved.insert(*hash);
+        Some(entry)
+    }
+
+    /// The same, and protects the blob for `wait` or until a task claims it. It has been arriving since `began`.
+    pub(super) fn expect_task(&mut self, hash: &BlobHash, began: Option<StoreTime>, wait: Duration) -> Option<BlobRef> {
+        let ended = self.now();
+        let until = self.after(ended, wait);
+        let entry = self.touch(hash)?;
+        let until = entry.fresh.map_or(until, |earlier| earlier.until.max(until));
+        entry.fresh = Some(FreshArrival { began: began.unwrap_or(ended), ended, until });
+        Some(BlobRef { hash: *hash, bytes: entry.bytes })
+    }
+
+    /// Lets a blob give way first, and go after `wait`, unless something needs it.
+    pub(super) fn release(&mut self, hash: &BlobHash, wait: Duration) {
+        let now = self.now();
+        let until = self.after(now, wait);
+        let Some(entry) = self.blobs.get_mut(hash) else { return };
+        (entry.is_released, entry.until) = (true, until);
+        self.unsaved.insert(*hash);
+        if !self.queue.is_empty() {
+            self.queue.push_front((0, StoredFile::of(*hash, entry)));
+        }
+    }
+
+    /// Replaces the blobs of a task; `None` if its record is gone. Returns whether it wants one that is not whole.
+    pub(super) fn set_task(&mut self, task: TaskId, new: Option<TaskBlobs>) -> bool {
+        if self.refs.tasks.get(&task) == new.as_ref() {
+            return false;
+        }
+        let hashes = |blobs: Option<&TaskBlobs>| -> BTreeMap<_, _> {
+            blobs.map_or(&[][..], TaskBlobs::claims).iter().map(|(blob, kind)| (blob.hash, *kind)).collect()
+        };
+        let (is_open, after) = (new.as_ref().is_some_and(|new| new.stage == TaskStage::Open), hashes(new.as_ref()));
+        let before = hashes(self.refs.replace(task, new).as_ref());
+        for (hash, _) in after.iter().filter(|(hash, kind)| before.get(hash) != Some(kind)) {
+            let was_released = self.blobs.get(hash).is_some_and(|entry| entry.is_released);
+            let Some(entry) = self.touch(hash) else { continue };
+            if is_open || !before.contains_key(hash) {
+                (entry.claimed, entry.fresh) = (entry.used, None);
+            } else if was_released {
+                self.release(hash, REMOVAL_DELAY);
+            }
+        }
+        for hash in before.keys().filter(|hash| !after.contains_key(hash)) {
+            self.unsaved.insert(*hash);
+            let is_spent = |entry: &BlobEntry| entry.fresh.is_none() && entry.unpacked.is_none();
+            if !self.refs.blobs.contains_key(hash) && self.blobs.get(hash).is_some_and(is_spent) {
+                self.release(hash, REMOVAL_DELAY);
+            }
+        }
+        after.keys().any(|hash| self.refs.is_wanted(hash) && !self.is_whole(hash))
+    }
+
+    /// Whether a blob is here with all its members.
+    pub(super) fn is_whole(&self, hash: &BlobHash) -> bool {
+        self.blobs.get(hash).is_some_and(|entry| entry.list.as_ref().is_none_or(|list| list.missing == 0))
+    }
+
+    /// The lists on this disk that a blob is a member of.
+    pub(super) fn lists_of(&self, hash: &BlobHash) -> impl Iterator<Item = (&BlobHash, &BlobEntry)> + use<'_> {
+        let roots = self.listed.get(hash).into_iter().flat_map(|listed| &listed.lists);
+        roots.filter_map(|root| self.blobs.get_key_value(&**root))
+    }
+
+    /// The arrival of a blob, unless a task has claimed it since, also as the member of a list.
+    fn arrival(&self, hash: &BlobHash, entry: &BlobEntry) -> Option<FreshArrival> {
+        entry.fresh.filter(|fresh| self.lists_of(hash).all(|(_, list)| list.claimed < fresh.ended))
+    }
+
+    /// When the present series of arrivals began. The first of many files waits for its task as long as the last does.
+    pub(super) fn series_began(&mut self) -> StoreTime {
+        let now = self.now();
+        let mut arrivals: Vec<_> = self.blobs.iter().filter_map(|(hash, entry)| self.arrival(hash, entry)).collect();
+        arrivals.sort_unstable_by_key(|fresh| std::cmp::Reverse(fresh.until));
+        let last = self.arriving.first().copied().unwrap_or(now);
+        arrivals.iter().fold(last, |began, fresh| if fresh.until >= began { began.min(fresh.began) } else { began })
+    }
+
+    /// The use that tasks give a blob, also as the member of a list.
+    pub(super) fn claimed_as(&self, hash: &BlobHash) -> BlobUse {
+        let own = |hash| self.refs.blobs.get(hash).map_or(BlobUse::Cached, BlobClaims::used_as);
+        self.lists_of(hash).map(|(root, _)| own(root)).fold(own(hash), Ord::max)
+    }
+
+    /// Why a blob is here, if the present series of arrivals began at `series`.
+    pub(super) fn used_as(&self, hash: &BlobHash, entry: &BlobEntry, series: StoreTime) -> BlobUse {
+        let unclaimed = |hash, entry| match self.arrival(hash, entry) {
+            _ if self.pins.contains_key(hash) => BlobUse::InUse,
+            Some(fresh) if fresh.until >= series => BlobUse::Fresh,
+            _ => BlobUse::Cached,
+        };
+        let of_lists = self.lists_of(hash).map(|(root, list)| unclaimed(root, list));
+        of_lists.fold(unclaimed(hash, entry), Ord::max).max(self.claimed_as(hash))
+    }
+
+    /// The last use of a blob or of a list that it is in.
+    pub(super) fn last_used(&self, hash: &BlobHash, entry: &BlobEntry) -> StoreTime {
+        self.lists_of(hash).map(|(_, list)| list.used).fold(entry.used, Ord::max)
+    }
+}
+
+impl StoredFile {
+    pub(super) const fn of(hash: BlobHash, entry: &BlobEntry) -> Self {
+        if entry.list.is_some() { Self::List(hash) } else { Self::Blob(hash) }
+    }
+}

@@ -1,0 +1,127 @@
+//! Says what a store holds, and what it lacks.
+
+use super::index::BlobEntry;
+use super::{BlobRow, BlobStore, StoreUsage};
+use crate::blobs::holdings::{BlobHolding, BlobUse, TASKS_LISTED_MAX, WantedBlob};
+use crate::blobs::refs::{BlobClaims, ClaimKind};
+use rc_node_base::clock;
+use rc_scheduler::{BlobHash, BlobRef, TaskId};
+use std::collections::{BTreeMap, HashSet};
+use std::sync::atomic::Ordering;
+
+impl BlobStore {
+    /// The store's disk usage.
+    pub(in crate::blobs) fn usage(&self) -> StoreUsage {
+        let index = self.index();
+        StoreUsage { blobs: index.blobs.len(), used: index.used, bytes_max: self.limits.bytes_max }
+    }
+
+    /// The blobs on this disk, ordered by hash, at most `limit`.
+    pub(in crate::blobs) fn rows(&self, limit: usize) -> Vec<BlobRow> {
+        let index = self.index();
+        let row = |(hash, kept): (&BlobHash, &BlobEntry)| BlobRow {
+            blob: BlobRef { hash: *hash, bytes: kept.bytes },
+            tasks: index.refs.blobs.get(hash).map_or(0, |claims| claims.tasks().count()),
+        };
+        index.blobs.iter().take(limit).map(row).collect()
+    }
+
+    pub(in crate::blobs) fn holdings(&self) -> Vec<BlobHolding> {
+        let mut index = self.index();
+        let (series, now, wall_ms) = (index.series_began(), index.now(), clock::now().wall_ms);
+        let is_row = |hash| !index.listed.contains_key(hash) || index.refs.blobs.contains_key(hash);
+        let blobs = index.blobs.iter().filter(|(hash, _)| is_row(*hash));
+        let mut blobs: Vec<_> = blobs.map(|(hash, entry)| (index.last_used(hash, entry), hash, entry)).collect();
+        blobs.sort_unstable_by_key(|(used, ..)| std::cmp::Reverse(*used));
+        let holding = |(used, hash, entry): (u64, &BlobHash, &BlobEntry)| {
+            let list = entry.list.as_deref().copied().unwrap_or_default();
+            let tasks = || index.refs.blobs.get(hash).into_iter().flat_map(BlobClaims::tasks);
+            BlobHolding {
+                blob: BlobRef { hash: *hash, bytes: entry.bytes },
+                total_bytes: list.bytes.saturating_add(entry.bytes + entry.unpacked.unwrap_or(0)),
+                members: list.members,
+                is_whole: list.missing == 0,
+                used_as: index.used_as(hash, entry, series),
+                tasks: tasks().take(TASKS_LISTED_MAX).collect(),
+                task_count: tasks().count(),
+                last_used_ms: wall_ms.saturating_sub(now.saturating_sub(used) / 1000),
+            }
+        };
+        blobs.into_iter().map(holding).collect()
+    }
+
+    pub(in crate::blobs) fn bytes_by_use(&self) -> BTreeMap<BlobUse, u64> {
+        let mut index = self.index();
+        let series = index.series_began();
+        let blobs = index.blobs.iter().map(|(hash, entry)| (index.used_as(hash, entry, series), entry.weight()));
+        let mut sums = BTreeMap::new();
+        for (used_as, bytes) in blobs.chain(index.partials.values().map(|(bytes, _)| (BlobUse::Cached, *bytes))) {
+            *sums.entry(used_as).or_default() += bytes;
+        }
+        let reserved = index.used.saturating_sub(sums.values().sum());
+        if reserved > 0 {
+            *sums.entry(BlobUse::InUse).or_default() += reserved;
+        }
+        sums
+    }
+
+    pub(in crate::blobs) fn evictable_bytes(&self) -> u64 {
+        self.evictable.load(Ordering::Relaxed)
+    }
+
+    pub(in crate::blobs) fn wanted(&self) -> Vec<WantedBlob> {
+        let index = self.index();
+        let wanted = |(hash, claims): (&BlobHash, &BlobClaims)| {
+            let tasks: Vec<_> = claims.wanting().take(TASKS_LISTED_MAX).collect();
+            let blob = BlobRef { hash: *hash, bytes: claims.bytes };
+            (!tasks.is_empty()).then(|| WantedBlob { blob, tasks, is_whole: index.is_whole(hash) })
+        };
+        index.refs.blobs.iter().filter_map(wanted).collect()
+    }
+
+    pub(in crate::blobs) fn wanted_by_task(&self, only_missing: bool) -> Vec<(TaskId, BlobRef)> {
+        let index = self.index();
+        let blobs = index.refs.blobs.iter().filter(|(hash, _)| !(only_missing && index.is_whole(hash)));
+        blobs.flat_map(|(hash, it)| it.wanting().map(|task| (task, BlobRef { hash: *hash, bytes: it.bytes }))).collect()
+    }
+
+    pub(in crate::blobs) fn wants_for(&self, task: TaskId, hash: &BlobHash) -> bool {
+        let is_wanted = |(blob, kind): &(BlobRef, ClaimKind)| {
+            blob.hash == *hash && matches!(kind, ClaimKind::OpenNamedInput | ClaimKind::Result)
+        };
+        self.index().refs.tasks.get(&task).is_some_and(|blobs| blobs.claims().iter().any(is_wanted))
+    }
+
+    pub(in crate::blobs) fn total_bytes(&self, hash: &BlobHash) -> Option<u64> {
+        self.index().blobs.get(hash).map(|it| it.bytes.saturating_add(it.list.as_ref().map_or(0, |list| list.bytes)))
+    }
+
+    /// The blobs that records want on this disk and that are not here, members of lists included.
+    pub(in crate::blobs) fn missing(&self) -> Vec<BlobRef> {
+        let index = self.index();
+        let lacking = index.refs.blobs.iter().filter(|(hash, _)| index.refs.is_wanted(hash) && !index.is_whole(hash));
+        let (lists, absent): (Vec<_>, Vec<_>) = lacking.partition(|(hash, _)| index.blobs.contains_key(*hash));
+        let mut missing: Vec<_> = absent.iter().map(|(hash, it)| BlobRef { hash: **hash, bytes: it.bytes }).collect();
+        let lists: HashSet<_> = lists.into_iter().map(|(hash, _)| hash).collect();
+        for (hash, listed) in index.listed.iter().take_while(|_| !lists.is_empty()) {
+            let is_absent = !index.blobs.contains_key(hash) && !index.refs.is_wanted(hash);
+            if is_absent && listed.lists.iter().any(|root| lists.contains(&**root)) {
+                missing.push(BlobRef { hash: *hash, bytes: listed.bytes });
+            }
+        }
+        missing
+    }
+
+    pub(in crate::blobs) fn is_whole(&self, hash: &BlobHash) -> bool {
+        self.index().is_whole(hash)
+    }
+
+    pub(in crate::blobs) fn keeps_whole(&self, hash: &BlobHash) -> bool {
+        let index = self.index();
+        index.refs.is_wanted(hash) && index.is_whole(hash)
+    }
+
+    pub(in crate::blobs) fn has_blobs_of(&self, task: TaskId) -> bool {
+        self.index().refs.tasks.contains_key(&task)
+    }
+}

@@ -1,0 +1,89 @@
+//! Builds the index of a store from its files, its journal and the tasks on this disk.
+
+use super::index::{BlobEntry, BlobIndex, FreshArrival, RECENT, StoreTime, micros};
+use super::journal::JournalLine;
+use super::room::remove_directory;
+use super::{UNPACKED_DIR, read_members};
+use crate::blobs::refs::TaskBlobs;
+use rc_scheduler::{BlobHash, TaskId};
+use std::collections::HashMap;
+use std::fs::{self, Metadata};
+use std::io;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+fn store_time(time: SystemTime) -> StoreTime {
+    time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, micros)
+}
+
+fn hash_in(path: &Path) -> Option<BlobHash> {
+    path.file_stem()?.to_str()?.parse().ok()
+}
+
+/// Also removes unfinished writes of an earlier run, but keeps unfinished fetches.
+pub(super) fn scan(
+    dir: &Path,
+    grace: Duration,
+    journal: &HashMap<BlobHash, JournalLine>,
+    tasks: Vec<(TaskId, TaskBlobs)>,
+) -> io::Result<BlobIndex> {
+    for part in ["objects", "partial", "new", UNPACKED_DIR] {
+        fs::create_dir_all(dir.join(part))?;
+    }
+    for left in fs::read_dir(dir.join("new"))?.flatten() {
+        fs::remove_file(left.path())?;
+    }
+    // The clock of a device without a battery starts in 1970.
+    let began = journal.values().map(|line| line.used).fold(store_time(SystemTime::now()), Ord::max);
+    let mut index = BlobIndex::new(grace, began);
+    let now = index.now();
+    for (task, blobs) in tasks {
+        index.refs.replace(task, Some(blobs));
+    }
+    for (hash, claims) in &mut index.refs.blobs {
+        claims.taken = journal.get(hash).map_or(0, |line| line.taken).min(claims.awaited);
+    }
+    let written = |about: &Metadata| about.modified().map_or(began, store_time).min(began);
+    for shard in fs::read_dir(dir.join("objects"))?.flatten() {
+        for file in fs::read_dir(shard.path())?.flatten() {
+            let path = file.path();
+            if path.extension().is_some() && !path.with_extension("").exists() {
+                // The list of a blob that was never moved into place.
+                fs::remove_file(&path)?;
+            }
+            let Some(hash) = hash_in(&path).filter(|_| path.extension().is_none()) else { continue };
+            let about = file.metadata()?;
+            let line = journal.get(&hash).copied().filter(|line| line.used > 0).unwrap_or_else(|| {
+                index.unsaved.insert(hash);
+                JournalLine { used: written(&about), is_fresh: true, ..JournalLine::default() }
+            });
+            let is_claimed = index.refs.blobs.contains_key(&hash);
+            let arrival = FreshArrival { began: line.used, ended: line.used, until: index.after(line.used, RECENT) };
+            let entry = BlobEntry {
+                bytes: about.len(),
+                unpacked: line.unpacked.filter(|_| dir.join(UNPACKED_DIR).join(hash.to_string()).exists()),
+                used: line.used,
+                until: if line.is_released { index.after(line.used, RECENT) } else { index.after(now, grace) },
+                claimed: if is_claimed { now } else { 0 },
+                fresh: (line.is_fresh && !is_claimed).then_some(arrival),
+                is_released: line.is_released,
+                list: None,
+            };
+            // A file that cannot be read is found to be damaged when it is needed.
+            let members = if line.is_plain { None } else { read_members(&path).unwrap_or_default() };
+            index.insert(hash, entry, members);
+        }
+    }
+    for file in fs::read_dir(dir.join("partial"))?.flatten() {
+        let (Some(hash), Ok(about)) = (hash_in(&file.path()), file.metadata()) else { continue };
+        let (bytes, used) = index.partials.entry(hash).or_default();
+        (*bytes, *used) = (*bytes + about.len(), written(&about).max(*used));
+        index.used += about.len();
+    }
+    for unpacked in fs::read_dir(dir.join(UNPACKED_DIR))?.flatten().map(|file| file.path()) {
+        if hash_in(&unpacked).and_then(|hash| index.blobs.get(&hash)?.unpacked).is_none() {
+            remove_directory(&unpacked);
+        }
+    }
+    Ok(index)
+}
