@@ -116,20 +116,6 @@ impl Scheduler {
         self.agenda.poll()
     }
 
-    /// Handles the time that has passed since the previous input.
-    pub(crate) fn advance(&mut self, now: ClockTimes) {
-        let planned = self.agenda.planned();
-        let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated);
-        self.env.advance(now, planned.filter(|_| overslept).unwrap_or(now.mono));
-        if overslept && self.peers.knows_any() {
-            self.wake();
-        }
-        while let Some(timer) = self.agenda.next_due(self.env.now()) {
-            self.timer_due(timer);
-        }
-    }
-
-    /// Derives everything that follows from an input.
     pub(crate) fn finish(&mut self) {
         self.find_neighbours();
         self.settle_dirty();
