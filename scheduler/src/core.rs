@@ -116,6 +116,7 @@ impl Scheduler {
         self.agenda.poll()
     }
 
+    /// Derives everything that follows from an input.
     pub(crate) fn finish(&mut self) {
         self.find_neighbours();
         self.settle_dirty();
