@@ -14,6 +14,16 @@ pub const BLOBS_PER_TASK_MAX: usize = 64;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlobHash(pub [u8; 32]);
 
+impl BlobHash {
+    /// The first four bytes, by which placement tells blobs apart. A collision costs a transfer and nothing else.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn short(&self) -> u32 {
+        let [a, b, c, d, ..] = self.0;
+        u32::from_be_bytes([a, b, c, d])
+    }
+}
+
 /// The address and length of a blob.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, serde::Serialize, serde::Deserialize)]
 pub struct BlobRef {

@@ -9,6 +9,7 @@ mod dependencies;
 mod faults;
 mod lease;
 mod live;
+mod locality;
 mod next_action;
 mod offer;
 mod overtaken;
@@ -21,6 +22,7 @@ mod straggler;
 pub(crate) use coordinated::CoordinatedTask;
 pub(crate) use faults::why_avoided;
 pub(crate) use live::{handle_live, progress};
+pub(crate) use locality::{data_of, is_stored_at};
 pub(crate) use rebalance::watch_waiting;
 pub(crate) use settle::alert;
 
@@ -31,6 +33,7 @@ use account::{CreditAccount, CreditAccounts};
 use alloc::collections::{BTreeMap, BTreeSet};
 use dependencies::DependencyTracker;
 use faults::{FaultHistory, KnownNeeds};
+use locality::{BlobSightings, KnownData};
 use straggler::StragglerQueue;
 
 /// This device's state as a coordinator.
@@ -57,6 +60,8 @@ pub(crate) struct Coordinator {
     shortage_reported: Option<MonoTime>,
     /// Devices that could not run some kind of work.
     faults: FaultHistory,
+    /// Where the leases of this device have taken data.
+    sightings: BlobSightings,
     /// Stragglers that wait for a device for a copy.
     copies: StragglerQueue,
     /// Dependencies of waiting tasks.

@@ -23,6 +23,7 @@ use crate::message::PeerMessage;
 use crate::replication::ReplicationState;
 use crate::session::PeerSessions;
 use crate::store::{EndChange, RecordStore};
+use crate::task::DataReader;
 use crate::time::ClockTimes;
 use crate::timers::TimerKind;
 
@@ -70,6 +71,12 @@ impl Scheduler {
             holder: LeaseHolder::default(),
             commands: PendingCommands::new(seed, series),
         }
+    }
+
+    /// Lets placement see the blobs in payloads and results (rule 22d). To be called before the first input.
+    #[doc(hidden)]
+    pub const fn read_data_with(&mut self, reader: DataReader) {
+        self.env.set_data_reader(reader);
     }
 
     /// Handles one input. Infallible: invalid messages from peers are counted and dropped, bad commands are answered.

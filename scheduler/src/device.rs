@@ -18,6 +18,9 @@ pub const TEXT_BYTES_MAX: usize = 256;
 /// Most entries of a list in a device record that are accepted from a peer.
 pub const LIST_MAX: usize = 256;
 
+/// Most blobs that a device lists in its record; each adds five bytes to it.
+pub const LISTED_BLOBS_MAX: usize = 32;
+
 /// A device accepts no new work after its own attempts have used more of its CPU than this, in parts per million,
 /// in [`OVERLOAD_LOOKS`] consecutive measurements.
 pub const OVERLOAD_PPM: u32 = 850_000;
@@ -75,6 +78,15 @@ pub struct Capacity {
     pub internet: Option<bool>,
     #[serde(rename = "w")]
     pub bandwidth_kbps: Option<u64>,
+    /// The rate at which it has lately received blobs, bytes a second.
+    #[serde(rename = "I", skip_serializing_if = "Option::is_none")]
+    pub receive_rate: Option<u64>,
+    /// The highest rate at which its owner lets it send blobs, bytes a second.
+    #[serde(rename = "O", skip_serializing_if = "Option::is_none")]
+    pub upload_rate_max: Option<u64>,
+    /// The first four bytes of the hashes of some large blobs that it has (rule 22d).
+    #[serde(rename = "H", skip_serializing_if = "BTreeSet::is_empty")]
+    pub blobs: BTreeSet<u32>,
     /// Tasks that it runs at the same time.
     #[serde(rename = "x")]
     pub max_concurrent_tasks: u32,
@@ -218,7 +230,7 @@ impl DeviceRecord {
         let lists = [&c.tags, &c.task_types, &c.permissions, &c.enforces, &self.affinity];
         let sensors = c.sensors.as_ref();
         texts.into_iter().chain(c.blocked_why.values()).all(|text| text.len() <= TEXT_BYTES_MAX)
-            && c.lacks.len() <= LIST_MAX
+            && c.lacks.len().max(c.blobs.len()) <= LIST_MAX
             && c.lacks.keys().all(|text| text.len() <= TEXT_BYTES_MAX)
             && lists
                 .into_iter()

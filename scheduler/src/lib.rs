@@ -46,6 +46,8 @@ pub use blob::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef, ParseHashError};
 pub use bytes::Bytes;
 pub use config::SchedulerConfig;
 pub use deprecated::*;
+#[doc(hidden)]
+pub use device::LISTED_BLOBS_MAX;
 pub use device::{Blocked, Capacity, DeviceRecord, OVERLOAD_LOOKS, OVERLOAD_PPM, STOPPING, TEXT_BYTES_MAX, WhyNot};
 pub use effect::{
     BatchFound, CONFLICTING_FACTS, CommandRefusal, CommandReply, DiskEntry, Effect, FoundTask, PollOutput,
@@ -58,9 +60,10 @@ pub use invariant::InvariantViolation;
 pub use member::{ClusterMember, MemberRights, MemberSet};
 pub use message::*;
 pub use placement::{
-    ContentionTerms, ExplanationRow, FlagChange, GB_BYTES, PPM, PickedDevice, PlacementCandidate, PlacementRemedy,
-    QUEUE_MAX, RequirementShortfall, Requirements, ResourceDemand, ResourceSupply, ScoreTerms, UnmetRequirement,
-    contention, explain, fits, namesakes, nearest, nearest_row, pick, rank, refusal, score, unmet, view_hash,
+    ContentionTerms, ExplanationRow, FetchEstimate, FlagChange, GB_BYTES, PPM, PickedDevice, PlacementCandidate,
+    PlacementRemedy, QUEUE_MAX, RequirementShortfall, Requirements, ResourceDemand, ResourceSupply, ScoreTerms,
+    UnmetRequirement, contention, explain, fits, namesakes, nearest, nearest_row, pick, rank, refusal, score, unmet,
+    view_hash,
 };
 pub use queue::WaitingTasks;
 pub use record::{
@@ -75,6 +78,8 @@ pub use task::{
     Priority, ReadNeeds, Reason, RetryPolicy, Role, SPEC_BYTES_MAX, SpecError, Status, TaskNeeds, TaskSpec, USES_MAX,
     dependency_groups,
 };
+#[doc(hidden)]
+pub use task::{BlobSizes, DataReader, LARGE_DATA_BYTES};
 pub use time::{ClockTimes, MonoTime, TimeSpan};
 pub use view::{EndedAsk, Liveness, PeerSnapshot, SchedulerView};
 pub use why::{DeviceWait, PlacementExplanation, why_it_waits};

@@ -7,6 +7,7 @@
 mod candidate;
 mod contention;
 mod explain;
+mod fetch;
 mod filter;
 mod names;
 mod pick;
@@ -18,10 +19,14 @@ mod view;
 
 pub use candidate::PlacementCandidate;
 pub use contention::{ContentionTerms, ResourceDemand, ResourceSupply, contention};
+pub(crate) use explain::explain_fetching;
 pub use explain::{ExplanationRow, explain, nearest, nearest_row};
+pub use fetch::FetchEstimate;
+pub(crate) use fetch::FetchEstimates;
 pub use filter::{QUEUE_MAX, Requirements, fits, refusal, unmet};
 pub use names::namesakes;
 pub use pick::{PickedDevice, pick, rank};
+pub(crate) use pick::{net_total, pick_fetching};
 pub use remedy::{FlagChange, PlacementRemedy};
 pub use score::{PPM, ScoreTerms, score};
 pub use unmet::{GB_BYTES, RequirementShortfall, UnmetRequirement};

@@ -336,6 +336,12 @@ impl TaskQueue {
         self.lines.values().filter_map(|line| line.tasks.first().map(|(_, task)| *task))
     }
 
+    /// The tasks of a line in order, if it belongs to a batch.
+    pub(crate) fn batch_line(&self, class: TaskClass) -> impl Iterator<Item = TaskId> {
+        let line = self.lines.get(&class).filter(|_| class.batch_key.is_some());
+        line.into_iter().flat_map(|line| line.tasks.iter().map(|(_, task)| *task))
+    }
+
     /// All queued tasks in order, each with the mean run time of its type.
     pub(crate) fn in_order(&self, scale: &OrderInputs<'_>) -> Vec<(TaskId, TimeSpan)> {
         sorted(&self.lines, self.len(), scale)

@@ -1,12 +1,15 @@
 //! Defines tasks: specification, retry policy, and the words for status and errors.
 
 mod after;
+mod data;
 mod needs;
 mod retry;
 mod spec;
 mod status;
 
 pub use after::{AFTER_MAX, DEPENDENCY_FACTS_MAX, DependencyGroup, USES_MAX, dependency_groups};
+pub(crate) use data::TaskData;
+pub use data::{BlobSizes, DataReader, LARGE_DATA_BYTES};
 pub use needs::{ReadNeeds, TaskNeeds};
 pub use retry::{Backoff, CRASH_LIMIT_MAX, RetryPolicy};
 pub use spec::{BATCH_TASKS_MAX, BatchPlace, PAYLOAD_BYTES_MAX, Priority, Role, SPEC_BYTES_MAX, SpecError, TaskSpec};

@@ -2,10 +2,10 @@
 //! records, and which devices are online. Leaves out what only the coordinator knows (unrecorded leases, credits) and
 //! what runs at the moment.
 
-use crate::coordinator::why_avoided;
+use crate::coordinator::{data_of, is_stored_at, why_avoided};
 use crate::device::DeviceRecord;
 use crate::id::{DeviceId, TaskId};
-use crate::placement::{ExplanationRow, PlacementCandidate, explain, view_hash};
+use crate::placement::{ExplanationRow, FetchEstimates, PlacementCandidate, explain_fetching, view_hash};
 use crate::record::FactRecord;
 use crate::task::TaskSpec;
 use crate::view::SchedulerView;
@@ -63,6 +63,7 @@ impl SchedulerView<'_> {
     #[must_use]
     pub fn explain(&self, task: TaskId, spec: &TaskSpec, record: &FactRecord) -> PlacementExplanation {
         let (candidates, avoided) = self.candidates(task, spec, record);
+        let fetches = self.fetches(task, spec, record, &candidates);
         let mut hasher = blake3::Hasher::new();
         hasher.update(&view_hash(candidates.iter().map(|candidate| candidate.record)).to_le_bytes());
         for candidate in &candidates {
@@ -73,7 +74,7 @@ impl SchedulerView<'_> {
         hasher.update(&task.0).update(&record.hash().to_le_bytes());
         let mut head = [0; 8];
         head.copy_from_slice(&hasher.finalize().as_bytes()[..8]);
-        let mut rows = explain(task, spec, candidates, &avoided.keys().copied().collect());
+        let mut rows = explain_fetching(task, spec, candidates, &avoided.keys().copied().collect(), &fetches);
         rows.iter_mut().for_each(|row| row.objection = avoided.get(&row.device).copied());
         PlacementExplanation { view_hash: u64::from_le_bytes(head), rows }
     }
@@ -82,7 +83,26 @@ impl SchedulerView<'_> {
     #[must_use]
     pub fn rows(&self, task: TaskId, spec: &TaskSpec, record: &FactRecord) -> Vec<ExplanationRow> {
         let (candidates, avoided) = self.candidates(task, spec, record);
-        explain(task, spec, candidates, &avoided.into_keys().collect())
+        let fetches = self.fetches(task, spec, record, &candidates);
+        explain_fetching(task, spec, candidates, &avoided.into_keys().collect(), &fetches)
+    }
+
+    /// The data that each online device would fetch. A task without facts would be accepted here.
+    fn fetches(
+        &self,
+        task: TaskId,
+        spec: &TaskSpec,
+        record: &FactRecord,
+        candidates: &[PlacementCandidate<'_>],
+    ) -> FetchEstimates {
+        let core = self.core();
+        let Some(data) = data_of(&core.env, core.store.get(task), spec, record) else {
+            return FetchEstimates::default();
+        };
+        let acceptor = record.resolve().submitted.map_or(self.me(), |submitted| submitted.by);
+        let online = candidates.iter().filter(|candidate| candidate.reachable);
+        let records: Vec<_> = online.map(|candidate| candidate.record).collect();
+        FetchEstimates::new(&data.blobs, &records, |record, blob| is_stored_at(&data, Some(acceptor), record, blob))
     }
 
     /// All known devices as candidates, and those that the task is kept away from while others fit, each with the reason.

@@ -84,6 +84,11 @@ impl CreditAccount {
         }
     }
 
+    /// Whether the device was asked for credits a moment ago, and has not answered.
+    pub(super) fn owes_answer(&self, now: MonoTime) -> bool {
+        self.asked.is_some_and(|asked| now < asked + ASK_AGAIN)
+    }
+
     /// Whether the device was last asked for room for less urgent tasks, or never.
     pub(super) fn was_asked_below(&self, priority: Priority) -> bool {
         self.asked_for < Some(priority)

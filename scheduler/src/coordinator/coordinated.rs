@@ -1,7 +1,7 @@
 //! The part of a task's entry that belongs to its coordinator. Kept there, because it is needed whenever the task is
 //! evaluated again.
 
-use super::KnownNeeds;
+use super::{KnownData, KnownNeeds};
 use crate::id::DeviceId;
 
 /// Kept with a task that this device coordinates.
@@ -12,6 +12,8 @@ pub(crate) struct CoordinatedTask {
     pub(super) counted: [Option<(DeviceId, u64)>; 2],
     /// Its needs of a device besides its requirements.
     pub(super) needs: KnownNeeds,
+    /// Its large data.
+    pub(super) data: KnownData,
     /// Its dependencies are being queried.
     pub(super) awaits: bool,
 }

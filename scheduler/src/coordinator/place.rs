@@ -9,7 +9,9 @@ use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::device::DeviceRecords;
 use crate::id::{DeviceId, TaskId};
 use crate::message::{CreditGrant, CreditRequest, PeerMessage};
-use crate::placement::{PickedDevice, PlacementCandidate, ResourceSupply, fits, pick, score};
+use crate::placement::{
+    FetchEstimates, PickedDevice, PlacementCandidate, ResourceSupply, fits, net_total, pick_fetching, score,
+};
 use crate::queue::{AskingHead, OrderInputs, QueueHead, StuckReason, TaskClass};
 use crate::record::{LeaseEnd, RefusalGrounds, ReleaseReason};
 use crate::replication::rendezvous;
@@ -32,8 +34,8 @@ pub(super) const ASK_AGAIN: TimeSpan = TimeSpan::from_secs(1);
 
 /// The decision about a waiting task.
 enum PlacementDecision {
-    /// Lease it to this device.
-    Lease(PickedDevice),
+    /// Lease a task to a device: the waiting one, or another of its batch whose data is there.
+    Lease { task: TaskId, device: DeviceId, score_ppm: u32 },
     /// Ask devices for credits.
     Ask {
         /// Devices that have not been asked, the best first.
@@ -152,9 +154,9 @@ impl Scheduler {
             }
             let next = self.chooser().choose(class, task, priority);
             match next {
-                PlacementDecision::Lease(chosen) => {
-                    self.lease(task, chosen.device, chosen.terms.total());
-                    if chosen.device == self.env.me() {
+                PlacementDecision::Lease { task, device, score_ppm } => {
+                    self.lease(task, device, score_ppm);
+                    if device == self.env.me() {
                         self.holder.leased_here();
                     }
                     self.settle_dirty();
@@ -211,12 +213,15 @@ impl DeviceChooser<'_> {
             let least = offers.iter().filter(|offer| fits(spec, &offer.candidate)).map(|offer| offer.against).min();
             offers.iter_mut().for_each(|offer| offer.avoid = least.is_some_and(|least| offer.against > least));
         }
-        self.skip_slow_devices(task, class, &mut offers);
+        let fetches = self.fetches(entry, &offers);
+        self.await_devices_with_data(class, &fetches, &mut offers);
+        self.skip_slow_devices(task, class, &fetches, &mut offers);
         let held_for = self.reserve_for_more_urgent(&mut offers, priority);
         let best_of = |may: fn(LeaseRoom) -> bool| {
             let fit = offers.iter().filter(|offer| may(offer.room) && !offer.avoid);
-            pick(task, spec, fit.map(|offer| offer.candidate))
+            pick_fetching(task, spec, fit.map(|offer| offer.candidate), &fetches)
         };
+        let lease = |chosen| self.lease_to(class, task, chosen, &fetches);
         let here = offers.iter().find(|offer| offer.candidate.record.device == self.env.me());
         let fits_here = here.is_some_and(|offer| fits(spec, &offer.candidate) && !offer.avoid);
         let Some(best) = best_of(LeaseRoom::may_be) else {
@@ -237,7 +242,7 @@ impl DeviceChooser<'_> {
         };
         let is_best = |offer: &&DeviceOffer<'_>| offer.candidate.record.device == best.device;
         if offers.iter().find(is_best).is_some_and(|offer| offer.room == LeaseRoom::Yes) {
-            return PlacementDecision::Lease(best);
+            return lease(best);
         }
         // A lease that was handed back because it waited goes where it can start at once.
         let has_waited = entry.record().resolve().closed.is_some_and(|closed| match closed.close {
@@ -247,8 +252,8 @@ impl DeviceChooser<'_> {
         if has_waited {
             let idle = offers.iter().filter(|offer| offer.room == LeaseRoom::Yes && !offer.avoid);
             let idle = idle.filter(|offer| self.idle_slots(offer.candidate.record.device) > 0);
-            if let Some(idle) = pick(task, spec, idle.map(|offer| offer.candidate)) {
-                return PlacementDecision::Lease(idle);
+            if let Some(idle) = pick_fetching(task, spec, idle.map(|offer| offer.candidate), &fetches) {
+                return lease(idle);
             }
         }
         // Many coordinators have the same view, and so the same best device. Once that one is full, the view of the
@@ -259,16 +264,18 @@ impl DeviceChooser<'_> {
             |offer: &&DeviceOffer<'_>| offer.room == LeaseRoom::Yes && !offer.avoid && fits(spec, &offer.candidate);
         if (full > 0 || self.peers.is_large() && offers.iter().filter(usable).count() >= ASK_MAX)
             && let Some(in_hand) = best_of(|room| room == LeaseRoom::Yes)
+            && fetches.cost(in_hand.device) <= fetches.cost(best.device)
         {
-            return PlacementDecision::Lease(in_hand);
+            return lease(in_hand);
         }
         offers.retain(|offer| offer.room == LeaseRoom::Unknown && fits(spec, &offer.candidate));
         let device = |offer: &DeviceOffer<'_>| offer.candidate.record.device;
-        if full > 0 {
+        if full > 0 && fetches.is_empty() {
             // In an order specific to the task, or all coordinators would ask the same next devices.
             offers.sort_by_cached_key(|offer| Reverse(rendezvous(device(offer), task)));
         } else {
-            let total = |offer: &DeviceOffer<'_>| Reverse(score(spec, &offer.candidate).total());
+            let total =
+                |offer: &DeviceOffer<'_>| Reverse(net_total(device(offer), score(spec, &offer.candidate), &fetches));
             offers.sort_by_cached_key(|offer| (device(offer) != best.device, total(offer), device(offer)));
         }
         // The task does not take credits elsewhere while the best device may have room, so only that device's answer
@@ -278,6 +285,23 @@ impl DeviceChooser<'_> {
             devices: offers.iter().map(device).collect(),
             full,
             why: StuckReason { answer_of, fits_here },
+        }
+    }
+
+    /// The decision for the head of a line once its device is chosen.
+    fn lease_to(
+        &self,
+        class: TaskClass,
+        head: TaskId,
+        to: PickedDevice,
+        fetches: &FetchEstimates,
+    ) -> PlacementDecision {
+        let (device, total) = (to.device, to.terms.total());
+        match fetches.of(device).and_then(|_| self.task_with_data_at(class, device)) {
+            Some(task) => PlacementDecision::Lease { task, device, score_ppm: total },
+            None => {
+                PlacementDecision::Lease { task: head, device, score_ppm: total.saturating_sub(fetches.cost(device)) }
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 //! 25).
 
 use super::faults::learn_needs;
+use super::locality::learn_data;
 use super::next_action::NextAction;
 use super::{Coordinator, lease_hash, watch_waiting};
 use crate::core::{LocalContext, PendingWork, Scheduler};
@@ -60,6 +61,7 @@ impl Coordinator {
         for (device, hash) in before.into_iter().flatten() {
             let took = self.leased.remove(&(device, task)).unwrap_or_default();
             self.account_mut(device).close(hash, took);
+            self.sightings.closed(env, entry, device);
             self.changed_devices.insert(device);
         }
         for (device, hash) in now.into_iter().flatten() {
@@ -67,6 +69,7 @@ impl Coordinator {
             let takes = self.runs.takes(task_type, device);
             self.leased.insert((device, task), takes);
             self.account_mut(device).open(hash, takes);
+            self.sightings.leased(env, entry, device);
         }
         true
     }
@@ -92,6 +95,7 @@ impl Coordinator {
     ) {
         let Some(entry) = store.get_mut(task) else { return };
         learn_needs(env, entry);
+        learn_data(env, entry);
         let kept_from = self.kept_from(env, peers, devices, entry);
         // While the task waits, a device may turn out to have crashed with it.
         if !self.queue.contains(task) || !kept_from.is_empty() {

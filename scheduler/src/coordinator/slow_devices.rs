@@ -7,7 +7,7 @@ use super::chooser::DeviceChooser;
 use super::offer::{DeviceOffer, LeaseRoom};
 use super::place::ASK_PATIENCE;
 use crate::id::{DeviceId, TaskId};
-use crate::placement::fits;
+use crate::placement::{FetchEstimates, fits};
 use crate::queue::{DevicePace, TaskClass};
 use crate::store::RecordStore;
 use crate::task::Priority;
@@ -53,7 +53,13 @@ impl Coordinator {
 
 impl DeviceChooser<'_> {
     /// Removes the devices that should not be given this task now.
-    pub(super) fn skip_slow_devices(&self, task: TaskId, class: TaskClass, offers: &mut [DeviceOffer<'_>]) {
+    pub(super) fn skip_slow_devices(
+        &self,
+        task: TaskId,
+        class: TaskClass,
+        fetches: &FetchEstimates,
+        offers: &mut [DeviceOffer<'_>],
+    ) {
         let Some(entry) = self.store.get(task) else { return };
         let (queue, runs, now) = (&self.coordinator.queue, &self.coordinator.runs, self.env.now());
         if entry.spec().batch.is_some() {
@@ -82,11 +88,14 @@ impl DeviceChooser<'_> {
         if !offers.iter().zip(&paces).any(|(offer, pace)| offer.room.may_be() && pace.is_slower_than(*fastest)) {
             return;
         }
-        let (mut slots, mut ends) = (Vec::new(), Vec::with_capacity(offers.len()));
+        let (mut slots, mut ends) = (Vec::<SlotGroup>::new(), Vec::with_capacity(offers.len()));
         for (offer, pace) in offers.iter().zip(&paces) {
             let first = slots.len();
             if !offer.avoid && fits(entry.spec(), &offer.candidate) {
                 self.add_slots(offer, *pace, usual, &mut slots);
+            }
+            if let Some(fetch) = fetches.of(offer.candidate.record.device) {
+                slots[first..].iter_mut().for_each(|slots| slots.wait += fetch.time.min(HELD_MAX).0);
             }
             ends.push(slots[first..].iter().map(|slots: &SlotGroup| slots.wait + slots.takes).min());
         }

@@ -10,7 +10,7 @@ use super::place::ASK_PATIENCE;
 use crate::core::Scheduler;
 use crate::holder::LeasePhase;
 use crate::id::{DeviceId, TaskId};
-use crate::placement::{PickedDevice, fits, pick};
+use crate::placement::{PickedDevice, fits, pick_fetching};
 use crate::record::{ClosedFact, Fact, LeaseEnd, LeasedFact, ReleaseReason};
 use crate::store::RecordEntry;
 use crate::task::Priority;
@@ -161,6 +161,7 @@ impl DeviceChooser<'_> {
         let Some(entry) = self.store.get(task) else { return StragglerDecision::Wait };
         let Some(lease) = entry.record().resolve().lease else { return StragglerDecision::Wait };
         let mut offers = self.offers(task);
+        let fetches = self.fetches(entry, &offers);
         offers.retain(|offer| {
             let record = offer.candidate.record;
             record.capacity.mains
@@ -171,7 +172,8 @@ impl DeviceChooser<'_> {
                 && fits(entry.spec(), &offer.candidate)
         });
         let best = |room: LeaseRoom| {
-            pick(task, entry.spec(), offers.iter().filter(|offer| offer.room == room).map(|offer| offer.candidate))
+            let candidates = offers.iter().filter(|offer| offer.room == room).map(|offer| offer.candidate);
+            pick_fetching(task, entry.spec(), candidates, &fetches)
         };
         match (best(LeaseRoom::Yes), best(LeaseRoom::Unknown)) {
             (Some(chosen), _) => StragglerDecision::Lease(chosen),

@@ -3,6 +3,7 @@
 
 use crate::config::SchedulerConfig;
 use crate::id::{DeviceId, Incarnation};
+use crate::task::DataReader;
 use crate::time::{ClockTimes, MonoTime};
 
 /// This device, its constants and its clocks.
@@ -10,6 +11,7 @@ use crate::time::{ClockTimes, MonoTime};
 pub(crate) struct LocalContext {
     me: DeviceId,
     config: SchedulerConfig,
+    data_reader: DataReader,
     now: ClockTimes,
     inc: Incarnation,
     /// How long this device has run over all its starts, in microseconds.
@@ -18,14 +20,8 @@ pub(crate) struct LocalContext {
 
 impl LocalContext {
     /// The environment of a device that starts now, and has run for so many seconds before.
-    pub(crate) const fn new(
-        me: DeviceId,
-        config: SchedulerConfig,
-        inc: Incarnation,
-        now: ClockTimes,
-        ran_s: u64,
-    ) -> Self {
-        Self { me, config, now, inc, ran_us: ran_s.saturating_mul(1_000_000) }
+    pub(crate) fn new(me: DeviceId, config: SchedulerConfig, inc: Incarnation, now: ClockTimes, ran_s: u64) -> Self {
+        Self { me, config, data_reader: DataReader::default(), now, inc, ran_us: ran_s.saturating_mul(1_000_000) }
     }
 
     /// The environment of a device with the usual constants, for tests of single parts.
@@ -48,6 +44,16 @@ impl LocalContext {
     /// The constants of the protocol.
     pub(crate) const fn config(&self) -> &SchedulerConfig {
         &self.config
+    }
+
+    /// Finds the blobs of tasks and results.
+    pub(crate) const fn data_reader(&self) -> &DataReader {
+        &self.data_reader
+    }
+
+    /// Replaces the reader that knows only the blobs of specifications.
+    pub(super) const fn set_data_reader(&mut self, reader: DataReader) {
+        self.data_reader = reader;
     }
 
     /// The time of the input being handled. Never goes back.

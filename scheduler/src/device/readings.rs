@@ -2,6 +2,7 @@
 
 use super::Capacity;
 use crate::placement::PPM;
+use alloc::collections::BTreeSet;
 
 /// Readings count as better if they differ by more than one of so many parts of the whole. An idle device would
 /// otherwise go on finding slightly better ones.
@@ -16,11 +17,14 @@ pub(super) struct DeviceReadings {
     storage_available_bytes: Option<u64>,
     battery_ppm: Option<u32>,
     temperature_milli_c: Option<i32>,
+    receive_rate: Option<u64>,
+    /// See [`blobs_fingerprint`].
+    blobs: u32,
 }
 
 impl DeviceReadings {
     /// The readings in a capacity.
-    pub(super) const fn of(capacity: &Capacity) -> Self {
+    pub(super) fn of(capacity: &Capacity) -> Self {
         Self {
             cpu_usage_ppm: capacity.cpu_usage_ppm,
             load_milli: capacity.load_milli,
@@ -28,6 +32,8 @@ impl DeviceReadings {
             storage_available_bytes: capacity.storage_available_bytes,
             battery_ppm: capacity.battery_ppm,
             temperature_milli_c: capacity.temperature_milli_c,
+            receive_rate: capacity.receive_rate,
+            blobs: blobs_fingerprint(capacity),
         }
     }
 
@@ -40,6 +46,8 @@ impl DeviceReadings {
             storage_available_bytes: None,
             battery_ppm: None,
             temperature_milli_c: None,
+            receive_rate: None,
+            blobs: BTreeSet::new(),
             ..capacity.clone()
         }
     }
@@ -53,7 +61,13 @@ impl DeviceReadings {
         is_more(idle(capacity.cpu_usage_ppm), idle(self.cpu_usage_ppm), Some(PPM.into()))
             || is_more(capacity.memory_available_bytes, self.memory_available_bytes, capacity.memory_total_bytes)
             || is_more(capacity.storage_available_bytes, self.storage_available_bytes, capacity.storage_total_bytes)
+            || !capacity.blobs.is_empty() && blobs_fingerprint(capacity) != self.blobs
     }
+}
+
+/// Stands for the blobs that a device lists, so that no copy of the list is kept for each peer.
+fn blobs_fingerprint(capacity: &Capacity) -> u32 {
+    capacity.blobs.iter().copied().fold(0, u32::wrapping_add)
 }
 
 #[cfg(test)]
@@ -80,5 +94,8 @@ mod tests {
         assert!(DeviceReadings::of(&with(None, 50, 500)).underrate(&known));
         let hardly = Capacity { load_milli: Some(0), battery_ppm: Some(PPM), ..with(Some(460_000), 54, 540) };
         assert!(!DeviceReadings::of(&known).underrate(&hardly));
+        let stocked = Capacity { blobs: [7].into(), receive_rate: Some(1), ..known.clone() };
+        assert!(DeviceReadings::of(&known).underrate(&stocked) && !DeviceReadings::of(&stocked).underrate(&stocked));
+        assert_eq!(DeviceReadings::removed_from(&stocked), DeviceReadings::removed_from(&known), "no news for all");
     }
 }

@@ -2,6 +2,7 @@
 
 use super::candidate::PlacementCandidate;
 use super::contention::{ContentionTerms, ResourceDemand, ResourceSupply, contention};
+use super::fetch::{FetchEstimate, FetchEstimates};
 use super::filter::unmet;
 use super::names::namesakes;
 use super::pick::sort;
@@ -30,7 +31,9 @@ pub struct ExplanationRow {
     pub remedies: Vec<PlacementRemedy>,
     /// Its score, or what it would score if it fitted.
     pub terms: ScoreTerms,
-    /// The weighted sum of the terms, parts per million.
+    /// The task's data that it would have to fetch; `None` if it lacks nothing, or the task has no large data.
+    pub fetch: Option<FetchEstimate>,
+    /// The weighted sum of the terms less the cost of `fetch`, parts per million; not below 0.
     pub total: u32,
     /// The share of its free resources that the task asks for: among waiting tasks of equal dynamic priority, the one
     /// with the highest total goes first. Leaves out the waiting time, which is equal for tasks submitted together.
@@ -58,18 +61,29 @@ pub fn explain<'a>(
     candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
     failed: &BTreeSet<DeviceId>,
 ) -> Vec<ExplanationRow> {
+    explain_fetching(task, spec, candidates, failed, &FetchEstimates::default())
+}
+
+/// The same for a task whose data some devices would have to fetch.
+pub(crate) fn explain_fetching<'a>(
+    task: TaskId,
+    spec: &TaskSpec,
+    candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
+    failed: &BTreeSet<DeviceId>,
+    fetches: &FetchEstimates,
+) -> Vec<ExplanationRow> {
     let candidates: Vec<_> = candidates.into_iter().collect();
     let mut names =
         namesakes(candidates.iter().map(|candidate| (candidate.record.device, &*candidate.record.capacity.name)));
     let mut name = |record: &DeviceRecord| names.remove(&record.device).unwrap_or_else(|| record.capacity.name.clone());
-    let rows = candidates.iter().map(|candidate| row(spec, candidate, name(candidate.record), failed));
+    let rows = candidates.iter().map(|candidate| row(spec, candidate, name(candidate.record), failed, fetches));
     let mut rows: Vec<_> = rows.collect();
     rows.sort_by_key(|row| (!row.unmet.is_empty(), row.avoided, row.device));
     let fit = rows.partition_point(|row| row.unmet.is_empty());
     let unspoilt = rows[..fit].partition_point(|row| !row.avoided);
     let (first, last) = rows[..fit].split_at_mut(unspoilt);
     for group in [first, last] {
-        sort(task, group, |row| (row.device, row.terms));
+        sort(task, group, fetches, |row| (row.device, row.terms));
     }
     // The order of devices that do not fit does not matter.
     rows[fit..].sort_by_key(|row| row.device);
@@ -105,6 +119,7 @@ fn row(
     candidate: &PlacementCandidate<'_>,
     name: String,
     failed: &BTreeSet<DeviceId>,
+    fetches: &FetchEstimates,
 ) -> ExplanationRow {
     let record = candidate.record;
     let terms = score(spec, candidate);
@@ -115,7 +130,8 @@ fn row(
         name,
         unmet,
         terms,
-        total: terms.total(),
+        fetch: fetches.of(record.device),
+        total: terms.total().saturating_sub(fetches.cost(record.device)),
         contention: contention(
             ResourceDemand::of(&spec.requirements),
             ResourceSupply::of(&record.capacity),

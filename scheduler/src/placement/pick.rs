@@ -2,6 +2,7 @@
 //! devices share the work and all peers agree.
 
 use super::candidate::PlacementCandidate;
+use super::fetch::FetchEstimates;
 use super::filter::fits;
 use super::score::{ScoreTerms, score};
 use super::tie_break::{rank_of, ranks};
@@ -22,6 +23,11 @@ pub struct PickedDevice {
     pub runner_up: Option<(DeviceId, ScoreTerms)>,
 }
 
+/// The total by which devices are ordered: the score less the cost of fetching the task's data. May be negative.
+pub(crate) fn net_total(device: DeviceId, terms: ScoreTerms, fetches: &FetchEstimates) -> i64 {
+    i64::from(terms.total()) - i64::from(fetches.cost(device))
+}
+
 /// The best device that fits; `None` if none does. The order of the candidates does not matter.
 #[must_use]
 pub fn pick<'a>(
@@ -29,12 +35,22 @@ pub fn pick<'a>(
     spec: &TaskSpec,
     candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
 ) -> Option<PickedDevice> {
+    pick_fetching(task, spec, candidates, &FetchEstimates::default())
+}
+
+/// The same for a task whose data some devices would have to fetch.
+pub(crate) fn pick_fetching<'a>(
+    task: TaskId,
+    spec: &TaskSpec,
+    candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
+    fetches: &FetchEstimates,
+) -> Option<PickedDevice> {
     // Groups the devices with the highest and second highest total: a device is hashed only if its total leaves it a
     // chance.
     let (mut first, mut second) = (TiedDevices::default(), TiedDevices::default());
     for candidate in candidates {
         let terms = score(spec, &candidate);
-        let total = terms.total();
+        let total = net_total(candidate.record.device, terms, fetches);
         let is_low = |group: &TiedDevices<'_>| !group.devices.is_empty() && total < group.total;
         let is_beaten = is_low(&second) || (is_low(&first) && first.devices.len() > 1);
         // Most devices lose by their totals, which are cheaper to compare than the texts of the filter. In a large
@@ -63,7 +79,7 @@ type ScoredCandidate<'a> = (PlacementCandidate<'a>, ScoreTerms);
 /// Devices with the same total; only the first two are known to fit.
 #[derive(Default)]
 struct TiedDevices<'a> {
-    total: u32,
+    total: i64,
     devices: Vec<ScoredCandidate<'a>>,
 }
 
@@ -116,14 +132,23 @@ pub fn rank<'a>(
         .filter(|candidate| fits(spec, candidate))
         .map(|candidate| (candidate.record.device, score(spec, &candidate)))
         .collect();
-    sort(task, &mut ranked, |entry| *entry);
+    sort(task, &mut ranked, &FetchEstimates::default(), |entry| *entry);
     ranked
 }
 
 /// Sorts by total, the best first, then by [`rank_of`], which is computed only for equal totals.
-pub(super) fn sort<T>(task: TaskId, items: &mut [T], key: impl Fn(&T) -> (DeviceId, ScoreTerms)) {
-    items.sort_by_cached_key(|item| Reverse(key(item).1.total()));
-    for equals in items.chunk_by_mut(|a, b| key(a).1.total() == key(b).1.total()) {
+pub(super) fn sort<T>(
+    task: TaskId,
+    items: &mut [T],
+    fetches: &FetchEstimates,
+    key: impl Fn(&T) -> (DeviceId, ScoreTerms),
+) {
+    let total = |item: &T| {
+        let (device, terms) = key(item);
+        net_total(device, terms, fetches)
+    };
+    items.sort_by_cached_key(|item| Reverse(total(item)));
+    for equals in items.chunk_by_mut(|a, b| total(a) == total(b)) {
         if equals.len() > 1 {
             equals.sort_by_cached_key(|item| {
                 let (device, terms) = key(item);

@@ -18,6 +18,7 @@ pub mod a_revoked_device_stays_out;
 pub mod a_shared_record_arrives_with_its_end;
 pub mod a_short_silence_costs_no_work;
 pub mod a_task_fails_when_its_devices_have_left;
+pub mod a_task_goes_to_its_data;
 pub mod a_task_is_placed_by_current_readings;
 pub mod a_task_reported_cancelled_does_not_run;
 pub mod a_task_reported_cancelled_never_starts;
@@ -90,6 +91,7 @@ pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: 
     require!(world, a_free_slot_goes_to_the_urgent_task, start, started);
     require!(world, at_most_one_copy_runs_beside_an_attempt, start, started);
     require!(world, a_task_is_placed_by_current_readings, start, started);
+    require!(world, a_task_goes_to_its_data, start, started);
     if let Err(text) = a_copy_never_runs_on_battery::starts(world, start, started) {
         world.fail("a_copy_never_runs_on_battery", text);
     }

@@ -1,6 +1,7 @@
 //! Defines scenes: runs built around one situation that the classes draw too rarely. The details are drawn from a seed.
 
 mod crashes;
+mod data;
 mod faults;
 mod flows;
 mod large;
@@ -167,6 +168,7 @@ pub const ALL: &[Scene] = &[
         about: "the only device with the data of some tasks is off for minutes, and then sends it slowly",
         draw: faults::data_that_is_away,
     },
+    Scene { name: "large-data", about: "the devices with a task's large data are the busiest", draw: data::large_data },
     Scene {
         name: "a-full-disk-under-running-tasks",
         about: "one device's disk is full while it runs tasks of others, which must end elsewhere",

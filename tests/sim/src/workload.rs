@@ -5,8 +5,8 @@ use crate::clock::{MS, SECOND, TrueMicros};
 use crate::fault::CALM_BEFORE;
 use crate::rng::SimRng;
 use rc_scheduler::{
-    Backoff, BatchId, DeviceId, ErrorClass, NewTask, Priority, Requirements, RetryPolicy, Status, TaskId, TaskSpec,
-    TimeSpan,
+    Backoff, BatchId, BlobHash, BlobRef, DeviceId, ErrorClass, NewTask, Priority, Requirements, RetryPolicy, Status,
+    TaskId, TaskSpec, TimeSpan,
 };
 use serde::{Deserialize, Serialize};
 
@@ -75,6 +75,9 @@ pub struct TaskScript {
     /// The device to which the acceptor gives the record for its blobs, and how long after the reply to the submit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared_with: Option<(usize, TrueMicros)>,
+    /// The number of the [`large_blob`] that it reads. The device where it is submitted has that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub large_blob: Option<u8>,
     /// Requests for a report of the batch, each with the time after the reply to the submit and the device asked. If
     /// there are any, the scripts submitted together form a batch.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -90,6 +93,12 @@ pub fn batch_of(first: usize) -> BatchId {
     BatchId::default().with_part(first as u16 + 1)
 }
 
+/// A gigabyte of data.
+#[must_use]
+pub const fn large_blob(number: u8) -> BlobRef {
+    BlobRef { hash: BlobHash([number; 32]), bytes: 1 << 30 }
+}
+
 /// The interval at which an attempt reports the transfer of its data.
 pub const TRANSFER_REPORT: TrueMicros = 5 * SECOND;
 
@@ -100,7 +109,9 @@ impl TaskScript {
     /// The task as it is submitted.
     #[must_use]
     pub fn task(&self, index: usize) -> NewTask {
-        NewTask::new(self.spec.clone(), format!("{{\"n\":{index}}}").into_bytes().into())
+        let mut spec = self.spec.clone();
+        spec.blobs.extend(self.large_blob.map(large_blob));
+        NewTask::new(spec, format!("{{\"n\":{index}}}").into_bytes().into())
     }
 
     /// The expected end if there are no faults and no cancel.

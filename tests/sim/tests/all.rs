@@ -1,6 +1,7 @@
 //! The simulator's tests, in one program: each program of its own would compile the scheduler's generic code and link
 //! once more.
 
+mod data;
 #[path = "../../rig/depth.rs"]
 mod depth;
 mod enumerated;

@@ -91,7 +91,7 @@ impl OwnerSettings {
             enforces: self.enforces.clone(),
             blocked: BTreeSet::new(),
             blocked_why: BTreeMap::new(),
-            blocked_until_wall_ms: BTreeMap::new(),
+            ..Capacity::default()
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Mutations of the rules for tasks whose data is away or slow.
+//! Mutations of the rules for tasks whose data is away, slow or large.
 
 use super::HuntTarget::Scene;
 use super::mutations;
@@ -6,6 +6,14 @@ use super::mutations;
 mutations! {
     "a record is not sent to the device that has its blobs" breaks "14b" in Scene("records-follow-their-blobs") => {
         "replication/share.rs": "note_coming(device, true)" => "note_coming(device, !MUTANT)";
+    }
+
+    "fetching a task's data costs nothing" breaks "22d" in Scene("large-data") => {
+        "placement/pick.rs": "- i64::from(fetches.cost(device))" => "- i64::from(if MUTANT { 0 } else { fetches.cost(device) })";
+    }
+
+    "a coordinator forgets where its leases have taken data" breaks "22d" in Scene("large-data") => {
+        "coordinator/locality.rs": "|| self.coordinator.sightings" => "|| !MUTANT && self.coordinator.sightings";
     }
 
     "waiting for data counts as a failure" breaks "31g" in Scene("data-that-is-away") => {

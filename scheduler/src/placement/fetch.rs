@@ -1,0 +1,122 @@
+//! Estimates how long a device would take to fetch the data of a task that it lacks, and how much score that costs
+//! (rule 22d). Knows nothing about how the caller learned which device has what.
+
+use crate::device::{Capacity, DeviceRecord};
+use crate::id::DeviceId;
+use crate::task::BlobSizes;
+use crate::time::TimeSpan;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+/// Bytes a second that stand in for the rate of a link while no device has measured one: a poor Wi-Fi.
+const RATE_ASSUMED: u64 = 5_000_000;
+/// The highest cost of the time, parts per million, and the microseconds that cost half of it.
+const TIME_COST: (u32, u64) = (500_000, 10_000_000);
+/// The highest cost of the bytes, and the bytes that cost half of it. Bytes use the shared air and wear flash however
+/// fast they move, and without this cost the noise of CPU readings would decide on a fast link.
+const BYTES_COST: (u32, u64) = (250_000, 25_000_000);
+
+/// The data that a device would have to fetch before it can start a task.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct FetchEstimate {
+    /// The bytes that it lacks.
+    pub bytes: u64,
+    /// The time that they would take.
+    pub time: TimeSpan,
+}
+
+impl FetchEstimate {
+    /// The amount that is subtracted from the device's score, parts per million: less than 750 000.
+    #[must_use]
+    pub fn cost(&self) -> u32 {
+        let part = |(most, half): (u32, u64), value: u64| {
+            (u128::from(most) * u128::from(value) / (u128::from(value) + u128::from(half))) as u32
+        };
+        part(TIME_COST, self.time.0) + part(BYTES_COST, self.bytes)
+    }
+}
+
+/// The estimates for one task, of the devices that lack something. Empty for a task without large data.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FetchEstimates(BTreeMap<DeviceId, FetchEstimate>);
+
+impl FetchEstimates {
+    /// Estimates for each of the devices, which are online. `has` says whether a device has a blob.
+    pub(crate) fn new(data: &BlobSizes, devices: &[&DeviceRecord], has: impl Fn(&DeviceRecord, u32) -> bool) -> Self {
+        // A device that has not measured counts as ordinary. As a slow one it would never get the chance to measure.
+        let mut measured: Vec<_> = devices.iter().filter_map(|record| record.capacity.receive_rate).collect();
+        measured.sort_unstable();
+        let usual = measured.get(measured.len() / 2).copied().unwrap_or(RATE_ASSUMED);
+        let link =
+            |of: &Capacity| of.receive_rate.or(of.bandwidth_kbps.map(|kbps| kbps.saturating_mul(125))).unwrap_or(usual);
+        let sends = |of: &Capacity| link(of).min(of.upload_rate_max.unwrap_or(u64::MAX));
+        let mut all: BTreeMap<DeviceId, FetchEstimate> = BTreeMap::new();
+        for (blob, bytes) in data {
+            let sources = devices.iter().filter(|record| has(record, *blob));
+            let source = sources.map(|record| sends(&record.capacity)).max().unwrap_or(u64::MAX);
+            for record in devices.iter().filter(|record| !has(record, *blob)) {
+                let rate = link(&record.capacity).min(source).max(1);
+                let micros = u64::try_from(u128::from(*bytes) * 1_000_000 / u128::from(rate)).unwrap_or(u64::MAX);
+                let sum = all.entry(record.device).or_default();
+                sum.bytes = sum.bytes.saturating_add(*bytes);
+                sum.time.0 = sum.time.0.saturating_add(micros);
+            }
+        }
+        Self(all)
+    }
+
+    /// The estimate of a device; `None` if it lacks nothing.
+    pub(crate) fn of(&self, device: DeviceId) -> Option<FetchEstimate> {
+        self.0.get(&device).copied()
+    }
+
+    /// The amount that is subtracted from the score of a device.
+    pub(crate) fn cost(&self, device: DeviceId) -> u32 {
+        self.of(device).map_or(0, |fetch| fetch.cost())
+    }
+
+    /// Whether no device would fetch anything.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MB: u64 = 1_000_000;
+
+    /// The seconds that each device would take for a gigabyte that the first one has.
+    fn seconds(capacities: &[Capacity]) -> Vec<u64> {
+        let record = |(n, capacity): (u8, &Capacity)| DeviceRecord {
+            device: DeviceId([n; 16]),
+            capacity: capacity.clone(),
+            ..DeviceRecord::default()
+        };
+        let records: Vec<_> = (0..).zip(capacities).map(record).collect();
+        let has = |record: &DeviceRecord, _| record.device == DeviceId([0; 16]);
+        let all = FetchEstimates::new(&[(7, 1_000 * MB)].into(), &Vec::from_iter(&records), has);
+        records.iter().map(|record| all.of(record.device).unwrap_or_default().time.as_ms() / 1_000).collect()
+    }
+
+    #[test]
+    fn the_slower_end_decides_and_an_unknown_rate_is_that_of_the_others() {
+        let at = |rate: u64| Capacity { receive_rate: Some(rate * MB), ..Capacity::default() };
+        let old = Capacity::default;
+        assert_eq!(seconds(&[at(100), at(100), at(2), old()]), [0, 10, 500, 10]);
+        assert_eq!(seconds(&[at(2), at(100), at(1)]), [0, 500, 1_000]);
+        assert_eq!(seconds(&[Capacity { upload_rate_max: Some(MB), ..at(100) }, at(100)]), [0, 1_000]);
+        assert_eq!(seconds(&[old(), old(), Capacity { bandwidth_kbps: Some(8_000), ..old() }]), [0, 200, 1_000]);
+        assert_eq!(seconds(&[at(0), at(0)]), [0, 1_000 * MB], "an absurd rate");
+    }
+
+    #[test]
+    fn the_cost_grows_with_bytes_and_time_and_is_bounded() {
+        let cost = |bytes, seconds| FetchEstimate { bytes, time: TimeSpan::from_secs(seconds) }.cost();
+        let costs = [cost(0, 0), cost(100 * MB, 0), cost(1_000 * MB, 10), cost(1_000 * MB, 200)];
+        assert_eq!(costs, [0, 200_000, 493_902, 720_092]);
+        assert!(FetchEstimate { bytes: u64::MAX, time: TimeSpan(u64::MAX) }.cost() < 750_000);
+    }
+}

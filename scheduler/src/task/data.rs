@@ -1,0 +1,76 @@
+//! The large data that a task reads. It decides which device is tried first, never whether one may run the task (rule
+//! 22d).
+
+use super::TaskSpec;
+use crate::blob::BLOBS_PER_TASK_MAX;
+use crate::bytes::Bytes;
+use crate::record::{Fact, FactRecord};
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+/// A task with less data than this, in bytes, is placed as if it had none.
+pub const LARGE_DATA_BYTES: u64 = 4 << 20;
+
+/// The lengths of blobs in bytes, by [`BlobHash::short`](crate::BlobHash::short). A directory is its root, with the
+/// length of all its files.
+pub type BlobSizes = BTreeMap<u32, u64>;
+
+/// Finds blobs in the parts of facts that the core does not interpret.
+#[derive(Clone, Copy, Debug)]
+pub struct DataReader {
+    /// The blobs that a task reads, from its specification, its payload and the bodies of the results that it uses.
+    pub inputs: fn(&TaskSpec, &[u8], &[Bytes]) -> BlobSizes,
+    /// The blobs that the body of an outcome names.
+    pub results: fn(&[u8]) -> BlobSizes,
+}
+
+impl Default for DataReader {
+    /// Knows only the blobs that a specification names.
+    fn default() -> Self {
+        Self {
+            inputs: |spec, _, _| spec.all_blobs().map(|blob| (blob.hash.short(), blob.bytes)).collect(),
+            results: |_| BlobSizes::new(),
+        }
+    }
+}
+
+/// The large data of one task.
+#[derive(Clone, Debug)]
+pub(crate) struct TaskData {
+    /// All that it reads.
+    pub(crate) blobs: BlobSizes,
+    /// Those of them that are results of other tasks. The device that accepted the task has all others.
+    pub(crate) results: Vec<u32>,
+}
+
+impl DataReader {
+    /// The data of a task, if it is large. Results that are not in the record yet are left out.
+    pub(crate) fn read(&self, spec: &TaskSpec, payload: &[u8], record: &FactRecord) -> Option<TaskData> {
+        let result = |place: &u32| {
+            let dep = spec.after.get(*place as usize)?;
+            record.facts().find_map(|fact| match fact {
+                Fact::DepDone(done) if done.dep == *dep => Some(done.values.clone()),
+                _ => None,
+            })
+        };
+        let bodies: Vec<_> = spec.uses.iter().map(|place| result(place).unwrap_or_default()).collect();
+        let blobs = large((self.inputs)(spec, payload, &bodies))?;
+        let results = bodies.iter().flat_map(|body| (self.results)(body).into_keys());
+        Some(TaskData { results: results.filter(|blob| blobs.contains_key(blob)).collect(), blobs })
+    }
+
+    /// The blobs of an outcome's body, if they are large.
+    pub(crate) fn read_results(&self, body: &[u8]) -> Option<BlobSizes> {
+        large((self.results)(body))
+    }
+}
+
+/// The largest of these blobs, as many as a task may name; `None` if they are small together.
+fn large(blobs: BlobSizes) -> Option<BlobSizes> {
+    if blobs.values().copied().fold(0, u64::saturating_add) < LARGE_DATA_BYTES {
+        return None;
+    }
+    let mut blobs = Vec::from_iter(blobs);
+    blobs.sort_unstable_by_key(|(blob, bytes)| (core::cmp::Reverse(*bytes), *blob));
+    Some(blobs.into_iter().take(BLOBS_PER_TASK_MAX).collect())
+}
