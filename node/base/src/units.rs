@@ -204,6 +204,16 @@ pub fn show_duration(duration: Duration) -> String {
     }
 }
 
+/// Formats an estimated duration in one rounded unit, a second at least: `40 s`, `3 m`, `5 h`.
+#[must_use]
+pub fn show_estimate(duration: Duration) -> String {
+    match duration.as_secs_f64() {
+        s if s < 100.0 => format!("{:.0} s", s.max(1.0)),
+        s if s < 6_000.0 => format!("{:.0} m", s / 60.0),
+        s => format!("{:.0} h", s / 3_600.0),
+    }
+}
+
 /// Formats a size with one decimal in binary units: `3.8 GiB`.
 #[must_use]
 pub fn show_size(bytes: u64) -> String {
@@ -240,6 +250,12 @@ mod tests {
         for (text, shown) in [("512MiB", "512 MiB"), ("1MB", "1 MB"), ("20GiB", "20 GiB"), ("1500", "1.5 KiB")] {
             assert_eq!(show_limit(parse_size(text).expect("a size")), shown, "{text}");
         }
+    }
+
+    #[test]
+    fn estimates_have_one_unit() {
+        let shown = [0, 40, 200, 17_000].map(|seconds| show_estimate(Duration::from_secs(seconds)));
+        assert_eq!(shown, ["1 s", "40 s", "3 m", "5 h"]);
     }
 
     #[test]

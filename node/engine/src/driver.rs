@@ -49,6 +49,7 @@ pub(crate) mod stored_output;
 mod submit;
 mod system_tasks;
 pub(crate) mod task_blobs;
+mod task_data;
 mod task_index;
 mod telemetry;
 mod timed_scheduler;

@@ -63,7 +63,7 @@ pub use task::{
     extra_name, status_filter,
 };
 pub use template::{check_template, check_types};
-pub use why::{ContentionView, DecidedView, ExplainRowView, ExplainView, ExplainedView, WouldRunView};
+pub use why::{ContentionView, DecidedView, ExplainRowView, ExplainView, ExplainedView, FetchView, WouldRunView};
 
 use rc_scheduler::DeviceId;
 

@@ -34,6 +34,7 @@ pub mod routes;
 pub mod schedule;
 pub mod states;
 pub mod stats;
+pub mod task_data;
 pub mod task_error;
 pub mod task_limits;
 pub mod task_metadata;

@@ -273,6 +273,7 @@ impl TaskRequest {
             uses: Some(self.links.names).filter(|names| !names.is_empty()).into(),
             barrier: self.marks.barrier.into(),
             barriers: self.marks.barriers.into(),
+            ..TaskMetadata::default()
         };
         let mut requirements = self.requirements.resolve(device)?;
         requirements.enforced = enforced(&task_type, &needs)?;

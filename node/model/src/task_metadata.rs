@@ -6,7 +6,7 @@
 use super::lazy_field::LazyField;
 use super::task_limits::SandboxOptions;
 use rc_node_base::text::mentions;
-use rc_scheduler::{Bytes, TaskSpec};
+use rc_scheduler::{BlobSizes, Bytes, TaskSpec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -55,6 +55,9 @@ pub struct TaskMetadata<'a> {
     /// In the first task of a flow: the number of its barriers, if it has any.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub(crate) barriers: LazyField<'a, u32>,
+    /// The lengths of the blobs that the task reads; see [`crate::task_data`].
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub(crate) input_bytes: LazyField<'a, BlobSizes>,
 }
 
 impl<'a> TaskMetadata<'a> {
@@ -179,6 +182,7 @@ mod tests {
             uses: Some(vec!["u".to_owned()]).into(),
             barrier: Some(1).into(),
             barriers: Some(2).into(),
+            input_bytes: LazyField::Unset,
         };
         let expected = concat!(
             r#"{"name":"n","labels":{"k":"v"},"metadata":{"m":1},"batch_id":"i","#,

@@ -180,7 +180,7 @@ impl TableRow for ExplainRowView {
             let text = if fits { format!("{value:.3}") } else { "-".to_owned() };
             StyledCell::new(text)
         };
-        let verdict = match (self.chosen, fits) {
+        let mut verdict = match (self.chosen, fits) {
             (true, _) => StyledCell { text: "chosen".into(), paint: ColourRole::Good },
             (_, true) if self.is_full() => StyledCell::new("suitable, but busy"),
             (_, true) if self.avoided => {
@@ -190,6 +190,9 @@ impl TableRow for ExplainRowView {
             (_, true) => StyledCell::new("suitable"),
             _ => StyledCell { text: listed_words(&self.causes, &self.unmet).join("; "), paint: ColourRole::Bad },
         };
+        if let Some(fetch) = self.fetch.as_ref().filter(|_| fits) {
+            verdict.text = format!("{}; {}", verdict.text, fetch.text);
+        }
         vec![
             StyledCell::new(&self.device),
             number(self.score),

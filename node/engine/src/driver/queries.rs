@@ -6,6 +6,7 @@ use super::handle::NodeHandle;
 use super::pending::why_not;
 use super::report::{self, DependencyEnds};
 use super::schedules::LocalSchedules;
+use super::task_data::sizes_here;
 use super::telemetry::ALERT_CELL;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_node_base::clock;
@@ -13,6 +14,7 @@ use rc_node_model::catalog::{LARGE_BATCH_KEPT_AS, SCHEDULE_KEPT_AS};
 use rc_node_model::explanation::TaskExplanation;
 use rc_node_model::reports::{DriverError, HistoryRow, PeerReport, TaskReport};
 use rc_node_model::stats::report::{StatsAsk, StatsReport};
+use rc_node_model::task_data::note_input_sizes;
 use rc_scheduler::{
     BatchFound, BatchId, Bytes, CommandReply, DeviceId, FactRecord, NewTask, PAYLOAD_BYTES_MAX, SchedulerInput,
     SchedulerView, Status, TaskId, UserCommand,
@@ -131,12 +133,14 @@ impl NodeHandle {
     /// See [`DriverError`]: [`NodeHandle::submit`] would refuse the tasks as well. Does not check for blobs.
     pub async fn plan(&self, mut tasks: Vec<NewTask>) -> Result<Vec<TaskExplanation>, DriverError> {
         for task in &mut tasks {
+            let sizes = sizes_here(self.blobs(), task);
             // An idempotency key covers the whole task, but parts of it are only known when it is submitted: the
             // lengths of its blobs, the blob of a long payload, and the ids of tasks submitted with it.
             if task.payload.len() > PAYLOAD_BYTES_MAX || !task.spec.blobs.is_empty() || !task.after_new.is_empty() {
                 task.payload = Bytes::default();
                 task.spec.idempotency_key = None;
             }
+            note_input_sizes(&mut task.spec, &sizes);
         }
         let after: BTreeSet<_> = tasks.iter().flat_map(|task| task.spec.after.iter().copied()).collect();
         let ends = after.into_iter().map(|task| async move {

@@ -4,6 +4,7 @@
 use super::handle::NodeHandle;
 use super::pending::AcceptedTasks;
 use super::request::DriverRequest;
+use super::task_data::note_sizes;
 use crate::telemetry::otlp::of_submit;
 use rc_node_base::clock;
 use rc_node_model::conventions::blobs_read;
@@ -62,6 +63,7 @@ impl NodeHandle {
         disks: Option<usize>,
     ) -> Result<(AcceptedTasks, u64), DriverError> {
         let is_only_here = tasks.iter().any(reads_unnamed_blobs);
+        tasks.iter_mut().for_each(|task| note_sizes(self.blobs(), task));
         let (named, _pins) = stage(self.blobs(), &mut tasks).await?;
         let staged = clock::now().wall_ms;
         let mut accepted = if named.is_empty() {

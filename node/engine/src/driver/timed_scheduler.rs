@@ -1,5 +1,6 @@
 //! The scheduler on this device's clock.
 
+use super::task_data::DATA_READER;
 use rc_node_base::clock;
 use rc_scheduler::{ClockTimes, Effect, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView};
 
@@ -12,7 +13,8 @@ pub(crate) struct TimedScheduler {
 
 impl TimedScheduler {
     /// Takes over a restored scheduler, which may have effects already.
-    pub(crate) fn new(core: Scheduler) -> Self {
+    pub(crate) fn new(mut core: Scheduler) -> Self {
+        core.read_data_with(DATA_READER);
         Self { core, fed_at: clock::now(), wake: None }
     }
 

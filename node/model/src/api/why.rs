@@ -5,9 +5,13 @@ use super::{DeviceNames, ErrorView};
 use crate::explanation::TaskExplanation;
 use crate::reasons::CodedReason;
 use rc_node_base::timestamp::rfc3339;
-use rc_scheduler::{Blocked, ContentionTerms, DeviceId, ExplanationRow, PlacementRemedy, UnmetRequirement, shell_word};
+use rc_node_base::units::{show_estimate, show_size};
+use rc_scheduler::{
+    Blocked, ContentionTerms, DeviceId, ExplanationRow, FetchEstimate, PlacementRemedy, UnmetRequirement, shell_word,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
+use std::time::Duration;
 
 /// The explanation for a task; identical on every device with the same view.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -91,7 +95,10 @@ pub struct ExplainRowView {
     pub would_run: Option<WouldRunView>,
     /// The terms of the score, from 0 to 1.
     pub terms: TermsView,
-    /// Weighted sum of the terms, from 0 to 1.05.
+    /// The task's data that it would have to fetch first; missing if it has all, or if the task has little.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fetch: Option<FetchView>,
+    /// Weighted sum of the terms less the `cost` of `fetch`, from 0 to 1.05.
     pub score: f64,
     /// The tie-breaker among equally urgent tasks that wait for the same device.
     pub contention: ContentionView,
@@ -109,6 +116,29 @@ pub struct ExplainRowView {
     pub max_concurrent_tasks: u32,
     /// Whether it would be chosen now.
     pub chosen: bool,
+}
+
+/// The data of a task that a device lacks.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct FetchView {
+    /// Its length.
+    pub bytes: u64,
+    /// The time that fetching it would take, at the rates that the devices have measured.
+    pub seconds: f64,
+    /// The amount that is subtracted from the score, less than 0.75.
+    pub cost: f64,
+    /// The same in words.
+    pub text: String,
+}
+
+impl FetchView {
+    fn new(fetch: FetchEstimate) -> Self {
+        let time = Duration::from_millis(fetch.time.as_ms());
+        let text = format!("would fetch {}, about {}", show_size(fetch.bytes), show_estimate(time));
+        Self { bytes: fetch.bytes, seconds: time.as_secs_f64(), cost: unit(fetch.cost()), text }
+    }
 }
 
 /// The share of a device's free resources that a task requests, from 0 to 1. Among equally urgent tasks that arrived
@@ -201,6 +231,7 @@ impl ExplainRowView {
             causes: row.unmet.iter().map(CodedReason::from).collect(),
             would_run,
             terms: TermsView::new([t.cpu, t.memory, t.load, t.network, t.affinity]),
+            fetch: row.fetch.map(FetchView::new),
             score: unit(row.total),
             contention: ContentionView::new(row.contention),
             avoided: row.avoided,

@@ -70,6 +70,7 @@ function why(explained) {
         "td",
         { "data-label": t("Fits") },
         device.unmet.length ? device.causes.map((cause) => cause.text).join("; ") : t("yes"),
+        device.fetch && `; ${device.fetch.text}`,
       ),
       el("td", { "data-label": t("Score") }, device.score.toFixed(2)),
       el("td", { "data-label": t("Slots") }, `${device.active_tasks} / ${device.max_concurrent_tasks}`),

@@ -1,0 +1,91 @@
+//! Tells the scheduler which blobs a task reads and an attempt leaves, so that tasks go to their data (rule 22d).
+//! Mistakes do no harm, because the device that runs a task fetches whatever it lacks.
+
+use rc_node_base::text::mentions;
+use rc_node_model::conventions::blobs_read;
+use rc_node_model::interpolate::{fill, used_names};
+use rc_node_model::task_data::{input_sizes, note_input_sizes};
+use rc_node_runner::passed_files::with_passed_files;
+use rc_node_store::blobs::{BlobService, BodyBlobs};
+use rc_scheduler::{BlobRef, BlobSizes, Bytes, DataReader, NewTask, PAYLOAD_BYTES_MAX, TaskSpec};
+use std::collections::BTreeMap;
+
+/// A payload is not filled beyond this length just to see which files it takes.
+const FILLED_BYTES_MAX: usize = 1 << 20;
+
+/// The reader for the scheduler.
+pub(super) const DATA_READER: DataReader = DataReader { inputs, results };
+
+fn sizes(blobs: impl IntoIterator<Item = BlobRef>) -> BlobSizes {
+    blobs.into_iter().map(|blob| (blob.hash.short(), blob.bytes)).collect()
+}
+
+fn results(body: &[u8]) -> BlobSizes {
+    let BodyBlobs { body, made, .. } = BodyBlobs::of(body);
+    sizes(body.into_iter().chain(made))
+}
+
+fn inputs(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> BlobSizes {
+    let named: Vec<_> = bodies.iter().map(|body| BodyBlobs::of(body)).collect();
+    let has_files = named.iter().any(|named| !named.made.is_empty());
+    // A step may take only some files of an earlier one. If the payload cannot be filled here, all of them count.
+    let filled = has_files.then(|| filled(spec, payload, bodies)).flatten();
+    let is_taken = |blob: &BlobRef| filled.as_ref().is_none_or(|text| mentions(text, blob.hash.to_string().as_bytes()));
+    let mut all = input_sizes(spec, filled.as_deref().unwrap_or(payload));
+    for BodyBlobs { body, made, .. } in named {
+        all.extend(sizes(body.into_iter().chain(made.into_iter().filter(is_taken))));
+    }
+    all
+}
+
+/// The payload with the results in the place of their placeholders.
+fn filled(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> Option<Vec<u8>> {
+    let texts = bodies.iter().map(|body| String::from_utf8_lossy(body).into_owned());
+    let results: BTreeMap<_, _> = used_names(spec).into_iter().zip(texts).collect();
+    let payload = std::str::from_utf8(payload).ok().filter(|payload| !payload.is_empty())?;
+    let filled = fill(payload, &results, FILLED_BYTES_MAX).ok()?;
+    with_passed_files(&spec.task_type, payload, filled, &results).ok().map(String::into_bytes)
+}
+
+/// The lengths of the blobs that a new task reads, of those that this device has.
+pub(super) fn sizes_here(blobs: &BlobService, task: &NewTask) -> BlobSizes {
+    let named = task.spec.blobs.iter().map(|blob| blob.hash);
+    let all = named.chain(blobs_read(&task.spec.task_type, &task.payload));
+    all.filter_map(|hash| Some((hash.short(), blobs.here(&hash)?.bytes))).collect()
+}
+
+/// Notes the lengths of a new task's blobs in its metadata, unless every coordinator can read them from the task.
+pub(super) fn note_sizes(blobs: &BlobService, task: &mut NewTask) {
+    let here = sizes_here(blobs, task);
+    if here.is_empty() {
+        return;
+    }
+    // A long payload becomes a blob, which a coordinator does not read.
+    let stated = input_sizes(&task.spec, if task.payload.len() > PAYLOAD_BYTES_MAX { &[] } else { &task.payload[..] });
+    if here.iter().any(|(blob, bytes)| stated.get(blob).is_none_or(|stated| stated < bytes)) {
+        note_input_sizes(&mut task.spec, &here);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rc_scheduler::BlobHash;
+    use serde_json::json;
+
+    #[test]
+    fn a_step_reads_the_files_that_it_takes_of_an_earlier_one() {
+        let [a, b] = [1, 2].map(|n| BlobRef { hash: BlobHash([n; 32]), bytes: 1_000 * u64::from(n) });
+        let file = |path, blob: BlobRef| json!({ "path": path, "blob": blob.hash, "bytes": blob.bytes });
+        let files = json!({ "files": [file("a", a), file("b", b)], "return_code": 0 });
+        let body = format!(r#"{{"blobs":{},"result":{files}}}"#, json!([a, b]));
+        assert_eq!(results(body.as_bytes()), sizes([a, b]));
+        let extra = br#"{"uses":["split"]}"#.as_slice().into();
+        let spec = TaskSpec { task_type: "command".to_owned(), extra, ..TaskSpec::default() };
+        let read = |payload: &str| inputs(&spec, payload.as_bytes(), &[body.as_bytes().into()]);
+        assert_eq!(read(r#"{"in":"{{tasks.split.result.files}}"}"#), sizes([a, b]));
+        assert_eq!(read(r#"{"in":[{"path":"x","blob":"{{tasks.split.result.files[1].blob}}"}]}"#), sizes([b]));
+        assert_eq!(read(r#"{"argv":["echo","code {{tasks.split.result.return_code}}"]}"#), sizes([]));
+        assert_eq!(read(""), sizes([a, b]), "the payload is a blob");
+    }
+}

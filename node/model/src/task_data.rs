@@ -1,0 +1,90 @@
+//! The lengths of the blobs that a task reads, for its placement. A specification has those of the blobs that it names,
+//! and a payload may state some; the device that accepts the task notes the others in its metadata.
+
+use crate::task_metadata::TaskMetadata;
+use rc_node_base::text::mentions;
+use rc_scheduler::{BlobHash, BlobSizes, LARGE_DATA_BYTES, TaskSpec};
+use serde::Deserialize;
+
+/// The key of [`TaskMetadata::input_bytes`].
+const FIELD: &str = "\"input_bytes\"";
+
+/// An entry of a command's `in` or `data`, or the payload with these lists.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct SizedEntry {
+    #[serde(rename = "in")]
+    files: Vec<Self>,
+    data: Vec<Self>,
+    blob: Option<BlobHash>,
+    bytes: Option<u64>,
+}
+
+/// The blobs that a task reads, as far as their lengths are known. A directory has the length of all its files.
+#[must_use]
+pub fn input_sizes(spec: &TaskSpec, payload: &[u8]) -> BlobSizes {
+    let mut sizes: BlobSizes = spec.all_blobs().map(|blob| (blob.hash.short(), blob.bytes)).collect();
+    if spec.task_type == "command" && mentions(payload, b"\"bytes\"") {
+        let payload: SizedEntry = serde_json::from_slice(payload).unwrap_or_default();
+        let entries = payload.files.iter().chain(&payload.data);
+        sizes.extend(entries.filter_map(|entry| Some((entry.blob?.short(), entry.bytes?))));
+    }
+    sizes.extend(TaskMetadata::mentioning(spec, FIELD.as_bytes()).input_bytes.read().unwrap_or_default());
+    sizes
+}
+
+/// Notes the lengths of a task's blobs in its metadata, if they are large. A task with an idempotency key stays as it
+/// is, because its id must be the same on every device and in every version.
+pub fn note_input_sizes(spec: &mut TaskSpec, sizes: &BlobSizes) {
+    let is_large = sizes.values().copied().fold(0, u64::saturating_add) >= LARGE_DATA_BYTES;
+    if !is_large || spec.idempotency_key.is_some() || mentions(&spec.extra, FIELD.as_bytes()) {
+        return;
+    }
+    // The field goes first, because the trace must stay the last one.
+    let rest = match &spec.extra[..] {
+        [] | [b'{', b'}'] => b"}".to_vec(),
+        [b'{', rest @ ..] if rest.starts_with(b"\"") => [&b","[..], rest].concat(),
+        // A program that embeds the node has stored its own data there.
+        _ => return,
+    };
+    if let Ok(sizes) = serde_json::to_string(sizes) {
+        spec.extra = [format!("{{{FIELD}:{sizes}").into_bytes(), rest].concat().into();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rc_scheduler::BlobRef;
+    use serde_json::json;
+
+    #[test]
+    fn lengths_come_from_the_specification_and_the_payload() {
+        let [file, root, model, unknown] = [1, 2, 3, 4].map(|n| BlobHash([n; 32]));
+        let blobs = vec![BlobRef { hash: file, bytes: 10 }, BlobRef { hash: root, bytes: 1 }];
+        let spec = TaskSpec { task_type: "command".to_owned(), blobs, ..TaskSpec::default() };
+        let payload = json!({
+            "in": [{ "blob": file }, { "blob": root, "directory": true, "bytes": 20 }, { "blob": unknown }],
+            "data": [{ "blob": model, "bytes": 30 }, { "url": "https://example.org/a" }],
+        });
+        let sizes = input_sizes(&spec, payload.to_string().as_bytes());
+        assert_eq!(sizes, [(file.short(), 10), (root.short(), 20), (model.short(), 30)].into());
+    }
+
+    #[test]
+    fn only_large_inputs_of_a_task_without_a_key_are_noted() {
+        let noted = |extra: &str, key: Option<&str>, bytes| {
+            let (extra, idempotency_key) = (extra.as_bytes().into(), key.map(str::to_owned));
+            let mut spec = TaskSpec { extra, idempotency_key, ..TaskSpec::default() };
+            note_input_sizes(&mut spec, &[(7, bytes)].into());
+            (String::from_utf8(spec.extra.to_vec()).unwrap(), input_sizes(&spec, b"{}").get(&7).copied())
+        };
+        let large = 5_000_000;
+        assert_eq!(noted("", None, large), (r#"{"input_bytes":{"7":5000000}}"#.to_owned(), Some(large)));
+        let (traced, with_sizes) = (r#"{"trace":"x"}"#, r#"{"input_bytes":{"7":5000000},"trace":"x"}"#);
+        assert_eq!(noted(traced, None, large), (with_sizes.to_owned(), Some(large)));
+        for (extra, key, bytes) in [(traced, Some("k"), large), (traced, None, 1_000), ("[1]", None, large)] {
+            assert_eq!(noted(extra, key, bytes), (extra.to_owned(), None));
+        }
+    }
+}
