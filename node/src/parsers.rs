@@ -17,6 +17,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("attempt_frames", attempt_frames),
     ("stats_share", stats_share),
     ("alias_search", alias_search),
+    ("blob_arrival", blob_arrival),
     ("membership_stream", rc_node_engine::node::membership::fuzz),
     ("log_frames", rc_node_store::storage::fuzz_decode),
     #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
@@ -69,6 +70,11 @@ fn stats_share(bytes: &[u8]) {
 
 fn alias_search(bytes: &[u8]) {
     let done = rc_node_engine::aliases::fuzz_decode(&mut &bytes[..]).now_or_never();
+    assert!(done.is_some(), "it waited for more input");
+}
+
+fn blob_arrival(bytes: &[u8]) {
+    let done = rc_node_store::blobs::fuzz_decode_arrival(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 

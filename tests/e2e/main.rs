@@ -46,6 +46,7 @@ mod namesakes;
 mod old_version;
 mod otlp;
 mod owner;
+mod placement;
 mod queue;
 mod rename;
 mod retire_cluster;

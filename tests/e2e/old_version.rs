@@ -181,3 +181,31 @@ fn a_request_with_a_key_is_the_same_task_on_old_and_new_devices_and_after_the_up
     let fresh = trio.nodes[2].submit(&["echo", "--idempotency-key", "fresh"]);
     assert_eq!(trio.nodes[2].json(&["show", &fresh])["requirements"]["timeout_seconds"], 31_536_000.0);
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
+    let (old, _) = release();
+    let trio = Trio::start_with(&["--allow", "command", "--max-concurrent-tasks", "1"], |node| {
+        if node.name == "barn" {
+            node.program.clone_from(&old);
+        }
+    });
+    let (attic, here) = (&trio.nodes[0], tempfile::tempdir().expect("a temporary directory"));
+    // The older device does not say how far it is, so the terminal has only its words.
+    let line = "head -c 6000000 /dev/urandom > film; rc-node policy set upload.max=2MB
+        rc-node exec --only-device barn --in film -- test -s film; rc-node policy set upload.max=20MB";
+    let lines = crate::placement::drawn(attic, here.path(), 100, line);
+    assert!(lines.iter().any(|line| line.contains(" on barn")), "{lines:#?}");
+    // The record of attic has a list of blobs and a limit when it gets to this change.
+    assert_eq!(attic.say(&["policy", "set", "max_tasks=2"]).code, 0);
+    until("the older device has read the record", PATIENCE, || {
+        let peers = trio.nodes[1].json(&["peers"]);
+        let is_new = |peer: &serde_json::Value| peer["name"] == "attic" && peer["max_concurrent_tasks"] == 2;
+        peers.as_array().expect("a list").iter().any(is_new).then_some(()).ok_or_else(|| peers.to_string())
+    });
+    let line = "for n in 1 2 3 4 5 6; do (echo $n; cat film) > part$n; done; rc-node map 'sleep 2; test -s {}' part?";
+    crate::placement::drawn(attic, here.path(), 100, line);
+    let tasks = attic.json(&["ps", "--limit", "6"]);
+    assert!(tasks.as_array().expect("a list").iter().any(|task| task["device"] == "barn"), "{tasks:#}");
+}

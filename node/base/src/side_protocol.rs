@@ -34,10 +34,12 @@ pub enum StreamKind {
     Checkup = 10,
     /// Searches for names and keys.
     Aliases = 12,
+    /// Asks how much of some blobs has arrived.
+    Arrival = 15,
 }
 
 impl StreamKind {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -46,6 +48,7 @@ impl StreamKind {
         Self::Membership,
         Self::Checkup,
         Self::Aliases,
+        Self::Arrival,
     ];
 
     /// The byte on the wire.
@@ -229,7 +232,7 @@ mod tests {
         let known = (0..=u8::MAX).filter_map(|byte| Some(format!("{byte} {:?}", StreamKind::from_byte(byte)?)));
         assert_eq!(
             Vec::from_iter(known).join(", "),
-            "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases"
+            "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, 15 Arrival"
         );
     }
 

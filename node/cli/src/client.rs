@@ -4,6 +4,6 @@
 mod blobs;
 mod connection;
 
-pub(crate) use blobs::post_pieces;
 pub use blobs::{TransferError, download, get_blob, put_blob, upload};
+pub(crate) use blobs::{bytes_moved, post_pieces};
 pub use connection::{ApiClient, ApiResponse, ClientError};

@@ -168,6 +168,12 @@ impl CommandFiles {
             && self.env.is_empty()
     }
 
+    /// The length of the files that are still to be uploaded.
+    pub(super) fn bytes(&self) -> u64 {
+        let all = self.ins.iter().chain(self.data.iter().filter_map(|data| data.local.as_ref()));
+        all.filter_map(|local| local.file.as_ref()).map(|(_, about)| about.len()).sum()
+    }
+
     /// Uploads files and long input as blobs.
     pub(super) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
         for local in &mut self.ins {

@@ -28,7 +28,7 @@ pub(super) struct PrintedLog {
     /// command's end says the same.
     failed: Option<String>,
     /// The last output did not end with a newline.
-    within_line: bool,
+    pub(super) within_line: bool,
 }
 
 /// Prints a task's log; with `raw`, as lines of JSON. Progress reports go to `progress`.

@@ -1,19 +1,28 @@
 //! Reports progress on stderr: one changing line on a terminal, elsewhere a line per change.
 
+mod bar;
+pub(super) mod transfers;
+
 use super::width::{clip, prose_for_stderr, shown_lines, width};
 use std::cell::Cell;
 use std::io::{IsTerminal, Write};
 use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use terminal_size::terminal_size_of;
 
 /// Longest progress report in characters.
 const LINE_CHARS_MAX: usize = 160;
+
+/// Whether the last line of the terminal has a progress bar. Any writer of a notice must remove that.
+static BAR_SHOWN: AtomicBool = AtomicBool::new(false);
 
 /// A writer of progress reports and notices.
 #[derive(Debug)]
 pub(super) struct ProgressReporter {
     terminal: bool,
     silent: bool,
+    /// Transfers get a progress bar.
+    bars: bool,
     last: String,
     line: Rc<StatusLine>,
 }
@@ -23,12 +32,27 @@ pub(super) struct ProgressReporter {
 struct StatusLine {
     shown: Cell<bool>,
     quiet: Cell<bool>,
+    /// The line has the end of a command's output, which a bar must not replace.
+    is_taken: Cell<bool>,
 }
 
 impl ProgressReporter {
     /// Writes to stderr.
     pub(super) fn stderr() -> Self {
-        Self { terminal: std::io::stderr().is_terminal(), silent: false, last: String::new(), line: Rc::default() }
+        let terminal = std::io::stderr().is_terminal();
+        Self { terminal, silent: false, bars: false, last: String::new(), line: Rc::default() }
+    }
+
+    /// Also shows progress bars, if they are wanted and stderr is a terminal.
+    pub(super) fn with_bars(mut self, are_wanted: bool) -> Self {
+        self.bars = are_wanted && self.terminal;
+        self
+    }
+
+    /// Begins a new line for the first bar, if the output of a command has ended within one.
+    pub(super) fn after_output(self, is_within_line: bool) -> Self {
+        self.line.is_taken.set(is_within_line);
+        self
     }
 
     /// Writes to stderr only if it is a terminal; otherwise stderr belongs to the command.
@@ -50,7 +74,7 @@ impl ProgressReporter {
 
     /// A second writer for the same line.
     pub(super) fn share(&self) -> Self {
-        Self { terminal: self.terminal, silent: self.silent, last: String::new(), line: Rc::clone(&self.line) }
+        Self { last: String::new(), line: Rc::clone(&self.line), ..*self }
     }
 
     /// Stops progress reports, because a command now writes to the terminal; notices still appear.
@@ -62,7 +86,7 @@ impl ProgressReporter {
     /// Shows the current state. `ticking` changes all the time, e.g. the elapsed time, and causes no new line outside a
     /// terminal.
     pub(super) fn tell(&mut self, text: &str, ticking: &str) {
-        if self.is_mute() {
+        if self.is_mute() || BAR_SHOWN.load(Ordering::Relaxed) {
             return;
         }
         if self.terminal {
@@ -77,9 +101,20 @@ impl ProgressReporter {
         self.last = text.to_owned();
     }
 
+    /// Shows a bar instead of the state. `line` gets the number of columns.
+    fn draw_bar(&self, line: impl FnOnce(usize) -> String) {
+        if !self.is_mute() {
+            let line = line(width(terminal_size_of(std::io::stderr())).saturating_sub(1).min(LINE_CHARS_MAX));
+            let below = if self.line.is_taken.take() { "\n" } else { "" };
+            self.write(&format!("{below}\r\x1b[2K\x1b[?7l{line}\x1b[?7h"));
+            BAR_SHOWN.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Clears the line.
     pub(super) fn clear(&mut self) {
-        if self.line.shown.take() {
+        let has_bar = BAR_SHOWN.swap(false, Ordering::Relaxed);
+        if self.line.shown.take() || has_bar {
             self.write("\r\x1b[2K");
         }
     }

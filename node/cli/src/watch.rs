@@ -2,7 +2,7 @@
 
 use super::error::{CliError, ExitKind};
 use super::interrupt::InterruptListener;
-use super::progress::ProgressReporter;
+use super::progress::{ProgressReporter, transfers};
 use crate::client::ApiClient;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{ResultView, TaskDetail};
@@ -11,6 +11,7 @@ use rc_node_model::reasons::{CodedReason, ReasonKind, failed_attempt, optional_w
 use rc_node_model::routes::{NOT_LIVE, RESULT, ResultQuery, TASK, WAIT, WaitRequest};
 use rc_scheduler::{Reason, Status};
 use serde::Deserialize;
+use std::cell::RefCell;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -168,7 +169,8 @@ pub(super) async fn one(
 ) -> Result<WaitOutcome, CliError> {
     let start = Instant::now();
     let mut poll = client.another();
-    let asked = end_of(client, id);
+    let (bars, fetching) = (progress.share(), RefCell::new(None));
+    let asked = transfers::running(&bars, client.another(), &fetching, end_of(client, id));
     tokio::pin!(asked);
     let mut tick = tokio::time::interval_at(start + FIRST_POLL, POLL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -200,6 +202,9 @@ pub(super) async fn one(
             continue;
         }
         state = WatchedState::new(&task);
+        let holder = task.device_id.clone().filter(|_| !waits_for_device(task.status()));
+        let blobs = task.payload.as_ref().filter(|_| holder.is_some());
+        fetching.replace(blobs.map(|payload| transfers::blobs_of(&bars, payload.get().as_bytes(), holder)));
         waiting.note(&task, &state, progress);
         let (now, ticking) = state.countdown(start.elapsed());
         progress.tell(&format!("{} {now}", task.task_id), &ticking);

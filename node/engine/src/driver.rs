@@ -25,6 +25,7 @@ mod internet;
 mod keys;
 mod leave;
 mod links;
+mod listed_blobs;
 mod local_attempts;
 mod log_fields;
 mod long_runs;

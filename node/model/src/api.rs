@@ -1,6 +1,7 @@
 //! The JSON types of the API: task requests coming in; tasks, results and devices going out. Knows the scheduler's
 //! words and limits, but nothing about HTTP, sockets or terminals.
 
+mod arrival;
 mod batch;
 mod blob;
 mod body;
@@ -38,6 +39,7 @@ pub use crate::request::registered::{RegisteredModule, check_type, mistyped};
 pub use crate::request::requirements::{GB_BYTES, REQUIREMENT_WORDS, unseen_device};
 pub use crate::request::{TaskRequest, current_name, noted_batch, task_fields};
 pub use crate::states::{DeviceState, OpenAttempt, SkippedRun};
+pub use arrival::{ArrivalQuery, ArrivalView};
 pub use batch::{
     BATCH_BYTES_MAX, BatchAccepted, BatchDone, BatchRequest, BatchTaskView, BatchView, DeviceShareView, FORGOTTEN,
     JSON_LINES, LARGE_BATCH_TASKS_MAX, OFFLINE, UnfitView, WAITING, batch_tasks, batch_wall_ms, began_again,

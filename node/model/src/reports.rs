@@ -186,6 +186,12 @@ pub struct NodeStatus {
     pub frames_out: u64,
     /// Bytes of those frames before encryption.
     pub frame_bytes_out: u64,
+    /// Bytes of the frames that came from these devices.
+    pub frame_bytes_in: u64,
+    /// Bytes of blobs sent to other devices since the start; they do not travel in frames.
+    pub blob_bytes_out: u64,
+    /// Bytes of blobs received from other devices since the start.
+    pub blob_bytes_in: u64,
 }
 
 /// How far this device is with leaving the cluster.

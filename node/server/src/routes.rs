@@ -1,5 +1,6 @@
 //! The routes of the API, and which listener serves them.
 
+mod arrival;
 mod batches;
 mod blobs;
 mod checkup;
@@ -50,6 +51,7 @@ const BODY_PAUSE_MAX: Duration = Duration::from_secs(4 * 3600);
 fn table<N: NodeApi>() -> RouteTable<N> {
     RouteTable::of(&[
         batches::register,
+        arrival::register,
         blobs::register,
         checkup::register,
         cluster::register,

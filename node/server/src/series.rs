@@ -4,7 +4,7 @@
 use rc_node_base::timestamp::rfc3339;
 use rc_node_engine::metrics::MetricsReport;
 use rc_node_model::api::{DeviceSeriesView, MeasureView, SeriesView};
-use rc_node_model::reports::PeerReport;
+use rc_node_model::reports::{NodeStatus, PeerReport};
 use rc_scheduler::{DeviceId, Status};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -49,7 +49,7 @@ const fn measure(
     SeriesMetric { name, group, unit, read }
 }
 
-const MEASURES: [SeriesMetric; 15] = [
+const MEASURES: [SeriesMetric; 16] = [
     measure("queue", "application", "tasks", |step| {
         Some(step.now.status.waiting.values().map(|waiting| waiting.tasks as f64).sum())
     }),
@@ -63,11 +63,8 @@ const MEASURES: [SeriesMetric; 15] = [
         (all > 0.0).then(|| 100.0 * step.ended(is_bad) / all)
     }),
     measure("latency", "network", "ms", |step| step.own?.record.as_ref()?.latency_us.map(|us| f64::from(us) / 1_000.0)),
-    measure("sent", "network", "KB/min", |step| {
-        // The counters of a connection end with it.
-        let sent = step.now.status.frame_bytes_out.checked_sub(step.before.status.frame_bytes_out)?;
-        Some(sent as f64 / 1_000.0 / step.minutes)
-    }),
+    measure("sent", "network", "KB/min", |step| step.traffic(|it| (it.frame_bytes_out, it.blob_bytes_out))),
+    measure("received", "network", "KB/min", |step| step.traffic(|it| (it.frame_bytes_in, it.blob_bytes_in))),
     measure("devices", "network", "online", |step| Some(step.now.status.peers_up as f64)),
     measure("syncs", "storage", "/min", |step| {
         Some(step.now.status.disk_syncs.saturating_sub(step.before.status.disk_syncs) as f64 / step.minutes)
@@ -86,6 +83,11 @@ const MEASURES: [SeriesMetric; 15] = [
 ];
 
 impl SeriesSample<'_> {
+    /// Kilobytes a minute, from the counters for frames and for blobs.
+    fn traffic(&self, counters: fn(&NodeStatus) -> (u64, u64)) -> Option<f64> {
+        Some(bytes_between(counters(&self.before.status), counters(&self.now.status))? as f64 / 1_000.0 / self.minutes)
+    }
+
     fn ended(&self, counts: fn(Status) -> bool) -> f64 {
         let sum = |report: &MetricsReport| {
             report
@@ -98,6 +100,13 @@ impl SeriesSample<'_> {
         };
         sum(self.now).saturating_sub(sum(self.before)) as f64
     }
+}
+
+/// The bytes of frames and blobs between two readings. The counter for the frames of a connection ends with it; the sum
+/// is then unknown, unless blobs have moved, which outweigh frames.
+fn bytes_between(before: (u64, u64), now: (u64, u64)) -> Option<u64> {
+    let blobs = now.1.saturating_sub(before.1);
+    now.0.checked_sub(before.0).or((blobs > 0).then_some(0)).map(|frames| frames + blobs)
 }
 
 /// CPU and memory use in percent.
@@ -220,6 +229,12 @@ mod tests {
             push(&mut rings.steps, [value; MEASURES.len()], KEPT);
         }
         rings
+    }
+
+    #[test]
+    fn traffic_counts_frames_and_blobs() {
+        let since = |now| bytes_between((100, 1_000), now);
+        assert_eq!([since((150, 3_000)), since((0, 3_000)), since((0, 1_000))], [Some(2_050), Some(2_000), None]);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! stream, [`service`] is the interface for the rest of the node, and [`refs`] records which tasks need which blobs.
 //! None of them knows what a blob contains.
 
+mod arrival;
 mod background;
 mod copies;
 mod error;
@@ -20,8 +21,11 @@ mod service;
 mod store;
 mod traffic;
 mod tree;
+mod upload_limit;
 mod wire;
 
+#[doc(hidden)]
+pub use arrival::{ARRIVAL_BLOBS_MAX, BlobArrival, fuzz_decode_arrival};
 pub use error::BlobError;
 pub use holdings::{BlobHolding, BlobUse, FreedSpace, WantedBlob};
 pub use list::{LIST_MEMBERS_MAX, encode_list, read_list};

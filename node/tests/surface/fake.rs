@@ -350,6 +350,9 @@ impl NodeApi for FakeNode {
             disk_syncs: 12,
             frames_out: 34,
             frame_bytes_out: 5_600,
+            frame_bytes_in: 4_300,
+            blob_bytes_out: 7_000_000,
+            blob_bytes_in: 2_000_000,
         })
     }
     async fn stats(&self, ask: StatsAsk) -> Result<StatsReport, DriverError> {

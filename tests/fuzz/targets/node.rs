@@ -209,6 +209,11 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let found = r#"[{"is_key":true,"submitted_wall_ms":7,"task":"01arz3ndektsv4rrffq69g5fav"}]"#;
             vec![[framed(r#"{"text":"web","of_batch":false}"#), framed(found)].concat()]
         },
+        "blob_arrival" => || {
+            let framed = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();
+            let answer = r#"{"bytes_done":1,"bytes":2,"is_complete":false}"#;
+            vec![[framed(&format!("[{:?}]", "0b".repeat(32))), framed(answer)].concat()]
+        },
         "log_frames" => || vec![include_bytes!("../../../node/store/src/storage/tests/golden/version1.log").to_vec()],
         "worker_reply" => || {
             let head = br#"{"value":{"Ok":{"result":1,"repr":null}},"printed":"","printed_more":false}"#;

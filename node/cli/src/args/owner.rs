@@ -131,7 +131,8 @@ Limits:
   windows off         hours in which it accepts work, by its own clock
   cpu.max off         above this CPU usage in percent it accepts no new tasks
   mem.max off         above this memory usage in percent it accepts no new tasks
-  max_tasks off       tasks that it runs at once; off: as --max-concurrent-tasks says")]
+  max_tasks off       tasks that it runs at once; off: as --max-concurrent-tasks says
+  upload.max off      rate at which it sends files to other devices, e.g. 2MB/s or 16Mbit/s")]
     Set {
         /// Limits to set, e.g. battery.min=30; NAME=default removes a setting
         #[arg(value_name = "NAME=VALUE", required = true)]

@@ -16,6 +16,7 @@ use rc_node_model::routes::{GET_BLOB, PUT_BLOB};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
@@ -23,6 +24,13 @@ use tokio_util::io::ReaderStream;
 
 /// Number of bytes read from a file at a time.
 const READ_BYTES: usize = 256 * 1024;
+
+static BYTES_MOVED: AtomicU64 = AtomicU64::new(0);
+
+/// The bytes of all uploads and downloads of this process so far, for progress bars.
+pub(crate) fn bytes_moved() -> u64 {
+    BYTES_MOVED.load(Ordering::Relaxed)
+}
 
 fn broken(error: impl std::fmt::Display) -> ClientError {
     ClientError::Broken(error.to_string())
@@ -164,6 +172,7 @@ impl AsyncRead for UploadSource {
         if read.is_ok() && bytes == 0 && self.left.is_some_and(|left| left > 0) {
             read = Err(io::Error::new(ErrorKind::UnexpectedEof, "it became shorter while it was read"));
         }
+        BYTES_MOVED.fetch_add(bytes, Ordering::Relaxed);
         self.left = self.left.map(|left| left.saturating_sub(bytes));
         Poll::Ready(read.map_err(|error| {
             let kind = error.kind();
@@ -192,6 +201,7 @@ pub async fn download(socket: &Path, hash: &str, out: &mut (impl AsyncWrite + Un
     while let Some(frame) = body.frame().await {
         if let Some(data) = frame.map_err(broken)?.data_ref() {
             out.write_all(data).await.map_err(TransferError::Local)?;
+            BYTES_MOVED.fetch_add(data.len() as u64, Ordering::Relaxed);
         }
     }
     out.flush().await.map_err(TransferError::Local)

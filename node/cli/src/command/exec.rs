@@ -14,7 +14,7 @@ use crate::files::{CommandFiles, FileSaver, OutputFiles, patterns};
 use crate::interrupt::InterruptListener;
 use crate::logs::{self, PrintedLog};
 use crate::output::{FormatPrinter, OutputFormat};
-use crate::progress::ProgressReporter;
+use crate::progress::{ProgressReporter, transfers};
 use crate::request::{self, RawObject, RequestBody};
 use crate::session::{NodePaths, NodeSession};
 use crate::system;
@@ -56,7 +56,7 @@ pub(super) async fn exec(place: &NodePaths, args: ExecArgs) -> Result<u8, CliErr
     session.client.set_trace(request::trace_of(args.task.traceparent));
     session.client.set_follows(!args.detach);
     let done = async {
-        files.upload(place).await?;
+        transfers::storing(&ProgressReporter::stderr().with_bars(true), files.bytes(), files.upload(place)).await?;
         let mut task = task(&args, &files)?;
         if args.all {
             // It covers the command on all devices.
@@ -114,7 +114,7 @@ async fn run(
     began: SystemTime,
 ) -> Result<u8, CliError> {
     let interrupt = InterruptListener::arm()?;
-    let accepted = send(session, body, None).await?;
+    let accepted = send(session, body, None, &ProgressReporter::stderr().with_bars(true)).await?;
     let Some(accepted) = accepted.first() else {
         return Ok(ExitKind::ExecOurs.code());
     };
@@ -177,7 +177,7 @@ pub(super) async fn see_through(
     mut interrupt: InterruptListener,
 ) -> Result<u8, CliError> {
     let (id, args) = (watched.id, watched.own.map(|(args, _)| args));
-    let mut progress = ProgressReporter::terminal_only();
+    let mut progress = ProgressReporter::terminal_only().with_bars(true);
     let mut client = session.client.another();
     let (left, seen) = attend(session, &mut client, watched, &mut interrupt, &mut progress).await?;
     let broken = seen.broken.clone();
@@ -212,8 +212,10 @@ pub(super) async fn see_through(
                     let why = [error.why, error.hint].join("; ").trim_matches([';', ' ']).to_owned();
                     CliError::new(ExitKind::ExecOurs, error.what, why, hint.clone())
                 };
+                let bars = ProgressReporter::stderr().with_bars(true).after_output(seen.within_line);
+                let (files, client) = (OutputFiles::of(view.result.as_deref()), || session.client.another());
                 tokio::select! {
-                    saved = saver.save(session.client.another(), &view, Path::new(".")) => saved.map_err(ours)?,
+                    saved = transfers::saving(&bars, client(), &files, saver.save(client(), &view, Path::new("."))) => saved.map_err(ours)?,
                     () = interrupt.hit() => {
                         progress.notice(&format!("rc-node: stopped; to fetch the files: rc-node result {id} --out ."));
                         return Ok(interrupt.code());

@@ -7,7 +7,7 @@ use crate::files::CommandFiles;
 use crate::input::SubmitInput;
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
-use crate::progress::ProgressReporter;
+use crate::progress::{ProgressReporter, transfers};
 use crate::request::{self, RequestBody};
 use crate::session::{NodePaths, NodeSession, next};
 use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome};
@@ -26,7 +26,7 @@ pub(super) async fn submit(place: &NodePaths, args: SubmitArgs) -> Result<u8, Cl
         let body = if files.is_empty() {
             body
         } else {
-            files.upload(place).await?;
+            transfers::storing(&reporter(&args), files.bytes(), files.upload(place)).await?;
             request::of_submit(&args, &input, &files)?
         };
         let after = wait::ids(&mut session, &args.after).await?;
@@ -47,8 +47,8 @@ async fn submit_with(
     let many = body.many;
     let stays = args.wait.is_some() || session.is_embedded();
     let mut interrupt = stays.then(InterruptListener::arm).transpose()?;
-    let accepted = send(session, body, args.ack).await?;
-    let mut progress = ProgressReporter::stderr();
+    let mut progress = reporter(args);
+    let accepted = send(session, body, args.ack, &progress).await?;
     notices(session, args, &accepted, &mut progress);
     let mut output = FormatPrinter::stdout(args.output.output);
     if args.wait.is_none() {
@@ -70,17 +70,26 @@ async fn submit_with(
     }
 }
 
+/// A reporter that shows progress bars, unless the output is JSON.
+fn reporter(args: &SubmitArgs) -> ProgressReporter {
+    let format = FormatPrinter::stdout(args.output.output).format();
+    ProgressReporter::stderr().with_bars(!matches!(format, OutputFormat::Json | OutputFormat::Jsonl))
+}
+
 /// Sends the request, which is accepted as a whole or not at all.
 pub(super) async fn send(
     session: &mut NodeSession,
     body: RequestBody,
     ack: Option<u16>,
+    progress: &ProgressReporter,
 ) -> Result<Vec<AcceptedView>, CliError> {
     if mentions(&body.bytes, b"\"idempotency_key\":") {
         warn_of_old_timeout(session, &body.bytes).await;
     }
+    let (blobs, other) = (transfers::blobs_of(progress, &body.bytes, None), session.client.another());
     let call = SUBMIT.call().query(&SubmitQuery { disks: ack.map(usize::from), wait: None }).body(body.bytes);
-    let answer = session.client.request(call.method, &call.uri, call.body).await?;
+    let answer =
+        transfers::copying(progress, other, blobs, session.client.request(call.method, &call.uri, call.body)).await?;
     Ok(if body.many { answer.json()? } else { vec![answer.json()?] })
 }
 

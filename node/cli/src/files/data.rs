@@ -10,7 +10,7 @@ use std::ffi::OsStr;
 /// A file, a directory or a URL for the command.
 pub(crate) struct LocalData {
     /// Until it is uploaded.
-    local: Option<LocalInput>,
+    pub(super) local: Option<LocalInput>,
     /// Its hash is a placeholder until the upload.
     pub(crate) entry: DataEntry,
 }

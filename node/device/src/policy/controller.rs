@@ -296,6 +296,7 @@ impl PolicyController {
         if let Some(tasks) = self.policy.rules().max_tasks() {
             capacity.max_concurrent_tasks = tasks;
         }
+        capacity.upload_rate_max = self.policy.rules().upload_max;
         let gives_up = self.reasons.iter().any(|reason| reason.gives_up);
         let before = std::mem::replace(&mut self.gave_up, gives_up);
         gives_up && !before

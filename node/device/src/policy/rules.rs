@@ -3,11 +3,14 @@
 use super::windows::WorkingHours;
 use rc_node_base::suggest::nearest;
 use rc_node_base::switch::{is_off, parse_switch};
+use rc_node_base::units::{parse_size, show_limit};
 use std::collections::BTreeMap;
 use std::fmt;
 
 /// Highest value of `max_tasks`.
 const TASKS_MAX: u32 = 1_024;
+/// Lowest value of `upload.max`, bytes a second. Below it, devices that share the rate would give their transfers up.
+const UPLOAD_RATE_MIN: u64 = 50_000;
 /// Longest part of an invalid value that an error repeats; enough for the most windows.
 const VALUE_CHARS_SHOWN: usize = 512;
 
@@ -60,6 +63,8 @@ keys! {
     MemMax "mem.max" " %" "1 to 99 %, or off",
     /// Number of tasks at once.
     MaxTasks "max_tasks" "" "1 to 1024, or off to use --max-concurrent-tasks",
+    /// Bytes of files that it sends to other devices in a second.
+    UploadMax "upload.max" "" "a rate such as 2MB/s or 16Mbit/s, at least 50kB/s, or off",
 }
 
 impl LimitKey {
@@ -144,6 +149,18 @@ pub struct PolicyRules {
     pub(super) cpu_max: Option<u8>,
     pub(super) mem_max: Option<u8>,
     pub(super) max_tasks: Option<u32>,
+    pub(super) upload_max: Option<u64>,
+}
+
+/// The bytes a second of a rate in lower case. They are whole kB or KiB, so that the rate is shown and saved exactly.
+fn rate(text: &str) -> Option<u64> {
+    let size = text.strip_suffix("/s").unwrap_or(text);
+    let bytes = match size.strip_suffix("bit").or_else(|| size.strip_suffix("bps")) {
+        Some(bits) => parse_size(bits).ok()? / 8,
+        None => parse_size(size).ok()?,
+    };
+    Some(if bytes.is_multiple_of(1_024) { bytes } else { bytes - bytes % 1_000 })
+        .filter(|rate| *rate >= UPLOAD_RATE_MIN)
 }
 
 impl PolicyRules {
@@ -161,6 +178,7 @@ impl PolicyRules {
             cpu_max: None,
             mem_max: None,
             max_tasks: None,
+            upload_max: None,
         }
     }
 
@@ -226,6 +244,7 @@ impl PolicyRules {
             LimitKey::CpuMax => self.cpu_max = if off { None } else { Some(percent(1..=99)?) },
             LimitKey::MemMax => self.mem_max = if off { None } else { Some(percent(1..=99)?) },
             LimitKey::MaxTasks => self.max_tasks = if off { None } else { Some(number("", 1..=TASKS_MAX)?) },
+            LimitKey::UploadMax => self.upload_max = if off { None } else { Some(rate(&text).ok_or_else(error)?) },
         }
         Ok(())
     }
@@ -246,6 +265,7 @@ impl PolicyRules {
             LimitKey::CpuMax => or_off(self.cpu_max),
             LimitKey::MemMax => or_off(self.mem_max),
             LimitKey::MaxTasks => or_off(self.max_tasks),
+            LimitKey::UploadMax => or_off(self.upload_max.map(|rate| format!("{}/s", show_limit(rate)))),
         }
     }
 

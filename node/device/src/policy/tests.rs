@@ -339,7 +339,7 @@ fn limits_are_read_shown_and_checked() {
         PolicyRules::new(false).with(&limits?)
     };
     let shown = |rules: &PolicyRules| LimitKey::ALL.iter().map(|key| rules.get(*key)).collect::<Vec<_>>().join(" | ");
-    assert_eq!(shown(&PolicyRules::new(true)), "40 | 60 | on | 40 | 36 | off | off | off | off");
+    assert_eq!(shown(&PolicyRules::new(true)), "40 | 60 | on | 40 | 36 | off | off | off | off | off");
     let all = [
         ("battery.min", "30 %"),
         ("charge_only", "ON"),
@@ -349,8 +349,16 @@ fn limits_are_read_shown_and_checked() {
         ("max_tasks", "3"),
     ];
     let set_all = set(&all).unwrap();
-    assert_eq!(shown(&set_all), "30 | 60 | on | 45 | 41 | sat-sun 08:00-09:00, 22:00-24:00 | 50 | off | 3");
-    assert_eq!(shown(&set(&[("battery.min", "off")]).unwrap()), "off | 60 | off | 40 | 36 | off | off | off | off");
+    assert_eq!(shown(&set_all), "30 | 60 | on | 45 | 41 | sat-sun 08:00-09:00, 22:00-24:00 | 50 | off | 3 | off");
+    for (typed, rate) in [("2MiB", "2 MiB/s"), ("2 MB/s", "2 MB/s"), ("20 Mbit/s", "2500 kB/s"), ("1Mbps", "125 kB/s")]
+    {
+        let read = |text: &str| set(&[("upload.max", text)]).unwrap().get(LimitKey::UploadMax);
+        assert_eq!([read(typed), read(rate)], [rate; 2]);
+    }
+    assert_eq!(
+        shown(&set(&[("battery.min", "off")]).unwrap()),
+        "off | 60 | off | 40 | 36 | off | off | off | off | off"
+    );
     // If only one of a pair is given, the other one is adjusted.
     assert_eq!(set(&[("battery.min", "70")]).unwrap().get(LimitKey::BatteryResume), "70");
     assert_eq!(set(&[("battery.resume", "30")]).unwrap().get(LimitKey::BatteryMin), "30");
@@ -375,6 +383,9 @@ fn limits_are_read_shown_and_checked() {
         ("mem.max", "0"),
         ("max_tasks", "0"),
         ("max_tasks", "2000"),
+        ("upload.max", "2"),
+        ("upload.max", "49kB/s"),
+        ("upload.max", "fast"),
     ];
     for (key, value) in bad {
         assert!(matches!(set(&[(key, value)]), Err(RulesError::Value { .. })), "{key}={value}");

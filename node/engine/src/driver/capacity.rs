@@ -132,6 +132,7 @@ pub(super) fn is_news(published: &Capacity, now: &Capacity) -> bool {
     settle(published.storage_available_bytes, &mut now.storage_available_bytes, part(published.storage_total_bytes));
     settle(published.battery_ppm, &mut now.battery_ppm, 50_000);
     settle(published.temperature_milli_c, &mut now.temperature_milli_c, 5_000);
+    settle(published.receive_rate, &mut now.receive_rate, i128::from(published.receive_rate.unwrap_or(0) / 4));
     now != *published
 }
 
@@ -202,6 +203,8 @@ mod tests {
         assert!(is_news(&published, &with(Some(200_000), 1 << 29)));
         assert!(is_news(&published, &with(Some(300_000), 1 << 28)));
         assert!(is_news(&published, &with(None, 1 << 29)), "unknown is not the same as unchanged");
+        let receiving = |rate| Capacity { receive_rate: Some(rate), ..published.clone() };
+        assert!(!is_news(&receiving(1_000), &receiving(1_200)) && is_news(&receiving(1_000), &receiving(700)));
         assert!(is_news(&published, &Capacity { internet: Some(false), ..published.clone() }));
     }
 }

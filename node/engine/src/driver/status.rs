@@ -55,6 +55,9 @@ fn status(driver: &Driver, name: String) -> NodeStatus {
         disk_syncs: driver.disk.syncs(),
         frames_out: links.values().map(|link| link.frames_out).sum(),
         frame_bytes_out: links.values().map(|link| link.bytes_out).sum(),
+        frame_bytes_in: links.values().map(|link| link.bytes_in).sum(),
+        blob_bytes_out: driver.attempts.blobs().bytes_out(),
+        blob_bytes_in: driver.attempts.blobs().bytes_in(),
     }
 }
 

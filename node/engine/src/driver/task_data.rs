@@ -51,7 +51,7 @@ fn filled(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> Option<Vec<u8>> 
 pub(super) fn sizes_here(blobs: &BlobService, task: &NewTask) -> BlobSizes {
     let named = task.spec.blobs.iter().map(|blob| blob.hash);
     let all = named.chain(blobs_read(&task.spec.task_type, &task.payload));
-    all.filter_map(|hash| Some((hash.short(), blobs.here(&hash)?.bytes))).collect()
+    all.filter_map(|hash| Some((hash.short(), blobs.total_bytes(&hash)?))).collect()
 }
 
 /// Notes the lengths of a new task's blobs in its metadata, unless every coordinator can read them from the task.
@@ -62,7 +62,8 @@ pub(super) fn note_sizes(blobs: &BlobService, task: &mut NewTask) {
     }
     // A long payload becomes a blob, which a coordinator does not read.
     let stated = input_sizes(&task.spec, if task.payload.len() > PAYLOAD_BYTES_MAX { &[] } else { &task.payload[..] });
-    if here.iter().any(|(blob, bytes)| stated.get(blob).is_none_or(|stated| stated < bytes)) {
+    // A directory's archives are a little longer than its files.
+    if here.iter().any(|(blob, bytes)| stated.get(blob).is_none_or(|stated| *stated < bytes / 2)) {
         note_input_sizes(&mut task.spec, &here);
     }
 }

@@ -3,9 +3,11 @@
 
 use super::capacity::{LatestSample, OwnerSettings, is_news, smooth};
 use super::internet::InternetProbe;
+use super::listed_blobs::ListedBlobs;
 use rc_node_base::clock;
 use rc_node_device::capabilities::{DeviceCapabilities, DeviceSampler};
 use rc_node_device::policy::{PendingPolicyCommand, PolicyController, PolicyError, SensorReadings};
+use rc_node_store::blobs::BlobService;
 use rc_scheduler::{Capacity, MonoTime, OVERLOAD_PPM, TimeSpan};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError};
@@ -71,11 +73,12 @@ pub(crate) fn first_capacity(
 }
 
 /// Measures whenever notified, until the driver is gone. `published` is the record published last.
-pub(crate) async fn watch(watch: SamplingTask, published: Capacity) {
+pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobService) {
     let SamplingTask { sampler, mut controller, owner, mut names, latest, signal, mut internet, mut asks, out } = watch;
     let mut known = sampler.capabilities().clone();
-    let mut publisher =
-        CapacityPublisher { owner, usage: published.cpu_usage_ppm, own: None, published, out: out.clone() };
+    blobs.limit_uploads(published.upload_rate_max);
+    let (usage, listed) = (published.cpu_usage_ppm, ListedBlobs::default());
+    let mut publisher = CapacityPublisher { owner, usage, own: None, blobs, listed, published, out: out.clone() };
     let mut idle_sampler = Some(sampler);
     let mut sampling: Option<JoinHandle<DeviceSampler>> = None;
     let mut round = 0u32;
@@ -201,6 +204,8 @@ struct CapacityPublisher {
     usage: Option<u32>,
     /// The part caused by attempts on this device, if it was measured.
     own: Option<u32>,
+    blobs: BlobService,
+    listed: ListedBlobs,
     published: Capacity,
     out: mpsc::Sender<CapacityUpdate>,
 }
@@ -219,6 +224,8 @@ impl CapacityPublisher {
         let counts = measured && (was_high || self.own.is_some_and(is_high));
         let own_cpu_ppm = counts.then(|| self.own.unwrap_or(0));
         let gives_up = controller.apply(&mut capacity);
+        self.blobs.limit_uploads(capacity.upload_rate_max);
+        self.listed.apply(&self.blobs, &mut capacity);
         if !gives_up && !counts && !is_news(&self.published, &capacity) {
             return true;
         }

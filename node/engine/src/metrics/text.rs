@@ -163,6 +163,12 @@ pub fn render(report: &MetricsReport, blobs: Option<BlobStats>) -> String {
         blobs.missing,
     );
     page.count("rcnode_blobs_fetched_total", "Blobs fetched from other devices.", blobs.fetched);
+    page.count("rcnode_blobs_sent_bytes_total", "Bytes of blobs sent to other devices.", status.blob_bytes_out);
+    page.count(
+        "rcnode_blobs_received_bytes_total",
+        "Bytes of blobs received from other devices.",
+        status.blob_bytes_in,
+    );
 
     let (memory, cpu) = process();
     if let Some(memory) = memory {

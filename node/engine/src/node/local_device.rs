@@ -15,6 +15,7 @@ use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{PolicyController, PolicyHandle, PolicyRules};
 use rc_node_runner::handlers::HandlerRegistry;
 use rc_node_sandbox::SandboxReport;
+use rc_node_store::blobs::BlobService;
 use rc_scheduler::{Capacity, Role};
 use std::collections::BTreeSet;
 use std::sync::{Arc, RwLock};
@@ -93,9 +94,9 @@ impl LocalDevice {
 
 impl DeviceMonitor {
     /// Starts the task. Returns the driver's side of it, and the changes that it reports.
-    pub(crate) fn start(self) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
+    pub(crate) fn start(self, blobs: BlobService) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
         let signal = Arc::clone(&self.watch.signal);
-        boxed::spawn(watch_capacity(self.watch, self.first.clone()));
+        boxed::spawn(watch_capacity(self.watch, self.first.clone(), blobs));
         (OwnCapacity::new(self.first, self.published, self.alone, signal), self.updates)
     }
 }

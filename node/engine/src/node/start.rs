@@ -221,7 +221,7 @@ fn build_driver(
     // An error means that the driver has ended and needs no more events.
     let tell = move |event| drop(disk_tell.send(event));
     let writer = StorageWriter::start(stored.storage, DISK_QUEUE_MAX, tell).map_err(NodeError::Thread)?;
-    let (capacity, capacity_events) = device.monitor.start();
+    let (capacity, capacity_events) = device.monitor.start(services.blobs.clone());
     let sources = EventSources {
         disk: disk_events,
         executor: executor_events,

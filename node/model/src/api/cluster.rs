@@ -126,6 +126,9 @@ pub struct ClusterView {
     pub disk_syncs: u64,
     pub frames_out: u64,
     pub frame_bytes_out: u64,
+    pub frame_bytes_in: u64,
+    pub blob_bytes_out: u64,
+    pub blob_bytes_in: u64,
 }
 
 /// Waiting tasks of one priority.
@@ -321,6 +324,9 @@ impl From<NodeStatus> for ClusterView {
             disk_syncs: status.disk_syncs,
             frames_out: status.frames_out,
             frame_bytes_out: status.frame_bytes_out,
+            frame_bytes_in: status.frame_bytes_in,
+            blob_bytes_out: status.blob_bytes_out,
+            blob_bytes_in: status.blob_bytes_in,
             ..Self::default()
         }
     }

@@ -1,6 +1,6 @@
 //! The routes for blobs.
 
-use crate::api::{BlobView, BlobsView};
+use crate::api::{ArrivalQuery, ArrivalView, BlobView, BlobsView};
 use crate::endpoint::routes;
 
 routes! {
@@ -12,6 +12,8 @@ routes! {
     PUT_BLOB_BY_PUT: Bulk = PUT "/v1/blobs" (; Vec<u8>) -> BlobView;
     /// The bytes of a blob, from this device or another one.
     GET_BLOB: Bulk = GET "/v1/blobs/{hash}" () -> Vec<u8>;
+    /// How much of some blobs has arrived on a device.
+    ARRIVAL: Quick = GET "/v1/transfers" (ArrivalQuery) -> ArrivalView;
     /// Releases a blob; this device keeps it only if a task names it.
     RELEASE_BLOB: Bulk = DELETE "/v1/blobs/{hash}" () -> ();
 }

@@ -113,7 +113,7 @@ pub(super) async fn release<N: NodeApi>(
     Err(ApiProblem::new(ErrorCode::BlobMissing, format!("blob {hash} is not on this device")))
 }
 
-fn read_hash(text: &str) -> Result<BlobHash, ApiProblem> {
+pub(super) fn read_hash(text: &str) -> Result<BlobHash, ApiProblem> {
     text.parse().map_err(|error| ApiProblem::new(ErrorCode::InvalidRequest, format!("{error}")))
 }
 

@@ -106,7 +106,8 @@ async fn send_blob(
 async fn send(blobs: &BlobService, stream: &mut Box<dyn PeerStream>, head: &[u8], bytes: &[u8]) -> io::Result<()> {
     in_time(SEND_TIME_MAX, stream.write_all(head)).await?;
     for piece in bytes.chunks(PIECE_BYTES) {
-        // A limit on uploads waits here, outside the time that the peer has for the piece.
+        // The owner's limit waits outside the time that the peer has for the piece.
+        blobs.inner().traffic.limiter.admit(piece.len()).await;
         in_time(SEND_TIME_MAX, stream.write_all(piece)).await?;
         blobs.inner().traffic.bytes_out.fetch_add(piece.len() as u64, Ordering::Relaxed);
     }

@@ -293,6 +293,13 @@ impl BlobService {
         self.0.store.rows(limit)
     }
 
+    /// The room that the blobs take; cheaper than [`Self::stats`].
+    #[must_use]
+    #[doc(hidden)]
+    pub fn usage(&self) -> StoreUsage {
+        self.0.store.usage()
+    }
+
     /// The statistics of the service.
     #[must_use]
     pub fn stats(&self) -> BlobStats {

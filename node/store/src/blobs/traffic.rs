@@ -1,6 +1,7 @@
 //! Measures the transfers of this device: the bytes sent, the rate at which it receives, and what is under way.
 
 use super::service::{BlobService, locked};
+use super::upload_limit::UploadLimiter;
 use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -39,6 +40,7 @@ struct RateMeter {
 #[derive(Debug, Default)]
 pub(super) struct BlobTraffic {
     pub(super) bytes_out: AtomicU64,
+    pub(super) limiter: UploadLimiter,
     meter: Mutex<RateMeter>,
     numbers: AtomicU64,
     transfers: Mutex<BTreeMap<u64, BlobTransfer>>,
@@ -94,6 +96,13 @@ impl BlobService {
     #[doc(hidden)]
     pub fn bytes_out(&self) -> u64 {
         self.inner().traffic.bytes_out.load(Ordering::Relaxed)
+    }
+
+    /// Bytes of blobs that were received from peers since the start.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn bytes_in(&self) -> u64 {
+        self.inner().counters.bytes_in.load(Ordering::Relaxed)
     }
 
     /// Bytes per second at which this device has lately received blobs of 1 MiB or more; `None` before the first one.

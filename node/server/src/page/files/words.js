@@ -94,6 +94,7 @@ const ZH = {
   Search: "搜索",
   "sending {0}": "正在发送 {0}",
   sent: "已发送",
+  received: "已接收",
   "Show more": "显示更多",
   "Sign out": "退出登录",
   "Signed-in browsers": "已登录的浏览器",
