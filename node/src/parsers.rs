@@ -19,6 +19,8 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("alias_search", alias_search),
     ("blob_arrival", blob_arrival),
     ("membership_stream", rc_node_engine::node::membership::fuzz),
+    ("tree_blob", rc_node_tree::fuzz_decode),
+    ("tree_tar", rc_node_tree::fuzz_tar),
     ("log_frames", rc_node_store::storage::fuzz_decode),
     #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
     ("worker_reply", rc_node_runner::handlers::workers::fuzz_frames),

@@ -122,6 +122,11 @@ pub struct Capacity {
 }
 
 impl Capacity {
+    /// The entry of `permissions` by which a device says that its version knows directories and read-only data. It is
+    /// a permission because coordinators of all versions compare those.
+    #[doc(hidden)]
+    pub const DATA_CAPABILITY: &'static str = "data";
+
     /// Whether a device that accepted no work for this reason before it went offline will accept none when it returns.
     /// True for its owner's orders; everything else was measured and may have changed.
     pub(crate) fn stays_blocked(&self, by: Blocked) -> bool {

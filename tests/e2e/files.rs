@@ -71,7 +71,7 @@ fn invalid_file_arguments_are_refused_before_anything_runs() {
         &["--in", "/no/such/file"],
         &["--in", &up],
         &["--in", file, "--in", &twice],
-        &["--in", "/dev"],
+        &["--in", "/dev/null"],
         &["--stdin", "/no/such/file"],
         &["--env", "A"],
     ];

@@ -203,13 +203,6 @@ fn output_that_cannot_be_written_is_an_error_that_says_so() {
     ];
     let errors: String = cases.iter().map(|args| to_full_disk(&node, args).titled_with_command(args)).collect();
     assert_snapshot!("output_to_a_full_disk", errors);
-    let said = node.say(&["blob", "put", dir.path().to_str().expect("UTF-8")]);
-    assert_snapshot!(said, @"
-    exit code 2
-    --- stderr
-    error: [TMP] is a directory
-      try: pack it first: tar -c [TMP] | rc-node blob put -
-    ");
 }
 
 #[test]

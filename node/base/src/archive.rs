@@ -133,7 +133,7 @@ fn block(name: &[u8], kind: u8, mode: u32, bytes: u64, modified_ns: i64) -> [u8;
 }
 
 /// The sum of all bytes, with the place of the sum itself counted as spaces.
-fn sum(block: &[u8; BLOCK_BYTES]) -> u64 {
+pub fn sum(block: &[u8; BLOCK_BYTES]) -> u64 {
     let counted = |(at, byte): (usize, &u8)| u64::from(if (148..156).contains(&at) { b' ' } else { *byte });
     block.iter().enumerate().map(counted).sum()
 }
@@ -145,7 +145,8 @@ fn octal(field: &mut [u8], number: u64) {
     field.copy_from_slice(digits.as_bytes());
 }
 
-fn number(field: &[u8]) -> Option<u64> {
+/// Reads a field with a number, in octal digits or in binary.
+pub fn number(field: &[u8]) -> Option<u64> {
     if let [0x80, .., a, b, c, d, e, f, g, h] = field {
         return Some(u64::from_be_bytes([*a, *b, *c, *d, *e, *f, *g, *h]));
     }

@@ -6,6 +6,7 @@ mod data;
 mod fetch;
 mod save;
 mod sent;
+mod trees;
 mod writer;
 
 pub(super) use arrival::{FetchedFile, OverwriteBasis};
@@ -13,13 +14,14 @@ pub(super) use data::LocalData;
 pub(super) use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
 pub(super) use save::{FileSaver, backup_notice, why_none};
 pub(super) use sent::{COPIERS, NO_HASH, SentFile, list_files, stand_in};
+pub(super) use trees::sent_in_trees;
 pub(super) use writer::{FileAttributes, TempDownload, WriteMethod, hash_of, is_stream, move_to_backup};
 
 use super::args::CommandFlags;
 use super::error::CliError;
 use super::key_values::texts;
 use super::session::NodePaths;
-use super::stored::store;
+use super::stored::{LocalSource, SendOptions};
 use super::system;
 use crate::client::upload;
 use rc_node_base::file_details::out_pattern;
@@ -27,7 +29,7 @@ use rc_node_model::command_payload::CommandPayload;
 use sent::{named_directories, sent_files, unsent_files};
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::{Component, Path, PathBuf};
 use tokio::io::AsyncReadExt;
@@ -35,11 +37,11 @@ use tokio::io::AsyncReadExt;
 /// Longest input in bytes that travels as text inside the task.
 const TEXT_BYTES_MAX: u64 = 32 * 1024;
 
-/// A file for the command.
+/// A file or a directory for the command.
 struct LocalInput {
     path: PathBuf,
-    /// Until it is uploaded.
-    file: Option<(File, Metadata)>,
+    /// `None` for a directory until it is listed.
+    source: Option<LocalSource>,
     sent: SentFile,
 }
 
@@ -58,6 +60,7 @@ pub(super) struct CommandFiles {
     stdin: Option<StdinSource>,
     outs: Vec<String>,
     env: Vec<String>,
+    options: SendOptions,
 }
 
 /// Whether a path stays inside the directory that it is joined to.
@@ -65,36 +68,51 @@ pub(super) fn is_below(path: &Path) -> bool {
     !path.as_os_str().is_empty() && path.components().all(|part| matches!(part, Component::Normal(_)))
 }
 
+/// Splits the value `PATH` or `PATH:NAME` of a flag into the path here and the name on the device. The current directory
+/// is `.` there, too.
+pub(super) fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), CliError> {
+    let whole = Path::new(text);
+    let (path, name) = match system::split_name(text) {
+        Some((path, name)) if !whole.exists() => (Path::new(path), name.to_owned()),
+        _ if whole.components().eq([Component::CurDir]) => (whole, ".".into()),
+        _ => {
+            // `..` has the name of the directory that it stands for.
+            let resolved = || Some(whole.canonicalize().ok()?.file_name().unwrap_or(".".as_ref()).to_owned());
+            (whole, whole.file_name().map(OsStr::to_owned).or_else(resolved).unwrap_or_default())
+        }
+    };
+    let Some(name) = name.to_str() else {
+        return Err(CliError::usage(
+            format!("{flag} {text:?}: the name {name:?} is not UTF-8 text"),
+            format!("give it another name for the command: {flag} FILE:NAME"),
+        ));
+    };
+    let name = if path.is_dir() { name.trim_end_matches('/') } else { name };
+    if !(is_below(Path::new(name)) || name == "." && path.is_dir()) {
+        return Err(CliError::usage(
+            format!("{flag} {text:?}: {name:?} is not a path inside the command's directory"),
+            format!("write {flag} FILE or {flag} FILE:NAME"),
+        ));
+    }
+    Ok((path.to_owned(), name.to_owned()))
+}
+
 impl LocalInput {
-    /// Opens `FILE`, or `FILE:NAME` to give it another name on the device.
-    fn open(text: &OsStr) -> Result<Self, CliError> {
-        let whole = Path::new(text);
-        let (path, name) = match system::split_name(text) {
-            Some((path, name)) if !whole.exists() => (Path::new(path), name),
-            _ => (whole, whole.file_name().unwrap_or_default()),
+    /// Opens `PATH`, or `PATH:NAME` to give it another name on the device.
+    fn open(text: &OsStr, flag: &str) -> Result<Self, CliError> {
+        let (path, name) = input_name(text, flag)?;
+        let source = (!path.is_dir()).then(|| LocalSource::open_file(&path)).transpose()?;
+        let sent = match &source {
+            Some(LocalSource::File(_, _, about)) => SentFile::new(name.into_bytes(), &path, about),
+            _ => SentFile::directory(name.into_bytes()),
         };
-        let Some(name) = name.to_str().map(str::to_owned) else {
-            return Err(CliError::usage(
-                format!("--in {text:?}: the name {name:?} is not UTF-8 text"),
-                "give it another name for the command: --in FILE:NAME",
-            ));
-        };
-        if !is_below(Path::new(&name)) {
-            return Err(CliError::usage(
-                format!("--in {text:?}: {name:?} is not a path inside the command's directory"),
-                "write --in FILE or --in FILE:NAME",
-            ));
-        }
-        let file = File::open(path).map_err(|error| CliError::file("read", path.display(), &error))?;
-        let meta = file.metadata().map_err(|error| CliError::file("read", path.display(), &error))?;
-        if !meta.is_file() {
-            return Err(CliError::usage(
-                format!("{} is not a regular file", path.display()),
-                "to send a directory, pack it first, e.g. with tar",
-            ));
-        }
-        let sent = SentFile::new(name.into_bytes(), path, &meta);
-        Ok(Self { path: path.to_owned(), file: Some((file, meta)), sent })
+        Ok(Self { path, source, sent })
+    }
+
+    /// Whether it is a directory with a file that has this path on the device.
+    fn contains(&self, path: &Path) -> bool {
+        let below = path.strip_prefix(system::file_name(trees::prefix_of(&self.sent)));
+        below.is_ok_and(|below| self.source.as_ref().is_some_and(|source| source.contains(below)))
     }
 }
 
@@ -151,12 +169,19 @@ impl CommandFiles {
     pub(super) fn open(flags: &CommandFlags, stdin: bool) -> Result<Self, CliError> {
         let input = flags.stdin.as_deref().or(stdin.then_some(OsStr::new("-")));
         Ok(Self {
-            ins: flags.ins.iter().map(|text| LocalInput::open(text)).collect::<Result<_, _>>()?,
+            ins: flags.ins.iter().map(|text| LocalInput::open(text, "--in")).collect::<Result<_, _>>()?,
             data: flags.data.iter().map(|text| LocalData::open(text)).collect::<Result<_, _>>()?,
             stdin: input.map(StdinSource::open).transpose()?,
             outs: patterns(&flags.outs),
             env: flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?,
+            options: SendOptions { is_confirmed: flags.yes, is_keyed: false },
         })
+    }
+
+    /// The same for a task that may have an idempotency key.
+    pub(super) const fn keyed(mut self, is_keyed: bool) -> Self {
+        self.options.is_keyed = is_keyed;
+        self
     }
 
     /// Whether the flags ask for no files, input or variables.
@@ -168,23 +193,35 @@ impl CommandFiles {
             && self.env.is_empty()
     }
 
-    /// The length of the files that are still to be uploaded.
-    pub(super) fn bytes(&self) -> u64 {
-        let all = self.ins.iter().chain(self.data.iter().filter_map(|data| data.local.as_ref()));
-        all.filter_map(|local| local.file.as_ref()).map(|(_, about)| about.len()).sum()
+    /// Lists the directories, for which it may ask the user; nothing is read or sent yet.
+    pub(super) fn list(&mut self, place: &NodePaths) -> Result<(), CliError> {
+        let all = self.ins.iter_mut().chain(self.data.iter_mut().filter_map(|data| data.local.as_mut()));
+        for local in all.filter(|local| local.source.is_none()) {
+            local.source = Some(LocalSource::open(place, &local.path, self.options)?);
+        }
+        Ok(())
     }
 
-    /// Uploads files and long input as blobs.
+    /// The length of the files that are still to be uploaded, with those of [listed](Self::list) directories.
+    pub(super) fn bytes(&self) -> u64 {
+        let all = self.ins.iter().chain(self.data.iter().filter_map(|data| data.local.as_ref()));
+        all.filter(|local| local.sent.blob == NO_HASH)
+            .filter_map(|local| local.source.as_ref())
+            .map(LocalSource::bytes)
+            .sum()
+    }
+
+    /// Uploads files, directories and long input as blobs. Any question about a directory comes first.
     pub(super) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
-        for local in &mut self.ins {
-            if let Some((file, about)) = local.file.take() {
-                let view = store(place, &file, &about).await;
-                let unread = |error: &io::Error| CliError::file("read", local.path.display(), error);
-                local.sent.blob = view.map_err(|error| CliError::transfer(error, unread))?.blob;
+        self.list(place)?;
+        for LocalInput { source, sent, .. } in self.ins.iter_mut().filter(|local| local.sent.blob == NO_HASH) {
+            if let Some(source) = source {
+                let entry = source.store(place, String::new()).await?;
+                (sent.blob, sent.tree_bytes) = (entry.blob, sent.tree_bytes.and(entry.bytes));
             }
         }
         for data in &mut self.data {
-            data.upload(place).await?;
+            data.upload(place, self.options).await?;
         }
         if let Some(StdinSource::Long(..)) = &self.stdin
             && let Some(StdinSource::Long(head, rest)) = self.stdin.take()
@@ -205,6 +242,7 @@ impl CommandFiles {
         }
         let mut unsent = unsent_files(payload, &self.ins.iter().map(|local| &local.sent).collect::<Vec<_>>());
         unsent.retain(|path| !self.data.iter().any(|data| path.starts_with(&data.entry.path)));
+        unsent.retain(|path| !self.ins.iter().any(|local| local.contains(path)));
         unsent
     }
 

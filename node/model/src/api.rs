@@ -45,7 +45,7 @@ pub use batch::{
     JSON_LINES, LARGE_BATCH_TASKS_MAX, OFFLINE, UnfitView, WAITING, batch_tasks, batch_wall_ms, began_again,
     eta_seconds, is_bad_end, new_batch_id,
 };
-pub use blob::{BlobView, BlobsView};
+pub use blob::{BlobList, BlobView, BlobsView};
 pub use body::{JSON_DEPTH_MAX, TASKS_PER_REQUEST_MAX, TaskRequests, parse_batch, parse_json, parse_line, parse_tasks};
 pub use cluster::{ClusterView, PeerView, QueueView, TermsView};
 pub use command_line::{input, is_long, shorten};

@@ -31,7 +31,7 @@ pub struct CommandPayload<'a> {
     /// Environment variables.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub env: LazyField<'a, CommandEnvironment<'a>>,
-    /// Files to copy into the work directory.
+    /// Files and directories to copy into the work directory.
     #[serde(rename = "in", skip_serializing_if = "LazyField::is_unset")]
     pub files: LazyField<'a, Vec<CommandFile>>,
     /// Patterns of the files to store after the command has ended.
@@ -56,13 +56,16 @@ pub struct CommandPayload<'a> {
 pub struct CommandFile {
     /// The hash of its content.
     pub blob: String,
-    /// Its length; only results have it.
+    /// Its length, or that of all blobs of a directory. Optional in a payload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
+    /// Whether the blob stands for a directory; by default not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub directory: Option<bool>,
     /// Whether it may be run; by default not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub executable: Option<bool>,
-    /// Its path below the work directory.
+    /// Its path below the work directory; `.` makes a directory the work directory.
     pub path: String,
 }
 
@@ -123,7 +126,13 @@ mod tests {
     #[test]
     fn fields_are_written_in_alphabetical_order() {
         let mut payload = CommandPayload::of_line("ls".to_owned());
-        let file = CommandFile { blob: "b".to_owned(), bytes: None, executable: Some(false), path: "p".to_owned() };
+        let file = CommandFile {
+            blob: "b".to_owned(),
+            bytes: None,
+            directory: None,
+            executable: Some(false),
+            path: "p".to_owned(),
+        };
         payload.stdin.set("x".to_owned());
         payload.out.set(vec!["*".to_owned()]);
         payload.files.set(vec![file]);

@@ -5,7 +5,7 @@ use crate::task_metadata::TaskMetadata;
 use crate::task_types::BUILT_IN;
 use rc_node_base::file_details::{DETAILS_VARIABLE, InputDetails};
 use rc_node_base::text::mentions;
-use rc_scheduler::{BlobHash, TaskSpec, TimeSpan};
+use rc_scheduler::{BlobHash, Capacity, TaskSpec, TimeSpan};
 use serde::Deserialize;
 
 /// Built-in task types, whose names cannot be registered.
@@ -83,6 +83,23 @@ pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
     hashes.sort_unstable();
     hashes.dedup();
     hashes
+}
+
+/// Whether a payload has directories or read-only data, so that its task requires [`Capacity::DATA_CAPABILITY`].
+#[must_use]
+pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
+    if task_type != "command" || !(mentions(payload, b"\"directory\"") || mentions(payload, b"\"data\"")) {
+        return false;
+    }
+    let payload: serde_json::Value = serde_json::from_slice(payload).unwrap_or_default();
+    // Older versions refuse these fields whatever their values are.
+    let has_field = |entry: &serde_json::Value| entry.get("directory").is_some();
+    payload.get("data").is_some() || payload["in"].as_array().is_some_and(|files| files.iter().any(has_field))
+}
+
+/// The permissions that owners grant, without the capability that follows from a device's version.
+pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+    permissions.into_iter().filter(|name| *name != Capacity::DATA_CAPABILITY).cloned().collect()
 }
 
 /// Whether the submitter of a task has announced that it follows the output.

@@ -255,6 +255,8 @@ impl TaskRequest {
         let key = self.idempotency_key.map(|key| text("idempotency_key", key, WORD_BYTES_MAX)).transpose()?;
         let mut permissions = permissions(self.required_permissions)?;
         permissions.extend(self.sandbox.iter().flat_map(SandboxRequest::permissions).map(str::to_owned));
+        let needs_data = crate::conventions::needs_data_capability(&task_type, payload.get().as_bytes());
+        permissions.extend(needs_data.then(|| rc_scheduler::Capacity::DATA_CAPABILITY.to_owned()));
         let (name, labels) = (word_of("name", self.name)?, labels(self.labels)?);
         let (metadata, batch_id) = (metadata(self.metadata)?, word_of("batch_id", self.batch_id)?);
         let sandbox = self.sandbox.map(SandboxRequest::checked).transpose()?;

@@ -74,6 +74,9 @@ impl UnmetRequirement {
                 PlacementRemedy::Owner(format!("[handlers.{}] in its configuration", needed.escape_debug()))
             }
             Self::TaskType { needed, .. } => PlacementRemedy::Owner(format!("--allow {} there", needed.escape_debug())),
+            Self::Permissions { .. } if self.needs_newer_version() => {
+                PlacementRemedy::Owner("a newer rc-node there".into())
+            }
             Self::Permissions { missing } => PlacementRemedy::Owner(format!("--allow {} there", list(missing))),
             // Most Wi-Fi does not report its speed, but the owner may know it.
             Self::Bandwidth { needed_kbps, actual_kbps: None } => {

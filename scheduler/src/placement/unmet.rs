@@ -1,6 +1,6 @@
 //! Reasons that rule a device out for a task, as values and as text.
 
-use crate::device::{Blocked, WhyNot};
+use crate::device::{Blocked, Capacity, WhyNot};
 use crate::task::{Reason, Role};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -107,6 +107,13 @@ pub enum UnmetRequirement {
 }
 
 impl UnmetRequirement {
+    /// Whether the device lacks [`Capacity::DATA_CAPABILITY`], which no owner can grant.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_newer_version(&self) -> bool {
+        matches!(self, Self::Permissions { missing } if missing.iter().any(|name| name == Capacity::DATA_CAPABILITY))
+    }
+
     /// How far a device is from fitting, for finding the nearest one: first devices that the task does not exclude,
     /// then those that lack the least, then reachable ones. A device that only has to come back, to be resumed or to
     /// have less to do is nearer than one that lacks something.
@@ -180,6 +187,7 @@ impl Display for UnmetRequirement {
                 };
                 write!(f, "task type {} {why}", needed.escape_debug())
             }
+            Self::Permissions { .. } if self.needs_newer_version() => f.write_str("needs a newer rc-node"),
             Self::Permissions { missing } => {
                 write!(f, "required_permissions {}: not granted by the device's owner", ListDisplay(missing))
             }

@@ -20,11 +20,14 @@ pub(crate) struct BlobArgs {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum BlobVerb {
-    /// Store a file and print its hash
+    /// Store a file or a directory and print its hash
     Put {
-        /// The file, or - for standard input
-        #[arg(value_name = "FILE|-")]
+        /// The file, the directory without what .gitignore and .rcignore name, or - for standard input
+        #[arg(value_name = "PATH|-")]
         file: PathBuf,
+        /// Store a directory without asking, even if it is huge or your home directory
+        #[arg(long)]
+        yes: bool,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -33,7 +36,7 @@ pub(crate) enum BlobVerb {
         /// The blob's hash
         #[arg(value_name = "HASH")]
         hash: String,
-        /// The file to write; it appears once it is complete
+        /// The file to write; it appears once it is complete. DIR/ unpacks a stored directory there
         #[arg(short = 'f', long, value_name = "FILE")]
         file: Option<PathBuf>,
     },

@@ -23,8 +23,8 @@ fn percent(text: &str) -> Result<f64, units::UnitError> {
 /// Flags for the files, input and environment of a command.
 #[derive(Args, Debug, Default, Clone)]
 pub(crate) struct CommandFlags {
-    /// Copy this file into the command's directory before it starts, optionally as NAME; may be repeated
-    #[arg(long = "in", value_name = "FILE[:NAME]", help_heading = "Files of a command")]
+    /// Copy this file or directory into the command's directory before it starts, optionally as NAME; . is the current directory's content. Leaves out what .gitignore and .rcignore name; may be repeated
+    #[arg(long = "in", value_name = "PATH[:NAME]", help_heading = "Files of a command")]
     pub(crate) ins: Vec<OsString>,
     /// Give the command this file, directory or download as read-only input that stays on the device for later tasks, optionally as NAME; URL#sha256=HASH pins the content; may be repeated
     #[arg(long, value_name = "FILE|DIR|URL[:NAME]", help_heading = "Files of a command")]
@@ -38,6 +38,9 @@ pub(crate) struct CommandFlags {
     /// Set an environment variable for the command; NAME alone takes its value from this shell; may be repeated
     #[arg(long, value_name = "NAME[=VALUE]", help_heading = "Files of a command")]
     pub(crate) env: Vec<String>,
+    /// Send a directory without asking, even if it is huge or your home directory
+    #[arg(long, help_heading = "Files of a command")]
+    pub(crate) yes: bool,
 }
 
 /// The flag of all verbs that write the files of commands.

@@ -93,7 +93,7 @@ impl BatchFiles {
     fn sent(&mut self, path: &Path, name: String) -> Result<SentFile, CliError> {
         if path == Path::new(STDIN) {
             let (name, details) = (BytePath(name.into_bytes()), FileDetails::default());
-            return Ok(SentFile { name, blob: self.blob(path), executable: false, details });
+            return Ok(SentFile { name, blob: self.blob(path), executable: false, details, tree_bytes: None });
         }
         let unread = |error: &io::Error| CliError::file("read", path.display(), error);
         let about = fs::metadata(path).map_err(|error| unread(&error))?;
@@ -118,7 +118,7 @@ impl BatchFiles {
             } else {
                 let opened = File::open(path).and_then(|file| Ok((file.metadata()?, file)));
                 let (about, file) = opened.map_err(|error| unread(&error))?;
-                store(place, &file, &about).await
+                store(place, path, &file, &about).await
             };
             *blob = Some(view.map_err(|error| CliError::transfer(error, unread))?.blob);
             Ok::<_, CliError>(())

@@ -8,7 +8,7 @@ use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
-use crate::stored::store;
+use crate::stored::{SendOptions, fetch_directory, store, store_path};
 use rc_node_base::units::show_size;
 use rc_node_model::api::{BlobView, BlobsView};
 use rc_node_model::routes::{BLOBS, BLOBS_LISTED_MAX};
@@ -18,7 +18,18 @@ use tokio::fs::File;
 
 pub(super) async fn blob(place: &NodePaths, args: BlobArgs) -> Result<u8, CliError> {
     match args.verb {
-        BlobVerb::Put { file, output } => {
+        BlobVerb::Put { file, yes, output } if file.is_dir() && file.as_os_str() != "-" => {
+            let options = SendOptions { is_confirmed: yes, is_keyed: false };
+            let entry = store_path(place, &file, ".".to_owned(), options).await?;
+            let mut out = FormatPrinter::stdout(output.output);
+            match out.format() {
+                OutputFormat::Json | OutputFormat::Jsonl => out.json(&entry)?,
+                OutputFormat::Table | OutputFormat::Wide | OutputFormat::Id => {
+                    out.text(&format!("{}\n", entry.blob))?
+                }
+            }
+        }
+        BlobVerb::Put { file, output, .. } => {
             let view = put(place, &file).await?;
             let mut out = FormatPrinter::stdout(output.output);
             match out.format() {
@@ -77,13 +88,9 @@ pub(super) async fn put(place: &NodePaths, path: &Path) -> Result<BlobView, CliE
     }
     let file = File::open(path).await.map_err(|error| unread(&error))?;
     let meta = file.metadata().await.map_err(|error| unread(&error))?;
-    if meta.is_dir() {
-        let why = format!("{} is a directory", path.display());
-        return Err(CliError::usage(why, format!("pack it first: tar -c {} | rc-node blob put -", path.display())));
-    }
     // Only a regular file has a known length.
     let stored = if meta.is_file() {
-        store(place, &file.into_std().await, &meta).await
+        store(place, path, &file.into_std().await, &meta).await
     } else {
         upload(&place.socket, file, None).await
     };
@@ -98,6 +105,9 @@ async fn get(place: &NodePaths, hash: &str, file: Option<PathBuf>) -> Result<(),
     };
     let unwritten = |error: &io::Error| CliError::file("write", path.display(), error);
     fetched(async {
+        if path.as_os_str().as_encoded_bytes().last().is_some_and(|last| std::path::is_separator(char::from(*last))) {
+            return fetch_directory(place, hash, &path).await;
+        }
         if is_stream(&path) {
             // Without a temporary copy, which may not fit anywhere.
             let mut file = File::options()

@@ -44,9 +44,10 @@ pub(super) async fn exec(place: &NodePaths, args: ExecArgs) -> Result<u8, CliErr
         return Err(CliError::usage("a command runs without a terminal, possibly on another device", hint));
     }
     let began = SystemTime::now();
-    let mut files = CommandFiles::open(&args.files, args.input)?;
+    let mut files = CommandFiles::open(&args.files, args.input)?.keyed(args.task.idempotency_key.is_some());
     // Check the request before starting or uploading anything.
     request::of_object(&task(&args, &files)?)?;
+    files.list(place)?;
     let session = match args.detach {
         // The task goes on without this process, so the node has to, too.
         true => NodeSession::daemon(place).await,

@@ -17,9 +17,10 @@ use rc_node_model::routes::{FIRST_RELEASE, PEERS, SUBMIT, SubmitQuery};
 use std::time::Duration;
 
 pub(super) async fn submit(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliError> {
-    let mut files = CommandFiles::open(&args.files, false)?;
+    let mut files = CommandFiles::open(&args.files, false)?.keyed(args.task.idempotency_key.is_some());
     let input = SubmitInput::read(place, &args).await?;
     let body = request::of_submit(&args, &input, &files)?;
+    files.list(place)?;
     let mut session = NodeSession::daemon_or_embedded(place, body.needs_command).await?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
     let done = async {

@@ -3,7 +3,7 @@
 use super::{LocalInput, NO_HASH};
 use crate::error::CliError;
 use crate::session::NodePaths;
-use crate::stored::store;
+use crate::stored::{LocalSource, SendOptions};
 use rc_node_model::data_entry::DataEntry;
 use std::ffi::OsStr;
 
@@ -26,18 +26,19 @@ impl LocalData {
             }
             return Ok(Self { local: None, entry });
         }
-        let local = LocalInput::open(text)?;
+        let local = LocalInput::open(text, "--data")?;
         let (path, executable) = (local.sent.name.to_string(), local.sent.executable.then_some(true));
-        let entry = DataEntry { blob: Some(NO_HASH.to_owned()), executable, path, ..DataEntry::default() };
+        let directory = local.sent.tree_bytes.map(|_| true);
+        let entry = DataEntry { blob: Some(NO_HASH.to_owned()), directory, executable, path, ..DataEntry::default() };
         Ok(Self { local: Some(local), entry })
     }
 
     /// Gives the node what it lacks of a file or a directory.
-    pub(crate) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
-        if let Some(LocalInput { path, file: Some((file, about)), .. }) = self.local.take() {
-            let unread = |error: &std::io::Error| CliError::file("read", path.display(), error);
-            let view = store(place, &file, &about).await.map_err(|error| CliError::transfer(error, unread))?;
-            (self.entry.blob, self.entry.bytes) = (Some(view.blob), Some(about.len()));
+    pub(crate) async fn upload(&mut self, place: &NodePaths, options: SendOptions) -> Result<(), CliError> {
+        if let Some(LocalInput { path, source, .. }) = self.local.take() {
+            let source = source.map_or_else(|| LocalSource::open(place, &path, options), Ok)?;
+            let stored = source.store(place, String::new()).await?;
+            (self.entry.blob, self.entry.bytes) = (Some(stored.blob), stored.bytes);
         }
         Ok(())
     }

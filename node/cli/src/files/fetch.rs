@@ -64,7 +64,12 @@ fn damaged(error: io::Error) -> CliError {
 impl OutputFiles {
     /// Reads the list from a result.
     pub(crate) fn of(result: Option<&RawValue>) -> Self {
-        result.map(|result| Self(ResultFiles::decode(result.get()))).unwrap_or_default()
+        let mut files = result.map(|result| ResultFiles::decode(result.get())).unwrap_or_default();
+        if let Some(details) = &mut files.details {
+            // With a directory there may be thousands, and each file is looked up.
+            details.replaced.sort_unstable();
+        }
+        Self(files)
     }
 
     /// Whether the device has looked for files.
@@ -169,7 +174,7 @@ impl OutputFiles {
             device_mode: details.and(file.mode).map(|mode| mode & MODE_BITS),
             attributes: self.attributes(file, usual),
             is_unchanged: details.is_some_and(|details| details.unchanged.contains(&name)),
-            is_replaced: details.is_some_and(|details| details.replaced.contains(&name)),
+            is_replaced: details.is_some_and(|details| details.replaced.binary_search(&name).is_ok()),
             name,
         }
     }

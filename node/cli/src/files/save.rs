@@ -3,7 +3,7 @@
 use super::arrival::{FetchedFile, OverwriteBasis};
 use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested};
 use super::writer::hash_of;
-use super::{SentFile, sent_files};
+use super::{SentFile, sent_files, sent_in_trees};
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::notices::{NoticeKind, NoticeLog};
@@ -76,7 +76,11 @@ impl<'a> FileSaver<'a> {
         let directories = left.directories()?.into_iter();
         let directories: Vec<_> =
             directories.map(|(name, with)| ArrivedDirectory::new(here(&name), with, false)).collect();
-        let sent = |arrival: &FetchedFile| sent.iter().find(|sent| sent.name == arrival.name);
+        let single = |arrival: &FetchedFile| sent.iter().find(|sent| sent.name == arrival.name);
+        let others = arrivals.iter().filter(|arrival| single(arrival).is_none() && arrival.path.exists());
+        let others = others.map(|arrival| arrival.name.clone()).collect();
+        let in_trees = sent_in_trees(self.place, &sent, &others, dir).await;
+        let sent = |arrival: &FetchedFile| single(arrival).or_else(|| in_trees.get(&arrival.name));
         // Here the command might have stopped at an existing result, and left its other files alone.
         let has_unseen = arrivals.iter().any(|arrival| sent(arrival).is_none() && arrival.path.is_file());
         for arrival in arrivals {

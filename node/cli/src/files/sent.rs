@@ -17,7 +17,7 @@ pub(crate) const COPIERS: [&str; 4] = ["cp", "mv", "ln", "install"];
 /// Longest path in `in`, in bytes.
 const PATH_BYTES_MAX: usize = 1_000;
 
-/// A file that goes with a command.
+/// A file or a directory that goes with a command.
 #[derive(Clone, Debug)]
 pub(crate) struct SentFile {
     /// Its path on the device.
@@ -25,6 +25,8 @@ pub(crate) struct SentFile {
     pub(crate) blob: String,
     pub(crate) executable: bool,
     pub(crate) details: FileDetails,
+    /// For a directory, the length of its blobs.
+    pub(crate) tree_bytes: Option<u64>,
 }
 
 impl SentFile {
@@ -36,7 +38,14 @@ impl SentFile {
             modified_ns: about.modified().ok().and_then(to_nanoseconds),
             linked: path.is_symlink() || system::has_other_names(about),
         };
-        Self { name: BytePath(name), blob: NO_HASH.to_owned(), executable: system::is_executable(about), details }
+        let executable = system::is_executable(about);
+        Self { name: BytePath(name), blob: NO_HASH.to_owned(), executable, details, tree_bytes: None }
+    }
+
+    /// A directory before it is uploaded.
+    pub(crate) fn directory(name: Vec<u8>) -> Self {
+        let (blob, details) = (NO_HASH.to_owned(), FileDetails::default());
+        Self { name: BytePath(name), blob, executable: false, details, tree_bytes: Some(0) }
     }
 
     /// Its path, if `in` can hold it.
@@ -56,12 +65,14 @@ pub(crate) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
     let payload = CommandPayload::decode(payload.get().as_bytes());
     let (details, files) = (payload.details(), payload.files.read().unwrap_or_default());
     let details = details.files.into_iter().chain(std::iter::repeat_with(FileDetails::default));
-    let sent = |(CommandFile { path, blob, executable, .. }, details): (CommandFile, FileDetails)| SentFile {
-        name: details.path.clone().unwrap_or(BytePath(path.into_bytes())),
-        blob,
-        executable: executable.unwrap_or(false),
-        details,
-    };
+    let sent =
+        |(CommandFile { path, blob, executable, directory, bytes }, details): (CommandFile, FileDetails)| SentFile {
+            tree_bytes: (directory == Some(true)).then(|| bytes.unwrap_or(0)),
+            name: details.path.clone().unwrap_or(BytePath(path.into_bytes())),
+            blob,
+            executable: executable.unwrap_or(false),
+            details,
+        };
     files.into_iter().zip(details).map(sent).collect()
 }
 
@@ -77,7 +88,9 @@ pub(crate) fn list_files(
     for (at, file) in files.iter().enumerate() {
         let top = || file.name.to_string().split_inclusive('/').next().unwrap_or_default().to_owned();
         let path = file.listed_name().map_or_else(|| top() + &stand_in(at), str::to_owned);
-        listed.push(CommandFile { blob: file.blob.clone(), bytes: None, executable: Some(file.executable), path });
+        let (bytes, directory) = (file.tree_bytes, file.tree_bytes.map(|_| true));
+        let executable = directory.is_none().then_some(file.executable);
+        listed.push(CommandFile { blob: file.blob.clone(), bytes, directory, executable, path });
         let path = file.listed_name().is_none().then(|| file.name.clone());
         details.files.push(FileDetails { path, ..file.details.clone() });
     }
@@ -142,7 +155,8 @@ pub(crate) fn named_directories(payload: &CommandPayload<'_>, files: &[SentFile]
     // `mkdir` would fail at the second run.
     let made = words.iter().filter(|word| makers.contains(&word.command)).filter_map(ShellWord::text);
     let mut taken: Vec<_> = made.map(plain).collect();
-    taken.extend(files.iter().map(|file| PathBuf::from(system::file_name(file.name.0.clone()))));
+    let single = files.iter().filter(|file| file.tree_bytes.is_none());
+    taken.extend(single.map(|file| PathBuf::from(system::file_name(file.name.0.clone()))));
     let mut found = BTreeSet::new();
     for word in &words {
         let Some(WordPiece::Text(text)) = word.pieces.first() else { continue };

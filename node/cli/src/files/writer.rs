@@ -5,6 +5,7 @@
 use crate::client::TransferError;
 use crate::error::CliError;
 use crate::system;
+use rc_node_tree::BACKUP_DIR;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
@@ -15,8 +16,6 @@ use std::sync::{LazyLock, Mutex};
 use std::time::SystemTime;
 use tokio::io::{AsyncWriteExt, BufWriter};
 
-/// The directory beside a file that has its versions which would otherwise be lost.
-const BACKUP_DIR: &str = ".rc-node-backup";
 /// Most symbolic links that lead to a file, as on Linux.
 const LINKS_MAX: usize = 40;
 /// Most bytes of a file's name in that of its backup, which must fit the usual limit of 255.

@@ -85,7 +85,9 @@ impl BlobStaging {
     pub(super) fn needs_fetch(&self, start: &StartAttempt) -> bool {
         let is_missing = |hash: &BlobHash| self.blobs.here(hash).is_none();
         let reads_missing = blobs_read(&start.spec.task_type, &start.payload).iter().any(is_missing);
-        reads_missing || start.spec.all_blobs().next().is_some() || !start.inputs.is_empty()
+        // The members of a directory may be missing although its root is here.
+        let may_have_members = start.spec.required_permissions.contains(rc_scheduler::Capacity::DATA_CAPABILITY);
+        reads_missing || may_have_members || start.spec.all_blobs().next().is_some() || !start.inputs.is_empty()
     }
 
     /// Fetches the data of an attempt, however long that takes.
@@ -210,7 +212,7 @@ async fn payload(
 ) -> Result<Vec<u8>, PayloadError> {
     let fetch = |hash, bytes| async move {
         current.send_replace(Some(hash));
-        blobs.ensure_for_task(hash, bytes).await.map_err(PayloadError::Blob)
+        blobs.ensure_with_members(hash, bytes).await.map_err(PayloadError::Blob)
     };
     let results = start.inputs.iter().filter_map(|(_, body)| BodyBlobs::of(body).body);
     for blob in start.spec.all_blobs().chain(results).collect::<Vec<_>>() {

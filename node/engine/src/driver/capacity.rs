@@ -50,7 +50,7 @@ impl PublishedCapacity {
             ("bandwidth_kbps", json!(capacity.bandwidth_kbps)),
             ("max_concurrent_tasks", json!(capacity.max_concurrent_tasks)),
             ("task_types", json!(capacity.task_types)),
-            ("permissions", json!(capacity.permissions)),
+            ("permissions", json!(rc_node_model::conventions::granted(&capacity.permissions))),
             ("enforces", json!(capacity.enforces)),
         ]
     }
@@ -85,7 +85,7 @@ impl OwnerSettings {
             max_concurrent_tasks: self.max_concurrent_tasks,
             task_types: self.task_types.clone(),
             lacks: self.lacks.clone(),
-            permissions: self.permissions.clone(),
+            permissions: self.permissions.iter().cloned().chain([Capacity::DATA_CAPABILITY.to_owned()]).collect(),
             paths: self.paths.clone(),
             sandbox_level: now.sandbox_level,
             enforces: self.enforces.clone(),

@@ -1,7 +1,7 @@
 //! Blobs in answers.
 
 use rc_node_store::blobs::{BlobRow, BlobStats};
-use rc_scheduler::BlobRef;
+use rc_scheduler::{BlobHash, BlobRef};
 use serde::{Deserialize, Serialize};
 
 /// A stored blob.
@@ -21,6 +21,15 @@ impl From<BlobRef> for BlobView {
     fn from(blob: BlobRef) -> Self {
         Self { blob: blob.hash.to_string(), bytes: blob.bytes, tasks: None }
     }
+}
+
+/// Some blobs.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct BlobList {
+    /// Their hashes.
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    pub blobs: Vec<BlobHash>,
 }
 
 /// The blobs of a device.

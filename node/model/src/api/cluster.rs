@@ -274,7 +274,7 @@ impl PeerView {
             max_concurrent_tasks: Some(capacity.max_concurrent_tasks),
             task_types: list(&capacity.task_types),
             lacks: capacity.lacks.iter().map(|(name, why)| (name.clone(), why.word().to_owned())).collect(),
-            permissions: list(&capacity.permissions),
+            permissions: crate::conventions::granted(&capacity.permissions),
             sandbox_level: Some(capacity.sandbox_level),
             enforces: list(&capacity.enforces),
             blocked: list(&capacity.blocked),

@@ -318,7 +318,7 @@ impl TaskDetail {
             requirements: serde_json::to_value(requirements).unwrap_or_default(),
             retry: spec.map(|spec| retry(&spec.retry)).unwrap_or_default(),
             required_permissions: spec
-                .map(|spec| spec.required_permissions.iter().cloned().collect())
+                .map(|spec| crate::conventions::granted(&spec.required_permissions))
                 .unwrap_or_default(),
             idempotency_key: spec.and_then(|spec| spec.idempotency_key.clone()),
             speculative: spec.is_some_and(|spec| spec.speculative),

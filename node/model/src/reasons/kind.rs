@@ -80,6 +80,7 @@ reasons! {
         of_type(task_type, "is not possible on the device's system"),
     LacksPermissions "lacks_permissions" { permissions: Vec<String> } =>
         format!("its owner has not granted {}", list(permissions, escaped)),
+    NeedsNewerVersion "needs_newer_version" => "needs a newer rc-node for directories and --data",
     LacksSandbox "lacks_sandbox" { limits: Vec<String> } =>
         format!("its sandbox cannot enforce {}", list(limits, sandbox_limit)),
     LacksTags "lacks_tags" { tags: Vec<String> } =>
@@ -99,6 +100,7 @@ reasons! {
     WithoutFlag "without_flag" { flag: String } => format!("without {flag}"),
     AfterCommand "after_command" { command: String } => format!("after `{command}`"),
     OnceAllowed "once_allowed" { allow: Vec<String> } => once_allowed(allow),
+    OnceUpgraded "once_upgraded" => "once it runs a newer rc-node",
     OnceConfigured "once_configured" { task_type: String } =>
         format!("once its configuration file has [handlers.{}]", escaped(task_type)),
     OnceBandwidthSet "once_bandwidth_set" { mbps: u64 } =>

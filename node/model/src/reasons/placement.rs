@@ -1,6 +1,7 @@
 //! Builds reasons from the scheduler's verdicts about devices and attempts.
 
 use super::{AttemptEnd, CodedReason, ReasonKind};
+use crate::conventions::granted;
 use rc_scheduler::{
     Blocked, Capacity, DeviceWait, ExplanationRow, FlagChange, PlacementRemedy, RequirementShortfall, UnmetRequirement,
     WhyNot, nearest_row,
@@ -45,7 +46,8 @@ impl CodedReason {
                 }
                 (PlacementRemedy::Owner(_), UnmetRequirement::TaskType { needed, .. }) => allow.push(needed.clone()),
                 (PlacementRemedy::Owner(_), UnmetRequirement::Permissions { missing }) => {
-                    allow.extend_from_slice(missing)
+                    allow.extend(granted(missing));
+                    others.extend(unmet.needs_newer_version().then_some(ReasonKind::OnceUpgraded));
                 }
                 (PlacementRemedy::Owner(_), UnmetRequirement::Bandwidth { needed_kbps, .. }) => {
                     others.push(ReasonKind::OnceBandwidthSet { mbps: needed_kbps.div_ceil(1_000) });
@@ -115,6 +117,7 @@ impl From<&UnmetRequirement> for CodedReason {
                 Some(WhyNot::NotBuilt) => ReasonKind::TypeNotBuilt { task_type },
                 Some(WhyNot::NotHere) => ReasonKind::TypeNotPossible { task_type },
             },
+            UnmetRequirement::Permissions { .. } if unmet.needs_newer_version() => ReasonKind::NeedsNewerVersion,
             UnmetRequirement::Permissions { missing } => ReasonKind::LacksPermissions { permissions: missing },
             UnmetRequirement::Sandbox { missing, .. } => ReasonKind::LacksSandbox { limits: missing },
             UnmetRequirement::ExcludeDevices => ReasonKind::Excluded,

@@ -1,6 +1,6 @@
 //! The routes for blobs.
 
-use crate::api::{ArrivalQuery, ArrivalView, BlobView, BlobsView};
+use crate::api::{ArrivalQuery, ArrivalView, BlobList, BlobView, BlobsView};
 use crate::endpoint::routes;
 
 routes! {
@@ -10,6 +10,8 @@ routes! {
     PUT_BLOB: Bulk = POST "/v1/blobs" (; Vec<u8>) -> BlobView;
     /// Stores a blob.
     PUT_BLOB_BY_PUT: Bulk = PUT "/v1/blobs" (; Vec<u8>) -> BlobView;
+    /// The blobs among up to 200 that this device lacks. It keeps the others as if they had just been stored.
+    MISSING_BLOBS: Quick = POST "/v1/blobs/missing" (; BlobList) -> BlobList;
     /// The bytes of a blob, from this device or another one.
     GET_BLOB: Bulk = GET "/v1/blobs/{hash}" () -> Vec<u8>;
     /// How much of some blobs has arrived on a device.

@@ -55,6 +55,8 @@ pub struct CheckedCommand {
     pub input_files: Vec<InputFile>,
     /// Read-only input to link into it.
     pub data: Vec<DataInput>,
+    /// Directories to copy into it, the deepest first. Files and deeper directories win over their content.
+    pub input_trees: Vec<InputTree>,
     /// Patterns of files to store after the command ended.
     pub output_globs: Vec<String>,
     /// An archive to unpack in the work directory.
@@ -85,6 +87,15 @@ pub struct InputFile {
     pub executable: bool,
     /// Its mode and date.
     pub details: FileDetails,
+}
+
+/// A directory to copy into the work directory.
+#[derive(Debug, Clone, PartialEq)]
+pub struct InputTree {
+    /// Relative to the work directory; empty for that directory itself.
+    pub path: PathBuf,
+    /// The blob that stands for it.
+    pub root: BlobHash,
 }
 
 impl CheckedCommand {
@@ -122,13 +133,7 @@ impl CheckedCommand {
             .map_err(|error| wrong(&reworded(without_place(&error.to_string()), "an object")))?
             .unwrap_or_default();
         let outside = || wrong("it has a path that leads outside of the work directory");
-        let mut input_files = input_files(fields.value("in"))?;
-        for (file, details) in input_files.iter_mut().zip(details.files) {
-            if let Some(path) = &details.path {
-                file.path = path_below(&path.0).ok_or_else(outside)?;
-            }
-            file.details = details;
-        }
+        let (input_files, input_trees) = inputs(fields.value("in"), details.files)?;
         let directories = details.directories.into_iter().map(|dir| Some((path_below(&dir.path?.0)?, dir.mode)));
         let mut directories = directories.collect::<Option<Vec<_>>>().ok_or_else(outside)?;
         directories.sort_unstable();
@@ -150,6 +155,7 @@ impl CheckedCommand {
             timeout: fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?.map(Duration::from_secs_f64),
             data: data_inputs(fields.value("data"), &input_files)?,
             input_files,
+            input_trees,
             input_archive: archive.transpose()?,
             directories,
             umask: details.umask,
@@ -169,7 +175,8 @@ fn input(fields: &PayloadFields<'_>) -> Result<Option<CommandStdin>, TaskError> 
     }
 }
 
-fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
+/// Reads `in`; `details` is in the same order.
+fn inputs(list: Option<&Value>, details: Vec<FileDetails>) -> Result<(Vec<InputFile>, Vec<InputTree>), TaskError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct PayloadFileEntry {
@@ -177,32 +184,51 @@ fn input_files(list: Option<&Value>) -> Result<Vec<InputFile>, TaskError> {
         blob: String,
         #[serde(default)]
         executable: bool,
+        #[serde(default)]
+        directory: bool,
         /// Known from results, whose `files` can be passed on as they are.
         #[serde(default, rename = "bytes")]
         _bytes: IgnoredAny,
     }
-    let Some(list) = list else { return Ok(Vec::new()) };
+    let Some(list) = list else { return Ok(Default::default()) };
     let entries = Vec::<PayloadFileEntry>::deserialize(list).map_err(|error| {
         TaskError::invalid(format!("`in` must be a list of {{path, blob, executable}}: {}", json_cause(&error, "")))
     })?;
     // All files of a result can be passed on.
     if entries.len() > SINGLE_FILES_MAX {
-        let why = format!("more than {SINGLE_FILES_MAX} files in `in` (--in); pack them into one, e.g. with tar");
+        let why = format!("more than {SINGLE_FILES_MAX} files in `in` (--in); send their directory instead");
         return Err(TaskError::invalid(why));
     }
-    let mut files: Vec<InputFile> = Vec::with_capacity(entries.len());
-    for PayloadFileEntry { path: text, blob, executable, .. } in entries {
+    let (mut files, mut trees) = (Vec::<InputFile>::new(), Vec::<InputTree>::new());
+    let (mut details, mut listed) = (details.into_iter(), Vec::<(PathBuf, bool)>::new());
+    for PayloadFileEntry { path: text, blob, executable, directory, .. } in entries {
         let shown: String = text.chars().take(64).collect();
         let bad = |what: &str| TaskError::invalid(format!("`in`: {shown:?} {what}"));
         let rule = || format!("must be a path below the work directory, without `..`, of 1 to {PATH_BYTES_MAX} bytes");
-        let path = relative_path(&text).ok_or_else(|| bad(&rule()))?;
+        let path = if directory && text == "." { Some(PathBuf::new()) } else { relative_path(&text) };
+        let path = path.ok_or_else(|| bad(&rule()))?;
         let blob = blob.parse().map_err(|_| bad("needs the hash of a blob"))?;
-        if files.iter().any(|other| other.path.starts_with(&path) || path.starts_with(&other.path)) {
+        let collides = |(other, is_dir): &(PathBuf, bool)| {
+            *other == path || !directory && other.starts_with(&path) || !is_dir && path.starts_with(other)
+        };
+        if listed.iter().any(collides) {
             return Err(bad("is used twice, or is both a file and a directory"));
         }
-        files.push(InputFile { path, blob, executable, details: FileDetails::default() });
+        listed.push((path.clone(), directory));
+        let details = details.next().unwrap_or_default();
+        if directory {
+            trees.push(InputTree { path, root: blob });
+            continue;
+        }
+        let outside = || {
+            let why = "it has a path that leads outside of the work directory";
+            TaskError::invalid(format!("`env.{DETAILS_VARIABLE}` is not valid: {why}"))
+        };
+        let path = details.path.as_ref().map_or(Some(path), |path| path_below(&path.0)).ok_or_else(outside)?;
+        files.push(InputFile { path, blob, executable, details });
     }
-    Ok(files)
+    trees.sort_by_key(|tree| std::cmp::Reverse(tree.path.components().count()));
+    Ok((files, trees))
 }
 
 /// Reads a path below the work directory; `None` if it is invalid or could lead outside.
@@ -299,6 +325,7 @@ mod tests {
                 details: FileDetails::default(),
             }],
             data: Vec::new(),
+            input_trees: Vec::new(),
             input_archive: None,
             directories: Vec::new(),
             umask: None,
@@ -334,6 +361,11 @@ mod tests {
             (
                 json!({"argv": ["ls"], "in": [{"path": "x", "blob": "ab".repeat(32)}, {"path": "x/y", "blob": "ab".repeat(32)}]}),
                 "both a file and a directory",
+            ),
+            (json!({"argv": ["ls"], "in": [{"path": ".", "blob": "ab".repeat(32)}]}), "without `..`"),
+            (
+                json!({"argv": ["ls"], "in": vec![json!({"path": ".", "blob": "ab".repeat(32), "directory": true}); 2]}),
+                "is used twice",
             ),
             (json!({"argv": ["ls"], "env": {"RCNODE_FILES": "{"}}), "`env.RCNODE_FILES` is not valid"),
             (json!({"argv": ["ls"], "env": {"RCNODE_FILES": r#"{"directories":[{"path":"../x"}]}"#}}), "outside"),

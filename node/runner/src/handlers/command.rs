@@ -20,6 +20,7 @@ mod outputs;
 mod search;
 mod software;
 mod supervise;
+mod trees;
 mod watch;
 mod workdir;
 
@@ -251,6 +252,7 @@ impl CommandHandler {
         let bounds = UsageLimits {
             memory_bytes: ctx.limits().memory_bytes_max,
             disk_bytes: ctx.limits().disk_bytes_max,
+            files_given: (inputs.files.len() + inputs.directories.len()) as u64,
             work: dir.to_owned(),
             memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
         };

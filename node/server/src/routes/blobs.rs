@@ -1,7 +1,7 @@
 //! `/v1/blobs`: stores and serves large data as streams. A blob is removed with the tasks that use it, or after a while
 //! if none does; `DELETE` only says that nobody waits for that.
 
-use crate::body::{discard, ends_early};
+use crate::body::{discard, ends_early, read_short};
 use crate::large::chunks;
 use crate::route_table::RouteTable;
 use crate::state::AppState;
@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::TryStreamExt;
 use rc_node_engine::node::api::NodeApi;
-use rc_node_model::api::{BlobView, BlobsView};
+use rc_node_model::api::{BlobList, BlobView, BlobsView, parse_json};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, BLOBS_LISTED_MAX};
 use rc_node_store::blobs::BlobService;
@@ -25,6 +25,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::BLOBS, list::<N>);
     table.add(routes::PUT_BLOB, put::<N>);
     table.add(routes::PUT_BLOB_BY_PUT, put::<N>);
+    table.add(routes::MISSING_BLOBS, missing::<N>);
     table.add(routes::GET_BLOB, get::<N>);
     table.add(routes::RELEASE_BLOB, release::<N>);
 }
@@ -52,6 +53,12 @@ pub(super) async fn put<N: NodeApi>(
             Err(broken.unwrap_or_else(|| error.into()))
         }
     }
+}
+
+async fn missing<N: NodeApi>(State(app): State<AppState<N>>, body: Body) -> Result<Json<BlobList>, ApiProblem> {
+    let (blobs, mut asked) = (of(&app)?, parse_json::<BlobList>(&read_short(body).await?)?);
+    asked.blobs.retain(|hash| blobs.expect_task(hash).is_none());
+    Ok(Json(asked))
 }
 
 pub(super) async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<BlobsView>, ApiProblem> {

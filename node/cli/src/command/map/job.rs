@@ -232,7 +232,7 @@ impl MapJob<'_> {
                 Ok(()) if given.named.is_common => {
                     work.uploads.store_common((&work.place, self.client), (&source, given.before), &file, &about).await
                 }
-                Ok(()) => work.uploads.store(&work.place, &file, &about).await,
+                Ok(()) => work.uploads.store(&work.place, &source, &file, &about).await,
             };
             match stored {
                 Ok(blob) => break blob,

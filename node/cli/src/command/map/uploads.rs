@@ -39,10 +39,11 @@ impl UploadTracker {
     pub(super) async fn store(
         &self,
         place: &NodePaths,
+        path: &Path,
         file: &File,
         about: &Metadata,
     ) -> Result<String, TransferError> {
-        Ok(self.hold(&store(place, file, about).await?.blob))
+        Ok(self.hold(&store(place, path, file, about).await?.blob))
     }
 
     /// The same for a file that all commands name: it is stored once for each of its states.
@@ -57,7 +58,7 @@ impl UploadTracker {
         if let Some((_, blob, _)) = common.get(path).filter(|(was, _, at)| *was == snapshot && at.elapsed() < FRESH) {
             return Ok(self.hold(blob));
         }
-        let blob = self.store(place, file, about).await?;
+        let blob = self.store(place, path, file, about).await?;
         if let Some((_, older, _)) = common.insert(path.to_owned(), (snapshot, self.hold(&blob), Instant::now())) {
             self.put_back(client, [older]).await;
         }

@@ -99,7 +99,14 @@ impl FileCommand {
         let is_own = |text: &OsString| text.to_str().is_some_and(is_in) && !std::path::Path::new(text).exists();
         let (own_ins, ins): (Vec<_>, _) = files.ins.into_iter().partition(is_own);
         let mut input = CommandFiles::open(
-            &CommandFlags { ins, data: files.data, outs: Vec::new(), stdin: files.stdin, env: files.env },
+            &CommandFlags {
+                ins,
+                data: files.data,
+                outs: Vec::new(),
+                stdin: files.stdin,
+                env: files.env,
+                yes: files.yes,
+            },
             false,
         )?;
         let own_ins = own_ins.into_iter().filter_map(|text| text.into_string().ok()).collect();
@@ -128,7 +135,7 @@ impl FileCommand {
         };
         let file = |path| {
             let (name, details) = (BytePath(layout.there(path)), FileDetails::default());
-            SentFile { name, blob: NO_HASH.to_owned(), executable: false, details }
+            SentFile { name, blob: NO_HASH.to_owned(), executable: false, details, tree_bytes: None }
         };
         let sent: Vec<_> =
             layout.named.iter().filter(|named| named.source.is_some()).map(|named| file(&named.path)).collect();

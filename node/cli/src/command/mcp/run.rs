@@ -165,7 +165,7 @@ async fn files(
         let bytes = text.len() as u64;
         let stored = upload(socket, Cursor::new(text.into_bytes()), Some(bytes)).await;
         let stored = stored.map_err(|error| CliError::transfer(error, |error| CliError::file("read", &name, error)))?;
-        files.push(CommandFile { blob: stored.blob, bytes: None, executable: None, path: name });
+        files.push(CommandFile { blob: stored.blob, bytes: None, directory: None, executable: None, path: name });
     }
     for path in paths {
         let local = cluster.folders.read(path)?;
@@ -175,6 +175,7 @@ async fn files(
         files.push(CommandFile {
             blob: stored.blob,
             bytes: None,
+            directory: None,
             executable: Some(local.executable),
             path: local.name,
         });

@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use rc_scheduler::BlobRef;
-use rustix::fs::Stat;
+use rustix::fs::{FileType, Stat};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
+use super::trees::copy_trees;
 use super::watch::DISK_LIMIT;
 use rc_node_base::archive::{self, ArchiveEntry};
 use rc_node_base::disk_space::COMMAND_SPARE_BYTES;
@@ -61,11 +62,13 @@ pub(super) fn modified_ns_of(file: &Stat) -> i64 {
 /// A file as the command found it.
 #[derive(Debug)]
 pub(super) struct CopiedInput {
-    /// `None` for a file from an archive.
+    /// `None` for a file from an archive or a directory.
     pub(super) blob: Option<BlobRef>,
     mark: FileFingerprint,
     /// While the file is open, no new one gets its inode.
     _open: Option<File>,
+    /// Its type, if it came with a directory.
+    pub(super) in_tree: Option<FileType>,
 }
 
 impl CopiedInput {
@@ -76,6 +79,7 @@ impl CopiedInput {
     /// Whether its name belongs to another file now.
     pub(super) fn is_replaced(&self, now: &Stat) -> bool {
         self.mark.inode != FileFingerprint::of(now).inode
+            || self.in_tree.is_some_and(|given| given != FileType::from_raw_mode(now.st_mode))
     }
 }
 
@@ -83,17 +87,19 @@ impl CopiedInput {
 #[derive(Debug)]
 pub(super) struct WorkDirSnapshot {
     pub(super) work: PathBuf,
-    user: Option<TaskUser>,
+    pub(super) user: Option<TaskUser>,
     pub(super) umask: u32,
     /// When the directory was made, by the clock for files, in nanoseconds since 1970.
     pub(super) began_ns: i64,
     pub(super) files: BTreeMap<PathBuf, CopiedInput>,
     /// With their modes.
     pub(super) directories: BTreeMap<PathBuf, u32>,
+    /// The dates of the directories, if any came with dates.
+    pub(super) directory_dates: BTreeMap<PathBuf, i64>,
     bytes: u64,
 }
 
-fn not_copied(error: io::Error) -> TaskError {
+pub(super) fn not_copied(error: io::Error) -> TaskError {
     let message = format!("cannot copy a file of `in` into the work directory: {error}");
     TaskError::new(ErrorClass::ResourceExhausted, message)
 }
@@ -107,7 +113,8 @@ pub(super) async fn copy_inputs(
     umask: u32,
 ) -> Result<WorkDirSnapshot, TaskError> {
     let mut inputs = WorkDirSnapshot::new(work, user, umask).map_err(not_copied)?;
-    for (path, mode) in &payload.directories {
+    let has_trees = !payload.input_trees.is_empty();
+    for (path, mode) in payload.directories.iter().filter(|_| !has_trees) {
         inputs.make_directories(path, *mode).map_err(not_copied)?;
     }
     for file in &payload.input_files {
@@ -121,6 +128,17 @@ pub(super) async fn copy_inputs(
         inputs.make_room(ctx, &blob)?;
         inputs.unpack(&blob).await.map_err(not_copied)?;
     }
+    if has_trees {
+        inputs = copy_trees(ctx, &payload.input_trees, inputs).await?;
+        for (path, mode) in &payload.directories {
+            // A tree may have a link in this place, or a read-only directory above it.
+            if !path.ancestors().any(|above| inputs.files.contains_key(above)) {
+                let made = inputs.make_directories(path, *mode);
+                made.or_else(|error| if error.kind() == io::ErrorKind::PermissionDenied { Ok(()) } else { Err(error) })
+                    .map_err(not_copied)?;
+            }
+        }
+    }
     Ok(inputs)
 }
 
@@ -128,7 +146,16 @@ impl WorkDirSnapshot {
     pub(super) fn new(work: &Path, user: Option<TaskUser>, umask: u32) -> io::Result<Self> {
         let began_ns = to_nanoseconds(fs::metadata(work)?.modified()?).unwrap_or(0);
         let (files, directories) = (BTreeMap::new(), BTreeMap::new());
-        Ok(Self { work: work.to_owned(), user, umask, began_ns, files, directories, bytes: 0 })
+        Ok(Self {
+            work: work.to_owned(),
+            user,
+            umask,
+            began_ns,
+            files,
+            directories,
+            directory_dates: BTreeMap::new(),
+            bytes: 0,
+        })
     }
 
     /// The mode of a directory that nobody has chosen one for.
@@ -138,7 +165,11 @@ impl WorkDirSnapshot {
 
     /// Refuses a blob whose copy would exceed the task's limit or fill the disk.
     fn make_room(&mut self, ctx: &TaskContext, blob: &Path) -> Result<(), TaskError> {
-        let (bytes, max) = (fs::metadata(blob).map_err(not_copied)?.len(), ctx.limits().disk_bytes_max);
+        self.make_room_for(ctx, fs::metadata(blob).map_err(not_copied)?.len())
+    }
+
+    pub(super) fn make_room_for(&mut self, ctx: &TaskContext, bytes: u64) -> Result<(), TaskError> {
+        let max = ctx.limits().disk_bytes_max;
         self.bytes = self.bytes.saturating_add(bytes);
         if self.bytes > max {
             let message = format!("the files of `in` take more than {}, which {DISK_LIMIT}", show_size(max));
@@ -158,7 +189,7 @@ impl WorkDirSnapshot {
     }
 
     /// Makes a directory with this mode, and those above it.
-    fn make_directories(&mut self, path: &Path, mode: Option<u32>) -> io::Result<()> {
+    pub(super) fn make_directories(&mut self, path: &Path, mode: Option<u32>) -> io::Result<()> {
         let mut dir = PathBuf::new();
         for part in path.components() {
             dir.push(part);
@@ -184,7 +215,12 @@ impl WorkDirSnapshot {
         drop(file.set_modified(modified));
         // The node has to read it afterwards.
         self.hand_over(&self.work.join(path), mode & MODE_BITS | 0o400)?;
-        let copied = CopiedInput { blob: None, mark: FileFingerprint::of(&rustix::fs::fstat(file)?), _open: None };
+        let copied = CopiedInput {
+            blob: None,
+            mark: FileFingerprint::of(&rustix::fs::fstat(file)?),
+            _open: None,
+            in_tree: None,
+        };
         Ok(self.files.entry(path.to_owned()).or_insert(copied))
     }
 
@@ -197,7 +233,37 @@ impl WorkDirSnapshot {
         // A program that is open for writing cannot be started.
         let open = input.details.linked.then(|| File::open(self.work.join(&input.path))).transpose()?;
         let copied = self.finish(&input.path, &file, mode, modified)?;
-        *copied = CopiedInput { blob: Some(BlobRef { hash: input.blob, bytes }), mark: copied.mark, _open: open };
+        *copied = CopiedInput {
+            blob: Some(BlobRef { hash: input.blob, bytes }),
+            mark: copied.mark,
+            _open: open,
+            in_tree: None,
+        };
+        Ok(())
+    }
+
+    /// Notes all that was put into the work directory by other means than this type.
+    pub(super) fn note_trees(&mut self) -> io::Result<()> {
+        let mut open = vec![PathBuf::new()];
+        while let Some(dir) = open.pop() {
+            for entry in fs::read_dir(self.work.join(&dir))? {
+                let path = dir.join(entry?.file_name());
+                let about = rustix::fs::lstat(self.work.join(&path))?;
+                let (mark, kind) = (FileFingerprint::of(&about), FileType::from_raw_mode(about.st_mode));
+                if kind == FileType::Directory {
+                    self.directories.insert(path.clone(), mark.mode);
+                    self.directory_dates.insert(path.clone(), mark.modified_ns);
+                    open.push(path);
+                } else {
+                    self.files.entry(path).or_insert(CopiedInput {
+                        blob: None,
+                        mark,
+                        _open: None,
+                        in_tree: Some(kind),
+                    });
+                }
+            }
+        }
         Ok(())
     }
 

@@ -53,6 +53,7 @@ pub(super) async fn store_outputs(
         files.push(CommandFile {
             blob: blob.hash.to_string(),
             bytes: Some(blob.bytes),
+            directory: None,
             executable: (mode & 0o100 != 0).then_some(true),
             path: path.to_string_lossy().into_owned(),
         });

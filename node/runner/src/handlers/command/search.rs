@@ -162,6 +162,9 @@ impl OutputSearch<'_> {
             }
             return;
         }
+        if is_unchanged && copied.is_some_and(|copied| copied.in_tree.is_some()) {
+            return;
+        }
         if let Some(why) = why_not(about) {
             return self.skip(&path, why);
         }
@@ -169,7 +172,7 @@ impl OutputSearch<'_> {
             return self.skip(&path, &format!("cannot be read: {error}"));
         }
         // The files of an archive are too many to be listed.
-        match copied.filter(|copied| copied.blob.is_some()) {
+        match copied.filter(|copied| copied.blob.is_some() || copied.in_tree.is_some()) {
             Some(_) if is_unchanged => self.found.details.unchanged.push(bytes_of(&path)),
             Some(copied) if copied.is_replaced(about) => self.found.details.replaced.push(bytes_of(&path)),
             _ => {}
@@ -181,6 +184,7 @@ impl OutputSearch<'_> {
     fn directory(&mut self, path: &Path, about: &Stat, is_empty: bool) {
         let (given, mode) = (self.inputs.directories.get(path).copied(), mode_of(about));
         let modified_ns = self.found.details.chosen_date(modified_ns_of(about));
+        let modified_ns = modified_ns.filter(|date| self.inputs.directory_dates.get(path) != Some(date));
         let is_usual = mode == given.unwrap_or(self.inputs.directory_mode()) && modified_ns.is_none();
         if is_usual && (given.is_some() || !is_empty) {
             return;

@@ -14,7 +14,7 @@ const FIRST: Duration = Duration::from_millis(60);
 const INTERVAL: Duration = Duration::from_millis(200);
 /// Measuring uses at most one part in this many of the CPU time of one core.
 const SHARE: u32 = 20;
-/// Most files and directories of one program. Too many are as harmful as too many bytes.
+/// Most files and directories that one program adds. Too many are as harmful as too many bytes.
 const FILES_MAX: u64 = 100_000;
 /// Explains a limit on disk space.
 pub(super) const DISK_LIMIT: &str = "is the most that the device's owner allows (--max-task-disk)";
@@ -24,6 +24,8 @@ pub(super) const DISK_LIMIT: &str = "is the most that the device's owner allows 
 pub(super) struct UsageLimits {
     pub(super) memory_bytes: Option<u64>,
     pub(super) disk_bytes: u64,
+    /// The files and directories that went with the program.
+    pub(super) files_given: u64,
     pub(super) work: PathBuf,
     /// The limits that the kernel enforced already. It kills one process, and the others might go on without its work.
     pub(super) memory_kills: MemoryKills,
@@ -102,13 +104,14 @@ pub(super) type UsageProbe = Box<dyn FnOnce() -> Option<TreeUsage> + Send>;
 
 fn excess_on_disk(bounds: &UsageLimits) -> Option<ExceededLimit> {
     let (mut bytes, mut files) = (0_u64, 0_u64);
-    if !add_up(&bounds.work, &mut bytes, &mut files, bounds.disk_bytes) {
+    let files_max = FILES_MAX + bounds.files_given;
+    if !add_up(&bounds.work, &mut bytes, &mut files, (bounds.disk_bytes, files_max)) {
         return Some(ExceededLimit::Depth);
     }
     if bytes > bounds.disk_bytes {
         return Some(ExceededLimit::DiskSpace(bounds.disk_bytes));
     }
-    if files > FILES_MAX {
+    if files > files_max {
         return Some(ExceededLimit::FileCount);
     }
     // Checks free space too, because deleted files that are still open do not show up in the directory.
@@ -121,7 +124,7 @@ fn excess_on_disk(bounds: &UsageLimits) -> Option<ExceededLimit> {
 /// Adds up the files below a directory, until a limit is exceeded. Returns `false` if some lie too deep to have a path.
 /// Symbolic links are not followed. Directories that cannot be read are skipped: the program cannot write to them
 /// either.
-fn add_up(dir: &Path, bytes: &mut u64, files: &mut u64, bytes_max: u64) -> bool {
+fn add_up(dir: &Path, bytes: &mut u64, files: &mut u64, (bytes_max, files_max): (u64, u64)) -> bool {
     use std::os::unix::fs::MetadataExt;
     let mut open = vec![dir.to_owned()];
     while let Some(dir) = open.pop() {
@@ -133,7 +136,7 @@ fn add_up(dir: &Path, bytes: &mut u64, files: &mut u64, bytes_max: u64) -> bool 
             let Ok(seen) = entry.metadata() else { continue };
             *files += 1;
             *bytes = bytes.saturating_add(seen.blocks().saturating_mul(512));
-            if *bytes > bytes_max || *files > FILES_MAX {
+            if *bytes > bytes_max || *files > files_max {
                 return true;
             }
             if seen.is_dir() {

@@ -1,0 +1,24 @@
+//! Directories as blobs. [`LocalTree`] walks a directory and stores it, [`store_tar`] does so with an archive, and
+//! [`unpack`] makes a copy. An edit changes only a few small blobs. Does not know tasks, nor how blobs travel.
+
+#![forbid(unsafe_code)]
+
+mod cache;
+mod error;
+mod format;
+mod ignores;
+mod read;
+mod stamp;
+mod store;
+mod system;
+mod tar;
+mod unpack;
+mod walk;
+
+pub use error::{TreeError, TreeFailure};
+pub use format::{ENTRIES_MAX, EntryKind, FileContent, StoredTree, TreeEntry, TreeRoot, fuzz_decode};
+pub use read::{BlobSource, find_entries};
+pub use store::{BlobSink, UploadSource, store_file};
+pub use tar::{fuzz_tar, store_tar};
+pub use unpack::{LinkHook, UnpackOptions, unpack};
+pub use walk::{BACKUP_DIR, LocalTree, WalkOptions};

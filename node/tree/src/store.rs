@@ -1,0 +1,286 @@
+//! Stores files and directories of this device as blobs. Reads only the files that have changed since the last time,
+//! and sends only the blobs that the sink lacks.
+
+use crate::cache::{CacheKey, HashCache};
+use crate::error::{TreeError, TreeFailure, blocking};
+use crate::format::{
+    EntryKind, LARGE_BYTES, MARK, RootBuilder, SegmentIndex, StoredTree, TreeEntry, blob_of, segments,
+};
+use crate::stamp::{FileStamp, changed_while_read};
+use crate::system;
+use crate::walk::LocalTree;
+use futures_util::stream::{self, StreamExt};
+use rc_scheduler::{BlobHash, BlobRef};
+use std::collections::HashSet;
+use std::fs::{File, Metadata};
+use std::io::{self, Cursor, Read, Seek};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+use tokio::io::AsyncRead;
+
+/// Segments that are stored at once, so that reading goes on while the sink syncs.
+const SEGMENTS_AHEAD: usize = 4;
+/// Most hashes in one question to the sink.
+const ASKED_MAX: usize = 200;
+/// Bytes read from a large file at a time.
+const READ_BYTES: usize = 256 * 1024;
+
+/// The content of a blob that is being stored.
+pub type UploadSource = Box<dyn AsyncRead + Send + Sync + Unpin>;
+
+/// The place where blobs are stored.
+pub trait BlobSink {
+    /// A failure of that place.
+    type Error;
+
+    /// The blobs among these that it lacks. It keeps the others as if they had just been stored.
+    fn missing(&self, hashes: &[BlobHash]) -> impl Future<Output = Result<Vec<BlobHash>, Self::Error>>;
+
+    /// Stores the first `bytes` of a source. The inner error is that of the source.
+    fn put(&self, source: UploadSource, bytes: u64) -> impl Future<Output = Result<io::Result<BlobRef>, Self::Error>>;
+}
+
+/// A sink, with the blobs that it got from one path.
+struct CachedSink<'a, S> {
+    sink: &'a S,
+    cache: HashCache,
+}
+
+impl<'a, S: BlobSink> CachedSink<'a, S> {
+    fn new(sink: &'a S, cache_dir: &Path, path: &Path) -> Self {
+        Self { sink, cache: HashCache::load(cache_dir, path) }
+    }
+
+    /// The blobs that these keys stood for the last time, as far as the sink still has them. It is not asked about
+    /// others, because it would then keep outdated ones.
+    async fn known(&self, keys: &[Option<CacheKey>]) -> Result<Vec<Option<BlobRef>>, TreeFailure<S::Error>> {
+        let earlier: Vec<_> = keys.iter().map(|key| self.cache.get(key.as_ref()?)).collect();
+        let (hashes, mut missing) =
+            (earlier.iter().flatten().map(|blob| blob.hash).collect::<Vec<_>>(), HashSet::new());
+        for hashes in hashes.chunks(ASKED_MAX) {
+            missing.extend(self.sink.missing(hashes).await.map_err(TreeFailure::Blobs)?);
+        }
+        let kept = |(key, blob): (&Option<CacheKey>, Option<BlobRef>)| {
+            blob.filter(|blob| !missing.contains(&blob.hash)).inspect(|blob| self.cache.note(*key, *blob))
+        };
+        Ok(keys.iter().zip(earlier).map(kept).collect())
+    }
+
+    async fn lacks(&self, hash: BlobHash) -> Result<bool, TreeFailure<S::Error>> {
+        Ok(!self.sink.missing(&[hash]).await.map_err(TreeFailure::Blobs)?.is_empty())
+    }
+
+    /// Stores a blob that was made from the directory `shown`.
+    async fn put_made(&self, content: Vec<u8>, shown: &Path) -> Result<BlobRef, TreeFailure<S::Error>> {
+        let blob = blob_of(&content);
+        if self.lacks(blob.hash).await? {
+            let stored = self.sink.put(Box::new(Cursor::new(content)), blob.bytes).await.map_err(TreeFailure::Blobs)?;
+            stored.map_err(TreeError::read(shown))?;
+        }
+        Ok(blob)
+    }
+
+    /// Stores a large file, which had this stamp when it was opened. `name` is its path in the tree, if any.
+    async fn put_large(
+        &self,
+        name: &[u8],
+        shown: &Path,
+        file: &File,
+        stamp: FileStamp,
+    ) -> Result<BlobRef, TreeFailure<S::Error>> {
+        let is_settled = stamp.is_settled(SystemTime::now());
+        let mut found = None;
+        // Any other file is probably new, and hashing it first would read it twice.
+        if self.cache.has_length(stamp.bytes) {
+            let (file, path) = (file.try_clone().map_err(TreeError::read(shown))?, shown.to_owned());
+            let hash = blocking(move || hash_of(&file, stamp.bytes).map_err(TreeError::read(&path))).await?;
+            found = (!self.lacks(hash).await?).then_some(BlobRef { hash, bytes: stamp.bytes });
+        }
+        let blob = match found {
+            Some(blob) => blob,
+            None => put_file(self.sink, shown, file, stamp.bytes).await?,
+        };
+        let is_same = stamp.check(file).map_err(TreeError::read(shown))?;
+        self.cache.note((is_settled && is_same).then(|| file_key(name, &stamp)), blob);
+        Ok(blob)
+    }
+}
+
+async fn put_file<S: BlobSink>(
+    sink: &S,
+    shown: &Path,
+    file: &File,
+    bytes: u64,
+) -> Result<BlobRef, TreeFailure<S::Error>> {
+    let source = tokio::fs::File::from_std(file.try_clone().map_err(TreeError::read(shown))?);
+    Ok(sink.put(Box::new(source), bytes).await.map_err(TreeFailure::Blobs)?.map_err(TreeError::read(shown))?)
+}
+
+fn file_key(name: &[u8], stamp: &FileStamp) -> CacheKey {
+    let mut hasher = blake3::Hasher::new();
+    stamp.hash_into(&mut hasher);
+    *hasher.update(name).finalize().as_bytes()
+}
+
+/// Hashes the first bytes of a file, and goes back to its beginning.
+fn hash_of(mut file: &File, bytes: u64) -> io::Result<BlobHash> {
+    let (mut hasher, mut part, mut rest) = (blake3::Hasher::new(), vec![0; READ_BYTES], file.take(bytes));
+    while let length @ 1.. = rest.read(&mut part)? {
+        hasher.update(&part[..length]);
+    }
+    file.rewind()?;
+    Ok(BlobHash(*hasher.finalize().as_bytes()))
+}
+
+/// Stores the regular file at `path`, which was `about` when it was opened. `cache_dir` remembers the hashes of large
+/// files. Bytes that were appended since the opening are left out.
+///
+/// # Errors
+/// The sink fails, or the file cannot be read or is changed meanwhile.
+pub async fn store_file<S: BlobSink>(
+    sink: &S,
+    cache_dir: &Path,
+    path: &Path,
+    file: &File,
+    about: &Metadata,
+) -> Result<BlobRef, TreeFailure<S::Error>> {
+    let stamp = FileStamp::of(about);
+    let Some(absolute) = (stamp.bytes >= LARGE_BYTES).then(|| path.canonicalize().ok()).flatten() else {
+        let blob = put_file(sink, path, file, stamp.bytes).await?;
+        stamp.check(file).map_err(TreeError::read(path))?;
+        return Ok(blob);
+    };
+    let cached = CachedSink::new(sink, cache_dir, &absolute);
+    let blob = match cached.known(&[Some(file_key(b"", &stamp))]).await?[0] {
+        Some(blob) => blob,
+        None => cached.put_large(b"", path, file, stamp).await?,
+    };
+    cached.cache.save();
+    Ok(blob)
+}
+
+/// Opens the file of an entry, and brings the entry up to date: the walk may have been minutes ago.
+fn open_entry(top: &Path, entry: &mut TreeEntry) -> io::Result<(File, FileStamp)> {
+    let file = system::open_regular(&top.join(system::path_of(&entry.path)))?;
+    let about = file.metadata()?;
+    if !about.is_file() {
+        return Err(changed_while_read());
+    }
+    let stamp = FileStamp::of(&about);
+    entry.mode = system::mode(&about);
+    entry.modified_ns = entry.modified_ns.and(stamp.modified_ns);
+    Ok((file, stamp))
+}
+
+fn set_blob(entry: &mut TreeEntry, blob: BlobRef) {
+    if let EntryKind::File(content) = &mut entry.kind {
+        content.blob = blob;
+    }
+}
+
+/// Appends a small file to a pack. Returns its stamp, unless it has changed meanwhile.
+fn pack_file(top: &Path, entry: &mut TreeEntry, pack: &mut Vec<u8>) -> io::Result<Option<FileStamp>> {
+    let ((file, stamp), begin) = (open_entry(top, entry)?, pack.len());
+    // The limit keeps a file that has grown since the walk from filling the memory.
+    if stamp.bytes > 4 * LARGE_BYTES {
+        return Err(changed_while_read());
+    }
+    (&file).take(stamp.bytes).read_to_end(pack)?;
+    set_blob(entry, blob_of(&pack[begin..]));
+    Ok(stamp.check(&file)?.then_some(stamp))
+}
+
+fn is_packed(entry: &TreeEntry) -> bool {
+    entry.file().is_some_and(|content| content.is_packed)
+}
+
+/// The keys of a segment's index and pack, from the index without the hashes of its small files. `None` if one of those
+/// files has just been changed.
+fn segment_keys(index: &SegmentIndex, stamps: &[Option<FileStamp>]) -> Option<[CacheKey; 2]> {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(MARK).update(&index.encode());
+    for (_, stamp) in index.entries.iter().zip(stamps).filter(|(entry, _)| is_packed(entry)) {
+        stamp.as_ref()?.hash_into(&mut hasher);
+    }
+    Some([*hasher.finalize().as_bytes(), *hasher.update(b"pack").finalize().as_bytes()])
+}
+
+impl LocalTree {
+    /// Stores the directory. `cache_dir` remembers its hashes.
+    ///
+    /// # Errors
+    /// The sink fails, or a file cannot be read or is changed while it is read.
+    pub async fn store<S: BlobSink>(&self, sink: &S, cache_dir: &Path) -> Result<StoredTree, TreeFailure<S::Error>> {
+        let (cached, mut root) = (CachedSink::new(sink, cache_dir, &self.top), RootBuilder::default());
+        let all = stream::iter(segments(&self.entries)).map(|range| self.store_segment(&cached, range));
+        let mut all = all.buffered(SEGMENTS_AHEAD);
+        while let Some(stored) = all.next().await {
+            let (blob, index) = stored?;
+            root.add(blob, &index);
+        }
+        drop(all);
+        let (content, stored) = root.finish()?;
+        cached.put_made(content, &self.shown).await?;
+        cached.cache.save();
+        Ok(stored)
+    }
+
+    /// Returns the blob of the index, and the index; that may lack the hashes of small files.
+    async fn store_segment<S: BlobSink>(
+        &self,
+        cached: &CachedSink<'_, S>,
+        range: Range<usize>,
+    ) -> Result<(BlobRef, SegmentIndex), TreeFailure<S::Error>> {
+        let stamps = self.stamps[range.clone()].to_vec();
+        let mut index = SegmentIndex { pack: None, entries: self.entries[range].to_vec() };
+        let key = |(entry, walked): (&TreeEntry, &Option<FileStamp>)| {
+            entry.large().and(walked.as_ref()).map(|stamp| file_key(&entry.path, stamp))
+        };
+        let keys: Vec<_> = index.entries.iter().zip(&stamps).map(key).collect();
+        for (entry, known) in index.entries.iter_mut().zip(cached.known(&keys).await?) {
+            if let Some(blob) = known {
+                set_blob(entry, blob);
+            } else if entry.large().is_some() {
+                let shown = self.shown(&entry.path);
+                let (file, stamp) = open_entry(&self.top, entry).map_err(TreeError::read(&shown))?;
+                let blob = cached.put_large(&entry.path, &shown, &file, stamp).await?;
+                set_blob(entry, blob);
+            }
+        }
+        let keys = segment_keys(&index, &stamps).map_or([None; 2], |keys| keys.map(Some));
+        let needs_pack = index.entries.iter().any(|entry| entry.packed_bytes() > 0);
+        if let [Some(blob), pack] = cached.known(&keys).await?[..]
+            && pack.is_some() == needs_pack
+        {
+            return Ok((blob, SegmentIndex { pack, ..index }));
+        }
+        let (top, shown) = (self.top.clone(), self.shown.clone());
+        let (mut index, pack, is_as_walked) = blocking(move || read_pack(&top, &shown, index, &stamps)).await?;
+        if !pack.is_empty() {
+            index.pack = Some(cached.put_made(pack, &self.shown).await?);
+        }
+        let blob = cached.put_made(index.encode(), &self.shown).await?;
+        for (key, blob) in keys.into_iter().flatten().zip([blob].into_iter().chain(index.pack)).filter(|_| is_as_walked)
+        {
+            cached.cache.note(Some(key), blob);
+        }
+        Ok((blob, index))
+    }
+}
+
+/// Reads the small files of a segment. Returns the index with their hashes, the pack, and whether all have these stamps.
+fn read_pack(
+    top: &Path,
+    shown: &Path,
+    mut index: SegmentIndex,
+    stamps: &[Option<FileStamp>],
+) -> Result<(SegmentIndex, Vec<u8>, bool), TreeError> {
+    let (mut pack, mut is_as_walked) = (Vec::new(), true);
+    for (entry, walked) in index.entries.iter_mut().zip(stamps).filter(|(entry, _)| is_packed(entry)) {
+        let read = pack_file(top, entry, &mut pack);
+        let path = || -> PathBuf { shown.join(system::path_of(&entry.path)) };
+        is_as_walked &= read.map_err(|source| TreeError::Read { path: path(), source })? == *walked;
+    }
+    Ok((index, pack, is_as_walked))
+}

@@ -1,0 +1,211 @@
+//! Lists a directory on this device, without reading its files.
+
+use crate::error::TreeError;
+use crate::format::{
+    ENTRIES_MAX, EntryKind, FileContent, TARGET_BYTES_MAX, TreeEntry, check_path, group_links, path_order,
+    too_many_entries,
+};
+use crate::ignores::IgnoreStack;
+use crate::stamp::FileStamp;
+use crate::system;
+use rc_node_base::file_details::MODE_BITS;
+use rc_node_base::units::show_size;
+use std::fs::{self, Metadata};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// The directory beside a file that has its versions which would otherwise be lost.
+pub const BACKUP_DIR: &str = ".rc-node-backup";
+/// A directory with more entries or bytes than these needs a confirmation.
+const USUAL_ENTRIES_MAX: usize = 100_000;
+const USUAL_BYTES_MAX: u64 = 4 << 30;
+
+/// The settings of a walk.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct WalkOptions {
+    /// The user means this directory, even if it is huge or contains [`home`](Self::home).
+    pub is_confirmed: bool,
+    /// Leaves out the dates, so that `touch` does not change the root.
+    pub is_undated: bool,
+    /// The user's home directory.
+    pub home: Option<PathBuf>,
+    /// The node's data directory, which has its keys and is always left out.
+    pub data_dir: Option<PathBuf>,
+}
+
+/// The entries of a directory on this device.
+#[derive(Debug)]
+pub struct LocalTree {
+    /// As the user wrote it.
+    pub(crate) shown: PathBuf,
+    /// Absolute, and without links.
+    pub(crate) top: PathBuf,
+    pub(crate) entries: Vec<TreeEntry>,
+    /// For each entry; `None` if it has just been changed.
+    pub(crate) stamps: Vec<Option<FileStamp>>,
+    /// The sentences for the user about things that are left out unasked.
+    pub notices: Vec<String>,
+}
+
+struct TreeWalker<'a> {
+    tree: LocalTree,
+    options: &'a WalkOptions,
+    data_dir: Option<PathBuf>,
+    ignores: IgnoreStack,
+    /// The files with several names.
+    linked: Vec<(usize, (u64, u64))>,
+    bytes: u64,
+    has_ignored: bool,
+}
+
+impl LocalTree {
+    /// Lists a directory. Blocks.
+    ///
+    /// # Errors
+    /// A part cannot be read or is beyond a limit, or the directory [needs a confirmation](TreeError::Unconfirmed).
+    pub fn walk(dir: &Path, options: &WalkOptions) -> Result<Self, TreeError> {
+        let top = dir.canonicalize().map_err(TreeError::read(dir))?;
+        let [home, data_dir] = [&options.home, &options.data_dir].map(|dir| dir.as_ref()?.canonicalize().ok());
+        if data_dir.as_ref().is_some_and(|data_dir| top.starts_with(data_dir)) {
+            return Err(TreeError::Invalid(format!("{} belongs to the node's own data, with its keys", dir.display())));
+        }
+        let doubt = match home {
+            _ if top.parent().is_none() => Some("is the whole file system"),
+            Some(home) if home == top => Some("is your home directory"),
+            Some(home) if home.starts_with(&top) => Some("contains your home directory"),
+            _ => None,
+        };
+        if let Some(doubt) = doubt.filter(|_| !options.is_confirmed) {
+            return Err(TreeError::Unconfirmed(doubt.to_owned()));
+        }
+        let (about, ignores) = (fs::metadata(&top).map_err(TreeError::read(dir))?, IgnoreStack::above(&top)?);
+        let tree = Self {
+            shown: dir.to_owned(),
+            top: top.clone(),
+            entries: Vec::new(),
+            stamps: Vec::new(),
+            notices: Vec::new(),
+        };
+        let mut walker =
+            TreeWalker { tree, options, data_dir, ignores, linked: Vec::new(), bytes: 0, has_ignored: false };
+        walker.add(Vec::new(), &top, &about)?;
+        let TreeWalker { mut tree, mut ignores, linked, has_ignored, .. } = walker;
+        group_links(&mut tree.entries, linked);
+        tree.notices.append(&mut ignores.notices);
+        if has_ignored && tree.entries.iter().all(|entry| entry.kind == EntryKind::Directory) {
+            tree.notices.push(format!(
+                "no file of {} goes along, because .gitignore or .rcignore names them all; `!*` in a .rcignore there sends them",
+                dir.display()
+            ));
+        }
+        Ok(tree)
+    }
+
+    /// Whether a path below the directory goes along, or leads through a symbolic link that does.
+    #[must_use]
+    pub fn contains(&self, path: &Path) -> bool {
+        let kind = |path: &Path| {
+            let path = system::bytes_of(path);
+            let at = self.entries.binary_search_by(|entry| path_order(&entry.path, &path)).ok()?;
+            Some(&self.entries[at].kind)
+        };
+        kind(path).is_some() || path.ancestors().any(|above| matches!(kind(above), Some(EntryKind::Symlink(_))))
+    }
+
+    /// The length of all files together.
+    #[must_use]
+    pub fn file_bytes(&self) -> u64 {
+        self.entries.iter().filter_map(TreeEntry::file).map(|file| file.blob.bytes).fold(0, u64::saturating_add)
+    }
+
+    /// The path of an entry for messages.
+    pub(crate) fn shown(&self, path: &[u8]) -> PathBuf {
+        if path.is_empty() { self.shown.clone() } else { self.shown.join(system::path_of(path)) }
+    }
+}
+
+/// Whether rc-node has made a file for itself: backups, and results that are still arriving.
+fn is_own(name: &[u8]) -> bool {
+    name == BACKUP_DIR.as_bytes() || name.starts_with(b".rc-node-") && name.ends_with(b".part")
+}
+
+impl TreeWalker<'_> {
+    fn check_size(&self) -> Result<(), TreeError> {
+        let count = self.tree.entries.len();
+        match self.options.is_confirmed {
+            false if count > USUAL_ENTRIES_MAX => {
+                Err(TreeError::Unconfirmed(format!("has more than {USUAL_ENTRIES_MAX} files")))
+            }
+            false if self.bytes > USUAL_BYTES_MAX => {
+                Err(TreeError::Unconfirmed(format!("has more than {} of files", show_size(USUAL_BYTES_MAX))))
+            }
+            _ if count > ENTRIES_MAX => Err(too_many_entries()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Adds the entry `path`, which is at `local`, with all that is below it.
+    fn add(&mut self, path: Vec<u8>, local: &Path, about: &Metadata) -> Result<(), TreeError> {
+        let (stamp, mut mode) = (FileStamp::of(about), system::mode(about));
+        let kind = if about.is_dir() {
+            EntryKind::Directory
+        } else if about.is_file() {
+            self.bytes = self.bytes.saturating_add(about.len());
+            if let (id, true) = system::identity(about) {
+                self.linked.push((self.tree.entries.len(), id));
+            }
+            EntryKind::File(FileContent::unread(about.len()))
+        } else if about.is_symlink() {
+            let shown = self.tree.shown(&path);
+            let target = system::bytes_of(&fs::read_link(local).map_err(TreeError::read(&shown))?);
+            if target.len() > TARGET_BYTES_MAX {
+                return Err(TreeError::Limit(format!("the target of the link {} is too long", shown.display())));
+            }
+            mode = MODE_BITS;
+            EntryKind::Symlink(target)
+        } else {
+            let shown = self.tree.shown(&path);
+            self.tree.notices.push(format!("{} does not go along: it is a socket, pipe or device", shown.display()));
+            return Ok(());
+        };
+        self.check_size()?;
+        let modified_ns = stamp.modified_ns.filter(|_| !self.options.is_undated);
+        let below = about.is_dir().then(|| path.clone());
+        self.tree.entries.push(TreeEntry { path, mode, modified_ns, kind });
+        self.tree.stamps.push(Some(stamp).filter(|stamp| stamp.is_settled(SystemTime::now())));
+        below.map_or(Ok(()), |path| self.add_content(&path, local))
+    }
+
+    fn add_content(&mut self, dir: &[u8], local: &Path) -> Result<(), TreeError> {
+        let named = |entry: io::Result<fs::DirEntry>| {
+            let entry = entry?;
+            Ok((system::bytes_of(entry.file_name().as_ref()), entry.file_name(), entry.file_type()?.is_dir()))
+        };
+        let names = fs::read_dir(local).and_then(|entries| entries.map(named).collect::<io::Result<Vec<_>>>());
+        let mut names = names.map_err(TreeError::read(&self.tree.shown(dir)))?;
+        names.sort_unstable();
+        self.ignores.enter(local)?;
+        for (name, local_name, is_dir) in names {
+            let local = local.join(local_name);
+            if is_own(&name) || is_dir && self.data_dir.as_ref() == Some(&local) {
+                continue;
+            }
+            if self.ignores.is_ignored(&local, is_dir) {
+                self.has_ignored |= name != b".git";
+                continue;
+            }
+            let path = if dir.is_empty() { name } else { [dir, &name].join(&b'/') };
+            check_path(&path)?;
+            match fs::symlink_metadata(&local) {
+                Ok(about) => self.add(path, &local, &about)?,
+                // It was removed a moment ago.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(TreeError::read(&self.tree.shown(&path))(error)),
+            }
+        }
+        self.ignores.leave();
+        Ok(())
+    }
+}
