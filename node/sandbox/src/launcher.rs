@@ -223,6 +223,12 @@ impl Sandbox {
         if self.tier == SandboxTier::Namespaces { WORK.into() } else { work.to_owned() }
     }
 
+    /// The path under which a program sees a path that it may read.
+    #[doc(hidden)]
+    pub fn read_seen(&self, path: &Path) -> PathBuf {
+        if self.tier == SandboxTier::Namespaces { super::mounted_at(path) } else { path.to_owned() }
+    }
+
     /// The directory in which work directories are created.
     pub fn work_root(&self) -> &Path {
         &self.config.work_root

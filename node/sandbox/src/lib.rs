@@ -122,6 +122,19 @@ pub use worker::{WorkerGrants, WorkerRestrictions};
 #[cfg(unix)]
 const WORK: &str = "/task";
 
+/// The name of the directory with the read-only data of commands. A program with its own file system sees a granted path
+/// below it in a top-level directory of this name, so the node's directories, which may lie in `/tmp`, stay hidden.
+pub const DATA_DIR: &str = "rc-node-data";
+
+/// The path under which a program with its own file system sees a path that it may read.
+#[cfg(unix)]
+fn mounted_at(path: &std::path::Path) -> PathBuf {
+    let is_data = path.ancestors().skip(1).any(|dir| dir.ends_with(DATA_DIR));
+    path.file_name()
+        .filter(|_| is_data)
+        .map_or_else(|| path.to_owned(), |name| PathBuf::from("/").join(DATA_DIR).join(name))
+}
+
 /// The kind of the process that starts programs, as passed to `worker_main`.
 pub const SPAWNER_KIND: &str = "spawner";
 

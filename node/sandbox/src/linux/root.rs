@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
-use super::super::WORK;
 use super::super::sys::check;
 use super::super::user::TaskUser;
+use super::super::{WORK, mounted_at};
 use super::child::{LaunchFailure, PreparedLaunch, at};
 use super::remount::remount;
 use super::view::{self, VisiblePath};
@@ -46,13 +46,14 @@ fn assemble(start: &PreparedLaunch) -> io::Result<()> {
     let launch = &start.launch;
     mount(c"none", Path::new("/"), None, libc::MS_REC | libc::MS_PRIVATE, None)?;
     // Opens the granted paths first, because mounting on the staging directory may hide them.
-    let open = |text: &OsBytes| {
-        let path = PathBuf::from(OsStr::from_bytes(text));
-        rustix::fs::open(&path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).map(|file| (path, file))
+    let open = |(path, seen): (&Path, PathBuf)| {
+        rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).map(|file| (seen, file))
     };
     // System paths are mounted read-only anyway, even if write access was granted.
     let system = |path: &Path| view::SYSTEM.iter().any(|shown| path.starts_with(shown));
-    let all = launch.read.iter().chain(&launch.write).filter(|text| !system(Path::new(OsStr::from_bytes(text))));
+    let read = launch.read.iter().map(path_of).map(|path| (path, mounted_at(path)));
+    let write = launch.write.iter().map(path_of).map(|path| (path, path.to_owned()));
+    let all = read.chain(write).filter(|(_, seen)| !system(seen));
     let granted: Vec<_> = all.map(open).collect::<Result<_, _>>()?;
     mount(c"tmpfs", Path::new(STAGING), Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=4m"))?;
 
@@ -110,7 +111,7 @@ fn enter(start: &PreparedLaunch) -> io::Result<()> {
     rustix::process::chdir("/")?;
     set_attributes(Path::new("/"), ATTR_RDONLY | ATTR_NOSUID, 0, true)?;
     set_attributes(Path::new(WORK), ATTR_NODEV, ATTR_RDONLY, false)?;
-    for path in start.launch.write.iter().map(|text| Path::new(OsStr::from_bytes(text))) {
+    for path in start.launch.write.iter().map(path_of) {
         if !view::SYSTEM.iter().any(|shown| path.starts_with(shown)) {
             set_attributes(path, 0, ATTR_RDONLY, true)?;
         }
@@ -135,6 +136,10 @@ fn show(path: &Path, piece: &VisiblePath) -> io::Result<()> {
             bind(path.as_os_str(), &target, libc::MS_REC)
         }
     }
+}
+
+fn path_of(text: &OsBytes) -> &Path {
+    Path::new(OsStr::from_bytes(text))
 }
 
 fn staged(path: &str) -> PathBuf {
