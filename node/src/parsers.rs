@@ -18,6 +18,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("stats_share", stats_share),
     ("alias_search", alias_search),
     ("blob_arrival", blob_arrival),
+    ("download_stream", download_stream),
     ("membership_stream", rc_node_engine::node::membership::fuzz),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("tree_tar", rc_node_tree::fuzz_tar),
@@ -77,6 +78,11 @@ fn alias_search(bytes: &[u8]) {
 
 fn blob_arrival(bytes: &[u8]) {
     let done = rc_node_store::blobs::fuzz_decode_arrival(&mut &bytes[..]).now_or_never();
+    assert!(done.is_some(), "it waited for more input");
+}
+
+fn download_stream(bytes: &[u8]) {
+    let done = rc_node_engine::downloads::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 

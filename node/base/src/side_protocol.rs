@@ -34,12 +34,14 @@ pub enum StreamKind {
     Checkup = 10,
     /// Searches for names and keys.
     Aliases = 12,
+    /// Asks for the download of a URL.
+    Downloads = 14,
     /// Asks how much of some blobs has arrived.
     Arrival = 15,
 }
 
 impl StreamKind {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -48,6 +50,7 @@ impl StreamKind {
         Self::Membership,
         Self::Checkup,
         Self::Aliases,
+        Self::Downloads,
         Self::Arrival,
     ];
 
@@ -232,7 +235,8 @@ mod tests {
         let known = (0..=u8::MAX).filter_map(|byte| Some(format!("{byte} {:?}", StreamKind::from_byte(byte)?)));
         assert_eq!(
             Vec::from_iter(known).join(", "),
-            "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, 15 Arrival"
+            "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
+             14 Downloads, 15 Arrival"
         );
     }
 

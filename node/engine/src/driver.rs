@@ -54,6 +54,7 @@ mod task_data;
 mod task_index;
 mod telemetry;
 mod timed_scheduler;
+mod url_data;
 mod waiters;
 mod waits;
 mod watch;

@@ -6,6 +6,7 @@
 
 mod alerts;
 pub mod aliases;
+pub mod downloads;
 pub mod driver;
 pub mod events;
 pub mod metrics;

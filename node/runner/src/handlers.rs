@@ -53,6 +53,18 @@ pub fn built_in_handlers(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHan
     Ok(handlers)
 }
 
+/// Creates the client for the URLs in the `data` of commands; `None` if this program was built without HTTP.
+///
+/// # Errors
+/// A setting is invalid.
+#[cfg_attr(not(feature = "http"), expect(unused_variables, reason = "only HTTP has settings"))]
+pub fn url_opener(setup: &HandlerSetup<'_>) -> Result<Option<Arc<dyn crate::download::UrlOpener>>, SetupError> {
+    #[cfg(feature = "http")]
+    return Ok(Some(setup::http(setup)?));
+    #[cfg(not(feature = "http"))]
+    Ok(None)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

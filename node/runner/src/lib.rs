@@ -3,6 +3,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod download;
 #[cfg(test)]
 #[path = "../../../tests/rig/eventually.rs"]
 mod eventually;

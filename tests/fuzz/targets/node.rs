@@ -214,6 +214,11 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let answer = r#"{"bytes_done":1,"bytes":2,"is_complete":false}"#;
             vec![[framed(&format!("[{:?}]", "0b".repeat(32))), framed(answer)].concat()]
         },
+        "download_stream" => || {
+            let framed = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();
+            let ask = framed(r#"{"url":"http://a.example:8/b%20c?d#sha256=00:e","action":"look"}"#);
+            vec![[ask, framed(r#"{"running":{"bytes_done":1,"bytes":7}}"#)].concat()]
+        },
         "log_frames" => || vec![include_bytes!("../../../node/store/src/storage/tests/golden/version1.log").to_vec()],
         "worker_reply" => || {
             let head = br#"{"value":{"Ok":{"result":1,"repr":null}},"printed":"","printed_more":false}"#;

@@ -173,7 +173,7 @@ pub(super) fn stop_reason(why: StopReason) -> executor::AttemptStopReason {
     }
 }
 
-fn class(class: HandlerErrorClass) -> ErrorClass {
+pub(super) fn class(class: HandlerErrorClass) -> ErrorClass {
     use HandlerErrorClass as From;
     match class {
         From::NetworkError => ErrorClass::Network,

@@ -5,6 +5,8 @@
 use super::attempts;
 use super::log_fields::name_of;
 use super::placeholders::{self, PayloadError};
+use super::url_data::UrlTransfers;
+use crate::downloads::{DownloadProgress, DownloadService};
 use rc_node_base::units::show_size;
 use rc_node_base::{boxed, clock};
 use rc_node_model::conventions::blobs_read;
@@ -63,6 +65,7 @@ pub(super) struct StagedAttempt {
 #[derive(Debug)]
 pub(crate) struct BlobStaging {
     blobs: BlobService,
+    downloads: DownloadService,
     fetching: HashMap<(TaskId, Epoch), FetchingAttempt>,
     /// The attempts whose results are being stored, each with the token that ends its wait for a copy.
     storing: HashMap<(TaskId, Epoch), CancellationToken>,
@@ -72,9 +75,9 @@ pub(crate) struct BlobStaging {
 
 impl BlobStaging {
     /// Also returns the events of its transfers.
-    pub(crate) fn new(blobs: BlobService) -> (Self, mpsc::UnboundedReceiver<StagingEvent>) {
+    pub(crate) fn new(blobs: BlobService, downloads: DownloadService) -> (Self, mpsc::UnboundedReceiver<StagingEvent>) {
         let (tell, events) = mpsc::unbounded_channel();
-        (Self { blobs, fetching: HashMap::new(), storing: HashMap::new(), tell }, events)
+        (Self { blobs, downloads, fetching: HashMap::new(), storing: HashMap::new(), tell }, events)
     }
 
     pub(super) const fn blobs(&self) -> &BlobService {
@@ -85,7 +88,7 @@ impl BlobStaging {
     pub(super) fn needs_fetch(&self, start: &StartAttempt) -> bool {
         let is_missing = |hash: &BlobHash| self.blobs.here(hash).is_none();
         let reads_missing = blobs_read(&start.spec.task_type, &start.payload).iter().any(is_missing);
-        // The members of a directory may be missing although its root is here.
+        // The members of a directory may be missing although its root is here, and so may the content of a URL.
         let may_have_members = start.spec.required_permissions.contains(rc_scheduler::Capacity::DATA_CAPABILITY);
         reads_missing || may_have_members || start.spec.all_blobs().next().is_some() || !start.inputs.is_empty()
     }
@@ -94,20 +97,27 @@ impl BlobStaging {
     pub(super) fn fetch(&mut self, start: StartAttempt) {
         let (task, epoch) = (start.task, start.epoch);
         let (blobs, tell) = (self.blobs.clone(), self.tell.clone());
+        let downloads = self.downloads.clone();
         let fetch = boxed::spawn(async move {
+            let progress = watch::Sender::new(None);
             let current = watch::Sender::new(None);
             let mut before = (None, 0);
             let report = || {
                 let hash = *current.borrow();
                 let (done, bytes) = hash.map_or((0, 0), |hash| blobs.arrived(&hash));
-                let text = if std::mem::replace(&mut before, (hash, done)) == (hash, done) || done == 0 {
+                let text = if let Some(DownloadProgress { bytes_done, bytes }) = *progress.borrow() {
+                    let whole = bytes.map(|bytes| format!(" of {}", show_size(bytes))).unwrap_or_default();
+                    format!("downloading its data: {}{whole}", show_size(bytes_done))
+                } else if std::mem::replace(&mut before, (hash, done)) == (hash, done) || done == 0 {
                     "waits for its data".to_owned()
                 } else {
                     format!("fetching its data: {} of {}", show_size(done), show_size(bytes))
                 };
                 drop(tell.send(StagingEvent::Transfer { task, epoch, text }));
             };
-            let payload = reporting(payload(&blobs, &start, &current), report).await;
+            let urls = UrlTransfers { blobs: &blobs, downloads: &downloads, current: &current, progress: &progress };
+            let all = async { urls.resolved(&start.spec.task_type, payload(&blobs, &start, &current).await?).await };
+            let payload = reporting(all, report).await;
             // An error means that the node has stopped.
             drop(tell.send(StagingEvent::Fetched { start, payload }));
         });

@@ -4,7 +4,7 @@ use super::blob_staging::{BlobStaging, StagedAttempt, StagingEvent, failed, with
 use super::log_fields::trace_id;
 use super::long_runs::LongRuns;
 use super::placeholders::PayloadError;
-use super::{attempts, overdue};
+use super::{attempts, overdue, url_data};
 use foldhash::HashMap;
 use rc_node_base::clock;
 use rc_node_model::conventions::{is_followed, keeps_files};
@@ -205,6 +205,7 @@ impl LocalAttempts {
                 let outcome = match error {
                     PayloadError::Fill(error) => failed(ErrorClass::InvalidPayload, format!("payload: {error}")),
                     PayloadError::Blob(error) => without_data(view, error),
+                    PayloadError::Download(error) => url_data::not_downloaded(error),
                 };
                 self.ended(start.task, start.epoch, outcome, Vec::new(), view)
             }

@@ -2,6 +2,7 @@
 //! stored in a blob is read for that. A blob named in a result is passed on by its hash, and the record of the
 //! dependent task keeps it.
 
+use crate::downloads::DownloadError;
 use rc_node_model::interpolate::{InterpolationError, fill, used_names};
 use rc_node_model::number_literals::keep_spelling;
 use rc_node_runner::passed_files::with_passed_files;
@@ -14,6 +15,8 @@ use std::collections::BTreeMap;
 pub(crate) enum PayloadError {
     /// A blob is unavailable.
     Blob(FetchError),
+    /// A URL cannot be downloaded.
+    Download(DownloadError),
     /// A placeholder cannot be filled.
     Fill(InterpolationError),
 }

@@ -4,6 +4,7 @@
 use super::command;
 use super::error::NodeError;
 use super::types::{self, OfferedTypes};
+use crate::downloads::DownloadPermit;
 use crate::driver::{
     CapacityUpdate, InternetProbe, LatestSample, MemberAddresses, OwnCapacity, OwnerSettings, PublishedCapacity,
     SampleSignal, SamplingTask, first_capacity, watch_capacity,
@@ -13,8 +14,9 @@ use rc_node_config::NodeConfig;
 use rc_node_device::capabilities::DeviceSampler;
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{PolicyController, PolicyHandle, PolicyRules};
+use rc_node_model::handler::TaskPermission;
 use rc_node_runner::handlers::HandlerRegistry;
-use rc_node_sandbox::SandboxReport;
+use rc_node_sandbox::{SandboxReport, SandboxTier};
 use rc_node_store::blobs::BlobService;
 use rc_scheduler::{Capacity, Role};
 use std::collections::BTreeSet;
@@ -28,6 +30,7 @@ pub(crate) struct LocalDevice {
     pub(crate) sandbox: Arc<SandboxReport>,
     pub(crate) hosts: Arc<MemberAddresses>,
     pub(crate) policy: PolicyHandle,
+    pub(crate) download_permit: Option<DownloadPermit>,
     pub(crate) monitor: DeviceMonitor,
 }
 
@@ -72,6 +75,7 @@ impl LocalDevice {
         let published = PublishedCapacity::default();
         let types = types::registry(config, name.clone(), (&latest, &published), &hosts, command, scripts)?;
         let owner = owner(config, &types, enforces);
+        let download_permit = download_permit(&types, &sandbox, &alone);
         let mut controller = controller(config, &sampler)?;
         let first = first_capacity(&mut controller, &owner, &sampler);
         published.set(&first);
@@ -83,7 +87,7 @@ impl LocalDevice {
         let watch =
             SamplingTask { sampler, controller, owner, names: name.changes(), latest, signal, internet, asks, out };
         let monitor = DeviceMonitor { watch, updates, first, published, alone };
-        Ok(Self { name, registry: types.registry, sandbox: Arc::new(sandbox), hosts, policy, monitor })
+        Ok(Self { name, registry: types.registry, sandbox: Arc::new(sandbox), hosts, policy, download_permit, monitor })
     }
 
     /// The operating system, as the device reports it.
@@ -99,6 +103,14 @@ impl DeviceMonitor {
         boxed::spawn(watch_capacity(self.watch, self.first.clone(), blobs));
         (OwnCapacity::new(self.first, self.published, self.alone, signal), self.updates)
     }
+}
+
+/// A device downloads if its owner lets tasks use the network. For its own tasks it also does if their commands could do
+/// the same anyway: without a sandbox, or because they are those of the device's own user.
+fn download_permit(types: &OfferedTypes, sandbox: &SandboxReport, alone: &BTreeSet<String>) -> Option<DownloadPermit> {
+    let for_others = types.permissions.contains(TaskPermission::NetworkAccess.as_str());
+    let is_permitted = for_others || sandbox.tier == Some(SandboxTier::Limits) || alone.contains("command");
+    types.url_opener.clone().filter(|_| is_permitted).map(|opener| DownloadPermit { opener, for_others })
 }
 
 fn owner(config: &NodeConfig, types: &OfferedTypes, enforces: BTreeSet<String>) -> OwnerSettings {

@@ -10,6 +10,7 @@ use super::subsystems::NodeServices;
 use super::{multicast, streams};
 use crate::alerts::{self, AlertQueue, FailureAlert};
 use crate::aliases::AliasFinder;
+use crate::downloads::DownloadService;
 use crate::driver::ports::ListenPorts;
 use crate::driver::{
     BlobStaging, BootSummary, DiskWriter, Driver, DriverLoop, DriverTelemetry, EventSources, LocalAttempts, NodeHandle,
@@ -165,8 +166,13 @@ async fn start_services(
     let shared: Arc<dyn PeerNetwork> = Arc::new(client.clone());
     boxed::spawn(clock::learn(Arc::downgrade(&shared), network.has_members));
     let registrar = MembershipRegistrar::new(client.clone(), network.signing_key.clone());
+    let (peers, store) =
+        ((id, Arc::clone(&shared)), (blobs.clone(), config.data_dir.join(identity::BLOBS_DIR).join("downloads")));
+    let (policy, permit) = (device.policy.clone(), device.download_permit.clone());
+    let downloads = tokio::task::spawn_blocking(move || DownloadService::open(peers, store, policy, permit)).await?;
     let services = NodeServices {
         blobs,
+        downloads,
         live: LiveService::new(id, Arc::clone(&shared)),
         policy: device.policy.clone(),
         orders: OrderSender::new(Arc::clone(&shared)),
@@ -216,7 +222,7 @@ fn build_driver(
     let (executor_tell, executor_events) = mpsc::channel(EXECUTOR_EVENTS_MAX);
     let blobs = Arc::new(services.blobs.clone());
     let executor = TaskExecutor::with_blobs(device.registry, executor_limits(config), executor_tell, Some(blobs));
-    let (staging, staging_events) = BlobStaging::new(services.blobs.clone());
+    let (staging, staging_events) = BlobStaging::new(services.blobs.clone(), services.downloads.clone());
     let (disk_tell, disk_events) = mpsc::unbounded_channel();
     // An error means that the driver has ended and needs no more events.
     let tell = move |event| drop(disk_tell.send(event));

@@ -6,6 +6,7 @@ use rc_node_base::network::device_id;
 use rc_node_base::side_protocol::{StreamKind, within};
 use rc_node_base::{boxed, clock};
 use rc_node_device::policy::serve_order;
+use rc_node_model::member_role::MembershipRole;
 use rc_p2p::{IncomingStreams, PeerId, Stream};
 use std::io::Cursor;
 use std::time::Duration;
@@ -34,6 +35,11 @@ async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices) {
         Some(StreamKind::PolicyOrder) => serve_order(services.policy, device, Box::new(stream)).await,
         Some(StreamKind::Stats) => services.counter.serve(device, Box::new(stream)).await,
         Some(StreamKind::Aliases) => services.aliases.serve(device, Box::new(stream)).await,
+        Some(StreamKind::Downloads) => {
+            let only_runs =
+                matches!(services.registrar.roles().get(&device), Some((Some(MembershipRole::WorkerOnly), _)));
+            services.downloads.serve(device, Box::new(stream), !only_runs).await;
+        }
         Some(StreamKind::Membership) => membership::serve(services.registrar, peer, stream).await,
         Some(StreamKind::Checkup) => services.checkup.serve(peer, Box::new(stream)).await,
         Some(StreamKind::Arrival) => services.blobs.serve_arrival(device, Box::new(stream)).await,

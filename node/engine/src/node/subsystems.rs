@@ -4,6 +4,7 @@ use super::checkup::Checkup;
 use super::invitations::InvitationService;
 use super::membership::MembershipRegistrar;
 use crate::aliases::AliasFinder;
+use crate::downloads::DownloadService;
 use crate::stats::StatsCollector;
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{OrderSender, PolicyHandle};
@@ -16,6 +17,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub(crate) struct NodeServices {
     pub(crate) blobs: BlobService,
+    pub(crate) downloads: DownloadService,
     pub(crate) live: LiveService,
     pub(crate) policy: PolicyHandle,
     pub(crate) orders: OrderSender,

@@ -8,7 +8,8 @@ use rc_node_config::NodeConfig;
 use rc_node_device::name::DeviceName;
 use rc_node_model::handler::{TaskHandler, TaskPermission};
 use rc_node_model::task_types::{BUILT_IN, built_in};
-use rc_node_runner::handlers::{HandlerRegistry, HandlerSetup, SetupError, built_in_handlers};
+use rc_node_runner::download::UrlOpener;
+use rc_node_runner::handlers::{HandlerRegistry, HandlerSetup, SetupError, built_in_handlers, url_opener};
 use rc_scheduler::{TEXT_BYTES_MAX, WhyNot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -18,6 +19,8 @@ use std::sync::{Arc, PoisonError};
 pub(crate) struct OfferedTypes {
     pub(crate) registry: HandlerRegistry,
     pub(crate) permissions: BTreeSet<String>,
+    /// The client for URLs in the `data` of commands, whether or not the owner permits them.
+    pub(crate) url_opener: Option<Arc<dyn UrlOpener>>,
 }
 
 /// The handler that runs programs, if this system supports it.
@@ -46,7 +49,7 @@ pub(crate) fn registry(
         value
     };
     let hosts = Arc::clone(hosts);
-    let mut handlers = built_in_handlers(&HandlerSetup {
+    let setup = HandlerSetup {
         allow: &config.allow,
         data_dir: &config.data_dir,
         allowed_paths: &config.allowed_paths,
@@ -55,7 +58,8 @@ pub(crate) fn registry(
         describe_device: Arc::new(source),
         is_member: Arc::new(move |host| hosts.contains(host)),
         command: command.map(|command| Arc::new(command) as Arc<dyn TaskHandler>),
-    })?;
+    };
+    let mut handlers = built_in_handlers(&setup)?;
     handlers.extend(scripts);
     handlers.extend(config.handlers.iter().cloned());
     for word in &config.allow {
@@ -73,7 +77,7 @@ pub(crate) fn registry(
         permissions.extend(handler.permissions().iter().map(|permission| permission.as_str().to_owned()));
         registry.register(handler)?;
     }
-    Ok(OfferedTypes { registry, permissions })
+    Ok(OfferedTypes { registry, permissions, url_opener: url_opener(&setup)? })
 }
 
 impl From<SetupError> for NodeError {

@@ -8,6 +8,7 @@
 mod address;
 mod body;
 mod dial;
+mod download;
 mod exchange;
 mod post;
 

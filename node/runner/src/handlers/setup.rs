@@ -75,7 +75,7 @@ fn roots(setup: &HandlerSetup<'_>) -> Result<super::files::FileRoots, SetupError
 
 /// Requests to the Internet, and to other addresses that the owner allows.
 #[cfg(feature = "http")]
-pub(super) fn http(setup: &HandlerSetup<'_>) -> Result<Arc<dyn TaskHandler>, SetupError> {
+pub(super) fn http(setup: &HandlerSetup<'_>) -> Result<Arc<super::http::HttpRequest>, SetupError> {
     use super::http::HttpRequest;
     let allowed = setup.http_allow.iter().map(|text| text.parse()).collect::<Result<_, _>>();
     let handler = HttpRequest::new(allowed.map_err(SetupError::HttpAllow)?, Arc::clone(&setup.is_member));

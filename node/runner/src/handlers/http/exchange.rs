@@ -6,8 +6,8 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper::header::{
-    ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, HeaderMap, HeaderName, HeaderValue,
-    LOCATION, SET_COOKIE, USER_AGENT,
+    ACCEPT, ACCEPT_ENCODING, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, HeaderMap,
+    HeaderName, HeaderValue, LOCATION, SET_COOKIE, USER_AGENT,
 };
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
@@ -39,8 +39,8 @@ struct RedirectHop {
 }
 
 /// A response whose body is still arriving. `driver` runs the connection and is aborted with it.
-struct StreamingResponse {
-    response: Response<Incoming>,
+pub(super) struct StreamingResponse {
+    pub(super) response: Response<Incoming>,
     driver: JoinHandle<()>,
 }
 
@@ -60,18 +60,36 @@ pub(super) async fn exchange(
     if let Some(Ok(trace)) = ctx.traceparent().map(HeaderValue::from_str) {
         headers.entry("traceparent").or_insert(trace);
     }
-    let mut hop = RedirectHop { url, method, headers, body };
+    let (url, mut answer) = follow(Some(ctx), dialler, RedirectHop { url, method, headers, body }).await?;
+    finish(ctx, &url, &mut answer).await
+}
+
+/// Requests the content of a URL as it is stored, and returns the response after all redirects.
+pub(super) async fn get(dialler: &HttpDialler, url: Url) -> Result<StreamingResponse, TaskError> {
+    let headers = HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static("identity"))]);
+    let hop = RedirectHop { url, method: Method::GET, headers, body: Bytes::new() };
+    Ok(follow(None, dialler, hop).await?.1)
+}
+
+/// Returns the first response that is no redirect, with its URL.
+async fn follow(
+    ctx: Option<&TaskContext>,
+    dialler: &HttpDialler,
+    mut hop: RedirectHop,
+) -> Result<(Url, StreamingResponse), TaskError> {
     for number in 0..=REDIRECTS_MAX {
         let connection = dialler.dial(&hop.url).await.inspect_err(|error| {
             // Owners allow different addresses. After a redirect, a server has already received the request.
-            if number == 0 && matches!(error.class, ErrorClass::PermissionDenied | ErrorClass::UnsupportedOperation) {
+            if let Some(ctx) = ctx.filter(|_| number == 0)
+                && matches!(error.class, ErrorClass::PermissionDenied | ErrorClass::UnsupportedOperation)
+            {
                 ctx.set_device_fault(Some(DeviceFault::Unable));
             }
         })?;
-        let mut answer = hop.send_on(Box::new(connection)).await?;
+        let answer = hop.send_on(Box::new(connection)).await?;
         match hop.redirect(&answer.response)? {
             Some(next) => hop = next,
-            None => return finish(ctx, &hop.url, &mut answer).await,
+            None => return Ok((hop.url, answer)),
         }
     }
     Err(TaskError::task(format!(

@@ -1,0 +1,314 @@
+//! Turns the URLs in the `data` of commands into blobs, with one download for the whole cluster. Knows neither HTTP nor
+//! tasks.
+//!
+//! A device that needs a URL asks all connected devices for their [`DownloadState`]. It takes the blob of one that has
+//! it, or follows one that is downloading it. Otherwise it downloads, so the data arrives where it is needed. Two devices
+//! never both decide that: each claims the URL before it asks, and the one with the higher id withdraws (the one-bit
+//! mutual exclusion of Burns and Lamport). A device that may not download asks the others to, one by one.
+
+mod index;
+mod wire;
+
+pub use wire::fuzz_decode;
+pub(crate) use wire::{DownloadError, DownloadProgress};
+
+use futures_util::future::join_all;
+use index::DownloadIndex;
+use rc_node_base::boxed;
+use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_device::policy::PolicyHandle;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_runner::download::UrlOpener;
+use rc_node_store::blobs::{BlobError, BlobService};
+use rc_scheduler::{BlobRef, DeviceId};
+use std::collections::HashMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tokio_util::io::InspectReader;
+use wire::{DownloadAction, DownloadState, StateStream};
+
+/// Pause before the devices are asked again about a URL that another one has claimed.
+const ASK_PAUSE: Duration = Duration::from_millis(100);
+/// Time between two reports to those who wait for a download.
+const REPORT_PERIOD: Duration = Duration::from_secs(1);
+
+/// The blob of a URL, on this device or on a connected one.
+type Located = Result<BlobRef, DownloadError>;
+
+/// The owner's permission to download.
+#[derive(Clone)]
+pub(crate) struct DownloadPermit {
+    pub(crate) opener: Arc<dyn UrlOpener>,
+    /// It covers the tasks of other devices, too.
+    pub(crate) for_others: bool,
+}
+
+struct DownloadsInner {
+    me: DeviceId,
+    blobs: BlobService,
+    network: Arc<dyn PeerNetwork>,
+    policy: PolicyHandle,
+    permit: Option<DownloadPermit>,
+    index: Mutex<DownloadIndex>,
+    /// The URLs that somebody waits for.
+    searches: Mutex<HashMap<String, watch::Sender<DownloadState>>>,
+}
+
+/// The downloads of a node; cheap to clone.
+#[derive(Clone)]
+pub(crate) struct DownloadService(Arc<DownloadsInner>);
+
+impl std::fmt::Debug for DownloadService {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("DownloadService")
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl DownloadService {
+    /// Reads the list of earlier downloads from `file`. Blocks for a moment.
+    pub(crate) fn open(
+        (me, network): (DeviceId, Arc<dyn PeerNetwork>),
+        (blobs, file): (BlobService, PathBuf),
+        policy: PolicyHandle,
+        permit: Option<DownloadPermit>,
+    ) -> Self {
+        let index = Mutex::new(DownloadIndex::open(file, &|hash| blobs.is_whole(hash)));
+        Self(Arc::new(DownloadsInner { me, blobs, network, policy, permit, index, searches: Mutex::default() }))
+    }
+
+    /// The content of a URL, if it is on this disk.
+    fn here(&self, url: &str) -> Option<BlobRef> {
+        let hash = locked(&self.0.index).get(url)?;
+        self.0.blobs.here(&hash)
+    }
+
+    /// Notes that the content of a URL is on this disk, so that other devices can get it here.
+    pub(crate) async fn remember(&self, url: &str, blob: BlobRef) {
+        if locked(&self.0.index).get(url) != Some(blob.hash) {
+            let (inner, url) = (Arc::clone(&self.0), url.to_owned());
+            let note = move || locked(&inner.index).insert(&url, blob.hash, &|hash| inner.blobs.is_whole(hash));
+            // An error means that the node stops.
+            drop(tokio::task::spawn_blocking(note).await);
+        }
+    }
+
+    /// Finds the blob of a URL, and has it downloaded if no connected device has it. A download ends when nobody waits
+    /// for it any more.
+    pub(crate) async fn locate(&self, url: &str, report: &(dyn Fn(DownloadProgress) + Sync)) -> Located {
+        if let Some(blob) = self.here(url) {
+            return Ok(blob);
+        }
+        let mut state = self.search(url);
+        let own = loop {
+            match next_state(&mut state).await {
+                DownloadState::Ended(located) => break located,
+                state => state.progress().into_iter().for_each(report),
+            }
+        };
+        let mut error = match own {
+            Err(error) if error.class == ErrorClass::PermissionDenied => error,
+            own => return own,
+        };
+        // All devices try the others in the same order, which differs from URL to URL.
+        let mut peers = self.0.network.linked();
+        peers.sort_by_cached_key(|peer| {
+            *blake3::Hasher::new().update(url.as_bytes()).update(&peer.0).finalize().as_bytes()
+        });
+        for peer in peers {
+            match self.follow(peer, url, DownloadAction::Start, report).await {
+                Some(Err(other)) if other.is_of_device() => {
+                    // A device that has tried knows more than one that may not.
+                    error = if other == DownloadError::not_permitted() { error } else { other };
+                }
+                Some(located) => return located,
+                None => {}
+            }
+        }
+        Err(error)
+    }
+
+    /// Joins this device's search for a URL, or starts it.
+    fn search(&self, url: &str) -> watch::Receiver<DownloadState> {
+        let mut searches = locked(&self.0.searches);
+        if let Some(state) = searches.get(url) {
+            return state.subscribe();
+        }
+        let (state, waiter) = watch::channel(DownloadState::Idle);
+        searches.insert(url.to_owned(), state.clone());
+        let (downloads, url) = (self.clone(), url.to_owned());
+        boxed::spawn(async move {
+            let unwanted = async {
+                loop {
+                    state.closed().await;
+                    let mut searches = locked(&downloads.0.searches);
+                    if state.is_closed() {
+                        break drop(searches.remove(&url));
+                    }
+                }
+            };
+            tokio::select! {
+                () = unwanted => {}
+                located = downloads.find_or_download(&url, &state) => {
+                    locked(&downloads.0.searches).remove(&url);
+                    state.send_replace(DownloadState::Ended(located));
+                }
+            }
+        });
+        waiter
+    }
+
+    async fn find_or_download(&self, url: &str, state: &watch::Sender<DownloadState>) -> Located {
+        // Waiters look at the state periodically, so a change need not wake them.
+        let set = |new| {
+            state.send_if_modified(|old| {
+                *old = new;
+                false
+            });
+        };
+        let mut claims = self.0.permit.is_some();
+        loop {
+            set(if claims { DownloadState::Claiming } else { DownloadState::Idle });
+            if let Some(blob) = self.here(url) {
+                return Ok(blob);
+            }
+            let others = self.look(url).await;
+            let with = |wanted: fn(&DownloadState) -> bool| others.iter().find(|(_, state)| wanted(state));
+            if let Some((_, DownloadState::Ended(located))) = with(|state| matches!(state, DownloadState::Ended(Ok(_))))
+            {
+                return located.clone();
+            }
+            let running = with(|state| matches!(state, DownloadState::Running(_)));
+            match (running, with(|state| matches!(state, DownloadState::Claiming)), &self.0.permit) {
+                (Some((peer, _)), ..) => {
+                    set(DownloadState::Idle);
+                    let report = |progress| set(DownloadState::Following(progress));
+                    match self.follow(*peer, url, DownloadAction::Follow, &report).await {
+                        Some(located) if !located.as_ref().is_err_and(DownloadError::is_of_device) => return located,
+                        _ => claims = false,
+                    }
+                }
+                (None, Some((lowest, _)), permit) => claims = permit.is_some() && self.0.me < *lowest,
+                (None, None, Some(permit)) if claims => {
+                    return self.download(permit, url, &|progress| set(DownloadState::Running(progress))).await;
+                }
+                (None, None, Some(_)) => claims = true,
+                (None, None, None) => return Err(DownloadError::not_permitted()),
+            }
+            set(if claims { DownloadState::Claiming } else { DownloadState::Idle });
+            sleep(ASK_PAUSE).await;
+        }
+    }
+
+    async fn download(
+        &self,
+        permit: &DownloadPermit,
+        url: &str,
+        report: &(dyn Fn(DownloadProgress) + Sync),
+    ) -> Located {
+        let mut progress = DownloadProgress::default();
+        report(progress);
+        let body = permit.opener.open(url).await.map_err(|error| DownloadError::of(&error))?;
+        progress.bytes = body.bytes;
+        let content = InspectReader::new(body.content, |part| {
+            progress.bytes_done += part.len() as u64;
+            report(progress);
+        });
+        let blob = self.0.blobs.put(content, body.bytes, self.0.blobs.bytes_max()).await.map_err(|error| {
+            let cause = if let BlobError::Io(error) = &error { error.get_ref() } else { None };
+            let own = || DownloadError { class: ErrorClass::ResourceExhausted, message: error.to_string() };
+            cause.and_then(|cause| cause.downcast_ref::<TaskError>()).map_or_else(own, DownloadError::of)
+        })?;
+        tracing::info!(blob = %blob.hash, bytes = blob.bytes, "downloaded the data of a task");
+        self.remember(url, blob).await;
+        Ok(blob)
+    }
+
+    /// The states of the connected devices that answer, in the order of their ids. Older versions do not answer.
+    async fn look(&self, url: &str) -> Vec<(DeviceId, DownloadState)> {
+        let ask = |peer| async move {
+            let mut stream = StateStream::ask(&*self.0.network, peer, url, DownloadAction::Look).await.ok()?;
+            Some((peer, stream.next().await.ok()?))
+        };
+        let mut peers = self.0.network.linked();
+        peers.sort_unstable();
+        join_all(peers.into_iter().map(ask)).await.into_iter().flatten().collect()
+    }
+
+    /// Waits for the end of another device's search; `None` if it has none, or is lost.
+    async fn follow(
+        &self,
+        peer: DeviceId,
+        url: &str,
+        action: DownloadAction,
+        report: &(dyn Fn(DownloadProgress) + Sync),
+    ) -> Option<Located> {
+        let mut stream = StateStream::ask(&*self.0.network, peer, url, action).await.ok()?;
+        loop {
+            match stream.next().await.ok()? {
+                DownloadState::Ended(located) => return Some(located),
+                state => state.progress().into_iter().for_each(report),
+            }
+        }
+    }
+
+    /// Answers one request of another member, whose kind was already read. Only a member that `may_submit` tasks can
+    /// start a download.
+    pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn PeerStream>, may_submit: bool) {
+        if let Err(error) = self.answer(stream, may_submit).await {
+            tracing::debug!(%peer, %error, "could not answer another device about a download");
+        }
+    }
+
+    async fn answer(&self, stream: Box<dyn PeerStream>, may_submit: bool) -> io::Result<()> {
+        let (mut stream, url, action) = StateStream::accept(stream).await?;
+        // Read before the list of downloads, which gets its entry before the search ends.
+        let search = locked(&self.0.searches).get(&url).map(watch::Sender::subscribe);
+        if let Some(blob) = self.here(&url) {
+            return stream.send(&DownloadState::Ended(Ok(blob))).await;
+        }
+        let mut search = match (action, search) {
+            (DownloadAction::Look, search) => {
+                let state = search.map_or(DownloadState::Idle, |search| search.borrow().clone());
+                return stream.send(&state).await;
+            }
+            (DownloadAction::Follow, Some(search)) => search,
+            (DownloadAction::Follow, None) => return Ok(()),
+            (DownloadAction::Start, _) if may_submit && self.works_for_others().await => self.search(&url),
+            (DownloadAction::Start, _) => {
+                return stream.send(&DownloadState::Ended(Err(DownloadError::not_permitted()))).await;
+            }
+        };
+        loop {
+            let state = next_state(&mut search).await;
+            stream.send(&state).await?;
+            if matches!(state, DownloadState::Ended(_)) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Whether the owner lets this device download for others, and lets it work now.
+    async fn works_for_others(&self) -> bool {
+        self.0.permit.as_ref().is_some_and(|permit| permit.for_others)
+            && self.0.policy.show().await.is_ok_and(|report| report.reasons.is_empty())
+    }
+}
+
+/// The state of a search when it has ended, or else after a while.
+async fn next_state(search: &mut watch::Receiver<DownloadState>) -> DownloadState {
+    let is_lost = matches!(timeout(REPORT_PERIOD, search.changed()).await, Ok(Err(_)));
+    let state = search.borrow().clone();
+    if is_lost && !matches!(state, DownloadState::Ended(_)) {
+        let message = "the node is stopping".to_owned();
+        return DownloadState::Ended(Err(DownloadError { class: ErrorClass::Preempted, message }));
+    }
+    state
+}

@@ -1,0 +1,131 @@
+//! The messages about downloads. A stream carries one request, and one or more states as its answer; each is a short
+//! frame of JSON.
+
+use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_base::side_protocol::{FrameFormat, StreamKind, within};
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_scheduler::{BlobRef, DeviceId};
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::time::Duration;
+use tokio::io::AsyncRead;
+
+const FRAME: FrameFormat = FrameFormat::Short;
+/// Longest wait for a frame. It is longer than it takes to notice a dead link, so a busy device is not overlooked.
+const FRAME_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// The thing that a device asks of another.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum DownloadAction {
+    /// One state.
+    Look,
+    /// All states until the end; none if the device does not look for the URL.
+    Follow,
+    /// The same, after starting to look for it.
+    Start,
+}
+
+#[derive(Serialize, Deserialize)]
+struct DownloadRequest {
+    url: String,
+    action: DownloadAction,
+}
+
+/// The part of a download that has arrived.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct DownloadProgress {
+    pub(crate) bytes_done: u64,
+    /// The whole length, if the server has told it.
+    pub(crate) bytes: Option<u64>,
+}
+
+/// The state of one URL on one device.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum DownloadState {
+    /// The device does nothing that others have to heed.
+    Idle,
+    /// It will download the URL unless another device does.
+    Claiming,
+    /// It is downloading.
+    Running(DownloadProgress),
+    /// It waits for the download of another device.
+    Following(DownloadProgress),
+    Ended(Result<BlobRef, DownloadError>),
+}
+
+impl DownloadState {
+    pub(super) const fn progress(&self) -> Option<DownloadProgress> {
+        match self {
+            Self::Running(progress) | Self::Following(progress) => Some(*progress),
+            _ => None,
+        }
+    }
+}
+
+/// Why a URL was not downloaded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DownloadError {
+    pub(crate) class: ErrorClass,
+    pub(crate) message: String,
+}
+
+impl DownloadError {
+    pub(super) fn of(error: &TaskError) -> Self {
+        Self { class: error.class, message: error.message.clone() }
+    }
+
+    pub(super) fn not_permitted() -> Self {
+        let message = "no device that is online and works now may download for this task; \
+                       start one with --allow command,network_access or --allow http_request";
+        Self { class: ErrorClass::PermissionDenied, message: message.to_owned() }
+    }
+
+    /// Whether the device is the cause, so that another one may succeed.
+    pub(crate) const fn is_of_device(&self) -> bool {
+        matches!(self.class, ErrorClass::PermissionDenied | ErrorClass::ResourceExhausted | ErrorClass::Preempted)
+    }
+}
+
+/// A stream whose request has been sent or read.
+pub(super) struct StateStream(Box<dyn PeerStream>);
+
+impl StateStream {
+    pub(super) async fn ask(
+        network: &dyn PeerNetwork,
+        peer: DeviceId,
+        url: &str,
+        action: DownloadAction,
+    ) -> io::Result<Self> {
+        let mut request = Vec::new();
+        FRAME.append(&mut request, &serde_json::to_vec(&DownloadRequest { url: url.to_owned(), action })?)?;
+        within(FRAME_TIME_MAX, async {
+            let mut stream = network.open(peer).await?;
+            StreamKind::Downloads.begin(&mut stream, &request).await?;
+            Ok(Self(stream))
+        })
+        .await
+    }
+
+    pub(super) async fn accept(mut stream: Box<dyn PeerStream>) -> io::Result<(Self, String, DownloadAction)> {
+        let DownloadRequest { url, action } = within(FRAME_TIME_MAX, FRAME.read_json(&mut stream)).await?;
+        Ok((Self(stream), url, action))
+    }
+
+    pub(super) async fn next(&mut self) -> io::Result<DownloadState> {
+        within(FRAME_TIME_MAX, FRAME.read_json(&mut self.0)).await
+    }
+
+    pub(super) async fn send(&mut self, state: &DownloadState) -> io::Result<()> {
+        let json = serde_json::to_vec(state)?;
+        within(FRAME_TIME_MAX, FRAME.write(&mut self.0, &json)).await
+    }
+}
+
+/// Entry point for the fuzz targets: reads a request and a state.
+pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
+    let request: DownloadRequest = FRAME.read_json(stream).await?;
+    drop(rc_node_model::data_entry::DataEntry::of_url(&request.url));
+    FRAME.read_json::<DownloadState, _>(stream).await.map(drop)
+}
