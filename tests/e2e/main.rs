@@ -11,6 +11,7 @@ mod blobs;
 mod cancel;
 mod certified;
 mod damage;
+mod data;
 mod departures;
 #[path = "../rig/depth.rs"]
 mod depth;
@@ -18,6 +19,7 @@ mod depth;
 mod device;
 mod differential;
 mod doctor;
+mod downloads;
 mod each_device;
 mod events;
 mod exec;

@@ -32,6 +32,12 @@ fn all_work_for_all(trio: &Trio) {
 
 #[test]
 #[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_url_is_downloaded_once_beside_a_device_that_knows_no_data() {
+    crate::downloads::beside_release(&release().0);
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
     let (old, version) = release();
     let today = Device::new("".as_ref(), "", &[]).program.clone();

@@ -126,7 +126,7 @@ settings! {
     software: Vec<String> = "RC_NODE_SOFTWARE"
         => |to, texts| to.node.software = values::paths("software", texts)?,
 
-    /// Local addresses that http_request tasks may access besides the Internet, e.g. 192.168.1.0/24:8080
+    /// Local addresses that http_request tasks and downloads of --data may access besides the Internet, e.g. 192.168.1.0/24:8080
     #[arg(long, value_name = "ADDR[/BITS][:PORT]", value_delimiter = ',')]
     http_allow: Vec<String> = "RC_NODE_HTTP_ALLOW"
         => |to, texts| to.node.http_allow = values::words("http-allow", texts)?,

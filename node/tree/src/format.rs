@@ -91,7 +91,8 @@ impl TreeEntry {
     }
 
     /// The blob of a file that is not packed.
-    pub(crate) fn large(&self) -> Option<BlobRef> {
+    #[must_use]
+    pub fn large(&self) -> Option<BlobRef> {
         self.file().filter(|content| !content.is_packed).map(|content| content.blob)
     }
 

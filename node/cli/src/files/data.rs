@@ -28,6 +28,10 @@ impl LocalData {
         }
         let local = LocalInput::open(text, "--data")?;
         let (path, executable) = (local.sent.name.to_string(), local.sent.executable.then_some(true));
+        if path == "." {
+            let what = "--data cannot be the command's own directory, which is writable";
+            return Err(CliError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
+        }
         let directory = local.sent.tree_bytes.map(|_| true);
         let entry = DataEntry { blob: Some(NO_HASH.to_owned()), directory, executable, path, ..DataEntry::default() };
         Ok(Self { local: Some(local), entry })

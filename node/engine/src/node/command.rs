@@ -9,14 +9,19 @@ use rc_node_model::task_error::TaskError;
 use rc_node_model::task_limits::FILESYSTEM;
 use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, is_closed, sweep_work_root};
 use rc_node_runner::handlers::script::ScriptHandler;
-use rc_node_sandbox::{CgroupFactory, Sandbox, SandboxConfig, SandboxTier, own_executable};
+use rc_node_sandbox::{CgroupFactory, DATA_DIR, Sandbox, SandboxConfig, SandboxTier, own_executable};
 use serde_json::Value;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// The temporary directory that systems keep on a disk.
+const LARGE_TEMP_DIR: &str = "/var/tmp";
+
 /// Creates the sandbox and finds out how well it works here, if any programs may run.
 pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>, NodeError> {
+    sweep_data(&config.data_dir);
     if !config.allow.contains("command") && config.scripts.is_empty() {
         return Ok(None);
     }
@@ -59,7 +64,30 @@ pub(crate) fn handler(config: &NodeConfig, shelter: Arc<Sandbox>) -> CommandHand
         paths: config.allowed_paths.iter().filter_map(|path| path.canonicalize().ok()).collect(),
     };
     let work_root = shelter.work_root().to_owned();
-    CommandHandler::new(shelter, work_root, grants).with_software(&config.software)
+    let data_base = data_base(&config.data_dir, &work_root);
+    CommandHandler::new(shelter, work_root, grants).with_software(&config.software).with_data_in(&data_base)
+}
+
+/// The directory for the `data` of commands: the work root, unless that is root's and on another file system than the
+/// blobs. `/tmp` is often in memory, where the data could not be linked and would not fit.
+fn data_base(data_dir: &Path, work_root: &Path) -> PathBuf {
+    let device = |path: &Path| path.metadata().ok().map(|about| about.dev());
+    if !rustix::process::geteuid().is_root() || device(data_dir) == device(work_root) {
+        return work_root.to_owned();
+    }
+    let base = shared_root(Path::new(LARGE_TEMP_DIR), data_dir).and_then(|base| make_own(&base).map(|()| base));
+    base.unwrap_or_else(|_| work_root.to_owned())
+}
+
+/// Removes the `data` that an earlier run has left, also if no commands run now: its links would keep removed blobs.
+fn sweep_data(data_dir: &Path) {
+    let shared = [std::env::temp_dir(), LARGE_TEMP_DIR.into()].map(|temp| shared_root(&temp, data_dir));
+    let own = shared.into_iter().flatten().filter(|root| is_own(root).unwrap_or(false));
+    for base in own.chain([data_dir.join("work")]) {
+        if let Err(error) = sweep_work_root(&base.join(DATA_DIR)) {
+            tracing::warn!(%error, "cannot remove the data of earlier commands");
+        }
+    }
 }
 
 /// Creates a task type for each program that the owner configured.
@@ -123,23 +151,31 @@ fn work_root(data_dir: &Path) -> io::Result<PathBuf> {
     if !rustix::process::geteuid().is_root() {
         return Ok(data_dir.join("work"));
     }
-    let data_dir = std::path::absolute(data_dir)?;
-    let name = blake3::hash(data_dir.as_os_str().as_encoded_bytes()).to_hex();
-    let root = std::env::temp_dir().join(format!("rc-node-work-{}", &name[..16]));
+    let root = shared_root(&std::env::temp_dir(), data_dir)?;
     make_own(&root)?;
     Ok(root)
+}
+
+/// The node's directory in one that all users share.
+fn shared_root(shared: &Path, data_dir: &Path) -> io::Result<PathBuf> {
+    let name = blake3::hash(std::path::absolute(data_dir)?.as_os_str().as_encoded_bytes()).to_hex();
+    Ok(shared.join(format!("rc-node-work-{}", &name[..16])))
+}
+
+/// Whether a path is a directory of this user, and not a link to one.
+fn is_own(path: &Path) -> io::Result<bool> {
+    std::fs::symlink_metadata(path).map(|there| there.is_dir() && there.uid() == rustix::process::geteuid().as_raw())
 }
 
 /// Creates a directory that others can pass through, and checks that this user owns it: in a shared directory anyone
 /// could have created it first.
 fn make_own(path: &Path) -> io::Result<()> {
-    use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+    use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
     match std::fs::DirBuilder::new().mode(0o711).create(path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
     }
-    let there = std::fs::symlink_metadata(path)?;
-    if !there.is_dir() || there.uid() != rustix::process::geteuid().as_raw() {
+    if !is_own(path)? {
         return Err(io::Error::other(format!(
             "{} belongs to another user: remove it, or start the node with another TMPDIR",
             path.display()

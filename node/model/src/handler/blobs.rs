@@ -19,10 +19,19 @@ pub trait BlobAccess: Send + Sync {
     fn has_plenty(&self) -> bool {
         true
     }
+    /// The store itself, if these are the blobs of a node.
+    #[doc(hidden)]
+    fn service(&self) -> Option<&BlobService> {
+        None
+    }
 }
 
 #[async_trait]
 impl BlobAccess for BlobService {
+    fn service(&self) -> Option<&BlobService> {
+        Some(self)
+    }
+
     async fn file(&self, hash: BlobHash) -> Result<PathBuf, BlobError> {
         Self::file(self, hash).await
     }

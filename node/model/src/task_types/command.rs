@@ -136,6 +136,8 @@ impl CheckedCommand {
         let (input_files, input_trees) = inputs(fields.value("in"), details.files)?;
         let directories = details.directories.into_iter().map(|dir| Some((path_below(&dir.path?.0)?, dir.mode)));
         let mut directories = directories.collect::<Option<Vec<_>>>().ok_or_else(outside)?;
+        let data = data_inputs(fields.value("data"), &input_files, &input_trees)?;
+        directories.retain(|(dir, _)| !data.iter().any(|data| dir.starts_with(&data.path)));
         directories.sort_unstable();
         let archive = details.archive.map(|hash| hash.parse().map_err(|_| wrong("`archive` is not a hash")));
         for (field, entries) in [("argv", argv.len()), ("env", env.len())] {
@@ -153,7 +155,7 @@ impl CheckedCommand {
             env: env.into_iter().map(|(k, v)| (k.to_owned(), v.into_owned())).collect(),
             stdin: input(&fields)?,
             timeout: fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?.map(Duration::from_secs_f64),
-            data: data_inputs(fields.value("data"), &input_files)?,
+            data,
             input_files,
             input_trees,
             input_archive: archive.transpose()?,

@@ -1,6 +1,6 @@
 //! Reads and checks the field `data` of a command's payload.
 
-use super::command::{InputFile, PATH_BYTES_MAX, relative_path};
+use super::command::{InputFile, InputTree, PATH_BYTES_MAX, relative_path};
 use crate::data_entry::DataEntry;
 use crate::task_error::TaskError;
 use rc_node_base::parse_error::json_cause;
@@ -35,8 +35,12 @@ pub enum DataKind {
     Directory,
 }
 
-/// Checks the entries against each other, and against the files of `in`.
-pub(super) fn data_inputs(list: Option<&Value>, files: &[InputFile]) -> Result<Vec<DataInput>, TaskError> {
+/// Checks the entries against each other, and against those of `in`. Data may lie in a directory of `in`.
+pub(super) fn data_inputs(
+    list: Option<&Value>,
+    files: &[InputFile],
+    trees: &[InputTree],
+) -> Result<Vec<DataInput>, TaskError> {
     let Some(list) = list else { return Ok(Vec::new()) };
     let entries = Vec::<DataEntry>::deserialize(list).map_err(|error| {
         let cause = json_cause(&error, "");
@@ -65,7 +69,9 @@ pub(super) fn data_inputs(list: Option<&Value>, files: &[InputFile]) -> Result<V
                 .map_err(|error| bad(&format!("cannot be downloaded: {}", error.message)))?;
         }
         let mut taken = inputs.iter().map(|other| &other.path).chain(files.iter().map(|file| &file.path));
-        if taken.any(|other| other.starts_with(&path) || path.starts_with(other)) {
+        if taken.any(|other| other.starts_with(&path) || path.starts_with(other))
+            || trees.iter().any(|tree| tree.path.starts_with(&path))
+        {
             return Err(bad("is used twice, or one path of `in` or `data` is inside another"));
         }
         let kind = match entry.executable.unwrap_or(blob.is_none()) {

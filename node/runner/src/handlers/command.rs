@@ -4,7 +4,8 @@
 //! ends. The [`Sandbox`] isolates it; it may reach files and the network only as far as it asks for them and the
 //! device's owner grants them.
 //!
-//! Blobs are copied into the work directory before the program starts (`in`). Files are stored as blobs after it ended
+//! Blobs are copied into the work directory before the program starts (`in`), or linked (`data`).
+//! Files are stored as blobs after it ended
 //! by itself (`out`).
 //!
 //! The result is `{return_code, stdout, stderr}`, with `files` if `out` asked for any. As in a shell, the return code
@@ -12,6 +13,7 @@
 //! could not be started. Any code but 0 is a `task_error` that still carries the result. Invalid UTF-8 in the output
 //! becomes U+FFFD. Output that is too long for the result is stored [as a whole](whole).
 
+mod data;
 mod files;
 mod missing;
 mod output;
@@ -36,6 +38,7 @@ use async_trait::async_trait;
 use rustix::process::Signal;
 use serde_json::Value;
 
+use data::{DataCache, TaskData};
 use files::WorkDirSnapshot;
 use output::StdinFeed;
 use rc_node_base::text::strip_os_error_code;
@@ -76,6 +79,7 @@ pub struct CommandGrants {
 pub struct CommandHandler {
     shelter: Arc<Sandbox>,
     work_root: PathBuf,
+    data: Arc<DataCache>,
     grants: CommandGrants,
     software: SoftwarePaths,
     path: OsString,
@@ -87,7 +91,16 @@ impl CommandHandler {
         let path = std::env::var_os("PATH").unwrap_or_else(|| software::PATH_DEFAULT.into());
         // Commands run as another user, who may not be able to enter all of root's `PATH`.
         let path = if shelter.other_user().is_some() { software::open_to_all(&path) } else { path };
-        Self { shelter, work_root, grants, software: SoftwarePaths::default(), path }
+        let data = DataCache::new(&work_root, &shelter);
+        Self { shelter, work_root, data, grants, software: SoftwarePaths::default(), path }
+    }
+
+    /// Keeps the read-only data of commands below this directory, in place of the work root.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_data_in(mut self, base: &Path) -> Self {
+        self.data = DataCache::new(base, &self.shelter);
+        self
     }
 
     /// Lets every command read these files and directories, and find the programs in them.
@@ -216,13 +229,14 @@ impl TaskHandler for CommandHandler {
         let user = self.shelter.other_user();
         // Until the program runs, only this device can be at fault.
         ctx.set_device_fault(Some(DeviceFault::Unable));
+        let data = self.data.acquire(&ctx, &payload.data).await?;
         let dir = WorkDir::create(&self.work_root, user).await?;
-        let done = match files::copy_inputs(&ctx, dir.path(), &payload, user, umask).await {
-            Ok(inputs) => self.run(&ctx, payload, inputs).await,
+        let done = match files::copy_inputs(&ctx, dir.path(), &payload, data.links(&self.shelter), user, umask).await {
+            Ok(inputs) => self.run(&ctx, payload, inputs, &data).await,
             Err(error) => Err(error),
         };
         dir.remove().await;
-        done
+        data.checked(done).await
     }
 }
 
@@ -232,9 +246,11 @@ impl CommandHandler {
         ctx: &TaskContext,
         payload: CheckedCommand,
         inputs: WorkDirSnapshot,
+        data: &TaskData,
     ) -> Result<Value, TaskError> {
         let dir = &inputs.work;
         let mut hold = self.hold(ctx, dir)?;
+        hold.read.extend(data.granted());
         let group = self.group(ctx)?;
         if let Some(group) = &group {
             hold.groups = group.procs_fds().map_err(group_failed)?;

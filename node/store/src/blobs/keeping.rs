@@ -7,7 +7,7 @@ use super::service::BlobService;
 use super::store::{BlobStore, PinGuard};
 use rc_scheduler::{BlobHash, BlobRef, TaskId};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 
 impl BlobService {
@@ -139,21 +139,16 @@ impl BlobService {
         self.with_store(move |store| store.make_disk_room(bytes)).await
     }
 
-    /// The place for the unpacked files of a blob, or for links to it. It is removed with the blob.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn unpacked_dir(&self, hash: &BlobHash) -> PathBuf {
-        self.inner().store.unpacked_dir(hash)
-    }
-
-    /// Makes room for the `bytes` in that place that are not links to blobs, before they are written. From then on the
-    /// blob stays until its room is needed.
+    /// Makes room for the `bytes` in the directory `root/HASH` that are not links to blobs, before they are written.
+    /// From then on the blob stays until its room is needed, and the directory is removed with it. `root` is always the
+    /// same, and the caller empties it at each start.
     ///
     /// # Errors
     /// There is no room, or the blob is not here.
     #[doc(hidden)]
-    pub async fn reserve_unpacked(&self, hash: BlobHash, bytes: u64) -> Result<(), BlobError> {
+    pub async fn reserve_unpacked(&self, root: &Path, hash: BlobHash, bytes: u64) -> Result<(), BlobError> {
         let store = Arc::clone(&self.inner().store);
+        store.unpacked_root.get_or_init(|| root.to_owned());
         self.blocking(move || store.reserve_unpacked(hash, bytes)).await
     }
 }

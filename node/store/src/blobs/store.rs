@@ -32,7 +32,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 /// Least size counted for a blob, because even a short file uses disk space.
@@ -40,7 +40,6 @@ const BLOB_BYTES_MIN: u64 = 4096;
 /// The default limit on a small disk, where only the free space limits the store.
 const DEFAULT_BYTES_MIN: u64 = 10 << 30;
 const LIST_ENDING: &str = "tree";
-const UNPACKED_DIR: &str = "unpacked";
 
 /// The limits of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,6 +119,8 @@ pub struct StoreUsage {
 #[derive(Debug)]
 pub(super) struct BlobStore {
     dir: PathBuf,
+    /// The parent of the unpacked directories. It is outside of `dir`, which commands may be unable to enter.
+    pub(super) unpacked_root: OnceLock<PathBuf>,
     limits: StoreLimits,
     index: Mutex<BlobIndex>,
     /// Shared while a file is moved into place, and exclusive while files are chosen and deleted, so that the index and
@@ -131,7 +132,7 @@ pub(super) struct BlobStore {
     evictable: AtomicU64,
     /// The size of an imagined disk that has only this store on it.
     #[cfg(test)]
-    disk_bytes: std::sync::OnceLock<u64>,
+    disk_bytes: OnceLock<u64>,
 }
 
 impl Drop for BlobStore {
@@ -151,12 +152,13 @@ impl BlobStore {
         let store = Self {
             index: Mutex::new(scan::scan(dir, limits.grace, &journal, tasks)?),
             dir: dir.to_owned(),
+            unpacked_root: OnceLock::new(),
             limits: limits.on_disk(file_system_space(dir).map_or(0, |(total, _)| total)),
             files: RwLock::default(),
             journal_lines: Mutex::new(lines),
             evictable: AtomicU64::new(0),
             #[cfg(test)]
-            disk_bytes: std::sync::OnceLock::new(),
+            disk_bytes: OnceLock::new(),
         };
         store.collect();
         Ok(Arc::new(store))
@@ -177,10 +179,6 @@ impl BlobStore {
 
     pub(super) const fn limits(&self) -> StoreLimits {
         self.limits
-    }
-
-    pub(super) fn unpacked_dir(&self, hash: &BlobHash) -> PathBuf {
-        self.dir.join(UNPACKED_DIR).join(hash.to_string())
     }
 
     /// Returns the blob if it is here, and notes its use.

@@ -1,9 +1,9 @@
 //! Copies blobs into a command's work directory before it starts, and tells afterwards what it has done to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, chown};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -96,6 +96,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) directories: BTreeMap<PathBuf, u32>,
     /// The dates of the directories, if any came with dates.
     pub(super) directory_dates: BTreeMap<PathBuf, i64>,
+    /// The symbolic links to read-only data, which are neither inputs to compare nor outputs.
+    pub(super) data_links: BTreeSet<PathBuf>,
     bytes: u64,
 }
 
@@ -104,11 +106,13 @@ pub(super) fn not_copied(error: io::Error) -> TaskError {
     TaskError::new(ErrorClass::ResourceExhausted, message)
 }
 
-/// Copies the files of `in` into the work directory. The directory is new, so no other process has changed it yet.
+/// Copies the files of `in` into the work directory, beside the links to `data`, each with its target. The directory
+/// is new, so no other process has changed it yet.
 pub(super) async fn copy_inputs(
     ctx: &TaskContext,
     work: &Path,
     payload: &CheckedCommand,
+    data_links: Vec<(PathBuf, PathBuf)>,
     user: Option<TaskUser>,
     umask: u32,
 ) -> Result<WorkDirSnapshot, TaskError> {
@@ -116,6 +120,9 @@ pub(super) async fn copy_inputs(
     let has_trees = !payload.input_trees.is_empty();
     for (path, mode) in payload.directories.iter().filter(|_| !has_trees) {
         inputs.make_directories(path, *mode).map_err(not_copied)?;
+    }
+    for (path, target) in data_links {
+        inputs.link(path, &target).map_err(not_copied)?;
     }
     for file in &payload.input_files {
         let (blob, file) = (ctx.blob(file.blob).await?, file.clone());
@@ -154,6 +161,7 @@ impl WorkDirSnapshot {
             files,
             directories,
             directory_dates: BTreeMap::new(),
+            data_links: BTreeSet::new(),
             bytes: 0,
         })
     }
@@ -201,6 +209,13 @@ impl WorkDirSnapshot {
                 self.directories.insert(dir.clone(), mode);
             }
         }
+        Ok(())
+    }
+
+    fn link(&mut self, path: PathBuf, target: &Path) -> io::Result<()> {
+        self.make_directories(path.parent().unwrap_or(Path::new("")), None)?;
+        symlink(target, self.work.join(&path))?;
+        self.data_links.insert(path);
         Ok(())
     }
 
@@ -254,7 +269,7 @@ impl WorkDirSnapshot {
                     self.directories.insert(path.clone(), mark.mode);
                     self.directory_dates.insert(path.clone(), mark.modified_ns);
                     open.push(path);
-                } else {
+                } else if !self.data_links.contains(&path) {
                     self.files.entry(path).or_insert(CopiedInput {
                         blob: None,
                         mark,

@@ -154,6 +154,9 @@ impl OutputSearch<'_> {
     }
 
     fn file(&mut self, dir: &OwnedFd, name: &OsStr, path: PathBuf, about: &Stat) {
+        if FileType::from_raw_mode(about.st_mode) == FileType::Symlink && self.inputs.data_links.contains(&path) {
+            return;
+        }
         let copied = self.inputs.files.get(&path);
         let is_unchanged = copied.is_some_and(|copied| copied.is_unchanged(about));
         if !self.matches(&path) {

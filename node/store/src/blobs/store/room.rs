@@ -108,7 +108,8 @@ impl BlobStore {
         let mut index = self.index();
         let entry = index.touch(&hash).ok_or_else(missing)?;
         let before = entry.unpacked.unwrap_or(0);
-        entry.unpacked = Some(before.max(bytes));
+        // A task uses it, so it waits for none: no record claims a download.
+        (entry.unpacked, entry.fresh) = (Some(before.max(bytes)), None);
         index.used += bytes.saturating_sub(before);
         drop(index);
         self.save();
@@ -171,7 +172,9 @@ impl BlobStore {
         let freed = FreedSpace { blobs: evicted.len(), bytes: evicted.iter().map(|(_, bytes)| bytes).sum() };
         for (file, _) in evicted {
             let (path, unpacked) = match file {
-                StoredFile::List(hash) | StoredFile::Blob(hash) => (self.path(&hash), Some(self.unpacked_dir(&hash))),
+                StoredFile::List(hash) | StoredFile::Blob(hash) => {
+                    (self.path(&hash), self.unpacked_root.get().map(|root| root.join(hash.to_string())))
+                }
                 StoredFile::Partial(hash) => (self.partial_path(&hash), None),
             };
             for path in [&path, &path.with_extension(LIST_ENDING)] {
@@ -211,7 +214,7 @@ fn warn_unless_gone(path: &Path, removed: io::Result<()>) {
 }
 
 /// Removes a directory, also if it or directories in it are read-only. Follows no links.
-pub(super) fn remove_directory(dir: &Path) {
+fn remove_directory(dir: &Path) {
     #[cfg(unix)]
     {
         use std::os::unix::fs::PermissionsExt;

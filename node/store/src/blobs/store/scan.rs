@@ -2,8 +2,7 @@
 
 use super::index::{BlobEntry, BlobIndex, FreshArrival, RECENT, StoreTime, micros};
 use super::journal::JournalLine;
-use super::room::remove_directory;
-use super::{UNPACKED_DIR, read_members};
+use super::read_members;
 use crate::blobs::refs::TaskBlobs;
 use rc_scheduler::{BlobHash, TaskId};
 use std::collections::HashMap;
@@ -27,7 +26,7 @@ pub(super) fn scan(
     journal: &HashMap<BlobHash, JournalLine>,
     tasks: Vec<(TaskId, TaskBlobs)>,
 ) -> io::Result<BlobIndex> {
-    for part in ["objects", "partial", "new", UNPACKED_DIR] {
+    for part in ["objects", "partial", "new"] {
         fs::create_dir_all(dir.join(part))?;
     }
     for left in fs::read_dir(dir.join("new"))?.flatten() {
@@ -61,7 +60,8 @@ pub(super) fn scan(
             let arrival = FreshArrival { began: line.used, ended: line.used, until: index.after(line.used, RECENT) };
             let entry = BlobEntry {
                 bytes: about.len(),
-                unpacked: line.unpacked.filter(|_| dir.join(UNPACKED_DIR).join(hash.to_string()).exists()),
+                // The directory has not outlived the process, but the blob is still data for later tasks.
+                unpacked: line.unpacked.and(Some(0)),
                 used: line.used,
                 until: if line.is_released { index.after(line.used, RECENT) } else { index.after(now, grace) },
                 claimed: if is_claimed { now } else { 0 },
@@ -79,11 +79,6 @@ pub(super) fn scan(
         let (bytes, used) = index.partials.entry(hash).or_default();
         (*bytes, *used) = (*bytes + about.len(), written(&about).max(*used));
         index.used += about.len();
-    }
-    for unpacked in fs::read_dir(dir.join(UNPACKED_DIR))?.flatten().map(|file| file.path()) {
-        if hash_in(&unpacked).and_then(|hash| index.blobs.get(&hash)?.unpacked).is_none() {
-            remove_directory(&unpacked);
-        }
     }
     Ok(index)
 }

@@ -1,0 +1,101 @@
+//! The read-only data of a command at every tier: it is ready for the next task, and no command spoils it.
+
+use std::io;
+use std::sync::Arc;
+
+use super::cell::{SandboxRig, quick};
+use rc_node::blobs::{BlobService, PeerNetwork, PeerStream, StoreLimits};
+use rc_node::handlers::command::CommandGrants;
+use rc_node::handlers::{TaskError, TaskHandler};
+use rc_node::sandbox::SandboxTier;
+use rc_scheduler::{BlobRef, DeviceId};
+use serde_json::json;
+
+const PROGRAM: &str = "#!/bin/sh\necho ran\n";
+
+struct NoPeers;
+
+#[async_trait::async_trait]
+impl PeerNetwork for NoPeers {
+    fn linked(&self) -> Vec<DeviceId> {
+        Vec::new()
+    }
+
+    async fn open(&self, _: DeviceId) -> io::Result<Box<dyn PeerStream>> {
+        Err(io::ErrorKind::NotConnected.into())
+    }
+}
+
+/// A sandbox with a store that has [`PROGRAM`].
+struct DataRig {
+    cell: SandboxRig,
+    blobs: BlobService,
+    blob: BlobRef,
+    _dir: tempfile::TempDir,
+}
+
+impl DataRig {
+    async fn all() -> Vec<Self> {
+        let mut all = Vec::new();
+        for tier in [SandboxTier::Namespaces, SandboxTier::Filters, SandboxTier::Limits] {
+            let Some(cell) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
+            let dir = tempfile::tempdir().expect("a temporary directory");
+            let blobs = BlobService::open(dir.path(), StoreLimits::default(), Arc::new(NoPeers)).expect("a store");
+            let blob = blobs.put(PROGRAM.as_bytes(), None, u64::MAX).await.expect("room");
+            all.push(Self { cell, blobs, blob, _dir: dir });
+        }
+        all
+    }
+
+    /// Runs a line with the blob as the data `path`, and returns its output.
+    async fn run(&self, path: &str, line: &str) -> Result<String, TaskError> {
+        let ctx = self.cell.ctx(quick()).with_blobs(Some(Arc::new(self.blobs.clone())));
+        let data = json!([{"path": path, "blob": self.blob.hash, "executable": path.ends_with(".sh")}]);
+        let done = self.cell.handler.execute(ctx, json!({"command": line, "data": data})).await?;
+        Ok(done["stdout"].as_str().expect("output").to_owned())
+    }
+}
+
+#[tokio::test]
+async fn data_has_its_name_and_mode_and_is_made_once() {
+    for rig in DataRig::all().await {
+        let tier = rig.cell.tier;
+        let line = "bin/a.sh; basename $(realpath bin/a.sh); echo kept >$TMPDIR/a; cat a; stat -Lc %a bin/a.sh";
+        assert_eq!(rig.run("bin/a.sh", line).await.unwrap(), "ran\na.sh\nkept\n555\n", "{tier:?}");
+        let place = rig.run("a.sh", "realpath a.sh").await.unwrap();
+        assert_eq!(rig.run("b.txt", "stat -Lc %a b.txt").await.unwrap(), "444\n", "{tier:?}");
+        assert_eq!(rig.run("a.sh", "./a.sh >/dev/null && realpath a.sh").await.unwrap(), place, "{tier:?}");
+        if tier > SandboxTier::Limits {
+            let seen = rig.run("b.txt", &format!("cat {} || echo hidden", place.trim())).await.unwrap();
+            assert_eq!(seen, "hidden\n", "{tier:?}: the data of another task");
+        }
+        if tier == SandboxTier::Namespaces {
+            assert_eq!(rig.run("a.sh", "echo x >/tmp/x && cat x").await.unwrap(), "x\n");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_command_that_writes_to_its_data_spoils_neither_the_next_task_nor_the_store() {
+    for rig in DataRig::all().await {
+        let tier = rig.cell.tier;
+        let is_writable = tier == SandboxTier::Limits && rig.cell.shelter.other_user().is_none();
+        for (line, changes) in [
+            ("echo more >>a", false),
+            ("chmod 000 a", false),
+            ("rm a; echo own >a", false),
+            ("chmod u+w a; echo more >>a", true),
+            ("f=$(realpath a); chmod u+w ${f%/*}; rm -f $f", true),
+        ] {
+            let done = rig.run("a", &format!("{line}; true")).await;
+            let is_noticed = done.as_ref().is_err_and(|error| error.message.contains("was changed while"));
+            assert!(if changes && is_writable { is_noticed } else { done.is_ok() }, "{tier:?} {line}: {done:?}");
+            assert_eq!(
+                rig.run("a", "stat -Lc %a a; cat a").await.unwrap(),
+                format!("444\n{PROGRAM}"),
+                "{tier:?} {line}"
+            );
+            assert_eq!(rig.blobs.load(rig.blob, u64::MAX).await.unwrap(), PROGRAM.as_bytes(), "{tier:?} {line}");
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! `--data URL` with a server on loopback that counts its requests.
+
+use crate::device::{CliOutput, Device};
+use crate::trio::{NAMES, PATIENCE, Trio, device};
+use crate::wait::until;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const PROGRAM: &str = "#!/bin/sh\necho ran\n";
+/// As `sha256sum` prints it.
+const PROGRAM_SHA256: &str = "e23628ed42e31358d7234aac753c38be5a80846413438c57305799b91760056f";
+const LARGE_BYTES: usize = 2_000_000;
+
+#[derive(Default)]
+struct ServerState {
+    requests: Mutex<Vec<String>>,
+    /// Bodies stop halfway while this is set.
+    is_held: AtomicBool,
+    /// `/flaky/404` and `/flaky/cut` work once this is set.
+    is_mended: AtomicBool,
+}
+
+/// A web server. Paths with `large` in them have [`LARGE_BYTES`], and all others [`PROGRAM`].
+struct CountingServer {
+    address: String,
+    state: Arc<ServerState>,
+}
+
+impl CountingServer {
+    fn start() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let (address, state) = (listener.local_addr().expect("an address").to_string(), Arc::<ServerState>::default());
+        let shared = Arc::clone(&state);
+        std::thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                let state = Arc::clone(&shared);
+                std::thread::spawn(move || drop(answer(&stream, &state)));
+            }
+        });
+        Self { address, state }
+    }
+
+    fn url(&self, path: &str) -> String {
+        format!("http://{}{path}", self.address)
+    }
+
+    fn count(&self, path: &str) -> usize {
+        self.state.requests.lock().expect("no panic").iter().filter(|asked| *asked == path).count()
+    }
+
+    fn wait_for(&self, path: &str, count: usize) {
+        until("it is requested", PATIENCE, || if self.count(path) == count { Ok(()) } else { Err(path.to_owned()) });
+    }
+}
+
+fn answer(mut stream: &TcpStream, state: &ServerState) -> std::io::Result<()> {
+    let head: Vec<_> =
+        BufReader::new(stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let path = head.first().and_then(|line| line.split(' ').nth(1)).unwrap_or_default();
+    state.requests.lock().expect("no panic").push(path.to_owned());
+    let is_mended = state.is_mended.load(Ordering::Relaxed);
+    let body =
+        if path.contains("large") { path.bytes().cycle().take(LARGE_BYTES).collect() } else { Vec::from(PROGRAM) };
+    let status = match path {
+        "/moved" => "302 Found\r\nLocation: /large",
+        "/flaky/404" if !is_mended => "404 Not Found",
+        _ => "200 OK",
+    };
+    write!(stream, "HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n", body.len())?;
+    let (first, rest) = body.split_at(body.len() / 2);
+    stream.write_all(first)?;
+    while state.is_held.load(Ordering::Relaxed) {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    if path == "/flaky/cut" && !is_mended { Ok(()) } else { stream.write_all(rest) }
+}
+
+fn exec(node: &Device, url: &str, line: &str) -> CliOutput {
+    node.say(&["exec", "--only-device", &node.name, "--max-retries", "0", "--data", url, "--", "sh", "-c", line])
+}
+
+fn submit(node: &Device, url: &str, more: &[&str]) -> String {
+    let payload = r#"{"command": "wc -c <d"}"#;
+    node.submit(&[&["command", "--payload", payload, "--data", &format!("{url}:d")], more].concat())
+}
+
+fn assert_read(node: &Device, id: &str) {
+    let result = node.result(id, PATIENCE);
+    assert_eq!(result["result"]["stdout"], format!("{LARGE_BYTES}\n"), "{result:#}");
+}
+
+#[test]
+fn many_tasks_on_all_devices_cause_one_download() {
+    let server = CountingServer::start();
+    let mut trio = Trio::start(&["--allow", "command,network_access", "--http-allow", &server.address]);
+    // The devices get these tasks at the same moment.
+    for path in ["/a.sh", "/b.sh", "/c.sh"] {
+        let said = trio.nodes[0].say(&["exec", "--all", "--data", &server.url(path), "--", &format!(".{path}")]);
+        assert_eq!((said.code, said.out.matches("| ran").count(), server.count(path)), (0, 3, 1), "{said:?}");
+    }
+
+    server.state.is_held.store(true, Ordering::Relaxed);
+    let url = server.url("/moved");
+    let ids: Vec<_> = (0..30).map(|n| submit(&trio.nodes[n % 2], &url, &["--only-device", NAMES[n % 3]])).collect();
+    for (node, id) in trio.nodes.iter().zip(&ids) {
+        until("it shows the download", PATIENCE, || match node.show(id)?.to_string() {
+            shown if shown.contains("downloading its data: 1") => Ok(()),
+            shown => Err(shown),
+        });
+    }
+    server.state.is_held.store(false, Ordering::Relaxed);
+    ids.iter().for_each(|id| assert_read(&trio.nodes[0], id));
+
+    trio.nodes.iter_mut().for_each(Device::kill);
+    trio.nodes[1].start();
+    assert_eq!(exec(&trio.nodes[1], &url, "wc -c <moved").out, format!("{LARGE_BYTES}\n"));
+    assert_eq!([server.count("/moved"), server.count("/large")], [1, 1]);
+}
+
+#[test]
+fn another_device_takes_over_from_one_that_dies() {
+    let server = CountingServer::start();
+    let mut trio = Trio::start(&["--allow", "command,network_access", "--http-allow", &server.address]);
+    server.state.is_held.store(true, Ordering::Relaxed);
+    submit(&trio.nodes[0], &server.url("/large"), &["--only-device", NAMES[2]]);
+    server.wait_for("/large", 1);
+    let id = submit(&trio.nodes[0], &server.url("/large"), &["--only-device", NAMES[1]]);
+    trio.nodes[2].kill();
+    server.wait_for("/large", 2);
+    server.state.is_held.store(false, Ordering::Relaxed);
+    assert_read(&trio.nodes[0], &id);
+}
+
+#[test]
+fn a_failed_or_evicted_download_is_repeated_by_the_next_command() {
+    let (server, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));
+    let flags = ["--allow", "command,http_request", "--http-allow", &server.address, "--blobs-max-bytes", "5MB"];
+    let mut node = device(&dir, "attic", &flags);
+    node.start();
+    let wrong = format!("/a#sha256={}", "0".repeat(64));
+    for (path, why) in [("/flaky/404", "404 Not Found"), ("/flaky/cut", "broke after 9"), (&wrong, PROGRAM_SHA256)] {
+        let said = exec(&node, &server.url(path), "echo started");
+        assert_eq!((said.code, said.out.as_str()), (125, ""), "{said:?}");
+        assert!(
+            said.err.contains(&format!("cannot download {}", server.url(path))) && said.err.contains(why),
+            "{said:?}"
+        );
+    }
+    server.state.is_mended.store(true, Ordering::Relaxed);
+    for path in ["/flaky/404", "/flaky/cut", &format!("/a#sha256={PROGRAM_SHA256}")] {
+        let said = exec(&node, &format!("{}:run", server.url(path)), "./run");
+        assert_eq!(said.out, "ran\n", "{said:?}");
+    }
+    for path in ["/large1", "/large2", "/large3", "/large1"] {
+        let said = exec(&node, &format!("{}:d", server.url(path)), "head -c 7 d");
+        assert_eq!(said.out, path, "{said:?}");
+    }
+    assert_eq!(server.count("/large1"), 2);
+}
+
+#[test]
+fn only_a_device_whose_owner_allows_it_downloads() {
+    let server = CountingServer::start();
+    let mut trio = Trio::start(&["--allow", "command"]);
+    let refusal = |trio: &Trio, path: &str| {
+        let said = exec(&trio.nodes[0], &server.url(path), "true");
+        assert_eq!((said.code, server.count(path)), (125, 0), "{said:?}");
+        said.err
+    };
+    let restart = |trio: &mut Trio, flags: &[&str]| {
+        trio.nodes[2].kill();
+        trio.nodes[2].flags.extend(flags.iter().map(ToString::to_string));
+        trio.nodes[2].start();
+        trio.complete();
+    };
+    if trio.nodes[0].json(&["peers"])[0]["sandbox_level"] != 0 {
+        let said = refusal(&trio, "/a");
+        assert!(said.contains("--allow command,network_access"), "{said}");
+    }
+    restart(&mut trio, &["--allow", "http_request"]);
+    let said = refusal(&trio, "/a");
+    assert!(said.contains("--http-allow"), "{said}");
+    restart(&mut trio, &["--http-allow", &server.address]);
+    assert_eq!(exec(&trio.nodes[0], &server.url("/a"), "./a").out, "ran\n");
+    assert_eq!(trio.nodes[2].say(&["pause"]).code, 0);
+    refusal(&trio, "/b");
+    assert_eq!(exec(&trio.nodes[1], &server.url("/a"), "./a").out, "ran\n");
+    assert_eq!(server.count("/a"), 1);
+}
+
+/// Submits tasks with one URL to a cluster whose second device has an earlier release.
+pub fn beside_release(old: &std::path::Path) {
+    let server = CountingServer::start();
+    let trio = Trio::start_with(&["--allow", "command,network_access", "--http-allow", &server.address], |node| {
+        if node.name == NAMES[1] {
+            node.program = old.to_owned();
+        }
+    });
+    let ids: Vec<_> = (0..6).map(|n| submit(&trio.nodes[n % 2 * 2], &server.url("/large"), &[])).collect();
+    ids.iter().for_each(|id| assert_read(&trio.nodes[1], id));
+    assert_eq!(server.count("/large"), 1);
+}
