@@ -10,13 +10,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Callable, TypeVar, cast, overload
 
-from . import _calls, _command
+from . import _calls, _command, _inputs
 from ._aio_wire import AsyncTransport
 from ._calls import ApiCall
 from ._client import Client, still_running
-from ._command import Argv, Files, Input, OutputCollector, Steps
+from ._command import Argv, Files, Input, OutputCollector
 from ._errors import ConnectionLost, RequestRefused, StillRunning
 from ._files import whole_file
+from ._inputs import Steps
 from ._paths import AnyPath
 from ._results import CompletedCommand, Json, LogLine, SubmittedBatch, TaskOutcome
 from ._wire import LARGE_SECONDS, PAUSE_SECONDS, READ_BYTES, NodeAddress, ReconnectBudget
@@ -70,7 +71,7 @@ class AsyncClient:
 
     async def call(self, task_type: str, payload: Any = None, **fields: Any) -> Any:
         """Submits a task, waits for it and returns its result. Raises ``TaskFailed`` if it does not complete."""
-        task = _calls.task(task_type, payload, **fields)
+        task = _command.call(task_type, payload, fields)
         result = await self._call(_calls.submit_and_wait(task), _calls.FIRST_WAIT_SECONDS)
         return (result if result.ended else await self.wait(result.task_id)).whole()
 
@@ -145,6 +146,8 @@ class AsyncClient:
         *,
         input: Input = None,
         files: Files = (),
+        data: Files = (),
+        yes: bool = False,
         out: Iterable[str] = (),
         out_dir: AnyPath = ".",
         backup: bool = True,
@@ -156,9 +159,10 @@ class AsyncClient:
     ) -> CompletedCommand:
         """Runs a command on the best device, see ``Client.run``. Cancelling the call cancels the command."""
         payload, fields = _command.payload(argv, env, cwd, out), _command.fields(fields, timeout)
+        inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes))
         return cast(
             CompletedCommand,
-            await self._take(_command.run(payload, input, files, Path(out_dir), backup, on_log, fields)),
+            await self._take(_command.run(payload, inputs, Path(out_dir), backup, on_log, fields)),
         )
 
     async def _take(self, steps: Steps) -> Any:
@@ -265,9 +269,18 @@ class AsyncClient:
         return await self._put(io.BytesIO(source) if isinstance(source, bytes) else source)
 
     async def _put(self, file: IO[bytes]) -> str:
+        return str((await self._post("/v1/blobs", file))["blob"])
+
+    async def _post(self, path: str, file: IO[bytes]) -> Any:
         headers = {"Content-Type": "application/octet-stream"}
-        async with self._wire.ask("POST", "/v1/blobs", _parts(file), headers, LARGE_SECONDS) as answer:
-            return str(_calls.decode(await answer.body())["blob"])
+        async with self._wire.ask("POST", path, _parts(file), headers, LARGE_SECONDS) as answer:
+            return _calls.decode(await answer.body())
+
+    async def put_path(self, path: AnyPath, name: str | None = None, *, yes: bool = False) -> Json:
+        """Stores a file or a directory. Returns its entry for the ``in`` or ``data`` of a command's payload."""
+        options = _inputs.StoreOptions(self._wire.address.data, yes)
+        entry, _ = await self._take(_inputs.store(Path(path), name or _inputs.name_of(path), options))
+        return dict(entry)
 
     @overload
     async def get_blob(self, blob: str) -> bytes: ...

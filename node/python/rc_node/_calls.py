@@ -67,7 +67,7 @@ def _plain(value: Any) -> Any:
 
 def decode(data: bytes) -> Any:
     try:
-        return json.loads(data)
+        return json.loads(data) if data else None
     except ValueError as error:
         raise Error(f"the node's answer has an unknown format: {error}", code="unknown_answer") from None
 
@@ -149,6 +149,10 @@ def result(task_id: str, wait: float = 0) -> ApiCall[TaskOutcome]:
 
 def cancel(task_id: str) -> ApiCall[str]:
     return ApiCall("DELETE", f"/v1/tasks/{part(task_id)}", lambda view: str(view["status"]))
+
+
+def release(blob: str) -> ApiCall[None]:
+    return ApiCall("DELETE", f"/v1/blobs/{part(blob)}", lambda _: None)
 
 
 def retry(task_id: str) -> ApiCall[str]:

@@ -9,11 +9,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Callable, TypeVar, cast, overload
 
-from . import _calls, _command
+from . import _calls, _command, _inputs
 from ._calls import ApiCall
-from ._command import Argv, Files, Input, OutputCollector, Steps
+from ._command import Argv, Files, Input, OutputCollector
 from ._errors import ConnectionLost, RequestRefused, StillRunning
 from ._files import whole_file
+from ._inputs import Steps
 from ._paths import AnyPath
 from ._results import CompletedCommand, Json, LogLine, SubmittedBatch, TaskOutcome
 from ._wire import PAUSE_SECONDS, NodeAddress, ReconnectBudget, SyncTransport
@@ -67,7 +68,7 @@ class Client:
 
     def call(self, task_type: str, payload: Any = None, **fields: Any) -> Any:
         """Submits a task, waits for it and returns its result. Raises ``TaskFailed`` if it does not complete."""
-        task = _calls.task(task_type, payload, **fields)
+        task = _command.call(task_type, payload, fields)
         result = self._call(_calls.submit_and_wait(task), _calls.FIRST_WAIT_SECONDS)
         return (result if result.ended else self.wait(result.task_id)).whole()
 
@@ -144,6 +145,8 @@ class Client:
         *,
         input: Input = None,
         files: Files = (),
+        data: Files = (),
+        yes: bool = False,
         out: Iterable[str] = (),
         out_dir: AnyPath = ".",
         backup: bool = True,
@@ -155,15 +158,17 @@ class Client:
     ) -> CompletedCommand:
         """Runs a command on the best device, as ``subprocess.run`` does here; a text is a line for the shell.
 
-        ``input`` is text, bytes or the path of a file. ``files`` go with the command: paths, or a mapping from names to
-        paths or bytes. Files that match a pattern of ``out`` come back into ``out_dir``; with ``backup``, a file there
-        that the command has not seen is kept in ``.rc-node-backup``. ``on_log`` gets the output as it comes. If the
-        wait is interrupted, the command is cancelled.
+        ``input`` is text, bytes or the path of a file. ``files`` go with the command: paths of files and directories,
+        or a mapping from names to paths or bytes. ``data`` takes the same, and URLs; it is read-only and stays on the
+        device for later commands. ``yes`` confirms that a home directory, or a very large one, is meant.
+
+        Files that match a pattern of ``out`` come back into ``out_dir``; with ``backup``, a file there that the command
+        has not seen is kept in ``.rc-node-backup``. ``on_log`` gets the output as it comes. If the wait is interrupted,
+        the command is cancelled.
         """
         payload, fields = _command.payload(argv, env, cwd, out), _command.fields(fields, timeout)
-        return cast(
-            CompletedCommand, self._take(_command.run(payload, input, files, Path(out_dir), backup, on_log, fields))
-        )
+        inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes))
+        return cast(CompletedCommand, self._take(_command.run(payload, inputs, Path(out_dir), backup, on_log, fields)))
 
     def _take(self, steps: Steps) -> Any:
         """Takes steps to their end."""
@@ -267,6 +272,15 @@ class Client:
             with open(source, "rb") as file:
                 return str(self._wire.put(file)["blob"])
         return str(self._wire.put(source)["blob"])
+
+    def _post(self, path: str, file: IO[bytes]) -> Any:
+        return self._wire.put(file, path)
+
+    def put_path(self, path: AnyPath, name: str | None = None, *, yes: bool = False) -> Json:
+        """Stores a file or a directory. Returns its entry for the ``in`` or ``data`` of a command's payload."""
+        options = _inputs.StoreOptions(self._wire.address.data, yes)
+        entry, _ = self._take(_inputs.store(Path(path), name or _inputs.name_of(path), options))
+        return dict(entry)
 
     @overload
     def get_blob(self, blob: str) -> bytes: ...

@@ -6,23 +6,24 @@ from __future__ import annotations
 import os
 import tempfile
 import time
-from collections.abc import Generator, Iterable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from operator import methodcaller as step
 from pathlib import Path
 from typing import Any, Callable, Union
 
-from . import _calls
-from ._errors import NoDevice
-from ._files import FileSaver, SentFile, list_files
+from . import _calls, _inputs
+from ._errors import Error, NoDevice
+from ._files import FileSaver, SeenFile, SentFile, list_files
+from ._inputs import Steps, StoreOptions
 from ._results import CompletedCommand, Json, LogLine, TaskOutcome
 
 Argv = Union[str, Sequence[Union[str, "os.PathLike[str]"]]]
 Input = Union[None, str, bytes, "os.PathLike[str]"]
 Files = Union[Iterable[Union[str, "os.PathLike[str]"]], Mapping[str, Union[bytes, str, "os.PathLike[str]"]]]
-Source = Union[bytes, Path]
-#: Yields functions of the client, and gets back what they return; for asyncio, what they return is awaited.
-Steps = Generator[Callable[[Any], Any], Any, Any]
+#: A text is a URL.
+Source = Union[bytes, Path, str]
 
 # Devices need some time to be found and to say what they can do.
 _NO_DEVICE_SECONDS = 5.0
@@ -32,27 +33,86 @@ _TEXT_BYTES_MAX = 32 * 1024
 _RETRY_ON = ["network_error", "resource_exhausted", "device_lost", "preempted"]
 
 
+@dataclass(frozen=True)
+class CommandInputs:
+    """All that goes with a command."""
+
+    input: Input
+    files: Files
+    data: Files
+    options: StoreOptions
+
+
+def _send(payload: Json, inputs: CommandInputs, is_keyed: bool) -> Steps:
+    """Stores the inputs and adds them to the payload. Returns the files here that the command gets a copy of."""
+    input, options = inputs.input, replace(inputs.options, is_keyed=is_keyed)
+    text = text_input(input) if isinstance(input, (str, bytes)) else None
+    if text is not None:
+        payload["stdin"] = text
+    elif input is not None:
+        payload["stdin_blob"] = yield step("put_blob", bytes_input(input))
+    sent, directories = [], []
+    seen: dict[str, SeenFile] = {}
+    for name, source in sources(inputs.files):
+        if isinstance(source, str):
+            raise ValueError(f"{source} is a URL; pass it in `data`")
+        path = source if isinstance(source, Path) else None
+        if path and path.is_dir():
+            entry, inside = yield from _inputs.store(path, name, options)
+            directories.append(entry)
+            seen = {**inside, **seen}
+            continue
+        about = path.stat() if path else None
+        sent.append(SentFile(name, (yield step("put_blob", source)), path, about))
+        if path and about:
+            seen[name] = SeenFile(path, about.st_size, about.st_mtime_ns, sent[-1].blob)
+    list_files(payload, sent, is_keyed)
+    if directories:
+        payload["in"] = [*payload.get("in", []), *directories]
+    for name, source in sources(inputs.data):
+        if isinstance(source, Path):
+            entry, _ = yield from _inputs.store(source, name, options)
+        elif isinstance(source, str):
+            entry = {"path": name, "url": source}
+        else:
+            entry = {"path": name, "blob": (yield step("put_blob", source))}
+        payload.setdefault("data", []).append(entry)
+    return seen
+
+
+def awaited(payload: Any, fields: Mapping[str, Any]) -> Json:
+    """The fields of a command whose caller has its inputs and fetches its files at once, so that no other device needs
+    them. With an idempotency key, a later call gets the same task, and needs its files again."""
+    has_files = isinstance(payload, Mapping) and any(payload.get(name) for name in ("in", "data", "stdin_blob", "out"))
+    return {"keep_files": False, **fields} if has_files and not fields.get("idempotency_key") else dict(fields)
+
+
+def call(task_type: str, payload: Any, fields: Mapping[str, Any]) -> Json:
+    """The task of ``call``. Its result only names the files of ``out``, so the cluster keeps those for later."""
+    is_over_at_once = task_type == "command" and isinstance(payload, Mapping) and not payload.get("out")
+    return _calls.task(task_type, payload, **(awaited(payload, fields) if is_over_at_once else fields))
+
+
+def release(result: TaskOutcome) -> Steps:
+    """Tells the node that the files of a result have arrived."""
+    value = result.value if isinstance(result.value, dict) else {}
+    for blob in {file["blob"] for file in [*(value.get("files") or []), value.get("files_archive")] if file}:
+        # Otherwise it goes by itself, only later.
+        with suppress(Error):
+            yield step("_call", _calls.release(blob))
+
+
 def run(
     payload: Json,
-    input: Input,
-    files: Files,
+    inputs: CommandInputs,
     out_dir: Path,
     backup: bool,
     on_log: Callable[[LogLine], object] | None,
     fields: Json,
 ) -> Steps:
     """Runs a command and returns a ``CompletedCommand``. If it is interrupted, it cancels the command."""
-    text = text_input(input) if isinstance(input, (str, bytes)) else None
-    if text is not None:
-        payload["stdin"] = text
-    elif input is not None:
-        payload["stdin_blob"] = yield step("put_blob", bytes_input(input))
-    sent = []
-    for name, source in sources(files):
-        path = source if isinstance(source, Path) else None
-        about = path.stat() if path else None
-        sent.append(SentFile(name, (yield step("put_blob", source)), path, about))
-    list_files(payload, sent, bool(fields.get("idempotency_key")))
+    seen = yield from _send(payload, inputs, bool(fields.get("idempotency_key")))
+    fields = awaited(payload, fields)
     accepted = yield step("_call", _calls.submit_to_follow(_calls.task("command", payload, **fields)))
     task_id = str(accepted["task_id"])
     gathered = OutputCollector(on_log)
@@ -68,7 +128,9 @@ def run(
         yield step("_cancel_quietly", task_id)
         raise
     completed = gathered.completed(result)
-    completed.files.extend((yield from _fetch(result, out_dir, sent, backup)))
+    completed.files.extend((yield from _fetch(result, out_dir, seen, backup)))
+    if fields.get("keep_files") is False:
+        yield from release(result)
     return completed
 
 
@@ -84,10 +146,10 @@ def check_device(task_id: str) -> Steps:
             raise NoDevice(f"no device can run this now: {status.why_waiting}", task_id)
 
 
-def _fetch(result: TaskOutcome, directory: Path, sent: Sequence[SentFile], backup: bool) -> Steps:
+def _fetch(result: TaskOutcome, directory: Path, seen: Mapping[str, SeenFile], backup: bool) -> Steps:
     """Writes the files that came back; returns the names of those that were in an archive."""
     value = result.value if isinstance(result.value, dict) else {}
-    saver, names = FileSaver(value, directory, sent, backup), []
+    saver, names = FileSaver(value, directory, seen, backup), []
     for name, blob, details in saver.singles():
         with saver.file(name, details, blob) as file:
             yield step("get_blob", blob, file)
@@ -143,8 +205,8 @@ def sources(files: Files) -> list[tuple[str, Source]]:
         pairs = files.items()
     else:
         listed = [files] if isinstance(files, (str, os.PathLike)) else files
-        pairs = [(Path(path).name, Path(path)) for path in listed]
-    return [(name, content if isinstance(content, bytes) else Path(content)) for name, content in pairs]
+        pairs = [(_inputs.name_of(path), path) for path in listed]
+    return [(name, each if isinstance(each, bytes) or _inputs.is_url(each) else Path(each)) for name, each in pairs]
 
 
 class OutputCollector:

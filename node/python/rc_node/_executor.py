@@ -21,7 +21,7 @@ from typing import Any, Callable, TypeVar
 
 from . import _calls, _command, _serialize
 from ._client import Client
-from ._errors import Error, NoDevice, RemoteError, TaskFailed
+from ._errors import Error, NoDevice, RemoteError, RequestRefused, TaskFailed
 from ._results import Json, TaskOutcome
 
 T = TypeVar("T")
@@ -37,6 +37,8 @@ _LANES_MAX = 64
 _DEVICES_SECONDS = 10.0
 # After this long, a missing module may have been installed on the device.
 _UNFIT_SECONDS = 600.0
+# After this long, modules are stored again: the node drops what no open task needs.
+_STORED_SECONDS = 60.0
 _AT_WORK = ("idle", "working")
 
 
@@ -47,6 +49,7 @@ class _CallFuture(Future[Any]):
         super().__init__()
         self.function, self.args = function, args
         self.task: _CallBatch | None = None
+        self.was_lost = False
         self._end = threading.RLock()
 
     def running(self) -> bool:
@@ -141,7 +144,8 @@ class Executor(BaseExecutor):
         self._mean = 0.0
         self._is_shut = False
         self._modules: set[str] = set()
-        self._archive: tuple[frozenset[str], str] = (frozenset(), "")
+        self._archive: tuple[frozenset[str], bytes] = (frozenset(), b"")
+        self._stored = ("", math.inf)
         # Devices that cannot run these functions, why, and when that was found out.
         self._unfit: dict[str, tuple[str, float]] = {}
         self._able: set[str] = set()
@@ -307,7 +311,8 @@ class Executor(BaseExecutor):
     def _run(self, task: _CallBatch) -> None:
         if self._able and self._able <= self._unfit.keys():
             raise self._nowhere()
-        accepted = self._client._call(_calls.submit(self._request(task)))
+        request = self._request(task)
+        accepted = self._client._call(_calls.submit(request))
         task_id = str(accepted["task_id"])
         task.sent(task_id)
         if accepted.get("reason"):
@@ -318,7 +323,18 @@ class Executor(BaseExecutor):
                 if self._unfit:
                     raise self._nowhere() from None
                 raise
-        left = self._settle(task, self._client.wait(task_id))
+        result = self._client.wait(task_id)
+        try:
+            left = self._settle(task, result)
+        except RequestRefused as error:
+            if error.code != "blob_missing" or any(call.was_lost for call in task.calls):
+                raise
+            # Long results were only on a device that is gone.
+            left = [call for call in task.calls if not call.done()]
+            for call in left:
+                call.was_lost = True
+        if request.get("keep_files") is False:
+            self._client._take(_command.release(result))
         for call in left:
             call.task = None
         with self._lock:
@@ -334,15 +350,17 @@ class Executor(BaseExecutor):
             wanted = dict(fields.get("requirements") or {})
             wanted["exclude_devices"] = [*wanted.get("exclude_devices", []), *self._unfit]
             fields["requirements"] = wanted
-        return _calls.task("command", payload, **fields)
+        return _calls.task("command", payload, **_command.awaited(payload, fields))
 
     def _modules_blob(self, more: set[str]) -> tuple[frozenset[str], str]:
         with self._lock:
             self._modules |= more
             names = frozenset(self._modules)
             if names != self._archive[0]:
-                self._archive = (names, self._client.put_blob(_serialize.pack(names)))
-            return self._archive
+                self._archive, self._stored = (names, _serialize.pack(names)), ("", -math.inf)
+            if time.monotonic() - self._stored[1] > _STORED_SECONDS:
+                self._stored = (self._client.put_blob(self._archive[1]), time.monotonic())
+            return names, self._stored[0]
 
     # Reading results.
 

@@ -11,7 +11,7 @@ import os
 import shutil
 import stat
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
@@ -24,7 +24,7 @@ from ._results import Json, TaskOutcome
 _DETAILS = "RCNODE_FILES"
 _BACKUP_DIR = ".rc-node-backup"
 _SECOND_NS = 1_000_000_000
-_log = logging.getLogger("rc_node")
+log = logging.getLogger("rc_node")
 
 
 @dataclass(frozen=True)
@@ -36,6 +36,17 @@ class SentFile:
     #: ``None`` for bytes.
     source: Path | None
     about: os.stat_result | None
+
+
+@dataclass(frozen=True)
+class SeenFile:
+    """A file here that a command has got, alone or in a directory, as it was then."""
+
+    source: Path
+    size: int
+    modified_ns: int
+    #: Unknown for a file in a directory, which comes back only if the command has touched it.
+    blob: str | None = None
 
 
 def umask() -> int:
@@ -111,7 +122,7 @@ def _backup_path(path: Path, content: Path) -> Path:
     return path.with_name(_BACKUP_DIR) / f"{path.name[:50]}.{digest.hexdigest()[:12]}~"
 
 
-def _name(path: str | list[int]) -> str:
+def decoded_name(path: str | list[int]) -> str:
     return path if isinstance(path, str) else os.fsdecode(bytes(path))
 
 
@@ -119,13 +130,13 @@ class FileSaver:
     """Writes the files of one result below a directory. A result replaces only content that the command has seen; other
     content is kept as a backup."""
 
-    def __init__(self, value: Json, directory: Path, sent: Sequence[SentFile], backup: bool) -> None:
+    def __init__(self, value: Json, directory: Path, seen: Mapping[str, SeenFile], backup: bool) -> None:
         self._value, self._directory, self._backup = value, directory, backup
         self._details: Json = value.get("files_details") or {}
-        self._sent = {file.name: file for file in sent}
+        self._seen = seen
         self._umask = umask()
         self._missing: list[str] = [value["files_limit"]] if value.get("files_limit") else []
-        listed = [(self._target(_name(entry["path"])), entry) for entry in self._details.get("directories", [])]
+        listed = [(self._target(decoded_name(entry["path"])), entry) for entry in self._details.get("directories", [])]
         self._new_directories = [(path, entry) for path, entry in listed if not path.exists()]
 
     def _target(self, name: str) -> Path:
@@ -149,15 +160,16 @@ class FileSaver:
         return whole_file(path, lambda draft: self._commit(name, draft, path, details, blob))
 
     def _commit(self, name: str, draft: Path, path: Path, details: Json, blob: str | None) -> None:
-        mode, sent = details["mode"] & 0o777, self._sent.get(name)
+        mode, sent = details["mode"] & 0o777, self._seen.get(name)
         if self._details.get("umask") != self._umask:
             mode &= ~self._umask
         old = path.stat() if path.exists() else None
         follows = True
-        if old and sent and sent.about and sent.source and os.path.realpath(sent.source) == os.path.realpath(path):
-            is_unchanged = name in self._details.get("unchanged", []) or (not self._details and blob == sent.blob)
-            is_edited = (old.st_size, old.st_mtime_ns) != (sent.about.st_size, sent.about.st_mtime_ns)
-            if is_unchanged or (is_edited and blob == sent.blob):
+        if old and sent and os.path.realpath(sent.source) == os.path.realpath(path):
+            is_same = blob is not None and blob == sent.blob
+            is_unchanged = name in self._details.get("unchanged", []) or (not self._details and is_same)
+            is_edited = (old.st_size, old.st_mtime_ns) != (sent.size, sent.modified_ns)
+            if is_unchanged or (is_edited and is_same):
                 return
             if is_edited:
                 kept = _backup_path(path, draft)
@@ -173,7 +185,7 @@ class FileSaver:
                 kept.unlink(missing_ok=True)
                 kept.touch(0o600)
                 shutil.copy2(path, kept)
-                _log.warning("replaced %s, which the command has not seen; the old one is %s", path, kept)
+                log.warning("replaced %s, which the command has not seen; the old one is %s", path, kept)
             # Writing to a file leaves its mode alone, so only an unusual one can be the command's choice.
             is_usual = mode == 0o666 & ~self._umask
             mode = stat.S_IMODE(old.st_mode) if is_usual else mode & (old.st_mode | 0o700 | (old.st_mode & 0o044) >> 2)
@@ -214,9 +226,9 @@ class FileSaver:
             path.chmod(details["mode"] & 0o777 & ~self._umask)
             self._date(path, details)
         for skipped in self._value.get("files_skipped", []):
-            _log.warning("not fetched: %s", skipped)
+            log.warning("not fetched: %s", skipped)
         for pattern in self._details.get("unmatched", []):
-            _log.warning("no file of the command matches %r", pattern)
+            log.warning("no file of the command matches %r", pattern)
         if self._missing:
             raise TaskFailed(
                 "some files were not written: " + "; ".join(self._missing), code="files_missing", result=result

@@ -296,12 +296,12 @@ class SyncTransport:
         finally:
             connection.close()
 
-    def put(self, body: bytes | IO[bytes]) -> Any:
-        """Stores a blob."""
+    def put(self, body: bytes | IO[bytes], path: str = "/v1/blobs") -> Any:
+        """Stores a blob, or sends another long body."""
         headers = {"Content-Type": "application/octet-stream"}
 
         def attempt() -> bytes:
-            return self._finish(*self._ask("POST", "/v1/blobs", body, headers, LARGE_SECONDS))
+            return self._finish(*self._ask("POST", path, body, headers, LARGE_SECONDS))
 
         return _calls.decode(self._again(attempt, isinstance(body, bytes)))
 

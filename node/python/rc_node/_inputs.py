@@ -1,0 +1,107 @@
+"""Directories and data for a command. The program ``rc-node`` reads directories, so that the rules for what is left out
+and the memory of hashes are those of the command line. Both clients take the steps that ``store`` yields."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import tempfile
+from collections.abc import Generator
+from dataclasses import dataclass
+from operator import methodcaller as step
+from pathlib import Path
+from typing import IO, Any, Callable
+from urllib.parse import unquote, urlsplit
+
+from . import _paths
+from ._errors import Error, NoNode
+from ._files import SeenFile, decoded_name, log
+from ._results import Json
+
+#: Yields functions of the client, and gets back what they return; for asyncio, what they return is awaited.
+Steps = Generator[Callable[[Any], Any], Any, Any]
+
+
+@dataclass(frozen=True)
+class StoreOptions:
+    """How paths are stored."""
+
+    #: The data directory of the node; ``None`` if the client speaks HTTP.
+    node: Path | None
+    #: A home directory, or a very large one, is meant.
+    is_confirmed: bool
+    #: The task has an idempotency key, so its payload must not depend on dates.
+    is_keyed: bool = False
+
+
+def is_url(source: object) -> bool:
+    return isinstance(source, str) and re.match(r"[A-Za-z0-9+]+://", source) is not None
+
+
+def name_of(source: str | os.PathLike[str]) -> str:
+    """The name that a file, a directory or a URL has for the command, unless it is given one."""
+    if is_url(source):
+        return unquote(urlsplit(str(source)).path.rpartition("/")[2])
+    path = Path(source)
+    return "." if path == Path() else Path(os.path.abspath(path)).name
+
+
+def _ask_program(path: Path, options: StoreOptions) -> Json:
+    """Lists a path, and stores it if the node is on this device."""
+    # Raises the exception that Python programs expect for a missing file.
+    path.stat()
+    flags = {"--yes": options.is_confirmed, "--keyed": options.is_keyed, "--list-only": options.node is None}
+    words = [_paths.program(), "store-input", *(flag for flag, is_set in flags.items() if is_set)]
+    words += ["--data-dir", str(options.node)] if options.node else []
+    try:
+        done = subprocess.run([*words, "--", path], stdin=subprocess.DEVNULL, capture_output=True)
+    except OSError as error:
+        hint = f"install rc-node, or set {_paths.PROGRAM_VARIABLE}"
+        raise NoNode(f"cannot start {words[0]}: {error.strerror}", hint=hint) from None
+    said = done.stderr.decode(errors="replace").strip()
+    if done.returncode != 0:
+        raise Error(f"cannot send {path}: {said.removeprefix('error: ')}", code="input_failed")
+    for notice in said.splitlines():
+        log.warning("%s", notice.removeprefix("rc-node: "))
+    answer: Json = json.loads(done.stdout)
+    if answer.get("question"):
+        raise Error(answer["question"], code="confirmation_needed", hint="if you mean it, pass yes=True")
+    return answer
+
+
+def _pack(directory: Path, names: list[str], is_keyed: bool, archive: IO[bytes]) -> None:
+    # Rarely needed, and slow to load.
+    import tarfile
+
+    def dated(member: tarfile.TarInfo) -> tarfile.TarInfo:
+        # A float would lose the last digits, and `make` compares them.
+        date_ns = 0 if is_keyed else max((real / member.name).lstat().st_mtime_ns, 0)
+        member.mtime, fraction = divmod(date_ns, 10**9)
+        member.pax_headers = {"mtime": f"{member.mtime}.{fraction:09}"}
+        return member
+
+    real = directory.resolve()
+    with tarfile.open(fileobj=archive, mode="w:", format=tarfile.PAX_FORMAT) as tar:
+        for name in [".", *names]:
+            tar.add(real / name, name, recursive=False, filter=dated)
+    archive.seek(0)
+
+
+def store(path: Path, name: str, options: StoreOptions) -> Steps:
+    """Stores a file or a directory. Returns its entry for a payload, and the files in it by their names for the
+    command."""
+    if options.node is None and not path.is_dir():
+        entry = {"blob": (yield step("put_blob", path)), "executable": os.access(path, os.X_OK)}
+        return {**entry, "path": name}, {}
+    # Starts the node, if none runs.
+    yield step("node")
+    answer = yield step("_work", _ask_program, path, options)
+    listed = {decoded_name(below): (size, date) for below, size, date in answer["listed"]}
+    if options.node is None:
+        with tempfile.TemporaryFile() as archive:
+            yield step("_work", _pack, path, list(listed), options.is_keyed, archive)
+            answer["entry"] = yield step("_post", "/v1/directories", archive)
+    seen = {Path(name, below).as_posix(): SeenFile(path / below, *about) for below, about in listed.items()}
+    return {**answer["entry"], "path": name}, seen
