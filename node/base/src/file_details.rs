@@ -83,6 +83,9 @@ pub struct InputDetails {
     /// The blob of an archive with further files.
     #[serde(skip_serializing_if = "is_default")]
     pub archive: Option<String>,
+    /// The number of entries of `in` that come from lists of results, and do not count toward its limit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub passed: usize,
 }
 
 /// The field `files_details` of a command's result.

@@ -6,12 +6,11 @@ mod range;
 #[cfg(test)]
 mod tests;
 
-pub(super) use files::BatchFiles;
-use files::STDIN;
 use range::NumberRange;
 
 use super::args::{BatchSubmitArgs, CommandFlags, TaskFlags};
 use super::error::{CliError, ExitKind};
+use super::files::{LocalInputs, STDIN};
 use super::input::InputText;
 use super::progress::ProgressReporter;
 use super::replacement::{is_in, left_in, replaced};
@@ -105,8 +104,8 @@ impl<'a> BatchInput<'a> {
             }
             (None, false) if args.files.is_given() => {
                 return Err(CliError::usage(
-                    "--in, --out, --stdin and --env need --each-line or --array",
-                    "for tasks from a file, write `in`, `out`, `stdin` and `env` into each payload",
+                    "--in, --data, --out, --stdin and --env need --each-line or --array",
+                    "for tasks from a file, write `in`, `data`, `out`, `stdin` and `env` into each payload",
                 ));
             }
             (None, false) => {
@@ -160,7 +159,7 @@ impl<'a> BatchInput<'a> {
     }
 
     /// Appends a task as JSON. The hashes of files that are not stored yet are placeholders.
-    fn write_task(&self, index: usize, files: &mut BatchFiles, out: &mut Vec<u8>) -> Result<(), CliError> {
+    fn write_task(&self, index: usize, files: &mut LocalInputs, out: &mut Vec<u8>) -> Result<(), CliError> {
         let wrong = |error: serde_json::Error| {
             refused(&self.place(index), InvalidRequest::new("task", json_cause(&error, &self.value(index))))
         };
@@ -173,7 +172,7 @@ impl<'a> BatchInput<'a> {
     }
 
     /// The request as one JSON value, checked as the node will; `None` if it is too large for that.
-    pub(super) fn json(&self, files: &mut BatchFiles) -> Result<Option<Vec<u8>>, CliError> {
+    pub(super) fn json(&self, files: &mut LocalInputs) -> Result<Option<Vec<u8>>, CliError> {
         let mut body = serde_json::to_vec(&self.head).unwrap_or_default();
         body.pop();
         body.extend(if body.len() > 1 { &b",\"tasks\":["[..] } else { b"\"tasks\":[" });
@@ -202,7 +201,7 @@ impl<'a> BatchInput<'a> {
     /// The request as JSON lines, in pieces.
     pub(super) fn lines<'s>(
         &'s self,
-        files: &'s mut BatchFiles,
+        files: &'s mut LocalInputs,
     ) -> impl Iterator<Item = Result<Vec<u8>, CliError>> + 's {
         const PIECE_BYTES: usize = 64 * 1024;
         let (mut piece, mut indices) = (serde_json::to_vec(&self.head).unwrap_or_default(), 0..self.count());
@@ -327,7 +326,7 @@ fn command(
     value: &str,
     number: u64,
     flags: &CommandFlags,
-    files: &mut BatchFiles,
+    files: &mut LocalInputs,
 ) -> Result<RawObject, CliError> {
     let all_strings = flags.is_given();
     let fill =
@@ -337,6 +336,6 @@ fn command(
         words.push(value.to_owned());
     }
     let mut payload = CommandPayload::of_argv(words);
-    files.apply(flags, value, number, &mut payload)?;
+    files::apply(files, flags, value, number, &mut payload)?;
     RawObject::of(&TaskRequest::command(&payload))
 }

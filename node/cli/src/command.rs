@@ -42,6 +42,7 @@ mod service;
 mod show;
 mod stats;
 mod status;
+mod store_input;
 mod submit;
 mod task;
 mod template;
@@ -239,6 +240,9 @@ If several devices are equally good, `submit` may choose another one of them.")]
     /// Print the path of the node's socket
     #[command(hide = true)]
     SocketPath,
+    /// Store a file or a directory for a Python program
+    #[command(hide = true)]
+    StoreInput(store_input::StoreInputArgs),
     /// Print a shell completion script
     #[command(after_help = "\
 Example:
@@ -313,6 +317,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::Blob(args)) => block(blob::blob(&place?, args)),
         Some(CliVerb::Embedded) => block(embedded::embedded(&place?)),
         Some(CliVerb::SocketPath) => embedded::socket_path(&place?),
+        Some(CliVerb::StoreInput(args)) => block(store_input::store_input(&place?, args)),
         Some(CliVerb::Completions { shell }) => completions::completions(shell),
         Some(CliVerb::Manpages { dir }) => manpages::manpages(&dir),
     }

@@ -4,6 +4,7 @@
 mod arrival;
 mod data;
 mod fetch;
+mod inputs;
 mod save;
 mod sent;
 mod trees;
@@ -12,6 +13,7 @@ mod writer;
 pub(super) use arrival::{FetchedFile, OverwriteBasis};
 pub(super) use data::LocalData;
 pub(super) use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
+pub(super) use inputs::{LocalInputs, STDIN, as_data, path_and_name};
 pub(super) use save::{FileSaver, backup_notice, why_none};
 pub(super) use sent::{COPIERS, NO_HASH, SentFile, list_files, stand_in};
 pub(super) use trees::sent_in_trees;
@@ -260,10 +262,7 @@ impl CommandFiles {
             }
             StdinSource::Long(..) => None,
         });
-        let data = self.data.iter().filter_map(|LocalData { entry, .. }| {
-            Some((format!("the data {}", entry.path), entry.blob.as_deref().or(entry.url.as_deref())?))
-        });
-        variables.map(|(name, value)| (format!("the value of {name}"), value)).chain(stdin).chain(data)
+        variables.map(|(name, value)| (format!("the value of {name}"), value)).chain(stdin)
     }
 
     /// Adds files, input and variables to the payload; `is_keyed` if its task has an idempotency key. Before

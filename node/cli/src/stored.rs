@@ -130,6 +130,27 @@ fn confirm(dir: &Path, doubt: &str) -> Result<(), CliError> {
     if is_yes { Ok(()) } else { Err(CliError::usage("nothing was sent", "")) }
 }
 
+impl SendOptions {
+    /// The settings of a walk on a device whose node has this data directory.
+    pub(crate) fn walk(self, data_dir: &Path) -> WalkOptions {
+        let mut walk = WalkOptions::default();
+        (walk.is_confirmed, walk.is_undated) = (self.is_confirmed, self.is_keyed);
+        (walk.home, walk.data_dir) = (std::env::home_dir(), Some(data_dir.to_owned()));
+        walk
+    }
+}
+
+/// Lists a directory, and says what stays here unasked. Asks nothing.
+pub(crate) fn walk(place: &NodePaths, path: &Path, options: SendOptions) -> Result<LocalTree, TreeError> {
+    let mut tree = LocalTree::walk(path, &options.walk(&place.data_dir))?;
+    let (mut notices, mut progress) = (NoticeLog::default(), ProgressReporter::stderr());
+    for text in tree.notices.drain(..) {
+        notices.tell(&mut progress, (NoticeKind::Differs, text));
+    }
+    notices.end(&mut progress);
+    Ok(tree)
+}
+
 impl LocalSource {
     /// Opens a regular file.
     pub(crate) fn open_file(path: &Path) -> Result<Self, CliError> {
@@ -147,23 +168,13 @@ impl LocalSource {
         if !path.is_dir() {
             return Self::open_file(path);
         }
-        let mut walk = WalkOptions::default();
-        (walk.is_confirmed, walk.is_undated) = (options.is_confirmed, options.is_keyed);
-        (walk.home, walk.data_dir) = (std::env::home_dir(), Some(place.data_dir.clone()));
-        let mut tree = match LocalTree::walk(path, &walk) {
+        Ok(Self::Directory(match walk(place, path, options) {
             Err(TreeError::Unconfirmed(doubt)) => {
                 confirm(&std::path::absolute(path).unwrap_or_else(|_| path.to_owned()), &doubt)?;
-                walk.is_confirmed = true;
-                LocalTree::walk(path, &walk)?
+                walk(place, path, SendOptions { is_confirmed: true, ..options })?
             }
             tree => tree?,
-        };
-        let (mut notices, mut progress) = (NoticeLog::default(), ProgressReporter::stderr());
-        for text in tree.notices.drain(..) {
-            notices.tell(&mut progress, (NoticeKind::Differs, text));
-        }
-        notices.end(&mut progress);
-        Ok(Self::Directory(tree))
+        }))
     }
 
     /// The length of its files.

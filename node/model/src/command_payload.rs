@@ -53,6 +53,7 @@ pub struct CommandPayload<'a> {
 
 /// A file in the `in` of a payload or in the `files` of a result, so that a result's files can be passed on.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CommandFile {
     /// The hash of its content.
     pub blob: String,

@@ -69,7 +69,19 @@ pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
         "wasm" => true,
         _ => false,
     };
-    let payload: BlobPayload = may_have.then(|| serde_json::from_slice(payload).ok()).flatten().unwrap_or_default();
+    // Only for tasks that older versions cannot have: the blobs are a part of a task's id.
+    let without_placeholders = || {
+        let mut fields: serde_json::Value = serde_json::from_slice(payload).ok()?;
+        for list in ["in", "data"] {
+            let entries = fields.get(list).and_then(|list| list.as_array()).into_iter().flatten();
+            let entries = entries.filter(|entry| entry["blob"].as_str().is_some_and(|blob| !blob.contains("{{")));
+            let entries = entries.cloned().collect();
+            fields.as_object_mut()?.insert(list.to_owned(), entries);
+        }
+        BlobPayload::deserialize(fields).ok().filter(|_| needs_data_capability(task_type, payload))
+    };
+    let read = || serde_json::from_slice(payload).ok().or_else(without_placeholders);
+    let payload: BlobPayload = may_have.then(read).flatten().unwrap_or_default();
     let details = payload.env[DETAILS_VARIABLE].as_str().and_then(|json| serde_json::from_str(json).ok());
     let archive = details.and_then(|details: InputDetails| details.archive?.parse().ok());
     let mut hashes: Vec<_> = payload
@@ -85,15 +97,22 @@ pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
     hashes
 }
 
-/// Whether a payload has directories or read-only data, so that its task requires [`Capacity::DATA_CAPABILITY`].
+/// The end of a placeholder for all files of a result.
+const LIST_END: &str = ".result.files}}";
+
+/// Whether a payload has directories, read-only data, or a list of results as an entry of `in`, so that its task requires
+/// [`Capacity::DATA_CAPABILITY`].
 #[must_use]
 pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
-    if task_type != "command" || !(mentions(payload, b"\"directory\"") || mentions(payload, b"\"data\"")) {
+    let signs: [&[u8]; 3] = [b"\"directory\"", b"\"data\"", LIST_END.as_bytes()];
+    if task_type != "command" || !signs.iter().any(|sign| mentions(payload, sign)) {
         return false;
     }
     let payload: serde_json::Value = serde_json::from_slice(payload).unwrap_or_default();
     // Older versions refuse these fields whatever their values are.
-    let has_field = |entry: &serde_json::Value| entry.get("directory").is_some();
+    let has_field = |entry: &serde_json::Value| {
+        entry.get("directory").is_some() || entry.as_str().is_some_and(|text| text.ends_with(LIST_END))
+    };
     payload.get("data").is_some() || payload["in"].as_array().is_some_and(|files| files.iter().any(has_field))
 }
 
@@ -135,6 +154,9 @@ mod tests {
             [a, b, c]
         );
         assert_eq!(read("command", json!({ "data": [{ "url": "u" }, { "blob": b }] })), [b]);
+        let passed = "{{tasks.a.result.files}}";
+        assert_eq!(read("command", json!({ "in": passed, "data": [{ "blob": a }] })), [a]);
+        assert_eq!(read("command", json!({ "in": [passed, { "blob": a }] })), [a]);
         assert_eq!(read("file_operation", json!({ "blob": a })), [a]);
         assert_eq!(read("wasm", json!({ "module": a })), [a]);
         assert_eq!(read("wasm", json!({ "module": "a.wasm" })), []);

@@ -46,6 +46,8 @@ pub(crate) struct FlowRequest {
     chains: Option<Value>,
     /// Other values for variables.
     set: Option<Map<String, Value>>,
+    /// The entries of the local files that tasks name in `in` and `data`, by these names.
+    files: Option<Map<String, Value>>,
 }
 
 #[derive(JsonSchema)]
@@ -70,7 +72,7 @@ fn success(method: &str, path: &str) -> (&'static str, &'static [&'static str]) 
         ("post", "/v1/tasks" | "/v1/batches" | "/v1/flows" | "/v1/schedules/{name}/run" | "/v1/shutdown") => {
             ("202", &[JSON])
         }
-        ("post" | "put", "/v1/blobs" | "/v1/schedules") => ("201", &[JSON]),
+        ("post" | "put", "/v1/blobs" | "/v1/directories" | "/v1/schedules") => ("201", &[JSON]),
         ("delete", "/v1/blobs/{hash}") => ("204", &[]),
         ("get", "/v1/blobs/{hash}") => ("200", &["application/octet-stream"]),
         (_, "/v1/wait") => ("200", &LINES[..1]),
@@ -170,6 +172,7 @@ fn operation(
     if let Some(body) = row.body {
         let (kind, schema) = match path {
             "/v1/blobs" => ("application/octet-stream", json!({})),
+            "/v1/directories" => ("application/x-tar", json!({})),
             _ => (JSON, body(requests).to_value()),
         };
         let is_optional =
@@ -324,7 +327,7 @@ fn the_document_describes_the_routes_as_they_are() {
 fn a_flow_is_described_with_all_its_fields() {
     let schema = schemars::schema_for!(FlowRequest);
     let fields = schema.get("properties").and_then(Value::as_object).expect("fields");
-    let mut read: Vec<_> = crate::flow::definition::TOP_FIELDS.iter().copied().chain(["set"]).collect();
+    let mut read: Vec<_> = crate::flow::definition::TOP_FIELDS.iter().copied().chain(["set", "files"]).collect();
     read.sort_unstable();
     assert!(fields.keys().eq(read));
 }

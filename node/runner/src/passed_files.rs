@@ -1,7 +1,7 @@
 //! Passes the files that one command left on to the next: all of them, with their modes and dates. The list `files` of
 //! a result has neither these nor the files in its archive.
 
-use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails};
+use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::command_result::ResultFiles;
 use rc_node_model::interpolate::{InterpolationError, references};
@@ -30,13 +30,39 @@ fn is_whole_list(reference: &ResultReference) -> bool {
         if root == "result" && field == "files")
 }
 
-/// The placeholder that is all of a command's `in`.
-fn whole_input(payload: &str) -> Option<ResultReference> {
-    let text: String = CommandPayload::decode(payload.as_bytes()).files.read_as()?;
-    match &parts(&text).ok()?[..] {
+/// The placeholders for whole lists that are all of a command's `in`, or all of one of its entries.
+fn whole_inputs(payload: &str) -> Vec<ResultReference> {
+    let entries = match CommandPayload::decode(payload.as_bytes()).files.read_as() {
+        Some(Value::Array(entries)) => entries,
+        all => Vec::from_iter(all),
+    };
+    let whole = |entry: &Value| match &parts(entry.as_str()?).ok()?[..] {
         [StringPart::Result(reference)] => Some(reference.clone()).filter(is_whole_list),
         _ => None,
+    };
+    entries.iter().filter_map(whole).collect()
+}
+
+/// A payload in whose `in` the entries of inner lists stand beside the others; `None` if it has no inner list.
+fn flattened(filled: &str) -> Option<String> {
+    let payload = CommandPayload::decode(filled.as_bytes());
+    let entries: Vec<Value> = payload.files.read_as().filter(|all: &Vec<Value>| all.iter().any(Value::is_array))?;
+    let (mut details, mut flat) = (payload.details(), Vec::new());
+    let mut given = std::mem::take(&mut details.files).into_iter();
+    for entry in entries {
+        details.files.push(given.next().unwrap_or_default());
+        match entry {
+            Value::Array(list) => {
+                details.passed += list.len();
+                flat.extend(list);
+            }
+            entry => flat.push(entry),
+        }
+        details.files.resize(flat.len(), FileDetails::default());
     }
+    let mut payload: Value = serde_json::from_str(filled).ok()?;
+    payload.as_object_mut()?.insert("in".to_owned(), flat.into());
+    with_variable(payload, &details)
 }
 
 /// Completes a payload whose placeholders are `filled`. `payload` is the same before that, and `bodies` holds the
@@ -54,12 +80,18 @@ pub fn with_passed_files(
         return Ok(filled);
     }
     let all: BTreeMap<_, _> = bodies.iter().map(|(name, body)| (name, files_of(body))).collect();
-    let whole = whole_input(payload).filter(|_| task_type == CommandPayload::TASK_TYPE);
+    let is_command = task_type == CommandPayload::TASK_TYPE;
+    let whole = if is_command { whole_inputs(payload) } else { Vec::new() };
+    let has_archive =
+        |reference: &&ResultReference| all.get(&reference.task).is_some_and(|left| left.archive.is_some());
+    // A payload has room for one archive.
+    let unpacked = whole.iter().find(has_archive);
     for reference in references(payload)?.into_iter().filter(is_whole_list) {
         let Some(left) = all.get(&reference.task) else { continue };
         let packed = || {
-            let why = format!("it has only the first {}; use it as all of a command's `in`", left.single().len());
-            (left.archive.is_some() && whole.as_ref() != Some(&reference)).then_some(why)
+            let first = left.single().len();
+            let why = format!("it has only the first {first}; a command's `in` takes one list that is so long");
+            (left.archive.is_some() && unpacked != Some(&reference)).then_some(why)
         };
         if let Some(why) = gap(left).or_else(packed) {
             return Err(InterpolationError::Missing {
@@ -68,35 +100,44 @@ pub fn with_passed_files(
             });
         }
     }
-    let whole = whole.and_then(|reference| all.get(&reference.task));
-    let detailed = (task_type == CommandPayload::TASK_TYPE).then(|| with_details(&filled, whole, &all)).flatten();
-    Ok(detailed.unwrap_or(filled))
+    if !is_command {
+        return Ok(filled);
+    }
+    let whole: Vec<_> = whole.iter().filter_map(|reference| all.get(&reference.task)).collect();
+    let filled = flattened(&filled).unwrap_or(filled);
+    Ok(with_details(&filled, &whole, &all).unwrap_or(filled))
 }
 
 /// A command's payload with the details of the files that it takes from `all`; from `whole` it takes everything.
-fn with_details(filled: &str, whole: Option<&ResultFiles>, all: &BTreeMap<&String, ResultFiles>) -> Option<String> {
+fn with_details(filled: &str, whole: &[&ResultFiles], all: &BTreeMap<&String, ResultFiles>) -> Option<String> {
     let payload = CommandPayload::decode(filled.as_bytes());
     let (mut details, taken) = (payload.details(), payload.files.read()?);
     details.files.resize(taken.len(), FileDetails::default());
     for (file, known) in taken.iter().zip(&mut details.files).filter(|(_, known)| known.mode.is_none()) {
-        let lefts = whole.into_iter().chain(all.values());
+        let lefts = whole.iter().copied().chain(all.values());
         let same =
             lefts.flat_map(|left| left.single().iter().zip(left.details.iter().flat_map(|details| &details.files)));
         // Several files may have this content.
         let best = same.filter(|(left, _)| left.blob == file.blob).min_by_key(|(left, _)| left.path != file.path);
-        *known = best.map(|(_, details)| details.clone()).unwrap_or_default();
+        if let Some((_, found)) = best {
+            known.clone_from(found);
+        }
     }
-    if let Some(whole) = whole {
-        details.archive = whole.archive.as_ref().map(|archive| archive.blob.clone());
-        details.directories = whole.details.as_ref().map(|details| details.directories.clone()).unwrap_or_default();
+    if !whole.is_empty() {
+        details.archive = whole.iter().find_map(|left| Some(left.archive.as_ref()?.blob.clone()));
+        let left = whole.iter().filter_map(|left| left.details.as_ref());
+        details.directories = left.flat_map(|left| left.directories.clone()).collect();
     }
-    // Unknown fields stay, so that the handler refuses them.
-    let mut payload: Value = serde_json::from_str(filled).ok()?;
+    with_variable(serde_json::from_str(filled).ok()?, &details)
+}
+
+/// A payload with these details. Unknown fields stay, so that the handler refuses them.
+fn with_variable(mut payload: Value, details: &InputDetails) -> Option<String> {
     let env = payload.as_object_mut()?.entry("env").or_insert(Value::Null);
     if env.is_null() {
         *env = Value::Object(serde_json::Map::new());
     }
-    env.as_object_mut()?.insert(DETAILS_VARIABLE.to_owned(), serde_json::to_string(&details).ok()?.into());
+    env.as_object_mut()?.insert(DETAILS_VARIABLE.to_owned(), serde_json::to_string(details).ok()?.into());
     Some(payload.to_string())
 }
 
@@ -126,6 +167,11 @@ mod tests {
         assert_eq!(passed("command", &all, &packed), Ok(details));
         let one = json!({"in": ["{{tasks.x.result.files[1]}}"]});
         assert_eq!(passed("command", &one, &packed), Ok(json!({"files": [{"mode": 0o600}]})));
+        let own = json!({ DETAILS_VARIABLE: r#"{"files":[{},{"mode":448}]}"# });
+        let mixed = json!({"in": ["{{tasks.x.result.files}}", {"path": "c", "blob": "3"}], "env": own});
+        let details =
+            json!({"files": [{"mode": 0o644}, {"mode": 0o600}, {"mode": 0o700}], "archive": "2", "passed": 2});
+        assert_eq!(passed("command", &mixed, &packed), Ok(details));
         assert_eq!(passed("echo", &all, &json!({})), Ok(Value::Null));
         for (task_type, payload, more, why) in [
             ("echo", &all, &packed, "only the first 2"),

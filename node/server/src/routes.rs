@@ -5,6 +5,7 @@ mod batches;
 mod blobs;
 mod checkup;
 mod cluster;
+mod directories;
 mod docs;
 mod events;
 mod flows;
@@ -53,6 +54,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         batches::register,
         arrival::register,
         blobs::register,
+        directories::register,
         checkup::register,
         cluster::register,
         docs::register,

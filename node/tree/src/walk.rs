@@ -103,6 +103,19 @@ impl LocalTree {
         Ok(tree)
     }
 
+    /// Its entries in order, itself first. The hashes of files are not known yet.
+    #[must_use]
+    pub fn entries(&self) -> &[TreeEntry] {
+        &self.entries
+    }
+
+    /// The same as a walk with [`WalkOptions::is_undated`].
+    #[must_use]
+    pub fn without_dates(mut self) -> Self {
+        self.entries.iter_mut().for_each(|entry| entry.modified_ns = None);
+        self
+    }
+
     /// Whether a path below the directory goes along, or leads through a symbolic link that does.
     #[must_use]
     pub fn contains(&self, path: &Path) -> bool {

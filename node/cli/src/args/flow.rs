@@ -40,6 +40,9 @@ pub(crate) enum FlowVerb {
         set: SetFlags,
         #[command(flatten)]
         run: RunFlags,
+        /// Send a directory that the flow names without asking, even if it is huge or your home directory
+        #[arg(long)]
+        yes: bool,
     },
     /// Check a flow without submitting it; needs no node
     #[command(after_help = "Example:\n  rc-node flow validate count.toml --set dir=/etc")]

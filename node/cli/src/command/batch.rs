@@ -4,15 +4,16 @@ mod stall;
 
 use super::submit::{stored, warn_no_fit, warn_of_old_timeout};
 use crate::args::{BackupFlag, BatchArgs, BatchSubmitArgs, BatchVerb, SubmissionFlags, TaskSelection};
-use crate::bulk::{self, BatchFiles, BatchInput};
+use crate::bulk::{self, BatchInput};
 use crate::client::post_pieces;
 use crate::error::{CliError, ExitKind};
-use crate::files::FileSaver;
+use crate::files::{FileSaver, LocalInputs};
 use crate::interrupt::{InterruptListener, fetched};
 use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
 use crate::progress::ProgressReporter;
 use crate::request;
 use crate::session::{NodePaths, NodeSession};
+use crate::stored::SendOptions;
 use crate::watch::NoFitReason;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_node_model::api::{BatchAccepted, BatchDone, BatchView, JSON_LINES};
@@ -121,7 +122,8 @@ pub(super) async fn list(
 async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
-    let (text, mut files) = (bulk::read(&args)?, BatchFiles::new(key.is_some()));
+    let options = SendOptions { is_confirmed: args.files.yes, is_keyed: key.is_some() };
+    let (text, mut files) = (bulk::read(&args)?, LocalInputs::new(options));
     let input = BatchInput::new(&args, &text)?;
     let mut body = input.json(&mut files)?;
     let mut session = NodeSession::daemon(place).await?;

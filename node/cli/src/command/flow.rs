@@ -1,14 +1,19 @@
 //! `flow`: runs tasks that depend on each other; checks and draws flows, and shows the state of each task.
 
+mod files;
+
 use super::batch::{BatchWaitOutcome, accepted_code, over_code, report_accepted, send_batch, wait_over, wait_silently};
 use super::register;
 use crate::args::{FlowArgs, FlowVerb, RunFlags, SetFlags};
 use crate::error::{CliError, ExitKind};
+use crate::files::LocalInputs;
 use crate::input::{FLOW_BYTES_MAX, InputText};
 use crate::key_values::texts;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
+use crate::stored::SendOptions;
+use files::FlowFiles;
 use rc_node_model::api as model;
 use rc_node_model::api::{BUILT_IN_TYPES, FlowView, flow_tasks};
 use rc_node_model::flow::plan::{PlanningError, set_of, without};
@@ -28,7 +33,7 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
     };
     match args.verb {
         FlowVerb::Validate { file, set } => {
-            let (_, plan) = read(&file, &set)?;
+            let (_, plan, _) = read(&file, &set)?;
             check_types(place().ok(), &file, &plan.tasks).await?;
             let edges: usize = plan.tasks.iter().map(|task| task.after.len() + task.ids.len()).sum();
             let count = plan.tasks.iter().filter(|task| !task.is_barrier()).count();
@@ -39,13 +44,15 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
             Ok(ExitKind::Ok.code())
         }
         FlowVerb::Graph { file, set, output } => {
-            let (_, plan) = read(&file, &set)?;
+            let (_, plan, _) = read(&file, &set)?;
             FormatPrinter::stdout(OutputFormat::Table).text(&graph::draw(&plan, output.into()))?;
             Ok(ExitKind::Ok.code())
         }
-        FlowVerb::Run { file, set, run: flags } => {
-            let (root, _) = read(&file, &set)?;
+        FlowVerb::Run { file, set, run: flags, yes } => {
+            let (root, _, files) = read(&file, &set)?;
             let mut session = NodeSession::daemon(&place()?).await?;
+            let options = SendOptions { is_confirmed: yes, is_keyed: flags.idempotency_key.is_some() };
+            let root = files.send(&place()?, root, options).await?;
             run(&mut session, root, &set, &flags).await
         }
         FlowVerb::Show { id, wait, output } => {
@@ -86,13 +93,16 @@ fn shown(file: &str) -> &str {
 }
 
 /// Reads a flow from a file and checks all that can be checked without a node.
-pub(super) fn read(file: &str, set: &SetFlags) -> Result<(DocumentNode, FlowPlan), CliError> {
+pub(super) fn read(file: &str, set: &SetFlags) -> Result<(DocumentNode, FlowPlan, FlowFiles), CliError> {
     let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |error: FlowFileError| refused(&error, &format!("{}:{error}", shown(file)));
     let root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
     let plan = plan(&root, set)?.map_err(refused)?;
+    let files = FlowFiles::find(file, &plan).map_err(refused)?;
+    let table = files.table(&mut LocalInputs::default())?.map(|table| DocumentNode::at(root.place, table));
+    let plan = plan.with_files(table.as_ref()).map_err(refused)?;
     flow_tasks(&plan).map_err(refused)?;
-    Ok((root, plan))
+    Ok((root, plan, files))
 }
 
 /// Says what is wrong with a flow. `why` is the message with its place.
@@ -135,7 +145,7 @@ pub(super) async fn read_template(place: &NodePaths, file: &str) -> Result<Docum
 pub(super) fn of_template(name: &str, flow: &str, set: &SetFlags) -> Result<DocumentNode, CliError> {
     let refused = |error: FlowFileError| refused(&error, &format!("template {name}: {}", error.message));
     let root = DocumentNode::read(FlowFormat::Json, flow).map_err(refused)?;
-    let plan = plan(&root, set)?.map_err(refused)?;
+    let plan = plan(&root, set)?.and_then(|plan| plan.with_files(None)).map_err(refused)?;
     // The flow was checked when it was stored, so only a variable's value can be wrong.
     let of_value = |error: FlowFileError| CliError { hint: "correct the values of --set".to_owned(), ..refused(error) };
     flow_tasks(&plan).map_err(of_value)?;

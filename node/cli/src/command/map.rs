@@ -2,6 +2,7 @@
 //! under way, so neither memory nor the room for blobs limits their number.
 
 mod commit;
+mod inputs;
 mod job;
 mod journal;
 mod layout;
@@ -10,6 +11,7 @@ mod presence;
 mod report;
 mod resume;
 mod template;
+mod trees;
 mod turns;
 mod uploads;
 mod watch;
@@ -62,7 +64,7 @@ pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError
     let names = NameSource::open(args.names, args.null)?;
     let mut session = NodeSession::daemon_or_embedded(place, true).await.map_err(ours)?;
     let done = async {
-        command.input.upload(place).await?;
+        let inputs = command.upload(place).await?;
         let mut settings = command.settings();
         settings.extend([delete_setting(command.deletes)]);
         let mut journal = MapJournal::of_map(&place.data_dir, &command.identity, &command.here, settings)?;
@@ -81,7 +83,7 @@ pub(super) async fn map(place: &NodePaths, args: MapArgs) -> Result<u8, CliError
                 .notice((NoticeKind::Resumed, "no earlier run of this command in this directory is known".to_owned()));
         }
         let trace = request::trace_of(command.task_flags.traceparent);
-        let (work, jobs) = (MapContext::new(place, command, journal), args.jobs.map(usize::from));
+        let (work, jobs) = (MapContext::new(place, command, inputs, journal), args.jobs.map(usize::from));
         MapRun { work, names, report, trace, jobs, resumes: args.resume }.all(&mut session).await
     };
     let done = done.await.map_err(ours);
@@ -124,6 +126,7 @@ impl MapRun {
     async fn all(&mut self, session: &mut NodeSession) -> Result<u8, CliError> {
         let mut interrupt = InterruptListener::arm()?;
         let ended = self.run(session, &mut interrupt).await;
+        self.work.uploads.release_common(&mut session.client).await;
         match ended {
             Ok(true) => Ok(self.report.end()),
             Ok(false) => {

@@ -9,6 +9,7 @@ use crate::output::{DetailCard, FormatPrinter, OutputFormat, OutputStyle, Styled
 use crate::progress::ProgressReporter;
 use crate::request::{self, RawObject};
 use crate::session::{NodePaths, NodeSession};
+use crate::stored::SendOptions;
 use crate::watch::{NoFitReason, fits_nowhere};
 use rc_node_base::clock;
 use rc_node_base::timestamp::parse_rfc3339;
@@ -122,15 +123,15 @@ async fn work(
 ) -> Result<(OptionalJson, OptionalJson), CliError> {
     let submitter = args.task.submitter.as_ref();
     let flow = match (&args.flow, &args.template) {
-        (Some(file), _) => Some(flow::read(file, &args.set)?.0),
+        (Some(file), _) => Some(flow::read(file, &args.set).map(|(flow, _, files)| (flow, Some(files)))?),
         (None, Some(name)) => {
             let task = template::find(session, name).await?;
             let stored = template::definition(session, &task).await?;
-            Some(flow::of_template(name, stored.get(), &args.set)?)
+            Some((flow::of_template(name, stored.get(), &args.set)?, None))
         }
         _ => None,
     };
-    if let Some(flow) = flow {
+    if let Some((mut flow, files)) = flow {
         let mut flags = RawObject::default();
         flags.apply(&args.task)?;
         flags.unset("submitter");
@@ -138,6 +139,9 @@ async fn work(
         if has_input || !flags.is_empty() || !CommandFiles::open(&args.files, false)?.is_empty() {
             let hint = "write them into the flow; only --submitter applies to all of its tasks";
             return Err(CliError::usage("--flow and --template take no flags for tasks", hint));
+        }
+        if let Some(files) = files {
+            flow = files.send(place, flow, SendOptions { is_confirmed: args.files.yes, is_keyed: false }).await?;
         }
         return Ok((None, Some(raw(flow::body(flow, &args.set, submitter)?)?)));
     }

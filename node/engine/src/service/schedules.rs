@@ -23,7 +23,7 @@ use rc_node_model::schedule::{DueTimes, canonical, own_zone};
 use rc_scheduler::schedule::{Missed, Overlap};
 use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX, Status};
 use std::collections::BTreeMap;
-use work::{check, devices, submit};
+use work::{CheckedWork, check, devices, submit};
 
 /// Due times that an answer lists.
 const NEXT_SHOWN: usize = 5;
@@ -54,12 +54,12 @@ impl<N: NodeApi> ClusterService<N> {
             );
         }
         let mut work = ScheduledWork { task: request.task, flow: request.flow, devices: BTreeMap::new() };
-        let (blobs, what) = check(self, &request.name, &work).await?;
+        let CheckedWork { blobs, what, has_data } = check(self, &request.name, &work).await?;
         work.devices = devices(self, &request.name, &work).await?;
         let spec = ScheduleSpec {
             id: older.map_or_else(new_id, |older| older.metadata.id.clone()),
             when: request.when,
-            zone,
+            zone: ScheduleSpec::stored_zone(zone, has_data),
             missed: word("missed", request.missed, Missed::ALL, Missed::word)?,
             overlap: word("overlap", request.overlap, Overlap::ALL, Overlap::word)?,
             begun_ms: now_ms,
@@ -245,7 +245,7 @@ async fn view<N: NodeApi>(
     ScheduleView {
         name: name.to_owned(),
         when: spec.when.clone(),
-        zone: spec.zone.clone(),
+        zone: spec.zone_name().to_owned(),
         paused: spec.paused,
         missed: spec.missed.clone(),
         overlap: spec.overlap.clone(),

@@ -2,7 +2,7 @@
 
 use super::body::JSON_DEPTH_MAX;
 use super::{BatchView, ErrorView, TaskRequests, parse_tasks, unseen_device};
-use crate::flow::plan::{set_of_table, without};
+use crate::flow::plan::{FILES_FIELD, set_of_table, without};
 use crate::flow::{DocumentNode, FlowDefinition, FlowFileError, FlowFormat, FlowPlan, PlannedTask};
 use crate::reasons::CodedReason;
 use crate::request::TaskRequest;
@@ -49,7 +49,8 @@ pub struct FlowTaskView {
     pub finished_at: Option<String>,
 }
 
-/// Parses the body of a flow request: the contents of a flow file as JSON, and the variables in `set`.
+/// Parses the body of a flow request: the contents of a flow file as JSON, the variables in `set`, and in `files` the
+/// entries of the local files that it names.
 ///
 /// # Errors
 /// Says what is wrong, and where in the body.
@@ -58,9 +59,10 @@ pub fn parse_flow(bytes: &[u8]) -> Result<FlowPlan, InvalidRequest> {
     let text = std::str::from_utf8(bytes).map_err(|error| InvalidRequest::new("body", error.to_string()))?;
     let root = DocumentNode::read(FlowFormat::Json, text).map_err(invalid)?;
     let (root, set) = without(root, "set");
+    let (root, files) = without(root, FILES_FIELD);
     let set = set.map_or(Ok(BTreeMap::new()), |set| set_of_table(&set)).map_err(invalid)?;
     let definition = FlowDefinition::new(&root).map_err(invalid)?;
-    FlowPlan::new(&definition, &set).map_err(invalid)
+    FlowPlan::new(&definition, &set).and_then(|plan| plan.with_files(files.as_ref())).map_err(invalid)
 }
 
 /// Creates the requests for a flow's tasks, in the flow's order. Validates everything except device names.

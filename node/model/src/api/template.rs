@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 pub fn check_template(definition: &FlowDefinition) -> Result<Vec<PlannedTask>, FlowFileError> {
     let plan = match FlowPlan::with_gaps(definition) {
         Err(error) if error.is_open => return Ok(Vec::new()),
-        plan => plan?,
+        plan => plan?.with_files(None)?,
     };
     plan.tasks.iter().try_for_each(|task| check(&plan, task.clone()))?;
     Ok(plan.tasks.into_iter().filter(|task| task.gaps().all(|field| field != "task_type")).collect())

@@ -6,6 +6,10 @@ use crate::states::{SkippedRun, StateWord};
 use rc_scheduler::schedule::{Missed, Overlap};
 use serde::{Deserialize, Serialize};
 
+/// Follows the zone of a schedule whose work older versions would refuse, and then count its due time as done. They leave
+/// a schedule with an unknown zone to the other devices.
+const WITH_DATA: &str = " (with data)";
+
 /// A schedule without its work.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ScheduleSpec {
@@ -13,7 +17,7 @@ pub struct ScheduleSpec {
     pub id: String,
     /// The due times.
     pub when: String,
-    /// The time zone.
+    /// The time zone, as [`Self::stored_zone`] writes it.
     pub zone: String,
     /// The word for the treatment of missed due times.
     pub missed: String,
@@ -31,9 +35,19 @@ pub struct ScheduleSpec {
 }
 
 impl ScheduleSpec {
+    /// The field `zone` of a schedule; `has_data` if its work has directories, `data` or a table of files.
+    pub fn stored_zone(name: String, has_data: bool) -> String {
+        if has_data { name + WITH_DATA } else { name }
+    }
+
+    /// The name of the time zone.
+    pub fn zone_name(&self) -> &str {
+        self.zone.strip_suffix(WITH_DATA).unwrap_or(&self.zone)
+    }
+
     /// The due times.
     pub fn due_times(&self) -> Result<DueTimes, InvalidRequest> {
-        DueTimes::read(&self.when, &self.zone, self.begun_ms)
+        DueTimes::read(&self.when, self.zone_name(), self.begun_ms)
     }
 
     /// A later version may know further words; then the default applies.

@@ -1,6 +1,7 @@
 //! Fills in a flow's variables and puts its tasks in order. Finds all remaining errors before anything is submitted.
 
 mod dependencies;
+mod local_files;
 mod value;
 mod variables;
 
@@ -9,6 +10,7 @@ use super::number_literals::{is_word, keep_message, to_words};
 use super::order::order;
 use super::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, SourcePosition};
 use dependencies::{FlowGraph, FlowNames};
+pub use local_files::{FILES_FIELD, LocalFileName};
 use rc_scheduler::TaskId;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,9 @@
 //! The routes for blobs.
 
 use crate::api::{ArrivalQuery, ArrivalView, BlobList, BlobView, BlobsView};
+use crate::command_payload::CommandFile;
 use crate::endpoint::routes;
+use serde::{Deserialize, Serialize};
 
 routes! {
     /// The blobs on this device, and the room for them.
@@ -12,12 +14,23 @@ routes! {
     PUT_BLOB_BY_PUT: Bulk = PUT "/v1/blobs" (; Vec<u8>) -> BlobView;
     /// The blobs among up to 200 that this device lacks. It keeps the others as if they had just been stored.
     MISSING_BLOBS: Quick = POST "/v1/blobs/missing" (; BlobList) -> BlobList;
+    /// Stores the directory in a tar archive, and returns its entry for the `in` or `data` of a command.
+    PUT_DIRECTORY: Bulk = POST "/v1/directories" (DirectoryQuery; Vec<u8>) -> CommandFile;
     /// The bytes of a blob, from this device or another one.
     GET_BLOB: Bulk = GET "/v1/blobs/{hash}" () -> Vec<u8>;
     /// How much of some blobs has arrived on a device.
     ARRIVAL: Quick = GET "/v1/transfers" (ArrivalQuery) -> ArrivalView;
     /// Releases a blob; this device keeps it only if a task names it.
     RELEASE_BLOB: Bulk = DELETE "/v1/blobs/{hash}" () -> ();
+}
+
+/// The query of [`PUT_DIRECTORY`].
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct DirectoryQuery {
+    /// The directory's path for the command; by default its work directory.
+    pub path: Option<String>,
 }
 
 /// Most blobs in the answer of [`BLOBS`].

@@ -133,7 +133,7 @@ impl CheckedCommand {
             .map_err(|error| wrong(&reworded(without_place(&error.to_string()), "an object")))?
             .unwrap_or_default();
         let outside = || wrong("it has a path that leads outside of the work directory");
-        let (input_files, input_trees) = inputs(fields.value("in"), details.files)?;
+        let (input_files, input_trees) = inputs(fields.value("in"), details.files, details.passed)?;
         let directories = details.directories.into_iter().map(|dir| Some((path_below(&dir.path?.0)?, dir.mode)));
         let mut directories = directories.collect::<Option<Vec<_>>>().ok_or_else(outside)?;
         let data = data_inputs(fields.value("data"), &input_files, &input_trees)?;
@@ -177,8 +177,12 @@ fn input(fields: &PayloadFields<'_>) -> Result<Option<CommandStdin>, TaskError> 
     }
 }
 
-/// Reads `in`; `details` is in the same order.
-fn inputs(list: Option<&Value>, details: Vec<FileDetails>) -> Result<(Vec<InputFile>, Vec<InputTree>), TaskError> {
+/// Reads `in`; `details` is in the same order. `passed` entries come from lists of results.
+fn inputs(
+    list: Option<&Value>,
+    details: Vec<FileDetails>,
+    passed: usize,
+) -> Result<(Vec<InputFile>, Vec<InputTree>), TaskError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct PayloadFileEntry {
@@ -197,7 +201,7 @@ fn inputs(list: Option<&Value>, details: Vec<FileDetails>) -> Result<(Vec<InputF
         TaskError::invalid(format!("`in` must be a list of {{path, blob, executable}}: {}", json_cause(&error, "")))
     })?;
     // All files of a result can be passed on.
-    if entries.len() > SINGLE_FILES_MAX {
+    if entries.len() > SINGLE_FILES_MAX + passed.min(SINGLE_FILES_MAX * crate::flow::plan::USES_MAX) {
         let why = format!("more than {SINGLE_FILES_MAX} files in `in` (--in); send their directory instead");
         return Err(TaskError::invalid(why));
     }

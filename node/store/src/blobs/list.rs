@@ -52,6 +52,13 @@ pub fn read_list(source: &mut impl Read) -> io::Result<Option<Vec<BlobRef>>> {
 }
 
 impl BlobService {
+    /// A directory on the store's disk for temporary files without a name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spool_dir(&self) -> std::path::PathBuf {
+        self.inner().store.dir.clone()
+    }
+
     /// The members of a blob on this disk; none if it is no list.
     ///
     /// # Errors

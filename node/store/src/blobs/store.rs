@@ -118,7 +118,7 @@ pub struct StoreUsage {
 /// The blobs of one data directory.
 #[derive(Debug)]
 pub(super) struct BlobStore {
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
     /// The parent of the unpacked directories. It is outside of `dir`, which commands may be unable to enter.
     pub(super) unpacked_root: OnceLock<PathBuf>,
     limits: StoreLimits,

@@ -1,20 +1,23 @@
 //! Carries over what the command has done to the files of one job, and notes it in the journal. A result is written only
 //! if the file that it replaces is still the one that the command got.
 
+mod removal;
+
 use super::journal::{FileState, FileVersion, JournalEntry, ShortHash, journal_path};
 use super::layout::{JobLayout, NamedFile};
 use super::template::FileAccess;
+use super::trees::JobInputs;
 use super::uploads::FileSnapshot;
-use super::work::{MapContext, delete_setting};
+use super::work::MapContext;
 use crate::error::CliError;
 use crate::files::{
     ArrivedDirectory, FetchedFile, FileDestination, OutputFiles, OverwriteBasis, SentFile, backup_notice, device_path,
-    move_to_backup, not_requested,
+    not_requested,
 };
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::system::path_bytes;
 use rc_node_base::file_details::BytePath;
-use std::fs;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -62,6 +65,9 @@ pub(super) struct ResultCommit<'a> {
     name: &'a str,
     layout: &'a JobLayout,
     given: &'a [GivenFile],
+    inputs: &'a JobInputs,
+    /// The changed and removed files that went along in a directory.
+    in_trees: Option<&'a HashMap<PathBuf, GivenFile>>,
     has_succeeded: bool,
     /// For each pattern of `--out`, whether it has matched.
     matched: Vec<bool>,
@@ -91,7 +97,7 @@ impl<'a> ResultCommit<'a> {
         work: &'a MapContext,
         (number, name): (u64, &'a str),
         layout: &'a JobLayout,
-        given: &'a [GivenFile],
+        (given, inputs): (&'a [GivenFile], &'a JobInputs),
         has_succeeded: bool,
     ) -> Self {
         let version = |given: &GivenFile| {
@@ -120,6 +126,8 @@ impl<'a> ResultCommit<'a> {
             name,
             layout,
             given,
+            inputs,
+            in_trees: None,
             has_succeeded,
             matched,
             is_complete: true,
@@ -130,18 +138,27 @@ impl<'a> ResultCommit<'a> {
         }
     }
 
+    /// Adds the files of directories that the command has changed or removed.
+    pub(super) fn seeing(self, in_trees: &'a HashMap<PathBuf, GivenFile>) -> Self {
+        Self { in_trees: Some(in_trees), ..self }
+    }
+
+    fn has_directory(&self, path: &Path) -> bool {
+        self.layout.has_directory(path) || self.inputs.has_directory(path)
+    }
+
     fn tell(&mut self, kind: NoticeKind, text: &str) {
         self.notices.push((kind, format!("{}: {text}", self.name)));
     }
 
     fn given_at(&self, path: &Path) -> Option<&'a GivenFile> {
-        self.given.iter().find(|given| given.named.path == path)
+        self.given.iter().find(|given| given.named.path == path).or_else(|| self.in_trees?.get(path))
     }
 
     /// Whether the command may have looked for a file that only exists here: by a script, a pattern or a computed name.
     fn may_use_unnamed_files(&self) -> bool {
         let has_script = self.given.iter().any(|given| given.named.is_common && given.sent.is_some());
-        has_script || self.work.command.template.has_unknown_paths()
+        has_script || !self.inputs.trees.is_empty() || self.work.command.template.has_unknown_paths()
     }
 
     fn note_matches(&mut self, path: &Path) {
@@ -153,7 +170,8 @@ impl<'a> ResultCommit<'a> {
     /// Whether a new or changed file or directory comes back; says so if not.
     fn wants(&mut self, path: &Path) -> bool {
         let is_chosen = !self.layout.outs.is_empty();
-        if self.layout.is_wanted(path) && (self.has_succeeded || is_chosen) {
+        let is_wanted = self.layout.is_wanted(path) || (!is_chosen && self.inputs.has_file(path));
+        if is_wanted && (self.has_succeeded || is_chosen) {
             return true;
         }
         self.is_complete = false;
@@ -266,6 +284,11 @@ impl<'a> ResultCommit<'a> {
             self.tell(NoticeKind::Differs, &format!("the command has not seen that {} exists", unseen.display()));
         }
         self.entry.unprinted = unprinted;
+        // For `watch`, a directory differs with each file.
+        for input in self.inputs.all().filter(|input| !self.work.command.watches || input.listed.is_empty()) {
+            self.work.journal.borrow_mut().add_input(&input.version)?;
+            self.entry.inputs.push(input.version.input);
+        }
         let mut directories = Vec::new();
         let written = self.directories(left, has_conflict, &mut directories).and_then(|()| {
             self.note_missing(left);
@@ -305,7 +328,7 @@ impl<'a> ResultCommit<'a> {
             self.note_matches(&path);
             if !skips && self.wants(&path) {
                 self.entry.made.push(journal_path(&self.work.command.here, &path));
-                let is_seen = self.layout.has_directory(&path);
+                let is_seen = self.has_directory(&path);
                 all.push(ArrivedDirectory::new(path, attributes, is_seen));
             }
         }
@@ -355,7 +378,10 @@ impl<'a> ResultCommit<'a> {
                 if let Some(backup) = arrival.write(basis, self.work.command.backs_up && is_at_risk)? {
                     self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
                 }
-                let is_shared = self.given_at(&path).is_some_and(|given| given.named.is_common);
+                let is_shared = self.given.iter().any(|given| given.named.path == path && given.named.is_common);
+                // The command runs for a directory, and has changed a file in it.
+                self.entry.is_changed |=
+                    matches!(basis, OverwriteBasis::Seen(_)) && path.starts_with(self.layout.file());
                 if matches!(basis, OverwriteBasis::Appended) || (is_shared && matches!(basis, OverwriteBasis::Seen(_)))
                 {
                     self.entry.added_to = Some(journal_path(&self.work.command.here, &path));
@@ -384,54 +410,6 @@ impl<'a> ResultCommit<'a> {
         }
         if !matches!(decision, ResultDecision::Overtaken) {
             self.problem.get_or_insert(text);
-        }
-        Ok(())
-    }
-
-    /// Removes what the command has removed, or says that it stays.
-    fn remove(&mut self, left: &OutputFiles) -> Result<(), CliError> {
-        let deletes = self.work.command.deletes && self.has_succeeded && self.problem.is_none();
-        let is_blind = self.unseen.is_some() || self.may_use_unnamed_files();
-        let is_certain = !self.work.command.backs_up || (self.is_complete && !is_blind);
-        for name in left.details.iter().flat_map(|details| &details.removed) {
-            let Some(path) = self.layout.back(&device_path(name)?) else { continue };
-            let shown = self.layout.shown(&path);
-            let given = self.given_at(&path).filter(|given| given.is_in_place());
-            let why = match given.and_then(|given| Some((given.before, given.sent.as_ref()?))) {
-                _ if !self.work.command.deletes => {
-                    self.entry.settings.extend([delete_setting(false)]);
-                    "--delete removes it"
-                }
-                _ if !deletes => "the command has failed",
-                Some((before, _)) if self.work.snapshot(&path) != before => "it has changed since",
-                Some((_, sent)) => {
-                    let unremoved = |error| CliError::file("remove", shown.display(), &error);
-                    // The content of a link has another name.
-                    if is_certain || sent.details.linked {
-                        fs::remove_file(&path).map_err(unremoved)?;
-                    } else {
-                        let kept = self.layout.shown(&move_to_backup(&path, &sent.blob).map_err(unremoved)?);
-                        let text = format!(
-                            "removed {}, but kept it as {}, because the command may have acted otherwise here",
-                            shown.display(),
-                            kept.display()
-                        );
-                        self.tell(NoticeKind::BackedUp, &text);
-                    }
-                    if path == self.layout.file() {
-                        (self.entry.stamp, self.entry.is_changed) = (None, true);
-                    }
-                    continue;
-                }
-                None if self.layout.has_directory(&path) && fs::remove_dir(&path).is_ok() => continue,
-                None => "the command has not seen all of it",
-            };
-            if path.exists() {
-                self.tell(
-                    NoticeKind::NotRemoved,
-                    &format!("the command has removed or moved {}, which stays here: {why}", shown.display()),
-                );
-            }
         }
         Ok(())
     }

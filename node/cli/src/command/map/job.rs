@@ -5,12 +5,13 @@ use super::journal::{FileState, JournalEntry, ShortHash};
 use super::layout::{JobLayout, NamedFile};
 use super::presence::DirectoryMarks;
 use super::template::FileAccess;
+use super::trees::JobInputs;
 use super::turns::CommitTurn;
-use super::work::MapContext;
+use super::work::{JobFiles, MapContext};
 use crate::client::{ApiClient, TransferError};
 use crate::command::result::{CommandOutput, command_output};
 use crate::error::{CliError, ExitKind};
-use crate::files::{OutputFiles, SentFile};
+use crate::files::{OutputFiles, SentFile, as_data, device_path};
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::progress::ProgressReporter;
 use crate::system::{has_other_names, open_current, path_bytes};
@@ -18,8 +19,9 @@ use crate::watch::end_of;
 use rc_node_base::file_details::SINGLE_FILES_MAX;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_model::api::ResultView;
+use rc_node_model::command_payload::CommandFile;
 use rc_node_model::routes::{SUBMIT, SubmitQuery};
-use rc_scheduler::Status;
+use rc_scheduler::{Status, shell_word};
 use std::collections::HashSet;
 use std::ffi::OsStr;
 use std::fs::{self, Metadata};
@@ -79,6 +81,7 @@ impl JobOutcome {
 pub(super) fn regular_file(path: &Path) -> Result<Metadata, String> {
     match fs::metadata(path) {
         Ok(about) if about.is_file() => Ok(about),
+        Ok(about) if about.is_dir() => Err("is a directory; to send it, add --in '{}'".to_owned()),
         Ok(_) => Err("not a regular file".to_owned()),
         Err(error) => Err(reason(&error)),
     }
@@ -112,6 +115,7 @@ struct MapJob<'a> {
     marks: DirectoryMarks,
     turn: CommitTurn<'a>,
     given: Vec<GivenFile>,
+    inputs: JobInputs,
     /// The blobs that it still uses.
     held: Vec<String>,
     notices: Vec<PendingNotice>,
@@ -127,11 +131,12 @@ impl MapContext {
         };
         // Lines can be appended in any order.
         let ordered = layout.named.iter().filter(|named| named.access != FileAccess::Appends);
-        let turn = self.turns.enter(number, ordered.map(|named| named.path.clone()).collect());
+        let ordered = ordered.map(|named| &named.path).chain(layout.trees.iter().map(|tree| &tree.place));
+        let (turn, inputs) = (self.turns.enter(number, ordered.cloned().collect()), JobInputs::default());
         let (name, given, notices) = (typed.to_string_lossy().into_owned(), Vec::new(), Vec::new());
         let marks = if command.watches { DirectoryMarks::new(&layout) } else { DirectoryMarks::default() };
         let mut job =
-            MapJob { work: self, client, number, name, layout, marks, turn, given, held: Vec::new(), notices };
+            MapJob { work: self, client, number, name, layout, marks, turn, given, inputs, held: Vec::new(), notices };
         job.note_differences(typed);
         let mut again = 0;
         let mut finished = loop {
@@ -183,14 +188,9 @@ impl MapJob<'_> {
         if layout.word.starts_with(b"-") {
             all.push("the command gets ./ before a name that begins with -".to_owned());
         }
-        if layout.file().is_symlink() || layout.file().metadata().is_ok_and(|about| has_other_names(&about)) {
+        let is_link = |about: Metadata| about.is_file() && (layout.file().is_symlink() || has_other_names(&about));
+        if layout.file().metadata().is_ok_and(is_link) {
             all.push(format!("{} is a link; the command sees a plain file", self.name));
-        }
-        for dir in layout.incomplete_directories() {
-            all.push(format!(
-                "in the directory {}, the command sees only files that it names",
-                layout.shown(dir).display()
-            ));
         }
         if flags.allowed_paths.is_empty() && flags.allow_filesystem != Some(true) {
             let paths = layout.misleading.iter().map(|path| path.display());
@@ -204,15 +204,17 @@ impl MapJob<'_> {
         let work = self.work;
         let source = named.source.clone().unwrap_or_else(|| named.path.clone());
         let (is_needed, goes) = (named.source.is_some(), named.access == FileAccess::Any);
+        let is_there = self.layout.is_data(&named.path) || self.inputs.has_directory(&named.path);
         let before = work.snapshot(&source);
         let mut given = GivenFile { named, before, sent: None };
-        let is_full = self.given.iter().filter(|given| given.sent.is_some()).count() >= SINGLE_FILES_MAX;
+        let is_full = self.given.iter().filter(|given| given.sent.is_some()).count() + self.inputs.trees.len()
+            >= SINGLE_FILES_MAX;
         // Opening a pipe would wait for its writer.
         let open = || regular_file(&source).and_then(|_| open_current(&source).map_err(|error| reason(&error)));
         let shown = self.layout.shown(&source);
         let unread =
             |why: String| if self.given.is_empty() { why } else { format!("cannot read {}: {why}", shown.display()) };
-        let (file, about) = match (goes && (is_needed || before.0.is_some())).then(open) {
+        let (file, about) = match (goes && !is_there && (is_needed || before.0.is_some())).then(open) {
             Some(Ok(opened)) if is_needed || !is_full => opened,
             Some(Err(why)) if is_needed => return Ok(Err(unread(why))),
             unsent => {
@@ -252,17 +254,65 @@ impl MapJob<'_> {
         Ok(Ok(about.len()))
     }
 
+    /// Stores the directories and the data. The inner error concerns only this file.
+    async fn give_inputs(&mut self) -> Result<Result<JobFiles, String>, CliError> {
+        let (work, layout) = (self.work, &self.layout);
+        let mut files = JobFiles { data: layout.downloads(), ..JobFiles::default() };
+        self.inputs = JobInputs::default();
+        for (at, input) in layout.trees.iter().chain(&layout.data).enumerate() {
+            let Ok(path) = String::from_utf8(layout.there(&input.place)) else {
+                return Ok(Err(format!("the name of {} is not UTF-8 text", layout.shown(&input.place).display())));
+            };
+            let stored = loop {
+                match work.inputs.get(&work.place, &input.source, work.turns.is_contended(&input.place)).await {
+                    Ok(stored) => break stored,
+                    Err(error) if error.exit == ExitKind::NoDaemon => work.wait_for_node(self.client, error).await?,
+                    Err(error) => return Ok(Err(error.in_one_line())),
+                }
+            };
+            let CommandFile { blob, bytes, .. } = stored.entry.clone();
+            if at < layout.trees.len() {
+                files.sent.push(SentFile { blob, tree_bytes: bytes, ..SentFile::directory(path.into_bytes()) });
+                files.bytes += bytes.unwrap_or(0);
+                self.inputs.trees.push((input.place.clone(), stored));
+            } else {
+                // It is never put back: a file or a result with the same content must not release it.
+                work.uploads.hold(&blob);
+                files.data.push(as_data(CommandFile { path, ..stored.entry.clone() }));
+                self.inputs.data.push(stored);
+            }
+        }
+        for dir in layout.incomplete_directories().filter(|dir| !self.inputs.has_directory(dir) && !layout.is_data(dir))
+        {
+            let dir = layout.shown(dir);
+            let advice = format!("to send all of it, add --in {}", shell_word(&dir.to_string_lossy()));
+            let text =
+                format!("in the directory {}, the command sees only files that it names; {advice}", dir.display());
+            self.notices.push((NoticeKind::Differs, text));
+        }
+        Ok(Ok(files))
+    }
+
     async fn run_once(&mut self) -> Result<RunEnd, CliError> {
         let failed = |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why))));
-        let mut bytes = 0;
+        let mut files = match self.give_inputs().await? {
+            Ok(files) => files,
+            Err(why) => return failed(why),
+        };
         for named in self.layout.named.clone() {
             match self.give(named).await? {
-                Ok(more) => bytes += more,
+                Ok(more) => files.bytes += more,
                 Err(why) => return failed(why),
             }
         }
-        let sent: Vec<_> = self.given.iter().filter_map(|given| given.sent.clone()).collect();
-        let body = match self.work.command.request(&self.layout, self.number, &self.name, &sent, bytes) {
+        files.sent.extend(self.given.iter().filter_map(|given| given.sent.clone()));
+        // A file after `>>` has to be empty, and a link to a directory that stays here must not be in the way.
+        let is_unsent = |given: &&GivenFile| given.named.access != FileAccess::Any || given.before.0.is_none();
+        let unsent = self.given.iter().filter(is_unsent).map(|given| given.named.path.as_path());
+        let hidden = self.layout.dirs.iter().flat_map(|dir| dir.ancestors()).chain(unsent);
+        files.hidden = hidden.filter(|path| self.inputs.has_file(path)).map(Path::to_owned).collect();
+        self.inputs.hidden.clone_from(&files.hidden);
+        let body = match self.work.command.request(&self.layout, self.number, &self.name, &files) {
             Ok(body) => body.bytes,
             Err(error) => return failed(error.in_one_line()),
         };
@@ -297,8 +347,13 @@ impl MapJob<'_> {
         });
         let left = OutputFiles::of(view.result.as_deref());
         self.notices.extend(left.older_device(view.device.as_deref()));
-        let mut commit =
-            ResultCommit::new(work, (self.number, &self.name), &self.layout, &self.given, failure.is_none());
+        let mut commit = ResultCommit::new(
+            work,
+            (self.number, &self.name),
+            &self.layout,
+            (&self.given, &self.inputs),
+            failure.is_none(),
+        );
         let away = self.marks.away();
         let fetched = commit.fetch(&left, &away).await;
         match &fetched {
@@ -329,9 +384,13 @@ impl MapJob<'_> {
         }
         let has_output = output.as_ref().is_some_and(|output| output.bytes() > 0) && !work.command.watches;
         // Nothing is awaited from here on, so no signal and no other file comes between results, journal and notices.
-        let notices = match commit.write(arrivals, &left, has_output.then(|| task.clone()))? {
+        let removed = left.details.iter().flat_map(|details| &details.removed);
+        let removed = removed.filter_map(|name| self.layout.back(&device_path(name).ok()?));
+        let in_trees = self.inputs.given(work, arrivals.iter().map(|arrival| arrival.path.clone()).chain(removed));
+        let notices = match commit.seeing(&in_trees).write(arrivals, &left, has_output.then(|| task.clone()))? {
             CommitOutcome::Stale(path) => {
-                work.turns.contend(&path);
+                let is_named = self.layout.named.iter().any(|named| named.path == path);
+                work.turns.contend(self.inputs.tree_of(&path).filter(|_| !is_named).unwrap_or(&path));
                 let path = self.layout.shown(&path);
                 let text = format!("several commands change {}, so they run one after the other", path.display());
                 self.notices.push((NoticeKind::Differs, text));

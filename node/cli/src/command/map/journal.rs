@@ -3,11 +3,14 @@
 //! JSON for each file. What it wrote survives a crash of this program.
 
 mod entry;
+mod inputs;
 
 pub(super) use entry::{FileState, FileVersion, JournalEntry, ShortHash, journal_path};
+pub(super) use inputs::InputVersion;
 
 use crate::error::{CliError, ExitKind};
 use crate::files::hash_of;
+use crate::stored::SendOptions;
 use crate::system::file_name;
 use rc_node_base::file_details::BytePath;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -80,6 +83,10 @@ pub(super) struct MapJournal {
     settings: BTreeMap<String, ShortHash>,
     files: HashMap<ShortHash, KnownFile>,
     results: HashMap<ShortHash, ResultOwner>,
+    /// The files that commands have removed.
+    removed: HashSet<PathBuf>,
+    /// The directories and data that it describes, each with how it has changed since.
+    inputs: HashMap<ShortHash, Option<String>>,
     /// The files that an older version has done, by [`ShortHash::old_key`].
     old: HashSet<ShortHash>,
     writer: Option<File>,
@@ -99,8 +106,8 @@ impl MapJournal {
             hasher.update(&word.len().to_le_bytes()).update(word);
         }
         let (path, here) = (dir.join(hasher.finalize().to_hex().as_str()), here.to_owned());
-        let (files, results, old) = Default::default();
-        Ok(Self { path, here, settings, files, results, old, writer: None, is_anew: false })
+        let (files, results, removed, inputs, old) = Default::default();
+        Ok(Self { path, here, settings, files, results, removed, inputs, old, writer: None, is_anew: false })
     }
 
     /// Opens the journal of `map` with a command that `words` describe.
@@ -211,11 +218,24 @@ impl MapJournal {
         // Only now is it known which files are results.
         let mut hashes = HashMap::new();
         Self::read(&path, |line| {
-            let Some(entry) = JournalEntry::of_line(line) else { return };
+            let Some(entry) = JournalEntry::of_line(line) else { return self.judge_input(line) };
             let is_done = entry.state == FileState::Done;
             let done = if is_done { self.judge(&entry, needs_results, &mut hashes) } else { JournalVerdict::DONE };
             self.note_file(entry, done);
         })
+    }
+
+    /// Compares a directory or data with the line that describes it. Changes by the command itself do not count.
+    fn judge_input(&mut self, line: &[u8]) {
+        let Ok(version) = serde_json::from_slice::<InputVersion>(line) else { return };
+        // A journal is in a subdirectory of the data directory.
+        let walk = SendOptions { is_confirmed: true, is_keyed: false }
+            .walk(self.path.ancestors().nth(2).unwrap_or(&self.path));
+        let is_ours = |path: &Path| self.removed.contains(path) || self.owner(ShortHash::of_path(path)).is_some();
+        let id = version.input;
+        let why =
+            version.change(&walk, is_ours).map(|(path, how)| format!("{} {how}", journal_path(&self.here, &path)));
+        self.inputs.insert(id, why);
     }
 
     fn full(&self, path: &BytePath) -> PathBuf {
@@ -245,6 +265,7 @@ impl MapJournal {
         let why = setting
             .map(|(name, _)| format!("{name} has changed"))
             .or_else(|| entry.read.iter().find(&mut has_changed).map(|file| format!("{} has changed", file.path)))
+            .or_else(|| entry.inputs.iter().find_map(|input| self.inputs.get(input)?.clone()))
             .or_else(|| entry.absent.iter().find(is_new).map(|path| format!("{path} is new")))
             .or_else(|| results.find(|path| !self.full(path).exists()).map(|path| format!("{path} is gone")));
         if let Some(why) = why {
@@ -266,6 +287,7 @@ impl MapJournal {
     }
 
     fn note_results(&mut self, entry: &JournalEntry, number: u64) {
+        self.removed.extend(entry.removed.iter().map(|path| self.here.join(file_name(path.0.clone()))));
         for result in &entry.wrote {
             let owner = ResultOwner { file: entry.file, number, stamp: result.stamp, content: result.content };
             self.results.insert(ShortHash::of_path(&self.full(&result.path)), owner);
@@ -306,6 +328,7 @@ impl MapJournal {
     /// From the next entry on, earlier runs do not count. A run that ends before that leaves them as they are.
     pub(super) fn begin_anew(&mut self) {
         self.results.clear();
+        self.inputs.clear();
         self.is_anew = true;
     }
 
@@ -352,6 +375,21 @@ impl MapJournal {
 
     /// Notes an entry of the file with this number.
     pub(super) fn add(&mut self, entry: JournalEntry, number: u64) -> Result<(), CliError> {
+        self.append(&entry.line())?;
+        self.remember(entry, number);
+        Ok(())
+    }
+
+    /// Describes a directory or data that entries name, unless it has done so.
+    pub(super) fn add_input(&mut self, version: &InputVersion) -> Result<(), CliError> {
+        if self.inputs.contains_key(&version.input) {
+            return Ok(());
+        }
+        self.inputs.insert(version.input, None);
+        self.append(&[serde_json::to_vec(version).unwrap_or_default(), b"\n".to_vec()].concat())
+    }
+
+    fn append(&mut self, line: &[u8]) -> Result<(), CliError> {
         let (mut lines, unwritten) = (Vec::new(), self.unwritten());
         if std::mem::take(&mut self.is_anew) {
             // `--resume` must never change a file twice, whatever has run in between.
@@ -373,9 +411,7 @@ impl MapJournal {
             fs::write(&self.path, std::mem::take(&mut lines)).map_err(&unwritten)?;
         }
         // One call for each line, so that runs at the same time do not mix theirs.
-        self.writer()?.write_all(&entry.line()).map_err(unwritten)?;
-        self.remember(entry, number);
-        Ok(())
+        self.writer()?.write_all(line).map_err(unwritten)
     }
 }
 

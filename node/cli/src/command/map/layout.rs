@@ -6,6 +6,7 @@ use crate::files::{SentFile, stand_in};
 use crate::replacement::replaced_bytes;
 use crate::system::{self, file_name, path_bytes};
 use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, glob_escaped, out_matches};
+use rc_node_model::data_entry::DataEntry;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::DirEntry;
@@ -31,6 +32,22 @@ pub(super) struct NamedFile {
     pub(super) is_common: bool,
 }
 
+/// A directory of `--in`, or a file or directory of `--data`.
+#[derive(Clone, Debug)]
+pub(super) struct PlacedInput {
+    /// The path at which the command finds it.
+    pub(super) place: PathBuf,
+    pub(super) source: PathBuf,
+}
+
+impl PlacedInput {
+    /// The command finds it by this path from `here`.
+    pub(super) fn in_place(here: &Path, path: &Path) -> io::Result<Self> {
+        let source = if here.join(path).is_dir() { real(here, path) } else { real_file(here, path) }?;
+        Ok(Self { place: source.clone(), source })
+    }
+}
+
 /// The files and directories that belong to one file. All paths are those of this device.
 #[derive(Debug)]
 pub(super) struct JobLayout {
@@ -40,6 +57,10 @@ pub(super) struct JobLayout {
     here: PathBuf,
     /// The file itself comes first.
     pub(super) named: Vec<NamedFile>,
+    pub(super) trees: Vec<PlacedInput>,
+    pub(super) data: Vec<PlacedInput>,
+    /// The downloads of `--data`, with their paths from the current directory.
+    urls: Vec<DataEntry>,
     /// Existing directories that the command names, those of named files, and the current one.
     pub(super) dirs: BTreeSet<PathBuf>,
     /// The directories whose files the command may look at.
@@ -57,7 +78,11 @@ pub(super) struct JobLayout {
 pub(super) struct FileFlags {
     /// `--in` without replacement strings: the file, and its name for the command.
     pub(super) common_ins: Vec<(PathBuf, String)>,
+    pub(super) common_trees: Vec<PlacedInput>,
     pub(super) own_ins: Vec<String>,
+    pub(super) common_data: Vec<PlacedInput>,
+    pub(super) own_data: Vec<String>,
+    pub(super) urls: Vec<String>,
     pub(super) outs: Vec<String>,
 }
 
@@ -104,9 +129,22 @@ impl JobLayout {
         let (typed, base) = (Path::new(typed), here.to_owned());
         let file = real_file(here, typed)?;
         let word = if is_below(typed) { path_bytes(typed) } else { path_bytes(&way(here, &file)) };
+        let filled = |text: &String| file_name(replaced_bytes(text, &word, number));
+        let own = |texts: &[String]| -> io::Result<Vec<_>> {
+            texts.iter().map(|text| PlacedInput::in_place(here, filled(text).as_ref())).collect()
+        };
+        let (own_trees, own_files): (Vec<_>, _) = own(&flags.own_ins)?.into_iter().partition(|own| own.source.is_dir());
+        let [trees, data] =
+            [(&flags.common_trees, own_trees), (&flags.common_data, own(&flags.own_data)?)].map(|(common, own)| {
+                let mut places = BTreeSet::new();
+                common.iter().cloned().chain(own).filter(|input| places.insert(input.place.clone())).collect::<Vec<_>>()
+            });
+        let urls = flags.urls.iter().map(|url| DataEntry::of_url(&filled(url).to_string_lossy())).collect();
+        let around = trees.iter().map(|tree| &*tree.place).chain(data.iter().filter_map(|data| data.place.parent()));
+        let dirs = around.filter(|dir| dir.is_dir()).chain([here]).map(Path::to_owned).collect();
         let (named, listed, misleading, outs) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let mut layout =
-            Self { dirs: [base.clone()].into(), here: base.clone(), base, named, listed, misleading, word, outs };
+            Self { dirs, here: base.clone(), base, named, trees, data, urls, listed, misleading, word, outs };
         layout.name(NamedFile {
             source: Some(file.clone()),
             path: file.clone(),
@@ -117,14 +155,19 @@ impl JobLayout {
             let source = Some(real_file(here, source)?);
             layout.name(NamedFile { path: here.join(name), source, access: FileAccess::Any, is_common: true });
         }
-        for text in &flags.own_ins {
-            let path = real_file(here, Path::new(&file_name(replaced_bytes(text, &layout.word, number))))?;
+        for PlacedInput { place: path, .. } in own_files {
             layout.name(NamedFile { source: Some(path.clone()), path, access: FileAccess::Any, is_common: false });
         }
         for mention in template.mentions(&layout.word, number) {
             layout.mention(mention, file.file_name().unwrap_or_default());
         }
         layout.base = layout.dirs.iter().fold(here.to_owned(), |base, dir| common(&base, dir));
+        if layout.is_data(here) {
+            return Err(io::Error::other(
+                "--data has the current directory, so the command could write nothing; use --in",
+            ));
+        }
+        layout.dirs = layout.dirs.iter().filter(|dir| !layout.is_data(dir)).cloned().collect();
         let escaped = glob_escaped(&layout.word);
         layout.outs = flags.outs.iter().map(|out| layout.pattern(&replaced_bytes(out, &escaped, number))).collect();
         Ok(layout)
@@ -186,6 +229,18 @@ impl JobLayout {
         parts.join(&b'/')
     }
 
+    /// Whether the command finds `--data` at this path.
+    pub(super) fn is_data(&self, path: &Path) -> bool {
+        self.data.iter().any(|data| path.starts_with(&data.place))
+            || self.urls.iter().any(|url| path == self.here.join(&url.path))
+    }
+
+    /// The downloads, for the payload.
+    pub(super) fn downloads(&self) -> Vec<DataEntry> {
+        let there = |url: &DataEntry| BytePath(self.there(&self.here.join(&url.path))).to_string();
+        self.urls.iter().map(|url| DataEntry { path: there(url), ..url.clone() }).collect()
+    }
+
     /// The file itself.
     pub(super) fn file(&self) -> &Path {
         &self.named[0].path
@@ -202,7 +257,7 @@ impl JobLayout {
 
     /// The path in the command's work directory.
     pub(super) fn there(&self, path: &Path) -> Vec<u8> {
-        [ROOT.as_bytes(), b"/", &self.below_base(path)].concat()
+        if path == self.base { ROOT.into() } else { [ROOT.as_bytes(), b"/", &self.below_base(path)].concat() }
     }
 
     /// The path here of one in the command's work directory.
@@ -218,9 +273,8 @@ impl JobLayout {
     /// The directories that go along, for the payload.
     pub(super) fn directories(&self) -> Vec<FileDetails> {
         let details = |dir: &PathBuf| {
-            let path = if *dir == self.base { ROOT.into() } else { self.there(dir) };
             let mode = dir.metadata().ok().and_then(|about| system::mode(&about)).map(|mode| mode & MODE_BITS);
-            FileDetails { path: Some(BytePath(path)), mode, ..FileDetails::default() }
+            FileDetails { path: Some(BytePath(self.there(dir))), mode, ..FileDetails::default() }
         };
         self.dirs.iter().map(details).collect()
     }
@@ -231,10 +285,19 @@ impl JobLayout {
         self.listed.iter().filter(move |dir| dir.read_dir().into_iter().flatten().flatten().any(is_unnamed))
     }
 
-    /// The script that runs the command in [`ROOT`].
-    pub(super) fn script(&self, template: &CommandTemplate, number: u64, sent: &[SentFile]) -> String {
-        // Older devices make no directories, and leave files whose names are no text under their stand-ins.
+    /// The script that runs the command in [`ROOT`], without the files at the `hidden` paths.
+    pub(super) fn script(
+        &self,
+        template: &CommandTemplate,
+        number: u64,
+        sent: &[SentFile],
+        hidden: &[PathBuf],
+    ) -> String {
         let mut script = String::new();
+        for path in hidden {
+            script.push_str(&format!("[ -d {0} ] || rm -f -- {0} || exit 125\n", quoted(&self.below_base(path))));
+        }
+        // Older devices make no directories, and leave files whose names are no text under their stand-ins.
         for dir in self.dirs.iter().filter(|dir| **dir != self.base) {
             script.push_str(&format!("[ -d {0} ] || mkdir -p -- {0} || exit 125\n", quoted(&self.below_base(dir))));
         }

@@ -8,7 +8,9 @@ use super::work::MapContext;
 use crate::client::ApiClient;
 use crate::command::result::command_output;
 use crate::notices::NoticeKind;
+use crate::stored::SendOptions;
 use rc_node_model::routes::RESULT;
+use rc_node_tree::LocalTree;
 use std::ffi::OsStr;
 use std::path::Path;
 
@@ -72,6 +74,10 @@ pub(super) async fn plan(
             FilePlan::Skip(JobOutcome::default())
         }
         Ok(about) => FilePlan::Run { bytes: about.len() },
+        Err(_) if Path::new(typed).is_dir() => {
+            let walked = LocalTree::walk(Path::new(typed), &SendOptions::default().walk(&work.place.data_dir));
+            FilePlan::Run { bytes: walked.map_or(0, |tree| tree.file_bytes()) }
+        }
         Err(why) => FilePlan::Fail(JobOutcome::failed(why)),
     }
 }

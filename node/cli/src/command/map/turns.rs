@@ -29,6 +29,11 @@ impl CommitOrder {
         CommitTurn { turns: self, number }
     }
 
+    /// Whether more than one command changes this file or directory.
+    pub(super) fn is_contended(&self, path: &Path) -> bool {
+        self.contended.borrow().contains(path)
+    }
+
     /// From now on, a command that names this file starts only after the earlier ones that do.
     pub(super) fn contend(&self, path: &Path) {
         self.contended.borrow_mut().insert(path.to_owned());

@@ -30,7 +30,8 @@ pub(super) struct UploadTracker {
 }
 
 impl UploadTracker {
-    fn hold(&self, blob: &str) -> String {
+    /// Keeps a blob from being released until it is put back.
+    pub(super) fn hold(&self, blob: &str) -> String {
         *self.users.borrow_mut().entry(blob.to_owned()).or_default() += 1;
         blob.to_owned()
     }
@@ -63,6 +64,12 @@ impl UploadTracker {
             self.put_back(client, [older]).await;
         }
         Ok(blob)
+    }
+
+    /// Ends the use of the files that all commands name.
+    pub(super) async fn release_common(&self, client: &mut ApiClient) {
+        let common = std::mem::take(&mut *self.common.lock().await);
+        self.put_back(client, common.into_values().map(|(_, blob, _)| blob)).await;
     }
 
     /// Ends one use of each blob.

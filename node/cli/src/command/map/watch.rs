@@ -53,7 +53,7 @@ pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Res
     }
     let filter = NameFilter::new(args.recursive, &args.include, &args.exclude)?;
     let mut session = NodeSession::daemon(place).await.map_err(ours)?;
-    command.input.upload(place).await.map_err(ours)?;
+    let inputs = command.upload(place).await.map_err(ours)?;
     let unread = |error| CliError::file("read", args.dir.display(), &error);
     let real = args.dir.canonicalize().map_err(unread)?;
     fs::read_dir(&real).map_err(unread)?;
@@ -70,7 +70,7 @@ pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Res
         journal.note_subdirectories(&real, || tree.unfiltered())?;
     }
     let inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
-    let work = MapContext::new(place, command, journal);
+    let work = MapContext::new(place, command, inputs, journal);
     run(&work, &mut session, inbox, args.jobs.map(usize::from)).await.map_err(ours)
 }
 
@@ -116,6 +116,8 @@ async fn run(
                 return Ok(interrupt.code());
             }
             _ = tick.tick() => {
+                // New files may come with new ones in a directory that goes along.
+                work.inputs.outdate();
                 inbox.look(&work.journal.borrow()).iter().for_each(|text| progress.notice(&format!("rc-node: {text}")));
                 // The node may be about to start again.
                 if jobs.is_none() && running.len() >= jobs_max && inbox.has_due() && let Ok(slots) = slots(session).await {

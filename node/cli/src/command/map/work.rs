@@ -1,25 +1,28 @@
 //! The parts of `map` and `watch` that all files have in common, and the request for one file.
 
+use super::inputs::InputCache;
 use super::journal::{MapJournal, ShortHash};
-use super::layout::{FileFlags, JobLayout, ROOT};
+use super::layout::{FileFlags, JobLayout, PlacedInput, ROOT};
 use super::template::CommandTemplate;
 use super::turns::CommitOrder;
 use super::uploads::UploadTracker;
 use crate::args::{CommandFlags, EachFileFlags, TaskFlags};
 use crate::command::exec::awaited_command;
 use crate::error::CliError;
-use crate::files::{CommandFiles, NO_HASH, SentFile, list_files, patterns};
+use crate::files::{CommandFiles, NO_HASH, SentFile, input_name, list_files, patterns};
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::replacement::{is_in, left_in};
 use crate::request::{self, RequestBody};
 use crate::session::NodePaths;
+use crate::stored::SendOptions;
 use rc_node_base::file_details::{BytePath, FileDetails};
 use rc_node_model::api::GB_BYTES;
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::data_entry::DataEntry;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// From this length on, files go only to devices with room for them.
 const LARGE_BYTES: u64 = 64 << 20;
@@ -35,6 +38,7 @@ pub(super) struct FileCommand {
     pub(super) task_flags: TaskFlags,
     /// Standard input and variables.
     pub(super) input: CommandFiles,
+    options: SendOptions,
     pub(super) deletes: bool,
     pub(super) backs_up: bool,
     /// It runs for `watch`: the cluster keeps the files with the task, so that it ends without this program, and the
@@ -46,6 +50,17 @@ pub(super) struct FileCommand {
     pub(super) differences: Vec<PendingNotice>,
 }
 
+/// All that goes with the command for one file.
+#[derive(Debug, Default)]
+pub(super) struct JobFiles {
+    pub(super) sent: Vec<SentFile>,
+    pub(super) data: Vec<DataEntry>,
+    /// The length of `sent`.
+    pub(super) bytes: u64,
+    /// The paths at which the command must not find the file that a directory brings.
+    pub(super) hidden: Vec<PathBuf>,
+}
+
 /// A run of the command for many files.
 pub(super) struct MapContext {
     pub(super) place: NodePaths,
@@ -53,6 +68,7 @@ pub(super) struct MapContext {
     pub(super) journal: RefCell<MapJournal>,
     pub(super) turns: CommitOrder,
     pub(super) uploads: UploadTracker,
+    pub(super) inputs: InputCache,
     /// The tasks that have not ended, by the number of their file.
     pub(super) tasks: RefCell<BTreeMap<u64, String>>,
     /// The outage of the node was reported already.
@@ -60,15 +76,24 @@ pub(super) struct MapContext {
 }
 
 impl MapContext {
-    pub(super) fn new(place: &NodePaths, command: FileCommand, journal: MapJournal) -> Self {
+    pub(super) fn new(place: &NodePaths, command: FileCommand, inputs: InputCache, journal: MapJournal) -> Self {
         let (turns, uploads, tasks, waits) = Default::default();
-        Self { place: place.clone(), command, journal: RefCell::new(journal), turns, uploads, tasks, waits }
+        Self { place: place.clone(), command, journal: RefCell::new(journal), turns, uploads, inputs, tasks, waits }
     }
 }
 
 /// `--delete` for the journal. It counts only for files whose command has removed something.
 pub(super) fn delete_setting(deletes: bool) -> (String, ShortHash) {
     ("the option --delete".to_owned(), ShortHash::of(&[deletes.into()]))
+}
+
+/// The input that a flag without replacement strings names. A relative path stays as it is, so that the command can use it.
+fn placed(here: &Path, text: &OsString, flag: &str) -> Result<PlacedInput, CliError> {
+    let (path, name) = input_name(text, flag)?;
+    let unread = |error| CliError::file("read", path.display(), &error);
+    let input = path.metadata().and_then(|_| PlacedInput::in_place(here, &path)).map_err(unread)?;
+    let keeps_path = path.is_relative() && path.as_os_str() == text;
+    Ok(if keeps_path { input } else { PlacedInput { place: here.join(name).components().collect(), ..input } })
 }
 
 impl FileCommand {
@@ -88,7 +113,8 @@ impl FileCommand {
         let ins = files.ins.iter().chain(&files.stdin).map(|name| name.as_encoded_bytes());
         let texts = files.outs.iter().chain(&files.env).map(String::as_bytes);
         let identity = [here.as_os_str().as_encoded_bytes(), line.as_bytes()].into_iter().chain(ins).chain(texts);
-        let identity = identity.map(<[u8]>::to_vec).collect();
+        let data = files.data.iter().map(|word| [b"--data=", word.as_encoded_bytes()].concat());
+        let identity = identity.map(<[u8]>::to_vec).chain(data).collect();
 
         let sent: Vec<_> = files.env.iter().map(|text| text.split('=').next().unwrap_or_default()).collect();
         let unfilled = files.env.iter().filter(|text| is_in(text));
@@ -96,21 +122,29 @@ impl FileCommand {
         let differences = template.differences(&sent).into_iter().chain(unfilled);
         let differences = differences.map(|text| (NoticeKind::Differs, text)).collect();
 
-        let is_own = |text: &OsString| text.to_str().is_some_and(is_in) && !std::path::Path::new(text).exists();
-        let (own_ins, ins): (Vec<_>, _) = files.ins.into_iter().partition(is_own);
-        let mut input = CommandFiles::open(
-            &CommandFlags {
-                ins,
-                data: files.data,
-                outs: Vec::new(),
-                stdin: files.stdin,
-                env: files.env,
-                yes: files.yes,
-            },
-            false,
-        )?;
-        let own_ins = own_ins.into_iter().filter_map(|text| text.into_string().ok()).collect();
-        let file_flags = FileFlags { common_ins: input.take_ins(), own_ins, outs: patterns(&files.outs) };
+        let (mut file_flags, mut ins) = (FileFlags { outs: patterns(&files.outs), ..FileFlags::default() }, Vec::new());
+        let own =
+            |text: &OsString| text.to_str().filter(|own| is_in(own) && !Path::new(own).exists()).map(str::to_owned);
+        for text in files.ins {
+            match own(&text) {
+                Some(own) => file_flags.own_ins.push(own),
+                None if input_name(&text, "--in")?.0.is_dir() => {
+                    file_flags.common_trees.push(placed(&here, &text, "--in")?)
+                }
+                None => ins.push(text),
+            }
+        }
+        for text in files.data {
+            match (text.to_str().filter(|word| DataEntry::is_url(word)), own(&text)) {
+                (Some(url), _) => file_flags.urls.push(url.to_owned()),
+                (None, Some(own)) => file_flags.own_data.push(own),
+                (None, None) => file_flags.common_data.push(placed(&here, &text, "--data")?),
+            }
+        }
+        let rest = CommandFlags { ins, stdin: files.stdin, env: files.env, ..CommandFlags::default() };
+        let mut input = CommandFiles::open(&rest, false)?;
+        file_flags.common_ins = input.take_ins();
+        let options = SendOptions { is_confirmed: files.yes, is_keyed: false };
         let (deletes, backs_up) = (delete, !backup.no_backup);
         let command = Self {
             here,
@@ -118,6 +152,7 @@ impl FileCommand {
             file_flags,
             task_flags: task,
             input,
+            options,
             deletes,
             backs_up,
             watches,
@@ -125,6 +160,14 @@ impl FileCommand {
             differences,
         };
         command.check().map(|()| command)
+    }
+
+    /// Stores what all commands get. Any question about a directory comes first.
+    pub(super) async fn upload(&mut self, place: &NodePaths) -> Result<InputCache, CliError> {
+        let (inputs, flags) = (InputCache::new(self.options), &self.file_flags);
+        let sources = flags.common_trees.iter().chain(&flags.common_data).map(|input| input.source.as_path());
+        inputs.prepare(place, &sources.collect::<Vec<_>>()).await?;
+        self.input.upload(place).await.map(|()| inputs)
     }
 
     /// Checks the request for some file.
@@ -139,7 +182,7 @@ impl FileCommand {
         };
         let sent: Vec<_> =
             layout.named.iter().filter(|named| named.source.is_some()).map(|named| file(&named.path)).collect();
-        self.request(&layout, 1, "file", &sent, 0).map(drop)
+        self.request(&layout, 1, "file", &JobFiles { sent, data: layout.downloads(), ..JobFiles::default() }).map(drop)
     }
 
     /// The variables and the input, for the journal. Call it once the input is uploaded.
@@ -153,21 +196,22 @@ impl FileCommand {
         flags.idempotent || (flags.allow_network != Some(true) && flags.required_permissions.is_empty())
     }
 
-    /// The request for one file, with the files that go along, which have this many `bytes`.
+    /// The request for one file.
     pub(super) fn request(
         &self,
         layout: &JobLayout,
         number: u64,
         name: &str,
-        sent: &[SentFile],
-        bytes: u64,
+        files: &JobFiles,
     ) -> Result<RequestBody, CliError> {
-        let script = layout.script(&self.template, number, sent);
+        let (sent, bytes) = (&files.sent[..], files.bytes);
+        let script = layout.script(&self.template, number, sent, &files.hidden);
         let mut payload = match self.template.needs_bash() {
             true => CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script]),
             false => CommandPayload::of_line(script),
         };
         self.input.apply(&mut payload, false)?;
+        payload.data = Some(files.data.clone()).filter(|data| !data.is_empty()).into();
         payload.cwd.set(ROOT.to_owned());
         payload.out.set(layout.patterns());
         list_files(&mut payload, sent, layout.directories(), false);

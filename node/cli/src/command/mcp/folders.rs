@@ -2,20 +2,11 @@
 //! user named, and nowhere without any.
 
 use crate::error::{CliError, ExitKind};
-use crate::system;
 use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 
 /// Directories without symbolic links in their paths.
 pub(super) struct AllowedFolders(Vec<PathBuf>);
-
-/// A file to send.
-pub(super) struct FileToSend {
-    pub(super) file: File,
-    pub(super) name: String,
-    pub(super) bytes: u64,
-    pub(super) executable: bool,
-}
 
 impl AllowedFolders {
     pub(super) fn open(named: &[PathBuf]) -> Result<Self, CliError> {
@@ -27,22 +18,19 @@ impl AllowedFolders {
         named.iter().map(open).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Opens a file below one of the directories. A relative path starts in the first.
-    pub(super) fn read(&self, path: &str) -> Result<FileToSend, CliError> {
-        let unreadable = |error| CliError::file("read", path, &error);
+    /// Finds a file or directory below one of the directories, and returns its path and its name for a command. A
+    /// relative path starts in the first.
+    pub(super) fn find(&self, path: &str) -> Result<(PathBuf, String), CliError> {
         // Links are followed first, so that none leads out.
-        let whole = self.place(path)?.canonicalize().map_err(unreadable)?;
+        let whole = self.place(path)?.canonicalize().map_err(|error| CliError::file("read", path, &error))?;
         self.check(&whole, path)?;
-        let file = File::open(&whole).map_err(unreadable)?;
-        let about = file.metadata().map_err(unreadable)?;
-        if !about.is_file() {
-            return Err(CliError::usage(
-                format!("{path} is not a regular file"),
-                "pack a directory first, e.g. with tar",
-            ));
+        // Opening a pipe would wait for its writer.
+        if !whole.is_file() && !whole.is_dir() {
+            return Err(CliError::usage(format!("{path} is neither a regular file nor a directory"), ""));
         }
-        let name = whole.file_name().and_then(|name| name.to_str()).unwrap_or("file").to_owned();
-        Ok(FileToSend { file, name, bytes: about.len(), executable: system::is_executable(&about) })
+        let name = whole.file_name().and_then(|name| name.to_str()).unwrap_or("file");
+        let name = if Path::new(path) == Path::new(".") { "." } else { name }.to_owned();
+        Ok((whole, name))
     }
 
     /// Creates a file below one of the directories, and returns its path.
@@ -97,10 +85,10 @@ mod tests {
         symlink(at("secret"), at("open/link")).unwrap();
         symlink(dir.path(), at("open/up")).unwrap();
         let folders = AllowedFolders::open(&[at("open")]).unwrap();
-        assert_eq!(folders.read("a.txt").map(|local| (local.name, local.bytes)).unwrap(), ("a.txt".to_owned(), 1));
-        assert!(folders.read(at("open/a.txt").to_str().unwrap()).is_ok());
+        assert_eq!(["a.txt", "sub/", "./"].map(|path| folders.find(path).unwrap().1), ["a.txt", "sub", "."]);
+        assert!(folders.find(at("open/a.txt").to_str().unwrap()).is_ok());
         for path in ["../secret", "link", "up/secret", at("secret").to_str().unwrap()] {
-            assert_eq!(folders.read(path).err().map(|error| error.exit), Some(ExitKind::NotAllowed), "{path}");
+            assert_eq!(folders.find(path).err().map(|error| error.exit), Some(ExitKind::NotAllowed), "{path}");
         }
         assert!(folders.create("sub/new").is_ok() && at("open/sub/new").exists());
         for path in ["a.txt", "link", "../new", "up/new", "..", "missing/new"] {
@@ -108,6 +96,6 @@ mod tests {
         }
         assert_eq!(fs::read_to_string(at("secret")).unwrap(), "s");
         let none = AllowedFolders::open(&[]).unwrap();
-        assert!(none.read("a.txt").is_err() && none.create("b").is_err());
+        assert!(none.find("a.txt").is_err() && none.create("b").is_err());
     }
 }

@@ -8,10 +8,13 @@ use crate::client::{ApiClient, upload};
 use crate::command::exec::awaited_command;
 use crate::command::result::command_output;
 use crate::error::{CliError, ExitKind};
+use crate::files::as_data;
+use crate::stored::{LocalSource, SendOptions, walk};
 use crate::watch::{NO_FIT_AFTER, is_end};
 use rc_node_model::api::{CancelledView, ResultView};
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::command_result::{ResultArchive, ResultFiles};
+use rc_node_model::data_entry::DataEntry;
 use rc_node_model::reasons::optional_words;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::request::sandbox::SandboxRequest;
@@ -20,7 +23,7 @@ use rc_scheduler::{Reason, Status};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
-use std::io::{self, Cursor};
+use std::io::Cursor;
 use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -44,6 +47,9 @@ pub(super) struct CommandArgs {
     files: BTreeMap<String, String>,
     #[serde(default)]
     local_files: Vec<String>,
+    /// Read-only input: local paths, or URLs.
+    #[serde(default)]
+    data: Vec<String>,
     /// Patterns of files to keep.
     #[serde(default)]
     out: Vec<String>,
@@ -87,6 +93,11 @@ pub(super) async fn command(
     let mut payload = CommandPayload::of_line(args.command);
     let files = files(cluster, args.files, &args.local_files).await?;
     payload.files = Some(files).filter(|files| !files.is_empty()).into();
+    let mut data = Vec::new();
+    for word in &args.data {
+        data.push(if DataEntry::is_url(word) { DataEntry::of_url(word) } else { as_data(local(cluster, word).await?) });
+    }
+    payload.data = Some(data).filter(|data| !data.is_empty()).into();
     payload.out = Some(args.out).filter(|out| !out.is_empty()).into();
     payload.stdin = args.stdin.into();
     let mut task = awaited_command(&payload);
@@ -168,19 +179,20 @@ async fn files(
         files.push(CommandFile { blob: stored.blob, bytes: None, directory: None, executable: None, path: name });
     }
     for path in paths {
-        let local = cluster.folders.read(path)?;
-        let unread = |error: &io::Error| CliError::file("read", path, error);
-        let stored = upload(socket, tokio::fs::File::from_std(local.file), Some(local.bytes)).await;
-        let stored = stored.map_err(|error| CliError::transfer(error, unread))?;
-        files.push(CommandFile {
-            blob: stored.blob,
-            bytes: None,
-            directory: None,
-            executable: Some(local.executable),
-            path: local.name,
-        });
+        files.push(local(cluster, path).await?);
     }
     Ok(files)
+}
+
+/// Stores a file or a directory of this device. Links in a directory stay links, so they bring nothing from outside.
+async fn local(cluster: &ToolContext, path: &str) -> Result<CommandFile, CliError> {
+    let (whole, name) = cluster.folders.find(path)?;
+    let source = match whole.is_dir() {
+        // Standard input has the protocol, so nobody can be asked.
+        true => LocalSource::Directory(walk(&cluster.place, &whole, SendOptions::default())?),
+        false => LocalSource::open_file(&whole)?,
+    };
+    source.store(&cluster.place, name).await
 }
 
 /// Submits a task and waits for it. If the call is cancelled meanwhile, so is the task.

@@ -98,7 +98,11 @@ fn running() -> [Tool; 3] {
                     "additionalProperties": { "type": "string" },
                     "description": "Text files to create in the command's directory: name and content",
                 },
-                "local_files": texts("Files of this computer to copy there; the user opens directories with --files"),
+                "local_files": texts(
+                    "Files and directories of this computer to copy there, below those that the user opened with \
+                     --files. `.` is the content of the first of those. What .gitignore names is left out"
+                ),
+                "data": texts("Large read-only input that stays on the device: paths as in local_files, or URLs"),
                 "out": texts("Patterns of files to keep, e.g. *.png; the result names their blobs"),
                 "network": { "type": "boolean", "description": "Ask for network access; a device's owner must allow it" },
                 "requirements": requirements(),

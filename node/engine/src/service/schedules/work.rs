@@ -12,8 +12,11 @@ use rc_node_model::api::{
 };
 use rc_node_model::catalog::ScheduleRun;
 use rc_node_model::flow::FlowFileError;
+use rc_node_model::flow::plan::FILES_FIELD;
 use rc_node_model::problem::ApiProblem;
-use rc_scheduler::BlobRef;
+use rc_scheduler::{BlobRef, Capacity};
+use serde_json::Value;
+use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The tasks of a run.
@@ -69,12 +72,22 @@ fn requests(name: &str, work: &ScheduledWork) -> Result<RunRequests, InvalidRequ
     }
 }
 
-/// Checks the work of a new schedule. Returns the data that it uses, and a short text for people.
+/// The work of a new schedule, which is valid.
+pub(super) struct CheckedWork {
+    /// The blobs that it uses.
+    pub(super) blobs: Vec<BlobRef>,
+    /// A short text for people.
+    pub(super) what: String,
+    /// Versions without directories and `data` cannot read it.
+    pub(super) has_data: bool,
+}
+
+/// Checks the work of a new schedule.
 pub(super) async fn check<N: NodeApi>(
     service: &ClusterService<N>,
     name: &str,
     work: &ScheduledWork,
-) -> Result<(Vec<BlobRef>, String), ApiProblem> {
+) -> Result<CheckedWork, ApiProblem> {
     let RunRequests { mut tasks, head } = requests(name, work)?;
     if tasks.iter().any(|task| !task.links.ids.is_empty()) {
         return Err(
@@ -99,7 +112,11 @@ pub(super) async fn check<N: NodeApi>(
         }
         tasks => format!("flow of {} tasks", tasks.len()),
     };
-    Ok((blobs.into_iter().collect(), what))
+    let has_files =
+        |flow: &RawValue| serde_json::from_str(flow.get()).is_ok_and(|flow: Value| !flow[FILES_FIELD].is_null());
+    let has_data = work.flow.as_deref().is_some_and(has_files)
+        || tasks.iter().any(|task| task.spec.required_permissions.iter().any(|name| name == Capacity::DATA_CAPABILITY));
+    Ok(CheckedWork { blobs: blobs.into_iter().collect(), what, has_data })
 }
 
 /// The ids of the devices that the work names now: a device that gets one of these names later is not meant.

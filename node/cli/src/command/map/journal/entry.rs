@@ -142,6 +142,12 @@ pub(crate) struct JournalEntry {
     /// Directories among the results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) made: Vec<BytePath>,
+    /// The files that were removed here because the command has removed them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) removed: Vec<BytePath>,
+    /// The directories and the data that went along, which earlier lines describe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) inputs: Vec<ShortHash>,
     /// A result that the commands for other files add to as well.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) added_to: Option<BytePath>,

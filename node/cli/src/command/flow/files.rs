@@ -1,0 +1,86 @@
+//! The local files and directories that the tasks of a flow name.
+
+use crate::error::CliError;
+use crate::files::{LocalInputs, path_and_name};
+use crate::session::NodePaths;
+use crate::stored::SendOptions;
+use rc_node_model::flow::plan::FILES_FIELD;
+use rc_node_model::flow::tree::{DocumentField, DocumentValue};
+use rc_node_model::flow::{DocumentNode, FlowFileError, FlowPlan};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+/// By their names in the flow: the path here, and the name for the command.
+#[derive(Debug, Default)]
+pub(in crate::command) struct FlowFiles(BTreeMap<String, (PathBuf, String)>);
+
+/// The place of a name in a flow that lies in `base`, if it can be read.
+fn find(base: &Path, text: &str, list: &str) -> Result<(PathBuf, String), CliError> {
+    if text.is_empty() {
+        return Err(CliError::usage("the name of a file is empty", ""));
+    }
+    let plain = Some(text.trim_start_matches("./")).filter(|plain| !plain.is_empty()).unwrap_or(".");
+    let (path, name) = path_and_name(base, plain, list)?;
+    let opened = match fs::metadata(&path) {
+        Ok(about) if about.is_dir() => fs::read_dir(&path).map(drop),
+        Ok(about) if about.is_file() => File::open(&path).map(drop),
+        Ok(_) => Err(std::io::Error::other("it is neither a regular file nor a directory")),
+        Err(error) => Err(error),
+    };
+    opened.map_err(|error| CliError::file("read", path.display(), &error))?;
+    Ok((path, name))
+}
+
+impl FlowFiles {
+    /// Finds the files of the flow in `file`; nothing is read or sent yet.
+    pub(super) fn find(file: &str, plan: &FlowPlan) -> Result<Self, FlowFileError> {
+        // An empty one would let `-` mean standard input.
+        let base = Path::new(file).parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let mut all = BTreeMap::new();
+        for name in plan.local_files() {
+            if !all.contains_key(&name.text) {
+                let found = find(base, &name.text, name.list)
+                    .map_err(|error| name.refused(&CliError { hint: String::new(), ..error }.in_one_line()))?;
+                all.insert(name.text, found);
+            }
+        }
+        Ok(Self(all))
+    }
+
+    /// The table of their entries; `None` without files. Hashes are placeholders until `inputs` is uploaded.
+    pub(super) fn table(&self, inputs: &mut LocalInputs) -> Result<Option<Value>, CliError> {
+        let mut table = Map::new();
+        for (text, (path, name)) in &self.0 {
+            let (entry, details) = inputs.entry(path, name.clone())?;
+            let (mut entry, is_keyed) = (json!(entry), inputs.options.is_keyed);
+            // The same key must go with the same flow, also after `touch`.
+            let date = details.modified_ns.filter(|_| !is_keyed).map(Value::from);
+            for (field, value) in [("mode", details.mode.map(Value::from)), ("modified_ns", date)] {
+                if let Some(value) = value {
+                    entry[field] = value;
+                }
+            }
+            table.insert(text.clone(), entry);
+        }
+        Ok((!table.is_empty()).then_some(table.into()))
+    }
+
+    /// Stores the files, and adds their entries to the flow.
+    pub(in crate::command) async fn send(
+        &self,
+        place: &NodePaths,
+        mut flow: DocumentNode,
+        options: SendOptions,
+    ) -> Result<DocumentNode, CliError> {
+        let mut inputs = LocalInputs::new(options);
+        self.table(&mut inputs)?;
+        inputs.upload(place).await?;
+        if let (Some(table), DocumentValue::Map(fields)) = (self.table(&mut inputs)?, &mut flow.kind) {
+            let value = DocumentNode::at(flow.place, table);
+            fields.push(DocumentField { place: flow.place, name: FILES_FIELD.to_owned(), value });
+        }
+        Ok(flow)
+    }
+}

@@ -1,0 +1,53 @@
+//! `store-input`: reads a file or a directory for the Python package, and prints as JSON its `entry` in a payload and
+//! what is `listed` in it, or the `question` that `exec` would ask.
+
+use crate::error::{CliError, ExitKind};
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::session::NodePaths;
+use crate::stored::{LocalSource, SendOptions, walk};
+use clap::Args;
+use rc_node_base::file_details::BytePath;
+use rc_node_tree::{EntryKind, TreeEntry, TreeError};
+use serde_json::json;
+use std::path::PathBuf;
+
+#[derive(Args, Debug)]
+pub(crate) struct StoreInputArgs {
+    /// Do not ask about a home directory or a very large one
+    #[arg(long)]
+    yes: bool,
+    /// Leave out the dates, as for a task with an idempotency key
+    #[arg(long)]
+    keyed: bool,
+    /// Store nothing; needs no node
+    #[arg(long)]
+    list_only: bool,
+    /// The file or directory
+    path: PathBuf,
+}
+
+/// The path, the length and the date of an entry.
+fn described(entry: &TreeEntry) -> (BytePath, u64, Option<i64>) {
+    let bytes = if let EntryKind::File(content) = &entry.kind { content.blob.bytes } else { 0 };
+    (BytePath(entry.path.clone()), bytes, entry.modified_ns)
+}
+
+pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Result<u8, CliError> {
+    let mut output = FormatPrinter::stdout(OutputFormat::Json);
+    let options = SendOptions { is_confirmed: args.yes, is_keyed: false };
+    let (source, listed) = match args.path.is_dir().then(|| walk(place, &args.path, options)) {
+        None => (LocalSource::open_file(&args.path)?, Vec::new()),
+        Some(Err(TreeError::Unconfirmed(doubt))) => {
+            let question = format!("nothing was sent: {} {doubt}", args.path.display());
+            return output.json(&json!({ "question": question })).map(|()| ExitKind::Ok.code());
+        }
+        Some(tree) => {
+            let tree = tree?;
+            // The first entry is the directory itself.
+            let listed = tree.entries().iter().skip(1).map(described).collect();
+            (LocalSource::Directory(if args.keyed { tree.without_dates() } else { tree }), listed)
+        }
+    };
+    let entry = if args.list_only { None } else { Some(source.store(place, String::new()).await?) };
+    output.json(&json!({ "entry": entry, "listed": listed })).map(|()| ExitKind::Ok.code())
+}

@@ -1,0 +1,108 @@
+//! The files and directories of many commands, as a batch or a flow names them. Each is read and stored once. Before
+//! that their hashes are placeholders, so that a request can be checked without sending anything.
+
+use super::{NO_HASH, SentFile, input_name, is_below};
+use crate::client::upload;
+use crate::error::CliError;
+use crate::session::NodePaths;
+use crate::stored::{LocalSource, SendOptions};
+use crate::system::path_bytes;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use rc_node_base::file_details::{BytePath, FileDetails};
+use rc_node_model::command_payload::CommandFile;
+use rc_node_model::data_entry::DataEntry;
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// Files that are stored at the same time.
+const UPLOADS: usize = 8;
+/// Stands for the standard input of this program.
+pub(crate) const STDIN: &str = "-";
+
+/// The paths that commands name.
+#[derive(Debug, Default)]
+pub(crate) struct LocalInputs {
+    /// Each with its blob and its length once it is stored.
+    stored: BTreeMap<PathBuf, Option<(String, Option<u64>)>>,
+    pub(crate) options: SendOptions,
+}
+
+/// The file or directory that `PATH` or `PATH:NAME` means in `base`, and its name for the command: the path if that
+/// leads down from there, so that the command can use the same one.
+pub(crate) fn path_and_name(base: &Path, text: &str, flag: &str) -> Result<(PathBuf, String), CliError> {
+    let whole = base.join(text);
+    let name = match text.trim_start_matches("./").trim_end_matches('/') {
+        _ if !whole.is_dir() => text,
+        "" | "." if text.starts_with('.') => return Ok((whole, ".".to_owned())),
+        plain => plain,
+    };
+    if whole.exists() && is_below(Path::new(name)) {
+        return Ok((whole, BytePath(path_bytes(Path::new(name))).to_string()));
+    }
+    input_name(whole.as_os_str(), flag)
+}
+
+/// A stored file or directory as an entry of `data`.
+pub(crate) fn as_data(CommandFile { blob, bytes, directory, executable, path }: CommandFile) -> DataEntry {
+    DataEntry { blob: Some(blob), bytes, directory, executable: executable.filter(|is_set| *is_set), path, url: None }
+}
+
+impl LocalInputs {
+    pub(crate) const fn new(options: SendOptions) -> Self {
+        Self { stored: BTreeMap::new(), options }
+    }
+
+    /// A file or directory that goes with a command under this name.
+    pub(crate) fn sent(&mut self, path: &Path, name: String) -> Result<SentFile, CliError> {
+        let name = name.into_bytes();
+        let sent = match fs::metadata(path) {
+            _ if path == Path::new(STDIN) => SentFile { tree_bytes: None, ..SentFile::directory(name) },
+            Ok(about) if about.is_dir() => SentFile::directory(name),
+            Ok(about) if about.is_file() => SentFile::new(name, path, &about),
+            Ok(_) => {
+                return Err(CliError::usage(
+                    format!("{} is neither a regular file nor a directory", path.display()),
+                    "",
+                ));
+            }
+            Err(error) => return Err(CliError::file("read", path.display(), &error)),
+        };
+        let (blob, bytes) =
+            self.stored.entry(path.to_owned()).or_default().clone().unwrap_or((NO_HASH.to_owned(), Some(0)));
+        Ok(SentFile { blob, tree_bytes: sent.tree_bytes.and(bytes), ..sent })
+    }
+
+    /// The same as an entry of a payload, with the file's mode and date.
+    pub(crate) fn entry(&mut self, path: &Path, name: String) -> Result<(CommandFile, FileDetails), CliError> {
+        let SentFile { blob, executable, details, tree_bytes, .. } = self.sent(path, name.clone())?;
+        let bytes = self.stored.get(path).and_then(|stored| stored.as_ref()?.1);
+        let (directory, executable) = (tree_bytes.map(|_| true), executable.then_some(true));
+        Ok((CommandFile { blob, bytes, directory, executable, path: name }, details))
+    }
+
+    /// Whether there is none.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.stored.is_empty()
+    }
+
+    /// Stores all of them. Any question about a directory comes first.
+    pub(crate) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
+        // Files are opened one by one, because a process may have only so many open.
+        let walk = |path: &PathBuf| path.is_dir().then(|| LocalSource::open(place, path, self.options)).transpose();
+        let walked: Vec<_> = self.stored.keys().map(walk).collect::<Result<_, _>>()?;
+        let store = self.stored.iter_mut().zip(walked).map(|((path, stored), walked)| async move {
+            *stored = Some(if path == Path::new(STDIN) {
+                let view = upload(&place.socket, tokio::io::stdin(), None).await;
+                let view =
+                    view.map_err(|error| CliError::transfer(error, |error| CliError::file("read", STDIN, error)))?;
+                (view.blob, Some(view.bytes))
+            } else {
+                let source = walked.map_or_else(|| LocalSource::open_file(path), Ok)?;
+                source.store(place, String::new()).await.map(|entry| (entry.blob, entry.bytes))?
+            });
+            Ok::<_, CliError>(())
+        });
+        stream::iter(store).buffer_unordered(UPLOADS).try_collect().await
+    }
+}
