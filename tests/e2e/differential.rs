@@ -83,6 +83,21 @@ fn map_does_what_a_loop_in_the_shell_does() {
 }
 
 #[test]
+fn so_does_map_with_the_current_directory() {
+    compare(20, cases(3, true), |node, case, here| finish(map_command(node, case, here, &["--in", "."]), b"").err);
+}
+
+#[test]
+fn so_does_a_script_that_finds_its_files_in_the_directory() {
+    compare(30, cases(3, true), |node, case, here| {
+        let mut command = node.command(&["map", "--in", ".", "--env", &format!("SCRIPT={}", case.script())]);
+        command.args(case.deletes.then_some("--delete")).arg("bash -c \"$SCRIPT\" bash {}");
+        command.args(case.files()).current_dir(here);
+        finish(command, b"").err
+    });
+}
+
+#[test]
 fn so_does_map_that_is_interrupted_and_resumed() {
     compare(25, cases(3, true), |node, case, here| {
         let mut first = map_command(node, case, here, &["-j1"]);

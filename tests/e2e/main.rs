@@ -18,6 +18,7 @@ mod depth;
 #[path = "../rig/device.rs"]
 mod device;
 mod differential;
+mod directory_clients;
 mod doctor;
 mod downloads;
 mod each_device;
@@ -41,6 +42,7 @@ mod limits;
 mod logs;
 mod long_output;
 mod map;
+mod map_directories;
 mod mcp;
 mod mqtt;
 mod names;

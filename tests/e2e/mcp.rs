@@ -114,6 +114,25 @@ fn an_assistant_runs_commands_and_leaves_nothing_behind() {
 }
 
 #[test]
+fn directories_and_data_come_only_from_the_allowed_folders() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+    let script = "mkdir -p open/src closed; echo secret > closed/key; cd open; echo 1 > src/a; echo 2 > src/b
+        echo b > src/.rcignore; echo m > model; ln -s ../../closed src/dir; ln -s ../../closed/key src/key; ln -s ../closed up";
+    assert_eq!(crate::device::finish(crate::map::shell(&node, dir.path(), script), b"").code, 0);
+    let mut server = Server::start(&node, &["--files", dir.path().join("open").to_str().expect("text")]);
+    let command = "test -L model && test -L src/key && cat model src/* src/dir/key 2> /dev/null; true";
+    let arguments = json!({ "command": command, "local_files": ["src"], "data": ["model"] });
+    let (text, failed) = server.call("run_command", &arguments);
+    assert!(!failed && text.ends_with("stdout:\nm\n1\n"), "{text}");
+    for (list, path) in [("local_files", "up"), ("local_files", ".."), ("data", "src/dir"), ("data", "src/key")] {
+        let (text, failed) = server.call("run_command", &json!({ "command": "true", list: [path] }));
+        assert!(failed && text.contains("is not open to this server"), "{path}: {text}");
+    }
+}
+
+#[test]
 fn a_read_only_server_runs_nothing() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);

@@ -215,3 +215,28 @@ fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
     let tasks = attic.json(&["ps", "--limit", "6"]);
     assert!(tasks.as_array().expect("a list").iter().any(|task| task["device"] == "barn"), "{tasks:#}");
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn older_devices_leave_a_schedule_with_a_directory_to_the_others() {
+    let (old, _) = release();
+    let trio = Trio::start_with(&["--allow", "command"], |node| {
+        if node.name == "barn" {
+            node.program.clone_from(&old);
+        }
+    });
+    let here = tempfile::tempdir().expect("a temporary directory");
+    // The old device is the first in line for a third of them.
+    let script =
+        "mkdir d; echo 1 > d/x; for n in $(seq 9); do rc-node schedule add s$n 'every 10s' --in d -- cat d/x; done";
+    let said = crate::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
+    assert_eq!(said.code, 0, "{said:?}");
+    for name in (1..=9).map(|n| format!("s{n}")) {
+        let (first, _) = until("it has run", PATIENCE, || {
+            let runs = trio.nodes[0].json(&["schedule", "history", &name]);
+            runs.as_array().and_then(|runs| runs.last().cloned()).ok_or_else(|| format!("{name}: {runs}"))
+        });
+        let id = first["task_id"].as_str().unwrap_or_else(|| panic!("{name}: {first}"));
+        assert_eq!(trio.nodes[0].result(id, PATIENCE)["stdout"], "1\n");
+    }
+}

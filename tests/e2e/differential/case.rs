@@ -157,10 +157,14 @@ impl Case {
         self.filled(words.map(|word| format!("'{}'", word.replace('\'', "'\\''"))))
     }
 
+    /// The command as a script whose argument is the file.
+    pub fn script(&self) -> String {
+        self.filled(["$1", "${1%.*}", "${1#*/}", "$(basename \"$1\" .txt)"].map(|word| format!("\"{word}\"")))
+    }
+
     /// Runs the command for one file after the other, in the shell that most users type it in.
     pub fn run_here(&self, root: &Path) {
-        let script =
-            self.filled(["$1", "${1%.*}", "${1#*/}", "$(basename \"$1\" .txt)"].map(|word| format!("\"{word}\"")));
+        let script = self.script();
         for file in self.files() {
             let mut shell = Command::new("bash");
             shell.args(["-c", &script, "bash"]).arg(file);
