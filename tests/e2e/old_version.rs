@@ -105,6 +105,33 @@ fn an_old_device_reads_that_a_task_failed_because_its_device_left() {
 
 #[test]
 #[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_older_device_is_a_second_disk_for_a_large_file_and_has_one() {
+    let (old, _) = release();
+    let mut trio = Trio::start_with(&[], |node| {
+        if node.name != "attic" {
+            node.program.clone_from(&old);
+        }
+    });
+    let here = tempfile::tempdir().expect("a temporary directory");
+    let submit = |at: usize| {
+        let (file, text) = (here.path().join("payload"), at.to_string().repeat(2 << 20));
+        std::fs::write(&file, format!("\"{text}\"")).expect("room");
+        let payload = format!("@{}", file.display());
+        let reply = trio.nodes[at].json(&["submit", "echo", "--payload", &payload, "--only-device", "attic"]);
+        assert!(reply["acks"].as_u64() >= Some(2), "{reply:#}");
+        let id = reply["task_id"].as_str().expect("an id").to_owned();
+        assert_eq!(trio.nodes[at].result(&id, PATIENCE)["disks"], 2);
+        (id, text)
+    };
+    let tasks = [submit(0), submit(1)];
+    trio.nodes[0].kill();
+    for (id, text) in tasks {
+        assert!(trio.nodes[2].say(&["result", &id]).out.contains(&text));
+    }
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn files_travel_to_an_older_device_and_back() {
     let (old, _) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {

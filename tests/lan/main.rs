@@ -7,6 +7,7 @@ mod acceptor;
 mod api;
 mod cancel;
 mod clock;
+mod copies;
 #[path = "../rig/device.rs"]
 mod device;
 mod discovery;

@@ -9,6 +9,7 @@
 mod alarm;
 mod answer;
 mod attempts;
+mod blob_replicas;
 mod blob_staging;
 mod boot_summary;
 mod capacity;

@@ -173,7 +173,10 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
         "blob_stream" => || {
             let hold = [&[1, 2][..], &[7; 32], &300_000_u64.to_be_bytes(), &1_000_u32.to_be_bytes()].concat();
             let head = [&[0xff; 4][..], &[0], &300_000_u64.to_be_bytes(), &[9; 64]].concat();
-            vec![[&hold[..], &1_u32.to_be_bytes(), &head].concat(), hold]
+            let request = |kind, number: u64| [&[1, kind][..], &[0; 32], &number.to_be_bytes(), &[0; 4]].concat();
+            let survey = [request(4, 1), vec![7; 48]].concat();
+            let hold_all = [&request(5, 60)[..], b"\0rc-node list 1\n\0\0\0\x01", &[7; 40]].concat();
+            vec![[&hold[..], &1_u32.to_be_bytes(), &head].concat(), hold, survey, hold_all]
         },
         "device_order" => || {
             let framed = |text: &str| [&(text.len() as u16).to_be_bytes()[..], text.as_bytes()].concat();

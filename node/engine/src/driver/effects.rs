@@ -49,7 +49,12 @@ impl Driver {
                     self.tasks.forget(*task);
                     self.requests.record_removed(*task);
                 }
-                DiskEntry::Member(member) => self.membership.member_changed(member, view),
+                DiskEntry::Member(member) => {
+                    self.membership.member_changed(member, view);
+                    if member.retired || member.revoked {
+                        self.attempts.blobs().set_departed(super::blob_replicas::departed(view));
+                    }
+                }
                 DiskEntry::Forget(..) | DiskEntry::PurgedNumbers(..) | DiskEntry::Clock { .. } => {}
             }
         }

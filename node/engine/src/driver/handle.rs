@@ -67,8 +67,9 @@ impl NodeHandle {
         let weak = WeakHandle(requests.downgrade());
         services.live.ask(Arc::new(weak.clone()));
         services.counter.ask(Arc::new(weak.clone()));
-        services.checkup.set_driver(Box::new(weak));
+        services.checkup.set_driver(Box::new(weak.clone()));
         let (view, telemetry) = (driver.core.view(), &driver.telemetry);
+        services.blobs.set_driver(view.me(), move |tasks, device| weak.share(tasks, device));
         Self {
             requests: RequestSender::Strong(requests),
             news: telemetry.news().clone(),

@@ -157,6 +157,7 @@ impl Driver {
             return;
         };
         self.feed(SchedulerInput::Belongs(belongs));
+        self.attempts.blobs().set_departed(super::blob_replicas::departed(self.core.view()));
         if let Some(capacity) = self.membership.judge_itself(&self.links.client().me(), self.capacity.current()) {
             let gives_up = self.membership.why_draining().is_some();
             self.handle_capacity(CapacityUpdate { capacity, own_cpu_ppm: None, gives_up });

@@ -3,14 +3,19 @@
 //! To leave, this device accepts no more work, waits for what it runs, and hands its records over to the others. The
 //! files of its membership are removed after the node has stopped (`identity::leave`).
 
+use super::blob_replicas::replica_hosts;
 use super::handle::NodeHandle;
+use futures_util::stream::{self, StreamExt};
 use rc_node_model::reports::{DriverError, LeaveProgress};
+use rc_node_store::blobs::BlobHandover;
 use rc_scheduler::DeviceId;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Time for copying large data within one request; the next request continues.
 const BLOBS_TIME_MAX: Duration = Duration::from_secs(20);
+/// Blobs that are handed over at once, so that short ones do not each cost several round trips.
+const HANDOVERS_AHEAD: usize = 8;
 
 impl NodeHandle {
     /// Removes a device that is gone for good from the members. If it returns, it works for the cluster as long as it
@@ -24,7 +29,7 @@ impl NodeHandle {
     pub async fn leave(&self, force: bool) -> Result<LeaveProgress, DriverError> {
         let mut leaving = self.query(move |driver| driver.leave(force)).await?;
         if leaving.has_begun && leaving.running == 0 && leaving.tasks_only_here == 0 && !force {
-            leaving.blobs_only_here = self.hand_over_blobs().await;
+            leaving.blobs_only_here = self.hand_over_blobs().await?;
         }
         if leaving.has_begun && (force || leaving.is_ready()) {
             match self.registrar().leave().await {
@@ -37,18 +42,23 @@ impl NodeHandle {
         Ok(leaving)
     }
 
-    /// Copies the blobs that tasks name to another device each; most are there already. Returns the number of the rest.
-    async fn hand_over_blobs(&self) -> usize {
+    /// Gives the blobs that tasks need from this disk to as many other devices as keep them in a healthy cluster.
+    /// Returns the number of those that no other device keeps yet.
+    async fn hand_over_blobs(&self) -> Result<usize, DriverError> {
+        let hosts = self.query(|driver| replica_hosts(driver.core.view(), None)).await?;
+        let handovers = self.blobs().handovers(&hosts).await;
         let deadline = Instant::now() + BLOBS_TIME_MAX;
-        let named: Vec<_> = self.blobs().list(usize::MAX).into_iter().filter(|row| row.tasks > 0).collect();
-        let mut left = named.len();
-        for row in named {
-            let within = deadline.saturating_duration_since(Instant::now());
-            if within.is_zero() {
-                break;
+        let hand_over = |handover: BlobHandover| async move {
+            let mut is_only_here = handover.is_only_here;
+            if Instant::now() < deadline {
+                let (blobs, blob) = (self.blobs(), [handover.blob]);
+                let copying = blobs.copying(&blob);
+                let holders = blobs.replicate_among(&blob, handover.copies, handover.candidates, copying.time).await;
+                is_only_here &= self.share_records(&handover.tasks, &holders).await.is_empty();
             }
-            left -= usize::from(!self.blobs().replicate(&[row.blob], 1, &[], within).await.is_empty());
-        }
-        left
+            usize::from(is_only_here)
+        };
+        let left = stream::iter(handovers).map(hand_over).buffer_unordered(HANDOVERS_AHEAD);
+        Ok(left.collect::<Vec<_>>().await.into_iter().sum())
     }
 }

@@ -236,8 +236,11 @@ impl LocalAttempts {
         if outcome.body.len() <= PAYLOAD_BYTES_MAX && refs == BodyBlobs::default() {
             return Some(self.report_end(task, epoch, outcome));
         }
-        let granter = view.record(task).and_then(|record| record.resolve().lease.map(|lease| lease.by));
-        let prefer = granter.into_iter().chain(view.replica_set(task)).filter(|device| *device != view.me()).collect();
+        // All of these devices have the record, and the user most likely waits on the acceptor.
+        let state = view.record(task).map(|record| record.resolve());
+        let nearest =
+            state.into_iter().flat_map(|state| [state.submitted.map(|it| it.by), state.lease.map(|it| it.by)]);
+        let prefer = nearest.flatten().chain(view.replica_set(task)).collect();
         self.staging.store(task, epoch, outcome, refs, prefer);
         None
     }

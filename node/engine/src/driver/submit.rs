@@ -1,6 +1,7 @@
 //! Submits tasks: stores payloads that are too large for facts as blobs, and copies all named blobs to as many disks as
 //! requested before the tasks are accepted.
 
+use super::blob_replicas::replica_hosts;
 use super::handle::NodeHandle;
 use super::pending::AcceptedTasks;
 use super::request::DriverRequest;
@@ -87,17 +88,22 @@ impl NodeHandle {
         let blobs = self.blobs();
         let copying = blobs.copying(named);
         let copies = disks.unwrap_or(DISKS_DEFAULT).saturating_sub(1);
-        let mut holders = blobs.replicate(named, copies, &[], copying.time).await;
+        let mut holders = BTreeSet::new();
+        if copies > 0 {
+            let first = tasks.iter().map(|task| &task.spec).find(|spec| spec.all_blobs().next().is_some()).cloned();
+            let hosts = self.query(move |driver| replica_hosts(driver.core.view(), first.as_ref())).await?;
+            let hosts = blobs.nearest_first(named, hosts).await;
+            holders = blobs.replicate_among(named, copies, hosts, copying.time).await;
+        }
         let mut accepted = self.ask(|answer| DriverRequest::Submit { tasks, disks, answer }).await?;
-        let is_spread = accepted.least > accepted.disks.len();
-        // The devices that stored the tasks may differ from those that got the blobs first.
-        let (whole, mut others): (Vec<_>, Vec<_>) = accepted.disks.iter().skip(1).partition(|id| holders.contains(*id));
-        others.truncate(copies.saturating_sub(whole.len()));
-        holders.extend(blobs.replicate_to(named, &others, copying.time).await);
-        let me = accepted.disks.first().copied();
-        accepted.disks.retain(|device| Some(*device) == me || holders.contains(device));
-        // If the tasks are on different devices, no device is named, and the number holds for each task and each blob.
-        accepted.least = accepted.least.min(if is_spread { 1 + holders.len() } else { accepted.disks.len() });
+        let mut whole = self.share_records(&accepted.tasks, &holders).await;
+        // A device may fail between the blobs and the records. Another one that has the records takes its place.
+        let others = accepted.disks.iter().skip(1).filter(|device| !holders.contains(*device));
+        let others: Vec<_> = others.copied().take(copies.saturating_sub(whole.len())).collect();
+        whole.extend(blobs.replicate_to(named, &others, copying.time).await);
+        accepted.disks.truncate(1);
+        accepted.disks.extend(whole);
+        accepted.least = accepted.disks.len();
         Ok(accepted)
     }
 }

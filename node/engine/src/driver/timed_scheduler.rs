@@ -2,7 +2,9 @@
 
 use super::task_data::DATA_READER;
 use rc_node_base::clock;
-use rc_scheduler::{ClockTimes, Effect, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView};
+use rc_scheduler::{
+    ClockTimes, DeviceId, Effect, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView, TaskId,
+};
 
 /// The scheduler, with the times of its last input and of its next tick.
 pub(crate) struct TimedScheduler {
@@ -26,6 +28,12 @@ impl TimedScheduler {
     pub(super) fn handle(&mut self, input: SchedulerInput) {
         self.fed_at = clock::now();
         self.core.handle(self.fed_at, input);
+    }
+
+    /// Has the scheduler send records to a device; an input like the others.
+    pub(super) fn share(&mut self, tasks: &[TaskId], device: DeviceId) {
+        self.fed_at = clock::now();
+        self.core.share(self.fed_at, tasks, device);
     }
 
     /// The next effect; `None` when the scheduler is idle.

@@ -8,6 +8,7 @@ use super::state::Driver;
 use crate::node::checkup::DuplicateDetector;
 use crate::stats::EndedTasks;
 use async_trait::async_trait;
+use rc_node_base::boxed;
 use rc_node_model::reports::DriverError;
 use rc_node_model::stats::row::EndedPart;
 use rc_node_runner::live::LeaseLookup;
@@ -28,6 +29,17 @@ impl WeakHandle {
         let requests = self.0.upgrade().ok_or(DriverError::Stopping)?;
         requests.send(DriverRequest::call(answer, call)).await.map_err(|_| DriverError::Stopping)?;
         answered.await.map_err(|_| DriverError::Busy)?
+    }
+
+    /// Sends records to a device that has their blobs, without waiting.
+    pub(super) fn share(&self, tasks: Vec<TaskId>, device: DeviceId) {
+        let this = self.clone();
+        let share = move |driver: &mut Driver, to| {
+            driver.share(&tasks, device);
+            answer(to, Ok(()));
+        };
+        // An error means that the node is stopping.
+        boxed::spawn(async move { drop(this.call(share).await) });
     }
 
     /// Reads the scheduler's state; `None` if the node is stopping.

@@ -1,88 +1,195 @@
-//! Fetches the blobs that local records name, in the background.
+//! Fetches the blobs that local records name, in the background: short ones at once, large ones if [`CopyWatch`] finds
+//! that this device has to (rule 31b).
 
+use super::copy_watch::CopyWatch;
 use super::search::FetchError;
 use super::service::{BlobService, locked};
+use super::survey::CopyStanding;
 use rc_node_base::boxed;
-use rc_scheduler::{BlobHash, BlobRef};
-use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex};
+use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
-use tokio::sync::Semaphore;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
+/// Up to this many bytes, the blobs of a task follow its record to every device: asking would save little.
+pub(super) const SHORT_BYTES_MAX: u64 = 1 << 20;
 /// Blobs fetched at once in the background.
-const BACKGROUND_MAX: usize = 2;
+const WORKERS_MAX: usize = 2;
 /// Pause between two attempts to fetch a blob that no peer seems to have.
 const PAUSE_FIRST: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Rest after a pass for each missing blob, so that a stream of new tasks does not keep the CPU busy with the old ones.
+const REST_PER_BLOB: Duration = Duration::from_micros(50);
+
+/// Sends the records of tasks to a device, without waiting.
+pub(super) type RecordSender = Box<dyn Fn(Vec<TaskId>, DeviceId) + Send + Sync>;
 
 /// The state of fetching in the background.
+#[derive(Default)]
 pub(super) struct BackgroundFetches {
-    /// Time of the next attempt, and the pause after it.
-    pauses: Mutex<HashMap<BlobHash, (Instant, Duration)>>,
-    turns: Arc<Semaphore>,
-    /// Blobs being fetched in the background.
-    trying: Mutex<HashSet<BlobHash>>,
+    /// This device, and its way to send records.
+    pub(super) driver: OnceLock<(DeviceId, RecordSender)>,
+    pub(super) news: Mutex<ClusterNews>,
+    state: Mutex<FetchQueue>,
 }
 
-impl Default for BackgroundFetches {
-    fn default() -> Self {
-        Self { pauses: Mutex::default(), turns: Arc::new(Semaphore::new(BACKGROUND_MAX)), trying: Mutex::default() }
+/// Events that [`CopyWatch`] has yet to see.
+#[derive(Clone, Default)]
+pub(super) struct ClusterNews {
+    pub(super) has_new_peer: bool,
+    /// All devices that have left the cluster or were revoked.
+    pub(super) departed: BTreeSet<DeviceId>,
+}
+
+#[derive(Default)]
+struct FetchQueue {
+    /// Each blob with whether its members are fetched, too.
+    waiting: VecDeque<(BlobRef, bool)>,
+    /// The blobs in `waiting`, and those that the workers have taken.
+    taken: HashSet<BlobHash>,
+    workers: usize,
+    /// The number of callers that fetch each blob with its members, for whatever purpose.
+    coming: HashMap<BlobHash, usize>,
+    /// The time of the next attempt after a failure, and the pause before it.
+    failed: HashMap<BlobHash, (Instant, Duration)>,
+    /// The blobs of which this device has found too few copies.
+    short: HashSet<BlobHash>,
+    /// The blobs that enough other devices keep for all their tasks.
+    kept: HashSet<BlobHash>,
+}
+
+/// Tells other devices that a blob is on its way here, until this is dropped.
+pub(super) struct ComingGuard<'a>(&'a BackgroundFetches, BlobHash);
+
+impl Drop for ComingGuard<'_> {
+    fn drop(&mut self) {
+        let coming = &mut locked(&self.0.state).coming;
+        if let Some(count @ 2..) = coming.remove(&self.1) {
+            coming.insert(self.1, count - 1);
+        }
     }
 }
 
 impl BackgroundFetches {
     /// Another device is connected; it may have missing blobs.
     pub(super) fn peer_up(&self) {
-        locked(&self.pauses).clear();
+        locked(&self.state).failed.clear();
+        locked(&self.news).has_new_peer = true;
+    }
+
+    pub(super) fn coming(&self, hash: BlobHash) -> ComingGuard<'_> {
+        *locked(&self.state).coming.entry(hash).or_default() += 1;
+        ComingGuard(self, hash)
+    }
+
+    /// Whether this device is fetching a missing blob, or is ready to.
+    pub(super) fn standing(&self, hash: &BlobHash) -> Option<CopyStanding> {
+        let state = locked(&self.state);
+        if state.taken.contains(hash) || state.coming.contains_key(hash) {
+            return Some(CopyStanding::Coming);
+        }
+        (state.short.contains(hash) && !state.failed.contains_key(hash)).then_some(CopyStanding::Ready)
+    }
+
+    /// The time of the next attempt, if the last one has failed.
+    pub(super) fn retry_at(&self, hash: &BlobHash) -> Option<Instant> {
+        locked(&self.state).failed.get(hash).map(|(at, _)| *at)
+    }
+
+    /// Notes the findings of the latest surveys.
+    pub(super) fn set_findings(&self, short: HashSet<BlobHash>, kept: HashSet<BlobHash>) {
+        let mut state = locked(&self.state);
+        (state.short, state.kept) = (short, kept);
     }
 }
 
 impl BlobService {
-    /// Missing blobs whose next attempt is due.
-    fn due(&self) -> Vec<BlobRef> {
-        let now = Instant::now();
-        let missing = self.inner().store.missing();
-        let mut pauses = locked(&self.inner().background.pauses);
-        pauses.retain(|hash, _| missing.iter().any(|blob| blob.hash == *hash));
-        missing.into_iter().filter(|blob| pauses.get(&blob.hash).is_none_or(|(at, _)| *at <= now)).collect()
+    /// Names this device, and the function that sends the records of tasks to a device that has their blobs.
+    #[doc(hidden)]
+    pub fn set_driver(&self, me: DeviceId, send_records: impl Fn(Vec<TaskId>, DeviceId) + Send + Sync + 'static) {
+        self.inner().background.driver.get_or_init(|| (me, Box::new(send_records)));
     }
 
-    /// Starts fetching missing blobs while there is capacity; each finished fetch checks again.
-    pub(super) fn fetch_missing(&self) {
-        for blob in self.due() {
-            if locked(&self.inner().background.trying).contains(&blob.hash) {
-                continue;
+    /// Names all devices that have left the cluster or were revoked. Their copies count no more.
+    #[doc(hidden)]
+    pub fn set_departed(&self, departed: BTreeSet<DeviceId>) {
+        locked(&self.inner().background.news).departed = departed;
+        self.inner().wake.notify_one();
+    }
+
+    /// The number of blobs that local records need, and that neither this device nor enough others keep.
+    pub(super) fn count_missing(&self) -> usize {
+        let missing: HashSet<_> = self.wanted_by_task(true).iter().map(|(_, blob)| blob.hash).collect();
+        missing.difference(&locked(&self.inner().background.state).kept).count()
+    }
+
+    /// Starts the fetches that are due. Returns when to look again, unless something happens before.
+    pub(super) async fn fetch_missing(&self, watch: &mut CopyWatch) -> Option<Instant> {
+        let (background, missing) = (&self.inner().background, self.wanted_by_task(true));
+        let hashes: HashSet<_> = missing.iter().map(|(_, blob)| blob.hash).collect();
+        {
+            let FetchQueue { waiting, taken, failed, .. } = &mut *locked(&background.state);
+            failed.retain(|hash, _| hashes.contains(hash));
+            waiting.retain(|(blob, _)| hashes.contains(&blob.hash) || !taken.remove(&blob.hash));
+        }
+        let mut bytes = HashMap::<TaskId, u64>::new();
+        for (task, blob) in &missing {
+            let sum = bytes.entry(*task).or_default();
+            *sum = sum.saturating_add(self.sum_bytes([blob]));
+        }
+        let rest = REST_PER_BLOB.saturating_mul(u32::try_from(missing.len()).unwrap_or(u32::MAX));
+        let (large, short): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(task, _)| bytes[task] > SHORT_BYTES_MAX);
+        let (now, mut retries) = (Instant::now(), Vec::new());
+        for (_, blob) in short {
+            match background.retry_at(&blob.hash).filter(|at| *at > now) {
+                Some(at) => retries.push(at),
+                // The length of a list's members is unknown until the list is here.
+                None => self.enqueue(blob, self.total_bytes(&blob.hash).is_some()),
             }
-            let Ok(turn) = Arc::clone(&self.inner().background.turns).try_acquire_owned() else { return };
-            locked(&self.inner().background.trying).insert(blob.hash);
-            let blobs = self.clone();
-            boxed::spawn(async move {
-                let fetched = blobs.ensure_for_task(blob.hash, Some(blob.bytes)).await;
-                let mut pauses = locked(&blobs.inner().background.pauses);
-                match fetched {
-                    Ok(_) => drop(pauses.remove(&blob.hash)),
-                    Err(FetchError { error, .. }) => {
-                        tracing::debug!(blob = %blob.hash, %error, "cannot yet fetch a blob that a task needs");
-                        let again = |(_, pause): &(Instant, Duration)| (*pause * 2).min(PAUSE_MAX);
-                        let pause = pauses.get(&blob.hash).map_or(PAUSE_FIRST, again);
-                        pauses.insert(blob.hash, (Instant::now() + pause, pause));
-                    }
-                }
-                drop(pauses);
-                locked(&blobs.inner().background.trying).remove(&blob.hash);
-                drop(turn);
-                blobs.inner().wake.notify_one();
-            });
+        }
+        retries.extend(watch.pass(self, large).await);
+        if rest >= Duration::from_millis(1) {
+            sleep(rest).await;
+        }
+        retries.into_iter().min()
+    }
+
+    /// Has a worker fetch a blob.
+    pub(super) fn enqueue(&self, blob: BlobRef, with_members: bool) {
+        let mut state = locked(&self.inner().background.state);
+        if state.taken.insert(blob.hash) {
+            state.waiting.push_back((blob, with_members));
+            if state.workers < WORKERS_MAX {
+                state.workers += 1;
+                boxed::spawn(self.clone().work());
+            }
         }
     }
 
-    #[cfg(test)]
-    pub(super) fn next_pause(&self, hash: &BlobHash) -> Option<Duration> {
-        locked(&self.inner().background.pauses).get(hash).map(|(_, pause)| *pause)
-    }
-
-    pub(super) fn next_try(&self) -> Option<Instant> {
-        locked(&self.inner().background.pauses).values().map(|(at, _)| *at).min()
+    async fn work(self) {
+        let state = &self.inner().background.state;
+        let next = || {
+            let mut state = locked(state);
+            let next = state.waiting.pop_front();
+            state.workers -= usize::from(next.is_none());
+            next
+        };
+        while let Some((BlobRef { hash, bytes }, with_members)) = next() {
+            let fetched = if with_members {
+                self.ensure_with_members(hash, Some(bytes)).await
+            } else {
+                self.ensure_for_task(hash, Some(bytes)).await
+            };
+            let mut state = locked(state);
+            state.taken.remove(&hash);
+            let before = state.failed.remove(&hash);
+            if let Err(FetchError { error, .. }) = fetched {
+                tracing::debug!(blob = %hash, %error, "cannot yet fetch a blob that a task needs");
+                let pause = before.map_or(PAUSE_FIRST, |(_, pause)| (pause * 2).min(PAUSE_MAX));
+                state.failed.insert(hash, (Instant::now() + pause, pause));
+            }
+            self.inner().wake.notify_one();
+        }
     }
 }

@@ -1,22 +1,35 @@
 //! Replicates blobs: asks other devices to hold a copy, and counts a copy once that device has it on disk.
+//!
+//! `HoldAll` is followed by a list of blobs (see [`super::list`]). The peer answers `Busy` at once and whenever it has
+//! made progress, and another status when it has all of them with their members, or cannot store them. Older versions
+//! close the stream. They are asked to `Hold` one blob after the other, but never a list, whose members they would drop.
 
 use super::copy_time;
-use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason};
+use super::list::{LIST_MEMBERS_MAX, encode_list, read_list};
+use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason, FetchError};
 use super::service::{BlobService, locked};
 use super::wire::{self, BlobWireRequest, BlobWireStatus};
-use futures_util::stream::{FuturesUnordered, StreamExt};
+use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
+use rc_node_base::network::PeerStream;
 use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::BTreeSet;
 use std::io;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Requests to hold a blob that are open at once. Further ones wait, so that streams for other purposes need not.
 pub(super) const ASKING_MAX: usize = 32;
 /// A device that has not asked for a group for this long has stopped copying.
 const STALL_TIME_MAX: Duration = Duration::from_secs(60);
+/// Blobs of one request that are asked for at once, so that short ones do not each cost a round trip.
+const BLOBS_AHEAD: usize = 8;
+/// Least time between two reports of progress; less than any [`copy_time`].
+const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
+/// Longest list of blobs in a request, in bytes.
+const REQUEST_BYTES_MAX: u64 = 64 + 40 * LIST_MEMBERS_MAX as u64;
 
 /// Blobs for which copies are being made; counted until this is dropped.
 pub struct CopyGuard<'a> {
@@ -38,9 +51,22 @@ impl BlobService {
     #[doc(hidden)]
     pub fn copying<'a>(&self, blobs: impl IntoIterator<Item = &'a BlobRef>) -> CopyGuard<'_> {
         let all = &self.inner().copying;
-        let bytes = blobs.into_iter().map(|blob| blob.bytes).sum();
+        let bytes = self.sum_bytes(blobs);
         let before = all.fetch_add(bytes, Ordering::Relaxed);
         CopyGuard { bytes, all, time: copy_time(before.saturating_add(bytes)) }
+    }
+
+    /// The length of blobs with their members.
+    pub(super) fn sum_bytes<'a>(&self, blobs: impl IntoIterator<Item = &'a BlobRef>) -> u64 {
+        blobs
+            .into_iter()
+            .map(|blob| self.total_bytes(&blob.hash).unwrap_or(0).max(blob.bytes))
+            .fold(0, u64::saturating_add)
+    }
+
+    /// Whether a blob on this disk has members.
+    pub(super) fn is_list(&self, blob: BlobRef) -> bool {
+        self.sum_bytes([&blob]) > blob.bytes
     }
 
     /// Copies local blobs to `copies` other devices, those in `prefer` first, and waits for that. Each device
@@ -53,9 +79,22 @@ impl BlobService {
         within: Duration,
     ) -> BTreeSet<DeviceId> {
         let linked = self.inner().network.linked();
-        let preferred: Vec<_> = prefer.iter().copied().filter(|peer| linked.contains(peer)).collect();
-        let others = linked.iter().copied().filter(|peer| !preferred.contains(peer));
-        let mut candidates = preferred.iter().copied().chain(others);
+        let others = linked.into_iter().filter(|peer| !prefer.contains(peer));
+        self.replicate_among(blobs, copies, prefer.iter().copied().chain(others).collect(), within).await
+    }
+
+    /// The same with only these devices, in this order.
+    #[doc(hidden)]
+    pub async fn replicate_among(
+        &self,
+        blobs: &[BlobRef],
+        copies: usize,
+        mut candidates: Vec<DeviceId>,
+        within: Duration,
+    ) -> BTreeSet<DeviceId> {
+        let mut untried = BTreeSet::from_iter(self.inner().network.linked());
+        candidates.retain(|peer| untried.remove(peer));
+        let mut candidates = candidates.into_iter();
         let mut under_way = FuturesUnordered::new();
         let mut holders = BTreeSet::new();
         while holders.len() < copies {
@@ -80,31 +119,17 @@ impl BlobService {
     }
 
     async fn hold_all(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> bool {
-        let began = Instant::now();
-        for blob in blobs {
-            match self.hold(peer, *blob, began, within).await {
-                Ok(BlobWireStatus::Here) => {}
-                Ok(status) => {
-                    tracing::info!(%peer, blob = %blob.hash, ?status, "a device did not store a copy of a blob");
-                    return false;
-                }
-                Err(error) => {
-                    tracing::info!(%peer, blob = %blob.hash, %error, "a device did not store a copy of a blob");
-                    return false;
-                }
-            }
+        match self.hold(peer, blobs, within).await {
+            Ok(BlobWireStatus::Here) => return true,
+            Ok(status) => tracing::info!(%peer, blobs = blobs.len(), ?status, "a device did not store a copy of blobs"),
+            Err(error) => tracing::info!(%peer, blobs = blobs.len(), %error, "a device did not store a copy of blobs"),
         }
-        true
+        false
     }
 
-    /// Has a peer hold a blob, and waits as long as the peer makes progress.
-    async fn hold(
-        &self,
-        peer: DeviceId,
-        blob: BlobRef,
-        began: Instant,
-        within: Duration,
-    ) -> io::Result<BlobWireStatus> {
+    /// Has a peer hold blobs, and waits as long as the peer makes progress.
+    async fn hold(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> io::Result<BlobWireStatus> {
+        let began = Instant::now();
         let served = || locked(&self.inner().served).get(&peer).copied().filter(|at| *at >= began);
         let may_return = || match locked(&self.inner().down).get(&peer) {
             Some(DisconnectReason::Since(since)) => since.elapsed() < DROPOUT_MAX,
@@ -112,10 +137,11 @@ impl BlobService {
             None => true,
         };
         let mut held = pin!(async {
+            let mut has_answered = false;
             loop {
-                match self.ask_hold(peer, blob).await {
+                match self.ask_hold(peer, blobs, &mut has_answered).await {
                     Ok(BlobWireStatus::Busy) => {}
-                    Err(_) if served().is_some() && may_return() => {}
+                    Err(_) if has_answered && served().is_some() && may_return() => {}
                     answer => return answer,
                 }
                 sleep(ASK_PAUSE).await;
@@ -132,12 +158,91 @@ impl BlobService {
         }
     }
 
-    async fn ask_hold(&self, peer: DeviceId, blob: BlobRef) -> io::Result<BlobWireStatus> {
+    /// Asks once. Sets `has_answered` if the peer can do what is asked, so that it is worth asking again.
+    async fn ask_hold(&self, peer: DeviceId, blobs: &[BlobRef], has_answered: &mut bool) -> io::Result<BlobWireStatus> {
         // The semaphore is never closed.
         let _turn = self.inner().asking.acquire().await;
-        let mut stream = self.inner().network.open(peer).await?;
+        let (mut stream, list) = (self.inner().network.open(peer).await?, encode_list(blobs));
+        let ask = async {
+            wire::send_request(&mut stream, BlobWireRequest::HoldAll { bytes: list.len() as u64 }).await?;
+            stream.write_all(&list).await?;
+            stream.flush().await?;
+            wire::read_status(&mut stream).await
+        };
+        let asked = ask.await;
+        if asked.is_err() && !blobs.iter().any(|blob| self.is_list(*blob)) {
+            *has_answered = true;
+            return self.ask_older_version(peer, blobs).await;
+        }
+        asked?;
+        *has_answered = true;
         // This side decides when to give up, by closing the stream.
-        wire::send_request(&mut stream, BlobWireRequest::Hold { blob, wait: Duration::MAX }).await?;
-        wire::read_status(&mut stream).await
+        loop {
+            match wire::read_status(&mut stream).await? {
+                BlobWireStatus::Busy => _ = locked(&self.inner().served).insert(peer, Instant::now()),
+                status => return Ok(status),
+            }
+        }
     }
+
+    async fn ask_older_version(&self, peer: DeviceId, blobs: &[BlobRef]) -> io::Result<BlobWireStatus> {
+        for blob in blobs {
+            let mut stream = self.inner().network.open(peer).await?;
+            wire::send_request(&mut stream, BlobWireRequest::Hold { blob: *blob, wait: Duration::MAX }).await?;
+            match wire::read_status(&mut stream).await? {
+                BlobWireStatus::Here => {}
+                status => return Ok(status),
+            }
+        }
+        Ok(BlobWireStatus::Here)
+    }
+
+    /// Stores blobs for a peer.
+    pub(super) async fn answer_hold_all(
+        &self,
+        peer: DeviceId,
+        stream: &mut Box<dyn PeerStream>,
+        blobs: &[BlobRef],
+    ) -> io::Result<()> {
+        wire::send_status(stream, BlobWireStatus::Busy).await?;
+        // None of them may give way to another one.
+        let _pins = self.pin(blobs.iter().map(|blob| blob.hash));
+        let fetch = |blob: BlobRef| async move {
+            self.fetch_with_members(blob.hash, Some(blob.bytes), Some(peer), DROPOUT_MAX).await.map(drop)
+        };
+        let mut held = pin!(async {
+            // The semaphore is never closed.
+            let _turn = self.inner().holding.acquire().await;
+            stream::iter(blobs.to_vec()).map(fetch).buffer_unordered(BLOBS_AHEAD).try_collect::<()>().await
+        });
+        let bytes_in = || self.inner().counters.bytes_in.load(Ordering::Relaxed);
+        let mut reported = bytes_in();
+        let held = loop {
+            tokio::select! {
+                held = &mut held => break held,
+                // The peer sends nothing more, so this is the end of the stream: it no longer wants the copy.
+                _ = stream.read_u8() => return Ok(()),
+                () = sleep(PROGRESS_PERIOD) => {}
+            }
+            if std::mem::replace(&mut reported, bytes_in()) != reported {
+                wire::send_status(stream, BlobWireStatus::Busy).await?;
+            }
+        };
+        let status = match held {
+            Ok(()) if blobs.iter().all(|blob| self.expect_task(&blob.hash).is_some()) => BlobWireStatus::Here,
+            Ok(()) => BlobWireStatus::Absent,
+            Err(FetchError { error, .. }) => {
+                tracing::debug!(%peer, %error, "cannot store a copy of blobs for a peer");
+                if error.is_full() { BlobWireStatus::Full } else { BlobWireStatus::Absent }
+            }
+        };
+        wire::send_status(stream, status).await
+    }
+}
+
+/// Reads the list that follows `HoldAll`.
+pub(super) async fn read_blobs<R: AsyncRead + Unpin>(stream: &mut R, bytes: u64) -> io::Result<Vec<BlobRef>> {
+    let mut list = Vec::new();
+    stream.take(bytes.min(REQUEST_BYTES_MAX)).read_to_end(&mut list).await?;
+    read_list(&mut &list[..])?.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not a list of blobs"))
 }

@@ -84,18 +84,6 @@ pub struct BlobHolding {
     pub last_used_ms: u64,
 }
 
-/// A blob of which records want a copy on this disk: a named input of an open task, or a named result.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct WantedBlob {
-    /// Hash and length.
-    pub blob: BlobRef,
-    /// Up to eight of those tasks.
-    pub tasks: Vec<TaskId>,
-    /// Whether it is here with all its members.
-    pub is_whole: bool,
-}
-
 /// The blobs that were removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

@@ -1,7 +1,7 @@
 //! The part of the blob service that tells the store what is needed, and asks it what it holds and why.
 
 use super::error::BlobError;
-use super::holdings::{BlobHolding, BlobUse, FreedSpace, WantedBlob};
+use super::holdings::{BlobHolding, BlobUse, FreedSpace};
 use super::refs::TaskBlobs;
 use super::service::BlobService;
 use super::store::{BlobStore, PinGuard};
@@ -79,14 +79,8 @@ impl BlobService {
         self.inner().store.evictable_bytes()
     }
 
-    /// The blobs of which records want a copy on this disk, without their members.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn wanted(&self) -> Vec<WantedBlob> {
-        self.inner().store.wanted()
-    }
-
-    /// The same, once for each task that wants them; with `only_missing`, those that are not whole.
+    /// The blobs of which records want a copy on this disk, without their members, once for each task; with
+    /// `only_missing`, those that are not whole.
     #[must_use]
     #[doc(hidden)]
     pub fn wanted_by_task(&self, only_missing: bool) -> Vec<(TaskId, BlobRef)> {
@@ -112,13 +106,6 @@ impl BlobService {
     #[doc(hidden)]
     pub fn is_whole(&self, hash: &BlobHash) -> bool {
         self.inner().store.is_whole(hash)
-    }
-
-    /// Whether a blob is here with all its members, and a record wants it here.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn keeps_whole(&self, hash: &BlobHash) -> bool {
-        self.inner().store.keeps_whole(hash)
     }
 
     /// Removes all blobs that give way.

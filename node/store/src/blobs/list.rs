@@ -84,6 +84,7 @@ impl BlobService {
         first: Option<DeviceId>,
         dropout_max: Duration,
     ) -> Result<BlobRef, FetchError> {
+        let _coming = self.inner().background.coming(hash);
         let blob = self.fetch(hash, bytes, first, dropout_max).await?;
         let fetch = |member: BlobRef| self.fetch(member.hash, Some(member.bytes), first, dropout_max);
         let fetches = stream::iter(self.members(hash).await?).map(fetch).buffer_unordered(MEMBERS_AHEAD);

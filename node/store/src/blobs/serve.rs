@@ -38,6 +38,11 @@ async fn in_time<T>(limit: Duration, what: impl Future<Output = io::Result<T>>) 
 async fn answer(blobs: &BlobService, peer: DeviceId, stream: &mut Box<dyn PeerStream>) -> io::Result<()> {
     match in_time(ASK_TIME_MAX, wire::read_request(stream)).await? {
         BlobWireRequest::Get { hash } => send_blob(blobs, peer, stream, hash).await,
+        BlobWireRequest::Survey { count } => in_time(ASK_TIME_MAX, blobs.answer_survey(stream, count)).await,
+        BlobWireRequest::HoldAll { bytes } => {
+            let wanted = in_time(ASK_TIME_MAX, super::copies::read_blobs(stream, bytes)).await?;
+            blobs.answer_hold_all(peer, stream, &wanted).await
+        }
         BlobWireRequest::Hold { blob, wait } => {
             let held = timeout(wait, async {
                 // The semaphore is never closed.
@@ -50,7 +55,7 @@ async fn answer(blobs: &BlobService, peer: DeviceId, stream: &mut Box<dyn PeerSt
                 _ = stream.read_u8() => return Ok(()),
             };
             let status = match held {
-                Ok(Ok(_)) => BlobWireStatus::Here,
+                Ok(Ok(_)) => blobs.expect_task(&blob.hash).map_or(BlobWireStatus::Absent, |_| BlobWireStatus::Here),
                 Ok(Err(FetchError { error, .. })) if error.is_full() => BlobWireStatus::Full,
                 Ok(Err(FetchError { error, .. })) => {
                     tracing::debug!(%peer, blob = %blob.hash, %error, "cannot store a copy of a blob for a peer");

@@ -2,6 +2,7 @@
 //! that local records name, and removes them with the last record that names them.
 
 use super::background::BackgroundFetches;
+use super::copy_watch::CopyWatch;
 use super::error::BlobError;
 use super::fetch::SharedFetch;
 use super::refs::TaskBlobs;
@@ -51,7 +52,7 @@ pub(super) struct BlobCounters {
 pub struct BlobStats {
     /// Disk usage of the store.
     pub usage: StoreUsage,
-    /// Blobs that local records name but that are not on this disk.
+    /// Blobs that local records need, and that neither this device nor enough others keep.
     pub missing: usize,
     /// Blobs fetched from peers.
     pub fetched: u64,
@@ -279,6 +280,7 @@ impl BlobService {
     #[doc(hidden)]
     pub fn peer_down(&self, peer: DeviceId) {
         locked(&self.0.down).insert(peer, DisconnectReason::Since(Instant::now()));
+        self.0.wake.notify_one();
     }
 
     /// The node of another device has stopped, so no transfer waits for it.
@@ -307,7 +309,7 @@ impl BlobService {
         let counters = &self.0.counters;
         BlobStats {
             usage: self.0.store.usage(),
-            missing: self.0.store.missing().len(),
+            missing: self.count_missing(),
             fetched: read(&counters.fetched),
             bytes_in: read(&counters.bytes_in),
             refused: read(&counters.refused),
@@ -317,11 +319,11 @@ impl BlobService {
 
 /// Fetches missing blobs and removes unneeded ones, until the node stops.
 async fn maintain(inner: Weak<BlobServiceInner>) {
-    let mut collected = Instant::now();
+    let (mut collected, mut watch) = (Instant::now(), CopyWatch::new());
     loop {
         let Some(strong) = inner.upgrade() else { return };
         let blobs = BlobService(strong);
-        blobs.fetch_missing();
+        let next = blobs.fetch_missing(&mut watch).await;
         let period = blobs.0.store.grace().clamp(PERIOD_MIN, PERIOD);
         if collected.elapsed() >= period {
             collected = Instant::now();
@@ -331,7 +333,7 @@ async fn maintain(inner: Weak<BlobServiceInner>) {
                 tracing::info!(blobs = used.blobs, bytes = used.used, "removed blobs that no task uses; stored now");
             }
         }
-        let next = blobs.next_try().map_or(period, |at| at.saturating_duration_since(Instant::now()).min(period));
+        let next = next.map_or(period, |at| at.saturating_duration_since(Instant::now()).min(period));
         // Wakes at once when notified. The time limit also lets the loop notice that the node has stopped.
         let _ = tokio::time::timeout(next, blobs.0.wake.notified()).await;
     }

@@ -1,5 +1,7 @@
 //! Tests with stores that talk over in-memory pipes, some of which damage, cut or stop the data.
 
+mod copies;
+
 use super::*;
 use crate::eventually::eventually;
 use async_trait::async_trait;
@@ -280,16 +282,16 @@ async fn copies_go_to_preferred_devices_and_only_real_ones_count() {
 #[tokio::test(flavor = "multi_thread")]
 async fn blobs_follow_the_records_that_name_them() {
     let (lan, [a, b], _dir) = stores();
-    let blob = put(&a, &data(2 * MIB, 0)).await;
+    let blob = put(&a, &data(MIB, 0)).await;
     let task = TaskId([1; 16]);
     b.refer(task, TaskBlobs::naming(&[blob]));
     eventually("it is fetched in the background", async || b.here(&blob.hash).is_some()).await;
     assert_eq!(b.stats().missing, 0);
     // No peer has this blob, so it is tried again when one connects.
-    let late = put(&a, &data(2 * MIB, 1)).await;
+    let late = put(&a, &data(MIB, 1)).await;
     lan.leave(0);
     b.refer(TaskId([2; 16]), TaskBlobs::naming(&[late]));
-    eventually("a fetch was tried", async || b.next_pause(&late.hash).is_some()).await;
+    eventually("a fetch was tried", async || b.inner().background.retry_at(&late.hash).is_some()).await;
     assert_eq!(b.stats().missing, 1);
     lan.0.lock().unwrap().insert(device(0), (a.clone(), Fault::None));
     b.peer_up(device(0));

@@ -16,6 +16,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 const VERSION: u8 = StreamKind::Blobs.byte();
 const GET: u8 = 1;
 const HOLD: u8 = 2;
+const SURVEY: u8 = 4;
+const HOLD_ALL: u8 = 5;
 /// Sent instead of a group's length when the group can no longer be read.
 const GONE: u32 = u32::MAX;
 
@@ -33,6 +35,16 @@ pub(super) enum BlobWireRequest {
         blob: BlobRef,
         /// Give up after this time.
         wait: Duration,
+    },
+    /// Say whether these tasks' blobs are kept here; see [`super::survey`].
+    Survey {
+        /// The number of questions that follow.
+        count: u64,
+    },
+    /// Store a copy of several blobs with their members; see [`super::copies`].
+    HoldAll {
+        /// The length of the list of them that follows.
+        bytes: u64,
     },
 }
 
@@ -56,6 +68,8 @@ fn invalid(what: &str) -> io::Error {
 pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request: BlobWireRequest) -> io::Result<()> {
     let (kind, hash, bytes, wait) = match request {
         BlobWireRequest::Get { hash } => (GET, hash, 0, 0),
+        BlobWireRequest::Survey { count } => (SURVEY, BlobHash([0; 32]), count, 0),
+        BlobWireRequest::HoldAll { bytes } => (HOLD_ALL, BlobHash([0; 32]), bytes, 0),
         BlobWireRequest::Hold { blob, wait } => {
             (HOLD, blob.hash, blob.bytes, u32::try_from(wait.as_millis()).unwrap_or(u32::MAX))
         }
@@ -80,6 +94,8 @@ pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Re
     match kind {
         GET => Ok(BlobWireRequest::Get { hash }),
         HOLD => Ok(BlobWireRequest::Hold { blob: BlobRef { hash, bytes }, wait }),
+        SURVEY => Ok(BlobWireRequest::Survey { count: bytes }),
+        HOLD_ALL => Ok(BlobWireRequest::HoldAll { bytes }),
         _ => Err(invalid("unknown kind of request")),
     }
 }
@@ -154,8 +170,11 @@ pub(super) async fn read_group<R: AsyncRead + Unpin>(stream: &mut R, bytes: usiz
 /// Fuzz target: reads everything that a peer may send on a stream, a request with its groups and the answer to one.
 /// `bytes_max` limits a blob as its store would.
 pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R, bytes_max: u64) -> io::Result<()> {
-    if let BlobWireRequest::Hold { blob, .. } = read_request(stream).await? {
-        tree::HashTree::read(blob, &[]);
+    match read_request(stream).await? {
+        BlobWireRequest::Hold { blob, .. } => _ = tree::HashTree::read(blob, &[]),
+        BlobWireRequest::Survey { count } => _ = super::survey::read_questions(stream, count).await?,
+        BlobWireRequest::HoldAll { bytes } => _ = super::copies::read_blobs(stream, bytes).await?,
+        _ => {}
     }
     while let Some(group) = read_ask(stream).await? {
         if group > u64::from(u16::MAX) {

@@ -2,11 +2,11 @@
 
 use super::index::BlobEntry;
 use super::{BlobRow, BlobStore, StoreUsage};
-use crate::blobs::holdings::{BlobHolding, BlobUse, TASKS_LISTED_MAX, WantedBlob};
+use crate::blobs::holdings::{BlobHolding, BlobUse, TASKS_LISTED_MAX};
 use crate::blobs::refs::{BlobClaims, ClaimKind};
 use rc_node_base::clock;
 use rc_scheduler::{BlobHash, BlobRef, TaskId};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 impl BlobStore {
@@ -69,16 +69,6 @@ impl BlobStore {
         self.evictable.load(Ordering::Relaxed)
     }
 
-    pub(in crate::blobs) fn wanted(&self) -> Vec<WantedBlob> {
-        let index = self.index();
-        let wanted = |(hash, claims): (&BlobHash, &BlobClaims)| {
-            let tasks: Vec<_> = claims.wanting().take(TASKS_LISTED_MAX).collect();
-            let blob = BlobRef { hash: *hash, bytes: claims.bytes };
-            (!tasks.is_empty()).then(|| WantedBlob { blob, tasks, is_whole: index.is_whole(hash) })
-        };
-        index.refs.blobs.iter().filter_map(wanted).collect()
-    }
-
     pub(in crate::blobs) fn wanted_by_task(&self, only_missing: bool) -> Vec<(TaskId, BlobRef)> {
         let index = self.index();
         let blobs = index.refs.blobs.iter().filter(|(hash, _)| !(only_missing && index.is_whole(hash)));
@@ -96,29 +86,8 @@ impl BlobStore {
         self.index().blobs.get(hash).map(|it| it.bytes.saturating_add(it.list.as_ref().map_or(0, |list| list.bytes)))
     }
 
-    /// The blobs that records want on this disk and that are not here, members of lists included.
-    pub(in crate::blobs) fn missing(&self) -> Vec<BlobRef> {
-        let index = self.index();
-        let lacking = index.refs.blobs.iter().filter(|(hash, _)| index.refs.is_wanted(hash) && !index.is_whole(hash));
-        let (lists, absent): (Vec<_>, Vec<_>) = lacking.partition(|(hash, _)| index.blobs.contains_key(*hash));
-        let mut missing: Vec<_> = absent.iter().map(|(hash, it)| BlobRef { hash: **hash, bytes: it.bytes }).collect();
-        let lists: HashSet<_> = lists.into_iter().map(|(hash, _)| hash).collect();
-        for (hash, listed) in index.listed.iter().take_while(|_| !lists.is_empty()) {
-            let is_absent = !index.blobs.contains_key(hash) && !index.refs.is_wanted(hash);
-            if is_absent && listed.lists.iter().any(|root| lists.contains(&**root)) {
-                missing.push(BlobRef { hash: *hash, bytes: listed.bytes });
-            }
-        }
-        missing
-    }
-
     pub(in crate::blobs) fn is_whole(&self, hash: &BlobHash) -> bool {
         self.index().is_whole(hash)
-    }
-
-    pub(in crate::blobs) fn keeps_whole(&self, hash: &BlobHash) -> bool {
-        let index = self.index();
-        index.refs.is_wanted(hash) && index.is_whole(hash)
     }
 
     pub(in crate::blobs) fn has_blobs_of(&self, task: TaskId) -> bool {

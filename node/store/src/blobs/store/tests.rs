@@ -164,7 +164,7 @@ fn a_damaged_blob_is_detected_and_counts_as_missing() {
             }
         }
         assert!(matches!(read(&store, &blob.hash), Err(BlobError::Damaged(_))), "{hurt}");
-        assert!(!store.has(&blob.hash) && store.missing().contains(&blob), "{hurt}");
+        assert!(!store.has(&blob.hash) && store.wanted_by_task(true).iter().any(|(_, it)| *it == blob), "{hurt}");
     }
     assert_eq!(files(dir.path()).len(), 0);
 }
