@@ -56,9 +56,17 @@ pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(
     search.walk(&root, Path::new(""), 0)?;
     if search.found.limit.is_none() {
         // The deepest first, so that a reader can remove them in this order.
-        search.found.details.removed = search.unmet.iter().rev().map(|path| bytes_of(path)).collect();
+        let removed = search.unmet.iter().rev().filter(|path| is_missed(inputs, globs, path));
+        search.found.details.removed = removed.map(|path| bytes_of(path)).collect();
     }
     Ok((root, search.found))
+}
+
+/// Whether the removal of an input is reported. A directory may have thousands that nobody asks for.
+fn is_missed(inputs: &WorkDirSnapshot, globs: &[String], path: &Path) -> bool {
+    let is_in_tree =
+        inputs.files.get(path).map_or(inputs.directory_dates.contains_key(path), |file| file.in_tree.is_some());
+    !is_in_tree || globs.iter().any(|glob| out_matches(glob.as_bytes(), path.as_os_str().as_bytes()))
 }
 
 fn bytes_of(path: &Path) -> BytePath {
