@@ -18,6 +18,7 @@ mod depth;
 #[path = "../rig/device.rs"]
 mod device;
 mod differential;
+mod directories;
 mod directory_clients;
 mod doctor;
 mod downloads;

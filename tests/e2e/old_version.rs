@@ -267,3 +267,31 @@ fn older_devices_leave_a_schedule_with_a_directory_to_the_others() {
         assert_eq!(trio.nodes[0].result(id, PATIENCE)["stdout"], "1\n");
     }
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_directory_never_goes_to_an_older_device_even_if_that_coordinates() {
+    let (old, _) = release();
+    let mut trio = Trio::start_with(&["--allow", "command"], |node| {
+        if node.name == "barn" {
+            node.program.clone_from(&old);
+        }
+    });
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let say = |line: &str| crate::directories::shell(&trio.nodes[0], home.path(), line);
+    let submit = "rc-node submit command -p 'command=cat p/a' --in p";
+    let said = say(&format!("mkdir p; echo text > p/a; {submit} --only-device barn"));
+    assert!(said.code == 7 && said.err.contains("needs a newer rc-node"), "{said:?}");
+    let explained = say(&format!("rc-node explain {}", said.out.trim())).out;
+    assert!(explained.contains("a newer rc-node") && !explained.contains("--allow"), "{explained}");
+
+    assert_eq!(say("rc-node peers pause attic; rc-node peers pause cellar").code, 0);
+    let ids = say(&format!("for n in 1 2 3 4 5 6; do {submit} || true; done")).out;
+    trio.nodes[0].kill();
+    assert_eq!(trio.nodes[2].say(&["peers", "resume", "cellar"]).code, 0);
+    assert_eq!(ids.lines().count(), 6);
+    for id in ids.lines() {
+        let result = trio.nodes[1].result(id, PATIENCE);
+        assert!(result["result"]["stdout"] == "text\n" && result["device"] == "cellar", "{result:#}");
+    }
+}

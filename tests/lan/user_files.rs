@@ -90,3 +90,24 @@ fn a_job_survives_killed_programs_a_pulled_link_and_a_full_disk() {
     assert_eq!(laptop.run("cksum out/* | sed s/out/in/"), laptop.run("cat expected"));
     assert_eq!(laptop.run("echo $(sort -u log | wc -l) $(wc -l < log) $(ls -A in | grep -cv gz)"), "16 16 0");
 }
+
+#[test]
+fn a_directory_goes_between_users_and_an_edit_sends_only_a_small_part() {
+    let Some(lan) = Lan::cluster(2, &["--allow", "command"]) else { return };
+    let (host, other) = (&lan.hosts[0], &lan.hosts[1]);
+    host.run(
+        "mkdir -p p/fixed; cd p; head -c 6000000 /dev/urandom | split -b 2000 -a 4 -d; touch fixed/a; chmod 555 fixed",
+    );
+    let received = |edit: &str| {
+        let (sum, before) = (host.run(&format!("cd p; {edit}; cat x* | cksum")), other.traffic().received);
+        assert_eq!(host.run("cd p; rc-node exec --only-device barn --in . -- sh -c 'cat x* | cksum'"), sum);
+        other.traffic().received - before
+    };
+    let [first, same, edited, added] = ["true", "true", "echo more >> x1500", "echo new > x0100a"].map(received);
+    assert!(first > 6_000_000 && same < 100_000, "{first} {same}");
+    assert!(edited < 1_500_000 && added < 1_500_000, "{edited} {added}");
+    for name in ["x0007", "fixed"] {
+        let said = host.say(&format!("chmod 0 p/{name}; rc-node exec --in p -- true"));
+        assert!(said.code == 2 && said.err.contains(&format!("cannot read p/{name}\n")), "{said:?}");
+    }
+}

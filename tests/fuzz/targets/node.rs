@@ -222,6 +222,32 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let ask = framed(r#"{"url":"http://a.example:8/b%20c?d#sha256=00:e","action":"look"}"#);
             vec![[ask, framed(r#"{"running":{"bytes_done":1,"bytes":7}}"#)].concat()]
         },
+        "tree_blob" => || {
+            let (blob, numbers) = ([&[7; 32][..], &4_u64.to_be_bytes()].concat(), [1_u64, 3, 4].map(u64::to_be_bytes));
+            let file = [&b"\0\x01a\0\0\x01\xa4\x01"[..], &[9; 8], b"p", &blob, &[1; 9]].concat();
+            vec![
+                [&b"\0rc-node list 1\n\0\0\0\x01"[..], &blob, b"\0rc-node tree 1\n", &numbers.concat()].concat(),
+                [&[1][..], &blob, b"\0\0\0\0\x01\xed\0d", &file, b"\0\x01b\0\0\x01\xff\0l\0\x01a"].concat(),
+            ]
+        },
+        "tree_tar" => || {
+            let entry = |kind: u8, path: &str, content: &[u8]| {
+                let mut block = vec![0; 512];
+                let length = format!("{:o}", content.len());
+                for (at, field) in [(0, path), (100, "644"), (124, &length), (148, "        "), (157, "d/a")] {
+                    block[at..at + field.len()].copy_from_slice(field.as_bytes());
+                }
+                block[156] = kind;
+                let sum = format!("{:07o}", block.iter().map(|byte| u32::from(*byte)).sum::<u32>());
+                block[148..155].copy_from_slice(sum.as_bytes());
+                block.extend(content);
+                block.resize(block.len().next_multiple_of(512), 0);
+                block
+            };
+            let pax = entry(b'x', "", b"14 path=./d/a\n14 mtime=-1.5\n10 size=1\n");
+            let links = [entry(b'L', "", b"d/long/name"), entry(b'1', "b", b""), entry(b'2', "c", b"")].concat();
+            vec![[pax, entry(b'0', "a", b"x"), links, vec![0; 512]].concat()]
+        },
         "log_frames" => || vec![include_bytes!("../../../node/store/src/storage/tests/golden/version1.log").to_vec()],
         "worker_reply" => || {
             let head = br#"{"value":{"Ok":{"result":1,"repr":null}},"printed":"","printed_more":false}"#;
