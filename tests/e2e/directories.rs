@@ -152,6 +152,8 @@ fn a_directory_beyond_the_limit_of_a_device_or_a_blob_that_is_none_fails_with_th
     let said =
         shell(&node, home.path(), "head -c 2000000 /dev/zero > p/large; rc-node exec --max-retries 0 --in p -- true");
     assert!(said.code == 125 && said.err.contains("--max-task-disk"), "{said:?}");
+    // Data is no part of the copy.
+    run(&node, home.path(), "cd p; rc-node exec --in . --data large -- test -s large -a -s a");
     let blob = run(&node, home.path(), "rc-node blob put p/a").out;
     let payload =
         serde_json::json!({ "argv": ["true"], "in": [{ "path": "d", "blob": blob.trim(), "directory": true }] });

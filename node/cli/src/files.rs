@@ -197,8 +197,15 @@ impl CommandFiles {
 
     /// Lists the directories, for which it may ask the user; nothing is read or sent yet.
     pub(super) fn list(&mut self, place: &NodePaths) -> Result<(), CliError> {
-        let all = self.ins.iter_mut().chain(self.data.iter_mut().filter_map(|data| data.local.as_mut()));
-        for local in all.filter(|local| local.source.is_none()) {
+        for local in self.ins.iter_mut().filter(|local| local.source.is_none()) {
+            // Data takes the place of these, and must not be copied with the directory.
+            let top = system::file_name(trees::prefix_of(&local.sent));
+            let data = self.data.iter().filter_map(|data| Path::new(&data.entry.path).strip_prefix(&top).ok());
+            let left_out = data.map(Path::to_owned).collect();
+            local.source = Some(LocalSource::open_without(place, &local.path, self.options, left_out)?);
+        }
+        for local in self.data.iter_mut().filter_map(|data| data.local.as_mut()).filter(|local| local.source.is_none())
+        {
             local.source = Some(LocalSource::open(place, &local.path, self.options)?);
         }
         Ok(())

@@ -142,7 +142,11 @@ impl SendOptions {
 
 /// Lists a directory, and says what stays here unasked. Asks nothing.
 pub(crate) fn walk(place: &NodePaths, path: &Path, options: SendOptions) -> Result<LocalTree, TreeError> {
-    let mut tree = LocalTree::walk(path, &options.walk(&place.data_dir))?;
+    walk_with(path, &options.walk(&place.data_dir))
+}
+
+fn walk_with(path: &Path, options: &WalkOptions) -> Result<LocalTree, TreeError> {
+    let mut tree = LocalTree::walk(path, options)?;
     let (mut notices, mut progress) = (NoticeLog::default(), ProgressReporter::stderr());
     for text in tree.notices.drain(..) {
         notices.tell(&mut progress, (NoticeKind::Differs, text));
@@ -165,13 +169,26 @@ impl LocalSource {
 
     /// Opens a file, or lists a directory, for which it may ask the user. Nothing is read or sent yet.
     pub(crate) fn open(place: &NodePaths, path: &Path, options: SendOptions) -> Result<Self, CliError> {
+        Self::open_without(place, path, options, Vec::new())
+    }
+
+    /// The same without some paths below a directory.
+    pub(crate) fn open_without(
+        place: &NodePaths,
+        path: &Path,
+        options: SendOptions,
+        left_out: Vec<PathBuf>,
+    ) -> Result<Self, CliError> {
         if !path.is_dir() {
             return Self::open_file(path);
         }
-        Ok(Self::Directory(match walk(place, path, options) {
+        let mut options = options.walk(&place.data_dir);
+        options.left_out = left_out;
+        Ok(Self::Directory(match walk_with(path, &options) {
             Err(TreeError::Unconfirmed(doubt)) => {
                 confirm(&std::path::absolute(path).unwrap_or_else(|_| path.to_owned()), &doubt)?;
-                walk(place, path, SendOptions { is_confirmed: true, ..options })?
+                options.is_confirmed = true;
+                walk_with(path, &options)?
             }
             tree => tree?,
         }))

@@ -8,7 +8,6 @@ use crate::format::{EntryKind, FileContent, TreeEntry, TreeRoot, split_path};
 use crate::read::{BlobSource, IndexSequence, open_member};
 use crate::system;
 use rc_node_base::file_details::to_nanoseconds;
-use rc_node_base::units::show_size;
 use rc_scheduler::{BlobHash, BlobRef};
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -32,8 +31,6 @@ pub struct UnpackOptions {
     pub read_only: bool,
     /// The directory of the copy keeps its own mode and date.
     pub keeps_top: bool,
-    /// The most disk space that the copy may take, in bytes.
-    pub bytes_max: Option<u64>,
     /// Gets the first try at each large file.
     pub link: Option<LinkHook>,
 }
@@ -64,6 +61,7 @@ struct ContentReader {
 }
 
 /// Copies a stored directory into `dir`, which exists. Files that are there already stay, and directories are merged.
+/// The copy takes no more than [`TreeRoot::disk_bytes`], which the caller may check first.
 ///
 /// # Errors
 /// The source fails, the blobs are not a directory, or a file cannot be written. A part of the copy may be there.
@@ -74,10 +72,6 @@ pub async fn unpack<S: BlobSource>(
     options: UnpackOptions,
 ) -> Result<(), TreeFailure<S::Error>> {
     let root = TreeRoot::fetch(source, root).await?;
-    if let Some(max) = options.bytes_max.filter(|max| root.disk_bytes() > *max) {
-        let (needed, max) = (show_size(root.disk_bytes()), show_size(max));
-        return Err(TreeError::Limit(format!("the directory takes {needed}, and there is room for {max}")).into());
-    }
     let now_ns = to_nanoseconds(SystemTime::now() - OLDER).unwrap_or(0);
     let mut writer = TreeWriter { top: dir.to_owned(), options, now_ns, open: Vec::new(), linked: HashMap::new() };
     let mut indexes = IndexSequence::new(&root);

@@ -33,6 +33,8 @@ pub struct WalkOptions {
     pub home: Option<PathBuf>,
     /// The node's data directory, which has its keys and is always left out.
     pub data_dir: Option<PathBuf>,
+    /// Further paths below the directory to leave out.
+    pub left_out: Vec<PathBuf>,
 }
 
 /// The entries of a directory on this device.
@@ -210,6 +212,9 @@ impl TreeWalker<'_> {
                 continue;
             }
             let path = if dir.is_empty() { name } else { [dir, &name].join(&b'/') };
+            if self.options.left_out.iter().any(|other| *other == system::path_of(&path)) {
+                continue;
+            }
             check_path(&path)?;
             match fs::symlink_metadata(&local) {
                 Ok(about) => self.add(path, &local, &about)?,

@@ -101,14 +101,15 @@ impl BlobStaging {
         let fetch = boxed::spawn(async move {
             let progress = watch::Sender::new(None);
             let current = watch::Sender::new(None);
-            let mut before = (None, 0);
-            let report = || {
+            let before = watch::Sender::new((None, 0));
+            let report = || async {
                 let hash = *current.borrow();
-                let (done, bytes) = hash.map_or((0, 0), |hash| blobs.arrived(&hash));
+                let arrival = blobs.arrival(hash.as_slice()).await;
+                let (done, bytes) = (arrival.bytes_done, arrival.bytes);
                 let text = if let Some(DownloadProgress { bytes_done, bytes }) = *progress.borrow() {
                     let whole = bytes.map(|bytes| format!(" of {}", show_size(bytes))).unwrap_or_default();
                     format!("downloading its data: {}{whole}", show_size(bytes_done))
-                } else if std::mem::replace(&mut before, (hash, done)) == (hash, done) || done == 0 {
+                } else if before.send_replace((hash, done)) == (hash, done) || done == 0 {
                     "waits for its data".to_owned()
                 } else {
                     format!("fetching its data: {} of {}", show_size(done), show_size(bytes))
@@ -195,7 +196,7 @@ impl BlobStaging {
         self.storing.insert((task, epoch), stop.clone());
         boxed::spawn(async move {
             let text = "copying its result to another device";
-            let report = || drop(tell.send(StagingEvent::Transfer { task, epoch, text: text.to_owned() }));
+            let report = || async { drop(tell.send(StagingEvent::Transfer { task, epoch, text: text.to_owned() })) };
             let outcome = reporting(stored(&blobs, outcome, refs, &prefer, &stop), report).await;
             drop(tell.send(StagingEvent::Stored { task, epoch, outcome }));
         });
@@ -203,12 +204,12 @@ impl BlobStaging {
 }
 
 /// Waits for a transfer, and calls `report` from time to time.
-async fn reporting<T>(transfer: impl Future<Output = T>, mut report: impl FnMut()) -> T {
+async fn reporting<T, R: Future<Output = ()>>(transfer: impl Future<Output = T>, report: impl Fn() -> R) -> T {
     let (mut transfer, mut pause) = (pin!(transfer), REPORT_FIRST);
     loop {
         match tokio::time::timeout(pause, &mut transfer).await {
             Ok(done) => return done,
-            Err(_) => report(),
+            Err(_) => report().await,
         }
         pause = REPORT_PERIOD;
     }

@@ -133,10 +133,8 @@ pub(crate) async fn stage(
             // The submitter may not know the length of a blob, but it is known here.
             pins.push(blobs.pin([blob.hash]));
             *blob = blobs.ensure(blob.hash, None).await.map_err(DriverError::blob)?;
-            if named.insert(*blob) {
-                for member in blobs.members(blob.hash).await.map_err(DriverError::blob)? {
-                    blobs.ensure(member.hash, Some(member.bytes)).await.map_err(DriverError::blob)?;
-                }
+            if named.insert(*blob) && !blobs.is_whole(&blob.hash) {
+                blobs.ensure_with_members(blob.hash, None).await.map_err(|failed| DriverError::blob(failed.error))?;
             }
         }
     }

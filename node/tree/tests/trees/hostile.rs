@@ -87,14 +87,11 @@ async fn a_tree_that_is_too_large_is_refused_before_it_is_written() {
     let blob = place.add(b"text");
     let index = [vec![0], dir(""), file("a", b'f', blob)].concat();
     for (root, expected) in [
-        (root(&place, &index, blob, (2, 1 << 30)), "there is room for"),
-        (root(&place, &index, blob, (1_000, 4)), "there is room for"),
+        (root(&place, &index, blob, (2, 3)), "more files or bytes than it says"),
         (root(&place, &index, blob, (u64::MAX, 4)), "more than 500000 files"),
         (blob, "is not a directory"),
     ] {
-        let mut options = UnpackOptions::default();
-        options.bytes_max = Some(1 << 20);
-        let error = place.unpack(root, "copy", options).await.expect_err(expected);
+        let error = place.unpack(root, "copy", UnpackOptions::default()).await.expect_err(expected);
         assert!(error.to_string().contains(expected), "{error}");
         assert_eq!(sh(&place.path("copy"), "ls"), b"");
     }

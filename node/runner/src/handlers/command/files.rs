@@ -118,6 +118,9 @@ pub(super) async fn copy_inputs(
 ) -> Result<WorkDirSnapshot, TaskError> {
     let mut inputs = WorkDirSnapshot::new(work, user, umask).map_err(not_copied)?;
     let has_trees = !payload.input_trees.is_empty();
+    // Other commands run as the same user, and could put a link in the way of a copy that takes long.
+    let locked = user.filter(|_| has_trees);
+    locked.map_or(Ok(()), |_| chown(work, Some(rustix::process::geteuid().as_raw()), None)).map_err(not_copied)?;
     for (path, mode) in payload.directories.iter().filter(|_| !has_trees) {
         inputs.make_directories(path, *mode).map_err(not_copied)?;
     }
@@ -146,6 +149,7 @@ pub(super) async fn copy_inputs(
             }
         }
     }
+    locked.map_or(Ok(()), |user| chown(work, Some(user.uid), None)).map_err(not_copied)?;
     Ok(inputs)
 }
 
