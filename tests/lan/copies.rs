@@ -19,7 +19,7 @@ fn new_file(lan: &Lan, host: usize, name: &str) -> String {
     lan.hosts[host].run(&format!("head -c {BYTES} /dev/urandom > {name}; rc-node blob put {name}"))[..64].to_owned()
 }
 
-/// Those of these hosts that have a blob.
+/// The hosts among these that have a blob.
 fn having(lan: &Lan, hosts: impl IntoIterator<Item = usize>, hash: &str) -> Vec<usize> {
     hosts.into_iter().filter(|host| json(lan, *host, "blob ls").to_string().contains(hash)).collect()
 }

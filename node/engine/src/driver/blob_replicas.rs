@@ -14,7 +14,7 @@ const STORE_TIME_MAX: Duration = Duration::from_secs(2);
 const PAUSE_FIRST: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(64);
 
-/// The other devices that are online and store tasks of others. With a task, those that are likely to run it come first,
+/// The other devices that are online and store tasks of others. With a task, those likely to run it come first,
 /// because they need its blobs anyway.
 pub(super) fn replica_hosts(view: SchedulerView<'_>, task: Option<&TaskSpec>) -> Vec<DeviceId> {
     let mut hosts: BTreeSet<_> = view.members().replica_hosts().collect();

@@ -2,7 +2,7 @@
 //!
 //! `HoldAll` is followed by a list of blobs (see [`super::list`]). The peer answers `Busy` at once and whenever it has
 //! made progress, and another status when it has all of them with their members, or cannot store them. Older versions
-//! close the stream. They are asked to `Hold` one blob after the other, but never a list, whose members they would drop.
+//! close the stream. They are asked to `Hold` the blobs one by one, but never a list, whose members they would drop.
 
 use super::copy_time;
 use super::list::{LIST_MEMBERS_MAX, encode_list, read_list};

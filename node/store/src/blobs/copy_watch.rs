@@ -2,7 +2,7 @@
 //! if fewer than two other devices keep it for the task, and no other device does so first (rule 31b).
 //!
 //! Devices agree without a leader. One that finds too few copies says that it is ready, and asks again a moment later.
-//! Those that are ready then have seen each other, and the first in rendezvous order fetches.
+//! All devices that are ready then have seen each other, and the first in rendezvous order fetches.
 
 use super::service::{BlobService, locked};
 use super::survey::{CopyQuestion, CopyStanding};

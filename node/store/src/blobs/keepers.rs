@@ -57,7 +57,7 @@ impl BlobService {
         ranked.into_iter().map(|(_, device)| device).collect()
     }
 
-    /// The blobs that this disk keeps for tasks and that need copies on `devices` before it goes; the most urgent first.
+    /// The blobs that this disk keeps for tasks and that need copies on `devices`; the most urgent first.
     #[doc(hidden)]
     pub async fn handovers(&self, devices: &[DeviceId]) -> Vec<BlobHandover> {
         let mut kept = self.wanted_by_task(false);
