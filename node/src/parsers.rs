@@ -19,6 +19,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("alias_search", alias_search),
     ("blob_arrival", blob_arrival),
     ("download_stream", download_stream),
+    ("store_request", store_request),
     ("membership_stream", rc_node_engine::node::membership::fuzz),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("tree_tar", rc_node_tree::fuzz_tar),
@@ -83,6 +84,11 @@ fn blob_arrival(bytes: &[u8]) {
 
 fn download_stream(bytes: &[u8]) {
     let done = rc_node_engine::downloads::fuzz_decode(&mut &bytes[..]).now_or_never();
+    assert!(done.is_some(), "it waited for more input");
+}
+
+fn store_request(bytes: &[u8]) {
+    let done = rc_node_engine::stores::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 

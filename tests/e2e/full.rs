@@ -91,6 +91,7 @@ fn start(dir: &tempfile::TempDir) -> Option<(SmallDisk, Device)> {
 fn a_batch_that_fills_the_disk_is_refused_as_a_whole() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let Some((_disk, mut node)) = start(&dir) else { return };
+    assert!(node.say(&["status"]).out.contains("FULL: no room for the files of tasks"));
     let task = format!("{}\n", serde_json::json!({"task_type": "echo", "payload": "x".repeat(20_000)}));
     let said = finish(node.command(&["batch", "submit", "-"]), task.repeat(430).as_bytes());
     assert_snapshot!(said, @"

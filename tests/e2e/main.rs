@@ -53,6 +53,7 @@ mod otlp;
 mod owner;
 mod placement;
 mod queue;
+mod removal;
 mod rename;
 mod retire_cluster;
 mod sandbox;

@@ -295,3 +295,37 @@ fn a_directory_never_goes_to_an_older_device_even_if_that_coordinates() {
         assert!(result["result"]["stdout"] == "text\n" && result["device"] == "cellar", "{result:#}");
     }
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_device_passes_a_removal_on_and_obeys_it_after_its_upgrade() {
+    use crate::removal::{UserDirectory, on_disk, until_empty, until_ended};
+    let (old, today) = (release().0, Device::new("".as_ref(), "", &[]).program.clone());
+    let mut trio = Trio::start_with(&["--allow", "command"], |node| {
+        if node.name == NAMES[1] {
+            node.program.clone_from(&old);
+        }
+    });
+    let id = UserDirectory::with(&["film"]).double(&trio.nodes[2], "film", &["--only-devices", NAMES[1]]);
+    trio.nodes.iter().for_each(|node| until_ended(node, &id));
+    trio.nodes[2].kill();
+    for args in [&["blob", "ls", "--all"][..], &["blob", "prune"], &["rm", &id]] {
+        let said = trio.nodes[0].say(args);
+        let is_named = |line: &str| line.starts_with(NAMES[1]) && line.contains("too old");
+        assert!(said.code == 0 && said.out.lines().any(is_named), "{said:?}");
+    }
+    until("the old device has the fact", PATIENCE, || match trio.nodes[1].say(&["history", &id]).out {
+        history if history.contains("kind 128") => Ok(()),
+        history => Err(history),
+    });
+    assert!(on_disk(&trio.nodes[0]) == 0 && on_disk(&trio.nodes[1]) > 0);
+    trio.nodes[0].kill();
+    let peer = crate::trio::address(&trio.nodes[1]);
+    trio.nodes[2].flags.extend(["--peer".to_owned(), peer]);
+    trio.nodes[2].start();
+    until_empty(&trio.nodes[2]);
+    trio.nodes[1].kill();
+    trio.nodes[1].program = today;
+    trio.nodes[1].start();
+    until_empty(&trio.nodes[1]);
+}

@@ -34,6 +34,8 @@ pub enum StreamKind {
     Checkup = 10,
     /// Searches for names and keys.
     Aliases = 12,
+    /// Lists or frees a blob store.
+    Stores = 13,
     /// Asks for the download of a URL.
     Downloads = 14,
     /// Asks how much of some blobs has arrived.
@@ -41,7 +43,7 @@ pub enum StreamKind {
 }
 
 impl StreamKind {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -50,6 +52,7 @@ impl StreamKind {
         Self::Membership,
         Self::Checkup,
         Self::Aliases,
+        Self::Stores,
         Self::Downloads,
         Self::Arrival,
     ];
@@ -236,7 +239,7 @@ mod tests {
         assert_eq!(
             Vec::from_iter(known).join(", "),
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
-             14 Downloads, 15 Arrival"
+             13 Stores, 14 Downloads, 15 Arrival"
         );
     }
 

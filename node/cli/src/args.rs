@@ -15,7 +15,7 @@ mod task;
 mod verbs;
 
 pub(super) use batch::{BatchArgs, BatchSubmitArgs, BatchVerb, SubmissionFlags, TaskSelection};
-pub(super) use blob::{BlobArgs, BlobVerb};
+pub(super) use blob::{BlobArgs, BlobVerb, RmArgs};
 pub(super) use cluster::{
     DemoArgs, DoctorArgs, InviteArgs, JoinArgs, LeaveArgs, NameArgs, OpenArgs, PeersArgs, StatusArgs,
 };

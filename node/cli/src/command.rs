@@ -43,6 +43,7 @@ mod show;
 mod stats;
 mod status;
 mod store_input;
+mod stores;
 mod submit;
 mod task;
 mod template;
@@ -53,7 +54,7 @@ use super::args::McpArgs;
 use super::args::{
     AttachArgs, BatchArgs, BlobArgs, CancelArgs, DemoArgs, DoctorArgs, EventsArgs, ExecArgs, FlowArgs, GlobalFlags,
     IdArgs, InviteArgs, JoinArgs, LeaveArgs, LogsArgs, MapArgs, NameArgs, OpenArgs, PeersArgs, PolicyArgs, PsArgs,
-    ResultArgs, SchedArgs, ScheduleArgs, ServiceArgs, StatusArgs, SubmitArgs, TaskArgs, TemplateArgs, WaitArgs,
+    ResultArgs, RmArgs, SchedArgs, ScheduleArgs, ServiceArgs, StatusArgs, SubmitArgs, TaskArgs, TemplateArgs, WaitArgs,
     WatchArgs,
 };
 use super::error::CliError;
@@ -191,6 +192,8 @@ it starts when a device becomes available.")]
         after_help = "Examples:\n  rc-node retry last\n  rc-node retry $(rc-node ps --status failed -o id)\nA retried task keeps its id."
     )]
     Retry(CancelArgs),
+    /// Delete the files of ended tasks and batches on all devices
+    Rm(RmArgs),
     /// Explain why a task runs where it does, or why it waits
     #[command(after_help = "\
 Examples:
@@ -229,7 +232,7 @@ If several devices are equally good, `submit` may choose another one of them.")]
     /// Print this device's metrics in the Prometheus format (also served at `/metrics`)
     #[command(after_help = "Example:\n  rc-node metrics | grep rcnode_tasks")]
     Metrics,
-    /// Store, fetch and list large files
+    /// Store, fetch, list and prune large files
     Blob(BlobArgs),
     /// Let an AI assistant use the cluster: a Model Context Protocol server on standard input and output
     #[cfg(feature = "mcp")]
@@ -307,6 +310,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::History(args)) => block(history::history(&place?, args)),
         Some(CliVerb::Batch(args)) => block(batch::batch(&place?, args)),
         Some(CliVerb::Retry(args)) => block(retry::retry(&place?, args)),
+        Some(CliVerb::Rm(args)) => block(stores::rm(&place?, args)),
         Some(CliVerb::Flow(args)) => block(flow::flow(place.ok(), args)),
         Some(CliVerb::Template(args)) => block(template::template(&place?, args)),
         Some(CliVerb::Events(args)) => block(events::events(&place?, args)),

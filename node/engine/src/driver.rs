@@ -28,6 +28,7 @@ mod leave;
 mod links;
 mod listed_blobs;
 mod local_attempts;
+mod local_records;
 mod log_fields;
 mod long_runs;
 mod membership;

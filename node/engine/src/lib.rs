@@ -13,4 +13,5 @@ pub mod metrics;
 pub mod node;
 pub mod service;
 pub mod stats;
+pub mod stores;
 pub mod telemetry;

@@ -19,6 +19,7 @@ mod schedule;
 mod series;
 mod states;
 mod stats;
+mod stores;
 mod task;
 mod template;
 mod why;
@@ -60,6 +61,7 @@ pub use policy::{LimitView, PauseRequest, PolicyView, ReadingsView, ReasonView, 
 pub use schedule::{ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork};
 pub use series::{DeviceSeriesView, MeasureView, SeriesView};
 pub use stats::{PercentilesView, StatsRowView, StatsView};
+pub use stores::{HoldingView, RemoveRequest, RemovedView, StoreView, StoresView, UnreachedReason, UnreachedStore};
 pub use task::{
     AcceptedView, AttemptView, BatchPlaceView, CancelledView, HistoryView, PlacementView, TaskDetail, TaskView,
     extra_name, status_filter,

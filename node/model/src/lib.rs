@@ -28,6 +28,7 @@ pub mod placeholder;
 pub mod problem;
 pub mod quantity;
 pub mod reasons;
+pub mod removal;
 pub mod reports;
 pub mod request;
 pub mod routes;

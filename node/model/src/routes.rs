@@ -8,6 +8,7 @@ mod members;
 mod monitoring;
 mod page;
 mod schedules;
+mod stores;
 mod tasks;
 
 pub use batches::*;
@@ -18,6 +19,7 @@ pub use members::*;
 pub use monitoring::*;
 pub use page::*;
 pub use schedules::*;
+pub use stores::*;
 pub use tasks::*;
 
 /// The descriptions of all routes.
@@ -32,6 +34,7 @@ pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
         monitoring::descriptions,
         page::descriptions,
         schedules::descriptions,
+        stores::descriptions,
         tasks::descriptions,
     ];
     topics.into_iter().flat_map(|describe| describe()).collect()

@@ -222,5 +222,13 @@ def tasks(status: str | None, limit: int, filters: Mapping[str, Any]) -> ApiCall
     return ApiCall("GET", f"/v1/tasks{query(status=status, limit=limit, **filters)}", list)
 
 
+def prune_stores(dry_run: bool) -> ApiCall[Json]:
+    return _post(f"/v1/stores/prune{query(dry_run=dry_run)}", {}, dict)
+
+
+def remove_files(ids: str | Iterable[str]) -> ApiCall[Json]:
+    return _post("/v1/stores/remove", {"ids": [ids] if isinstance(ids, str) else list(ids)}, dict)
+
+
 def stats(period: str, by: str) -> ApiCall[Json]:
     return ApiCall("GET", f"/v1/stats{query(period=period, by=by)}", dict)

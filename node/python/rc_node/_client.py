@@ -266,6 +266,18 @@ class Client:
 
     # Large data
 
+    def stores(self, limit: int = 50) -> Json:
+        """The use of each device's blob store, and its largest blobs with the reasons why they are there."""
+        return dict(self.get(f"/v1/stores?limit={limit}"))
+
+    def prune_stores(self, dry_run: bool = False) -> Json:
+        """Drops cached data and the inputs of ended tasks on every device that is online."""
+        return self._call(_calls.prune_stores(dry_run))
+
+    def remove_files(self, ids: str | Iterable[str]) -> Json:
+        """Removes the files of ended tasks and batches from all devices."""
+        return self._call(_calls.remove_files(ids))
+
     def put_blob(self, source: bytes | AnyPath | IO[bytes]) -> str:
         """Stores bytes, the file at a path, or what an open file yields. Returns the hash that names them."""
         if isinstance(source, (str, os.PathLike)):

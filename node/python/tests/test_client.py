@@ -237,6 +237,17 @@ class Commands(NodeCase):
         with self.assertRaisesRegex(rc_node.NoDevice, words):
             self.client.run(["true"], requirements=requirements)
 
+    def test_the_files_of_a_task_are_listed_and_removed(self):
+        task_id = self.client.submit("echo", "r" * 100_000)
+        self.client.result(task_id)
+        listed = lambda: [row.get("task_id") for row in self.client.stores(5000)["devices"][0].get("blobs", [])]
+        self.client.prune_stores()
+        self.assertIn(task_id, listed())
+        self.assertGreater(self.client.remove_files(task_id)["devices"][0]["freed"], 100_000)
+        self.assertNotIn(task_id, listed())
+        with self.assertRaisesRegex(Exception, "were removed"):
+            self.client.result(task_id)
+
     def test_blobs_are_files(self):
         source, copy = self.directory / "source", self.directory / "copy"
         source.write_bytes(os.urandom(3_000_000))

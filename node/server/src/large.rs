@@ -9,6 +9,7 @@ use futures_util::stream::{self, Stream, StreamExt};
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::ResultView;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::removal::files_removed;
 use rc_node_model::reports::TaskReport;
 use rc_node_store::blobs::{BlobError, BlobReader, BodyBlobs};
 use rc_scheduler::BlobRef;
@@ -22,8 +23,14 @@ fn body_of(report: &TaskReport) -> Option<BlobRef> {
     report.outcome.as_ref().and_then(|outcome| BodyBlobs::of(&outcome.body).body)
 }
 
+/// Fails if the body was among the task's files, and those were removed.
+pub(super) fn check_not_removed(report: &TaskReport) -> Result<(), ApiProblem> {
+    if report.are_files_removed() && body_of(report).is_some() { Err(files_removed(report.id)) } else { Ok(()) }
+}
+
 /// Loads the whole result into the report, for answers with many results.
 pub(super) async fn whole<N: NodeApi>(node: &N, report: &mut TaskReport) -> Result<(), ApiProblem> {
+    check_not_removed(report)?;
     if let (Some(blob), Some(blobs), Some(outcome)) = (body_of(report), node.blobs(), &mut report.outcome) {
         let refs = BodyBlobs { body: None, ..BodyBlobs::of(&outcome.body) };
         let body = blobs.load(blob, blobs.payload_bytes_max().max(blob.bytes)).await.map_err(unreachable)?;
@@ -38,6 +45,7 @@ pub(super) async fn result<N: NodeApi>(
     report: &TaskReport,
     view: ResultView,
 ) -> Result<Response, ApiProblem> {
+    check_not_removed(report)?;
     let (Some(blob), Some(blobs)) = (body_of(report), node.blobs()) else {
         return Ok(axum::Json(view).into_response());
     };

@@ -22,6 +22,7 @@ mod schedules;
 mod series;
 mod simulate;
 mod stats;
+mod stores;
 mod submit;
 mod tasks;
 mod wait;
@@ -73,6 +74,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         series::register,
         simulate::register,
         stats::register,
+        stores::register,
         submit::register,
         tasks::register,
         wait::register,

@@ -17,6 +17,7 @@ mod keeping;
 mod list;
 mod reader;
 mod refs;
+mod removal;
 mod search;
 mod serve;
 mod service;

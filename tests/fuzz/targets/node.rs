@@ -248,6 +248,12 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let links = [entry(b'L', "", b"d/long/name"), entry(b'1', "b", b""), entry(b'2', "c", b"")].concat();
             vec![[pax, entry(b'0', "a", b"x"), links, vec![0; 512]].concat()]
         },
+        "store_request" => || {
+            let framed = |text: &str| [&(text.len() as u32).to_be_bytes()[..], text.as_bytes()].concat();
+            let request = framed(r#"{"request":"check","tasks":["01arz3ndektsv4rrffq69g5fav"]}"#);
+            let answer = r#"{"Ok":{"store":{"used":9,"max_bytes":10,"blobs":[{"bytes":9}]},"needs":{"used":{}}}}"#;
+            vec![[request, framed(answer)].concat()]
+        },
         "log_frames" => || vec![include_bytes!("../../../node/store/src/storage/tests/golden/version1.log").to_vec()],
         "worker_reply" => || {
             let head = br#"{"value":{"Ok":{"result":1,"repr":null}},"printed":"","printed_more":false}"#;

@@ -1,6 +1,6 @@
-//! The flags of `blob`.
+//! The flags of `blob` and `rm`.
 
-use super::verbs::OutputArgs;
+use super::verbs::{OutputArgs, id};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
@@ -10,9 +10,10 @@ Examples:
   rc-node blob put video.mkv          print its hash; `-` is standard input
   rc-node submit echo --blob HASH     keep it with a task, on the task's devices
   rc-node blob get HASH -f copy.mkv   from this device or any that has it
-  rc-node blob ls
-A blob (a stored file) is kept as long as the record of a task that uses it. If no task uses it, it \
-is deleted after 24 hours (see `rc-node run --blobs-grace`).")]
+  rc-node blob ls --all               which device has what, and why
+  rc-node blob prune                  free space on all devices
+A blob is a stored file. A device keeps the inputs of open tasks, and results until `rc-node rm` removes them or \
+their task is purged. It drops other blobs when it needs room. `rc-node help storage` says more.")]
 pub(crate) struct BlobArgs {
     #[command(subcommand)]
     pub(crate) verb: BlobVerb,
@@ -40,10 +41,41 @@ pub(crate) enum BlobVerb {
         #[arg(short = 'f', long, value_name = "FILE")]
         file: Option<PathBuf>,
     },
-    /// List the blobs on this device
+    /// List the blobs on this device or on all, and why they are there
     #[command(visible_alias = "list")]
     Ls {
+        /// List the files and directories of all devices, largest first, with their tasks
+        #[arg(short, long)]
+        all: bool,
+        /// With --all: show at most N of each device [default: 50]
+        #[arg(long, value_name = "N", requires = "all")]
+        limit: Option<usize>,
         #[command(flatten)]
         output: OutputArgs,
     },
+    /// Delete cached data and the inputs of ended tasks on all online devices; results stay
+    Prune {
+        /// Only show how much would be freed
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  rc-node blob ls --all               find the tasks whose files take the most room
+  rc-node rm last
+  rc-node rm $(rc-node ps --status completed -o id)
+Deletes inputs, result files, and long results and output; this cannot be undone. The tasks stay listed. Files that \
+other tasks use stay, and devices that are offline delete theirs when they return.")]
+pub(crate) struct RmArgs {
+    /// Tasks, batches or flows: ids or their starts, names, idempotency keys, or `last`: the last task or batch
+    /// submitted here
+    #[arg(value_name = "TASK|BATCH", required = true, value_parser = id)]
+    pub(crate) ids: Vec<String>,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }

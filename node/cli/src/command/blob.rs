@@ -1,5 +1,6 @@
 //! `blob`: stores and fetches large files. Streams the data, so that a file need not fit into memory.
 
+use super::stores;
 use crate::args::{BlobArgs, BlobVerb};
 use crate::client::{download, upload};
 use crate::error::{CliError, ExitKind};
@@ -38,7 +39,9 @@ pub(super) async fn blob(place: &NodePaths, args: BlobArgs) -> Result<u8, CliErr
             }
         }
         BlobVerb::Get { hash, file } => get(place, &hash, file).await?,
-        BlobVerb::Ls { output } => {
+        BlobVerb::Prune { dry_run, output } => return stores::prune(place, dry_run, output.output).await,
+        BlobVerb::Ls { all: true, limit, output } => return stores::list(place, limit, output.output).await,
+        BlobVerb::Ls { output, .. } => {
             let mut session = NodeSession::daemon(place).await?;
             let view = session.client.call(BLOBS.call()).await?;
             let mut out = FormatPrinter::stdout(output.output);
@@ -62,11 +65,12 @@ fn table(view: &BlobsView) -> String {
     let mut text = String::new();
     for blob in &view.blobs {
         let tasks = match blob.tasks.unwrap_or(0) {
-            0 => "not used".to_owned(),
-            1 => "used by 1 task".to_owned(),
-            tasks => format!("used by {tasks} tasks"),
+            0 => String::new(),
+            1 => "; used by 1 task".to_owned(),
+            tasks => format!("; used by {tasks} tasks"),
         };
-        text.push_str(&format!("{}  {:>9}  {tasks}\n", blob.blob, show_size(blob.bytes)));
+        let reason = blob.reason_text.as_deref().unwrap_or("stored");
+        text.push_str(&format!("{}  {:>9}  {reason}{tasks}\n", blob.blob, show_size(blob.bytes)));
     }
     let (bytes, limit) = (show_size(view.used), show_size(view.max_bytes));
     let take = if view.blobs.len() == 1 { "blob takes" } else { "blobs take" };

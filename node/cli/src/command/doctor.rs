@@ -7,6 +7,7 @@ mod facts;
 mod finding;
 mod here;
 mod network;
+mod stores;
 #[cfg(test)]
 mod tests;
 mod work;
@@ -22,7 +23,7 @@ use finding::DoctorFinding;
 use rc_node_config::SettingsLayer;
 use rc_node_device::identity;
 use rc_node_model::api::{ClusterView, PeerView};
-use rc_node_model::routes::{CHECKUP, CLUSTER, PEERS};
+use rc_node_model::routes::{CHECKUP, CLUSTER, PEERS, STORES, StoresQuery};
 use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -69,16 +70,20 @@ fn findings(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     match devices::membership(facts) {
         // Everything else follows from that.
         Some(out) => vec![out],
-        None => [network::check(facts), work::check(facts), devices::check(facts)].concat(),
+        None => [network::check(facts), stores::check(facts), work::check(facts), devices::check(facts)].concat(),
     }
 }
 
 async fn ask(place: &NodePaths) -> Result<DoctorInputs, CliError> {
     let mut session = NodeSession::daemon(place).await?;
-    let checkup = session.client.call(CHECKUP.call()).await?;
+    let mut other = session.client.another();
+    let stores = other.call(STORES.call().query(&StoresQuery { limit: Some(0) }));
+    let (checkup, stores) = tokio::join!(session.client.call(CHECKUP.call()), stores);
+    // A node of an older version does not have the route.
+    let (checkup, stores) = (checkup?, stores.unwrap_or_default());
     let status = session.client.call(CLUSTER.call()).await?;
     let peers = session.client.call(PEERS.call()).await?;
-    Ok(DoctorInputs { status, peers, checkup, firewall: FirewallKind::find() })
+    Ok(DoctorInputs { status, peers, checkup, stores, firewall: FirewallKind::find() })
 }
 
 fn stopped(place: &NodePaths) -> DoctorFinding {
@@ -156,5 +161,5 @@ pub(super) fn is_wrong_in(peers: &[PeerView]) -> bool {
 
 /// Whether this device misses others, or accepts no work.
 pub(super) fn is_wrong(status: &ClusterView) -> bool {
-    status.peers_up < status.members || !status.blocked.is_empty() || !status.storage_healthy
+    status.peers_up < status.members || !status.blocked.is_empty() || !status.storage_healthy || status.disk_full
 }

@@ -22,6 +22,7 @@ use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome, Wat
 use choice::{InterruptChoice, ask};
 use rc_node_model::api::{AcceptedView, ResultView};
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::removal::files_removed;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::routes::CANCEL;
 use rc_scheduler::{ErrorClass, Status};
@@ -210,6 +211,9 @@ pub(super) async fn see_through(
                 // An error of ours must not look like the command's own exit code.
                 let hint = format!("to fetch the files again: rc-node result {id} --out DIR");
                 let ours = |error: CliError| {
+                    if view.are_files_removed() {
+                        return error.with_exit(ExitKind::ExecOurs);
+                    }
                     let why = [error.why, error.hint].join("; ").trim_matches([';', ' ']).to_owned();
                     CliError::new(ExitKind::ExecOurs, error.what, why, hint.clone())
                 };
@@ -341,6 +345,7 @@ async fn finish(client: &ApiClient, view: &ResultView, seen: &PrintedLog) -> Res
             print_streams(&mut FormatPrinter::stdout(OutputFormat::Table), &left)?;
             left.missing(&view.task_id)
         }
+        _ if seen.truncated && view.are_files_removed() => Some(files_removed(&view.task_id).into()),
         _ if seen.truncated || (is_broken_off && seen.output) => {
             let why = "a running command keeps only its latest output for readers that come later or pause for long, or \
                        the connection to its device was lost";

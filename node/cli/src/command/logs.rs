@@ -7,6 +7,7 @@ use crate::logs::{self, PrintedLog};
 use crate::output::OutputFormat;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
+use rc_node_model::removal::files_removed;
 use rc_node_model::routes::RESULT;
 use rc_node_model::states::StateWord;
 use rc_scheduler::Status;
@@ -22,12 +23,15 @@ pub(super) async fn logs(place: &NodePaths, args: LogsArgs) -> Result<u8, CliErr
         return if error.exit == ExitKind::Ok { Ok(ExitKind::Ok.code()) } else { Err(error) };
     }
     if seen.truncated && !raw {
+        let view = session.client.call(RESULT.of(&args.task.id)).await?;
+        if view.are_files_removed() {
+            return Err(files_removed(&view.task_id).into());
+        }
         let (why, hint) = if args.follow {
             let why =
                 "of a running task, only the last 256 KiB are kept for those who come later; or its device was lost";
             (why.to_owned(), format!("rc-node result {} prints all that is stored", args.task.id))
         } else {
-            let view = session.client.call(RESULT.of(&args.task.id)).await?;
             let why = match command_output(&view) {
                 Some(output) => output.unstored().unwrap_or_else(|| "no device that is online has it".to_owned()),
                 None => "only the first 64 KiB of each stream are stored, or its device was lost".to_owned(),

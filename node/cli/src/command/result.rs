@@ -15,6 +15,7 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::command_result::ResultOutput;
 use rc_node_model::handler::STREAM_BYTES_MAX;
 use rc_node_model::reasons::optional_words;
+use rc_node_model::removal::files_removed;
 use rc_node_model::routes::RESULT;
 use rc_scheduler::Status;
 use std::io::Write;
@@ -57,6 +58,8 @@ pub(super) struct CommandOutput {
     unfetched: Option<CliError>,
     /// Why the rest of a stream was not stored, should there be one.
     why_unstored: String,
+    /// The task's files were removed, and long streams with them.
+    is_removed: bool,
 }
 
 /// The output of a command; `None` for results of other task types.
@@ -90,6 +93,7 @@ pub(super) fn command_output(view: &ResultView) -> Option<CommandOutput> {
     };
     Some(CommandOutput {
         why_unstored,
+        is_removed: view.are_files_removed(),
         return_code: returned.return_code,
         stdout: ResultStream {
             bytes: bytes(&view.stdout_base64, &view.stdout, returned.stdout),
@@ -126,7 +130,7 @@ impl CommandOutput {
     /// Fetches all of each stream of which the result has only the beginning.
     pub(super) async fn complete(mut self, client: &ApiClient) -> Self {
         for kept in [&mut self.stdout, &mut self.stderr] {
-            let Some(blob) = kept.blob.take().filter(|_| kept.is_cut) else { continue };
+            let Some(blob) = kept.blob.take().filter(|_| kept.is_cut && !self.is_removed) else { continue };
             let mut whole = Vec::new();
             match download(client.socket(), &blob, &mut whole).await {
                 Ok(()) => (kept.bytes, kept.is_cut) = (whole, false),
@@ -143,6 +147,7 @@ impl CommandOutput {
     pub(super) fn missing(&self, task: &str) -> Option<CliError> {
         let what = "the output is incomplete: only the first 64 KiB of each stream are here";
         match &self.unfetched {
+            _ if self.is_removed && (self.stdout.is_cut || self.stderr.is_cut) => Some(files_removed(task).into()),
             Some(error) => {
                 let again = format!("rc-node result {task}, when more devices are online");
                 Some(CliError::new(ExitKind::Failed, what, format!("{}: {}", error.what, error.why), again))
@@ -219,6 +224,8 @@ pub(super) async fn print<W: Write>(
     }
     if let Some(error) = &missing {
         error.print();
+    } else if view.are_files_removed() {
+        ProgressReporter::stderr().notice(&format!("rc-node: {}", files_removed(&view.task_id).title));
     }
     if !ended {
         not_ended(view).print();

@@ -13,6 +13,7 @@ use crate::session::{NodePaths, NodeSession, next};
 use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome};
 use rc_node_base::text::mentions;
 use rc_node_model::api::AcceptedView;
+use rc_node_model::removal::{files_removed, says_removed};
 use rc_node_model::routes::{FIRST_RELEASE, PEERS, SUBMIT, SubmitQuery};
 use std::time::Duration;
 
@@ -130,6 +131,10 @@ fn notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], 
     if args.wait.is_some() && accepted.len() == 1 {
         // The wait reports why the task does not start.
         return;
+    }
+    let is_removed = |view: &&AcceptedView| says_removed(view.cause.as_ref());
+    for view in accepted.iter().filter(is_removed) {
+        progress.notice(&format!("rc-node: {}; use a new key to run it again", files_removed(&view.task_id).title));
     }
     for view in accepted.iter().filter(|view| no_fit(view)).take(3) {
         let why = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref());

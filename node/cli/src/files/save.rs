@@ -13,6 +13,7 @@ use crate::system::{self, path_bytes};
 use rc_node_base::file_details::out_matches;
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_model::api::ResultView;
+use rc_node_model::removal::files_removed;
 use rc_node_model::routes::{NOT_LIVE, TASK};
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -60,6 +61,9 @@ impl<'a> FileSaver<'a> {
     /// Writes the files of a task below `dir`.
     pub(crate) async fn save(&self, mut client: ApiClient, view: &ResultView, dir: &Path) -> Result<(), CliError> {
         let left = OutputFiles::of(view.result.as_deref());
+        if view.are_files_removed() && left.blobs().next().is_some() {
+            return Err(files_removed(&view.task_id).into());
+        }
         let here = |name: &Path| if dir == Path::new(".") { name.to_owned() } else { dir.join(name) };
         let mut router = |name: &Path, _: Option<&str>| {
             let is_asked = |outs: &[String]| outs.iter().any(|out| out_matches(out.as_bytes(), &path_bytes(name)));

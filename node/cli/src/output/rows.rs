@@ -306,7 +306,11 @@ impl DetailCard for ClusterView {
         self.id.clone()
     }
     fn lines(&self, wide: bool, _: &OutputStyle) -> Vec<(&'static str, StyledCell)> {
-        let disk = if self.storage_healthy { "OK" } else { "FAILING: cannot store new records" };
+        let disk = match (self.storage_healthy, self.disk_full) {
+            (true, false) => "OK",
+            (true, true) => "FULL: no room for the files of tasks",
+            (false, _) => "FAILING: cannot store new records",
+        };
         let current = if self.synced { "yes" } else { "not yet: fetching changes from the other devices" };
         let mut lines = vec![
             ("name", StyledCell::new(self.distinct_name.as_ref().unwrap_or(&self.name))),

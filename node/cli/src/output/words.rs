@@ -3,7 +3,7 @@
 use rc_node_model::api::ErrorView;
 
 /// Steps in a task's history. JSON calls them by the names of the recorded facts.
-const STEPS: [(&str, &str); 8] = [
+const STEPS: [(&str, &str); 9] = [
     ("leased", "assigned"),
     ("closed", "attempt ended"),
     ("lost", "device lost"),
@@ -12,6 +12,7 @@ const STEPS: [(&str, &str); 8] = [
     ("dep_done", "dependency completed"),
     ("settled", "outcome decided"),
     ("stable", "outcome stored"),
+    ("files_removed", "files removed"),
 ];
 
 /// A step of a task's history in plain words; unknown facts keep their names.

@@ -12,6 +12,7 @@ use crate::node::checkup::Checkup;
 use crate::node::invitations::InvitationService;
 use crate::node::membership::MembershipRegistrar;
 use crate::node::subsystems::NodeServices;
+use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{OrderSender, PolicyHandle};
@@ -67,6 +68,7 @@ impl NodeHandle {
         let weak = WeakHandle(requests.downgrade());
         services.live.ask(Arc::new(weak.clone()));
         services.counter.ask(Arc::new(weak.clone()));
+        services.stores.set_records(Box::new(weak.clone()));
         services.checkup.set_driver(Box::new(weak.clone()));
         let (view, telemetry) = (driver.core.view(), &driver.telemetry);
         services.blobs.set_driver(view.me(), move |tasks, device| weak.share(tasks, device));
@@ -99,6 +101,11 @@ impl NodeHandle {
     /// Searches the cluster for names and keys.
     pub(crate) const fn aliases(&self) -> &AliasFinder {
         &self.services.aliases
+    }
+
+    /// Sends requests to the blob stores of the cluster.
+    pub(crate) const fn stores(&self) -> &StoreExchange {
+        &self.services.stores
     }
 
     /// The owner's policy of this device.

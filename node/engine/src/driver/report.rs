@@ -17,6 +17,8 @@ pub(super) use history::history;
 pub(super) use times::newest_first;
 
 use super::long_runs;
+use rc_node_model::reasons::ReasonKind;
+use rc_node_model::removal::is_removed;
 use rc_node_model::reports::TaskReport;
 use rc_node_store::blobs::BodyBlobs;
 use rc_scheduler::{
@@ -55,7 +57,8 @@ fn build(
     let state = record.resolve();
     let live = live.filter(|live| status_now::is_current(&state, live));
     let status_now = status_now::of(view, id, record, live.as_ref(), spec.as_ref(), now)
-        .or_note(|| long_runs::note(spec.as_ref(), live.as_ref(), now.wall_ms));
+        .or_note(|| long_runs::note(spec.as_ref(), live.as_ref(), now.wall_ms))
+        .or_note(|| is_removed(record).then_some(ReasonKind::FilesRemoved));
     let reportable = state.is_reportable();
     let decided = state.settled.filter(|_| reportable).and_then(|settled| settled.verdict.epoch());
     let holder = decided.and_then(|epoch| attempts::holder(record, epoch));

@@ -49,7 +49,7 @@ impl StoredStream {
 }
 
 impl StoredOutput {
-    /// Empty if there is no result or its blob is unavailable.
+    /// Empty if there is no result; empty and cut if its blob is unavailable.
     pub(crate) async fn of(handle: &NodeHandle, report: &TaskReport) -> Self {
         #[derive(Default, Deserialize)]
         #[serde(default)]
@@ -63,17 +63,16 @@ impl StoredOutput {
             result: serde_json::Value,
         }
         let named = report.outcome.as_ref().map(|outcome| BodyBlobs::of(&outcome.body)).unwrap_or_default();
-        let bytes = match &report.outcome {
-            None => Vec::new(),
-            Some(outcome) => match named.body {
-                Some(blob) => {
-                    let blobs = handle.blobs();
-                    blobs.load(blob, blobs.payload_bytes_max()).await.unwrap_or_default()
-                }
-                None => outcome.body.to_vec(),
-            },
+        let (blobs, is_removed) = (handle.blobs(), report.are_files_removed());
+        let bytes = match named.body {
+            Some(_) if is_removed => None,
+            Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await.ok(),
+            None => Some(report.outcome.as_ref().map(|outcome| outcome.body.to_vec()).unwrap_or_default()),
         };
-        let body: StoredOutputBody = serde_json::from_slice(&bytes).unwrap_or_default();
+        let body: StoredOutputBody = match bytes {
+            Some(bytes) => serde_json::from_slice(&bytes).unwrap_or_default(),
+            None => StoredOutputBody { truncated: true, ..StoredOutputBody::default() },
+        };
         let result = Some(body.result).filter(serde_json::Value::is_object);
         let result: ResultOutput = result.and_then(|result| serde_json::from_value(result).ok()).unwrap_or_default();
         // If a program could not be started, the explanation is only in the result.
@@ -87,7 +86,7 @@ impl StoredOutput {
         for (stream, (name, hash)) in streams.iter_mut().zip(blobs) {
             // Older versions do not say which stream is longer.
             stream.is_cut = body.truncated && (body.cut.is_empty() || body.cut.iter().any(|cut| cut == name));
-            let hash = hash.and_then(|hash| hash.parse().ok());
+            let hash = hash.filter(|_| !is_removed).and_then(|hash| hash.parse().ok());
             stream.whole =
                 hash.and_then(|hash| named.made.iter().chain(&named.awaited).find(|blob| blob.hash == hash).copied());
         }

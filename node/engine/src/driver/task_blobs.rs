@@ -3,6 +3,7 @@
 
 use rc_node_base::text::mentions;
 use rc_node_model::conventions::blobs_read;
+use rc_node_model::removal::is_removed;
 use rc_node_store::blobs::{BlobService, BodyBlobs, TaskBlobs, TaskStage};
 use rc_scheduler::{Fact, FactRecord, LeaseEnd, SchedulerView, TaskId, TaskSpec, wire};
 
@@ -27,11 +28,15 @@ fn may_name_blobs(fact: &Fact) -> bool {
 
 /// An end that is not committed may yet give way to another attempt.
 fn stage_of(record: &FactRecord) -> TaskStage {
-    if record.resolve().is_reportable() { TaskStage::Ended } else { TaskStage::Open }
+    match record.resolve().is_reportable() {
+        false => TaskStage::Open,
+        true if is_removed(record) => TaskStage::Removed,
+        true => TaskStage::Ended,
+    }
 }
 
 /// The blobs of a task.
-pub(super) fn of_record(record: &FactRecord, spec: Option<&TaskSpec>) -> TaskBlobs {
+pub(crate) fn of_record(record: &FactRecord, spec: Option<&TaskSpec>) -> TaskBlobs {
     let submitted = spec.zip(record.resolve().submitted);
     let read = submitted.map(|(spec, submitted)| blobs_read(&spec.task_type, &submitted.payload)).unwrap_or_default();
     TaskBlobs::new(stage_of(record), spec, read, record.facts())

@@ -3,7 +3,7 @@
 use super::task_data::DATA_READER;
 use rc_node_base::clock;
 use rc_scheduler::{
-    ClockTimes, DeviceId, Effect, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView, TaskId,
+    ClockTimes, DeviceId, Effect, Fact, MonoTime, PollOutput, Scheduler, SchedulerInput, SchedulerView, TaskId,
 };
 
 /// The scheduler, with the times of its last input and of its next tick.
@@ -34,6 +34,12 @@ impl TimedScheduler {
     pub(super) fn share(&mut self, tasks: &[TaskId], device: DeviceId) {
         self.fed_at = clock::now();
         self.core.share(self.fed_at, tasks, device);
+    }
+
+    /// Adds facts of the node's own to records; an input like any other.
+    pub(super) fn annotate(&mut self, facts: Vec<(TaskId, Fact)>) {
+        self.fed_at = clock::now();
+        self.core.annotate(self.fed_at, facts);
     }
 
     /// The next effect; `None` when the scheduler is idle.

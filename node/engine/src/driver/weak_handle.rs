@@ -21,7 +21,7 @@ pub(super) struct WeakHandle(pub(super) mpsc::WeakSender<DriverRequest>);
 
 impl WeakHandle {
     /// Runs a closure in the driver that answers by itself. No answer counts as [`DriverError::Busy`].
-    async fn call<T: Send + 'static>(
+    pub(super) async fn call<T: Send + 'static>(
         &self,
         call: impl FnOnce(&mut Driver, ReplySender<T>) + Send + 'static,
     ) -> Result<T, DriverError> {

@@ -17,6 +17,7 @@ use crate::driver::{
     OwnMembership, PeerDirectory, PeerLinks, PendingRequests, ShutdownState, TaskIndex, TimedScheduler, read_needs,
 };
 use crate::stats::StatsCollector;
+use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
 use rc_node_base::network::{PeerNetwork, device_id};
 use rc_node_base::outgoing::PostSender;
@@ -171,6 +172,7 @@ async fn start_services(
     let (policy, permit) = (device.policy.clone(), device.download_permit.clone());
     let downloads = tokio::task::spawn_blocking(move || DownloadService::open(peers, store, policy, permit)).await?;
     let services = NodeServices {
+        stores: StoreExchange::new(id, blobs.clone(), Arc::clone(&shared)),
         blobs,
         downloads,
         live: LiveService::new(id, Arc::clone(&shared)),

@@ -40,6 +40,7 @@ async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices) {
                 matches!(services.registrar.roles().get(&device), Some((Some(MembershipRole::WorkerOnly), _)));
             services.downloads.serve(device, Box::new(stream), !only_runs).await;
         }
+        Some(StreamKind::Stores) => services.stores.serve(device, Box::new(stream)).await,
         Some(StreamKind::Membership) => membership::serve(services.registrar, peer, stream).await,
         Some(StreamKind::Checkup) => services.checkup.serve(peer, Box::new(stream)).await,
         Some(StreamKind::Arrival) => services.blobs.serve_arrival(device, Box::new(stream)).await,

@@ -6,6 +6,7 @@ use super::membership::MembershipRegistrar;
 use crate::aliases::AliasFinder;
 use crate::downloads::DownloadService;
 use crate::stats::StatsCollector;
+use crate::stores::StoreExchange;
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{OrderSender, PolicyHandle};
 use rc_node_runner::live::LiveService;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 pub(crate) struct NodeServices {
     pub(crate) blobs: BlobService,
     pub(crate) downloads: DownloadService,
+    pub(crate) stores: StoreExchange,
     pub(crate) live: LiveService,
     pub(crate) policy: PolicyHandle,
     pub(crate) orders: OrderSender,

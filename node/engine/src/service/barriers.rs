@@ -13,7 +13,7 @@ impl<N: NodeApi> ClusterService<N> {
     /// Retries a task that ended without a result, and the barriers before it. Returns its status after that.
     #[doc(hidden)]
     pub async fn retry_task(&self, task: TaskId) -> Result<Status, ApiProblem> {
-        let status = self.node().reopen(task).await?;
+        let status = self.reopen_task(task).await?;
         retry_barriers(self, task).await;
         Ok(status)
     }

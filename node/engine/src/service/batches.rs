@@ -24,7 +24,6 @@ use rc_node_model::api::{
     batch_wall_ms, input, is_bad_end, is_long, shorten,
 };
 use rc_node_model::problem::{ApiProblem, ErrorCode};
-use rc_node_model::reports::DriverError;
 use rc_node_model::routes::{BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, RetryQuery};
 use rc_scheduler::{BatchFound, BatchId, Status, TaskId};
 
@@ -118,10 +117,9 @@ impl<N: NodeApi> ClusterService<N> {
         let mut tasks = state.in_order(self).await;
         let parts = state.unsubmitted.iter().filter(|part| query.cancelled && !part.is_waiting);
         tasks.extend(parts.map(|part| (part.system_task, part.tasks)));
-        let is_nothing = tasks.is_empty();
         let answers =
-            each(tasks.into_iter(), |(task, counts)| async move { (counts, self.node().reopen(task).await) }).await;
-        if let Some((first, manifest)) = state.manifest.filter(|_| !is_nothing)
+            each(tasks.into_iter(), |(task, counts)| async move { (counts, self.reopen_task(task).await) }).await;
+        if let Some((first, manifest)) = state.manifest.filter(|_| answers.iter().any(|(_, answer)| answer.is_ok()))
             && self.node().reopen(first).await.is_ok()
         {
             // Devices notice a new task, but not a retried one.
@@ -230,13 +228,13 @@ pub(super) async fn cancel_all<N: NodeApi>(
 }
 
 /// Sums up answers, each of which counts for a number of the user's tasks.
-fn done_to(batch: BatchView, answers: Vec<(usize, Result<Status, DriverError>)>) -> BatchDone {
+fn done_to(batch: BatchView, answers: Vec<(usize, Result<Status, impl Into<ApiProblem>>)>) -> BatchDone {
     let mut done = BatchDone { batch_id: batch.batch_id, name: batch.name, tasks: 0, refused: 0, why: None };
     for (tasks, answer) in answers {
         match answer {
             Err(error) if tasks > 0 => {
                 done.refused += tasks;
-                done.why.get_or_insert_with(|| ApiProblem::from(error).detail.into_string());
+                done.why.get_or_insert_with(|| error.into().detail.into_string());
             }
             _ => done.tasks += tasks,
         }

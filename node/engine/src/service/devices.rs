@@ -5,12 +5,14 @@ use super::listed_devices::ListedDevices;
 use crate::node::api::NodeApi;
 use crate::node::checkup::{CheckupReport, PeerCheckup};
 use crate::node::membership::MembershipRegistrar;
+use rc_node_base::disk_space::BLOB_SPARE_BYTES;
 use rc_node_device::name::read_name;
 use rc_node_device::policy::{DeviceOrder, OrderError, OrderSender, PolicyHandle, obey};
 use rc_node_model::api::{ClusterView, DeviceNames, InvalidRequest, PeerView, PolicyView, ReasonView, distinct};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::PeerReport;
 use rc_node_model::routes::{CheckedView, CheckupView, DeviceNameView, HeardView, OrderOutcome};
+use rc_node_store::blobs::BlobService;
 use rc_scheduler::{Blocked, DeviceId};
 use std::time::Duration;
 
@@ -42,7 +44,9 @@ impl<N: NodeApi> ClusterService<N> {
         let peers = self.node().peers().await?;
         let mut names = distinct(peers.iter().map(|peer| (peer.id, peer.name())));
         let distinct_name = names.remove(&status.id).filter(|shown| *shown != status.name);
-        let view = ClusterView { distinct_name, ..status.into() };
+        let free = self.node().blobs().and_then(BlobService::disk_free_bytes);
+        let disk_full = free.is_some_and(|free| free < BLOB_SPARE_BYTES);
+        let view = ClusterView { distinct_name, disk_full, ..status.into() };
         Ok(match self.node().sandbox() {
             Some(sandbox) => view.with_sandbox(sandbox),
             None => view,

@@ -173,7 +173,7 @@ impl<N: NodeApi> ClusterService<N> {
         Ok(NameMatches { named, begun: all.into_iter().filter(begins).collect() })
     }
 
-    async fn open_tasks(&self) -> Result<Vec<TaskReport>, ApiProblem> {
+    pub(super) async fn open_tasks(&self) -> Result<Vec<TaskReport>, ApiProblem> {
         Ok(self.node().list(LISTED_MAX, open_statuses()).await?.0)
     }
 

@@ -1,8 +1,9 @@
 //! Blobs in answers.
 
-use rc_node_store::blobs::{BlobRow, BlobStats};
+use rc_node_store::blobs::{BlobHolding, BlobRow, BlobStats};
 use rc_scheduler::{BlobHash, BlobRef};
 use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
 
 /// A stored blob.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -15,11 +16,17 @@ pub struct BlobView {
     /// Number of tasks on this device that use the blob; only in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<usize>,
+    /// Why the blob is on this device, as in `/v1/stores`; or `member` for a part of a directory. Only in lists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The reason in plain words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_text: Option<String>,
 }
 
 impl From<BlobRef> for BlobView {
     fn from(blob: BlobRef) -> Self {
-        Self { blob: blob.hash.to_string(), bytes: blob.bytes, tasks: None }
+        Self { blob: blob.hash.to_string(), bytes: blob.bytes, tasks: None, reason: None, reason_text: None }
     }
 }
 
@@ -64,5 +71,18 @@ impl BlobsView {
             refused: stats.refused,
             payload_max_bytes: None,
         }
+    }
+
+    /// Adds the reason why each blob is there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reasons(mut self, holdings: &[BlobHolding]) -> Self {
+        let uses: HashMap<_, _> = holdings.iter().map(|holding| (holding.blob.hash, holding.used_as)).collect();
+        for view in &mut self.blobs {
+            let used_as = view.blob.parse().ok().and_then(|hash: BlobHash| uses.get(&hash));
+            let (word, words) = used_as.map_or(("member", "part of a directory"), |it| (it.word(), it.words()));
+            (view.reason, view.reason_text) = (Some(word.to_owned()), Some(words.to_owned()));
+        }
+        self
     }
 }

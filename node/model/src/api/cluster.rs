@@ -109,6 +109,9 @@ pub struct ClusterView {
     /// Tasks that wait for a device, by priority; each task of the cluster waits on one device.
     pub queue: BTreeMap<String, QueueView>,
     pub storage_healthy: bool,
+    /// The disk has too little free space for the files of tasks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub disk_full: bool,
     /// Truncated or damaged data that the last start found on the disk.
     pub storage_found: Vec<String>,
     /// Why it accepts no work; empty if it does.

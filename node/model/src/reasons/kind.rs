@@ -58,6 +58,9 @@ reasons! {
     Transfer "transfer" { message: String } => message,
     LongRun "long_run" { hours: u64 } => format!("has run for {hours} h and has no timeout; if it hangs, cancel it"),
 
+    // A task has ended.
+    FilesRemoved "files_removed" => "its files were removed with `rc-node rm`",
+
     // A device accepts no work.
     Paused "paused" { detail: String } => detailed("paused", " ", detail),
     Draining "draining" { detail: String } => detailed("draining", ": ", detail),

@@ -63,7 +63,7 @@ async fn missing<N: NodeApi>(State(app): State<AppState<N>>, body: Body) -> Resu
 
 pub(super) async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<BlobsView>, ApiProblem> {
     let blobs = of(&app)?;
-    let view = BlobsView::new(&blobs.list(BLOBS_LISTED_MAX), blobs.stats());
+    let view = BlobsView::new(&blobs.list(BLOBS_LISTED_MAX), blobs.stats()).with_reasons(&blobs.holdings());
     Ok(Json(BlobsView { payload_max_bytes: Some(blobs.payload_bytes_max()), ..view }))
 }
 

@@ -46,7 +46,9 @@ pub(super) async fn wait<N: NodeApi>(
         let mut chunk = Vec::new();
         loop {
             let (id, ended) = next;
-            match ended {
+            // A result that was removed must not look like an empty one.
+            let ended = ended.map_err(ApiProblem::from);
+            match ended.and_then(|report| large::check_not_removed(&report).map(|()| report)) {
                 Ok(mut report) => {
                     if let Err(problem) = large::whole(app.node(), &mut report).await {
                         // The status is known; only the output is unavailable.
@@ -54,7 +56,7 @@ pub(super) async fn wait<N: NodeApi>(
                     }
                     line(&mut chunk, &ResultView::new(&report, &names));
                 }
-                Err(error) => line(&mut chunk, &UnreportedTask::new(id, error.into())),
+                Err(problem) => line(&mut chunk, &UnreportedTask::new(id, problem)),
             }
             if chunk.len() >= CHUNK_BYTES {
                 break;

@@ -11,7 +11,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 impl BlobService {
-    async fn with_store<T: Default + Send + 'static>(&self, act: impl FnOnce(&BlobStore) -> T + Send + 'static) -> T {
+    pub(super) async fn with_store<T: Default + Send + 'static>(
+        &self,
+        act: impl FnOnce(&BlobStore) -> T + Send + 'static,
+    ) -> T {
         let store = Arc::clone(&self.inner().store);
         // An error means that the node is stopping.
         self.blocking(move || Ok(act(&store))).await.unwrap_or_default()
@@ -20,8 +23,12 @@ impl BlobService {
     /// Called when a record is about to change on disk: keeps its blobs as it needs them now, and fetches missing ones.
     #[doc(hidden)]
     pub fn refer(&self, task: TaskId, blobs: TaskBlobs) {
+        let is_removed = blobs.is_removed();
         if self.inner().store.set_task(task, Some(blobs)) {
             self.inner().wake.notify_one();
+        }
+        if is_removed {
+            self.remove_soon([task]);
         }
     }
 
@@ -112,12 +119,6 @@ impl BlobService {
     #[doc(hidden)]
     pub async fn prune(&self) -> FreedSpace {
         self.with_store(BlobStore::prune).await
-    }
-
-    /// Removes the blobs of an ended task that nothing else needs.
-    #[doc(hidden)]
-    pub async fn discard(&self, task: TaskId) -> FreedSpace {
-        self.with_store(move |store| store.discard(task)).await
     }
 
     /// Removes blobs that give way until the disk has `bytes` free; none if that is not enough. Returns whether it has.

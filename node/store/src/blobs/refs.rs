@@ -124,6 +124,15 @@ impl TaskBlobs {
         self.blobs.iter().filter(move |(_, kind)| is_input(kind)).map(|(blob, _)| blob.hash)
     }
 
+    /// Its inputs and results, some of them twice.
+    pub fn hashes(&self) -> impl Iterator<Item = BlobHash> + '_ {
+        self.blobs.iter().map(|(blob, _)| blob.hash)
+    }
+
+    pub(super) fn is_removed(&self) -> bool {
+        self.stage == TaskStage::Removed
+    }
+
     pub(super) fn claims(&self) -> &[(BlobRef, ClaimKind)] {
         if self.stage == TaskStage::Removed { &[] } else { &self.blobs }
     }

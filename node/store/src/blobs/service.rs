@@ -6,6 +6,7 @@ use super::copy_watch::CopyWatch;
 use super::error::BlobError;
 use super::fetch::SharedFetch;
 use super::refs::TaskBlobs;
+use super::removal::PendingRemovals;
 use super::search::{DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
 use super::store::{BlobRow, BlobStore, StoreLimits, StoreUsage};
 use super::traffic::BlobTraffic;
@@ -80,6 +81,7 @@ pub(super) struct BlobServiceInner {
     pub(super) served: Mutex<HashMap<DeviceId, Instant>>,
     avoided: Mutex<HashMap<(BlobHash, DeviceId), Instant>>,
     pub(super) background: BackgroundFetches,
+    pub(super) removals: PendingRemovals,
     pub(super) wake: Notify,
 }
 
@@ -115,6 +117,7 @@ impl BlobService {
         network: Arc<dyn PeerNetwork>,
         tasks: Vec<(TaskId, TaskBlobs)>,
     ) -> io::Result<Self> {
+        let removed: Vec<_> = tasks.iter().filter(|(_, blobs)| blobs.is_removed()).map(|(task, _)| *task).collect();
         let blobs = Self(Arc::new(BlobServiceInner {
             store: BlobStore::open(dir, limits, tasks)?,
             network,
@@ -130,8 +133,10 @@ impl BlobService {
             served: Mutex::default(),
             avoided: Mutex::default(),
             background: BackgroundFetches::default(),
+            removals: PendingRemovals::default(),
             wake: Notify::new(),
         }));
+        blobs.remove_soon(removed);
         boxed::spawn(maintain(Arc::downgrade(&blobs.0)));
         Ok(blobs)
     }

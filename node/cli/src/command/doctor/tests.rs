@@ -55,6 +55,7 @@ fn healthy() -> DoctorInputs {
             devices: vec![answer("pixel"), answer("nas")],
         },
         firewall: Some(FirewallKind::Ufw),
+        ..DoctorInputs::default()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::attempts::{attempts, holder, is_late};
 use rc_node_model::reasons::{AttemptEnd, CodedReason, ReasonKind};
+use rc_node_model::removal::removed_round;
 use rc_node_model::reports::{AttemptReport, HistoryRow};
 use rc_node_model::states::OpenAttempt;
 use rc_scheduler::{
@@ -181,6 +182,7 @@ fn row(fact: &Fact, record: &FactRecord, state: &ResolvedState<'_>) -> HistoryRo
             let by = state.marker().filter(|_| is_told).map_or(f.by, |(marker, _)| marker);
             ("stable", Some(by), None, format!("on {} disks", f.disks), !is_told)
         }
+        Fact::Unknown { .. } if removed_round(fact).is_some() => ("files_removed", None, None, String::new(), false),
         Fact::Unknown { kind, body } => ("unknown", None, None, format!("kind {kind}, {} bytes", body.len()), false),
     };
     let to = match fact {

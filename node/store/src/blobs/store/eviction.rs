@@ -124,6 +124,12 @@ impl BlobIndex {
         files
     }
 
+    /// Takes out those of these blobs and of their members that are only cached.
+    pub(super) fn drop_cached(&mut self, hashes: Vec<BlobHash>) -> EvictedFiles {
+        let series = self.series_began();
+        self.take_with_members(hashes, |index, hash, entry, _| index.used_as(hash, entry, series) == BlobUse::Cached)
+    }
+
     /// Takes out those of these blobs, and then of their members, that are in no list and for which `goes` holds. It
     /// is given the list that a member was in.
     fn take_with_members(

@@ -132,6 +132,11 @@ impl BlobStore {
         self.remove_files(|index| index.discard(task))
     }
 
+    /// Removes those of these blobs that are only cached. Blocks.
+    pub(in crate::blobs) fn drop_cached(&self, hashes: Vec<BlobHash>) -> FreedSpace {
+        self.remove_files(|index| index.drop_cached(hashes))
+    }
+
     /// Removes a damaged blob. The members of a list wait for its return. Blocks.
     pub(super) fn remove(&self, hash: &BlobHash) {
         self.remove_files(|index| {
@@ -186,7 +191,7 @@ impl BlobStore {
     }
 
     /// The free space of the disk.
-    fn free_bytes(&self) -> io::Result<u64> {
+    pub(in crate::blobs) fn free_bytes(&self) -> io::Result<u64> {
         #[cfg(test)]
         if let Some(disk) = self.disk_bytes.get() {
             return Ok(disk.saturating_sub(super::tests::bytes_below(&self.dir)));

@@ -5,7 +5,7 @@ use super::journal::JournalLine;
 use super::read_members;
 use crate::blobs::refs::TaskBlobs;
 use rc_scheduler::{BlobHash, TaskId};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::{self, Metadata};
 use std::io;
 use std::path::Path;
@@ -36,7 +36,10 @@ pub(super) fn scan(
     let began = journal.values().map(|line| line.used).fold(store_time(SystemTime::now()), Ord::max);
     let mut index = BlobIndex::new(grace, began);
     let now = index.now();
+    // An older version has no journal and ignores removals, so it may have left blobs that would look like new uploads.
+    let mut removed = HashSet::new();
     for (task, blobs) in tasks {
+        removed.extend(blobs.hashes().filter(|_| journal.is_empty() && blobs.is_removed()));
         index.refs.replace(task, Some(blobs));
     }
     for (hash, claims) in &mut index.refs.blobs {
@@ -56,7 +59,7 @@ pub(super) fn scan(
                 index.unsaved.insert(hash);
                 JournalLine { used: written(&about), is_fresh: true, ..JournalLine::default() }
             });
-            let is_claimed = index.refs.blobs.contains_key(&hash);
+            let is_claimed = index.refs.blobs.contains_key(&hash) || removed.contains(&hash);
             let arrival = FreshArrival { began: line.used, ended: line.used, until: index.after(line.used, RECENT) };
             let entry = BlobEntry {
                 bytes: about.len(),

@@ -1,0 +1,42 @@
+//! `/v1/stores`: lists the blobs of all devices, and frees space on them.
+
+use crate::body;
+use crate::route_table::RouteTable;
+use crate::state::AppState;
+use axum::Json;
+use axum::body::Body;
+use axum::extract::{Query, State, rejection::QueryRejection};
+use axum::http::HeaderMap;
+use rc_node_engine::node::api::NodeApi;
+use rc_node_model::api::{RemoveRequest, RemovedView, StoresView, parse_json};
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::routes::{self, PruneQuery, StoresQuery};
+
+pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
+    table.add(routes::STORES, list::<N>);
+    table.add(routes::PRUNE_STORES, prune::<N>);
+    table.add(routes::REMOVE_FILES, remove::<N>);
+}
+
+async fn list<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    query: Result<Query<StoresQuery>, QueryRejection>,
+) -> Result<Json<StoresView>, ApiProblem> {
+    Ok(Json(app.list_stores(query?.0).await?))
+}
+
+async fn prune<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    query: Result<Query<PruneQuery>, QueryRejection>,
+) -> Result<Json<StoresView>, ApiProblem> {
+    Ok(Json(app.prune_stores(query?.0).await?))
+}
+
+async fn remove<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<RemovedView>, ApiProblem> {
+    let request: RemoveRequest = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
+    Ok(Json(app.remove_files(&request.ids).await?))
+}
