@@ -9,9 +9,6 @@ mod bulk;
 pub mod client;
 mod command;
 mod error;
-#[cfg(all(test, unix))]
-#[path = "../../../tests/rig/executable.rs"]
-mod executable;
 mod files;
 mod input;
 mod interrupt;

@@ -1,30 +1,20 @@
 //! `service`: starts a node at boot with the system's own service manager. One file and that manager's commands do all
-//! of it; the submodules say which.
-
-mod file;
-mod host;
-mod launchd;
-mod openrc;
-mod systemd;
-mod termux;
-#[cfg(test)]
-mod tests;
-mod unit;
+//! of it; `rc-node-autostart` says which.
 
 use crate::args::{InstallArgs, ServiceArgs, ServiceScope, ServiceVerb};
 use crate::error::{CliError, ExitKind};
 use crate::output::{DetailCard, FormatPrinter, OutputStyle, StyledCell};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
-use file::ServiceFileState;
-use host::{ServiceHost, run};
+use rc_node_autostart::file::{self, ServiceFileState};
+use rc_node_autostart::host::{self, ServiceHost, run};
+use rc_node_autostart::unit::{self, BootPrerequisite, ManagerCommand, ServiceLaunch, ServiceLog, ServiceUnit};
 use rc_node_config::paths;
 use rc_scheduler::shell_word;
 use serde::Serialize;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use unit::{BootPrerequisite, ManagerCommand, ServiceLaunch, ServiceLog, ServiceUnit};
 
 /// Longest wait for a node that was told to stop: it says goodbye to the other devices and closes its storage.
 const STOP_TIME_MAX: Duration = Duration::from_secs(20);

@@ -7,34 +7,35 @@ use rc_scheduler::shell_word;
 use std::path::PathBuf;
 
 /// The service's name with every service manager.
-pub(super) const NAME: &str = "rc-node";
+pub const NAME: &str = "rc-node";
 
 /// How the service starts the node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct ServiceLaunch {
+pub struct ServiceLaunch {
     /// The program's path.
-    pub(super) program: String,
+    pub program: String,
     /// Its arguments.
-    pub(super) args: Vec<String>,
+    pub args: Vec<String>,
     /// The user that a service of the system runs as, if not root.
-    pub(super) user: Option<String>,
+    pub user: Option<String>,
     /// `HOME`, for a service of the system that runs as root: service managers set it only for other users.
-    pub(super) home: Option<String>,
+    pub home: Option<String>,
     /// The file for its output, where the service manager keeps none.
-    pub(super) log: String,
+    pub log: String,
 }
 
 /// A command of a service manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ManagerCommand {
-    pub(super) words: Vec<String>,
+pub struct ManagerCommand {
+    /// The program and its arguments.
+    pub words: Vec<String>,
     /// Whether the operation fails with it.
-    pub(super) must_succeed: bool,
+    pub must_succeed: bool,
 }
 
 /// Where the node's output goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum ServiceLog {
+pub enum ServiceLog {
     /// A command prints it. It takes the options `-n` and `-f`.
     Command(Vec<String>),
     /// To this file; `None` is the service's own in the data directory.
@@ -43,7 +44,7 @@ pub(super) enum ServiceLog {
 
 /// The step that is left to the owner so that the service starts at boot.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum BootPrerequisite {
+pub enum BootPrerequisite {
     /// Nothing.
     Nothing,
     /// This one, unless the command prints `yes`.
@@ -54,26 +55,29 @@ pub(super) enum BootPrerequisite {
 
 /// The service with one service manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ServiceUnit {
+pub struct ServiceUnit {
     /// The service manager's name.
-    pub(super) manager: &'static str,
+    pub manager: &'static str,
     /// The only file that `install` writes.
-    pub(super) file: PathBuf,
-    pub(super) is_executable: bool,
+    pub file: PathBuf,
+    /// Whether that file is a program.
+    pub is_executable: bool,
     /// How a comment begins and ends in the file.
-    pub(super) comment: (&'static str, &'static str),
+    pub comment: (&'static str, &'static str),
     /// The text of the file.
-    pub(super) text: String,
+    pub text: String,
     /// Run after the file is written.
-    pub(super) start: Vec<ManagerCommand>,
+    pub start: Vec<ManagerCommand>,
     /// Run before the file is removed.
-    pub(super) stop: Vec<ManagerCommand>,
+    pub stop: Vec<ManagerCommand>,
     /// Run after the file is removed.
-    pub(super) forget: Vec<ManagerCommand>,
+    pub forget: Vec<ManagerCommand>,
     /// Succeeds while the service runs; `None` if only the node can tell.
-    pub(super) is_running: Option<Vec<String>>,
-    pub(super) log: ServiceLog,
-    pub(super) needs: BootPrerequisite,
+    pub is_running: Option<Vec<String>>,
+    /// Where the output goes.
+    pub log: ServiceLog,
+    /// The step that is left to the owner.
+    pub needs: BootPrerequisite,
 }
 
 /// Makes the service of one service manager, for the system or for the user.
@@ -89,7 +93,7 @@ const MANAGERS: [(&str, UnitFactory); 4] = [
 ];
 
 /// The service on this device; `None` without a known service manager.
-pub(super) fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> Option<ServiceUnit> {
+pub fn unit(host: &ServiceHost, system: bool, start: &ServiceLaunch) -> Option<ServiceUnit> {
     let (_, make) = MANAGERS.iter().find(|(program, _)| host.program(program).is_some())?;
     Some(make(host, system, start))
 }

@@ -6,20 +6,22 @@ use std::process::{Command, Stdio};
 
 /// The device and its user.
 #[derive(Debug, Clone)]
-pub(super) struct ServiceHost {
+pub struct ServiceHost {
     /// The directory of the system's files.
-    pub(super) root: PathBuf,
-    pub(super) home: PathBuf,
-    pub(super) uid: u32,
+    pub root: PathBuf,
+    /// The user's home directory.
+    pub home: PathBuf,
+    /// The user's id.
+    pub uid: u32,
     /// The user who got root's rights for this one command.
-    pub(super) sudo_user: Option<String>,
+    pub sudo_user: Option<String>,
     /// Directories with programs.
     path: Vec<PathBuf>,
 }
 
 impl ServiceHost {
     /// This device; `None` if the user has no home directory.
-    pub(super) fn new() -> Option<Self> {
+    pub fn new() -> Option<Self> {
         let text = |name| std::env::var(name).ok().filter(|text| !text.is_empty());
         let uid = uid();
         let sudo_user = text("SUDO_USER").or_else(|| text("DOAS_USER")).filter(|user| uid == 0 && user != "root");
@@ -34,12 +36,12 @@ impl ServiceHost {
 
     /// A device in a directory, for tests.
     #[cfg(test)]
-    pub(super) fn below(root: &Path, uid: u32, path: Vec<PathBuf>) -> Self {
+    pub fn below(root: &Path, uid: u32, path: Vec<PathBuf>) -> Self {
         Self { root: root.to_owned(), home: root.join("home"), uid, sudo_user: None, path }
     }
 
     /// The path of a program, if the system has it.
-    pub(super) fn program(&self, name: &str) -> Option<PathBuf> {
+    pub fn program(&self, name: &str) -> Option<PathBuf> {
         self.path.iter().map(|dir| dir.join(name)).find(|file| file.is_file())
     }
 }
@@ -56,13 +58,14 @@ const fn uid() -> u32 {
 
 /// The user that a directory belongs to, unless it is root or the directory does not exist.
 #[cfg(unix)]
-pub(super) fn owner(dir: &Path) -> Option<String> {
+pub fn owner(dir: &Path) -> Option<String> {
     let uid = std::os::unix::fs::MetadataExt::uid(&std::fs::metadata(dir).ok()?);
     if uid == 0 { None } else { run(&["id", "-nu", &uid.to_string()]).ok() }
 }
 
+/// Other systems have no owners.
 #[cfg(not(unix))]
-pub(super) const fn owner(_: &Path) -> Option<String> {
+pub const fn owner(_: &Path) -> Option<String> {
     None
 }
 
@@ -76,7 +79,7 @@ fn search_path() -> OsString {
 }
 
 /// Runs a program and returns what it prints; if it fails, what it says about it.
-pub(super) fn run(words: &[impl AsRef<OsStr>]) -> Result<String, String> {
+pub fn run(words: &[impl AsRef<OsStr>]) -> Result<String, String> {
     let Some((program, args)) = words.split_first() else { return Ok(String::new()) };
     let mut command = Command::new(program);
     command.args(args).env("PATH", search_path()).stdin(Stdio::null());

@@ -12,17 +12,20 @@ const HASH_CHARS: usize = 16;
 
 /// The state of the service's file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ServiceFileState {
+pub enum ServiceFileState {
     /// No file.
     Nothing,
     /// The file as `install` wrote it, and the number of directories that it made for it.
-    Own { directories: usize },
+    Own {
+        /// That number.
+        directories: usize,
+    },
     /// A file that somebody else has written, or changed.
     Changed,
 }
 
 /// Looks at the file.
-pub(super) fn find(path: &Path) -> io::Result<ServiceFileState> {
+pub fn find(path: &Path) -> io::Result<ServiceFileState> {
     match fs::read(path) {
         Ok(bytes) => {
             Ok(String::from_utf8(bytes).ok().and_then(|text| read(&text)).unwrap_or(ServiceFileState::Changed))
@@ -53,7 +56,7 @@ fn marked(unit: &ServiceUnit, directories: usize) -> String {
 }
 
 /// Writes the file in place of what was found, and makes the directories that are missing.
-pub(super) fn write(unit: &ServiceUnit, found: ServiceFileState) -> io::Result<()> {
+pub fn write(unit: &ServiceUnit, found: ServiceFileState) -> io::Result<()> {
     let dir = unit.file.parent().unwrap_or(Path::new("/"));
     let missing = dir.ancestors().take_while(|dir| !dir.exists()).count();
     let made_before = if let ServiceFileState::Own { directories } = found { directories } else { 0 };
@@ -73,7 +76,7 @@ pub(super) fn write(unit: &ServiceUnit, found: ServiceFileState) -> io::Result<(
 }
 
 /// Removes the file, and the directories that were made for it unless they are in use.
-pub(super) fn remove(path: &Path, found: ServiceFileState) -> io::Result<()> {
+pub fn remove(path: &Path, found: ServiceFileState) -> io::Result<()> {
     fs::remove_file(path)?;
     if let ServiceFileState::Own { directories } = found {
         for dir in path.ancestors().skip(1).take(directories) {

@@ -1,0 +1,16 @@
+//! The files and commands by which service managers start a node at boot. Does not know nodes, or the terminal.
+
+#![forbid(unsafe_code)]
+
+#[cfg(all(test, unix))]
+#[path = "../../../tests/rig/executable.rs"]
+mod executable;
+pub mod file;
+pub mod host;
+mod launchd;
+mod openrc;
+mod systemd;
+mod termux;
+#[cfg(all(test, unix))]
+mod tests;
+pub mod unit;
