@@ -1,9 +1,12 @@
 //! Blobs: large data, addressed by its blake3 hash, stored in files, and copied between devices on separate streams.
 //!
 //! A fact carries only a few KiB; longer data is a blob that the fact names, and the blob is stored before that fact.
-//! [`store`] holds the files, [`tree`] checks single groups of bytes, [`serve`] and [`fetch`] are the two ends of a
+//! [`store`] holds the files, [`tree`] checks single groups of bytes, [`serve`] and [`receive`] are the two ends of a
 //! stream, [`service`] is the interface for the rest of the node, and [`refs`] records which tasks need which blobs.
 //! None of them knows what a blob contains.
+//!
+//! Devices that need the same blob form a chain: a source refers further devices to its fetcher ([`fetchers`]), which
+//! passes on what it has ([`fetch`]). [`search`] follows the referrals, and [`route`] leaves a slow source ([`links`]).
 
 mod arrival;
 mod background;
@@ -11,13 +14,17 @@ mod copies;
 mod copy_watch;
 mod error;
 mod fetch;
+mod fetchers;
 mod holdings;
 mod keepers;
 mod keeping;
+mod links;
 mod list;
 mod reader;
+mod receive;
 mod refs;
 mod removal;
+mod route;
 mod search;
 mod serve;
 mod service;

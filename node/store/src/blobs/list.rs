@@ -10,6 +10,7 @@ use super::service::BlobService;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::io::{self, Read};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The beginning of every list.
@@ -76,7 +77,8 @@ impl BlobService {
         self.fetch_with_members(hash, bytes, None, DROPOUT_MAX).await
     }
 
-    /// The same with the arguments of [`Self::fetch`].
+    /// The same with the arguments of [`Self::fetch`]. All members take one route, so they come from the peer that had
+    /// the last one, and devices form one chain for the whole list.
     pub(super) async fn fetch_with_members(
         &self,
         hash: BlobHash,
@@ -84,10 +86,26 @@ impl BlobService {
         first: Option<DeviceId>,
         dropout_max: Duration,
     ) -> Result<BlobRef, FetchError> {
+        if let Some(blob) = self.here(&hash).filter(|_| self.is_whole(&hash)) {
+            return Ok(blob);
+        }
         let _coming = self.inner().background.coming(hash);
-        let blob = self.fetch(hash, bytes, first, dropout_max).await?;
-        let fetch = |member: BlobRef| self.fetch(member.hash, Some(member.bytes), first, dropout_max);
-        let fetches = stream::iter(self.members(hash).await?).map(fetch).buffer_unordered(MEMBERS_AHEAD);
-        fetches.try_fold(blob, |blob, _| async move { Ok(blob) }).await
+        let route = self.route(&hash);
+        let fetch = |hash, bytes| self.fetch_by(&route, hash, bytes, first, dropout_max);
+        let all = async {
+            let blob = fetch(hash, bytes).await?;
+            let mut missing = self.members(hash).await?;
+            missing.retain(|member| self.here(&member.hash).is_none());
+            let mut left = missing.iter().map(|member| member.bytes).fold(0, u64::saturating_add);
+            route.members_left.store(left, Ordering::Relaxed);
+            let fetches = stream::iter(missing).map(|member| fetch(member.hash, Some(member.bytes)));
+            let mut fetches = fetches.buffer_unordered(MEMBERS_AHEAD);
+            while let Some(member) = fetches.try_next().await? {
+                left = left.saturating_sub(member.bytes);
+                route.members_left.store(left, Ordering::Relaxed);
+            }
+            Ok(blob)
+        };
+        Box::pin(self.on_route(&route, hash, first, all)).await
     }
 }

@@ -5,11 +5,15 @@ use super::background::BackgroundFetches;
 use super::copy_watch::CopyWatch;
 use super::error::BlobError;
 use super::fetch::SharedFetch;
+use super::fetchers::FetcherTable;
+use super::links::LinkRates;
 use super::refs::TaskBlobs;
 use super::removal::PendingRemovals;
+use super::route::FetchRoute;
 use super::search::{DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
 use super::store::{BlobRow, BlobStore, StoreLimits, StoreUsage};
 use super::traffic::BlobTraffic;
+use super::wire::ChainKey;
 use super::{copies, reader::BlobReader, serve};
 use rc_node_base::boxed;
 use rc_node_base::network::{PeerNetwork, PeerStream};
@@ -21,7 +25,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 
 /// Peers served at once; further ones wait.
@@ -75,9 +79,14 @@ pub(super) struct BlobServiceInner {
     pub(super) traffic: BlobTraffic,
     pub(super) fetching: Semaphore,
     pub(super) flights: Mutex<HashMap<BlobHash, Weak<SharedFetch>>>,
+    pub(super) routes: Mutex<HashMap<ChainKey, Weak<FetchRoute>>>,
+    /// Changes whenever a fetch has written a group.
+    pub(super) grown: watch::Sender<()>,
+    pub(super) fetchers: FetcherTable,
+    pub(super) links: LinkRates,
     /// The peers that were connected and are not any more.
     pub(super) down: Mutex<HashMap<DeviceId, DisconnectReason>>,
-    /// When each peer last asked for a group.
+    /// When each peer last fetched from this device, or reported that it fetches elsewhere.
     pub(super) served: Mutex<HashMap<DeviceId, Instant>>,
     avoided: Mutex<HashMap<(BlobHash, DeviceId), Instant>>,
     pub(super) background: BackgroundFetches,
@@ -129,6 +138,10 @@ impl BlobService {
             traffic: BlobTraffic::default(),
             fetching: Semaphore::new(FETCHES_MAX),
             flights: Mutex::default(),
+            routes: Mutex::default(),
+            grown: watch::Sender::default(),
+            fetchers: FetcherTable::default(),
+            links: LinkRates::default(),
             down: Mutex::default(),
             served: Mutex::default(),
             avoided: Mutex::default(),

@@ -1,6 +1,8 @@
 //! Tests with stores that talk over in-memory pipes, some of which damage, cut or stop the data.
 
+mod chains;
 mod copies;
+mod shaped;
 
 use super::*;
 use crate::eventually::eventually;

@@ -5,6 +5,12 @@
 //! groups. Then the asking side sends group numbers (u32), as many ahead as it likes, and receives each group as its
 //! length (u32) and its bytes, in that order. `Hold` asks the peer to fetch the blob, first from the asking side; the
 //! answer is a status, sent once the blob is on the peer's disk or cannot be stored.
+//!
+//! [`terms`] adds to `Get` what older versions ignore.
+
+mod terms;
+
+pub(super) use terms::{ChainKey, FETCHER_NUMBER_MAX, GetAnswer, GetManner, GetTerms, REFERRALS_MAX, SourceOffer};
 
 use super::tree;
 use rc_node_base::side_protocol::StreamKind;
@@ -20,6 +26,8 @@ const SURVEY: u8 = 4;
 const HOLD_ALL: u8 = 5;
 /// Sent instead of a group's length when the group can no longer be read.
 const GONE: u32 = u32::MAX;
+/// Sent before it while the peer waits for the group itself; only after a request with terms.
+const PENDING: u32 = u32::MAX - 1;
 
 /// A request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +36,8 @@ pub(super) enum BlobWireRequest {
     Get {
         /// The blob.
         hash: BlobHash,
+        /// `None` in the request of an older version.
+        terms: Option<GetTerms>,
     },
     /// Store a copy of the blob.
     Hold {
@@ -67,7 +77,10 @@ fn invalid(what: &str) -> io::Error {
 
 pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request: BlobWireRequest) -> io::Result<()> {
     let (kind, hash, bytes, wait) = match request {
-        BlobWireRequest::Get { hash } => (GET, hash, 0, 0),
+        BlobWireRequest::Get { hash, terms } => {
+            let (key, bits) = terms.map_or((0, 0), GetTerms::encode);
+            (GET, hash, key, bits)
+        }
         BlobWireRequest::Survey { count } => (SURVEY, BlobHash([0; 32]), count, 0),
         BlobWireRequest::HoldAll { bytes } => (HOLD_ALL, BlobHash([0; 32]), bytes, 0),
         BlobWireRequest::Hold { blob, wait } => {
@@ -90,9 +103,10 @@ pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Re
     let mut hash = BlobHash([0; 32]);
     stream.read_exact(&mut hash.0).await?;
     let bytes = stream.read_u64().await?;
-    let wait = Duration::from_millis(stream.read_u32().await?.into());
+    let bits = stream.read_u32().await?;
+    let wait = Duration::from_millis(bits.into());
     match kind {
-        GET => Ok(BlobWireRequest::Get { hash }),
+        GET => Ok(BlobWireRequest::Get { hash, terms: GetTerms::decode(bytes, bits) }),
         HOLD => Ok(BlobWireRequest::Hold { blob: BlobRef { hash, bytes }, wait }),
         SURVEY => Ok(BlobWireRequest::Survey { count: bytes }),
         HOLD_ALL => Ok(BlobWireRequest::HoldAll { bytes }),
@@ -116,8 +130,8 @@ pub(super) async fn read_status<R: AsyncRead + Unpin>(stream: &mut R) -> io::Res
 }
 
 /// The start of the answer to `Get` for a blob of this length that is here. Its list follows.
-pub(super) fn head(bytes: u64) -> Vec<u8> {
-    [&[BlobWireStatus::Here as u8][..], &bytes.to_be_bytes()].concat()
+pub(super) fn head(is_old: bool, bytes: u64) -> Vec<u8> {
+    [&GetAnswer::Serves { is_old }.encode()[..], &bytes.to_be_bytes()].concat()
 }
 
 /// Reads the blob's length as the peer reports it.
@@ -147,24 +161,37 @@ pub(super) async fn read_ask<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result
     }
 }
 
-/// The bytes that precede a group; `None` means that it can no longer be read.
-pub(super) fn group_head(data: Option<&[u8]>) -> [u8; 4] {
-    // The cast is safe: a group is far shorter than 4 GiB.
-    data.map_or(GONE, |data| data.len() as u32).to_be_bytes()
+/// The start of the answer to the request for a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum GroupHead {
+    /// Its bytes follow.
+    Follows,
+    /// The peer waits for it; another head follows.
+    Pending,
+    /// The peer cannot read it, or expects it no more.
+    Gone,
 }
 
-/// Reads a group of exactly `bytes` bytes; `None` if the peer can no longer read it.
-pub(super) async fn read_group<R: AsyncRead + Unpin>(stream: &mut R, bytes: usize) -> io::Result<Option<Vec<u8>>> {
-    let length = stream.read_u32().await?;
-    if length == GONE {
-        return Ok(None);
+impl GroupHead {
+    pub(super) const fn encode(self, bytes: usize) -> [u8; 4] {
+        let length = match self {
+            // The cast is safe: a group is far shorter than 4 GiB.
+            Self::Follows => bytes as u32,
+            Self::Pending => PENDING,
+            Self::Gone => GONE,
+        };
+        length.to_be_bytes()
     }
-    if length as usize != bytes {
-        return Err(invalid("the group has the wrong length"));
+}
+
+/// Reads the head of a group of exactly `bytes` bytes.
+pub(super) async fn read_group_head<R: AsyncRead + Unpin>(stream: &mut R, bytes: usize) -> io::Result<GroupHead> {
+    match stream.read_u32().await? {
+        GONE => Ok(GroupHead::Gone),
+        PENDING => Ok(GroupHead::Pending),
+        length if length as usize == bytes => Ok(GroupHead::Follows),
+        _ => Err(invalid("the group has the wrong length")),
     }
-    let mut data = vec![0; bytes];
-    stream.read_exact(&mut data).await?;
-    Ok(Some(data))
 }
 
 /// Fuzz target: reads everything that a peer may send on a stream, a request with its groups and the answer to one.
@@ -181,14 +208,21 @@ pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R, bytes_max: u64) -
             break;
         }
     }
-    if read_status(stream).await? != BlobWireStatus::Here {
-        return Ok(());
+    loop {
+        match GetAnswer::read(stream).await? {
+            GetAnswer::Serves { .. } => break,
+            GetAnswer::Pending => {}
+            // The answer to `Hold`.
+            _ => return read_status(stream).await.map(drop),
+        }
     }
     let bytes = read_bytes(stream).await?.min(bytes_max);
     let list = read_list(stream, bytes).await?;
     let Some(tree) = tree::HashTree::read(BlobRef { hash: BlobHash([0; 32]), bytes }, &list) else { return Ok(()) };
     for group in 0..tree.groups() {
-        let Some(data) = read_group(stream, tree::group_bytes(bytes, group)).await? else { return Ok(()) };
+        let mut data = vec![0; tree::group_bytes(bytes, group)];
+        while read_group_head(stream, data.len()).await? != GroupHead::Follows {}
+        stream.read_exact(&mut data).await?;
         tree.fits(group, &data);
     }
     Ok(())

@@ -26,9 +26,13 @@ impl OpenBlob {
             list => list?,
         };
         match HashTree::read(blob, &list) {
-            Some(tree) => Ok(Self { store: Arc::clone(store), file, tree, at: 0 }),
+            Some(tree) => Ok(Self::of(store, file, tree)),
             None => Err(damaged(store, blob)),
         }
+    }
+
+    pub(super) fn of(store: &Arc<BlobStore>, file: File, tree: HashTree) -> Self {
+        Self { store: Arc::clone(store), file, tree, at: 0 }
     }
 
     /// The blob.

@@ -1,6 +1,7 @@
 //! A blob being fetched: groups are written in order, each checked first. After a restart the fetch continues from the
 //! groups on disk, which are checked again against the list.
 
+use super::opened::OpenBlob;
 use super::{BlobError, BlobOrigin, BlobStore, LIST_ENDING, SpaceReservation};
 use crate::blobs::tree::{self, GROUP_BYTES, HashTree};
 use rc_scheduler::BlobRef;
@@ -70,6 +71,12 @@ impl PartialBlob {
         self.tree = Some(tree);
         self.find_done()?;
         Ok(true)
+    }
+
+    /// Opens the file for reading the groups that are written, also after it has moved into place. Blocks.
+    pub(in crate::blobs) fn reader(&self) -> Result<OpenBlob, BlobError> {
+        let tree = self.tree.clone().ok_or(BlobError::Damaged(self.blob.hash))?;
+        Ok(OpenBlob::of(&self.store, File::open(&self.path)?, tree))
     }
 
     /// The first missing group.
