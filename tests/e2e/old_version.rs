@@ -329,3 +329,25 @@ fn an_old_device_passes_a_removal_on_and_obeys_it_after_its_upgrade() {
     trio.nodes[1].start();
     until_empty(&trio.nodes[1]);
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_blob_reaches_old_and_new_devices_from_either() {
+    let (old, _) = release();
+    let trio = Trio::start_with(&[], |node| {
+        if node.name == "barn" {
+            node.program.clone_from(&old);
+        }
+    });
+    let here = tempfile::tempdir().expect("a temporary directory");
+    for (source, bytes) in [(0, 3_000_000), (1, 3_000_001), (1, 1_000)] {
+        let (text, path) = ("0123456789".chars().cycle().take(bytes).collect::<String>(), here.path().join("film"));
+        std::fs::write(&path, &text).expect("room");
+        let hash = trio.nodes[source].say(&["blob", "put", path.to_str().expect("UTF-8")]).out;
+        std::thread::scope(|scope| {
+            for node in &trio.nodes {
+                scope.spawn(|| assert!(node.say(&["blob", "get", &hash[..64]]).out == text, "{}", node.name));
+            }
+        });
+    }
+}

@@ -172,3 +172,23 @@ fn every_transfer_goes_on_where_it_was_after_a_dropout() {
     let bytes = [now.sent - before.sent, now.received - before.received];
     assert!(bytes.iter().all(|bytes| *bytes < 2 * BYTES * 14 / 10), "{bytes:?}");
 }
+
+#[test]
+fn small_tasks_and_heartbeats_pass_a_transfer_on_a_slow_link() {
+    const BYTES: u64 = 6_000_000;
+    let Some(mut lan) = Lan::new(2, Family::Both) else { return };
+    start(&mut lan, 1);
+    lan.net.shape(ATTIC, Link { delay_ms: 20, mbit: Some(4), ..Link::default() });
+    let hash = lan.hosts[ATTIC].run(&format!("head -c {BYTES} /dev/urandom > film; rc-node blob put film"));
+    let before = lan.hosts[BARN].traffic().received;
+    let arrived = || lan.hosts[BARN].traffic().received - before;
+    std::thread::scope(|scope| {
+        scope.spawn(|| lan.hosts[BARN].run(&format!("rc-node blob get {} -f film", &hash[..64])));
+        until("the transfer is under way", PATIENCE, || if arrived() > 500_000 { Ok(()) } else { Err(String::new()) });
+        assert_eq!(lan.hosts[ATTIC].run("rc-node exec --only-device barn -- echo passed"), "passed");
+        assert!(arrived() < BYTES, "the task has waited for the transfer");
+    });
+    for log in lan.devices.iter().map(|device| device.log()) {
+        assert!(!log.contains("does not answer"), "{log}");
+    }
+}
