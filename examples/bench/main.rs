@@ -18,6 +18,7 @@ mod rig;
 mod sandbox;
 mod shell;
 mod state;
+mod swarm;
 mod sweep;
 mod watch;
 mod workers;
@@ -45,13 +46,14 @@ fn main() -> ExitCode {
         "sweep" => sweep::run(args),
         "blobs" => blobs::run(args),
         "data" => data::run(args),
+        "swarm" => swarm::run(args),
         "workers" => workers::run(),
         "sandbox" => sandbox::run(args),
         // A node starts its workers and the spawner as `PROGRAM __worker KIND`.
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose cluster, load, idle, map, watch, state, sweep, blobs, data, workers or sandbox"
+            "unknown benchmark `{what}`; choose cluster, load, idle, map, watch, state, sweep, blobs, data, swarm, workers or sandbox"
         )
         .into()),
     };

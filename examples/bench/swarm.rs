@@ -1,0 +1,140 @@
+//! Measures transfers on limited links, beside other programs on the same links. Needs root, and Debian's
+//! `python3-libtorrent` for the comparison with libtorrent.
+//!
+//! `swarm [--quick]`: 64 MiB go to seven devices, and every device sends at most 8 MiB/s. Then 32 MiB cross a link of
+//! 20 Mbit/s and 20 ms each way, beside plain TCP, without and with loss. `--quick` takes a sixteenth of the sizes.
+
+use super::lan::Lan;
+use super::net::Link;
+use super::{BenchArgs, BenchResult, figure, ms};
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, Command, Stdio};
+use std::time::Instant;
+
+const MIB: u64 = 1 << 20;
+const PYTHON: &str = "/usr/bin/python3";
+const PEER_SCRIPT: &str = include_str!("swarm.py");
+
+pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
+    let bytes = match args.next().as_deref() {
+        None => 64 * MIB,
+        Some("--quick") => 4 * MIB,
+        Some(other) => return Err(format!("{other}: unknown; --quick").into()),
+    };
+    let cluster = |count| Lan::cluster(count, &[]).ok_or("this machine cannot make a LAN");
+    seven_devices(&cluster(8)?, bytes)?;
+    slow_link(&mut cluster(2)?, bytes / 2)
+}
+
+fn seven_devices(lan: &Lan, bytes: u64) -> BenchResult<()> {
+    for host in 0..lan.hosts.len() {
+        let limit = format!("tc qdisc replace dev eth0 root tbf rate {}bps burst 64kb latency 100ms", 8 * MIB);
+        if !Command::new("ip").args(["netns", "exec", &lan.net.host(host)]).args(limit.split(' ')).status()?.success() {
+            return Err("cannot limit a link".into());
+        }
+    }
+    let sent = || lan.hosts.iter().map(|host| host.traffic().sent).collect::<Vec<_>>();
+    let report = |name: &str, seconds: f64, before: Vec<u64>| {
+        let most = sent().into_iter().zip(before).map(|(now, before)| now - before).max().unwrap_or(0);
+        figure(&format!("seven_devices_{name}_s"), seconds);
+        figure(&format!("seven_devices_{name}_most_sent_times"), most as f64 / bytes as f64);
+    };
+    figure("seven_devices_mib", (bytes / MIB) as f64);
+    let (hash, before) = (new_film(lan, bytes), sent());
+    report("rc_node", fetch(lan, &hash, || ())?, before);
+    if !lan.hosts[0].shell(&format!("{PYTHON} -c 'import libtorrent'")).output()?.status.success() {
+        eprintln!("bench: libtorrent is left out, because python3-libtorrent is not installed");
+        return Ok(());
+    }
+    let (shared, before) = (lan.shared(), sent());
+    let seconds = beside(lan, "torrent", |host| {
+        let earlier: Vec<_> = (0..host).map(|peer| lan.net.address(peer)).collect();
+        format!("{} {} {}", lan.net.address(host), shared.display(), earlier.join(" "))
+    })?;
+    report("libtorrent", seconds, before);
+    Ok(())
+}
+
+fn slow_link(lan: &mut Lan, bytes: u64) -> BenchResult<()> {
+    figure("slow_link_mib", (bytes / MIB) as f64);
+    for loss_percent in [0, 2] {
+        lan.net.shape(0, Link { delay_ms: 20, jitter_ms: 0, loss_percent, mbit: Some(20) });
+        let figure = |name: &str, value| figure(&format!("slow_link_loss_{loss_percent}_{name}"), value);
+        let hash = new_film(lan, bytes);
+        let tcp = beside(lan, "tcp", |_| lan.net.address(0))?;
+        let mut small = Vec::new();
+        let seconds = fetch(lan, &hash, || {
+            let begun = Instant::now();
+            lan.hosts[0].run("rc-node submit echo --only-device barn --wait");
+            small.push(begun.elapsed());
+        })?;
+        figure("tcp_mbit_per_s", bytes as f64 * 8e-6 / tcp);
+        figure("rc_node_mbit_per_s", bytes as f64 * 8e-6 / seconds);
+        figure("percent_of_tcp", 100.0 * tcp / seconds);
+        figure("small_task_meanwhile_max_ms", ms(small.into_iter().max().unwrap_or_default()));
+    }
+    Ok(())
+}
+
+/// Makes the file `film` on the first host, and stores it there. Returns its hash.
+fn new_film(lan: &Lan, bytes: u64) -> String {
+    lan.hosts[0].run(&format!("head -c {bytes} /dev/urandom > film; rc-node blob put film | cut -c-64"))
+}
+
+/// Has all other hosts fetch a blob at once, and returns the seconds that this takes. Repeats `meanwhile`.
+fn fetch(lan: &Lan, hash: &str, mut meanwhile: impl FnMut()) -> BenchResult<f64> {
+    // Reading a single byte of a blob brings all of it to the device.
+    let line = format!("rc-node blob get {hash} | head -c 1 | wc -c");
+    let begun = Instant::now();
+    std::thread::scope(|scope| {
+        let start = |host: usize| {
+            let line = &line;
+            scope.spawn(move || (lan.hosts[host].run(line) == "1").then(|| begun.elapsed().as_secs_f64()))
+        };
+        let fetches: Vec<_> = (1..lan.hosts.len()).map(start).collect();
+        while !fetches.iter().all(std::thread::ScopedJoinHandle::is_finished) {
+            meanwhile();
+            std::thread::sleep(std::time::Duration::from_millis(500));
+        }
+        let mut ends = fetches.into_iter().map(|fetch| fetch.join().ok().flatten());
+        Ok(ends.try_fold(0.0, |last, end| Some(f64::max(last, end?))).ok_or("a device did not get the blob")?)
+    })
+}
+
+/// A program of [`PEER_SCRIPT`], which is ended when this is dropped.
+struct PeerProgram(Child);
+
+impl PeerProgram {
+    fn expect(&mut self, word: &str) -> BenchResult<()> {
+        let mut line = String::new();
+        // A program prints its next line only after it has read one, so the buffer takes nothing away.
+        BufReader::new(self.0.stdout.as_mut().ok_or("no output")?).read_line(&mut line)?;
+        if line.trim() == word { Ok(()) } else { Err(format!("the other program ended before it was {word}").into()) }
+    }
+}
+
+impl Drop for PeerProgram {
+    fn drop(&mut self) {
+        drop(self.0.kill());
+        drop(self.0.wait());
+    }
+}
+
+/// Has another program bring `film` from the first host to all others, and returns the seconds that this takes.
+fn beside(lan: &Lan, program: &str, arguments: impl Fn(usize) -> String) -> BenchResult<f64> {
+    let mut programs = Vec::new();
+    for (number, host) in lan.hosts.iter().enumerate() {
+        host.write("swarm.py", PEER_SCRIPT);
+        let role = if number == 0 { "seed" } else { "leech" };
+        let mut shell = host.shell(&format!("exec {PYTHON} swarm.py {program} {role} {}", arguments(number)));
+        let mut started = PeerProgram(shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
+        started.expect("ready")?;
+        programs.push(started);
+    }
+    let begun = Instant::now();
+    for program in &mut programs {
+        program.0.stdin.as_mut().ok_or("no input")?.write_all(b"\n")?;
+    }
+    programs.iter_mut().try_for_each(|program| program.expect("done"))?;
+    Ok(begun.elapsed().as_secs_f64())
+}
