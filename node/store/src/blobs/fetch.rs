@@ -82,7 +82,7 @@ impl BlobService {
             return Ok(blob);
         }
         let route = self.route(&hash);
-        Box::pin(self.on_route(&route, hash, first, self.fetch_by(&route, hash, bytes, first, dropout_max))).await
+        Box::pin(self.on_route(&route, self.fetch_by(&route, hash, bytes, first, dropout_max))).await
     }
 
     /// The same by a route that other blobs may share.

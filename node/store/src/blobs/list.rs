@@ -106,6 +106,6 @@ impl BlobService {
             }
             Ok(blob)
         };
-        Box::pin(self.on_route(&route, hash, first, all)).await
+        Box::pin(self.on_route(&route, all)).await
     }
 }

@@ -32,8 +32,6 @@ const INQUIRY_TIME_MAX: Duration = Duration::from_secs(1);
 const INQUIRED_MAX: usize = 16;
 /// Unmeasured peers that one transfer tries.
 const TRIALS_MAX: usize = 3;
-/// Pause between two reports to the peer that waits for the transfer; well within the minute that it waits.
-const REPORT_PAUSE: Duration = Duration::from_secs(15);
 
 /// A peer, and how to ask it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,31 +118,12 @@ impl BlobService {
         route
     }
 
-    /// Runs the fetches of a route. Meanwhile it looks for a faster source, and reports to `first`.
-    pub(super) async fn on_route<T>(
-        &self,
-        route: &FetchRoute,
-        hash: BlobHash,
-        first: Option<DeviceId>,
-        fetches: impl Future<Output = T>,
-    ) -> T {
+    /// Runs the fetches of a route, and looks for a faster source meanwhile.
+    pub(super) async fn on_route<T>(&self, route: &FetchRoute, fetches: impl Future<Output = T>) -> T {
         tokio::select! {
             biased;
             fetched = fetches => fetched,
             never = self.steer(route) => match never {},
-            never = self.report(route, hash, first) => match never {},
-        }
-    }
-
-    /// Shows a peer that may wait for a copy that the copy is growing, though from another source.
-    async fn report(&self, route: &FetchRoute, hash: BlobHash, waiting: Option<DeviceId>) -> Infallible {
-        let Some(peer) = waiting else { return std::future::pending().await };
-        loop {
-            sleep(INQUIRY_PAUSE_FIRST).await;
-            if route.pulse.is_alive() && route.source().is_none_or(|source| source.peer != peer) {
-                drop(timeout(REPORT_PAUSE, self.inquire(peer, route.key, hash)).await);
-                sleep(REPORT_PAUSE).await;
-            }
         }
     }
 

@@ -86,7 +86,7 @@ pub(super) struct BlobServiceInner {
     pub(super) links: LinkRates,
     /// The peers that were connected and are not any more.
     pub(super) down: Mutex<HashMap<DeviceId, DisconnectReason>>,
-    /// When each peer last fetched from this device, or reported that it fetches elsewhere.
+    /// When each peer last asked for a blob, or got bytes of one.
     pub(super) served: Mutex<HashMap<DeviceId, Instant>>,
     avoided: Mutex<HashMap<(BlobHash, DeviceId), Instant>>,
     pub(super) background: BackgroundFetches,
