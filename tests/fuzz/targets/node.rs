@@ -177,7 +177,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let survey = [request(4, 1), vec![7; 48]].concat();
             let hold_all = [&request(5, 60)[..], b"\0rc-node list 1\n\0\0\0\x01", &[7; 40]].concat();
             let get = [&[1, 1][..], &[7; 40], &[0x81, 0, 0, 3], &[0xff; 4]].concat();
-            let offer = [&get[..], &[9, 10, 1, 1, 1], &[5; 16], &[0]].concat();
+            let offer = [&get[..], &[9, 10, 1, 1, 1, 0, 0, 0, 4], &[5; 16], &[0]].concat();
             let group =
                 [&get[..], &[9, 8], &3_u64.to_be_bytes(), &[0xff, 0xff, 0xff, 0xfe, 0, 0, 0, 3], b"abc"].concat();
             vec![[&hold[..], &1_u32.to_be_bytes(), &head].concat(), hold, survey, hold_all, offer, group]

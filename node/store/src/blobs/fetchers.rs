@@ -39,11 +39,13 @@ impl ChainFetchers {
     }
 
     /// The offer to a peer, which names only fetchers that came before it. So two are never referred to each other.
+    /// The caller adds the groups that are here.
     fn offer(&mut self, peer: DeviceId) -> SourceOffer {
         self.forget_gone();
         let before: Vec<_> = self.fetchers.iter().take_while(|fetcher| fetcher.peer != peer).collect();
         SourceOffer {
             load: u8::try_from(before.len()).unwrap_or(u8::MAX),
+            groups_done: 0,
             newest: before.last().map_or(0, |fetcher| fetcher.number),
             fetchers: before[before.len().saturating_sub(REFERRALS_MAX)..].iter().map(|fetcher| fetcher.peer).collect(),
         }

@@ -30,8 +30,8 @@ const TRIAL_PAUSE: Duration = Duration::from_secs(8);
 const INQUIRY_TIME_MAX: Duration = Duration::from_secs(1);
 /// Peers that one inquiry asks.
 const INQUIRED_MAX: usize = 16;
-/// Unmeasured peers that one transfer tries.
-const TRIALS_MAX: usize = 3;
+/// Unmeasured peers that one transfer tries in vain.
+const TRIALS_MAX: usize = 2;
 
 /// A peer, and how to ask it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +130,7 @@ impl BlobService {
     async fn steer(&self, route: &FetchRoute) -> Infallible {
         let _steering = route.steering.lock().await;
         let links = &self.inner().links;
-        let (mut due, mut pause, mut trials) = (Instant::now(), INQUIRY_PAUSE_FIRST, 0);
+        let (mut due, mut pause, mut trials_left) = (Instant::now(), INQUIRY_PAUSE_FIRST, TRIALS_MAX);
         // The peer that is on trial, and the source before it.
         let mut trial: Option<(DeviceId, SourceChoice)> = None;
         loop {
@@ -140,57 +140,63 @@ impl BlobService {
             {
                 // The earlier source may have fallen behind meanwhile.
                 route.change(tried, SourceChoice { manner: GetManner::Referred, ..before });
-                due = Instant::now() + TRIAL_PAUSE;
+                (due, trials_left) = (Instant::now() + TRIAL_PAUSE, trials_left.saturating_sub(1));
             }
-            let Some((source, hash)) = locked(&route.state).receiving.filter(|_| Instant::now() >= due) else {
+            let receiving = locked(&route.state).receiving.filter(|_| Instant::now() >= due);
+            let Some((source, hash)) = receiving.filter(|(source, hash)| self.is_slow(route, source.peer, hash)) else {
                 continue;
             };
-            let Some((rate, load_max)) = links.rate(source.peer).zip(links.replacement_load_max(source.peer)) else {
-                continue;
-            };
-            let (done, bytes) = self.arrived(&hash);
-            let rest = route.members_left.load(Ordering::Relaxed).max(bytes - done);
-            if (rest as f64) < rate as f64 * REST_TIME_MIN.as_secs_f64() {
-                continue;
-            }
-            let is_faster = |peer: DeviceId| links.is_faster(peer, source.peer);
-            let may_try = |peer: DeviceId| trials < TRIALS_MAX && links.rate(peer).is_none();
-            let mut peers = self.inner().network.linked();
-            peers.retain(|peer| (is_faster(*peer) || may_try(*peer)) && !self.avoids(hash, *peer));
-            let offers = self.offers(peers, route.key, hash).await;
-            // A device at the beginning of a chain does not depend on a slow one before it.
-            let is_downstream = |peer: &DeviceId| offers.iter().any(|(_, offer)| offer.fetchers.contains(peer));
-            let allowed = offers.iter().filter(|(_, offer)| offer.load <= load_max);
-            let best =
-                allowed.min_by_key(|(peer, offer)| (!is_faster(*peer), offer.load, is_downstream(peer))).cloned();
-            // The source may have proved to be fast during the inquiry.
-            let is_wanted = |offer: &SourceOffer| links.replacement_load_max(source.peer) >= Some(offer.load);
-            if let Some((peer, offer)) = best.filter(|(_, offer)| is_wanted(offer)) {
-                if !is_faster(peer) {
-                    trials += 1;
-                    trial = Some((peer, source));
-                }
-                route.change(source.peer, SourceChoice::taking(peer, &offer));
+            if let Some(better) = self.better_source(route.key, hash, source.peer, trials_left > 0).await {
+                trial = links.rate(better.peer).is_none().then_some((better.peer, source));
+                route.change(source.peer, better);
             }
             (due, pause) = (Instant::now() + pause, (pause * 2).min(INQUIRY_PAUSE_MAX));
         }
     }
 
-    /// The offers of those peers that are ahead of this device.
-    async fn offers(&self, mut peers: Vec<DeviceId>, key: ChainKey, hash: BlobHash) -> Vec<(DeviceId, SourceOffer)> {
+    /// Whether a blob is arriving so slowly that another source is worth looking for.
+    fn is_slow(&self, route: &FetchRoute, source: DeviceId, hash: &BlobHash) -> bool {
+        let (links, (done, bytes)) = (&self.inner().links, self.arrived(hash));
+        let rest = route.members_left.load(Ordering::Relaxed).max(bytes - done);
+        let takes_long = |rate: u64| rest as f64 >= rate as f64 * REST_TIME_MIN.as_secs_f64();
+        done < bytes && links.replacement_load_max(source).is_some() && links.rate(source).is_some_and(takes_long)
+    }
+
+    /// A peer that is ahead of this device and faster than `source`, or else one that is not measured.
+    async fn better_source(
+        &self,
+        key: ChainKey,
+        hash: BlobHash,
+        source: DeviceId,
+        may_try: bool,
+    ) -> Option<SourceChoice> {
+        let links = &self.inner().links;
+        let mut peers = self.inner().network.linked();
+        peers.retain(|peer| links.is_faster(*peer, source) || (may_try && links.rate(*peer).is_none()));
+        peers.retain(|peer| !self.avoids(hash, *peer));
         // In a large cluster, each blob has other candidates.
         peers.sort_by_key(|peer| peer.0[0] ^ hash.0[0]);
         let ask =
             |peer| async move { Some((peer, timeout(INQUIRY_TIME_MAX, self.inquire(peer, key, hash)).await.ok()??)) };
-        join_all(peers.into_iter().take(INQUIRED_MAX).map(ask)).await.into_iter().flatten().collect()
+        let offers: Vec<_> =
+            join_all(peers.into_iter().take(INQUIRED_MAX).map(ask)).await.into_iter().flatten().collect();
+        // The source may have proved to be fast during the inquiry.
+        let load_max = links.replacement_load_max(source)?;
+        // Trials go to the beginning of a chain, which depends on no slow device, and where they take turns.
+        let is_downstream = |peer: &DeviceId| offers.iter().any(|(_, offer)| offer.fetchers.contains(peer));
+        let is_faster = |peer: &DeviceId| links.is_faster(*peer, source);
+        let allowed =
+            offers.iter().filter(|(peer, offer)| offer.load <= load_max && (is_faster(peer) || !is_downstream(peer)));
+        let (peer, offer) = allowed.min_by_key(|(peer, offer)| (!is_faster(peer), offer.load))?;
+        Some(SourceChoice::taking(*peer, offer))
     }
 
+    /// The offer of a peer, if it is ahead of this device.
     async fn inquire(&self, peer: DeviceId, key: ChainKey, hash: BlobHash) -> Option<SourceOffer> {
-        let groups_done = self.running_fetch(&hash).map_or(0, |flight| flight.groups_done());
-        let terms = GetTerms { key, manner: GetManner::Inquiry, passed: 0, groups_done };
-        match request(self, peer, hash, terms, false).await {
-            Ok((_, GetAnswer::Offer(offer))) => Some(offer),
-            _ => None,
-        }
+        let groups_done = || self.running_fetch(&hash).map(|flight| flight.groups_done());
+        let terms = GetTerms { key, manner: GetManner::Inquiry, passed: 0, groups_done: groups_done()? };
+        let (_, GetAnswer::Offer(offer)) = request(self, peer, hash, terms, false).await.ok()? else { return None };
+        // A peer that fetches from this device has not overtaken it, but may have got a group since the question.
+        (u64::from(offer.groups_done) > groups_done()?).then_some(offer)
     }
 }

@@ -9,6 +9,7 @@ use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
 use super::wire::{
     self, BlobWireRequest, BlobWireStatus, ChainKey, FETCHER_NUMBER_MAX, GetAnswer, GetManner, GetTerms, GroupHead,
+    SourceOffer,
 };
 use rc_node_base::network::PeerStream;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
@@ -110,7 +111,11 @@ async fn send_blob(
     };
     let admitted = match admitted {
         Ok(admitted) => admitted,
-        Err(offer) => return send(blobs, peer, stream, &GetAnswer::Offer(offer).encode(), &[]).await,
+        Err(offer) => {
+            let groups_done = growing.map_or_else(|| tree::groups(blob.bytes), |growing| growing.groups_done());
+            let offer = SourceOffer { groups_done: groups_done.try_into().unwrap_or(u32::MAX), ..offer };
+            return send(blobs, peer, stream, &GetAnswer::Offer(offer).encode(), &[]).await;
+        }
     };
     let Ok(_turn) = timeout(TURN_TIME_MAX, inner.serving.acquire()).await else {
         return send(blobs, peer, stream, &GetAnswer::Busy.encode(), &[]).await;

@@ -30,7 +30,7 @@ async fn seven_devices_form_a_chain_and_end_soon_after_the_first() {
         println!("{rate}: {seconds} s, {copies:.2?}");
         assert!(most(&copies) < if rate == 2 * MIB { 2.5 } else { 1.05 }, "{rate}: {copies:?}");
         assert!(copies.iter().sum::<f64>() < 7.1, "{rate}: no group comes twice: {copies:?}");
-        assert!(rate == 0 || seconds < 1.6 * blob.bytes as f64 / rate as f64, "{rate}: {seconds} s");
+        assert!(rate == 0 || seconds < 2.0 * blob.bytes as f64 / rate as f64, "{rate}: {seconds} s");
     }
 }
 

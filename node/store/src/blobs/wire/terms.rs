@@ -3,7 +3,7 @@
 //! The terms stand in the request's length and wait, which older versions send as 0 and ignore. The length is the key of
 //! the chain. The wait is the manner (2 bits), `passed` (6 bits) and `groups_done` (24 bits). Only a request with terms
 //! gets one of the answers from 8 on. An offer is its load, its `newest` and the number of its fetchers, a byte each,
-//! and then their ids.
+//! its `groups_done` (u32), and the ids of the fetchers.
 
 use super::invalid;
 use rc_scheduler::{BlobHash, DeviceId};
@@ -74,6 +74,8 @@ pub(in crate::blobs) struct SourceOffer {
     pub(in crate::blobs) load: u8,
     /// The number of the newest one. A request that has passed it is served, unless a newer one has come.
     pub(in crate::blobs) newest: u8,
+    /// Groups that the source has.
+    pub(in crate::blobs) groups_done: u32,
     /// The newest of them, the oldest first.
     pub(in crate::blobs) fetchers: Vec<DeviceId>,
 }
@@ -103,10 +105,13 @@ impl GetAnswer {
             Self::Busy => vec![2],
             Self::Serves { is_old: false } => vec![SERVES],
             Self::Pending => vec![PENDING],
-            Self::Offer(SourceOffer { load, newest, fetchers }) => {
+            Self::Offer(SourceOffer { load, newest, groups_done, fetchers }) => {
                 // The cast is safe: an offer names few fetchers.
                 let head = [OFFER, *load, *newest, fetchers.len() as u8];
-                head.into_iter().chain(fetchers.iter().flat_map(|fetcher| fetcher.0)).collect()
+                head.into_iter()
+                    .chain(groups_done.to_be_bytes())
+                    .chain(fetchers.iter().flat_map(|fetcher| fetcher.0))
+                    .collect()
             }
         }
     }
@@ -125,11 +130,12 @@ impl GetAnswer {
                 if newest > FETCHER_NUMBER_MAX || usize::from(count) > REFERRALS_MAX {
                     return Err(invalid("the offer names too many fetchers"));
                 }
+                let groups_done = stream.read_u32().await?;
                 let mut fetchers = vec![DeviceId([0; 16]); count.into()];
                 for fetcher in &mut fetchers {
                     stream.read_exact(&mut fetcher.0).await?;
                 }
-                Ok(Self::Offer(SourceOffer { load, newest, fetchers }))
+                Ok(Self::Offer(SourceOffer { load, newest, groups_done, fetchers }))
             }
             _ => Err(invalid("unknown status")),
         }
