@@ -11,6 +11,8 @@ use tokio::time::Instant;
 
 /// Bytes of one measurement of the rate. Fewer would measure the link's delay.
 const SAMPLE_BYTES: u64 = 1 << 20;
+/// A shorter gap between two fetches belongs to the transfer, as between the members of a list.
+const GAP_MAX: Duration = Duration::from_millis(250);
 /// Weight that the earlier measurements keep at each new one.
 const SMOOTHING: f64 = 0.875;
 
@@ -50,7 +52,7 @@ impl BlobTraffic {
     /// Notes a group that was awaited from `since` until now.
     pub(super) fn received(&self, bytes: u64, since: Instant) {
         let (mut meter, now) = (locked(&self.meter), Instant::now());
-        let since = meter.counted.replace(now).map_or(since, |counted| counted.max(since));
+        let since = meter.counted.replace(now).filter(|counted| *counted + GAP_MAX > since).unwrap_or(since);
         let (bytes, time) = (meter.sample.0 + bytes, meter.sample.1 + (now - since));
         meter.sample = (bytes, time);
         if bytes >= SAMPLE_BYTES {
