@@ -164,8 +164,8 @@ fn a_full_blob_store_refuses_data_with_a_reason_and_other_tasks_run() {
     exit code 1
     --- stderr
     error: this node has no room for the data
-      why: the blob store is full: 0 B of 768.0 KiB are in use, 896.0 KiB more are needed; raise --blobs-max-bytes or lower --retention
-      try: free some space, raise blobs_max_bytes, or use another device; running tasks continue
+      why: the blob store is full: 0 B of 768.0 KiB are kept for open tasks, results and new uploads, and 896.1 KiB more are needed
+      try: `rc-node blob ls` says what is kept and why; `rc-node rm TASK` removes the files of a task, and `rc-node blob prune` cached ones; or raise --blobs-max-bytes
     ");
     let said = node.say(&["submit", "echo", "--payload", &payload(9 * MIB / 8)]);
     assert_snapshot!(said, @"

@@ -63,6 +63,7 @@ mod service;
 mod snapshot;
 mod software;
 mod stats;
+mod storage;
 mod stragglers;
 mod survival;
 mod templates;

@@ -152,6 +152,29 @@ fn files_travel_to_an_older_device_and_back() {
 
 #[test]
 #[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn films_pass_through_a_small_store_to_and_from_an_older_device() {
+    let (old, _) = release();
+    let trio = Trio::start_with(&["--allow", "command"], |node| match node.name.as_str() {
+        "barn" => node.program.clone_from(&old),
+        _ => node.flags.extend(["--blobs-max-bytes", "5MiB"].map(str::to_owned)),
+    });
+    let here = tempfile::tempdir().expect("a temporary directory");
+    let films = |to: &str| {
+        format!(
+            "for n in 1 2 3 4 5 6; do head -c 1M /dev/urandom > film
+                rc-node exec --only-device {to} --in film --out sum --no-backup -- sh -c 'cksum film > sum'
+                cksum film | cmp - sum
+            done"
+        )
+    };
+    for (from, to) in [(0, "barn"), (1, "cellar")] {
+        let said = crate::device::finish(crate::map::shell(&trio.nodes[from], here.path(), &films(to)), b"");
+        assert_eq!(said.code, 0, "{said:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
 fn long_output_of_an_older_device_is_whole_or_its_loss_is_explained() {
     let (old, version) = release();
     let trio = Trio::start_with(&["--allow", "command"], |node| {

@@ -46,6 +46,20 @@ fn until_detail(lan: &Lan, id: &str, detail: &str) {
 }
 
 #[test]
+fn cached_files_give_way_when_the_disk_is_short() {
+    let Some(mut lan) = Lan::new(1, Family::Both) else { return };
+    // A store leaves 256 MiB free, so there is room for two films.
+    lan.hosts[ATTIC].limit_home(256 + 30);
+    start(&mut lan, 1);
+    for _ in 0..4 {
+        assert_eq!(lan.hosts[ATTIC].run("head -c 10M /dev/urandom | rc-node exec -i -- wc -c"), "10485760");
+    }
+    let said = lan.hosts[ATTIC].say("head -c 40M /dev/urandom > /tmp/film; rc-node blob put /tmp/film");
+    assert!(said.err.contains("the disk is nearly full") && said.err.contains("40.0 MiB are needed"), "{said:?}");
+    assert!(json(&lan, ATTIC, "blob ls")["used"].as_u64() >= Some(10 << 20), "nothing was evicted in vain");
+}
+
+#[test]
 fn a_reply_counts_only_the_disks_that_have_the_files() {
     let Some(mut lan) = Lan::new(2, Family::Both) else { return };
     // A store leaves 256 MiB free, so there is room for tasks and not for files.

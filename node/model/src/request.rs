@@ -244,7 +244,9 @@ impl TaskRequest {
         payload::check(&self.task_type, &payload)?;
         let mut blobs = self.blobs;
         let keep_files = self.keep_files.filter(|keep| !keep);
-        if self.task_type == CommandPayload::TASK_TYPE && keep_files.is_none() {
+        // A long payload becomes a blob, and a store would not see the files in it. A key must keep its task.
+        let is_opaque = payload.get().len() > rc_scheduler::PAYLOAD_BYTES_MAX && self.idempotency_key.is_none();
+        if self.task_type == CommandPayload::TASK_TYPE && (keep_files.is_none() || is_opaque) {
             blobs.extend(BlobRequest::of_command(&payload, &blobs));
         }
         count("blobs", blobs.len(), BLOBS_PER_TASK_MAX)?;

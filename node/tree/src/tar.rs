@@ -138,7 +138,7 @@ impl PinningStore<'_> {
     async fn put_made(&mut self, content: &[u8]) -> Result<BlobRef, TreeFailure<BlobError>> {
         let blob = blob_of(content);
         self.pins.push(self.blobs.pin([blob.hash]));
-        if self.blobs.here(&blob.hash).is_some() { Ok(blob) } else { self.put(content, blob.bytes).await }
+        if self.blobs.expect_task(&blob.hash).is_some() { Ok(blob) } else { self.put(content, blob.bytes).await }
     }
 }
 

@@ -115,6 +115,11 @@ impl CommandOutput {
         self.stdout.bytes.len() + self.stderr.bytes.len()
     }
 
+    /// The blobs that hold long streams, until [`Self::complete`].
+    pub(super) fn blobs(self) -> impl Iterator<Item = String> {
+        self.stdout.blob.into_iter().chain(self.stderr.blob)
+    }
+
     /// Standard output and standard error.
     pub(super) fn into_streams(self) -> (Vec<u8>, Vec<u8>) {
         (self.stdout.bytes, self.stderr.bytes)

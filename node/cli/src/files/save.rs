@@ -14,9 +14,9 @@ use rc_node_base::file_details::out_matches;
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_model::api::ResultView;
 use rc_node_model::removal::files_removed;
-use rc_node_model::routes::{NOT_LIVE, TASK};
+use rc_node_model::routes::{NOT_LIVE, RELEASE_BLOB, TASK};
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -70,7 +70,16 @@ impl<'a> FileSaver<'a> {
             let is_asked = self.own.is_none_or(|(outs, _)| is_asked(outs));
             if is_asked { Ok(FileDestination::At(here(name))) } else { Err(not_requested(name)) }
         };
-        let arrivals = left.fetch(self.place, &mut router).await?;
+        // A task that keeps its files names them.
+        let is_awaited = view.blobs.is_empty();
+        let arrivals = left.fetch(self.place, &mut router).await.map_err(|mut error| {
+            if is_awaited && error.exit == ExitKind::NotFound {
+                "exec and map keep files only until they are written; run the command again, or wait for its device if \
+                 that is offline"
+                    .clone_into(&mut error.hint);
+            }
+            error
+        })?;
         let (mut sent, mut began) = (Vec::new(), SystemTime::UNIX_EPOCH);
         if arrivals.iter().any(|arrival| arrival.path.exists()) {
             let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?;
@@ -87,6 +96,7 @@ impl<'a> FileSaver<'a> {
         let sent = |arrival: &FetchedFile| single(arrival).or_else(|| in_trees.get(&arrival.name));
         // Here the command might have stopped at an existing result, and left its other files alone.
         let has_unseen = arrivals.iter().any(|arrival| sent(arrival).is_none() && arrival.path.is_file());
+        let missing_before = self.state.borrow().missing.len();
         for arrival in arrivals {
             let sent = sent(&arrival);
             // The other files are written nevertheless.
@@ -95,7 +105,13 @@ impl<'a> FileSaver<'a> {
             }
         }
         directories.iter().try_for_each(ArrivedDirectory::make)?;
+        let is_written = self.state.borrow().missing.len() == missing_before;
         self.tell_differences(&left, view);
+        for blob in left.blobs().filter(|_| is_awaited && is_written).collect::<BTreeSet<_>>() {
+            // If this fails, the blob stays as long as its task.
+            let call = RELEASE_BLOB.of(blob);
+            drop(client.request(call.method, &call.uri, None).await);
+        }
         Ok(())
     }
 

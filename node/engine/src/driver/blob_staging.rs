@@ -5,6 +5,7 @@
 use super::attempts;
 use super::log_fields::name_of;
 use super::placeholders::{self, PayloadError};
+use super::task_blobs;
 use super::url_data::UrlTransfers;
 use crate::downloads::{DownloadProgress, DownloadService};
 use rc_node_base::units::show_size;
@@ -86,11 +87,9 @@ impl BlobStaging {
 
     /// Whether an attempt needs data that must be fetched or filled in first.
     pub(super) fn needs_fetch(&self, start: &StartAttempt) -> bool {
-        let is_missing = |hash: &BlobHash| self.blobs.here(hash).is_none();
-        let reads_missing = blobs_read(&start.spec.task_type, &start.payload).iter().any(is_missing);
-        // The members of a directory may be missing although its root is here, and so may the content of a URL.
-        let may_have_members = start.spec.required_permissions.contains(rc_scheduler::Capacity::DATA_CAPABILITY);
-        reads_missing || may_have_members || start.spec.all_blobs().next().is_some() || !start.inputs.is_empty()
+        let reads_blobs = !blobs_read(&start.spec.task_type, &start.payload).is_empty();
+        let may_have_urls = start.spec.required_permissions.contains(rc_scheduler::Capacity::DATA_CAPABILITY);
+        reads_blobs || may_have_urls || start.spec.all_blobs().next().is_some() || !start.inputs.is_empty()
     }
 
     /// Fetches the data of an attempt, however long that takes.
@@ -237,6 +236,7 @@ async fn payload(
     for hash in blobs_read(&start.spec.task_type, &payload) {
         fetch(hash, None).await?;
     }
+    task_blobs::make_work_room(blobs, &start.spec.task_type, &payload).await;
     Ok(payload)
 }
 
@@ -293,13 +293,24 @@ pub(super) fn failed(class: ErrorClass, message: String) -> AttemptOutcome {
 }
 
 /// The outcome of an attempt that did not get its data. The task waits if a member may still have it (rule 31g).
-pub(super) fn without_data(view: SchedulerView<'_>, FetchError { error, lacking }: FetchError) -> AttemptOutcome {
+pub(super) fn without_data(
+    view: SchedulerView<'_>,
+    task: TaskId,
+    FetchError { error, lacking }: FetchError,
+) -> AttemptOutcome {
     let BlobError::Missing { hash, .. } = error else {
         let class = if error.is_full() { ErrorClass::ResourceExhausted } else { ErrorClass::Network };
         let outcome = failed(class, format!("cannot fetch the task's data: {error}"));
         return attempts::marked(outcome, error.is_full().then_some(DeviceFault::Unable), false);
     };
     let away: Vec<_> = view.members().present().filter(|id| *id != view.me() && !lacking.contains(id)).collect();
+    if away.is_empty() && view.record(task).is_some_and(|record| record.resolve().round > 0) {
+        let message = format!(
+            "the task's input files are gone (blob {hash}): devices drop those of ended tasks when they need room; \
+             submit the task again"
+        );
+        return failed(ErrorClass::Network, message).with_own_limit();
+    }
     if away.is_empty() {
         let message = format!("the task's data is lost: no member of the cluster has blob {hash} any more");
         return failed(ErrorClass::Network, message);

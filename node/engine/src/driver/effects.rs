@@ -65,7 +65,10 @@ impl Driver {
         let view = self.core.view();
         self.telemetry.log_event(&event, view);
         match event {
-            SchedulerEvent::Settled { task } => self.requests.answer_waiters(task, view),
+            SchedulerEvent::Settled { task } => {
+                task_blobs::note_end(self.attempts.blobs(), task, view);
+                self.requests.answer_waiters(task, view);
+            }
             SchedulerEvent::PeerLost { device, .. } => self.links.reset(device),
             SchedulerEvent::HeardThrough { device, by } => self.links.connect_through(device, by),
             _ => {}

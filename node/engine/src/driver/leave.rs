@@ -59,6 +59,13 @@ impl NodeHandle {
             usize::from(is_only_here)
         };
         let left = stream::iter(handovers).map(hand_over).buffer_unordered(HANDOVERS_AHEAD);
-        Ok(left.collect::<Vec<_>>().await.into_iter().sum())
+        let mut left: usize = left.collect::<Vec<_>>().await.into_iter().sum();
+        // These are on one disk, and go to the device whose user will ask for them.
+        for (blob, reader) in self.blobs().unfetched_results() {
+            let within = deadline.saturating_duration_since(Instant::now());
+            left +=
+                usize::from(within.is_zero() || self.blobs().replicate_to(&[blob], &[reader], within).await.is_empty());
+        }
+        Ok(left)
     }
 }

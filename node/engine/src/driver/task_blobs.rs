@@ -1,11 +1,13 @@
 //! Reads from the record of a task which blobs it needs, for the store. The answer depends on the facts alone, not on
 //! the order in which they arrived.
 
+use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
 use rc_node_base::text::mentions;
+use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::removal::is_removed;
 use rc_node_store::blobs::{BlobService, BodyBlobs, TaskBlobs, TaskStage};
-use rc_scheduler::{Fact, FactRecord, LeaseEnd, SchedulerView, TaskId, TaskSpec, wire};
+use rc_scheduler::{DeviceId, Fact, FactRecord, LeaseEnd, SchedulerView, TaskId, TaskSpec, wire};
 
 /// Whether a fact may name a blob. Almost none does, and this is much faster than finding out.
 fn may_name_blobs(fact: &Fact) -> bool {
@@ -36,24 +38,50 @@ fn stage_of(record: &FactRecord) -> TaskStage {
 }
 
 /// The blobs of a task.
-pub(crate) fn of_record(record: &FactRecord, spec: Option<&TaskSpec>) -> TaskBlobs {
+pub(crate) fn of_record(me: DeviceId, record: &FactRecord, spec: Option<&TaskSpec>) -> TaskBlobs {
     let submitted = spec.zip(record.resolve().submitted);
     let read = submitted.map(|(spec, submitted)| blobs_read(&spec.task_type, &submitted.payload)).unwrap_or_default();
-    TaskBlobs::new(stage_of(record), spec, read, record.facts())
+    TaskBlobs::new(me, stage_of(record), record, spec, read)
 }
 
 /// The blobs of a task whose facts were read from the disk, if it has any.
-pub(crate) fn of_stored(facts: &[Fact]) -> Option<TaskBlobs> {
+pub(crate) fn of_stored(me: DeviceId, facts: &[Fact]) -> Option<TaskBlobs> {
     let record = facts.iter().any(may_name_blobs).then(|| FactRecord::from_facts(facts.iter().cloned()))?;
     let spec = record.resolve().submitted.and_then(|submitted| wire::decode_spec(&submitted.spec).ok());
-    Some(of_record(&record, spec.as_ref())).filter(|blobs| !blobs.is_empty())
+    Some(of_record(me, &record, spec.as_ref())).filter(|blobs| !blobs.is_empty())
 }
 
 /// Tells the store about a fact that is about to be stored.
 pub(super) fn note(blobs: &BlobService, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
-    if (may_name_blobs(fact) || blobs.has_blobs_of(task))
-        && let Some(record) = view.record(task)
-    {
-        blobs.refer(task, of_record(record, view.spec(task)));
+    if may_name_blobs(fact) || blobs.has_blobs_of(task) {
+        refer(blobs, task, view);
+    }
+}
+
+/// The same for an end that is reported, which may be before its commit is stored. The client's next upload may need
+/// the room of this task's inputs.
+pub(super) fn note_end(blobs: &BlobService, task: TaskId, view: SchedulerView<'_>) {
+    if blobs.has_blobs_of(task) {
+        refer(blobs, task, view);
+    }
+}
+
+fn refer(blobs: &BlobService, task: TaskId, view: SchedulerView<'_>) {
+    if let Some(record) = view.record(task) {
+        blobs.refer(task, of_record(view.me(), record, view.spec(task)));
+    }
+}
+
+/// Lets cached blobs give way to the work directory of a command: to the copies of its files and as much output, or
+/// else to the copies alone.
+pub(super) async fn make_work_room(blobs: &BlobService, task_type: &str, payload: &[u8]) {
+    let files = (task_type == CommandPayload::TASK_TYPE).then(|| CommandPayload::decode(payload).files.read());
+    let lengths = files.flatten().into_iter().flatten().filter_map(|file| blobs.total_bytes(&file.blob.parse().ok()?));
+    let Some(copies) = lengths.reduce(u64::saturating_add) else { return };
+    for bytes in [copies.saturating_mul(2), copies] {
+        let spare = if bytes > COMMAND_LARGE_BYTES { LARGE_COMMAND_SPARE_BYTES } else { COMMAND_SPARE_BYTES };
+        if blobs.make_disk_room(bytes.saturating_add(spare)).await {
+            return;
+        }
     }
 }

@@ -214,6 +214,9 @@ impl CapacityPublisher {
     /// `measured` means that the CPU use was just measured. Returns false if the driver is gone.
     async fn publish(&mut self, controller: &mut PolicyController, known: &DeviceCapabilities, measured: bool) -> bool {
         let mut capacity = self.owner.capacity(known);
+        // Blobs that give way would otherwise keep large tasks from a device whose cache has filled its disk.
+        let with_cache = |free: u64| free.saturating_add(self.blobs.evictable_bytes());
+        capacity.storage_available_bytes = capacity.storage_available_bytes.map(with_cache);
         let was_high = self.own.is_some_and(is_high);
         if measured {
             self.usage = smooth(self.usage, capacity.cpu_usage_ppm);

@@ -86,7 +86,7 @@ impl BootState {
                 match kept.tombstone {
                     Some(tombstone) if kept.facts.is_empty() => restore.tombstone(task, &tombstone),
                     _ => {
-                        blobs.extend(task_blobs::of_stored(&kept.facts).map(|blobs| (task, blobs)));
+                        blobs.extend(task_blobs::of_stored(me, &kept.facts).map(|blobs| (task, blobs)));
                         kept.facts.iter().for_each(|fact| aliases.note(task, fact));
                         restore.task(task, kept.facts, kept.ended);
                     }

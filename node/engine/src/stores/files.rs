@@ -30,7 +30,7 @@ impl TaskFiles {
         let submitted = state.submitted?;
         let spec = wire::decode_spec(&submitted.spec).ok()?;
         let mut blobs: BTreeMap<_, _> =
-            task_blobs::of_record(record, Some(&spec)).hashes().map(|hash| (hash, None)).collect();
+            task_blobs::of_record(submitted.by, record, Some(&spec)).hashes().map(|hash| (hash, None)).collect();
         let payload: Value = serde_json::from_slice(&submitted.payload).unwrap_or_default();
         let inputs = ["in", "data"].into_iter().filter_map(|field| payload[field].as_array()).flatten();
         for (hash, name) in inputs.filter_map(input_name) {

@@ -50,7 +50,12 @@ pub(super) async fn put<N: NodeApi>(
         Ok(blob) => Ok((StatusCode::CREATED, Json(blob.into()))),
         Err(error) => {
             discard(&mut rest).await;
-            Err(broken.unwrap_or_else(|| error.into()))
+            let kept = Some(&error).filter(|error| error.is_full()).map(|_| blobs.describe_kept());
+            let mut problem = ApiProblem::from(error);
+            if let Some(kept) = kept.filter(|kept| !kept.is_empty()) {
+                problem.detail = format!("{}; the store keeps {kept}", problem.detail).into();
+            }
+            Err(broken.unwrap_or(problem))
         }
     }
 }

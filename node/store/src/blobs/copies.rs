@@ -229,7 +229,9 @@ impl BlobService {
             }
         };
         let status = match held {
-            Ok(()) if blobs.iter().all(|blob| self.expect_task(&blob.hash).is_some()) => BlobWireStatus::Here,
+            Ok(()) if blobs.iter().all(|blob| self.inner().store.expect_copy(&blob.hash).is_some()) => {
+                BlobWireStatus::Here
+            }
             Ok(()) => BlobWireStatus::Absent,
             Err(FetchError { error, .. }) => {
                 tracing::debug!(%peer, %error, "cannot store a copy of blobs for a peer");

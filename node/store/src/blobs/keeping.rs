@@ -5,10 +5,17 @@ use super::holdings::{BlobHolding, BlobUse, FreedSpace};
 use super::refs::TaskBlobs;
 use super::service::BlobService;
 use super::store::{BlobStore, PinGuard};
-use rc_scheduler::{BlobHash, BlobRef, TaskId};
+use super::wire::{self, BlobWireRequest};
+use rc_node_base::boxed;
+use rc_node_base::units::show_size;
+use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Time for telling a holder that its result was taken.
+const TELL_TIME_MAX: Duration = Duration::from_secs(20);
 
 impl BlobService {
     pub(super) async fn with_store<T: Default + Send + 'static>(
@@ -62,7 +69,19 @@ impl BlobService {
     /// first, and goes soon unless a task names or needs it. Returns `false` if it is not here.
     #[must_use]
     pub fn release(&self, hash: &BlobHash) -> bool {
-        self.inner().store.release(hash)
+        let (is_here, holder) = self.inner().store.release(hash);
+        if let Some(holder) = holder {
+            // The holder sees no fetch if the reader skips the file, or if this device had the same content already.
+            let (network, request) = (Arc::clone(&self.inner().network), BlobWireRequest::Taken { hash: *hash });
+            let tell = async move {
+                let mut stream = network.open(holder).await?;
+                wire::send_request(&mut stream, request).await?;
+                wire::read_status(&mut stream).await
+            };
+            // A holder that does not hear this keeps the result as long as the task.
+            boxed::spawn(async move { drop(tokio::time::timeout(TELL_TIME_MAX, tell).await) });
+        }
+        is_here
     }
 
     /// The blobs on this disk, the most recently used first, without members that no task names.
@@ -79,6 +98,16 @@ impl BlobService {
         self.inner().store.bytes_by_use()
     }
 
+    /// The bytes that do not give way, in words: "20.0 MiB (result), 4.0 KiB (new upload)".
+    #[must_use]
+    #[doc(hidden)]
+    pub fn describe_kept(&self) -> String {
+        let kept = self.bytes_by_use().into_iter().rev().filter(|(used_as, _)| !used_as.gives_way());
+        kept.map(|(used_as, bytes)| format!("{} ({})", show_size(bytes), used_as.words()))
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+
     /// The bytes that gave way at the last periodic check.
     #[must_use]
     #[doc(hidden)]
@@ -92,6 +121,13 @@ impl BlobService {
     #[doc(hidden)]
     pub fn wanted_by_task(&self, only_missing: bool) -> Vec<(TaskId, BlobRef)> {
         self.inner().store.wanted_by_task(only_missing)
+    }
+
+    /// The results on this disk that wait for their readers, each with the other device that would keep it for them.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn unfetched_results(&self) -> Vec<(BlobRef, DeviceId)> {
+        self.inner().store.unfetched_results()
     }
 
     /// Whether the record of a task wants a copy of a blob on this disk.

@@ -1,7 +1,7 @@
 //! The claims of tasks on blobs. They are a function of each task's record, held in memory and rebuilt at every start.
 
 use super::holdings::BlobUse;
-use rc_scheduler::{BlobHash, BlobRef, Fact, LeaseEnd, TaskId, TaskSpec};
+use rc_scheduler::{BlobHash, BlobRef, DeviceId, Fact, FactRecord, LeaseEnd, TaskId, TaskSpec};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 
@@ -59,6 +59,8 @@ pub enum TaskStage {
 /// Why a task claims a blob, the weakest reason first. A *named* input is copied to other disks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ClaimKind {
+    /// An awaited result for which this device does not wait: it is neither holder nor acceptor, or another outcome won.
+    SpareResult,
     EndedUnnamedInput,
     EndedNamedInput,
     AwaitedResult,
@@ -73,15 +75,19 @@ pub struct TaskBlobs {
     pub(super) stage: TaskStage,
     /// Without duplicates. The length of an unnamed input is unknown, and 0 here.
     pub(super) blobs: Vec<(BlobRef, ClaimKind)>,
+    /// The other device that waits for the reader of its results: on the acceptor the holder, and the reverse.
+    pub(super) partner: Option<DeviceId>,
 }
 
 impl TaskBlobs {
-    /// The blobs of a task with this specification and these facts, whose payload reads the blobs `read`.
-    pub fn new<'a>(
+    /// The blobs on the device `me` of a task with this record and specification, whose payload reads the blobs `read`.
+    #[must_use]
+    pub fn new(
+        me: DeviceId,
         stage: TaskStage,
+        record: &FactRecord,
         spec: Option<&TaskSpec>,
         read: Vec<BlobHash>,
-        facts: impl Iterator<Item = &'a Fact>,
     ) -> Self {
         let (named, unnamed) = match stage {
             TaskStage::Open => (ClaimKind::OpenNamedInput, ClaimKind::OpenUnnamedInput),
@@ -93,10 +99,21 @@ impl TaskBlobs {
                 blobs.push((BlobRef { hash, bytes: 0 }, unnamed));
             }
         }
-        for fact in facts {
+        let is_acceptor = record.facts().any(|fact| matches!(fact, Fact::Submitted(submitted) if submitted.by == me));
+        let (decided, mut partner) = (record.resolve().outcome, None);
+        for fact in record.facts() {
             let (body, [kept, awaited]) = match fact {
                 Fact::Closed(closed) => match &closed.close {
-                    LeaseEnd::Finished(outcome) => (&outcome.body, [ClaimKind::Result, ClaimKind::AwaitedResult]),
+                    LeaseEnd::Finished(outcome) => {
+                        let is_decided = decided.is_some_and(|decided| std::ptr::eq(decided, outcome));
+                        if is_decided {
+                            let acceptor = record.resolve().submitted.map(|submitted| submitted.by);
+                            partner = [Some(closed.by), acceptor].into_iter().flatten().find(|device| *device != me);
+                        }
+                        let waits = (is_acceptor || closed.by == me) && (is_decided || stage == TaskStage::Open);
+                        let awaited = if waits { ClaimKind::AwaitedResult } else { ClaimKind::SpareResult };
+                        (&outcome.body, [ClaimKind::Result, awaited])
+                    }
                     LeaseEnd::Released(_) => continue,
                 },
                 Fact::DepDone(done) => (&done.values, [named, unnamed]),
@@ -109,19 +126,13 @@ impl TaskBlobs {
         blobs.sort_unstable();
         blobs.dedup_by_key(|(blob, kind)| (blob.hash, *kind));
         blobs.shrink_to_fit();
-        Self { stage, blobs }
+        Self { stage, blobs, partner }
     }
 
     /// Whether the task has no blobs.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.blobs.is_empty()
-    }
-
-    /// The blobs that must be somewhere for the task to run.
-    pub fn inputs(&self) -> impl Iterator<Item = BlobHash> + '_ {
-        let is_input = |kind: &ClaimKind| !matches!(kind, ClaimKind::Result | ClaimKind::AwaitedResult);
-        self.blobs.iter().filter(move |(_, kind)| is_input(kind)).map(|(blob, _)| blob.hash)
     }
 
     /// Its inputs and results, some of them twice.
@@ -149,7 +160,7 @@ pub(super) struct BlobClaims {
 }
 
 impl BlobClaims {
-    fn of_kind(&self, kind: ClaimKind) -> impl Iterator<Item = TaskId> + '_ {
+    pub(super) fn of_kind(&self, kind: ClaimKind) -> impl Iterator<Item = TaskId> + '_ {
         self.tasks.range((kind, TaskId([0; 16]))..=(kind, TaskId([u8::MAX; 16]))).map(|(_, task)| *task)
     }
 
@@ -222,6 +233,10 @@ impl BlobReferences {
 impl TaskBlobs {
     /// An open task that names these blobs.
     pub(super) fn naming(blobs: &[BlobRef]) -> Self {
-        Self { stage: TaskStage::Open, blobs: blobs.iter().map(|blob| (*blob, ClaimKind::OpenNamedInput)).collect() }
+        Self::claiming(TaskStage::Open, ClaimKind::OpenNamedInput, blobs)
+    }
+
+    pub(super) fn claiming(stage: TaskStage, kind: ClaimKind, blobs: &[BlobRef]) -> Self {
+        Self { stage, blobs: blobs.iter().map(|blob| (*blob, kind)).collect(), partner: None }
     }
 }

@@ -57,6 +57,10 @@ async fn answer(blobs: &BlobService, peer: DeviceId, stream: &mut Box<dyn PeerSt
             let wanted = in_time(ASK_TIME_MAX, super::copies::read_blobs(stream, bytes)).await?;
             blobs.answer_hold_all(peer, stream, &wanted).await
         }
+        BlobWireRequest::Taken { hash } => {
+            blobs.inner().store.taken(&hash);
+            wire::send_status(stream, BlobWireStatus::Here).await
+        }
         BlobWireRequest::Hold { blob, wait } => {
             let held = timeout(wait, async {
                 // The semaphore is never closed.
@@ -69,7 +73,9 @@ async fn answer(blobs: &BlobService, peer: DeviceId, stream: &mut Box<dyn PeerSt
                 _ = stream.read_u8() => return Ok(()),
             };
             let status = match held {
-                Ok(Ok(_)) => blobs.expect_task(&blob.hash).map_or(BlobWireStatus::Absent, |_| BlobWireStatus::Here),
+                Ok(Ok(_)) => {
+                    blobs.inner().store.expect_copy(&blob.hash).map_or(BlobWireStatus::Absent, |_| BlobWireStatus::Here)
+                }
                 Ok(Err(FetchError { error, .. })) if error.is_full() => BlobWireStatus::Full,
                 Ok(Err(FetchError { error, .. })) => {
                     tracing::debug!(%peer, blob = %blob.hash, %error, "cannot store a copy of a blob for a peer");

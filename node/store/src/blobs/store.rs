@@ -26,7 +26,7 @@ use super::service::locked;
 use super::tree;
 use index::{BlobEntry, BlobIndex, RECENT, RECENT_COPY, REMOVAL_DELAY};
 use rc_node_base::disk_space::file_system_space;
-use rc_scheduler::{BlobHash, BlobRef, TaskId};
+use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use room::SpaceReservation;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -191,6 +191,11 @@ impl BlobStore {
         self.index().expect_task(hash, None, RECENT)
     }
 
+    /// The same for a blob that another device has, too.
+    pub(super) fn expect_copy(&self, hash: &BlobHash) -> Option<BlobRef> {
+        self.index().expect_task(hash, None, RECENT_COPY)
+    }
+
     #[cfg(test)]
     fn has(&self, hash: &BlobHash) -> bool {
         self.index().blobs.contains_key(hash)
@@ -256,28 +261,33 @@ impl BlobStore {
         self.index().set_task(task, blobs)
     }
 
-    /// Notes that a client does not need a blob any more. Returns `false` if it is not here.
-    pub(super) fn release(&self, hash: &BlobHash) -> bool {
+    /// Notes that a client does not need a blob any more. Returns whether it is here, and the device that keeps it for
+    /// that client.
+    pub(super) fn release(&self, hash: &BlobHash) -> (bool, Option<DeviceId>) {
         let mut index = self.index();
-        let Some(entry) = index.blobs.get_mut(hash) else { return false };
-        entry.fresh = None;
+        let is_here = index.blobs.get_mut(hash).map(|entry| entry.fresh = None).is_some();
         index.release(hash, REMOVAL_DELAY);
-        if let Some(claims) = index.refs.blobs.get_mut(hash) {
-            claims.taken = claims.awaited.min(claims.taken + 1);
-        }
+        let holder = index.take_result(hash, REMOVAL_DELAY);
         drop(index);
         self.save();
-        true
+        (is_here, holder)
     }
 
-    /// Another device has all of a blob. If it is an awaited result, that device keeps it for its readers from now on.
+    /// Another device says that its reader is done with an awaited result.
+    pub(super) fn taken(&self, hash: &BlobHash) {
+        self.index().take_result(hash, REMOVAL_DELAY);
+        self.save();
+    }
+
+    /// Another device has all of a blob. If that is the awaited result of one task, the device keeps it for the reader
+    /// from now on. Of several tasks it is not known whose reader came.
     pub(super) fn delivered(&self, hash: &BlobHash) {
         let mut index = self.index();
-        let Some(claims) = index.refs.blobs.get_mut(hash).filter(|claims| claims.awaited > 0) else { return };
-        claims.taken = claims.awaited;
-        index.release(hash, RECENT);
-        drop(index);
-        self.save();
+        if index.refs.blobs.get(hash).is_some_and(|claims| claims.awaited == claims.taken + 1) {
+            index.take_result(hash, RECENT);
+            drop(index);
+            self.save();
+        }
     }
 
     /// How long an unnamed blob is kept.

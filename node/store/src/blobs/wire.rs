@@ -24,6 +24,7 @@ const GET: u8 = 1;
 const HOLD: u8 = 2;
 const SURVEY: u8 = 4;
 const HOLD_ALL: u8 = 5;
+const TAKEN: u8 = 7;
 /// Sent instead of a group's length when the group can no longer be read.
 const GONE: u32 = u32::MAX;
 /// Sent before it while the peer waits for the group itself; only after a request with terms.
@@ -56,6 +57,11 @@ pub(super) enum BlobWireRequest {
         /// The length of the list of them that follows.
         bytes: u64,
     },
+    /// A reader is done with an awaited result. The answer is a status.
+    Taken {
+        /// The result.
+        hash: BlobHash,
+    },
 }
 
 /// The start of every answer.
@@ -83,6 +89,7 @@ pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request:
         }
         BlobWireRequest::Survey { count } => (SURVEY, BlobHash([0; 32]), count, 0),
         BlobWireRequest::HoldAll { bytes } => (HOLD_ALL, BlobHash([0; 32]), bytes, 0),
+        BlobWireRequest::Taken { hash } => (TAKEN, hash, 0, 0),
         BlobWireRequest::Hold { blob, wait } => {
             (HOLD, blob.hash, blob.bytes, u32::try_from(wait.as_millis()).unwrap_or(u32::MAX))
         }
@@ -107,6 +114,7 @@ pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Re
     let wait = Duration::from_millis(bits.into());
     match kind {
         GET => Ok(BlobWireRequest::Get { hash, terms: GetTerms::decode(bytes, bits) }),
+        TAKEN => Ok(BlobWireRequest::Taken { hash }),
         HOLD => Ok(BlobWireRequest::Hold { blob: BlobRef { hash, bytes }, wait }),
         SURVEY => Ok(BlobWireRequest::Survey { count: bytes }),
         HOLD_ALL => Ok(BlobWireRequest::HoldAll { bytes }),

@@ -362,8 +362,9 @@ impl MapJob<'_> {
             _ => {}
         }
         work.uploads.put_back(self.client, self.held.drain(..)).await;
-        for blob in left.blobs() {
-            work.uploads.release(self.client, blob).await;
+        let streams = command_output(view).into_iter().flat_map(CommandOutput::blobs);
+        for blob in left.blobs().map(str::to_owned).chain(streams).collect::<HashSet<_>>() {
+            work.uploads.release(self.client, &blob).await;
         }
         let postponed = || Ok(RunEnd::Finished(Box::new(JobOutcome { is_postponed: true, ..JobOutcome::default() })));
         let arrivals = match fetched {

@@ -19,10 +19,12 @@ use rc_node_base::blocking::compute;
 use rc_node_base::clock;
 use rc_node_model::api::{BatchAccepted, BatchHead, InvalidRequest, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
 use rc_node_model::catalog::BATCH_PART_KEPT_AS;
+use rc_node_model::conventions::blobs_read;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::DriverError;
 use rc_node_store::blobs::{BlobService, PinGuard};
 use rc_scheduler::{BLOBS_PER_TASK_MAX, BatchId, BlobRef, CommandRefusal, NewTask, TaskId, TaskSpec};
+use std::collections::BTreeSet;
 
 /// Most parts: their sizes must fit into the manifest's payload.
 const PARTS_MAX: usize = 2_000;
@@ -111,7 +113,13 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
                 InvalidRequest::new("tasks", format!("has more than {PARTS_MAX} parts of {PART_BYTES} bytes")).into()
             );
         }
-        let (mut blobs, pins) = stage(self.blobs, &mut tasks).await?;
+        let (mut blobs, mut pins) = stage(self.blobs, &mut tasks).await?;
+        // Until a task is submitted, only its part can keep the blobs that it reads without naming them.
+        let mut unnamed: BTreeSet<_> =
+            tasks.iter().flat_map(|it| blobs_read(&it.spec.task_type, &it.payload)).collect();
+        blobs.iter().for_each(|blob| _ = unnamed.remove(&blob.hash));
+        pins.push(self.blobs.pin(unnamed.iter().copied()));
+        blobs.extend(unnamed.iter().filter_map(|hash| self.blobs.here(hash)));
         let packed = compute(usize::MAX, || self.seal(&mut tasks).map(|()| pack(&tasks)))?;
         let part = self.blobs.put(&packed[..], Some(packed.len() as u64), u64::MAX).await?;
         self.pins.extend(pins.into_iter().chain([self.blobs.pin([part.hash])]));

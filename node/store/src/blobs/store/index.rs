@@ -5,8 +5,8 @@
 
 use super::weight;
 use crate::blobs::holdings::BlobUse;
-use crate::blobs::refs::{BlobClaims, BlobReferences, TaskBlobs, TaskStage};
-use rc_scheduler::{BlobHash, BlobRef, TaskId};
+use crate::blobs::refs::{BlobClaims, BlobReferences, ClaimKind, TaskBlobs, TaskStage};
+use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,34 +103,20 @@ pub(super) struct BlobIndex {
     /// The time of that survey, and the beginning of the series of arrivals then.
     pub(super) surveyed: (StoreTime, StoreTime),
     pub(super) grace: Duration,
+    /// When the store was opened. Each reading of the clock adds one to the time, so that no two are equal.
     opened: (Instant, StoreTime),
-    latest: StoreTime,
 }
 
 impl BlobIndex {
     pub(super) fn new(grace: Duration, now: StoreTime) -> Self {
         let (blobs, listed, partials, refs, pins, arriving, unsaved, queue) = Default::default();
-        let (opened, latest) = ((Instant::now(), now), now);
-        Self {
-            blobs,
-            listed,
-            partials,
-            used: 0,
-            refs,
-            pins,
-            arriving,
-            unsaved,
-            queue,
-            surveyed: (0, 0),
-            grace,
-            opened,
-            latest,
-        }
+        let opened = (Instant::now(), now);
+        Self { blobs, listed, partials, used: 0, refs, pins, arriving, unsaved, queue, surveyed: (0, 0), grace, opened }
     }
 
     pub(super) fn now(&mut self) -> StoreTime {
-        self.latest = self.latest.saturating_add(1).max(self.opened.1.saturating_add(micros(self.opened.0.elapsed())));
-        self.latest
+        self.opened.1 = self.opened.1.saturating_add(1);
+        self.opened.1.saturating_add(micros(self.opened.0.elapsed()))
     }
 
     /// The time that is `wait` after `from`; no wait is longer than the grace period.
@@ -177,7 +163,7 @@ impl BlobIndex {
                 let Some(at) = listed.lists.iter().position(|root| **root == *hash) else { return true };
                 listed.lists.swap_remove(at);
                 if let Some(kept) = self.blobs.get_mut(member) {
-                    kept.used = kept.used.max(entry.used);
+                    (kept.used, kept.is_released) = (kept.used.max(entry.used), false);
                     kept.fresh.take_if(|fresh| fresh.ended < entry.claimed);
                     self.unsaved.insert(*member);
                     unlisted.extend(listed.lists.is_empty().then_some(*member));
@@ -215,8 +201,11 @@ impl BlobIndex {
         let Some(entry) = self.blobs.get_mut(hash) else { return };
         (entry.is_released, entry.until) = (true, until);
         self.unsaved.insert(*hash);
-        if !self.queue.is_empty() {
-            self.queue.push_front((0, StoredFile::of(*hash, entry)));
+        if entry.list.is_some() || self.listed.contains_key(hash) {
+            // Members give way at their own age, which only a survey sorts in.
+            self.queue.clear();
+        } else if !self.queue.is_empty() {
+            self.queue.push_front((0, StoredFile::Blob(*hash)));
         }
     }
 
@@ -244,9 +233,22 @@ impl BlobIndex {
             let is_spent = |entry: &BlobEntry| entry.fresh.is_none() && entry.unpacked.is_none();
             if !self.refs.blobs.contains_key(hash) && self.blobs.get(hash).is_some_and(is_spent) {
                 self.release(hash, REMOVAL_DELAY);
+            } else if self.claimed_as(hash).gives_way() || self.blobs.get(hash).is_some_and(|it| it.list.is_some()) {
+                self.queue.clear();
             }
         }
         after.keys().any(|hash| self.refs.is_wanted(hash) && !self.is_whole(hash))
+    }
+
+    /// Notes that the reader of one task has an awaited result, which goes after `wait` unless something else needs it.
+    /// Returns the other device that keeps it for that reader.
+    pub(super) fn take_result(&mut self, hash: &BlobHash, wait: Duration) -> Option<DeviceId> {
+        let claims = self.refs.blobs.get_mut(hash).filter(|claims| claims.awaited > 0)?;
+        let task = claims.of_kind(ClaimKind::AwaitedResult).nth(claims.taken as usize);
+        claims.taken = claims.awaited.min(claims.taken + 1);
+        self.unsaved.insert(*hash);
+        self.release(hash, wait);
+        self.refs.tasks.get(&task?)?.partner
     }
 
     /// Whether a blob is here with all its members.

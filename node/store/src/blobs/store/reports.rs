@@ -5,8 +5,8 @@ use super::{BlobRow, BlobStore, StoreUsage};
 use crate::blobs::holdings::{BlobHolding, BlobUse, TASKS_LISTED_MAX};
 use crate::blobs::refs::{BlobClaims, ClaimKind};
 use rc_node_base::clock;
-use rc_scheduler::{BlobHash, BlobRef, TaskId};
-use std::collections::BTreeMap;
+use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering;
 
 impl BlobStore {
@@ -19,9 +19,12 @@ impl BlobStore {
     /// The blobs on this disk, ordered by hash, at most `limit`.
     pub(in crate::blobs) fn rows(&self, limit: usize) -> Vec<BlobRow> {
         let index = self.index();
+        let naming = |claims: &BlobClaims| {
+            claims.wanting().chain(claims.of_kind(ClaimKind::EndedNamedInput)).collect::<HashSet<_>>().len()
+        };
         let row = |(hash, kept): (&BlobHash, &BlobEntry)| BlobRow {
             blob: BlobRef { hash: *hash, bytes: kept.bytes },
-            tasks: index.refs.blobs.get(hash).map_or(0, |claims| claims.tasks().count()),
+            tasks: index.refs.blobs.get(hash).map_or(0, naming),
         };
         index.blobs.iter().take(limit).map(row).collect()
     }
@@ -73,6 +76,17 @@ impl BlobStore {
         let index = self.index();
         let blobs = index.refs.blobs.iter().filter(|(hash, _)| !(only_missing && index.is_whole(hash)));
         blobs.flat_map(|(hash, it)| it.wanting().map(|task| (task, BlobRef { hash: *hash, bytes: it.bytes }))).collect()
+    }
+
+    pub(in crate::blobs) fn unfetched_results(&self) -> Vec<(BlobRef, DeviceId)> {
+        let index = self.index();
+        let mut results = Vec::new();
+        for (hash, claims) in index.refs.blobs.iter().filter(|(hash, _)| index.blobs.contains_key(*hash)) {
+            let tasks = claims.of_kind(ClaimKind::AwaitedResult).skip(claims.taken as usize);
+            let partners = tasks.filter_map(|task| index.refs.tasks.get(&task)?.partner);
+            results.extend(partners.map(|partner| (BlobRef { hash: *hash, bytes: claims.bytes }, partner)));
+        }
+        results
     }
 
     pub(in crate::blobs) fn wants_for(&self, task: TaskId, hash: &BlobHash) -> bool {

@@ -1,3 +1,6 @@
+mod model;
+mod uses;
+
 use super::*;
 use crate::blobs::tree::GROUP_BYTES;
 
