@@ -2,6 +2,7 @@
 
 use crate::device::{CliOutput, Device, finish};
 use crate::trio::{PATIENCE, Trio, device};
+use crate::wait::until;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
@@ -85,11 +86,13 @@ fn an_accepted_task_keeps_its_directory_when_the_submitter_dies() {
 fn only_changed_files_come_back_and_they_replace_what_the_command_has_seen() {
     let (_data, node, home) = project(&[]);
     let run = |line: &str| run(&node, home.path(), &format!("cd p; {line}"));
-    let command = "echo more >> a; echo new > src/new; sed s/c/C/ link > t; mv t link; rm b";
-    let said =
-        run(&format!("ln -s c link; touch -t 200101010000 src; rc-node exec --in . --out . -- sh -c '{command}'"));
+    let command = "echo more >> a; echo new > src/new; sed s/c/C/ link > t; mv t link; rm b; chmod 700 src";
+    let said = run(&format!(
+        "ln -s c link; ln a same; touch -t 200101010000 src; rc-node exec --in . --out . -- sh -c '{command}'"
+    ));
     assert_eq!(said.err, "rc-node: the command has removed its copy of b; yours stays\n");
     assert_eq!(run("cat a b c link src/new; find . -name .rc-node-backup -o -type l").out, "a\nmore\nb\nc\nC\nnew\n");
+    assert_eq!(run("cat same; find src -type d -perm 700").out, "a\nmore\nsrc\n");
     let result = node.json(&["result", "last"]).to_string();
     assert!(result.contains("src/new") && !result.contains("src/d") && !result.contains(".gitignore"), "{result}");
 
@@ -159,4 +162,17 @@ fn a_directory_beyond_the_limit_of_a_device_or_a_blob_that_is_none_fails_with_th
         serde_json::json!({ "argv": ["true"], "in": [{ "path": "d", "blob": blob.trim(), "directory": true }] });
     let said = node.say(&["submit", "command", "--payload", &payload.to_string(), "--wait"]);
     assert!(said.code == 1 && said.err.contains("is not a directory"), "{said:?}");
+}
+
+#[test]
+fn a_task_that_waits_for_a_directory_says_how_far_all_of_it_is() {
+    let trio = Trio::start(&["--allow", "command", "--policy", "upload.max=200KiB"]);
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let line = "mkdir p; cd p; head -c 6291456 /dev/urandom | split -b 131072
+        rc-node submit command -p command=true --in . --only-device barn --ack 1";
+    let id = run(&trio.nodes[0], home.path(), line).out;
+    until("the transfer is reported", PATIENCE, || {
+        let shown = trio.nodes[0].show(id.trim())?.to_string();
+        (shown.contains("fetching its data: ") && shown.contains(" of 6.0 MiB")).then_some(()).ok_or(shown)
+    });
 }

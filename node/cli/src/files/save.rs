@@ -10,7 +10,7 @@ use crate::notices::{NoticeKind, NoticeLog};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use crate::system::{self, path_bytes};
-use rc_node_base::file_details::out_matches;
+use rc_node_base::file_details::{BytePath, out_matches};
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_model::api::ResultView;
 use rc_node_model::removal::files_removed;
@@ -81,19 +81,24 @@ impl<'a> FileSaver<'a> {
             error
         })?;
         let (mut sent, mut began) = (Vec::new(), SystemTime::UNIX_EPOCH);
-        if arrivals.iter().any(|arrival| arrival.path.exists()) {
+        let directories = left.directories()?;
+        let mut existing: BTreeSet<_> =
+            arrivals.iter().filter(|arrival| arrival.path.exists()).map(|arrival| arrival.name.clone()).collect();
+        let names = directories.iter().map(|(name, _)| name);
+        existing.extend(names.filter(|name| here(name).is_dir()).map(|name| BytePath(path_bytes(name))));
+        if !existing.is_empty() {
             let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?;
             sent = task.payload.map(|payload| sent_files(&payload)).unwrap_or_default();
             began += Duration::from_millis(task.submitted_at.as_deref().and_then(parse_rfc3339).unwrap_or(0));
         }
-        let directories = left.directories()?.into_iter();
-        let directories: Vec<_> =
-            directories.map(|(name, with)| ArrivedDirectory::new(here(&name), with, false)).collect();
-        let single = |arrival: &FetchedFile| sent.iter().find(|sent| sent.name == arrival.name);
-        let others = arrivals.iter().filter(|arrival| single(arrival).is_none() && arrival.path.exists());
-        let others = others.map(|arrival| arrival.name.clone()).collect();
-        let in_trees = sent_in_trees(self.place, &sent, &others, dir).await;
-        let sent = |arrival: &FetchedFile| single(arrival).or_else(|| in_trees.get(&arrival.name));
+        existing.retain(|name| sent.iter().all(|file| file.name != *name || file.tree_bytes.is_some()));
+        let mut seen = sent_in_trees(self.place, &sent, &existing, dir).await;
+        seen.extend(sent.into_iter().map(|file| (file.name.clone(), file)));
+        let arrived = |(name, with): (PathBuf, _)| {
+            ArrivedDirectory::new(here(&name), with, seen.contains_key(&BytePath(path_bytes(&name))))
+        };
+        let directories: Vec<_> = directories.into_iter().map(arrived).collect();
+        let sent = |arrival: &FetchedFile| seen.get(&arrival.name);
         // Here the command might have stopped at an existing result, and left its other files alone.
         let has_unseen = arrivals.iter().any(|arrival| sent(arrival).is_none() && arrival.path.is_file());
         let missing_before = self.state.borrow().missing.len();

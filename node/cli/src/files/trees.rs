@@ -16,7 +16,7 @@ pub(super) fn prefix_of(directory: &SentFile) -> Vec<u8> {
     if directory.name.0 == b"." { Vec::new() } else { [&directory.name.0[..], b"/"].concat() }
 }
 
-/// The files with these names that were in the directories among `sent`. A directory that is not stored any more has
+/// The files and subdirectories with these names that were in the directories among `sent`. A directory that is not stored any more has
 /// none, so the files here count as unseen and are kept aside.
 ///
 /// A symbolic link counts as the file that it leads to here, below `dir`, unless it has another target by now.
@@ -44,7 +44,7 @@ pub(crate) async fn sent_in_trees(
                     let hash = (is_same && here.is_file()).then(|| hash_of(&here).ok()).flatten();
                     (hash.unwrap_or_else(|| NO_HASH.to_owned()), None)
                 }
-                _ => continue,
+                _ => (NO_HASH.to_owned(), Some(entry.mode)),
             };
             let details = FileDetails { mode, modified_ns: entry.modified_ns, ..FileDetails::default() };
             let executable = mode.is_some_and(|mode| mode & 0o100 != 0);

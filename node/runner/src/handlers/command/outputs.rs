@@ -42,7 +42,7 @@ pub(super) async fn store_outputs(
     }
     let mut files = Vec::new();
     for path in single {
-        let (file, about) = open(&root, &path).map_err(|error| unread(&error))?;
+        let (file, about) = open(&root, &inputs, &path).map_err(|error| unread(&error))?;
         whole(ctx, &path, &about).map_err(|error| unread(&error))?;
         let blob = match inputs.files.get(&path).and_then(|copied| copied.blob.filter(|_| copied.is_unchanged(&about)))
         {
@@ -70,7 +70,7 @@ pub(super) async fn store_outputs(
             // Dropped when packing fails, so that storing ends, too.
             let mut sink = sink;
             for path in packed {
-                let (file, about) = open(&root, &path)?;
+                let (file, about) = open(&root, &inputs, &path)?;
                 whole(ctx, &path, &about)?;
                 let entry = ArchiveEntry {
                     path: path.into_os_string().into_encoded_bytes(),

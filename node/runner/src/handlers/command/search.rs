@@ -1,7 +1,7 @@
 //! Finds the files that a command leaves in its work directory, and what it has done to those that it got.
 //!
 //! Nothing outside the work directory is read: directories are opened one level at a time, symbolic links are not
-//! followed, and only regular files with a single name are returned.
+//! followed, and only regular files are returned that have a single name or came with a directory.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -13,7 +13,7 @@ use std::time::SystemTime;
 
 use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat, fstat, openat, statat};
 
-use super::files::{WorkDirSnapshot, mode_of, modified_ns_of};
+use super::files::{CopiedInput, WorkDirSnapshot, mode_of, modified_ns_of};
 use rc_node_base::file_details::{BytePath, FileDetails, OutputDetails, out_matches, to_nanoseconds};
 
 /// Most directory entries that are searched.
@@ -80,7 +80,7 @@ const FILE: OFlags =
 
 /// Opens a regular file below `root` without following links. Checks the opened file, because the name may have been
 /// replaced since. A second hard link may be a file outside.
-pub(super) fn open(root: &OwnedFd, path: &Path) -> io::Result<(std::fs::File, Stat)> {
+pub(super) fn open(root: &OwnedFd, inputs: &WorkDirSnapshot, path: &Path) -> io::Result<(std::fs::File, Stat)> {
     let mut dir = None;
     for part in path.parent().into_iter().flat_map(Path::components) {
         let at = dir.as_ref().unwrap_or(root).as_fd();
@@ -89,16 +89,17 @@ pub(super) fn open(root: &OwnedFd, path: &Path) -> io::Result<(std::fs::File, St
     let name = path.file_name().unwrap_or_default();
     let file = openat(dir.as_ref().unwrap_or(root), name, FILE, Mode::empty())?;
     let about = fstat(&file)?;
-    match why_not(&about) {
+    match why_not(&about, inputs.files.get(path)) {
         None => Ok((file.into(), about)),
         Some(why) => Err(io::Error::other(format!("{}: {why}", path.display()))),
     }
 }
 
-/// Why a file is not stored.
-fn why_not(about: &Stat) -> Option<&'static str> {
+/// Why a file is not stored; `copied` had its name at the start.
+fn why_not(about: &Stat, copied: Option<&CopiedInput>) -> Option<&'static str> {
+    let is_from_tree = copied.is_some_and(|copied| copied.in_tree.is_some() && !copied.is_replaced(about));
     match FileType::from_raw_mode(about.st_mode) {
-        FileType::RegularFile if about.st_nlink == 1 => None,
+        FileType::RegularFile if about.st_nlink == 1 || is_from_tree => None,
         FileType::RegularFile => Some("has a second name (hard link)"),
         FileType::Symlink => Some("is a symbolic link"),
         _ => Some("is not a regular file"),
@@ -176,7 +177,7 @@ impl OutputSearch<'_> {
         if is_unchanged && copied.is_some_and(|copied| copied.in_tree.is_some()) {
             return;
         }
-        if let Some(why) = why_not(about) {
+        if let Some(why) = why_not(about, copied) {
             return self.skip(&path, why);
         }
         if let Err(error) = openat(dir, name, FILE, Mode::empty()) {
@@ -251,7 +252,7 @@ mod tests {
         let found = |globs: &[&str]| -> Vec<String> {
             let globs: Vec<_> = globs.iter().map(ToString::to_string).collect();
             let (root, found) = search(&inputs, &globs).unwrap();
-            assert!(found.files.iter().all(|path| open(&root, path).is_ok()), "{found:?}");
+            assert!(found.files.iter().all(|path| open(&root, &inputs, path).is_ok()), "{found:?}");
             found.files.into_iter().map(|path| path.to_str().unwrap().to_owned()).collect()
         };
         assert_eq!(found(&["**/*.txt"]), ["a/b/three.txt", "a/two.txt", "one.txt"]);
@@ -262,7 +263,7 @@ mod tests {
         assert!(all.skipped.iter().any(|why| why == "link.txt is a symbolic link"), "{all:?}");
         assert!(all.skipped.iter().any(|why| why.starts_with("hard.txt has a second name")), "{all:?}");
         for outside in ["link.txt", "hard.txt", "dir/secret.txt", "a/up/one.txt"] {
-            assert!(open(&root, Path::new(outside)).is_err(), "{outside}");
+            assert!(open(&root, &inputs, Path::new(outside)).is_err(), "{outside}");
         }
     }
 }
