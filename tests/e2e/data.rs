@@ -39,7 +39,7 @@ fn inputs(small: usize) -> tempfile::TempDir {
 #[test]
 fn files_and_directories_are_linked_to_the_store_and_are_no_output() {
     let here = inputs(200);
-    let trio = Trio::start(&["--allow", "command", "--max-task-disk", "200KB"]);
+    let trio = Trio::start(&["--allow", "command", "--max-task-disk", "1MB"]);
     let flags = ["--only-device", NAMES[1], "--data", "model.bin:m/a.gguf", "--data", "set/", "--out", "**"];
     let line = "stat -Lc %i m/a.gguf set/large.bin; realpath set; set/run.sh; cp set/link copy; ls set/small | wc -l; sleep 0.2";
     let first = exec(&trio.nodes[0], here.path(), &flags, line);

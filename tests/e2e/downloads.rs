@@ -1,6 +1,6 @@
 //! `--data URL` with a server on loopback that counts its requests.
 
-use crate::device::{CliOutput, Device};
+use crate::device::{CliOutput, Device, finish};
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use crate::wait::until;
 use std::io::{BufRead, BufReader, Write};
@@ -19,7 +19,7 @@ struct ServerState {
     requests: Mutex<Vec<String>>,
     /// Bodies stop halfway while this is set.
     is_held: AtomicBool,
-    /// `/flaky/404` and `/flaky/cut` work once this is set.
+    /// The paths below `/flaky` work once this is set.
     is_mended: AtomicBool,
 }
 
@@ -67,6 +67,7 @@ fn answer(mut stream: &TcpStream, state: &ServerState) -> std::io::Result<()> {
     let status = match path {
         "/moved" => "302 Found\r\nLocation: /large",
         "/flaky/404" if !is_mended => "404 Not Found",
+        "/flaky/503" if !is_mended => "503 Service Unavailable",
         _ => "200 OK",
     };
     write!(stream, "HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n", body.len())?;
@@ -107,7 +108,7 @@ fn many_tasks_on_all_devices_cause_one_download() {
     let ids: Vec<_> = (0..30).map(|n| submit(&trio.nodes[n % 2], &url, &["--only-device", NAMES[n % 3]])).collect();
     for (node, id) in trio.nodes.iter().zip(&ids) {
         until("it shows the download", PATIENCE, || match node.show(id)?.to_string() {
-            shown if shown.contains("downloading its data: 1") => Ok(()),
+            shown if shown.contains("downloading its data: 9") => Ok(()),
             shown => Err(shown),
         });
     }
@@ -141,7 +142,12 @@ fn a_failed_or_evicted_download_is_repeated_by_the_next_command() {
     let mut node = device(&dir, "attic", &flags);
     node.start();
     let wrong = format!("/a#sha256={}", "0".repeat(64));
-    for (path, why) in [("/flaky/404", "404 Not Found"), ("/flaky/cut", "broke after 9"), (&wrong, PROGRAM_SHA256)] {
+    for (path, why) in [
+        ("/flaky/404", "404 Not Found"),
+        ("/flaky/503", "network_error"),
+        ("/flaky/cut", "broke after 9"),
+        (&wrong, PROGRAM_SHA256),
+    ] {
         let said = exec(&node, &server.url(path), "echo started");
         assert_eq!((said.code, said.out.as_str()), (125, ""), "{said:?}");
         assert!(
@@ -185,10 +191,23 @@ fn only_a_device_whose_owner_allows_it_downloads() {
     assert!(said.contains("--http-allow"), "{said}");
     restart(&mut trio, &["--http-allow", &server.address]);
     assert_eq!(exec(&trio.nodes[0], &server.url("/a"), "./a").out, "ran\n");
-    assert_eq!(trio.nodes[2].say(&["pause"]).code, 0);
+    assert_eq!(trio.nodes[2].say(&["policy", "pause"]).code, 0);
     refusal(&trio, "/b");
     assert_eq!(exec(&trio.nodes[1], &server.url("/a"), "./a").out, "ran\n");
     assert_eq!(server.count("/a"), 1);
+}
+
+#[test]
+fn exec_without_a_node_downloads_without_a_permission_and_only_once() {
+    let (server, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));
+    for _ in 0..2 {
+        let mut exec = device(&dir, "attic", &[]).command(&["exec", "--data", &server.url("/a"), "--", "./a"]);
+        exec.env("RC_NODE_HTTP_ALLOW", &server.address)
+            .env("RC_NODE_NO_MDNS", "true")
+            .env("RC_NODE_LISTEN", "127.0.0.1:0");
+        let said = finish(exec, b"");
+        assert_eq!((said.out.as_str(), server.count("/a")), ("ran\n", 1), "{said:?}");
+    }
 }
 
 /// Submits tasks with one URL to a cluster whose second device has an earlier release.

@@ -62,9 +62,11 @@ async fn data_has_its_name_and_mode_and_is_made_once() {
         let tier = rig.cell.tier;
         let line = "bin/a.sh; basename $(realpath bin/a.sh); echo kept >$TMPDIR/a; cat a; stat -Lc %a bin/a.sh";
         assert_eq!(rig.run("bin/a.sh", line).await.unwrap(), "ran\na.sh\nkept\n555\n", "{tier:?}");
-        let place = rig.run("a.sh", "realpath a.sh").await.unwrap();
+        let (place, other) = tokio::join!(rig.run("c.sh", "realpath c.sh"), rig.run("d/c.sh", "realpath d/c.sh"));
+        let place = place.unwrap();
+        assert_eq!(other.unwrap(), place, "{tier:?}");
         assert_eq!(rig.run("b.txt", "stat -Lc %a b.txt").await.unwrap(), "444\n", "{tier:?}");
-        assert_eq!(rig.run("a.sh", "./a.sh >/dev/null && realpath a.sh").await.unwrap(), place, "{tier:?}");
+        assert_eq!(rig.run("c.sh", "./c.sh >/dev/null && realpath c.sh").await.unwrap(), place, "{tier:?}");
         if tier > SandboxTier::Limits {
             let seen = rig.run("b.txt", &format!("cat {} || echo hidden", place.trim())).await.unwrap();
             assert_eq!(seen, "hidden\n", "{tier:?}: the data of another task");
