@@ -18,7 +18,7 @@ mod walk;
 pub use error::{TreeError, TreeFailure};
 pub use format::{ENTRIES_MAX, EntryKind, FileContent, StoredTree, TreeEntry, TreeRoot, fuzz_decode};
 pub use read::{BlobSource, find_entries};
-pub use store::{BlobSink, UploadSource, store_file};
+pub use store::{BlobSink, UploadSource, bytes_hashed, store_file};
 pub use tar::{fuzz_tar, store_tar};
 pub use unpack::{LinkHook, UnpackOptions, unpack};
 pub use walk::{BACKUP_DIR, LocalTree, WalkOptions};

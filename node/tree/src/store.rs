@@ -16,6 +16,7 @@ use std::fs::{File, Metadata};
 use std::io::{self, Cursor, Read, Seek};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 use tokio::io::AsyncRead;
 
@@ -25,6 +26,14 @@ const SEGMENTS_AHEAD: usize = 4;
 const ASKED_MAX: usize = 200;
 /// Bytes read from a large file at a time.
 const READ_BYTES: usize = 256 * 1024;
+
+static BYTES_HASHED: AtomicU64 = AtomicU64::new(0);
+
+/// The bytes of large files that this process has read just to see whether a sink has them, for progress bars.
+#[must_use]
+pub fn bytes_hashed() -> u64 {
+    BYTES_HASHED.load(Ordering::Relaxed)
+}
 
 /// The content of a blob that is being stored.
 pub type UploadSource = Box<dyn AsyncRead + Send + Sync + Unpin>;
@@ -128,6 +137,7 @@ fn hash_of(mut file: &File, bytes: u64) -> io::Result<BlobHash> {
     let (mut hasher, mut part, mut rest) = (blake3::Hasher::new(), vec![0; READ_BYTES], file.take(bytes));
     while let length @ 1.. = rest.read(&mut part)? {
         hasher.update(&part[..length]);
+        BYTES_HASHED.fetch_add(length as u64, Ordering::Relaxed);
     }
     file.rewind()?;
     Ok(BlobHash(*hasher.finalize().as_bytes()))

@@ -7,6 +7,7 @@ use crate::client::{ApiClient, bytes_moved};
 use rc_node_model::api::{ArrivalQuery, ArrivalView};
 use rc_node_model::command_result::ResultFiles;
 use rc_node_model::routes::ARRIVAL;
+use rc_node_tree::bytes_hashed;
 use std::cell::RefCell;
 use std::time::Duration;
 
@@ -40,12 +41,16 @@ async fn ask(client: &ApiClient, request: &ArrivalQuery) -> Option<ArrivalView> 
     client.another().call(ARRIVAL.call().query(request)).await.ok()
 }
 
-/// Stores local files of this length; 0 if it is unknown.
+/// Stores local files of this length; 0 if it is unknown. Files that the node has are skipped, so the bar may end early.
 pub(crate) async fn storing<T>(progress: &ProgressReporter, bytes: u64, work: impl Future<Output = T>) -> T {
-    let before = bytes_moved();
+    let read = || (bytes_moved(), bytes_hashed());
+    let (first, mut last) = (read(), read());
     beside(progress, work, async |bar| {
-        if bytes_moved() > before {
-            bar.show("storing files", bytes_moved() - before, bytes);
+        let (now, before) = (read(), std::mem::replace(&mut last, read()));
+        if now.0 == before.0 && now.1 > before.1 {
+            bar.show("checking files", now.1 - first.1, bytes);
+        } else if now.0 > first.0 {
+            bar.show("storing files", now.0 - first.0, bytes);
         }
     })
     .await
