@@ -26,10 +26,12 @@ fn each_command_of_a_batch_gets_its_directory_and_the_data() {
 #[test]
 fn the_later_parts_of_a_large_batch_keep_their_directory() {
     let desk = NodeWithWorkDir::new();
-    desk.run("mkdir lib; echo 1 > lib/x; rc-node policy pause");
-    desk.run("rc-node batch submit --array 1-20001 --in lib -- cat lib/x || test $? = 7");
-    let task = desk.run("rc-node show $(rc-node batch show last --tasks all --limit 1 -o id) -o json");
-    assert!(task.contains(r#""directory": true"#) || task.contains(r#""directory":true"#), "{task}");
+    desk.run("mkdir a b; echo 1 > a/x; echo 2 > b/x; rc-node policy pause");
+    desk.run("(yes a | head -n 10000; echo b) | rc-node batch submit --each-line --in {} -- ls || test $? = 7");
+    let root = desk.run("rc-node blob put b");
+    let list: serde_json::Value = desk.run("rc-node blob ls -o json").parse().expect("JSON");
+    let kept = list["blobs"].as_array().expect("a list").iter().find(|blob| blob["blob"] == root);
+    assert!(kept.is_some_and(|blob| blob["tasks"] == 1), "{root}: {list:#}");
 }
 
 /// Answers every request with this text, and returns its address.
@@ -67,7 +69,7 @@ fn a_flow_names_local_files_beside_the_results_of_other_tasks() {
     let said = desk.say("rc-node flow validate f/flow.yaml");
     assert_snapshot!(said.err, @"
     error: the flow is not valid
-      why: f/flow.yaml:10:43: task `use-1`: `in`: cannot read f/tables/b.csv; no such file or directory
+      why: f/flow.yaml:9:43: task `use-1`: `in`: cannot read f/tables/b.csv; no such file or directory
       try: correct the flow
     ");
     let blobs = "rc-node blob ls -o id | wc -l";
@@ -79,7 +81,7 @@ fn a_flow_names_local_files_beside_the_results_of_other_tasks() {
     assert_eq!(desk.run("rc-node batch files last >&2; cat out0 out1"), "a m x 60 600 640 b m x 60 644 640");
 
     let said = desk.say("rc-node template add t f/flow.yaml");
-    assert!(said.code == 2 && said.err.contains("f/flow.yaml:5:") && said.err.contains("is a local file"), "{said:?}");
+    assert!(said.code == 2 && said.err.contains("f/flow.yaml:4:") && said.err.contains("is a local file"), "{said:?}");
     let flow = r#"{"tasks": {"a": {"task_type": "command", "payload": {"argv": ["ls"], "in": ["'$PWD/model'"]}}}}"#;
     let refused = desk.run(&format!("{CURL} -H 'Content-Type: application/json' -d '{flow}' localhost/v1/flows"));
     assert!(refused.contains("invalid_request") && refused.contains("is a local file"), "{refused}");
@@ -158,4 +160,27 @@ fn a_posted_archive_is_the_directory_that_tar_unpacks() {
         let refused = desk.run(&format!("{body} | {CURL} --data-binary @- localhost/v1/directories"));
         assert!(refused.contains("invalid_request"), "{body}: {refused}");
     }
+}
+
+#[test]
+fn the_example_of_the_manual_sends_a_directory() {
+    let page = include_str!("../../node/docs/http-api.md").split_once("### Directories").expect("the section").1;
+    let block = page.split("```").nth(1).expect("a block").trim_start_matches("sh");
+    let script = block.replace("~/.local/share/rc-node", "$RC_NODE_DATA_DIR");
+    let result = NodeWithWorkDir::new().say(&format!("mkdir src; touch src/main.c; {script}")).json();
+    assert_eq!(result["stdout"], "main.c\n", "{result}");
+}
+
+#[test]
+fn data_is_not_a_part_of_the_directory_around_it() {
+    let desk = NodeWithWorkDir::new();
+    desk.run("touch a; head -c 100000 /dev/zero > model");
+    desk.run("echo 'tasks: {a: {task_type: command, payload: {argv: [ls], in: [.], data: [./model]}}}' > f.yaml");
+    let map = "map --resume --in . --data model ls a";
+    for verb in [map, "batch submit --array 1 --in . --data model -- echo", "flow run f.yaml"] {
+        let shown = desk.run(&format!("rc-node {verb} >&2; rc-node show last -o json"));
+        let task: serde_json::Value = shown.parse().expect("JSON");
+        assert!(task["payload"]["in"][0]["bytes"].as_u64().is_some_and(|bytes| bytes < 100_000), "{verb}: {task:#}");
+    }
+    assert_eq!(desk.run(&format!("rc-node {map}")), "");
 }

@@ -13,7 +13,7 @@ mod writer;
 pub(super) use arrival::{FetchedFile, OverwriteBasis};
 pub(super) use data::LocalData;
 pub(super) use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
-pub(super) use inputs::{LocalInputs, STDIN, as_data, path_and_name};
+pub(super) use inputs::{LocalInputs, STDIN, as_data, data_in, path_and_name};
 pub(super) use save::{FileSaver, backup_notice, why_none};
 pub(super) use sent::{COPIERS, NO_HASH, SentFile, list_files, stand_in};
 pub(super) use trees::sent_in_trees;
@@ -198,10 +198,7 @@ impl CommandFiles {
     /// Lists the directories, for which it may ask the user; nothing is read or sent yet.
     pub(super) fn list(&mut self, place: &NodePaths) -> Result<(), CliError> {
         for local in self.ins.iter_mut().filter(|local| local.source.is_none()) {
-            // Data takes the place of these, and must not be copied with the directory.
-            let top = system::file_name(trees::prefix_of(&local.sent));
-            let data = self.data.iter().filter_map(|data| Path::new(&data.entry.path).strip_prefix(&top).ok());
-            let left_out = data.map(Path::to_owned).collect();
+            let left_out = data_in(local.sent.name.to_string(), self.data.iter().map(|data| &data.entry.path));
             local.source = Some(LocalSource::open_without(place, &local.path, self.options, left_out)?);
         }
         for local in self.data.iter_mut().filter_map(|data| data.local.as_mut()).filter(|local| local.source.is_none())

@@ -141,11 +141,7 @@ impl SendOptions {
 }
 
 /// Lists a directory, and says what stays here unasked. Asks nothing.
-pub(crate) fn walk(place: &NodePaths, path: &Path, options: SendOptions) -> Result<LocalTree, TreeError> {
-    walk_with(path, &options.walk(&place.data_dir))
-}
-
-fn walk_with(path: &Path, options: &WalkOptions) -> Result<LocalTree, TreeError> {
+pub(crate) fn walk(path: &Path, options: &WalkOptions) -> Result<LocalTree, TreeError> {
     let mut tree = LocalTree::walk(path, options)?;
     let (mut notices, mut progress) = (NoticeLog::default(), ProgressReporter::stderr());
     for text in tree.notices.drain(..) {
@@ -184,11 +180,11 @@ impl LocalSource {
         }
         let mut options = options.walk(&place.data_dir);
         options.left_out = left_out;
-        Ok(Self::Directory(match walk_with(path, &options) {
+        Ok(Self::Directory(match walk(path, &options) {
             Err(TreeError::Unconfirmed(doubt)) => {
                 confirm(&std::path::absolute(path).unwrap_or_else(|_| path.to_owned()), &doubt)?;
                 options.is_confirmed = true;
-                walk_with(path, &options)?
+                walk(path, &options)?
             }
             tree => tree?,
         }))

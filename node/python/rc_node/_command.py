@@ -51,14 +51,15 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool) -> Steps:
         payload["stdin"] = text
     elif input is not None:
         payload["stdin_blob"] = yield step("put_blob", bytes_input(input))
-    sent, directories = [], []
+    sent, directories, data = [], [], sources(inputs.data)
     seen: dict[str, SeenFile] = {}
     for name, source in sources(inputs.files):
         if isinstance(source, str):
             raise ValueError(f"{source} is a URL; pass it in `data`")
         path = source if isinstance(source, Path) else None
         if path and path.is_dir():
-            entry, inside = yield from _inputs.store(path, name, options)
+            left_out = tuple(Path(other).relative_to(name) for other, _ in data if Path(other).is_relative_to(name))
+            entry, inside = yield from _inputs.store(path, name, replace(options, left_out=left_out))
             directories.append(entry)
             seen = {**inside, **seen}
             continue
@@ -69,7 +70,7 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool) -> Steps:
     list_files(payload, sent, is_keyed)
     if directories:
         payload["in"] = [*payload.get("in", []), *directories]
-    for name, source in sources(inputs.data):
+    for name, source in data:
         if isinstance(source, Path):
             entry, _ = yield from _inputs.store(source, name, options)
         elif isinstance(source, str):
@@ -206,7 +207,13 @@ def sources(files: Files) -> list[tuple[str, Source]]:
     else:
         listed = [files] if isinstance(files, (str, os.PathLike)) else files
         pairs = [(_inputs.name_of(path), path) for path in listed]
-    return [(name, each if isinstance(each, bytes) or _inputs.is_url(each) else Path(each)) for name, each in pairs]
+    return [(name, _source(content)) for name, content in pairs]
+
+
+def _source(content: bytes | str | os.PathLike[str]) -> Source:
+    if isinstance(content, bytes):
+        return content
+    return str(content) if _inputs.is_url(content) else Path(content)
 
 
 class OutputCollector:

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import subprocess
+import time
 import unittest
 from unittest import mock
 
@@ -52,7 +53,10 @@ class Directories(NodeCase):
         self.assertNotIn(b"a.tmp", expected.stdout)
         for run in self.clients():
             self.assertEqual(run(f"cd src; {LIST}", files=[root / "src"]).stdout, expected.stdout)
-            done = run("test -L model -a -L d && cat model d/link b", data={"model": root / "model", "d": root / "src", "b": b"b"})
+            done = run(
+                "test -L model -a -L d && cat model d/link b",
+                data={"model": root / "model", "d": root / "src", "b": b"b"},
+            )
             self.assertEqual(done.text, "m\n1\nb")
 
     def test_results_replace_only_what_the_command_has_seen(self):
@@ -69,6 +73,13 @@ class Directories(NodeCase):
         with self.assertRaises(rc_node.TaskFailed):
             self.client.run("echo; echo 3 >> größe", files={".": src}, out=["**"], out_dir=src, on_log=edit)
         self.assertEqual((src / "größe").read_text(), "saved meanwhile")
+
+    def test_data_is_not_a_part_of_a_directory(self):
+        root = self.tree()
+        (root / "model").write_bytes(b"m" * 100_000)
+        for run in self.clients():
+            done = run("test -L model", files={".": root}, data=[root / "model"]).check()
+            self.assertLess(self.client.task(done.result.task_id)["payload"]["in"][0]["bytes"], 100_000)
 
     def test_a_home_directory_needs_a_confirmation(self):
         root = self.tree()
@@ -89,7 +100,9 @@ class Directories(NodeCase):
         self.assertEqual(self.client.call("command", {"argv": ["cat", "src/link"], "in": [entry]})["stdout"], "1\n")
         first = self.client.run("ls", files=[root / "src"], idempotency_key="k")
         (root / "src/größe").touch()
-        self.assertEqual(self.client.run("ls", files=[root / "src"], idempotency_key="k").result.task_id, first.result.task_id)
+        self.assertEqual(
+            self.client.run("ls", files=[root / "src"], idempotency_key="k").result.task_id, first.result.task_id
+        )
 
 
 class Copies(NodeCase):
@@ -97,7 +110,8 @@ class Copies(NodeCase):
         other = Node(self.home, name="two", ticket=self.client.get("/v1/invite")["ticket"])
         self.addCleanup(other.stop)
         with other.client() as second:
-            second.call("echo", requirements={"only_devices": ["one"]})
+            while min(sum(bool(each["task_types"]) for each in one.devices()) for one in (self.client, second)) < 2:
+                time.sleep(0.1)
 
             def large():
                 return sum(blob["bytes"] >= 100_000 for blob in second.get("/v1/blobs")["blobs"])

@@ -13,6 +13,7 @@ mod store;
 mod system;
 mod tar;
 mod unpack;
+mod version;
 mod walk;
 
 pub use error::{TreeError, TreeFailure};
@@ -21,4 +22,5 @@ pub use read::{BlobSource, find_entries};
 pub use store::{BlobSink, UploadSource, bytes_hashed, store_file};
 pub use tar::{fuzz_tar, store_tar};
 pub use unpack::{LinkHook, UnpackOptions, unpack};
+pub use version::InputVersion;
 pub use walk::{BACKUP_DIR, LocalTree, WalkOptions};

@@ -133,7 +133,7 @@ fn file_key(name: &[u8], stamp: &FileStamp) -> CacheKey {
 }
 
 /// Hashes the first bytes of a file, and goes back to its beginning.
-fn hash_of(mut file: &File, bytes: u64) -> io::Result<BlobHash> {
+pub(crate) fn hash_of(mut file: &File, bytes: u64) -> io::Result<BlobHash> {
     let (mut hasher, mut part, mut rest) = (blake3::Hasher::new(), vec![0; READ_BYTES], file.take(bytes));
     while let length @ 1.. = rest.read(&mut part)? {
         hasher.update(&part[..length]);

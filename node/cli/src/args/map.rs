@@ -51,7 +51,7 @@ pub(crate) struct MapArgs {
     /// The shell command, in which {} stands for the file
     #[arg(value_name = "CMD")]
     pub(crate) command: String,
-    /// The files [default: the lines of standard input]
+    /// The files, or directories that --in '{}' sends [default: the lines of standard input]
     #[arg(value_name = "FILE")]
     pub(crate) names: Vec<OsString>,
 }

@@ -5,7 +5,7 @@ use crate::args::CommandFlags;
 use crate::error::CliError;
 use crate::files::{LocalInputs, as_data, path_and_name, patterns, set_files, variable};
 use crate::key_values::texts;
-use crate::replacement::replaced;
+use crate::replacement::{is_in, replaced};
 use rc_node_base::file_details::glob_escaped;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::DataEntry;
@@ -26,7 +26,7 @@ pub(super) fn apply(
         if Path::new(&path).is_dir() {
             return Err(CliError::usage(format!("--stdin {path}: it is a directory"), "send it with --in"));
         }
-        payload.stdin_blob.set(files.sent(Path::new(&path), String::new())?.blob);
+        payload.stdin_blob.set(files.sent(Path::new(&path), String::new(), &[])?.blob);
     }
     if !flags.env.is_empty() {
         let env: Vec<_> = flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?;
@@ -34,17 +34,20 @@ pub(super) fn apply(
         payload.set_env(texts("--env", &env)?);
     }
     let (mut ins, mut data) = (Vec::new(), Vec::new());
-    for flag in &flags.ins {
-        let (path, name) = path_and_name(Path::new(""), &text(flag), "--in")?;
-        ins.push(files.sent(&path, name)?);
-    }
     for word in flags.data.iter().map(|flag| text(flag)) {
         data.push(if DataEntry::is_url(&word) {
             DataEntry::of_url(&word)
         } else {
             let (path, name) = path_and_name(Path::new(""), &word, "--data")?;
-            as_data(files.entry(&path, name)?.0)
+            as_data(files.entry(&path, name, &[])?.0)
         });
+    }
+    // Leaving out the data of single commands would make a directory for each of them.
+    let common = flags.data.iter().zip(&data).filter(|(flag, _)| !is_in(&flag.to_string_lossy()));
+    let common: Vec<_> = common.map(|(_, entry)| entry.path.clone()).collect();
+    for flag in &flags.ins {
+        let (path, name) = path_and_name(Path::new(""), &text(flag), "--in")?;
+        ins.push(files.sent(&path, name, &common)?);
     }
     payload.data = Some(data).filter(|data| !data.is_empty()).into();
     // No part of a name is a pattern.

@@ -22,6 +22,9 @@ pub(crate) struct StoreInputArgs {
     /// Store nothing; needs no node
     #[arg(long)]
     list_only: bool,
+    /// Leave out this path below the directory; may be repeated
+    #[arg(long)]
+    without: Vec<PathBuf>,
     /// The file or directory
     path: PathBuf,
 }
@@ -34,8 +37,9 @@ fn described(entry: &TreeEntry) -> (BytePath, u64, Option<i64>) {
 
 pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Result<u8, CliError> {
     let mut output = FormatPrinter::stdout(OutputFormat::Json);
-    let options = SendOptions { is_confirmed: args.yes, is_keyed: false };
-    let (source, listed) = match args.path.is_dir().then(|| walk(place, &args.path, options)) {
+    let mut options = SendOptions { is_confirmed: args.yes, is_keyed: false }.walk(&place.data_dir);
+    options.left_out = args.without;
+    let (source, listed) = match args.path.is_dir().then(|| walk(&args.path, &options)) {
         None => (LocalSource::open_file(&args.path)?, Vec::new()),
         Some(Err(TreeError::Unconfirmed(doubt))) => {
             let question = format!("nothing was sent: {} {doubt}", args.path.display());

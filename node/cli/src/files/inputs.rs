@@ -23,8 +23,8 @@ pub(crate) const STDIN: &str = "-";
 /// The paths that commands name.
 #[derive(Debug, Default)]
 pub(crate) struct LocalInputs {
-    /// Each with its blob and its length once it is stored.
-    stored: BTreeMap<PathBuf, Option<(String, Option<u64>)>>,
+    /// Each with the paths below it that are left out, and with its blob and its length once it is stored.
+    stored: BTreeMap<(PathBuf, Vec<PathBuf>), Option<(String, Option<u64>)>>,
     pub(crate) options: SendOptions,
 }
 
@@ -43,6 +43,12 @@ pub(crate) fn path_and_name(base: &Path, text: &str, flag: &str) -> Result<(Path
     input_name(whole.as_os_str(), flag)
 }
 
+/// The paths below the directory with this name at which a command finds `data`. They must not be copied with it.
+pub(crate) fn data_in(name: impl AsRef<Path>, data: impl Iterator<Item = impl AsRef<Path>>) -> Vec<PathBuf> {
+    let top = name.as_ref().strip_prefix(".").unwrap_or(name.as_ref());
+    data.filter_map(|path| Some(path.as_ref().strip_prefix(top).ok()?.to_owned())).collect()
+}
+
 /// A stored file or directory as an entry of `data`.
 pub(crate) fn as_data(CommandFile { blob, bytes, directory, executable, path }: CommandFile) -> DataEntry {
     DataEntry { blob: Some(blob), bytes, directory, executable: executable.filter(|is_set| *is_set), path, url: None }
@@ -53,9 +59,9 @@ impl LocalInputs {
         Self { stored: BTreeMap::new(), options }
     }
 
-    /// A file or directory that goes with a command under this name.
-    pub(crate) fn sent(&mut self, path: &Path, name: String) -> Result<SentFile, CliError> {
-        let name = name.into_bytes();
+    /// A file or directory that goes with a command under this name, and without the paths of its `data`.
+    pub(crate) fn sent(&mut self, path: &Path, name: String, data: &[String]) -> Result<SentFile, CliError> {
+        let (key, name) = ((path.to_owned(), data_in(&name, data.iter())), name.into_bytes());
         let sent = match fs::metadata(path) {
             _ if path == Path::new(STDIN) => SentFile { tree_bytes: None, ..SentFile::directory(name) },
             Ok(about) if about.is_dir() => SentFile::directory(name),
@@ -68,15 +74,20 @@ impl LocalInputs {
             }
             Err(error) => return Err(CliError::file("read", path.display(), &error)),
         };
-        let (blob, bytes) =
-            self.stored.entry(path.to_owned()).or_default().clone().unwrap_or((NO_HASH.to_owned(), Some(0)));
+        let (blob, bytes) = self.stored.entry(key).or_default().clone().unwrap_or((NO_HASH.to_owned(), Some(0)));
         Ok(SentFile { blob, tree_bytes: sent.tree_bytes.and(bytes), ..sent })
     }
 
     /// The same as an entry of a payload, with the file's mode and date.
-    pub(crate) fn entry(&mut self, path: &Path, name: String) -> Result<(CommandFile, FileDetails), CliError> {
-        let SentFile { blob, executable, details, tree_bytes, .. } = self.sent(path, name.clone())?;
-        let bytes = self.stored.get(path).and_then(|stored| stored.as_ref()?.1);
+    pub(crate) fn entry(
+        &mut self,
+        path: &Path,
+        name: String,
+        data: &[String],
+    ) -> Result<(CommandFile, FileDetails), CliError> {
+        let SentFile { blob, executable, details, tree_bytes, .. } = self.sent(path, name.clone(), data)?;
+        let bytes =
+            self.stored.get(&(path.to_owned(), data_in(&name, data.iter()))).and_then(|stored| stored.as_ref()?.1);
         let (directory, executable) = (tree_bytes.map(|_| true), executable.then_some(true));
         Ok((CommandFile { blob, bytes, directory, executable, path: name }, details))
     }
@@ -89,9 +100,11 @@ impl LocalInputs {
     /// Stores all of them. Any question about a directory comes first.
     pub(crate) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
         // Files are opened one by one, because a process may have only so many open.
-        let walk = |path: &PathBuf| path.is_dir().then(|| LocalSource::open(place, path, self.options)).transpose();
+        let walk = |(path, left_out): &(PathBuf, Vec<PathBuf>)| {
+            path.is_dir().then(|| LocalSource::open_without(place, path, self.options, left_out.clone())).transpose()
+        };
         let walked: Vec<_> = self.stored.keys().map(walk).collect::<Result<_, _>>()?;
-        let store = self.stored.iter_mut().zip(walked).map(|((path, stored), walked)| async move {
+        let store = self.stored.iter_mut().zip(walked).map(|(((path, _), stored), walked)| async move {
             *stored = Some(if path == Path::new(STDIN) {
                 let view = upload(&place.socket, tokio::io::stdin(), None).await;
                 let view =

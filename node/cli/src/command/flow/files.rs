@@ -12,9 +12,18 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-/// By their names in the flow: the path here, and the name for the command.
+/// By their names in the flow.
 #[derive(Debug, Default)]
-pub(in crate::command) struct FlowFiles(BTreeMap<String, (PathBuf, String)>);
+pub(in crate::command) struct FlowFiles(BTreeMap<String, FlowFile>);
+
+#[derive(Debug)]
+struct FlowFile {
+    path: PathBuf,
+    /// For the command.
+    name: String,
+    /// The names that are `data` in all tasks with this file.
+    data: Option<Vec<String>>,
+}
 
 /// The place of a name in a flow that lies in `base`, if it can be read.
 fn find(base: &Path, text: &str, list: &str) -> Result<(PathBuf, String), CliError> {
@@ -38,12 +47,20 @@ impl FlowFiles {
     pub(super) fn find(file: &str, plan: &FlowPlan) -> Result<Self, FlowFileError> {
         // An empty one would let `-` mean standard input.
         let base = Path::new(file).parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let mut all = BTreeMap::new();
+        let mut all: BTreeMap<String, FlowFile> = BTreeMap::new();
+        let mut data: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for name in plan.local_files() {
             if !all.contains_key(&name.text) {
-                let found = find(base, &name.text, name.list)
+                let (path, own) = find(base, &name.text, name.list)
                     .map_err(|error| name.refused(&CliError { hint: String::new(), ..error }.in_one_line()))?;
-                all.insert(name.text, found);
+                all.insert(name.text.clone(), FlowFile { path, name: own, data: None });
+            }
+            data.entry(name.task).or_default().extend((name.list == "data").then(|| all[&name.text].name.clone()));
+        }
+        for name in plan.local_files() {
+            let own = data.get(name.task).filter(|_| name.list == "in").map_or(&[][..], Vec::as_slice);
+            if let Some(file) = all.get_mut(&name.text) {
+                file.data.get_or_insert_with(|| own.to_vec()).retain(|path| own.contains(path));
             }
         }
         Ok(Self(all))
@@ -52,8 +69,8 @@ impl FlowFiles {
     /// The table of their entries; `None` without files. Hashes are placeholders until `inputs` is uploaded.
     pub(super) fn table(&self, inputs: &mut LocalInputs) -> Result<Option<Value>, CliError> {
         let mut table = Map::new();
-        for (text, (path, name)) in &self.0 {
-            let (entry, details) = inputs.entry(path, name.clone())?;
+        for (text, FlowFile { path, name, data }) in &self.0 {
+            let (entry, details) = inputs.entry(path, name.clone(), data.as_deref().unwrap_or_default())?;
             let (mut entry, is_keyed) = (json!(entry), inputs.options.is_keyed);
             // The same key must go with the same flow, also after `touch`.
             let date = details.modified_ns.filter(|_| !is_keyed).map(Value::from);

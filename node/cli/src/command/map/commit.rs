@@ -287,7 +287,7 @@ impl<'a> ResultCommit<'a> {
         // For `watch`, a directory differs with each file.
         for input in self.inputs.all().filter(|input| !self.work.command.watches || input.listed.is_empty()) {
             self.work.journal.borrow_mut().add_input(&input.version)?;
-            self.entry.inputs.push(input.version.input);
+            self.entry.inputs.push(input.version.input.clone());
         }
         let mut directories = Vec::new();
         let written = self.directories(left, has_conflict, &mut directories).and_then(|()| {

@@ -1,17 +1,17 @@
 //! Stores the directories of `--in` and the files and directories of `--data`: once, and not for each command.
 
-use super::journal::{InputVersion, ShortHash};
+use super::layout::PlacedInput;
 use crate::error::CliError;
 use crate::session::NodePaths;
 use crate::stored::{LocalSource, NodeBlobs, SendOptions};
 use crate::system::file_name;
 use rc_node_model::command_payload::CommandFile;
-use rc_node_tree::{BlobSink, TreeEntry, find_entries};
+use rc_node_tree::{BlobSink, InputVersion, TreeEntry, find_entries};
 use rc_scheduler::BlobHash;
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::Metadata;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::rc::Rc;
 use tokio::sync::Mutex;
 
@@ -23,6 +23,7 @@ const IDLE_MAX: usize = 64;
 pub(super) struct StoredInput {
     /// Its path here.
     pub(super) source: PathBuf,
+    left_out: Vec<PathBuf>,
     /// Without a name.
     pub(super) entry: CommandFile,
     /// The content of a directory, by its paths below it.
@@ -42,6 +43,12 @@ pub(super) struct InputCache {
     round: Cell<u64>,
 }
 
+impl PlacedInput {
+    fn open(&self, place: &NodePaths, options: SendOptions) -> Result<LocalSource, CliError> {
+        LocalSource::open_without(place, &self.source, options, self.left_out.clone())
+    }
+}
+
 impl InputCache {
     pub(super) fn new(options: SendOptions) -> Self {
         Self { options, known: Mutex::default(), round: Cell::new(0) }
@@ -53,10 +60,10 @@ impl InputCache {
     }
 
     /// Stores the inputs of all commands. Any question about a directory comes first.
-    pub(super) async fn prepare(&self, place: &NodePaths, sources: &[&Path]) -> Result<(), CliError> {
-        let opened = sources.iter().map(|source| LocalSource::open(place, source, self.options));
-        for (source, opened) in sources.iter().zip(opened.collect::<Result<Vec<_>, _>>()?) {
-            let stored = self.store(place, source, &opened, None).await?;
+    pub(super) async fn prepare(&self, place: &NodePaths, inputs: &[&PlacedInput]) -> Result<(), CliError> {
+        let opened = inputs.iter().map(|input| input.open(place, self.options));
+        for (input, opened) in inputs.iter().zip(opened.collect::<Result<Vec<_>, _>>()?) {
+            let stored = self.store(place, input, &opened, None).await?;
             self.known.lock().await.push_back(stored);
         }
         Ok(())
@@ -66,21 +73,22 @@ impl InputCache {
     pub(super) async fn get(
         &self,
         place: &NodePaths,
-        source: &Path,
+        input: &PlacedInput,
         is_changing: bool,
     ) -> Result<Rc<StoredInput>, CliError> {
         let mut known = self.known.lock().await;
-        let older = known.iter().find(|known| known.source == source).cloned();
+        let is_it = |known: &Rc<StoredInput>| known.source == input.source && known.left_out == input.left_out;
+        let older = known.iter().find(|known| is_it(known)).cloned();
         let stored = match older {
             // The node drops what no open task needs, if it lacks room.
             Some(older) if !is_changing && older.round == self.round.get() && is_stored(place, &older).await? => older,
             older => {
                 let is_confirmed = self.options.is_confirmed || older.is_some();
-                let opened = LocalSource::open(place, source, SendOptions { is_confirmed, ..self.options })?;
-                self.store(place, source, &opened, older.as_deref()).await?
+                let opened = input.open(place, SendOptions { is_confirmed, ..self.options })?;
+                self.store(place, input, &opened, older.as_deref()).await?
             }
         };
-        known.retain(|known| known.source != source);
+        known.retain(|known| !is_it(known));
         known.push_back(Rc::clone(&stored));
         if known.len() > IDLE_MAX
             && let Some(idle) = known.iter().position(|known| Rc::strong_count(known) == 1)
@@ -93,7 +101,7 @@ impl InputCache {
     async fn store(
         &self,
         place: &NodePaths,
-        source: &Path,
+        PlacedInput { source, left_out, .. }: &PlacedInput,
         opened: &LocalSource,
         older: Option<&StoredInput>,
     ) -> Result<Rc<StoredInput>, CliError> {
@@ -104,14 +112,14 @@ impl InputCache {
             LocalSource::Directory(_) => (find_entries(&NodeBlobs(place), hash_of(&entry)?, |_| true).await?, None),
         };
         let first = || match about {
-            Some(about) => InputVersion::of_file(source, ShortHash::stamp(about), &entry.blob),
-            None => InputVersion::of_directory(source, &entries),
+            Some(about) => InputVersion::of_file(source, about, &entry.blob),
+            None => InputVersion::of_directory(source, left_out, &entries),
         };
         let version = older
             .filter(|older| older.round == round)
             .map_or_else(|| Rc::new(first()), |older| Rc::clone(&older.version));
         let listed = entries.into_iter().map(|entry| (file_name(entry.path.clone()).into(), entry)).collect();
-        Ok(Rc::new(StoredInput { source: source.to_owned(), entry, listed, version, round }))
+        Ok(Rc::new(StoredInput { source: source.clone(), left_out: left_out.clone(), entry, listed, version, round }))
     }
 }
 

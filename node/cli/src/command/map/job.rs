@@ -204,7 +204,9 @@ impl MapJob<'_> {
         let work = self.work;
         let source = named.source.clone().unwrap_or_else(|| named.path.clone());
         let (is_needed, goes) = (named.source.is_some(), named.access == FileAccess::Any);
-        let is_there = self.layout.is_data(&named.path) || self.inputs.has_directory(&named.path);
+        // A directory from elsewhere may have a file of this name.
+        let is_foreign = !is_needed && self.inputs.has_file(&named.path) && self.inputs.tree_of(&named.path).is_none();
+        let is_there = is_foreign || self.layout.is_data(&named.path) || self.inputs.has_directory(&named.path);
         let before = work.snapshot(&source);
         let mut given = GivenFile { named, before, sent: None };
         let is_full = self.given.iter().filter(|given| given.sent.is_some()).count() + self.inputs.trees.len()
@@ -264,7 +266,7 @@ impl MapJob<'_> {
                 return Ok(Err(format!("the name of {} is not UTF-8 text", layout.shown(&input.place).display())));
             };
             let stored = loop {
-                match work.inputs.get(&work.place, &input.source, work.turns.is_contended(&input.place)).await {
+                match work.inputs.get(&work.place, input, work.turns.is_contended(&input.place)).await {
                     Ok(stored) => break stored,
                     Err(error) if error.exit == ExitKind::NoDaemon => work.wait_for_node(self.client, error).await?,
                     Err(error) => return Ok(Err(error.in_one_line())),
@@ -307,7 +309,10 @@ impl MapJob<'_> {
         }
         files.sent.extend(self.given.iter().filter_map(|given| given.sent.clone()));
         // A file after `>>` has to be empty, and a link to a directory that stays here must not be in the way.
-        let is_unsent = |given: &&GivenFile| given.named.access != FileAccess::Any || given.before.0.is_none();
+        let is_unsent = |given: &&GivenFile| {
+            let is_gone = |path| self.inputs.tree_of(path).is_some() && Path::symlink_metadata(path).is_err();
+            given.named.access != FileAccess::Any || is_gone(&given.named.path)
+        };
         let unsent = self.given.iter().filter(is_unsent).map(|given| given.named.path.as_path());
         let hidden = self.layout.dirs.iter().flat_map(|dir| dir.ancestors()).chain(unsent);
         files.hidden = hidden.filter(|path| self.inputs.has_file(path)).map(Path::to_owned).collect();

@@ -3,16 +3,15 @@
 //! JSON for each file. What it wrote survives a crash of this program.
 
 mod entry;
-mod inputs;
 
 pub(super) use entry::{FileState, FileVersion, JournalEntry, ShortHash, journal_path};
-pub(super) use inputs::InputVersion;
 
 use crate::error::{CliError, ExitKind};
 use crate::files::hash_of;
 use crate::stored::SendOptions;
 use crate::system::file_name;
 use rc_node_base::file_details::BytePath;
+use rc_node_tree::InputVersion;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, TryLockError};
@@ -86,7 +85,7 @@ pub(super) struct MapJournal {
     /// The files that commands have removed.
     removed: HashSet<PathBuf>,
     /// The directories and data that it describes, each with how it has changed since.
-    inputs: HashMap<ShortHash, Option<String>>,
+    inputs: HashMap<String, Option<String>>,
     /// The files that an older version has done, by [`ShortHash::old_key`].
     old: HashSet<ShortHash>,
     writer: Option<File>,
@@ -232,9 +231,8 @@ impl MapJournal {
         let walk = SendOptions { is_confirmed: true, is_keyed: false }
             .walk(self.path.ancestors().nth(2).unwrap_or(&self.path));
         let is_ours = |path: &Path| self.removed.contains(path) || self.owner(ShortHash::of_path(path)).is_some();
-        let id = version.input;
-        let why =
-            version.change(&walk, is_ours).map(|(path, how)| format!("{} {how}", journal_path(&self.here, &path)));
+        let id = version.input.clone();
+        let why = version.change(walk, is_ours).map(|(path, how)| format!("{} {how}", journal_path(&self.here, &path)));
         self.inputs.insert(id, why);
     }
 
@@ -256,6 +254,7 @@ impl MapJournal {
             // The command itself changes files that it writes for several others.
             ShortHash::stamp_at(&path) != Some(file.stamp)
                 && owner(&path).is_none()
+                && !self.removed.contains(&path)
                 && *hashes.entry(path).or_insert_with_key(hash) != Some(file.content)
         };
         let is_new =
@@ -385,7 +384,7 @@ impl MapJournal {
         if self.inputs.contains_key(&version.input) {
             return Ok(());
         }
-        self.inputs.insert(version.input, None);
+        self.inputs.insert(version.input.clone(), None);
         self.append(&[serde_json::to_vec(version).unwrap_or_default(), b"\n".to_vec()].concat())
     }
 

@@ -2,7 +2,7 @@
 //! same paths lead from one to the other there as here. Says where a result belongs here.
 
 use super::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
-use crate::files::{SentFile, stand_in};
+use crate::files::{SentFile, data_in, stand_in};
 use crate::replacement::replaced_bytes;
 use crate::system::{self, file_name, path_bytes};
 use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, glob_escaped, out_matches};
@@ -38,13 +38,20 @@ pub(super) struct PlacedInput {
     /// The path at which the command finds it.
     pub(super) place: PathBuf,
     pub(super) source: PathBuf,
+    /// The paths below a directory at which all commands find data instead.
+    pub(super) left_out: Vec<PathBuf>,
 }
 
 impl PlacedInput {
     /// The command finds it by this path from `here`.
     pub(super) fn in_place(here: &Path, path: &Path) -> io::Result<Self> {
         let source = if here.join(path).is_dir() { real(here, path) } else { real_file(here, path) }?;
-        Ok(Self { place: source.clone(), source })
+        Ok(Self { place: source.clone(), source, left_out: Vec::new() })
+    }
+
+    /// The directory without this data.
+    pub(super) fn without(self, data: &[Self]) -> Self {
+        Self { left_out: data_in(&self.place, data.iter().map(|data| &data.place)), ..self }
     }
 }
 
@@ -134,6 +141,7 @@ impl JobLayout {
             texts.iter().map(|text| PlacedInput::in_place(here, filled(text).as_ref())).collect()
         };
         let (own_trees, own_files): (Vec<_>, _) = own(&flags.own_ins)?.into_iter().partition(|own| own.source.is_dir());
+        let own_trees = own_trees.into_iter().map(|tree| tree.without(&flags.common_data)).collect();
         let [trees, data] =
             [(&flags.common_trees, own_trees), (&flags.common_data, own(&flags.own_data)?)].map(|(common, own)| {
                 let mut places = BTreeSet::new();

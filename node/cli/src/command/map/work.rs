@@ -141,6 +141,12 @@ impl FileCommand {
                 (None, None) => file_flags.common_data.push(placed(&here, &text, "--data")?),
             }
         }
+        if file_flags.common_data.iter().any(|data| here.starts_with(&data.place)) {
+            let what = "--data cannot have the current directory, to which the command writes";
+            return Err(CliError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
+        }
+        file_flags.common_trees =
+            file_flags.common_trees.drain(..).map(|tree| tree.without(&file_flags.common_data)).collect();
         let rest = CommandFlags { ins, stdin: files.stdin, env: files.env, ..CommandFlags::default() };
         let mut input = CommandFiles::open(&rest, false)?;
         file_flags.common_ins = input.take_ins();
@@ -165,8 +171,7 @@ impl FileCommand {
     /// Stores what all commands get. Any question about a directory comes first.
     pub(super) async fn upload(&mut self, place: &NodePaths) -> Result<InputCache, CliError> {
         let (inputs, flags) = (InputCache::new(self.options), &self.file_flags);
-        let sources = flags.common_trees.iter().chain(&flags.common_data).map(|input| input.source.as_path());
-        inputs.prepare(place, &sources.collect::<Vec<_>>()).await?;
+        inputs.prepare(place, &flags.common_trees.iter().chain(&flags.common_data).collect::<Vec<_>>()).await?;
         self.input.upload(place).await.map(|()| inputs)
     }
 

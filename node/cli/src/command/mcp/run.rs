@@ -8,7 +8,7 @@ use crate::client::{ApiClient, upload};
 use crate::command::exec::awaited_command;
 use crate::command::result::command_output;
 use crate::error::{CliError, ExitKind};
-use crate::files::as_data;
+use crate::files::{as_data, data_in};
 use crate::stored::{LocalSource, SendOptions, walk};
 use crate::watch::{NO_FIT_AFTER, is_end};
 use rc_node_model::api::{CancelledView, ResultView};
@@ -91,12 +91,16 @@ pub(super) async fn command(
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
     let mut payload = CommandPayload::of_line(args.command);
-    let files = files(cluster, args.files, &args.local_files).await?;
-    payload.files = Some(files).filter(|files| !files.is_empty()).into();
     let mut data = Vec::new();
     for word in &args.data {
-        data.push(if DataEntry::is_url(word) { DataEntry::of_url(word) } else { as_data(local(cluster, word).await?) });
+        data.push(if DataEntry::is_url(word) {
+            DataEntry::of_url(word)
+        } else {
+            as_data(local(cluster, word, &[]).await?)
+        });
     }
+    let files = files(cluster, args.files, &args.local_files, &data).await?;
+    payload.files = Some(files).filter(|files| !files.is_empty()).into();
     payload.data = Some(data).filter(|data| !data.is_empty()).into();
     payload.out = Some(args.out).filter(|out| !out.is_empty()).into();
     payload.stdin = args.stdin.into();
@@ -169,6 +173,7 @@ async fn files(
     cluster: &ToolContext,
     texts: BTreeMap<String, String>,
     paths: &[String],
+    data: &[DataEntry],
 ) -> Result<Vec<CommandFile>, CliError> {
     let socket = &cluster.place.socket;
     let mut files = Vec::new();
@@ -179,17 +184,19 @@ async fn files(
         files.push(CommandFile { blob: stored.blob, bytes: None, directory: None, executable: None, path: name });
     }
     for path in paths {
-        files.push(local(cluster, path).await?);
+        files.push(local(cluster, path, data).await?);
     }
     Ok(files)
 }
 
 /// Stores a file or a directory of this device. Links in a directory stay links, so they bring nothing from outside.
-async fn local(cluster: &ToolContext, path: &str) -> Result<CommandFile, CliError> {
+async fn local(cluster: &ToolContext, path: &str, data: &[DataEntry]) -> Result<CommandFile, CliError> {
     let (whole, name) = cluster.folders.find(path)?;
+    let mut options = SendOptions::default().walk(&cluster.place.data_dir);
+    options.left_out = data_in(&name, data.iter().map(|entry| &entry.path));
     let source = match whole.is_dir() {
         // Standard input has the protocol, so nobody can be asked.
-        true => LocalSource::Directory(walk(&cluster.place, &whole, SendOptions::default())?),
+        true => LocalSource::Directory(walk(&whole, &options)?),
         false => LocalSource::open_file(&whole)?,
     };
     source.store(&cluster.place, name).await

@@ -24,7 +24,8 @@ pub struct LocalFileName<'a> {
     pub text: String,
     /// `in` or `data`.
     pub list: &'static str,
-    task: &'a str,
+    /// The name of its task.
+    pub task: &'a str,
     place: SourcePosition,
 }
 

@@ -147,7 +147,7 @@ pub(crate) struct JournalEntry {
     pub(crate) removed: Vec<BytePath>,
     /// The directories and the data that went along, which earlier lines describe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) inputs: Vec<ShortHash>,
+    pub(crate) inputs: Vec<String>,
     /// A result that the commands for other files add to as well.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) added_to: Option<BytePath>,
