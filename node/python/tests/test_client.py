@@ -238,9 +238,11 @@ class Commands(NodeCase):
             self.client.run(["true"], requirements=requirements)
 
     def test_the_files_of_a_task_are_listed_and_removed(self):
+        def listed():
+            return [row.get("task_id") for row in self.client.stores(5000)["devices"][0].get("blobs", [])]
+
         task_id = self.client.submit("echo", "r" * 100_000)
         self.client.result(task_id)
-        listed = lambda: [row.get("task_id") for row in self.client.stores(5000)["devices"][0].get("blobs", [])]
         self.client.prune_stores()
         self.assertIn(task_id, listed())
         self.assertGreater(self.client.remove_files(task_id)["devices"][0]["freed"], 100_000)
