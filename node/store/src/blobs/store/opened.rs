@@ -6,6 +6,7 @@ use crate::blobs::tree::{self, GROUP_BYTES, HashTree};
 use rc_scheduler::BlobRef;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
 use std::sync::Arc;
 
 /// An open blob. It stays readable even if the blob is removed meanwhile.
@@ -20,7 +21,7 @@ pub(in crate::blobs) struct OpenBlob {
 impl OpenBlob {
     pub(super) fn open(store: &Arc<BlobStore>, blob: BlobRef) -> Result<Self, BlobError> {
         let path = store.path(&blob.hash);
-        let file = File::open(&path)?;
+        let file = open_readable(&path)?;
         let list = match fs::read(path.with_extension(LIST_ENDING)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             list => list?,
@@ -64,6 +65,17 @@ impl OpenBlob {
         }
         if self.tree.fits(group, &data) { Ok(data) } else { Err(damaged(&self.store, blob)) }
     }
+}
+
+/// Opens a blob's file, and first makes it readable if it is not: a command may have changed the mode of a link to it.
+fn open_readable(path: &Path) -> io::Result<File> {
+    let opened = File::open(path);
+    #[cfg(unix)]
+    if opened.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
+        fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o400))?;
+        return File::open(path);
+    }
+    opened
 }
 
 /// Removes the damaged blob; it is fetched again if a record names it.
