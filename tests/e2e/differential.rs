@@ -66,7 +66,11 @@ fn compare(count: u32, cases: impl Strategy<Value = Case>, remote: Remote) {
 
 /// Whether rc-node has named a path, or a cause that concerns the file that it is a result of.
 fn is_named(path: &str, said: &str) -> bool {
-    let causes = said.lines().filter(|line| CAUSES.iter().any(|cause| line.contains(cause)));
+    // The other name of a hard link that stays has one link more.
+    let has_stayed = |line: &str| {
+        path.starts_with("store/") && ["which stays here", "but kept it as"].iter().any(|words| line.contains(words))
+    };
+    let causes = said.lines().filter(|line| has_stayed(line) || CAUSES.iter().any(|cause| line.contains(cause)));
     let tag = ["n0", "n1", "n2"].into_iter().find(|tag| path.contains(tag));
     said.contains(path) || causes.into_iter().any(|line| tag.is_none_or(|tag| line.contains(tag)))
 }

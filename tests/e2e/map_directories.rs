@@ -36,6 +36,15 @@ fn a_file_of_a_directory_that_all_commands_change_loses_nothing() {
 }
 
 #[test]
+fn a_result_is_not_undone_by_another_name_of_its_file() {
+    let desk = NodeWithWorkDir::new();
+    desk.run(
+        "echo new > a; echo old > b; ln b c; echo old > d; ln d e; rc-node map --in . 'cat {} > b; cat {} >> d' a",
+    );
+    assert_eq!(desk.run("cat b c d e"), "new new old new old new");
+}
+
+#[test]
 fn resuming_notices_a_changed_directory_but_not_its_own_results() {
     let desk = NodeWithWorkDir::new();
     desk.run("mkdir lib; echo 1 > lib/x; echo 1 > lib/y; echo old > a.out; echo tmp > .rcignore; touch a b");

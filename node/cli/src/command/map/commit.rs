@@ -205,6 +205,7 @@ impl<'a> ResultCommit<'a> {
         let mut arrivals = left.fetch(&work.place, &mut router).await?;
         let sent = |path: &Path| self.given_at(path).and_then(|given| given.sent.as_ref());
         arrivals.retain(|arrival| !sent(&arrival.path).is_some_and(|sent| arrival.is_as_sent(sent)));
+        arrivals.retain(|arrival| self.given_at(&arrival.path).is_some() || !self.inputs.is_as_sent(arrival));
         // If a write fails, the command runs again. So appending comes late, and changing the file itself last.
         let appends = |path: &Path| self.given_at(path).is_some_and(|given| given.named.access == FileAccess::Appends);
         arrivals.sort_by_key(|arrival| (arrival.path == self.layout.file(), appends(&arrival.path)));

@@ -6,7 +6,7 @@ use super::journal::ShortHash;
 use super::layout::NamedFile;
 use super::template::FileAccess;
 use super::work::MapContext;
-use crate::files::{NO_HASH, SentFile};
+use crate::files::{FetchedFile, NO_HASH, SentFile};
 use crate::system::path_bytes;
 use rc_node_base::file_details::{BytePath, FileDetails, from_nanoseconds};
 use rc_node_tree::{EntryKind, TreeEntry};
@@ -53,6 +53,20 @@ impl JobInputs {
     /// The directory here that went along with this file.
     pub(super) fn tree_of(&self, path: &Path) -> Option<&Path> {
         self.find(path)?.1
+    }
+
+    /// Whether a result is a file of a directory as it was sent. It comes back if another name of it was removed, and
+    /// writing it would undo the result that has this other name.
+    pub(super) fn is_as_sent(&self, arrival: &FetchedFile) -> bool {
+        self.find(&arrival.path).is_some_and(|(entry, own)| {
+            let has_content =
+                matches!(&entry.kind, EntryKind::File(file) if file.blob.hash.to_string() == arrival.content.blob);
+            let attributes = (Some(entry.mode | 0o400), entry.modified_ns.map(from_nanoseconds));
+            has_content
+                && own.is_some()
+                && !arrival.is_replaced
+                && (arrival.attributes.mode, arrival.attributes.modified) == attributes
+        })
     }
 
     /// The files here at these paths that went along in a directory.
