@@ -2,16 +2,18 @@
 //! `python3-libtorrent` for the comparison with libtorrent.
 //!
 //! `swarm [--quick]`: 64 MiB go to seven devices, and every device sends at most 8 MiB/s. Then 32 MiB cross a link of
-//! 20 Mbit/s and 20 ms each way, beside plain TCP, without and with loss. `--quick` takes a sixteenth of the sizes.
+//! 20 Mbit/s and 20 ms each way, beside plain TCP: clean, with 2 % loss, and with 15 ms of jitter besides.
+//! `--quick` takes a sixteenth of the sizes.
 
 use super::lan::Lan;
-use super::net::Link;
+use super::net::{Family, Link};
 use super::{BenchArgs, BenchResult, figure, ms};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
 const MIB: u64 = 1 << 20;
+const NO_LAN: &str = "this machine cannot make a LAN";
 const PYTHON: &str = "/usr/bin/python3";
 const PEER_SCRIPT: &str = include_str!("swarm.py");
 
@@ -21,9 +23,8 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
         Some("--quick") => 4 * MIB,
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
     };
-    let cluster = |count| Lan::cluster(count, &[]).ok_or("this machine cannot make a LAN");
-    seven_devices(&cluster(8)?, bytes)?;
-    slow_link(&mut cluster(2)?, bytes / 2)
+    seven_devices(&Lan::cluster(8, &[]).ok_or(NO_LAN)?, bytes)?;
+    slow_link(bytes / 2)
 }
 
 fn seven_devices(lan: &Lan, bytes: u64) -> BenchResult<()> {
@@ -55,11 +56,15 @@ fn seven_devices(lan: &Lan, bytes: u64) -> BenchResult<()> {
     Ok(())
 }
 
-fn slow_link(lan: &mut Lan, bytes: u64) -> BenchResult<()> {
+fn slow_link(bytes: u64) -> BenchResult<()> {
     figure("slow_link_mib", (bytes / MIB) as f64);
-    for loss_percent in [0, 2] {
-        lan.net.shape(0, Link { delay_ms: 20, jitter_ms: 0, loss_percent, mbit: Some(20) });
-        let figure = |name: &str, value| figure(&format!("slow_link_loss_{loss_percent}_{name}"), value);
+    for (case, loss_percent, jitter_ms) in [("clean", 0, 0), ("loss", 2, 0), ("loss_and_jitter", 2, 15)] {
+        // The link is slow from the start, because yamux measures a changed delay only after up to 10 s.
+        let mut lan = Lan::new(2, Family::Both).ok_or(NO_LAN)?;
+        lan.net.shape(0, Link { delay_ms: 20, jitter_ms, loss_percent, mbit: Some(20) });
+        lan.start_cluster(|_| Vec::new());
+        let lan = &lan;
+        let figure = |name: &str, value| figure(&format!("slow_link_{case}_{name}"), value);
         let hash = new_film(lan, bytes);
         let tcp = beside(lan, "tcp", |_| lan.net.address(0))?;
         let mut small = Vec::new();
