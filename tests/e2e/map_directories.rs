@@ -33,6 +33,8 @@ fn a_file_of_a_directory_that_all_commands_change_loses_nothing() {
     desk.run("touch a b c; echo 0 > log; echo 0 > all; echo 'echo $1 >> log' > add");
     desk.run("rc-node map --in . 'sh add {}; echo {} >> all' a b c");
     assert_eq!(desk.run("sort log; sort all; ls -A"), "0 a b c 0 a b c a add all b c log");
+    let said = desk.say("echo 'echo same >> new' > add; rc-node map --in . 'sh add {}' a b");
+    assert!(said.err.contains("several commands have created new"), "{said:?}");
 }
 
 #[test]

@@ -373,6 +373,16 @@ impl<'a> ResultCommit<'a> {
                     let entry = JournalEntry { stamp, is_changed: true, ..self.final_entry() };
                     stamp.map(|_| self.work.journal.borrow_mut().add(entry, self.number)).transpose()?;
                 }
+                // A script that adds to a new file of a directory would have found the first result here.
+                let writer = self.work.journal.borrow().owner(ShortHash::of_path(&path));
+                if self.given_at(&path).is_none()
+                    && writer.is_some_and(|writer| writer.file != self.entry.file)
+                    && self.inputs.trees.iter().any(|(place, _)| path.starts_with(place))
+                {
+                    let text =
+                        format!("several commands have created {}, each without seeing the others", shown.display());
+                    self.notices.push((NoticeKind::Differs, text));
+                }
                 // Here a script might have moved the file away before `>` empties it.
                 let is_at_risk = self.unseen.is_some()
                     || (matches!(basis, OverwriteBasis::Truncated) && self.may_use_unnamed_files());
