@@ -37,9 +37,9 @@ impl Default for DataReader {
 /// The large data of one task.
 #[derive(Clone, Debug)]
 pub(crate) struct TaskData {
-    /// All that it reads.
+    /// The blobs that it reads.
     pub(crate) blobs: BlobSizes,
-    /// Those of them that are results of other tasks. The device that accepted the task has all others.
+    /// The blobs that are results of other tasks. The device that accepted the task has all others.
     pub(crate) results: Vec<u32>,
 }
 

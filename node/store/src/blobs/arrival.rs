@@ -56,7 +56,7 @@ impl BlobService {
         Some(BlobArrival { bytes: there.bytes.max(self.arrival(blobs).await.bytes), ..there })
     }
 
-    /// Of the peers to which this device is sending anything, the one that is furthest with these blobs and lacks some.
+    /// The peer that is furthest with these blobs and lacks some, among those to which this device is sending anything.
     #[doc(hidden)]
     pub async fn furthest_receiver(&self, blobs: &[BlobHash]) -> Option<(DeviceId, BlobArrival)> {
         let peers: BTreeSet<_> = self.transfers().into_iter().filter_map(|transfer| transfer.to).collect();
