@@ -25,6 +25,7 @@ pub mod a_task_reported_cancelled_never_starts;
 pub mod a_task_starts_after_its_dependencies;
 pub mod a_task_that_crashes_devices_fails;
 pub mod after_healing_everything_settles;
+pub mod an_annotation_reaches_every_copy;
 pub mod an_isolated_device_stops_before_others_start;
 pub mod an_overloaded_device_starts_nothing;
 pub mod at_most_one_copy_runs_beside_an_attempt;

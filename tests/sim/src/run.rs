@@ -93,6 +93,9 @@ fn live(world: &mut SimWorld) {
         require(world, "every_task_has_ended_when_the_scene_says", |world| {
             invariants::every_task_has_ended_when_the_scene_says::check(world)
         });
+        require(world, "an_annotation_reaches_every_copy", |world| {
+            invariants::an_annotation_reaches_every_copy::check(world)
+        });
         require(world, "a_shared_record_arrives_with_its_end", |world| {
             invariants::a_shared_record_arrives_with_its_end::check(world)
         });

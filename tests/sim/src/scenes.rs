@@ -104,6 +104,11 @@ pub const ALL: &[Scene] = &[
         draw: faults::records_follow_their_blobs,
     },
     Scene {
+        name: "files-are-removed-while-a-device-is-off",
+        about: "ended records are annotated while a device that stores some of them is off",
+        draw: faults::files_are_removed_while_a_device_is_off,
+    },
+    Scene {
         name: "the-last-replica",
         about: "two devices are cut off; one dies with its disk, and the other must bring its tasks to the replica set",
         draw: losses::the_last_replica,

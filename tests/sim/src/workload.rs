@@ -78,6 +78,9 @@ pub struct TaskScript {
     /// The number of the [`large_blob`] that it reads. The device where it is submitted has that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub large_blob: Option<u8>,
+    /// How long after the reply to the submit the devices that are running then annotate the record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub annotated_after: Option<TrueMicros>,
     /// Requests for a report of the batch, each with the time after the reply to the submit and the device asked. If
     /// there are any, the scripts submitted together form a batch.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -163,6 +166,8 @@ pub enum ClientOp {
     Check(usize),
     /// Has the first device give the record of a task to the second one.
     Share(TaskId, usize, usize),
+    /// Has all running devices annotate the record of a task.
+    Annotate(TaskId),
     /// Cancels a task.
     Cancel(TaskId, usize),
     /// Retries a task that has ended.

@@ -66,38 +66,3 @@ fn facts_of_a_later_version_are_kept_and_passed_on() {
         assert_eq!(world.failure, None, "seed {seed}");
     }
 }
-
-#[test]
-fn annotations_reach_devices_that_were_off() {
-    for seed in 0..24 {
-        let plan = RunPlan {
-            devices: Some(5),
-            tasks: Some(8),
-            seconds: 400,
-            ..RunPlan::of_seed(seed).with_class(FaultClass::Crash)
-        };
-        let mut world = SimWorld::new(plan, TraceDetail::Hash, None);
-        world.restage(Vec::new());
-        world.wire = true;
-        for script in &mut world.scripts {
-            script.at = CALM_BEFORE;
-            script.spec.requirements = rc_scheduler::Requirements::default();
-        }
-        world.enlist();
-        let (at, off) = (CALM_BEFORE + 60 * SECOND, seed as usize % 5);
-        world.run_until(at);
-        // Also records outside their replica sets: of tasks that the device has accepted or run.
-        let tasks = world.devices[off].disk.records.keys();
-        let facts: Vec<_> = tasks.map(|task| (*task, unknown(0))).collect();
-        assert!(!facts.is_empty(), "seed {seed}");
-        world.happen(InjectedFault::Kill(off, 0));
-        world.run_until(at + 10 * SECOND);
-        (0..5).for_each(|device| world.annotate(device, facts.clone()));
-        world.run_until(at + 60 * SECOND);
-        assert!(missing(&world, &facts) > 0, "seed {seed}: d{off} is off");
-        world.happen(InjectedFault::Boot(off));
-        world.run_until(at + 130 * SECOND);
-        assert_eq!(missing(&world, &facts), 0, "seed {seed}");
-        assert_eq!(world.failure, None, "seed {seed}");
-    }
-}

@@ -16,6 +16,10 @@ mutations! {
         "coordinator/locality.rs": "|| self.coordinator.sightings" => "|| !MUTANT && self.coordinator.sightings";
     }
 
+    "an evicted record is not annotated" breaks "6a" in Scene("files-are-removed-while-a-device-is-off") => {
+        "handler/annotate.rs": "self.store.keeps(task)" => "self.store.keeps(task) && (!MUTANT || self.store.get(task).is_some())";
+    }
+
     "waiting for data counts as a failure" breaks "31g" in Scene("data-that-is-away") => {
         "record/resolve.rs": "&& !outcome.waits_for_data() =>" => "&& (MUTANT || !outcome.waits_for_data()) =>";
     }

@@ -164,3 +164,21 @@ pub(super) fn records_follow_their_blobs(seed: u64) -> Scenario {
     scenario.told_by = Some(CALM_BEFORE + 50 * SECOND);
     scenario
 }
+
+/// The device that is off also has records outside their replica sets: of tasks that it has accepted or run.
+pub(super) fn files_are_removed_while_a_device_is_off(seed: u64) -> Scenario {
+    let plan = RunPlan { devices: Some(5), tasks: Some(8), seconds: 150, ..RunPlan::of_seed(seed) };
+    let (mut scenario, mut rng) = stage_with(seed, plan.with_class(FaultClass::Crash));
+    for script in scenario.scripts.values_mut() {
+        brief(script, rng.index(5), &mut rng);
+        script.at = CALM_BEFORE + rng.between(0, SECOND);
+        script.spec.requirements = Requirements::default();
+        (script.cancel_after, script.cancel_at_end, script.again_after) = (None, None, None);
+        script.annotated_after = Some(45 * SECOND);
+    }
+    let off = rng.index(5);
+    put(&mut scenario, CALM_BEFORE + 40 * SECOND, InjectedFault::Kill(off, 0));
+    put(&mut scenario, CALM_BEFORE + 70 * SECOND, InjectedFault::Boot(off));
+    scenario.told_by = Some(CALM_BEFORE + 140 * SECOND);
+    scenario
+}

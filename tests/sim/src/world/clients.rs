@@ -45,8 +45,11 @@ impl SimWorld {
         | ClientOp::Batch(_, device)
         | ClientOp::ListOpen(device)) = op
         else {
-            let ClientOp::Check(script) = op else { return };
-            return self.check_submit(script);
+            return match op {
+                ClientOp::Check(script) => self.check_submit(script),
+                ClientOp::Annotate(task) => (0..self.n()).for_each(|device| self.annotate(device, task)),
+                _ => {}
+            };
         };
         if !self.devices[device].is_awake() {
             // A client is bound to its device, but it may send a request with an idempotency key to another device at
@@ -90,7 +93,7 @@ impl SimWorld {
                 self.devices[device].core.iter_mut().for_each(|core| core.share(now, &[task], with));
                 self.drain(device);
             }
-            ClientOp::Check(_) => {}
+            ClientOp::Check(_) | ClientOp::Annotate(_) => {}
         }
     }
 
@@ -297,6 +300,9 @@ impl SimWorld {
             }
             if let Some((with, after)) = self.scripts[script].shared_with {
                 self.queue.push(self.now + after, SimEvent::Client(ClientOp::Share(*task, device, with)));
+            }
+            if let Some(after) = self.scripts[script].annotated_after {
+                self.queue.push(self.now + after, SimEvent::Client(ClientOp::Annotate(*task)));
             }
             if let Some(after) = self.scripts[script].cancel_after {
                 let client = self.dice.clients.index(n);

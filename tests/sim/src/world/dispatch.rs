@@ -66,11 +66,11 @@ impl SimWorld {
         self.drain(device);
     }
 
-    /// Lets a running device add facts of its own to its records.
-    pub fn annotate(&mut self, device: usize, annotations: Vec<(TaskId, rc_scheduler::Fact)>) {
+    /// Lets a running device add a fact of its own to a record.
+    pub(crate) fn annotate(&mut self, device: usize, task: TaskId) {
         let now = self.devices[device].clock.read(self.now);
         if let Some(core) = self.devices[device].core.as_mut() {
-            core.annotate(now, annotations);
+            core.annotate(now, [(task, rc_scheduler::Fact::Unknown { kind: 128, body: vec![0].into() })]);
             self.drain(device);
         }
     }
