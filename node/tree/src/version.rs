@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 struct ListedState {
     /// Changes with the file, and perhaps without.
     stamp: String,
-    /// Of its content; in a directory, also of its mode.
+    /// The hash of its content; in a directory, also of its mode.
     content: String,
 }
 

@@ -46,11 +46,6 @@ impl OpenBlob {
         self.tree.to_bytes()
     }
 
-    /// Number of groups.
-    pub(in crate::blobs) fn groups(&self) -> u64 {
-        self.tree.groups()
-    }
-
     /// Reads a group. Blocks.
     pub(in crate::blobs) fn group(&mut self, group: u64) -> Result<Vec<u8>, BlobError> {
         let blob = self.blob();

@@ -26,7 +26,10 @@ fn put(store: &Arc<BlobStore>, data: &[u8], announce: bool) -> Result<BlobRef, B
 
 fn read(store: &Arc<BlobStore>, hash: &BlobHash) -> Result<Vec<u8>, BlobError> {
     let mut opened = store.read(hash)?;
-    (0..opened.groups()).map(|group| opened.group(group)).collect::<Result<Vec<_>, _>>().map(|parts| parts.concat())
+    (0..tree::groups(opened.blob().bytes))
+        .map(|group| opened.group(group))
+        .collect::<Result<Vec<_>, _>>()
+        .map(|parts| parts.concat())
 }
 
 fn files(dir: &Path) -> Vec<PathBuf> {
