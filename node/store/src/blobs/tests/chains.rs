@@ -3,6 +3,7 @@
 use super::device;
 use super::shaped::{Health, ShapedLan};
 use crate::blobs::GROUP_BYTES;
+use rc_scheduler::BlobRef;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -20,6 +21,11 @@ fn directory() -> impl Iterator<Item = u64> {
     (0..24).map(|n| [1_000, 900_000, 200_000, 300_000][n % 4])
 }
 
+/// Stores a directory, or a blob of this length. Returns it with all its bytes.
+async fn put_either(lan: &ShapedLan, n: usize, is_list: bool, bytes: u64) -> (BlobRef, u64) {
+    if is_list { lan.put_list(n, directory()).await } else { (lan.put(n, bytes, 0).await, bytes) }
+}
+
 #[tokio::test(start_paused = true)]
 async fn seven_devices_form_a_chain_and_end_soon_after_the_first() {
     for (rate, source) in [(8 * MIB, 0), (2 * MIB, 7), (0, 3)] {
@@ -27,10 +33,9 @@ async fn seven_devices_form_a_chain_and_end_soon_after_the_first() {
         let blob = lan.put(source, 12 * MIB, 0).await;
         let seconds = lan.fetch(0..8, blob).await;
         let copies = lan.copies(blob.bytes);
-        println!("{rate}: {seconds} s, {copies:.2?}");
         assert!(most(&copies) < if rate == 2 * MIB { 2.5 } else { 1.05 }, "{rate}: {copies:?}");
         assert!(copies.iter().sum::<f64>() < 7.1, "{rate}: no group comes twice: {copies:?}");
-        assert!(rate == 0 || seconds < 2.0 * blob.bytes as f64 / rate as f64, "{rate}: {seconds} s");
+        assert!(rate == 0 || seconds < 1.6 * blob.bytes as f64 / rate as f64, "{rate}: {seconds} s");
     }
 }
 
@@ -50,10 +55,7 @@ async fn a_blob_or_list_crosses_a_slow_link_once() {
         let (is_list, laptop, order) = (case % 2 == 1, case / 2 % 2 * 3, case / 4);
         let mut lan = ShapedLan::new(&[CABLE; 4]);
         lan.link(laptop, |link| link.rate = Some(3 * MBIT));
-        let (blob, bytes) = match is_list {
-            true => lan.put_list(laptop, directory()).await,
-            false => (lan.put(laptop, 5 * MIB, 0).await, 5 * MIB),
-        };
+        let (blob, bytes) = put_either(&lan, laptop, is_list, 5 * MIB).await;
         let (mut seconds, mut forgotten) = (0.0, 0.0);
         if order > 0 {
             seconds += lan.fetch([1], blob).await;
@@ -65,7 +67,6 @@ async fn a_blob_or_list_crosses_a_slow_link_once() {
         }
         seconds += lan.fetch(0..4, blob).await;
         let copies = forgotten + lan.copies(bytes)[laptop];
-        println!("{case}: {seconds} s, {copies:.2}");
         assert!(copies < if order == 2 { 1.15 } else { 1.01 }, "{case}: {copies}");
         assert!(seconds < 1.25 * bytes as f64 / (3 * MBIT) as f64, "{case}: {seconds} s");
     }
@@ -76,9 +77,8 @@ async fn seven_devices_form_one_chain_for_a_list() {
     for rate in [8 * MIB, 0] {
         let lan = ShapedLan::new(&[rate; 8]);
         let (list, bytes) = lan.put_list(5, directory()).await;
-        let seconds = lan.fetch(0..8, list).await;
+        lan.fetch(0..8, list).await;
         let copies = lan.copies(bytes);
-        println!("{rate}: {seconds} s, {copies:.2?}");
         assert!(most(&copies) < 2.5 && copies.iter().sum::<f64>() < 7.1, "{rate}: {copies:?}");
     }
 }
@@ -109,7 +109,6 @@ async fn a_slow_device_does_not_hold_up_those_that_come_after_it() {
         };
         let (_, seconds) = tokio::join!(lan.fetch([1], blob), others);
         let copies = lan.copies(blob.bytes);
-        println!("{rate}: {seconds} s, {copies:.2?}");
         assert!(seconds < 3.0 + 2.0 * GROUP as f64 / rate as f64, "{rate}: {seconds} s");
         assert!(copies[1] < 0.15 && copies[0] < 2.1, "{rate}: {copies:?}");
     }
@@ -120,10 +119,7 @@ async fn a_chain_closes_around_a_device_that_fails() {
     for fault in [Some(Health::Dead), Some(Health::Frozen), Some(Health::Lying), None] {
         for is_list in [false, true] {
             let lan = ShapedLan::new(&[20 * MBIT, CABLE, CABLE, CABLE, CABLE]);
-            let (blob, bytes) = match is_list {
-                true => lan.put_list(0, directory()).await,
-                false => (lan.put(0, 6 * MIB, 0).await, 6 * MIB),
-            };
+            let (blob, bytes) = put_either(&lan, 0, is_list, 6 * MIB).await;
             // The first device of the chain fails, or its fetch is cancelled.
             let failing = async {
                 let fetch = lan.stores[1].ensure_with_members(blob.hash, None);
@@ -140,7 +136,6 @@ async fn a_chain_closes_around_a_device_that_fails() {
             };
             let ((), seconds) = tokio::join!(failing, others);
             let copies = lan.copies(bytes);
-            println!("{fault:?} {is_list}: {seconds} s, {copies:.2?}");
             assert!(seconds < if fault == Some(Health::Frozen) { 60.0 } else { 12.0 }, "{fault:?}: {seconds} s");
             // A device that lies goes on fetching its own copy.
             assert!(copies[0] < if fault == Some(Health::Lying) { 2.3 } else { 1.5 }, "{fault:?}: {copies:?}");
@@ -226,17 +221,13 @@ async fn a_late_link_stays_full_with_a_short_queue_and_is_measured() {
     for (mbit, is_list) in [(20, false), (20, true), (2, false), (100, false)] {
         let (lan, rate) = (ShapedLan::new(&[mbit * MBIT, 0]), (mbit * MBIT) as f64);
         lan.link(0, |link| link.delay = Duration::from_millis(20));
-        let (blob, bytes) = match is_list {
-            true => lan.put_list(0, directory()).await,
-            false => (lan.put(0, 16 * MIB, 0).await, 16 * MIB),
-        };
+        let (blob, bytes) = put_either(&lan, 0, is_list, 16 * MIB).await;
         assert_eq!(lan.stores[1].receive_rate(), None);
         let watch = async {
             sleep(Duration::from_secs(1)).await;
             lan.stores.iter().map(|store| store.transfers()[0]).collect::<Vec<_>>()
         };
         let (seconds, transfers) = tokio::join!(lan.fetch([1], blob), watch);
-        println!("{mbit} {is_list}: {seconds} s, {}", bytes as f64 / rate / seconds);
         assert!(bytes as f64 / seconds > 0.85 * rate, "{mbit}: {seconds} s");
         let measured = lan.stores[1].receive_rate().unwrap() as f64;
         assert!((0.8..1.1).contains(&(measured / rate)), "{mbit}: {measured}");
