@@ -122,17 +122,22 @@ pub use worker::{WorkerGrants, WorkerRestrictions};
 #[cfg(unix)]
 const WORK: &str = "/task";
 
-/// The name of the directory with the read-only data of commands. A program with its own file system sees a granted path
-/// below it in a top-level directory of this name, so the node's directories, which may lie in `/tmp`, stay hidden.
+/// The name of the directory with the read-only data of commands. A program with its own file system sees a granted
+/// `HASH/NAME` in it in a top-level directory of this name, so the node's directories, which may lie in `/tmp`, stay
+/// hidden.
 pub const DATA_DIR: &str = "rc-node-data";
 
 /// The path under which a program with its own file system sees a path that it may read.
 #[cfg(unix)]
 fn mounted_at(path: &std::path::Path) -> PathBuf {
-    let is_data = path.ancestors().skip(1).any(|dir| dir.ends_with(DATA_DIR));
-    path.file_name()
-        .filter(|_| is_data)
-        .map_or_else(|| path.to_owned(), |name| PathBuf::from("/").join(DATA_DIR).join(name))
+    // A directory of the owner may have that name, too.
+    let is_hash = |name: &[u8]| name.len() == 64 && name.iter().all(u8::is_ascii_hexdigit);
+    match path.iter().rev().take(3).collect::<Vec<_>>()[..] {
+        [name, hash, dir] if dir == DATA_DIR && is_hash(hash.as_encoded_bytes()) => {
+            PathBuf::from("/").join(DATA_DIR).join(name)
+        }
+        _ => path.to_owned(),
+    }
 }
 
 /// The kind of the process that starts programs, as passed to `worker_main`.
@@ -276,4 +281,21 @@ pub fn survive_refusals() {
 #[cfg(unix)]
 pub fn serve_spawner() -> std::process::ExitCode {
     platform::serve()
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_data_of_commands_is_seen_at_another_path() {
+        let seen = |path: &str| mounted_at(path.as_ref());
+        assert_eq!(
+            seen(&format!("/tmp/work/rc-node-data/{}/12ab", "0f".repeat(32))),
+            PathBuf::from("/rc-node-data/12ab")
+        );
+        for path in ["/srv/rc-node-data", "/srv/rc-node-data/photos", "/srv/rc-node-data/venv/bin"] {
+            assert_eq!(seen(path), PathBuf::from(path));
+        }
+    }
 }
