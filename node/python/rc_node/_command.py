@@ -52,7 +52,7 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool) -> Steps:
     elif input is not None:
         payload["stdin_blob"] = yield step("put_blob", bytes_input(input))
     sent, directories, data = [], [], sources(inputs.data)
-    seen: dict[str, SeenFile] = {}
+    trees: list[tuple[str, dict[str, SeenFile]]] = []
     for name, source in sources(inputs.files):
         if isinstance(source, str):
             raise ValueError(f"{source} is a URL; pass it in `data`")
@@ -61,12 +61,10 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool) -> Steps:
             left_out = tuple(Path(other).relative_to(name) for other, _ in data if Path(other).is_relative_to(name))
             entry, inside = yield from _inputs.store(path, name, replace(options, left_out=left_out))
             directories.append(entry)
-            seen = {**inside, **seen}
+            trees.append((name, inside))
             continue
         about = path.stat() if path else None
         sent.append(SentFile(name, (yield step("put_blob", source)), path, about))
-        if path and about:
-            seen[name] = SeenFile(path, about.st_size, about.st_mtime_ns, sent[-1].blob)
     list_files(payload, sent, is_keyed)
     if directories:
         payload["in"] = [*payload.get("in", []), *directories]
@@ -78,6 +76,18 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool) -> Steps:
         else:
             entry = {"path": name, "blob": (yield step("put_blob", source))}
         payload.setdefault("data", []).append(entry)
+    return _seen(trees, sent)
+
+
+def _seen(trees: list[tuple[str, dict[str, SeenFile]]], sent: list[SentFile]) -> dict[str, SeenFile]:
+    """The file here that the command finds under each name: a single one, or else that of the deepest directory."""
+    seen: dict[str, SeenFile] = {}
+    for _, inside in sorted(trees, key=lambda tree: len(Path(tree[0]).parts)):
+        seen.update(inside)
+    for file in sent:
+        seen.pop(Path(file.name).as_posix(), None)
+        if file.source and file.about:
+            seen[file.name] = SeenFile(file.source, file.about.st_size, file.about.st_mtime_ns, file.blob)
     return seen
 
 

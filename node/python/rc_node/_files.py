@@ -168,7 +168,9 @@ class FileSaver:
         if old and sent and os.path.realpath(sent.source) == os.path.realpath(path):
             is_same = blob is not None and blob == sent.blob
             is_unchanged = name in self._details.get("unchanged", []) or (not self._details and is_same)
-            is_edited = (old.st_size, old.st_mtime_ns) != (sent.size, sent.modified_ns)
+            # A link in a directory went along as a link.
+            now = path.lstat() if sent.blob is None and sent.source.is_symlink() else old
+            is_edited = (now.st_size, now.st_mtime_ns) != (sent.size, sent.modified_ns)
             if is_unchanged or (is_edited and is_same):
                 return
             if is_edited:

@@ -45,6 +45,21 @@ class Directories(NodeCase):
 
         return [way(options) for way in (sync, aio) for options in ({"data_dir": self.node.data}, http)]
 
+    def test_a_file_that_another_input_has_hidden_is_kept_aside(self):
+        root = self.tree()
+        make = "mkdir other; echo other > other/a; echo mine > src/a; echo own > b"
+        subprocess.run(make, shell=True, cwd=root, check=True)
+        files = {".": root, "src": root / "other", "b": b"given\n"}
+        with self.assertLogs("rc_node"):
+            self.clients()[0]("echo 1 >> src/a; echo 2 >> b", files=files, out=["src/a", "b"], out_dir=root)
+        self.assertEqual([(root / name).read_text() for name in ("src/a", "b")], ["other\n1\n", "given\n2\n"])
+        self.assertEqual(sorted(kept.read_text() for kept in root.glob("**/.rc-node-backup/*")), ["mine\n", "own\n"])
+
+    def test_a_link_that_the_command_replaces_is_replaced_here(self):
+        root = self.tree()
+        self.clients()[0]("rm src/link; echo new > src/link", files=[root / "src"], out=["src/link"], out_dir=root)
+        self.assertEqual([(root / "src" / name).read_text() for name in ("link", "größe")], ["new\n", "1\n"])
+
     def test_a_directory_arrives_as_with_exec(self):
         root = self.tree()
         by_exec = self.node.command("exec", "--in", str(root / "src"))

@@ -29,9 +29,13 @@ pub(crate) struct StoreInputArgs {
     path: PathBuf,
 }
 
-/// The path, the length and the date of an entry.
+/// The path, the length and the date of an entry, as `lstat` has them.
 fn described(entry: &TreeEntry) -> (BytePath, u64, Option<i64>) {
-    let bytes = if let EntryKind::File(content) = &entry.kind { content.blob.bytes } else { 0 };
+    let bytes = match &entry.kind {
+        EntryKind::File(content) => content.blob.bytes,
+        EntryKind::Symlink(target) => target.len() as u64,
+        _ => 0,
+    };
     (BytePath(entry.path.clone()), bytes, entry.modified_ns)
 }
 
