@@ -26,6 +26,8 @@ mod unix {
         OsStr::from_bytes(bytes).into()
     }
 
+    pub(crate) use path_of as own_path_of;
+
     pub(crate) fn bytes_of(path: &Path) -> Vec<u8> {
         path.as_os_str().as_bytes().to_vec()
     }
@@ -86,6 +88,11 @@ mod windows {
     /// Replaces the characters with which a name could lead elsewhere.
     pub(crate) fn path_of(bytes: &[u8]) -> PathBuf {
         String::from_utf8_lossy(bytes).replace(['\\', ':'], "_").replace('/', "\\").into()
+    }
+
+    /// Reads a path of this device, which may have a drive.
+    pub(crate) fn own_path_of(bytes: &[u8]) -> PathBuf {
+        String::from_utf8_lossy(bytes).replace('/', "\\").into()
     }
 
     pub(crate) fn bytes_of(path: &Path) -> Vec<u8> {

@@ -85,7 +85,7 @@ impl InputVersion {
 
     /// A file that differs now, and the words for how. Files for which `is_ours` holds do not count. Blocks.
     pub fn change(self, mut walk: WalkOptions, is_ours: impl Fn(&Path) -> bool) -> Option<(PathBuf, &'static str)> {
-        let source = system::path_of(&self.source.0);
+        let source = system::own_path_of(&self.source.0);
         if let [(BytePath(below), known)] = &self.files[..]
             && below.is_empty()
         {
