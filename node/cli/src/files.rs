@@ -22,6 +22,7 @@ pub(super) use writer::{FileAttributes, TempDownload, WriteMethod, hash_of, is_s
 use super::args::CommandFlags;
 use super::error::CliError;
 use super::key_values::texts;
+use super::progress::ProgressReporter;
 use super::session::NodePaths;
 use super::stored::{LocalSource, SendOptions};
 use super::system;
@@ -116,6 +117,16 @@ impl LocalInput {
         let below = path.strip_prefix(system::file_name(trees::prefix_of(&self.sent)));
         below.is_ok_and(|below| self.source.as_ref().is_some_and(|source| source.contains(below)))
     }
+
+    /// The notice for a directory that has `data` under another name, and so copies it for each task.
+    fn copy_notice(&self, data: &Self) -> Option<String> {
+        let (top, real) = (self.path.canonicalize().ok()?, data.path.canonicalize().ok()?);
+        let there = Path::new(&system::file_name(trees::prefix_of(&self.sent))).join(real.strip_prefix(&top).ok()?);
+        let (dir, data, name) = (self.path.display(), data.path.display(), there.display());
+        let text =
+            format!("rc-node: --in {dir} copies {data} for each task; to avoid that, write --data {data}:{name}");
+        (real != top && self.contains(&there)).then_some(text)
+    }
 }
 
 impl StdinSource {
@@ -200,6 +211,9 @@ impl CommandFiles {
         for local in self.ins.iter_mut().filter(|local| local.source.is_none()) {
             let left_out = data_in(local.sent.name.to_string(), self.data.iter().map(|data| &data.entry.path));
             local.source = Some(LocalSource::open_without(place, &local.path, self.options, left_out)?);
+            for text in self.data.iter().filter_map(|data| local.copy_notice(data.local.as_ref()?)) {
+                ProgressReporter::stderr().notice(&text);
+            }
         }
         for local in self.data.iter_mut().filter_map(|data| data.local.as_mut()).filter(|local| local.source.is_none())
         {
