@@ -47,6 +47,12 @@ fn restart(node: &mut Device) {
     node.start();
 }
 
+/// An `exec` on `barn` that cannot write its result, because a file is where the directory would be.
+fn unwritable(first: &str) -> String {
+    let command = format!("echo go; {first}; mkdir made; cd made; {FILM}");
+    format!("touch made; rc-node exec --only-device barn --out made/film -- sh -c '{command}'")
+}
+
 fn films_on(node: &Device) -> u64 {
     node.json(&["blob", "ls"])["used"].as_u64().expect("a number") >> 20
 }
@@ -147,13 +153,9 @@ fn a_retried_task_protects_its_inputs_again() {
 #[test]
 fn the_results_of_an_exec_wait_until_they_are_written() {
     let (user, mut trio) = (UserDirectory::new(), Trio::start(&SMALL));
-    let exec = format!(
-        "rc-node exec --only-device barn --out made/film -- sh -c 'echo go; sleep 1; mkdir made; cd made; {FILM}'"
-    );
-    let killed = format!("{exec} > log & until test -s log; do sleep 0.05; done; kill -9 $!");
-    // A file is where the directory would be.
-    let unwritten = format!("touch made; if {exec}; then exit 1; fi; rm made");
-    for (script, restarts) in [(killed, 1), (unwritten, 0)] {
+    let killed =
+        format!("{} > log & until test -s log; do sleep 0.05; done; kill -9 $! || true", unwritable("sleep 1"));
+    for (script, restarts) in [(killed, 1), (format!("{} && exit 1; true", unwritable("true")), 0)] {
         user.run(&trio.nodes[0], &script);
         let id = trio.nodes[0].json(&["show", "last"])["task_id"].as_str().expect("an id").to_owned();
         trio.nodes[0].result(&id, PATIENCE);
@@ -172,9 +174,9 @@ fn the_results_of_an_exec_wait_until_they_are_written() {
 #[test]
 fn a_device_that_leaves_hands_over_results_that_nobody_has_fetched() {
     let (user, trio) = (UserDirectory::new(), Trio::start(&SMALL));
-    let exec = format!("rc-node exec --only-device barn --out film -- sh -c 'echo go; sleep 1; {FILM}'");
-    user.run(&trio.nodes[0], &format!("{exec} > log & until test -s log; do sleep 0.05; done; kill -9 $!"));
+    let exec = unwritable("sleep 1");
+    user.run(&trio.nodes[0], &format!("{exec} > log & until test -s log; do sleep 0.05; done; kill -9 $! || true"));
     user.run(&trio.nodes[0], "rc-node wait last");
     user.run(&trio.nodes[1], "rc-node leave");
-    user.run(&trio.nodes[0], "rc-node result last --out got; test $(wc -c < got/film) = 1048576");
+    user.run(&trio.nodes[0], "rc-node result last --out got; test $(wc -c < got/made/film) = 1048576");
 }

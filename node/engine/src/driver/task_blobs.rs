@@ -85,3 +85,51 @@ pub(super) async fn make_work_room(blobs: &BlobService, task_type: &str, payload
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rc_scheduler::{
+        BlobHash, BlobRef, CommittedFact, DepDone, Epoch, Incarnation, ReopenedFact, SettledFact, Status,
+        SubmittedFact, TaskVerdict,
+    };
+
+    const ME: DeviceId = DeviceId([1; 16]);
+
+    fn submitted(payload: &str) -> Fact {
+        let spec = wire::encode_spec(&TaskSpec { task_type: "command".into(), ..TaskSpec::default() });
+        let (by_inc, payload) = (Incarnation::default(), payload.as_bytes().into());
+        Fact::Submitted(SubmittedFact { by: ME, by_inc, number: 1, nonce: 1, wall_ms: 1, spec, payload })
+    }
+
+    #[test]
+    fn a_task_is_open_until_the_end_of_its_last_round_is_committed_in_whatever_order_that_is_heard() {
+        let (by_inc, verdict) = (Incarnation::default(), TaskVerdict::Cancelled);
+        let facts = [
+            submitted(&serde_json::json!({ "stdin_blob": BlobHash([2; 32]) }).to_string()),
+            Fact::Settled(SettledFact { round: 0, term: 1, by: ME, by_inc, verdict }),
+            Fact::Committed(CommittedFact { round: 0, term: 1, by: ME, disks: 2 }),
+            Fact::Reopened(ReopenedFact { round: 1, by: ME, settled_term: 1, epoch: Epoch(0) }),
+        ];
+        let of = |order: &[usize]| of_stored(ME, &order.iter().map(|at| facts[*at].clone()).collect::<Vec<_>>());
+        let (open, ended) = (of(&[0]), of(&[0, 1, 2]));
+        assert!(open.is_some() && ended.is_some() && open != ended);
+        for order in [&[0, 1][..], &[2, 0], &[0, 1, 2, 3], &[3, 2, 1, 0]] {
+            assert_eq!(of(order), open, "{order:?}");
+        }
+        assert_eq!(of(&[2, 1, 0]), ended);
+    }
+
+    #[test]
+    fn a_task_needs_the_files_of_the_results_that_it_uses() {
+        assert_eq!(of_stored(ME, &[submitted("{}")]), None);
+        let blobs = vec![BlobRef { hash: BlobHash([2; 32]), bytes: 1 }];
+        let made = BodyBlobs { made: blobs.clone(), ..BodyBlobs::default() };
+        for body in [made, BodyBlobs { awaited: blobs, ..BodyBlobs::default() }] {
+            let values = serde_json::to_vec(&body).unwrap().into();
+            let done = Fact::DepDone(DepDone { dep: TaskId([3; 16]), by: ME, status: Status::Completed, values });
+            let needed = of_stored(ME, &[submitted("{}"), done]).unwrap();
+            assert_eq!(needed.hashes().collect::<Vec<_>>(), [BlobHash([2; 32])]);
+        }
+    }
+}

@@ -284,7 +284,8 @@ impl BlobStore {
     pub(super) fn delivered(&self, hash: &BlobHash) {
         let mut index = self.index();
         if index.refs.blobs.get(hash).is_some_and(|claims| claims.awaited == claims.taken + 1) {
-            index.take_result(hash, RECENT);
+            // That device may have died before it stored the last group.
+            index.take_result(hash, self.limits.grace);
             drop(index);
             self.save();
         }
