@@ -20,6 +20,7 @@ pub(super) use partial::PartialBlob;
 pub(super) use writer::BlobWriter;
 
 use super::error::BlobError;
+use super::holdings::BlobUse;
 use super::list::read_list;
 use super::refs::TaskBlobs;
 use super::service::locked;
@@ -250,7 +251,8 @@ impl BlobStore {
         index.touch(&blob.hash);
         if origin == BlobOrigin::Original {
             index.expect_task(&blob.hash, Some(reserved.began), RECENT);
-        } else if index.claimed_as(&blob.hash).gives_way() {
+        } else if index.claimed_as(&blob.hash) == BlobUse::Cached {
+            // A copy for a task that has ended meanwhile waits for no other one.
             index.expect_task(&blob.hash, Some(reserved.began), RECENT_COPY);
         }
         Ok(())

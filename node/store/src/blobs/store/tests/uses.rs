@@ -153,6 +153,20 @@ fn an_unfinished_fetch_counts_and_gives_way() {
 }
 
 #[test]
+fn a_copy_waits_for_a_task_unless_its_own_has_ended_meanwhile() {
+    let [dir, elsewhere] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (store, source) = (open(dir.path(), 1 << 20), open(elsewhere.path(), 1 << 20));
+    let blobs = [0, 1].map(|seed| file(&source, seed).unwrap());
+    store.set_task(task(0), Some(ended(ClaimKind::EndedNamedInput, blobs[0])));
+    for (seed, blob) in blobs.into_iter().enumerate() {
+        let mut partial = store.partial(blob).unwrap();
+        assert!(partial.learn(&[]).unwrap() && partial.write(&data(40 * KIB, seed)).unwrap());
+        partial.finish().unwrap();
+    }
+    assert_eq!(uses(&store), [BlobUse::Fresh, BlobUse::EndedInput]);
+}
+
+#[test]
 fn the_journal_stays_short_and_damage_to_it_loses_no_blob() {
     let dir = tempfile::tempdir().unwrap();
     let (store, journal) = (open(dir.path(), 1 << 20), dir.path().join("uses"));
