@@ -66,7 +66,13 @@ pub(super) async fn exec(place: &NodePaths, args: ExecArgs) -> Result<u8, CliErr
             return each::run(place, &mut session, &task, &args, began).await;
         }
         let unsent = files.unsent(&command(&args));
-        let code = run(place, &mut session, request::of_object(&task)?, &args, began).await?;
+        let mut code = run(place, &mut session, request::of_object(&task)?, &args, began).await;
+        // A running node of the first release refuses the field.
+        if code.as_ref().is_err_and(|error| error.why.starts_with("`keep_files`")) {
+            task.unset("keep_files");
+            code = run(place, &mut session, request::of_object(&task)?, &args, began).await;
+        }
+        let code = code?;
         // A command that fails says what it lacks, and a file that has changed was a result.
         let is_unchanged = |path: &&PathBuf| path.metadata().is_ok_and(|about| system::changed_at(&about) < began);
         for path in unsent.iter().filter(is_unchanged).filter(|_| code == 0) {

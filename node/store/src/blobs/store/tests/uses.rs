@@ -103,7 +103,9 @@ async fn a_directory_is_claimed_counted_and_removed_as_a_whole() {
     assert_eq!(store.discard(task(0)).blobs, 0, "it is open");
     assert_eq!(store.discard(task(1000)).blobs, 2);
     assert!(!unpacked.exists() && !store.has(&old_file.hash) && store.is_whole(&new.hash));
-    (0..1000).for_each(|n| _ = store.set_task(task(n), None));
+    for blobs in [Some(ended(ClaimKind::EndedNamedInput, new)), None] {
+        (0..1000).for_each(|n| _ = store.set_task(task(n), blobs.clone()));
+    }
     advance(REMOVAL_DELAY).await;
     assert_eq!((store.collect(), store.usage().used), (3, 0));
 }
