@@ -210,7 +210,7 @@ async fn send_groups(
         }
     }
     if has_all {
-        blobs.inner().store.delivered(&servable.blob.hash);
+        blobs.inner().store.delivered(&servable.blob.hash, peer);
     }
     Ok(())
 }

@@ -22,7 +22,7 @@ pub(super) use writer::BlobWriter;
 use super::error::BlobError;
 use super::holdings::BlobUse;
 use super::list::read_list;
-use super::refs::TaskBlobs;
+use super::refs::{ClaimKind, TaskBlobs};
 use super::service::locked;
 use super::tree;
 use index::{BlobEntry, BlobIndex, RECENT, RECENT_COPY, REMOVAL_DELAY};
@@ -281,11 +281,13 @@ impl BlobStore {
         self.save();
     }
 
-    /// Another device has all of a blob. If that is the awaited result of one task, the device keeps it for the reader
-    /// from now on. Of several tasks it is not known whose reader came.
-    pub(super) fn delivered(&self, hash: &BlobHash) {
+    /// Another device has all of a blob. If that is the awaited result of one task, and the device waits for its reader,
+    /// it keeps the blob from now on; any other one only caches it. Of several tasks it is not known whose reader came.
+    pub(super) fn delivered(&self, hash: &BlobHash, to: DeviceId) {
         let mut index = self.index();
-        if index.refs.blobs.get(hash).is_some_and(|claims| claims.awaited == claims.taken + 1) {
+        let is_partner = |task| index.refs.tasks.get(&task).is_some_and(|blobs| blobs.partner == Some(to));
+        let claims = index.refs.blobs.get(hash).filter(|claims| claims.awaited == claims.taken + 1);
+        if claims.is_some_and(|claims| claims.of_kind(ClaimKind::AwaitedResult).any(is_partner)) {
             // That device may have died before it stored the last group.
             index.take_result(hash, self.limits.grace);
             drop(index);

@@ -7,6 +7,7 @@ use crate::blobs::{BlobUse, encode_list};
 use tokio::time::advance;
 
 const KIB: usize = 1024;
+const ACCEPTOR: DeviceId = DeviceId([1; 16]);
 
 fn task(n: u16) -> TaskId {
     let mut id = TaskId([0; 16]);
@@ -15,7 +16,7 @@ fn task(n: u16) -> TaskId {
 }
 
 fn ended(kind: ClaimKind, blob: BlobRef) -> TaskBlobs {
-    TaskBlobs::claiming(TaskStage::Ended, kind, &[blob])
+    TaskBlobs { partner: Some(ACCEPTOR), ..TaskBlobs::claiming(TaskStage::Ended, kind, &[blob]) }
 }
 
 fn file(store: &Arc<BlobStore>, seed: usize) -> Result<BlobRef, BlobError> {
@@ -41,8 +42,9 @@ async fn an_awaited_result_stays_until_each_reader_has_it_also_across_restarts()
         let tasks = [1, 2, 3].map(|n| (task(n), ended(ClaimKind::AwaitedResult, result)));
         BlobStore::open(dir.path(), limits(50 << 10), tasks.into()).unwrap()
     };
-    for reader in [BlobStore::taken, |store: &BlobStore, hash: &BlobHash| _ = store.release(hash), BlobStore::delivered]
-    {
+    let readers: [fn(&BlobStore, &BlobHash); 3] =
+        [BlobStore::taken, |store, hash| _ = store.release(hash), |store, hash| store.delivered(hash, ACCEPTOR)];
+    for reader in readers {
         let store = restart();
         advance(Duration::from_secs(86_400)).await;
         assert!(store.collect() == 0 && file(&store, 1).unwrap_err().is_full());
@@ -52,12 +54,24 @@ async fn an_awaited_result_stays_until_each_reader_has_it_also_across_restarts()
     assert_eq!(uses(&store), [BlobUse::Cached]);
     store.set_task(task(4), Some(ended(ClaimKind::AwaitedResult, result)));
     store.set_task(task(5), Some(ended(ClaimKind::AwaitedResult, result)));
-    (0..2).for_each(|_| store.delivered(&result.hash));
+    (0..2).for_each(|_| store.delivered(&result.hash, ACCEPTOR));
     store.taken(&result.hash);
     assert_eq!(uses(&store), [BlobUse::AwaitedResult], "one reader may have fetched it twice");
     store.taken(&result.hash);
     advance(REMOVAL_DELAY).await;
     assert_eq!(store.collect(), 1);
+}
+
+#[test]
+fn an_awaited_result_stays_when_a_third_device_has_fetched_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path(), 50 << 10);
+    let result = file(&store, 0).unwrap();
+    store.set_task(task(1), Some(ended(ClaimKind::AwaitedResult, result)));
+    store.delivered(&result.hash, DeviceId([2; 16]));
+    assert_eq!(store.prune().blobs, 0);
+    store.delivered(&result.hash, ACCEPTOR);
+    assert_eq!(store.prune().blobs, 1);
 }
 
 #[tokio::test(start_paused = true)]
