@@ -36,9 +36,9 @@ pub(super) struct FreshArrival {
 }
 
 /// The members of a list.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 pub(super) struct ListSummary {
-    pub(super) members: usize,
+    pub(super) members: Vec<BlobHash>,
     pub(super) bytes: u64,
     pub(super) missing: usize,
 }
@@ -134,10 +134,12 @@ impl BlobIndex {
                 if listed.lists.last() != Some(&root) {
                     listed.bytes = member.bytes;
                     listed.lists.push(Arc::clone(&root));
-                    (list.members, list.bytes) = (list.members + 1, list.bytes.saturating_add(member.bytes));
+                    list.members.push(member.hash);
+                    list.bytes = list.bytes.saturating_add(member.bytes);
                     list.missing += usize::from(!self.blobs.contains_key(&member.hash));
                 }
             }
+            list.members.shrink_to_fit();
             entry.list = Some(Box::new(list));
         }
         self.used = self.used.saturating_add(entry.weight());
@@ -158,18 +160,18 @@ impl BlobIndex {
         self.used = self.used.saturating_sub(entry.weight());
         self.count_missing(hash, |missing| missing + 1);
         let mut unlisted = Vec::new();
-        if entry.list.is_some() {
-            self.listed.retain(|member, listed| {
-                let Some(at) = listed.lists.iter().position(|root| **root == *hash) else { return true };
-                listed.lists.swap_remove(at);
-                if let Some(kept) = self.blobs.get_mut(member) {
-                    (kept.used, kept.is_released) = (kept.used.max(entry.used), false);
-                    kept.fresh.take_if(|fresh| fresh.ended < entry.claimed);
-                    self.unsaved.insert(*member);
-                    unlisted.extend(listed.lists.is_empty().then_some(*member));
-                }
-                !listed.lists.is_empty()
-            });
+        for member in entry.list.iter().flat_map(|list| &list.members) {
+            let Some(listed) = self.listed.get_mut(member) else { continue };
+            listed.lists.retain(|root| **root != *hash);
+            if let Some(kept) = self.blobs.get_mut(member) {
+                (kept.used, kept.is_released) = (kept.used.max(entry.used), false);
+                kept.fresh.take_if(|fresh| fresh.ended < entry.claimed);
+                self.unsaved.insert(*member);
+                unlisted.extend(listed.lists.is_empty().then_some(*member));
+            }
+            if listed.lists.is_empty() {
+                self.listed.remove(member);
+            }
         }
         Some((entry, unlisted))
     }

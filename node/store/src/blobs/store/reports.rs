@@ -1,6 +1,6 @@
 //! Says what a store holds, and what it lacks.
 
-use super::index::BlobEntry;
+use super::index::{BlobEntry, ListSummary};
 use super::{BlobRow, BlobStore, StoreUsage};
 use crate::blobs::holdings::{BlobHolding, BlobUse, TASKS_LISTED_MAX};
 use crate::blobs::refs::{BlobClaims, ClaimKind};
@@ -36,13 +36,14 @@ impl BlobStore {
         let blobs = index.blobs.iter().filter(|(hash, _)| is_row(*hash));
         let mut blobs: Vec<_> = blobs.map(|(hash, entry)| (index.last_used(hash, entry), hash, entry)).collect();
         blobs.sort_unstable_by_key(|(used, ..)| std::cmp::Reverse(*used));
+        let no_list = ListSummary::default();
         let holding = |(used, hash, entry): (u64, &BlobHash, &BlobEntry)| {
-            let list = entry.list.as_deref().copied().unwrap_or_default();
+            let list = entry.list.as_deref().unwrap_or(&no_list);
             let tasks = || index.refs.blobs.get(hash).into_iter().flat_map(BlobClaims::tasks);
             BlobHolding {
                 blob: BlobRef { hash: *hash, bytes: entry.bytes },
                 total_bytes: list.bytes.saturating_add(entry.bytes + entry.unpacked.unwrap_or(0)),
-                members: list.members,
+                members: list.members.len(),
                 is_whole: list.missing == 0,
                 used_as: index.used_as(hash, entry, series),
                 tasks: tasks().take(TASKS_LISTED_MAX).collect(),
