@@ -54,6 +54,16 @@ pub fn keeps_files(spec: &TaskSpec) -> bool {
 /// none.
 #[must_use]
 pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
+    blobs_in(task_type, payload, || true)
+}
+
+/// Those of them that a command names. They are a part of its id, so those beside a placeholder count only for a task
+/// that older versions cannot have.
+pub(crate) fn blobs_to_name(payload: &[u8]) -> Vec<BlobHash> {
+    blobs_in("command", payload, || needs_data_capability("command", payload))
+}
+
+fn blobs_in(task_type: &str, payload: &[u8], skips_placeholders: impl Fn() -> bool) -> Vec<BlobHash> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
     struct BlobPayload {
@@ -69,16 +79,16 @@ pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
         "wasm" => true,
         _ => false,
     };
-    // Only for tasks that older versions cannot have: the blobs are a part of a task's id.
     let without_placeholders = || {
         let mut fields: serde_json::Value = serde_json::from_slice(payload).ok()?;
+        fields.as_object_mut()?.retain(|_, value| value.as_str().is_none_or(|text| !text.contains("{{")));
         for list in ["in", "data"] {
             let entries = fields.get(list).and_then(|list| list.as_array()).into_iter().flatten();
             let entries = entries.filter(|entry| entry["blob"].as_str().is_some_and(|blob| !blob.contains("{{")));
             let entries = entries.cloned().collect();
             fields.as_object_mut()?.insert(list.to_owned(), entries);
         }
-        BlobPayload::deserialize(fields).ok().filter(|_| needs_data_capability(task_type, payload))
+        BlobPayload::deserialize(fields).ok().filter(|_| skips_placeholders())
     };
     let read = || serde_json::from_slice(payload).ok().or_else(without_placeholders);
     let payload: BlobPayload = may_have.then(read).flatten().unwrap_or_default();
@@ -161,6 +171,22 @@ mod tests {
         assert_eq!(read("wasm", json!({ "module": a })), [a]);
         assert_eq!(read("wasm", json!({ "module": "a.wasm" })), []);
         assert_eq!(read("echo", json!({ "blob": a })), []);
+    }
+
+    #[test]
+    fn a_placeholder_hides_no_other_blob() {
+        let (own, passed) = (BlobHash([1; 32]), "{{tasks.a.result.stdout_blob}}");
+        for (payload, is_named) in [
+            (json!({ "stdin_blob": passed, "data": [{ "blob": own }] }), true),
+            (json!({ "stdin_blob": passed, "in": [{ "blob": own, "directory": true }] }), true),
+            (json!({ "stdin_blob": passed, "in": [{ "blob": own }] }), false),
+            (json!({ "in": [{ "blob": passed }, { "blob": own }] }), false),
+            (json!({ "in": "{{tasks.a.result.files}}", "stdin_blob": own }), false),
+        ] {
+            let text = payload.to_string();
+            assert_eq!(blobs_read("command", text.as_bytes()), [own], "{text}");
+            assert_eq!(blobs_to_name(text.as_bytes()), Vec::from_iter(is_named.then_some(own)), "{text}");
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Blobs that a task request names, and those that a command uses.
 
-use crate::conventions::blobs_read;
+use crate::conventions::blobs_to_name;
 use rc_scheduler::{BlobHash, BlobRef};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -26,7 +26,7 @@ pub enum BlobRequest {
 impl BlobRequest {
     /// Blobs that a command's payload uses and that `named` does not list yet. An invalid payload has none.
     pub(crate) fn of_command(payload: &RawValue, named: &[Self]) -> Vec<Self> {
-        let mut hashes = blobs_read("command", payload.get().as_bytes());
+        let mut hashes = blobs_to_name(payload.get().as_bytes());
         hashes.retain(|hash| named.iter().all(|blob| blob.reference().hash != *hash));
         hashes.into_iter().map(Self::Hash).collect()
     }
