@@ -180,3 +180,26 @@ fn a_device_that_leaves_hands_over_results_that_nobody_has_fetched() {
     user.run(&trio.nodes[1], "rc-node leave");
     user.run(&trio.nodes[0], "rc-node result last --out got; test $(wc -c < got/made/film) = 1048576");
 }
+
+#[test]
+fn a_device_that_leaves_hands_over_the_inputs_of_an_exec_that_has_not_started() {
+    let (user, trio) = (UserDirectory::new(), Trio::start(&SMALL));
+    user.run(&trio.nodes[1], "rc-node policy pause");
+    let exec = "rc-node exec --only-device barn --in film -- wc -c film";
+    let wait = "until rc-node show last > /dev/null 2>&1; do sleep 0.05; done";
+    user.run(&trio.nodes[0], &format!("{FILM}; {exec} > log 2>&1 & {wait}; kill -9 $!"));
+    let id = trio.nodes[0].json(&["show", "last"])["task_id"].as_str().expect("an id").to_owned();
+    user.run(&trio.nodes[0], "rc-node leave");
+    user.run(&trio.nodes[1], "rc-node policy resume");
+    let result = trio.nodes[1].result(&id, PATIENCE);
+    assert_eq!(result["result"]["stdout"], "1048576 film\n", "{result:#}");
+}
+
+#[test]
+fn an_unfetched_result_does_not_hold_back_a_device_whose_reader_has_left() {
+    let (user, trio) = (UserDirectory::new(), Trio::start(&SMALL));
+    let exec = format!("rc-node exec --only-device barn --out film -- sh -c 'echo go; sleep 1; {FILM}'");
+    user.run(&trio.nodes[0], &format!("{exec} > log & until test -s log; do sleep 0.05; done; kill -9 $!"));
+    user.run(&trio.nodes[0], "rc-node wait last; rc-node leave");
+    user.run(&trio.nodes[1], "rc-node leave");
+}

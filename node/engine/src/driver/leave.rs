@@ -3,8 +3,9 @@
 //! To leave, this device accepts no more work, waits for what it runs, and hands its records over to the others. The
 //! files of its membership are removed after the node has stopped (`identity::leave`).
 
-use super::blob_replicas::replica_hosts;
+use super::blob_replicas::{departed, replica_hosts};
 use super::handle::NodeHandle;
+use super::task_blobs::unnamed_inputs;
 use futures_util::stream::{self, StreamExt};
 use rc_node_model::reports::{DriverError, LeaveProgress};
 use rc_node_store::blobs::BlobHandover;
@@ -45,8 +46,12 @@ impl NodeHandle {
     /// Gives the blobs that tasks need from this disk to as many other devices as keep them in a healthy cluster.
     /// Returns the number of those that no other device keeps yet.
     async fn hand_over_blobs(&self) -> Result<usize, DriverError> {
-        let hosts = self.query(|driver| replica_hosts(driver.core.view(), None)).await?;
-        let handovers = self.blobs().handovers(&hosts).await;
+        let look = self.query(|driver| {
+            let view = driver.core.view();
+            (replica_hosts(view, None), unnamed_inputs(view), departed(view))
+        });
+        let (hosts, unnamed, gone) = look.await?;
+        let handovers = self.blobs().handovers(&hosts, unnamed).await;
         let deadline = Instant::now() + BLOBS_TIME_MAX;
         let hand_over = |handover: BlobHandover| async move {
             let mut is_only_here = handover.is_only_here;
@@ -60,8 +65,9 @@ impl NodeHandle {
         };
         let left = stream::iter(handovers).map(hand_over).buffer_unordered(HANDOVERS_AHEAD);
         let mut left: usize = left.collect::<Vec<_>>().await.into_iter().sum();
-        // These are on one disk, and go to the device whose user will ask for them.
-        for (blob, reader) in self.blobs().unfetched_results() {
+        // These are on one disk, and go to the device whose user will ask for them, unless that is gone for good.
+        for (blob, reader) in self.blobs().unfetched_results().into_iter().filter(|(_, reader)| !gone.contains(reader))
+        {
             let within = deadline.saturating_duration_since(Instant::now());
             left +=
                 usize::from(within.is_zero() || self.blobs().replicate_to(&[blob], &[reader], within).await.is_empty());

@@ -7,7 +7,7 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::removal::is_removed;
 use rc_node_store::blobs::{BlobService, BodyBlobs, TaskBlobs, TaskStage};
-use rc_scheduler::{DeviceId, Fact, FactRecord, LeaseEnd, SchedulerView, TaskId, TaskSpec, wire};
+use rc_scheduler::{BlobHash, DeviceId, Fact, FactRecord, LeaseEnd, SchedulerView, TaskId, TaskSpec, wire};
 
 /// Whether a fact may name a blob. Almost none does, and this is much faster than finding out.
 fn may_name_blobs(fact: &Fact) -> bool {
@@ -49,6 +49,22 @@ pub(crate) fn of_stored(me: DeviceId, facts: &[Fact]) -> Option<TaskBlobs> {
     let record = facts.iter().any(may_name_blobs).then(|| FactRecord::from_facts(facts.iter().cloned()))?;
     let spec = record.resolve().submitted.and_then(|submitted| wire::decode_spec(&submitted.spec).ok());
     Some(of_record(me, &record, spec.as_ref())).filter(|blobs| !blobs.is_empty())
+}
+
+/// The inputs that open tasks of this device do not name. Nothing has copied them to a second disk.
+pub(super) fn unnamed_inputs(view: SchedulerView<'_>) -> Vec<(TaskId, BlobHash)> {
+    let mut inputs = Vec::new();
+    for task in view.tasks() {
+        let (Some(record), Some(spec)) = (view.record(task), view.spec(task)) else { continue };
+        let state = record.resolve();
+        if let Some(submitted) = state.submitted.filter(|submitted| submitted.by == view.me() && !state.is_reportable())
+        {
+            let read = blobs_read(&spec.task_type, &submitted.payload).into_iter();
+            let unnamed = read.filter(|hash| spec.all_blobs().all(|blob| blob.hash != *hash));
+            inputs.extend(unnamed.map(|hash| (task, hash)));
+        }
+    }
+    inputs
 }
 
 /// Tells the store about a fact that is about to be stored.

@@ -5,7 +5,7 @@ use super::copy_watch::{ANSWER_TIME_MAX, KEEPERS};
 use super::service::BlobService;
 use super::survey::{CopyStanding, QUESTIONS_MAX};
 use futures_util::future::join_all;
-use rc_scheduler::{BlobRef, DeviceId, TaskId};
+use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -57,10 +57,12 @@ impl BlobService {
         ranked.into_iter().map(|(_, device)| device).collect()
     }
 
-    /// The blobs that this disk keeps for tasks and that need copies on `devices`; the most urgent first.
+    /// The blobs that this disk keeps for tasks and that need copies on `devices`; the most urgent first. `unnamed` are
+    /// further inputs of open tasks.
     #[doc(hidden)]
-    pub async fn handovers(&self, devices: &[DeviceId]) -> Vec<BlobHandover> {
+    pub async fn handovers(&self, devices: &[DeviceId], unnamed: Vec<(TaskId, BlobHash)>) -> Vec<BlobHandover> {
         let mut kept = self.wanted_by_task(false);
+        kept.extend(unnamed.into_iter().filter_map(|(task, hash)| Some((task, self.here(&hash)?))));
         kept.retain(|(_, blob)| self.is_whole(&blob.hash));
         let questions: Vec<_> = kept.iter().map(|(task, blob)| (*task, blob.hash)).collect();
         let answers = join_all(devices.iter().map(|device| self.survey(*device, &questions, ANSWER_TIME_MAX))).await;

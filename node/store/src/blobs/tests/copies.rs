@@ -283,7 +283,7 @@ async fn a_device_hands_over_only_the_blobs_that_tasks_need_and_too_few_others_k
     cluster.record(0, &[safe], &[0, 1, 2]);
     cluster.record(1, &[once], &[0, 2, 3]);
     cluster.record(2, &[alone], &[0]);
-    let handovers = cluster.stores[0].handovers(&[1, 2, 3].map(device)).await;
+    let handovers = cluster.stores[0].handovers(&[1, 2, 3].map(device), Vec::new()).await;
     let found: Vec<_> = handovers.iter().map(|it| (it.blob, it.is_only_here, it.copies)).collect();
     assert_eq!(found, [(alone, true, 2), (once, false, 2)]);
     assert_eq!(handovers[1].candidates, [3, 2, 1].map(device));
