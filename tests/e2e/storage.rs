@@ -203,3 +203,19 @@ fn an_unfetched_result_does_not_hold_back_a_device_whose_reader_has_left() {
     user.run(&trio.nodes[0], "rc-node wait last; rc-node leave");
     user.run(&trio.nodes[1], "rc-node leave");
 }
+
+#[test]
+fn a_schedule_keeps_the_files_that_its_task_does_not_name() {
+    let (user, dir) = (UserDirectory::new(), tempfile::tempdir().expect("a temporary directory"));
+    let node = alone(&dir);
+    let hash = user.run(&node, &format!("{FILM}; rc-node blob put film"));
+    let payload = serde_json::json!({ "argv": ["wc", "-c"], "stdin_blob": hash });
+    let task = serde_json::json!({ "task_type": "command", "payload": payload, "keep_files": false });
+    let schedule = serde_json::json!({ "name": "s", "when": "@yearly", "zone": "UTC", "task": task });
+    node.api().call("POST", "/v1/schedules", &schedule.to_string(), PATIENCE).expect("an answer");
+    for _ in 0..2 {
+        let result = node.result(&user.run(&node, "rc-node schedule run s"), PATIENCE);
+        assert_eq!(result["result"]["stdout"], "1048576\n", "{result:#}");
+        user.run(&node, "rc-node blob prune");
+    }
+}

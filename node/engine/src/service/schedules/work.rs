@@ -11,6 +11,7 @@ use rc_node_model::api::{
     shorten,
 };
 use rc_node_model::catalog::ScheduleRun;
+use rc_node_model::conventions::blobs_read;
 use rc_node_model::flow::FlowFileError;
 use rc_node_model::flow::plan::FILES_FIELD;
 use rc_node_model::problem::ApiProblem;
@@ -100,7 +101,10 @@ pub(super) async fn check<N: NodeApi>(
         if is_flow { error.of_tasks(index) } else { InvalidRequest { field: format!("task.{}", error.field), ..error } }
     };
     let tasks = convert(service, tasks, &at).await?;
-    let blobs: BTreeSet<_> = tasks.iter().flat_map(|task| task.spec.all_blobs()).collect();
+    // Between two runs only the schedule keeps them, also those that its tasks do not name.
+    let read = tasks.iter().flat_map(|task| blobs_read(&task.spec.task_type, &task.payload));
+    let named = tasks.iter().flat_map(|task| task.spec.all_blobs()).map(|blob| blob.hash);
+    let blobs: BTreeSet<_> = named.chain(read).map(|hash| BlobRef { hash, bytes: 0 }).collect();
     let what = match &tasks[..] {
         [task] if !is_flow => {
             let line = input(Some(&task.spec), &task.payload, 1).unwrap_or_default();
