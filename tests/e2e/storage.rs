@@ -219,3 +219,13 @@ fn a_schedule_keeps_the_files_that_its_task_does_not_name() {
         user.run(&node, "rc-node blob prune");
     }
 }
+
+#[test]
+fn watch_stores_a_common_file_again_that_the_node_has_dropped() {
+    let (user, dir) = (UserDirectory::new(), tempfile::tempdir().expect("a temporary directory"));
+    let script = r#"mkdir in out; echo common > model; echo a > in/a
+        rc-node watch in --existing --quiet 0s --in model -- 'cat model {} > out/{/}' 2> log & trap "kill $!" EXIT
+        made() { for n in $(seq 600); do test -s out/$1 && return; sleep 0.1; done; cat log >&2; false; }
+        made a; rc-node blob prune > /dev/null; echo b > b; mv b in; made b; cat out/b"#;
+    assert_eq!(user.run(&alone(&dir), script), "common\nb");
+}

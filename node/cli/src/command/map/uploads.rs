@@ -3,18 +3,14 @@
 use super::journal::ShortHash;
 use crate::client::{ApiClient, TransferError};
 use crate::session::NodePaths;
-use crate::stored::store;
+use crate::stored::{NodeBlobs, store};
 use rc_node_model::routes::RELEASE_BLOB;
+use rc_node_tree::BlobSink;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fs::{File, Metadata};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use tokio::sync::Mutex;
-use tokio::time::Instant;
-
-/// After this time a common file is stored again, because the node deletes a blob that no task names.
-const FRESH: Duration = Duration::from_secs(3_600);
 
 /// The state of a file: its stamp if it exists, and the number of the last command that wrote it. Dates alone move too
 /// slowly to tell two writers apart.
@@ -26,7 +22,7 @@ pub(super) struct UploadTracker {
     /// The number of users of each. Two files may have the same content.
     users: RefCell<HashMap<String, usize>>,
     /// The files that all commands name. Each counts as a user of its blob.
-    common: Mutex<HashMap<PathBuf, (FileSnapshot, String, Instant)>>,
+    common: Mutex<HashMap<PathBuf, (FileSnapshot, String)>>,
 }
 
 impl UploadTracker {
@@ -56,11 +52,15 @@ impl UploadTracker {
         about: &Metadata,
     ) -> Result<String, TransferError> {
         let mut common = self.common.lock().await;
-        if let Some((_, blob, _)) = common.get(path).filter(|(was, _, at)| *was == snapshot && at.elapsed() < FRESH) {
+        // The node may drop it whenever no command is open.
+        if let Some((_, blob)) = common.get(path).filter(|(was, _)| *was == snapshot)
+            && let Ok(hash) = blob.parse()
+            && NodeBlobs(place).missing(&[hash]).await.is_ok_and(|missing| missing.is_empty())
+        {
             return Ok(self.hold(blob));
         }
         let blob = self.store(place, path, file, about).await?;
-        if let Some((_, older, _)) = common.insert(path.to_owned(), (snapshot, self.hold(&blob), Instant::now())) {
+        if let Some((_, older)) = common.insert(path.to_owned(), (snapshot, self.hold(&blob))) {
             self.put_back(client, [older]).await;
         }
         Ok(blob)
@@ -69,7 +69,7 @@ impl UploadTracker {
     /// Ends the use of the files that all commands name.
     pub(super) async fn release_common(&self, client: &mut ApiClient) {
         let common = std::mem::take(&mut *self.common.lock().await);
-        self.put_back(client, common.into_values().map(|(_, blob, _)| blob)).await;
+        self.put_back(client, common.into_values().map(|(_, blob)| blob)).await;
     }
 
     /// Ends one use of each blob.
