@@ -226,6 +226,18 @@ fn watch_stores_a_common_file_again_that_the_node_has_dropped() {
     let script = r#"mkdir in out; echo common > model; echo a > in/a
         rc-node watch in --existing --quiet 0s --in model -- 'cat model {} > out/{/}' 2> log & trap "kill $!" EXIT
         made() { for n in $(seq 600); do test -s out/$1 && return; sleep 0.1; done; cat log >&2; false; }
-        made a; rc-node blob prune > /dev/null; echo b > b; mv b in; made b; cat out/b"#;
+        made a; rc-node rm last > /dev/null; echo b > b; mv b in; made b; cat out/b"#;
     assert_eq!(user.run(&alone(&dir), script), "common\nb");
+}
+
+#[test]
+fn a_file_that_all_commands_of_a_map_have_read_gives_way_afterwards() {
+    let (user, trio) = (UserDirectory::new(), Trio::start(&["--allow", "command"]));
+    let map = "rc-node map --only-device barn --in film 'cat film {} | wc -c > {}.size' a b c";
+    user.run(&trio.nodes[0], &format!("{FILM}; for name in a b c; do echo $name > $name; done; {map}"));
+    until("no device has it", PATIENCE, || {
+        user.run(&trio.nodes[0], "rc-node blob prune");
+        let films: Vec<_> = trio.nodes.iter().map(films_on).collect();
+        if films == [0; 3] { Ok(()) } else { Err(format!("{films:?}")) }
+    });
 }

@@ -99,6 +99,7 @@ impl TaskBlobs {
                 blobs.push((BlobRef { hash, bytes: 0 }, unnamed));
             }
         }
+        let inputs: BTreeSet<_> = blobs.iter().map(|(blob, _)| blob.hash).collect();
         let is_acceptor = record.facts().any(|fact| matches!(fact, Fact::Submitted(submitted) if submitted.by == me));
         let (decided, mut partner) = (record.resolve().outcome, None);
         for fact in record.facts() {
@@ -121,7 +122,12 @@ impl TaskBlobs {
                 Fact::Settled(_) | Fact::Committed(_) | Fact::Unknown { .. } => continue,
             };
             let body = BodyBlobs::of(body);
-            blobs.extend(body.named().map(|blob| (blob, kept)).chain(body.awaited.iter().map(|blob| (*blob, awaited))));
+            // The acceptor has a result that equals an input, so the holder need not wait.
+            let kind = |blob: &BlobRef| match awaited {
+                ClaimKind::AwaitedResult if !is_acceptor && inputs.contains(&blob.hash) => ClaimKind::SpareResult,
+                kind => kind,
+            };
+            blobs.extend(body.named().map(|blob| (blob, kept)).chain(body.awaited.iter().map(|it| (*it, kind(it)))));
         }
         blobs.sort_unstable();
         blobs.dedup_by_key(|(blob, kind)| (blob.hash, *kind));
@@ -166,6 +172,11 @@ impl BlobClaims {
 
     pub(super) fn has(&self, kind: ClaimKind) -> bool {
         self.of_kind(kind).next().is_some()
+    }
+
+    /// Whether the blob is an unnamed input of this ended task.
+    pub(super) fn was_read_by(&self, task: TaskId) -> bool {
+        self.tasks.contains(&(ClaimKind::EndedUnnamedInput, task))
     }
 
     /// The strongest use that the claims give the blob.

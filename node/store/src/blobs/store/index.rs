@@ -246,8 +246,12 @@ impl BlobIndex {
     /// Returns the other device that keeps it for that reader.
     pub(super) fn take_result(&mut self, hash: &BlobHash, wait: Duration) -> Option<DeviceId> {
         let claims = self.refs.blobs.get_mut(hash).filter(|claims| claims.awaited > 0)?;
-        let task = claims.of_kind(ClaimKind::AwaitedResult).nth(claims.taken as usize);
-        claims.taken = claims.awaited.min(claims.taken + 1);
+        let waiting = || claims.of_kind(ClaimKind::AwaitedResult).skip(claims.taken as usize);
+        // An input that many tasks have returned is released once for all of them.
+        let returned = waiting().take_while(|task| claims.was_read_by(*task)).count();
+        let task = waiting().next().filter(|_| returned == 0);
+        let readers = u32::try_from(returned).unwrap_or(u32::MAX).max(1);
+        claims.taken = claims.awaited.min(claims.taken.saturating_add(readers));
         self.unsaved.insert(*hash);
         self.release(hash, wait);
         self.refs.tasks.get(&task?)?.partner
