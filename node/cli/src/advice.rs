@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::num::ParseIntError;
 
 /// Commands as other tools name them, and where they are found here. A command of two words belongs to a group.
-const ELSEWHERE: [(&str, &str); 43] = [
+const ELSEWHERE: [(&str, &str); 42] = [
     ("list", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("ls", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("jobs", "`rc-node ps` lists tasks"),
@@ -27,8 +27,7 @@ const ELSEWHERE: [(&str, &str); 43] = [
     ("daemon", "`rc-node` starts a node on this device"),
     ("stop", "Ctrl-C or SIGTERM stops a node; `rc-node cancel ID` cancels a task"),
     ("kill", "`rc-node cancel ID` cancels a task"),
-    ("delete", "`rc-node cancel ID` cancels a task"),
-    ("rm", "`rc-node cancel ID` cancels a task"),
+    ("delete", "`rc-node cancel ID` cancels a task, `rc-node rm ID` removes the files of an ended one"),
     ("info", "`rc-node show ID` shows a task, `rc-node status` this node"),
     ("describe", "`rc-node show ID` shows a task"),
     ("get", "`rc-node show ID` shows a task, `rc-node result ID` its result"),

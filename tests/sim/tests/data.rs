@@ -17,9 +17,9 @@ fn reading(blob: BlobRef, seconds: u64) -> GridJob {
 /// Runs tasks that device 0 accepts.
 fn run(machines: Vec<GridMachine>, jobs: &[GridJob]) -> GridCluster {
     let mut grid = GridCluster::of(machines);
-    grid.meet().unwrap();
+    grid.meet().expect("the devices meet");
     grid.submit_all(0, jobs);
-    grid.until_ended(jobs.len(), grid.now + 3_600 * SECOND).unwrap();
+    grid.until_ended(jobs.len(), grid.now + 3_600 * SECOND).expect("the tasks end");
     grid
 }
 
