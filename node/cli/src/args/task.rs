@@ -54,8 +54,8 @@ pub(crate) struct BackupFlag {
 impl CommandFlags {
     /// Whether any of them is given.
     pub(crate) const fn is_given(&self) -> bool {
-        !(self.ins.is_empty() && self.outs.is_empty() && self.stdin.is_none() && self.env.is_empty())
-            || !self.data.is_empty()
+        let has_files = !(self.ins.is_empty() && self.outs.is_empty() && self.data.is_empty());
+        has_files || self.stdin.is_some() || !self.env.is_empty()
     }
 }
 

@@ -20,11 +20,14 @@ const UPLOADS: usize = 8;
 /// Stands for the standard input of this program.
 pub(crate) const STDIN: &str = "-";
 
+/// A path, and the paths below it that are left out.
+type InputSelection = (PathBuf, Vec<PathBuf>);
+
 /// The paths that commands name.
 #[derive(Debug, Default)]
 pub(crate) struct LocalInputs {
-    /// Each with the paths below it that are left out, and with its blob and its length once it is stored.
-    stored: BTreeMap<(PathBuf, Vec<PathBuf>), Option<(String, Option<u64>)>>,
+    /// Each with its blob and its length once it is stored.
+    stored: BTreeMap<InputSelection, Option<(String, Option<u64>)>>,
     pub(crate) options: SendOptions,
 }
 
