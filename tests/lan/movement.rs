@@ -43,7 +43,7 @@ fn data_is_written_once_and_a_directory_is_not_sent_again_after_an_edit() {
     at_most(1.5, cases::most_written_for_data(&lan, BYTES, 5));
     let [first, edited] = cases::directory_and_edit(&lan, BYTES);
     at_most(1.2, first);
-    at_most(0.3, edited);
+    at_most(0.1, edited);
 }
 
 #[test]

@@ -105,7 +105,7 @@ fn a_directory_goes_between_users_and_an_edit_sends_only_a_small_part() {
     };
     let [first, same, edited, added] = ["true", "true", "echo more >> x1500", "echo new > x0100a"].map(received);
     assert!(first > 6_000_000 && same < 100_000, "{first} {same}");
-    assert!(edited < 1_500_000 && added < 1_500_000, "{edited} {added}");
+    assert!(edited < 600_000 && added < 600_000, "{edited} {added}");
     for name in ["x0007", "fixed"] {
         let said = host.say(&format!("chmod 0 p/{name}; rc-node exec --in p -- true"));
         assert!(said.code == 2 && said.err.contains(&format!("cannot read p/{name}\n")), "{said:?}");

@@ -33,10 +33,13 @@ pub(crate) const INDEXES_BYTES_MAX: u64 = 128 << 20;
 pub(crate) const INDEX_BYTES_MAX: u64 = 16 << 20;
 /// A file of this length is a blob of its own.
 pub(crate) const LARGE_BYTES: u64 = 256 << 10;
-/// The mean length of a pack, if its files are not tiny. Each blob costs syncs and a round trip.
-const PACK_BYTES: u64 = 1 << 20;
-/// An entry weighs as much as this many bytes in a pack, so a segment of tiny files has about 256 of them.
-const ENTRY_WEIGHT: u64 = PACK_BYTES / 256;
+/// The mean weights of segments. An edit costs a whole segment, and each segment costs syncs and a round trip. The steps
+/// are few, because a tree that grows to the next one is sent anew.
+const SEGMENT_WEIGHTS: [u64; 3] = [64 << 10, 256 << 10, 1 << 20];
+/// A tree takes the largest of those weights that gives it this many segments.
+const SEGMENTS_WANTED: u64 = 32;
+/// An entry weighs as much as this many bytes in a pack.
+const ENTRY_WEIGHT: u64 = 4_096;
 const SEGMENT_ENTRIES_MAX: usize = 2_048;
 /// The usual block of a file system.
 const BLOCK_BYTES: u64 = 4_096;
@@ -156,11 +159,14 @@ pub(crate) fn group_links<Id: Hash + Eq>(entries: &mut [TreeEntry], files: impl 
 
 /// Cuts sorted entries into segments. The chance of a cut after an entry is in proportion to its weight.
 pub(crate) fn segments(entries: &[TreeEntry]) -> Vec<Range<usize>> {
+    let weight = |entry: &TreeEntry| ENTRY_WEIGHT + entry.packed_bytes();
+    let wanted = entries.iter().map(weight).sum::<u64>() / SEGMENTS_WANTED;
+    let mean = SEGMENT_WEIGHTS.into_iter().rfind(|mean| *mean <= wanted).unwrap_or(SEGMENT_WEIGHTS[0]);
     let (mut all, mut begin, mut packed) = (Vec::new(), 0, 0);
     for (at, entry) in entries.iter().enumerate() {
         packed += entry.packed_bytes();
-        let is_full = packed >= 4 * PACK_BYTES || at + 1 - begin == SEGMENT_ENTRIES_MAX || at + 1 == entries.len();
-        if is_full || path_number(&entry.path) % PACK_BYTES < ENTRY_WEIGHT + entry.packed_bytes() {
+        let is_full = packed >= 4 * mean || at + 1 - begin == SEGMENT_ENTRIES_MAX || at + 1 == entries.len();
+        if is_full || path_number(&entry.path) % mean < weight(entry) {
             all.push(begin..at + 1);
             (begin, packed) = (at + 1, 0);
         }

@@ -28,7 +28,7 @@ fn project(files: usize) -> TestPlace {
 async fn a_change_stores_only_a_few_blobs() {
     let place = project(3_000);
     let first = place.store().await;
-    assert!((10..60).contains(&first.members.len()), "{}", first.members.len());
+    assert!((64..256).contains(&first.members.len()), "{}", first.members.len());
     assert_eq!(place.take_stored().len(), first.members.len() + 1);
     // The root and an index; a pack if contents change; the index with the directory's date if names change.
     for (change, blobs_max) in [
@@ -48,6 +48,20 @@ async fn a_change_stores_only_a_few_blobs() {
     }
     let copy = place.unpack(place.store().await.root, "copy", UnpackOptions::default()).await.expect("a valid tree");
     assert_eq!(described(&copy), described(&place.top));
+}
+
+#[tokio::test]
+async fn an_edit_of_a_small_project_stores_a_small_part_of_it() {
+    let place = project(0);
+    sh(&place.top, "head -c 1000000 /dev/urandom | split -b 10000 -d");
+    place.store().await;
+    for name in ["x00", "x42", "x89"] {
+        place.take_stored();
+        sh(&place.top, &format!("echo more >> {name}"));
+        place.store().await;
+        let bytes: u64 = place.take_stored().iter().map(|blob| blob.bytes).sum();
+        assert!((10_000..250_000).contains(&bytes), "{name}: {bytes}");
+    }
 }
 
 #[tokio::test]
