@@ -32,7 +32,7 @@ impl From<BlobRef> for BlobView {
 
 /// Some blobs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct BlobList {
     /// Their hashes.
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
