@@ -57,7 +57,7 @@ pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
     blobs_in(task_type, payload, || true)
 }
 
-/// Those of them that a command names. They are a part of its id, so those beside a placeholder count only for a task
+/// The blobs that a command reads and names. They are a part of its id, so those beside a placeholder count only for a task
 /// that older versions cannot have.
 pub(crate) fn blobs_to_name(payload: &[u8]) -> Vec<BlobHash> {
     blobs_in("command", payload, || needs_data_capability("command", payload))
