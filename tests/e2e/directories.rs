@@ -120,6 +120,23 @@ fn a_file_that_is_saved_again_meanwhile_stays() {
 }
 
 #[test]
+fn results_are_older_than_an_edit_that_the_command_has_missed() {
+    let (_data, node, home) = project(&[]);
+    // The edit follows the command's first line, and the rest of its output waits until that is read.
+    let exec = |edit: &str, ins: &str| {
+        let command = "sh -c 'echo; head -c 1000000 /dev/zero; date +%N > made'";
+        let line = format!(
+            "cd p; rc-node exec {ins} --out made -- {command} | {{ read line; sleep 0.05; {edit}; sleep 0.05; cat > /dev/null; }}
+            find a build/old -newer made"
+        );
+        run(&node, home.path(), &line).out
+    };
+    assert_eq!(exec("echo new > a", "--in ."), "a\n");
+    assert_eq!(exec("echo newer > a", "--in a"), "a\n");
+    assert_eq!(exec("echo ignored > build/old", "--in ."), "");
+}
+
+#[test]
 fn a_key_names_the_same_task_after_touch() {
     let (_data, node, home) = project(&[]);
     let submit = "rc-node submit command -p command=true --in p --idempotency-key k";

@@ -217,7 +217,8 @@ pub(super) async fn see_through(
             let code = finished?;
             if let Some((args, began)) = watched.own {
                 let outs = patterns(&args.files.outs);
-                let saver = FileSaver::new(place, !args.backup.no_backup).of_own(&outs, began);
+                let saver =
+                    FileSaver::new(place, !args.backup.no_backup).of_own(&outs, began).made_from(&args.files.ins);
                 // An error of ours must not look like the command's own exit code.
                 let hint = format!("to fetch the files again: rc-node result {id} --out DIR");
                 let ours = |error: CliError| {

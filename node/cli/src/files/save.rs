@@ -3,20 +3,23 @@
 use super::arrival::{FetchedFile, OverwriteBasis};
 use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested};
 use super::writer::hash_of;
-use super::{SentFile, sent_files, sent_in_trees};
+use super::{SentFile, input_name, sent_files, sent_in_trees};
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::notices::{NoticeKind, NoticeLog};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
+use crate::stored::SendOptions;
 use crate::system::{self, path_bytes};
-use rc_node_base::file_details::{BytePath, out_matches};
+use rc_node_base::file_details::{BytePath, from_nanoseconds, out_matches};
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_model::api::ResultView;
 use rc_node_model::removal::files_removed;
 use rc_node_model::routes::{NOT_LIVE, RELEASE_BLOB, TASK};
+use rc_node_tree::{EntryKind, LocalTree};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
+use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -30,6 +33,8 @@ pub(crate) struct FileSaver<'a> {
     backup: bool,
     /// If this process has submitted the tasks: their patterns, and the time before it read their files.
     own: Option<(&'a [String], SystemTime)>,
+    /// The date of files that the commands have merely written; `None` for now.
+    date: Option<SystemTime>,
     state: RefCell<SaveReport>,
 }
 
@@ -45,12 +50,21 @@ struct SaveReport {
 impl<'a> FileSaver<'a> {
     /// With `backup`, no content is lost that a command has not seen.
     pub(crate) fn new(place: &'a NodePaths, backup: bool) -> Self {
-        Self { place, backup, own: None, state: RefCell::default() }
+        Self { place, backup, own: None, date: None, state: RefCell::default() }
     }
 
     /// For tasks with the patterns `outs`, whose files this process has read after `began`.
     pub(crate) const fn of_own(mut self, outs: &'a [String], began: SystemTime) -> Self {
         self.own = Some((outs, began));
+        self
+    }
+
+    /// Dates the results back to the beginning if a file of `--in` was edited since then. Otherwise `make` would take
+    /// them for newer than the edit.
+    pub(crate) fn made_from(mut self, ins: &[OsString]) -> Self {
+        let began = self.own.filter(|(outs, _)| !outs.is_empty()).map(|(_, began)| began);
+        let paths = || ins.iter().filter_map(|text| input_name(text, "--in").ok());
+        self.date = began.filter(|began| paths().any(|(path, _)| is_edited_since(self.place, &path, *began)));
         self
     }
 
@@ -102,7 +116,8 @@ impl<'a> FileSaver<'a> {
         // Here the command might have stopped at an existing result, and left its other files alone.
         let has_unseen = arrivals.iter().any(|arrival| sent(arrival).is_none() && arrival.path.is_file());
         let missing_before = self.state.borrow().missing.len();
-        for arrival in arrivals {
+        for mut arrival in arrivals {
+            arrival.attributes.modified = arrival.attributes.modified.or(self.date);
             let sent = sent(&arrival);
             // The other files are written nevertheless.
             if let Err(why) = self.write(arrival, sent, self.own.map_or(began, |(_, began)| began), has_unseen) {
@@ -211,6 +226,19 @@ impl<'a> FileSaver<'a> {
             Err(CliError::new(ExitKind::Failed, what, missing.join("\n"), ""))
         }
     }
+}
+
+/// Whether a file, or one that goes along with a directory, has a date between `began` and now.
+fn is_edited_since(place: &NodePaths, path: &Path, began: SystemTime) -> bool {
+    let is_new = |date: SystemTime| (began..=SystemTime::now()).contains(&date);
+    if !path.is_dir() {
+        return path.metadata().and_then(|about| about.modified()).is_ok_and(is_new);
+    }
+    let options = SendOptions { is_confirmed: true, is_keyed: false }.walk(&place.data_dir);
+    LocalTree::walk(path, &options).is_ok_and(|tree| {
+        let files = tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
+        files.filter_map(|entry| entry.modified_ns).map(from_nanoseconds).any(is_new)
+    })
 }
 
 /// The notice for a backup.

@@ -180,7 +180,7 @@ pub(super) async fn run(
     }
     let mut summary = EachDeviceSummary::default();
     let outs = patterns(&args.files.outs);
-    let saver = FileSaver::new(place, !args.backup.no_backup).of_own(&outs, began);
+    let saver = FileSaver::new(place, !args.backup.no_backup).of_own(&outs, began).made_from(&args.files.ins);
     for (share, end) in ends {
         match end? {
             DeviceOutcome::Gone => {
