@@ -24,6 +24,25 @@ fn each_command_of_a_batch_gets_its_directory_and_the_data() {
 }
 
 #[test]
+fn data_has_the_files_that_git_ignores() {
+    let desk = NodeWithWorkDir::new();
+    desk.run("mkdir m; echo '*.gguf' > m/.gitignore; echo old > m/.rcignore; touch m/a m/w.gguf m/old one");
+    desk.run(r#"echo '{"tasks": {"t": {"task_type": "command", "payload": {"command": "ls m/ > list", "data": ["m"], "out": ["list"]}}}}' > f.json"#);
+    for line in [
+        "rc-node exec --data m --out list -- sh -c 'ls m/ > list'",
+        "rc-node map --data m 'cat {}; ls m/ > list' one",
+        "rc-node batch submit --array 1-1 --data m --out list --wait -- sh -c 'ls m/ > list'",
+        "rc-node flow run f.json --wait; rc-node batch files last .",
+    ] {
+        desk.run(&format!("rm -f list; {line}"));
+        assert_eq!(desk.run("cat list"), "a w.gguf", "{line}");
+    }
+    assert_eq!(desk.run("rc-node exec --in m -- ls m"), "a");
+    let said = desk.run("ln -s ../one m/out; ln -s a m/in; rc-node exec --data m -- true 2>&1");
+    assert!(said.contains("the link m/out leads out of the data") && !said.contains("m/in"), "{said}");
+}
+
+#[test]
 fn the_later_parts_of_a_large_batch_keep_their_directory() {
     let desk = NodeWithWorkDir::new();
     desk.run("mkdir a b; echo 1 > a/x; echo 2 > b/x; rc-node policy pause");

@@ -13,7 +13,7 @@ mod writer;
 pub(super) use arrival::{FetchedFile, OverwriteBasis};
 pub(super) use data::LocalData;
 pub(super) use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
-pub(super) use inputs::{LocalInputs, STDIN, as_data, data_in, path_and_name};
+pub(super) use inputs::{LocalInputs, STDIN, as_data, path_and_name, without_data};
 pub(super) use save::{FileSaver, backup_notice, why_none};
 pub(super) use sent::{COPIERS, NO_HASH, SentFile, list_files, stand_in};
 pub(super) use trees::sent_in_trees;
@@ -29,6 +29,7 @@ use super::system;
 use crate::client::upload;
 use rc_node_base::file_details::out_pattern;
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_tree::TreeSelection;
 use sent::{named_directories, sent_files, unsent_files};
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -209,15 +210,15 @@ impl CommandFiles {
     /// Lists the directories, for which it may ask the user; nothing is read or sent yet.
     pub(super) fn list(&mut self, place: &NodePaths) -> Result<(), CliError> {
         for local in self.ins.iter_mut().filter(|local| local.source.is_none()) {
-            let left_out = data_in(local.sent.name.to_string(), self.data.iter().map(|data| &data.entry.path));
-            local.source = Some(LocalSource::open_without(place, &local.path, self.options, left_out)?);
+            let selection = without_data(local.sent.name.to_string(), self.data.iter().map(|data| &data.entry.path));
+            local.source = Some(LocalSource::open(place, &local.path, self.options, selection)?);
             for text in self.data.iter().filter_map(|data| local.copy_notice(data.local.as_ref()?)) {
                 ProgressReporter::stderr().notice(&text);
             }
         }
         for local in self.data.iter_mut().filter_map(|data| data.local.as_mut()).filter(|local| local.source.is_none())
         {
-            local.source = Some(LocalSource::open(place, &local.path, self.options)?);
+            local.source = Some(LocalSource::open(place, &local.path, self.options, TreeSelection::Data)?);
         }
         Ok(())
     }

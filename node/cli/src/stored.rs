@@ -10,8 +10,8 @@ use rc_node_model::api::{BlobList, BlobView};
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::routes::MISSING_BLOBS;
 use rc_node_tree::{
-    BlobSink, BlobSource, LocalTree, TreeError, TreeFailure, TreeRoot, UnpackOptions, UploadSource, WalkOptions,
-    store_file, unpack,
+    BlobSink, BlobSource, LocalTree, TreeError, TreeFailure, TreeRoot, TreeSelection, UnpackOptions, UploadSource,
+    WalkOptions, store_file, unpack,
 };
 use rc_scheduler::{BlobHash, BlobRef};
 use std::fs::{self, File, Metadata};
@@ -164,22 +164,17 @@ impl LocalSource {
     }
 
     /// Opens a file, or lists a directory, for which it may ask the user. Nothing is read or sent yet.
-    pub(crate) fn open(place: &NodePaths, path: &Path, options: SendOptions) -> Result<Self, CliError> {
-        Self::open_without(place, path, options, Vec::new())
-    }
-
-    /// The same without some paths below a directory.
-    pub(crate) fn open_without(
+    pub(crate) fn open(
         place: &NodePaths,
         path: &Path,
         options: SendOptions,
-        left_out: Vec<PathBuf>,
+        selection: TreeSelection,
     ) -> Result<Self, CliError> {
         if !path.is_dir() {
             return Self::open_file(path);
         }
         let mut options = options.walk(&place.data_dir);
-        options.left_out = left_out;
+        options.selection = selection;
         Ok(Self::Directory(match walk(path, &options) {
             Err(TreeError::Unconfirmed(doubt)) => {
                 confirm(&std::path::absolute(path).unwrap_or_else(|_| path.to_owned()), &doubt)?;
@@ -227,7 +222,7 @@ pub(crate) async fn store_path(
     name: String,
     options: SendOptions,
 ) -> Result<CommandFile, CliError> {
-    LocalSource::open(place, path, options)?.store(place, name).await
+    LocalSource::open(place, path, options, TreeSelection::default())?.store(place, name).await
 }
 
 /// Copies a stored directory to `dir`, which is new or empty.

@@ -70,7 +70,7 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool) -> Steps:
         payload["in"] = [*payload.get("in", []), *directories]
     for name, source in data:
         if isinstance(source, Path):
-            entry, _ = yield from _inputs.store(source, name, options)
+            entry, _ = yield from _inputs.store(source, name, replace(options, is_data=True))
         elif isinstance(source, str):
             entry = {"path": name, "url": source}
         else:

@@ -36,6 +36,8 @@ class StoreOptions:
     is_keyed: bool = False
     #: The paths below a directory at which the command finds data instead.
     left_out: tuple[Path, ...] = ()
+    #: It is data, so ``.gitignore`` does not apply.
+    is_data: bool = False
 
 
 def is_url(source: object) -> bool:
@@ -57,6 +59,7 @@ def _ask_program(path: Path, options: StoreOptions) -> Json:
     flags = {"--yes": options.is_confirmed, "--keyed": options.is_keyed, "--list-only": options.node is None}
     words = [_paths.program(), "store-input", *(flag for flag, is_set in flags.items() if is_set)]
     words += [f"--without={below}" for below in options.left_out]
+    words += ["--as-data"] if options.is_data else []
     words += ["--data-dir", str(options.node)] if options.node else []
     try:
         done = subprocess.run([*words, "--", path], stdin=subprocess.DEVNULL, capture_output=True)

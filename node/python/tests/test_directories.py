@@ -45,6 +45,11 @@ class Directories(NodeCase):
 
         return [way(options) for way in (sync, aio) for options in ({"data_dir": self.node.data}, http)]
 
+    def test_data_has_the_files_that_git_ignores(self):
+        root = self.tree()
+        for run in self.clients():
+            self.assertEqual(run("ls src/build/; test ! -e src/a.tmp", data=[root / "src"]).stdout, b"o\n")
+
     def test_a_file_that_another_input_has_hidden_is_kept_aside(self):
         root = self.tree()
         make = "mkdir other; echo other > other/a; echo mine > src/a; echo own > b"

@@ -35,6 +35,7 @@ struct DirectoryRules {
 #[derive(Debug, Default)]
 pub(crate) struct IgnoreStack {
     levels: Vec<DirectoryRules>,
+    reads_git: bool,
     /// Notices about patterns that have no effect.
     pub(crate) notices: Vec<String>,
 }
@@ -63,8 +64,8 @@ fn translated(line: &str) -> String {
 impl IgnoreStack {
     /// The patterns above a directory, up to the top of its repository. Outside of one there are none, and neither for a
     /// directory that they leave out: the user has named it.
-    pub(crate) fn above(top: &Path) -> Result<Self, TreeError> {
-        let mut stack = Self::default();
+    pub(crate) fn above(top: &Path, reads_git: bool) -> Result<Self, TreeError> {
+        let mut stack = Self { reads_git, ..Self::default() };
         let chain: Vec<_> = top.ancestors().collect();
         let repository = chain.iter().position(|dir| is_repository(dir)).unwrap_or(0);
         for at in (0..repository).rev() {
@@ -109,7 +110,8 @@ impl IgnoreStack {
     pub(crate) fn enter(&mut self, dir: &Path) -> Result<(), TreeError> {
         let is_top = is_repository(dir);
         let exclude = is_top.then(|| dir.join(".git/info/exclude"));
-        let git = self.read(&exclude.into_iter().chain([dir.join(".gitignore")]).collect::<Vec<_>>())?;
+        let of_git: Vec<_> = exclude.into_iter().chain([dir.join(".gitignore")]).filter(|_| self.reads_git).collect();
+        let git = self.read(&of_git)?;
         let own = self.read(&[dir.join(".rcignore")])?;
         let is_boundary = is_top || dir.ends_with(".git");
         self.levels.push(DirectoryRules { dir: dir.to_owned(), own, git, is_boundary });

@@ -23,4 +23,4 @@ pub use store::{BlobSink, UploadSource, bytes_hashed, store_file};
 pub use tar::{fuzz_tar, store_tar};
 pub use unpack::{LinkHook, UnpackOptions, unpack};
 pub use version::InputVersion;
-pub use walk::{BACKUP_DIR, LocalTree, WalkOptions};
+pub use walk::{BACKUP_DIR, LocalTree, TreeSelection, WalkOptions};

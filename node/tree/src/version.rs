@@ -4,7 +4,7 @@
 use crate::format::{EntryKind, TreeEntry};
 use crate::store::hash_of;
 use crate::system;
-use crate::walk::{LocalTree, WalkOptions};
+use crate::walk::{LocalTree, TreeSelection, WalkOptions};
 use rc_node_base::file_details::BytePath;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -26,7 +26,8 @@ pub struct InputVersion {
     /// A hash of the rest.
     pub input: String,
     source: BytePath,
-    left_out: Vec<BytePath>,
+    /// `None` for data.
+    left_out: Option<Vec<BytePath>>,
     /// By their paths below it; a single file has an empty one.
     files: Vec<(BytePath, ListedState)>,
 }
@@ -59,9 +60,12 @@ fn state(entry: &TreeEntry, hash: &str) -> Option<ListedState> {
 }
 
 impl InputVersion {
-    fn new(source: &Path, left_out: &[PathBuf], files: Vec<(BytePath, ListedState)>) -> Self {
+    fn new(source: &Path, selection: &TreeSelection, files: Vec<(BytePath, ListedState)>) -> Self {
         let source = BytePath(system::bytes_of(source));
-        let left_out: Vec<_> = left_out.iter().map(|path| BytePath(system::bytes_of(path))).collect();
+        let left_out = match selection {
+            TreeSelection::Sources(paths) => Some(paths.iter().map(|path| BytePath(system::bytes_of(path))).collect()),
+            TreeSelection::Data => None::<Vec<_>>,
+        };
         let input = short_hash(serde_json::to_vec(&(&source, &left_out, &files)).unwrap_or_default());
         Self { input, source, left_out, files }
     }
@@ -70,17 +74,17 @@ impl InputVersion {
     #[must_use]
     pub fn of_file(source: &Path, about: &Metadata, blob: &str) -> Self {
         let state = ListedState { stamp: file_stamp(about), content: short_hash(blob) };
-        Self::new(source, &[], vec![(BytePath::default(), state)])
+        Self::new(source, &TreeSelection::Data, vec![(BytePath::default(), state)])
     }
 
-    /// A directory that was stored with these entries, and without [some paths](WalkOptions::left_out).
+    /// A directory that was stored with these entries.
     #[must_use]
-    pub fn of_directory(source: &Path, left_out: &[PathBuf], entries: &[TreeEntry]) -> Self {
+    pub fn of_directory(source: &Path, selection: &TreeSelection, entries: &[TreeEntry]) -> Self {
         let listed = |entry: &TreeEntry| {
             let hash = entry.file().map(|file| file.blob.hash.to_string()).unwrap_or_default();
             Some((BytePath(entry.path.clone()), state(entry, &hash)?))
         };
-        Self::new(source, left_out, entries.iter().filter_map(listed).collect())
+        Self::new(source, selection, entries.iter().filter_map(listed).collect())
     }
 
     /// A file that differs now, and the words for how. Files for which `is_ours` holds do not count. Blocks.
@@ -93,7 +97,8 @@ impl InputVersion {
                 || content_at(&source).is_some_and(|hash| short_hash(hash) == known.content);
             return (!is_same && !is_ours(&source)).then_some((source, "has changed"));
         }
-        walk.left_out = self.left_out.iter().map(|path| system::path_of(&path.0)).collect();
+        let paths = self.left_out.map(|paths| paths.iter().map(|path| system::path_of(&path.0)).collect());
+        walk.selection = paths.map_or(TreeSelection::Data, TreeSelection::Sources);
         let Ok(tree) = LocalTree::walk(&source, &walk) else {
             return (!is_ours(&source)).then_some((source, "cannot be read"));
         };

@@ -33,8 +33,29 @@ pub struct WalkOptions {
     pub home: Option<PathBuf>,
     /// The node's data directory, which has its keys and is always left out.
     pub data_dir: Option<PathBuf>,
-    /// Further paths below the directory to leave out.
-    pub left_out: Vec<PathBuf>,
+    /// The files that go along.
+    pub selection: TreeSelection,
+}
+
+/// The files of a directory that go along, besides the choices of `.rcignore`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TreeSelection {
+    /// The files that git does not ignore, without these paths below the directory.
+    Sources(Vec<PathBuf>),
+    /// All files: models and data sets are just what `.gitignore` names.
+    Data,
+}
+
+impl Default for TreeSelection {
+    fn default() -> Self {
+        Self::Sources(Vec::new())
+    }
+}
+
+impl TreeSelection {
+    fn leaves_out(&self, path: &[u8]) -> bool {
+        matches!(self, Self::Sources(paths) if paths.iter().any(|other| *other == system::path_of(path)))
+    }
 }
 
 /// The entries of a directory on this device.
@@ -82,7 +103,8 @@ impl LocalTree {
         if let Some(doubt) = doubt.filter(|_| !options.is_confirmed) {
             return Err(TreeError::Unconfirmed(doubt.to_owned()));
         }
-        let (about, ignores) = (fs::metadata(&top).map_err(TreeError::read(dir))?, IgnoreStack::above(&top)?);
+        let about = fs::metadata(&top).map_err(TreeError::read(dir))?;
+        let ignores = IgnoreStack::above(&top, options.selection != TreeSelection::Data)?;
         let tree = Self {
             shown: dir.to_owned(),
             top: top.clone(),
@@ -178,6 +200,11 @@ impl TreeWalker<'_> {
             if target.len() > TARGET_BYTES_MAX {
                 return Err(TreeError::Limit(format!("the target of the link {} is too long", shown.display())));
             }
+            let is_outside = || local.canonicalize().is_ok_and(|real| !real.starts_with(&self.tree.top));
+            if self.options.selection == TreeSelection::Data && is_outside() {
+                let advice = "its target does not go along; `cp -rL` makes a directory without links";
+                self.tree.notices.push(format!("the link {} leads out of the data, so {advice}", shown.display()));
+            }
             mode = MODE_BITS;
             EntryKind::Symlink(target)
         } else {
@@ -212,7 +239,7 @@ impl TreeWalker<'_> {
                 continue;
             }
             let path = if dir.is_empty() { name } else { [dir, &name].join(&b'/') };
-            if self.options.left_out.iter().any(|other| *other == system::path_of(&path)) {
+            if self.options.selection.leaves_out(&path) {
                 continue;
             }
             check_path(&path)?;

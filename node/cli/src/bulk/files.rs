@@ -3,12 +3,13 @@
 
 use crate::args::CommandFlags;
 use crate::error::CliError;
-use crate::files::{LocalInputs, as_data, path_and_name, patterns, set_files, variable};
+use crate::files::{LocalInputs, as_data, path_and_name, patterns, set_files, variable, without_data};
 use crate::key_values::texts;
 use crate::replacement::{is_in, replaced};
 use rc_node_base::file_details::glob_escaped;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::DataEntry;
+use rc_node_tree::TreeSelection;
 use std::ffi::OsStr;
 use std::path::Path;
 
@@ -26,7 +27,7 @@ pub(super) fn apply(
         if Path::new(&path).is_dir() {
             return Err(CliError::usage(format!("--stdin {path}: it is a directory"), "send it with --in"));
         }
-        payload.stdin_blob.set(files.sent(Path::new(&path), String::new(), &[])?.blob);
+        payload.stdin_blob.set(files.sent(Path::new(&path), String::new(), TreeSelection::Data)?.blob);
     }
     if !flags.env.is_empty() {
         let env: Vec<_> = flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?;
@@ -39,7 +40,7 @@ pub(super) fn apply(
             DataEntry::of_url(&word)
         } else {
             let (path, name) = path_and_name(Path::new(""), &word, "--data")?;
-            as_data(files.entry(&path, name, &[])?.0)
+            as_data(files.entry(&path, name, TreeSelection::Data)?.0)
         });
     }
     // Leaving out the data of single commands would make a directory for each of them.
@@ -47,7 +48,8 @@ pub(super) fn apply(
     let common: Vec<_> = common.map(|(_, entry)| entry.path.clone()).collect();
     for flag in &flags.ins {
         let (path, name) = path_and_name(Path::new(""), &text(flag), "--in")?;
-        ins.push(files.sent(&path, name, &common)?);
+        let selection = without_data(&name, common.iter());
+        ins.push(files.sent(&path, name, selection)?);
     }
     payload.data = Some(data).filter(|data| !data.is_empty()).into();
     // No part of a name is a pattern.

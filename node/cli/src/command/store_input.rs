@@ -7,7 +7,7 @@ use crate::session::NodePaths;
 use crate::stored::{LocalSource, SendOptions, walk};
 use clap::Args;
 use rc_node_base::file_details::BytePath;
-use rc_node_tree::{EntryKind, TreeEntry, TreeError};
+use rc_node_tree::{EntryKind, TreeEntry, TreeError, TreeSelection};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -25,6 +25,9 @@ pub(crate) struct StoreInputArgs {
     /// Leave out this path below the directory; may be repeated
     #[arg(long)]
     without: Vec<PathBuf>,
+    /// It is data, so .gitignore does not apply
+    #[arg(long)]
+    as_data: bool,
     /// The file or directory
     path: PathBuf,
 }
@@ -42,7 +45,7 @@ fn described(entry: &TreeEntry) -> (BytePath, u64, Option<i64>) {
 pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Result<u8, CliError> {
     let mut output = FormatPrinter::stdout(OutputFormat::Json);
     let mut options = SendOptions { is_confirmed: args.yes, is_keyed: false }.walk(&place.data_dir);
-    options.left_out = args.without;
+    options.selection = if args.as_data { TreeSelection::Data } else { TreeSelection::Sources(args.without) };
     let (source, listed) = match args.path.is_dir().then(|| walk(&args.path, &options)) {
         None => (LocalSource::open_file(&args.path)?, Vec::new()),
         Some(Err(TreeError::Unconfirmed(doubt))) => {

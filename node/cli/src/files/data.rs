@@ -5,6 +5,7 @@ use crate::error::CliError;
 use crate::session::NodePaths;
 use crate::stored::{LocalSource, SendOptions};
 use rc_node_model::data_entry::DataEntry;
+use rc_node_tree::TreeSelection;
 use std::ffi::OsStr;
 
 /// A file, a directory or a URL for the command.
@@ -40,7 +41,7 @@ impl LocalData {
     /// Gives the node what it lacks of a file or a directory.
     pub(crate) async fn upload(&mut self, place: &NodePaths, options: SendOptions) -> Result<(), CliError> {
         if let Some(LocalInput { path, source, .. }) = self.local.take() {
-            let source = source.map_or_else(|| LocalSource::open(place, &path, options), Ok)?;
+            let source = source.map_or_else(|| LocalSource::open(place, &path, options, TreeSelection::Data), Ok)?;
             let stored = source.store(place, String::new()).await?;
             (self.entry.blob, self.entry.bytes) = (Some(stored.blob), stored.bytes);
         }

@@ -11,6 +11,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_node_base::file_details::{BytePath, FileDetails};
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::data_entry::DataEntry;
+use rc_node_tree::TreeSelection;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,8 +21,8 @@ const UPLOADS: usize = 8;
 /// Stands for the standard input of this program.
 pub(crate) const STDIN: &str = "-";
 
-/// A path, and the paths below it that are left out.
-type InputSelection = (PathBuf, Vec<PathBuf>);
+/// A path, and the files below it that go along.
+type InputSelection = (PathBuf, TreeSelection);
 
 /// The paths that commands name.
 #[derive(Debug, Default)]
@@ -46,10 +47,10 @@ pub(crate) fn path_and_name(base: &Path, text: &str, flag: &str) -> Result<(Path
     input_name(whole.as_os_str(), flag)
 }
 
-/// The paths below the directory with this name at which a command finds `data`. They must not be copied with it.
-pub(crate) fn data_in(name: impl AsRef<Path>, data: impl Iterator<Item = impl AsRef<Path>>) -> Vec<PathBuf> {
+/// The files of the directory with this name, without the paths at which a command finds `data` instead.
+pub(crate) fn without_data(name: impl AsRef<Path>, data: impl Iterator<Item = impl AsRef<Path>>) -> TreeSelection {
     let top = name.as_ref().strip_prefix(".").unwrap_or(name.as_ref());
-    data.filter_map(|path| Some(path.as_ref().strip_prefix(top).ok()?.to_owned())).collect()
+    TreeSelection::Sources(data.filter_map(|path| Some(path.as_ref().strip_prefix(top).ok()?.to_owned())).collect())
 }
 
 /// A stored file or directory as an entry of `data`.
@@ -62,9 +63,9 @@ impl LocalInputs {
         Self { stored: BTreeMap::new(), options }
     }
 
-    /// A file or directory that goes with a command under this name, and without the paths of its `data`.
-    pub(crate) fn sent(&mut self, path: &Path, name: String, data: &[String]) -> Result<SentFile, CliError> {
-        let (key, name) = ((path.to_owned(), data_in(&name, data.iter())), name.into_bytes());
+    /// A file or directory that goes with a command under this name.
+    pub(crate) fn sent(&mut self, path: &Path, name: String, selection: TreeSelection) -> Result<SentFile, CliError> {
+        let (key, name) = ((path.to_owned(), selection), name.into_bytes());
         let sent = match fs::metadata(path) {
             _ if path == Path::new(STDIN) => SentFile { tree_bytes: None, ..SentFile::directory(name) },
             Ok(about) if about.is_dir() => SentFile::directory(name),
@@ -86,11 +87,11 @@ impl LocalInputs {
         &mut self,
         path: &Path,
         name: String,
-        data: &[String],
+        selection: TreeSelection,
     ) -> Result<(CommandFile, FileDetails), CliError> {
-        let SentFile { blob, executable, details, tree_bytes, .. } = self.sent(path, name.clone(), data)?;
-        let bytes =
-            self.stored.get(&(path.to_owned(), data_in(&name, data.iter()))).and_then(|stored| stored.as_ref()?.1);
+        let SentFile { blob, executable, details, tree_bytes, .. } =
+            self.sent(path, name.clone(), selection.clone())?;
+        let bytes = self.stored.get(&(path.to_owned(), selection)).and_then(|stored| stored.as_ref()?.1);
         let (directory, executable) = (tree_bytes.map(|_| true), executable.then_some(true));
         Ok((CommandFile { blob, bytes, directory, executable, path: name }, details))
     }
@@ -103,8 +104,8 @@ impl LocalInputs {
     /// Stores all of them. Any question about a directory comes first.
     pub(crate) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
         // Files are opened one by one, because a process may have only so many open.
-        let walk = |(path, left_out): &(PathBuf, Vec<PathBuf>)| {
-            path.is_dir().then(|| LocalSource::open_without(place, path, self.options, left_out.clone())).transpose()
+        let walk = |(path, selection): &InputSelection| {
+            path.is_dir().then(|| LocalSource::open(place, path, self.options, selection.clone())).transpose()
         };
         let walked: Vec<_> = self.stored.keys().map(walk).collect::<Result<_, _>>()?;
         let store = self.stored.iter_mut().zip(walked).map(|(((path, _), stored), walked)| async move {

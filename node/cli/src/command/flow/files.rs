@@ -1,12 +1,13 @@
 //! The local files and directories that the tasks of a flow name.
 
 use crate::error::CliError;
-use crate::files::{LocalInputs, path_and_name};
+use crate::files::{LocalInputs, path_and_name, without_data};
 use crate::session::NodePaths;
 use crate::stored::SendOptions;
 use rc_node_model::flow::plan::FILES_FIELD;
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{DocumentNode, FlowFileError, FlowPlan};
+use rc_node_tree::TreeSelection;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -21,7 +22,7 @@ struct FlowFile {
     path: PathBuf,
     /// For the command.
     name: String,
-    /// The names that are `data` in all tasks with this file.
+    /// The names that are `data` in all tasks that have this file in `in`; `None` if none has.
     data: Option<Vec<String>>,
 }
 
@@ -57,8 +58,8 @@ impl FlowFiles {
             }
             data.entry(name.task).or_default().extend((name.list == "data").then(|| all[&name.text].name.clone()));
         }
-        for name in plan.local_files() {
-            let own = data.get(name.task).filter(|_| name.list == "in").map_or(&[][..], Vec::as_slice);
+        for name in plan.local_files().filter(|name| name.list == "in") {
+            let own = data.get(name.task).map_or(&[][..], Vec::as_slice);
             if let Some(file) = all.get_mut(&name.text) {
                 file.data.get_or_insert_with(|| own.to_vec()).retain(|path| own.contains(path));
             }
@@ -70,7 +71,8 @@ impl FlowFiles {
     pub(super) fn table(&self, inputs: &mut LocalInputs) -> Result<Option<Value>, CliError> {
         let mut table = Map::new();
         for (text, FlowFile { path, name, data }) in &self.0 {
-            let (entry, details) = inputs.entry(path, name.clone(), data.as_deref().unwrap_or_default())?;
+            let selection = data.as_ref().map_or(TreeSelection::Data, |data| without_data(name, data.iter()));
+            let (entry, details) = inputs.entry(path, name.clone(), selection)?;
             let (mut entry, is_keyed) = (json!(entry), inputs.options.is_keyed);
             // The same key must go with the same flow, also after `touch`.
             let date = details.modified_ns.filter(|_| !is_keyed).map(Value::from);

@@ -6,7 +6,7 @@ use crate::session::NodePaths;
 use crate::stored::{LocalSource, NodeBlobs, SendOptions};
 use crate::system::file_name;
 use rc_node_model::command_payload::CommandFile;
-use rc_node_tree::{BlobSink, InputVersion, TreeEntry, find_entries};
+use rc_node_tree::{BlobSink, InputVersion, TreeEntry, TreeSelection, find_entries};
 use rc_scheduler::BlobHash;
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -23,7 +23,7 @@ const IDLE_MAX: usize = 64;
 pub(super) struct StoredInput {
     /// Its path here.
     pub(super) source: PathBuf,
-    left_out: Vec<PathBuf>,
+    selection: TreeSelection,
     /// Without a name.
     pub(super) entry: CommandFile,
     /// The content of a directory, by its paths below it.
@@ -45,7 +45,7 @@ pub(super) struct InputCache {
 
 impl PlacedInput {
     fn open(&self, place: &NodePaths, options: SendOptions) -> Result<LocalSource, CliError> {
-        LocalSource::open_without(place, &self.source, options, self.left_out.clone())
+        LocalSource::open(place, &self.source, options, self.selection.clone())
     }
 }
 
@@ -77,7 +77,7 @@ impl InputCache {
         is_changing: bool,
     ) -> Result<Rc<StoredInput>, CliError> {
         let mut known = self.known.lock().await;
-        let is_it = |known: &Rc<StoredInput>| known.source == input.source && known.left_out == input.left_out;
+        let is_it = |known: &Rc<StoredInput>| known.source == input.source && known.selection == input.selection;
         let older = known.iter().find(|known| is_it(known)).cloned();
         let stored = match older {
             // The node drops what no open task needs, if it lacks room.
@@ -101,7 +101,7 @@ impl InputCache {
     async fn store(
         &self,
         place: &NodePaths,
-        PlacedInput { source, left_out, .. }: &PlacedInput,
+        PlacedInput { source, selection, .. }: &PlacedInput,
         opened: &LocalSource,
         older: Option<&StoredInput>,
     ) -> Result<Rc<StoredInput>, CliError> {
@@ -113,13 +113,13 @@ impl InputCache {
         };
         let first = || match about {
             Some(about) => InputVersion::of_file(source, about, &entry.blob),
-            None => InputVersion::of_directory(source, left_out, &entries),
+            None => InputVersion::of_directory(source, selection, &entries),
         };
         let version = older
             .filter(|older| older.round == round)
             .map_or_else(|| Rc::new(first()), |older| Rc::clone(&older.version));
         let listed = entries.into_iter().map(|entry| (file_name(entry.path.clone()).into(), entry)).collect();
-        Ok(Rc::new(StoredInput { source: source.clone(), left_out: left_out.clone(), entry, listed, version, round }))
+        Ok(Rc::new(StoredInput { source: source.clone(), selection: selection.clone(), entry, listed, version, round }))
     }
 }
 

@@ -2,11 +2,12 @@
 //! same paths lead from one to the other there as here. Says where a result belongs here.
 
 use super::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
-use crate::files::{SentFile, data_in, stand_in};
+use crate::files::{SentFile, stand_in, without_data};
 use crate::replacement::replaced_bytes;
 use crate::system::{self, file_name, path_bytes};
 use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, glob_escaped, out_matches};
 use rc_node_model::data_entry::DataEntry;
+use rc_node_tree::TreeSelection;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::DirEntry;
@@ -38,20 +39,20 @@ pub(super) struct PlacedInput {
     /// The path at which the command finds it.
     pub(super) place: PathBuf,
     pub(super) source: PathBuf,
-    /// The paths below a directory at which all commands find data instead.
-    pub(super) left_out: Vec<PathBuf>,
+    /// For `--in`, it lacks the paths at which all commands find data instead.
+    pub(super) selection: TreeSelection,
 }
 
 impl PlacedInput {
     /// The command finds it by this path from `here`.
     pub(super) fn in_place(here: &Path, path: &Path) -> io::Result<Self> {
         let source = if here.join(path).is_dir() { real(here, path) } else { real_file(here, path) }?;
-        Ok(Self { place: source.clone(), source, left_out: Vec::new() })
+        Ok(Self { place: source.clone(), source, selection: TreeSelection::Data })
     }
 
-    /// The directory without this data.
+    /// The same as a directory of `--in`, without this data.
     pub(super) fn without(self, data: &[Self]) -> Self {
-        Self { left_out: data_in(&self.place, data.iter().map(|data| &data.place)), ..self }
+        Self { selection: without_data(&self.place, data.iter().map(|data| &data.place)), ..self }
     }
 }
 

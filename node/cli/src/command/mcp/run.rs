@@ -8,7 +8,7 @@ use crate::client::{ApiClient, upload};
 use crate::command::exec::awaited_command;
 use crate::command::result::command_output;
 use crate::error::{CliError, ExitKind};
-use crate::files::{as_data, data_in};
+use crate::files::{as_data, without_data};
 use crate::stored::{LocalSource, SendOptions, walk};
 use crate::watch::{NO_FIT_AFTER, is_end};
 use rc_node_model::api::{CancelledView, ResultView};
@@ -19,6 +19,7 @@ use rc_node_model::reasons::optional_words;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::request::sandbox::SandboxRequest;
 use rc_node_model::routes::{CANCEL, RESULT, ResultQuery, SUBMIT};
+use rc_node_tree::TreeSelection;
 use rc_scheduler::{Reason, Status};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -96,7 +97,7 @@ pub(super) async fn command(
         data.push(if DataEntry::is_url(word) {
             DataEntry::of_url(word)
         } else {
-            as_data(local(cluster, word, &[]).await?)
+            as_data(local(cluster, word, None).await?)
         });
     }
     let files = files(cluster, args.files, &args.local_files, &data).await?;
@@ -184,16 +185,18 @@ async fn files(
         files.push(CommandFile { blob: stored.blob, bytes: None, directory: None, executable: None, path: name });
     }
     for path in paths {
-        files.push(local(cluster, path, data).await?);
+        files.push(local(cluster, path, Some(data)).await?);
     }
     Ok(files)
 }
 
 /// Stores a file or a directory of this device. Links in a directory stay links, so they bring nothing from outside.
-async fn local(cluster: &ToolContext, path: &str, data: &[DataEntry]) -> Result<CommandFile, CliError> {
+/// `data` is that of the command; `None` if this is data itself.
+async fn local(cluster: &ToolContext, path: &str, data: Option<&[DataEntry]>) -> Result<CommandFile, CliError> {
     let (whole, name) = cluster.folders.find(path)?;
     let mut options = SendOptions::default().walk(&cluster.place.data_dir);
-    options.left_out = data_in(&name, data.iter().map(|entry| &entry.path));
+    options.selection =
+        data.map_or(TreeSelection::Data, |data| without_data(&name, data.iter().map(|entry| &entry.path)));
     let source = match whole.is_dir() {
         // Standard input has the protocol, so nobody can be asked.
         true => LocalSource::Directory(walk(&whole, &options)?),
