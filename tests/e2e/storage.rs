@@ -218,6 +218,10 @@ fn a_schedule_keeps_the_files_that_its_task_does_not_name() {
         assert_eq!(result["result"]["stdout"], "1048576\n", "{result:#}");
         user.run(&node, "rc-node blob prune");
     }
+    let line = user.run(&node, "rc-node blob ls --all | grep -F '(schedule s)'");
+    let task = line.split_whitespace().find(|word| word.len() == 26).expect("an id");
+    let said = node.say(&["rm", task]);
+    assert!(said.code == 2 && said.err.contains("rc-node schedule rm s") && !said.err.contains("cancel"), "{said:?}");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use crate::reports::TaskReport;
 use crate::request::number::InvalidRequest;
 use crate::request::registered::RegisteredModule;
 use rc_node_base::suggest::nearest;
-use rc_scheduler::{BlobRef, Status, TaskId};
+use rc_scheduler::{BlobRef, Status, TaskId, TaskSpec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::{RawValue, to_raw_value};
@@ -55,6 +55,18 @@ pub fn is_system_task(task_type: &str) -> bool {
 /// Whether the task only stores something, such as a template, and was not submitted by a user.
 pub fn only_stores(report: &TaskReport) -> bool {
     report.spec.as_ref().is_some_and(|spec| is_system_task(&spec.task_type))
+}
+
+/// The entry that a task stores, in words, and the command that removes it; `None` if the task stores no entry.
+pub fn entry_of(spec: &TaskSpec) -> Option<(String, String)> {
+    let (noun, command) = match spec.task_type.as_str() {
+        MODULE_KEPT_AS => (ModuleKind::NOUN, "task unregister"),
+        TEMPLATE_KEPT_AS => (TemplateKind::NOUN, "template rm"),
+        SCHEDULE_KEPT_AS => (ScheduleKind::NOUN, "schedule rm"),
+        _ => return None,
+    };
+    let name: String = TaskMetadata::of(spec).name.read()?;
+    Some((format!("{noun} {name}"), format!("rc-node {command} {}", rc_scheduler::shell_word(&name))))
 }
 
 /// A kind of entry. Devices of other versions read and write the same tasks, so new fields must be optional.

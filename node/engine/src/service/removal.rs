@@ -7,6 +7,7 @@ use super::stores::StoreRounds;
 use crate::node::api::NodeApi;
 use crate::stores::{BLOBS_PER_REQUEST, OpenNeeds, StoreRequest, TASKS_PER_REQUEST, used_tasks};
 use rc_node_model::api::{InvalidRequest, RemovedView, StoreView};
+use rc_node_model::catalog::entry_of;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::removal::files_removed;
 use rc_scheduler::{BatchId, BlobHash, DeviceId, Status, TaskId};
@@ -92,8 +93,13 @@ impl<N: NodeApi> ClusterService<N> {
         for text in ids {
             view.ids.push(match self.removal_target(text).await? {
                 RemovalTarget::Task(task) => {
-                    if !self.node().task(task).await?.status.is_terminal() {
-                        return Err(still_open(task));
+                    let report = self.node().task(task).await?;
+                    if !report.status.is_terminal() {
+                        return Err(match report.spec.as_ref().and_then(entry_of) {
+                            Some((entry, command)) => refusal(format!("task {task} keeps the {entry}"), "")
+                                .hint(format!("to remove that with its files: {command}")),
+                            None => still_open(task),
+                        });
                     }
                     tasks.insert(task);
                     task.to_string()

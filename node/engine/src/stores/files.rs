@@ -1,6 +1,7 @@
 //! Reads from records which files a task has, and which files open tasks are waiting for.
 
 use crate::driver::task_blobs;
+use rc_node_model::catalog::entry_of;
 use rc_node_model::command_result::{ResultFiles, ResultOutput};
 use rc_node_model::conventions::blobs_read;
 use rc_node_store::blobs::BodyBlobs;
@@ -31,6 +32,9 @@ impl TaskFiles {
         let spec = wire::decode_spec(&submitted.spec).ok()?;
         let mut blobs: BTreeMap<_, _> =
             task_blobs::of_record(submitted.by, record, Some(&spec)).hashes().map(|hash| (hash, None)).collect();
+        if let Some((entry, _)) = entry_of(&spec) {
+            blobs.values_mut().for_each(|name| *name = Some(format!("({entry})")));
+        }
         let payload: Value = serde_json::from_slice(&submitted.payload).unwrap_or_default();
         let inputs = ["in", "data"].into_iter().filter_map(|field| payload[field].as_array()).flatten();
         for (hash, name) in inputs.filter_map(input_name) {
