@@ -136,6 +136,27 @@ fn another_device_takes_over_from_one_that_dies() {
 }
 
 #[test]
+fn a_task_waits_for_the_only_device_that_may_download() {
+    let server = CountingServer::start();
+    let mut trio = Trio::start_with(&["--allow", "command"], |node| {
+        if node.name == NAMES[1] {
+            node.flags.extend(["--allow", "network_access", "--http-allow", &server.address].map(String::from));
+        }
+    });
+    server.state.is_held.store(true, Ordering::Relaxed);
+    let id = submit(&trio.nodes[0], &server.url("/large"), &["--only-device", NAMES[2], "--max-retries", "0"]);
+    server.wait_for("/large", 1);
+    trio.nodes[1].kill();
+    until("it waits", PATIENCE, || match trio.nodes[0].show(&id)?.to_string() {
+        shown if shown.contains("which no online device may download; offline: barn") => Ok(()),
+        shown => Err(shown),
+    });
+    server.state.is_held.store(false, Ordering::Relaxed);
+    trio.nodes[1].start();
+    assert_read(&trio.nodes[0], &id);
+}
+
+#[test]
 fn a_failed_or_evicted_download_is_repeated_by_the_next_command() {
     let (server, dir) = (CountingServer::start(), tempfile::tempdir().expect("a temporary directory"));
     let flags = ["--allow", "command,http_request", "--http-allow", &server.address, "--blobs-max-bytes", "5MB"];

@@ -315,8 +315,13 @@ pub(super) fn without_data(
         let message = format!("the task's data is lost: no member of the cluster has blob {hash} any more");
         return failed(ErrorClass::Network, message);
     }
+    waiting_for(view, &away, "which no online device has")
+}
+
+/// The outcome of an attempt whose data, of which `which` says more, can come only from devices that are `away`.
+pub(super) fn waiting_for(view: SchedulerView<'_>, away: &[DeviceId], which: &str) -> AttemptOutcome {
     let name = |id: &DeviceId| Some(name_of(view, *id).to_owned()).filter(|name| !name.is_empty());
     let names: Vec<_> = away.iter().map(|id| name(id).unwrap_or_else(|| id.to_string())).collect();
-    let message = format!("waits for its data, which no online device has; offline: {}", names.join(", "));
-    failed(ErrorClass::Network, message).with_data_on(&away)
+    let message = format!("waits for its data, {which}; offline: {}", names.join(", "));
+    failed(ErrorClass::Network, message).with_data_on(away)
 }

@@ -205,7 +205,7 @@ impl LocalAttempts {
                 let outcome = match error {
                     PayloadError::Fill(error) => failed(ErrorClass::InvalidPayload, format!("payload: {error}")),
                     PayloadError::Blob(error) => without_data(view, start.task, error),
-                    PayloadError::Download(error) => url_data::not_downloaded(error),
+                    PayloadError::Download(error) => url_data::not_downloaded(view, error),
                 };
                 self.ended(start.task, start.epoch, outcome, Vec::new(), view)
             }

@@ -1,14 +1,15 @@
 //! Replaces the URLs in the `data` of a command by blobs on this disk, before its attempt starts.
 
 use super::attempts;
-use super::blob_staging::failed;
+use super::blob_staging::{failed, waiting_for};
 use super::placeholders::PayloadError;
 use crate::downloads::{DownloadError, DownloadProgress, DownloadService};
 use rc_node_base::text::mentions;
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::handler::TaskPermission;
 use rc_node_model::task_error::ErrorClass;
 use rc_node_store::blobs::{BlobError, BlobService, FetchError, PinGuard};
-use rc_scheduler::{AttemptOutcome, BlobHash, BlobRef, DeviceFault};
+use rc_scheduler::{AttemptOutcome, BlobHash, BlobRef, Capacity, DeviceFault, DeviceRecord, Liveness, SchedulerView};
 use tokio::sync::watch;
 
 /// Times that a URL is located, if the devices that had it are gone each time before it has arrived here.
@@ -70,8 +71,17 @@ impl UrlTransfers<'_> {
     }
 }
 
-/// The outcome of an attempt whose data was not downloaded.
-pub(super) fn not_downloaded(error: DownloadError) -> AttemptOutcome {
+/// The outcome of an attempt whose data was not downloaded. The task waits if a device that may download is away.
+pub(super) fn not_downloaded(view: SchedulerView<'_>, error: DownloadError) -> AttemptOutcome {
+    let may_download = |record: &DeviceRecord| {
+        let needed = [TaskPermission::NetworkAccess.as_str(), Capacity::DATA_CAPABILITY];
+        needed.into_iter().all(|permission| record.capacity.permissions.contains(permission))
+    };
+    let away = view.peers().filter(|peer| peer.liveness != Liveness::Online && peer.record.is_some_and(may_download));
+    let away: Vec<_> = away.map(|peer| peer.device).filter(|id| view.members().present().any(|it| it == *id)).collect();
+    if error.class == ErrorClass::PermissionDenied && !away.is_empty() {
+        return waiting_for(view, &away, "which no online device may download");
+    }
     let fault = error.is_of_device().then_some(DeviceFault::Unable);
     attempts::marked(failed(attempts::class(error.class), error.message), fault, false)
 }
