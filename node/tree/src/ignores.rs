@@ -86,8 +86,12 @@ impl IgnoreStack {
             if read.map_err(TreeError::read(file))? as u64 > FILE_BYTES_MAX {
                 return Err(TreeError::Limit(format!("{} is longer than 1 MiB", file.display())));
             }
-            if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
-                return Err(TreeError::Invalid(format!("{} is UTF-16 text; save it as UTF-8", file.display())));
+            // PowerShell's `>>` adds lines in UTF-16 to any file.
+            if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") || text.contains(&0) {
+                return Err(TreeError::Invalid(format!(
+                    "{} is UTF-16 text, or has such lines; save it as UTF-8",
+                    file.display()
+                )));
             }
             let builder = rules.get_or_insert_with(|| GitignoreBuilder::new("."));
             let lines = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&text).split(|byte| *byte == b'\n');

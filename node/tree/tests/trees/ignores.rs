@@ -128,8 +128,10 @@ fn pipes_and_wrong_patterns_are_named_and_limits_are_errors() {
     assert!(notices.len() == 3 && notices[0].contains("pipe does not go along"), "{notices:?}");
     assert!(notices[1].starts_with("line 1 of") && notices[2].starts_with("line 2 of"), "{notices:?}");
     let error = || LocalTree::walk(&place.top, &WalkOptions::default()).expect_err("it is refused").to_string();
-    sh(&place.top, "printf '\\377\\376b' > .rcignore");
-    assert!(error().contains("is UTF-16"), "{}", error());
+    for text in [r"\377\376b", r"a\nb\000\r\000\n\000"] {
+        sh(&place.top, &format!("printf '{text}' > .rcignore"));
+        assert!(error().contains("is UTF-16"), "{}", error());
+    }
     sh(&place.top, &format!("rm .rcignore; mkdir -p {}", "d/".repeat(61)));
     assert!(error().contains("60 levels"), "{}", error());
 }
