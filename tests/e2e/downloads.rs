@@ -162,6 +162,7 @@ fn a_failed_or_evicted_download_is_repeated_by_the_next_command() {
     let flags = ["--allow", "command,http_request", "--http-allow", &server.address, "--blobs-max-bytes", "5MB"];
     let mut node = device(&dir, "attic", &flags);
     node.start();
+    assert!(node.say(&["exec", "--in", &server.url("/a"), "--", "true"]).err.contains("only --data downloads"));
     let wrong = format!("/a#sha256={}", "0".repeat(64));
     for (path, why) in [
         ("/flaky/404", "404 Not Found"),

@@ -29,6 +29,7 @@ use super::system;
 use crate::client::upload;
 use rc_node_base::file_details::out_pattern;
 use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::data_entry::DataEntry;
 use rc_node_tree::TreeSelection;
 use sent::{named_directories, sent_files, unsent_files};
 use std::collections::BTreeSet;
@@ -76,6 +77,9 @@ pub(super) fn is_below(path: &Path) -> bool {
 /// is `.` there, too.
 pub(super) fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), CliError> {
     let whole = Path::new(text);
+    if let Some(url) = text.to_str().filter(|word| DataEntry::is_url(word)) {
+        return Err(CliError::usage(format!("{flag} {url}: this is a URL"), "only --data downloads: --data URL"));
+    }
     let (path, name) = match system::split_name(text) {
         Some((path, name)) if !whole.exists() => (Path::new(path), name.to_owned()),
         _ if whole.components().eq([Component::CurDir]) => (whole, ".".into()),
