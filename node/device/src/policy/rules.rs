@@ -222,7 +222,8 @@ impl PolicyRules {
 
     fn set(&mut self, key: LimitKey, text: &str) -> Result<(), RulesError> {
         let error = || RulesError::Value { key, value: text.chars().take(VALUE_CHARS_SHOWN).collect() };
-        let (off, text) = (is_off(text), text.to_lowercase());
+        // Beside a capital, a small b stands for bits.
+        let (off, text) = (is_off(text), text.replace("Mb/s", "Mbit/s").replace("Gb/s", "Gbit/s").to_lowercase());
         let number = |unit: &str, range: std::ops::RangeInclusive<u32>| {
             let digits = text.strip_suffix(unit).unwrap_or(&text).trim_end_matches([' ', '°']);
             digits.parse().ok().filter(|number| range.contains(number)).ok_or_else(error)

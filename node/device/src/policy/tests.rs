@@ -350,8 +350,13 @@ fn limits_are_read_shown_and_checked() {
     ];
     let set_all = set(&all).unwrap();
     assert_eq!(shown(&set_all), "30 | 60 | on | 45 | 41 | sat-sun 08:00-09:00, 22:00-24:00 | 50 | off | 3 | off");
-    for (typed, rate) in [("2MiB", "2 MiB/s"), ("2 MB/s", "2 MB/s"), ("20 Mbit/s", "2500 kB/s"), ("1Mbps", "125 kB/s")]
-    {
+    for (typed, rate) in [
+        ("2MiB", "2 MiB/s"),
+        ("2 MB/s", "2 MB/s"),
+        ("20 Mbit/s", "2500 kB/s"),
+        ("1Mbps", "125 kB/s"),
+        ("8Mb/s", "1 MB/s"),
+    ] {
         let read = |text: &str| set(&[("upload.max", text)]).unwrap().get(LimitKey::UploadMax);
         assert_eq!([read(typed), read(rate)], [rate; 2]);
     }
