@@ -69,7 +69,9 @@ fn a_revoked_device_stays_out_and_the_rest_works_on() {
     ");
     let words = trio.nodes[1].say(&["invite", "--words"]).out;
     let words: Vec<_> = words.split_whitespace().collect();
-    let mut tablet = device(&dir, "tablet", &["--peer", &address(&trio.nodes[1])]);
+    // Without mDNS, it may reach attic only through barn, which is revoked below.
+    let peers = ["--peer", &address(&trio.nodes[1]), "--peer", &address(&trio.nodes[0])];
+    let mut tablet = device(&dir, "tablet", &peers);
     let said = tablet.say(&[&["join"], &words[..], &["--peer", &address(&trio.nodes[1])]].concat());
     assert_eq!(said.code, 0, "{said:?}");
     tablet.start();
