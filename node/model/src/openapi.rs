@@ -171,8 +171,7 @@ fn operation(
     });
     if let Some(body) = row.body {
         let (kind, schema) = match path {
-            "/v1/blobs" => ("application/octet-stream", json!({})),
-            "/v1/directories" => ("application/x-tar", json!({})),
+            "/v1/blobs" | "/v1/directories" => ("application/octet-stream", json!({})),
             _ => (JSON, body(requests).to_value()),
         };
         let is_optional =
