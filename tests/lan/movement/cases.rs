@@ -141,6 +141,10 @@ pub fn left_of_films(lan: &Lan, bytes: u64) -> f64 {
         let sum = new_file(lan, "film", bytes);
         assert_eq!(check_film(lan, &format!("{verb} {ELSEWHERE}")), sum);
     }
+    until("all devices know of the last end", PATIENCE, || {
+        let listed = lan.hosts[1].run("rc-node blob ls --all");
+        if listed.contains("open task") { Err(listed) } else { Ok(()) }
+    });
     lan.hosts[1].run("rc-node blob prune");
     let used = |store: Value| store["used"].as_u64().expect("a number");
     lan.devices.iter().map(|device| used(device.json(&["blob", "ls"]))).sum::<u64>() as f64 / bytes as f64

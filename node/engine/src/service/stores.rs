@@ -12,9 +12,12 @@ use rc_node_model::reports::PeerReport;
 use rc_node_model::routes::{HOLDINGS_LISTED_MAX, PruneQuery, StoresQuery};
 use rc_scheduler::DeviceId;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// Blobs that a list has of each device, by default.
 const HOLDINGS_DEFAULT: usize = 50;
+/// Other devices hear of a task's end a moment after its user, who may prune at once (rule 14).
+const END_SPREAD_TIME: Duration = Duration::from_millis(100);
 
 /// A series of requests to all devices. A device that fails one gets no further ones.
 pub(super) struct StoreRounds<'a> {
@@ -96,6 +99,7 @@ impl<N: NodeApi> ClusterService<N> {
     /// Drops cached data and the inputs of ended tasks on every device that is online.
     #[doc(hidden)]
     pub async fn prune_stores(&self, query: PruneQuery) -> Result<StoresView, ApiProblem> {
+        tokio::time::sleep(END_SPREAD_TIME).await;
         let mut rounds = StoreRounds::begin(self).await?;
         let request = if query.dry_run { StoreRequest::List { limit: 0 } } else { StoreRequest::Prune };
         let answers = rounds.ask(&request).await;
