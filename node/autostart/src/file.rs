@@ -15,9 +15,9 @@ const HASH_CHARS: usize = 16;
 pub enum ServiceFileState {
     /// No file.
     Nothing,
-    /// The file as `install` wrote it, and the number of directories that it made for it.
+    /// The file as `install` wrote it.
     Own {
-        /// That number.
+        /// The number of directories that `install` made for the file.
         directories: usize,
     },
     /// A file that somebody else has written, or changed.

@@ -290,7 +290,7 @@ mod tests {
     #[test]
     fn only_the_data_of_commands_is_seen_at_another_path() {
         let seen = |path: &str| mounted_at(path.as_ref());
-        assert_eq!(seen(&format!("/work/rc-node-data/{}/12ab", "0f".repeat(32))), PathBuf::from("/rc-node-data/12ab"));
+        assert_eq!(seen(&format!("/base/rc-node-data/{}/12ab", "0f".repeat(32))), PathBuf::from("/rc-node-data/12ab"));
         for path in ["/srv/rc-node-data", "/srv/rc-node-data/photos", "/srv/rc-node-data/venv/bin"] {
             assert_eq!(seen(path), PathBuf::from(path));
         }

@@ -103,8 +103,8 @@ fn task(args: &ExecArgs, files: &CommandFiles) -> Result<RawObject, CliError> {
     let mut payload = command(args);
     files.apply(&mut payload, args.task.idempotency_key.is_some())?;
     let mut task = awaited_command(&payload);
-    // Whoever waits has the inputs and takes the results, so a second disk helps nobody. A key promises more, and so
-    // does a command for devices that return later.
+    // This process has the inputs and fetches the results, so they need no second disk. With a key or `--later`, the
+    // user may ask for the results again.
     let is_attended = !args.detach && args.later.is_none() && args.task.idempotency_key.is_none();
     task.keep_files = (is_attended && !files.is_empty()).then_some(false);
     if args.all {

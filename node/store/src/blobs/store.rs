@@ -288,7 +288,7 @@ impl BlobStore {
         let is_partner = |task| index.refs.tasks.get(&task).is_some_and(|blobs| blobs.partner == Some(to));
         let claims = index.refs.blobs.get(hash).filter(|claims| claims.awaited == claims.taken + 1);
         if claims.is_some_and(|claims| claims.of_kind(ClaimKind::AwaitedResult).any(is_partner)) {
-            // That device may have died before it stored the last group.
+            // The receiver may die before it stores the last group, so the blob stays for the grace period.
             index.take_result(hash, self.limits.grace);
             drop(index);
             self.save();
