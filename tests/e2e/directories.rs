@@ -137,6 +137,20 @@ fn results_are_older_than_an_edit_that_the_command_has_missed() {
 }
 
 #[test]
+fn a_link_without_a_target_is_replaced_as_in_the_shell() {
+    let (_data, node, home) = project(&[]);
+    let command = "'rm link; echo new > link'";
+    for line in [
+        format!("sh -c {command}"),
+        format!("rc-node exec --in . --out . -- sh -c {command}"),
+        "rc-node map --in . 'rm link; echo new > link; cat {}' a > /dev/null".to_owned(),
+    ] {
+        let line = format!("cd p; ln -sf ../gone link; {line}; find . -type l; cat link; ls ..");
+        assert_eq!(run(&node, home.path(), &line).out, "new\np\n", "{line}");
+    }
+}
+
+#[test]
 fn a_key_names_the_same_task_after_touch() {
     let (_data, node, home) = project(&[]);
     let submit = "rc-node submit command -p command=true --in p --idempotency-key k";

@@ -164,7 +164,8 @@ class FileSaver:
         if self._details.get("umask") != self._umask:
             mode &= ~self._umask
         old = path.stat() if path.exists() else None
-        follows = True
+        # Writing through a link without a target would create the target.
+        follows = old is not None or name not in self._details.get("replaced", [])
         if old and sent and os.path.realpath(sent.source) == os.path.realpath(path):
             is_same = blob is not None and blob == sent.blob
             is_unchanged = name in self._details.get("unchanged", []) or (not self._details and is_same)

@@ -65,6 +65,12 @@ class Directories(NodeCase):
         self.clients()[0]("rm src/link; echo new > src/link", files=[root / "src"], out=["src/link"], out_dir=root)
         self.assertEqual([(root / "src" / name).read_text() for name in ("link", "größe")], ["new\n", "1\n"])
 
+    def test_a_replaced_link_without_a_target_creates_no_target(self):
+        root = self.tree()
+        (root / "src/lost").symlink_to("../gone")
+        self.clients()[0]("rm src/lost; echo new > src/lost", files=[root / "src"], out=["src/lost"], out_dir=root)
+        self.assertEqual(((root / "src/lost").read_text(), (root / "gone").exists()), ("new\n", False))
+
     def test_a_directory_arrives_as_with_exec(self):
         root = self.tree()
         by_exec = self.node.command("exec", "--in", str(root / "src"))

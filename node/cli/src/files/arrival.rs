@@ -95,6 +95,8 @@ impl FetchedFile {
             OverwriteBasis::Seen(sent) if self.is_as_sent(sent) => return Ok(None),
             OverwriteBasis::Seen(_) if self.is_replaced => WriteMethod::Rename,
             OverwriteBasis::Appended => WriteMethod::Append,
+            // A link without a target has no content to compare, and writing through it would create the target.
+            _ if self.is_replaced && !self.path.exists() => WriteMethod::Rename,
             _ => WriteMethod::Overwrite,
         };
         let Some(draft) = self.content.draft else {
