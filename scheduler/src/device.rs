@@ -11,6 +11,7 @@ use crate::task::Role;
 use alloc::borrow::ToOwned;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
+use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 /// Longest text in a device record that is accepted from a peer, bytes.
@@ -63,6 +64,9 @@ pub struct Capacity {
     pub storage_available_bytes: Option<u64>,
     #[serde(rename = "g")]
     pub gpu: Option<bool>,
+    /// The makers of the GPUs that its owner lets commands use, one entry for each GPU (rule 26a).
+    #[serde(rename = "X", skip_serializing_if = "Vec::is_empty")]
+    pub gpus: Vec<String>,
     #[serde(rename = "e")]
     pub sensors: Option<BTreeSet<String>>,
     #[serde(rename = "b")]
@@ -119,6 +123,9 @@ pub struct Capacity {
     /// When each reason ends by itself, milliseconds since 1970, if that is known.
     #[serde(rename = "U", skip_serializing_if = "BTreeMap::is_empty")]
     pub blocked_until_wall_ms: BTreeMap<Blocked, u64>,
+    /// Texts by which its node informs other nodes. The scheduler passes them on, and does not read them.
+    #[serde(rename = "M", skip_serializing_if = "BTreeMap::is_empty")]
+    pub notes: BTreeMap<String, String>,
 }
 
 impl Capacity {
@@ -126,6 +133,19 @@ impl Capacity {
     /// a permission because coordinators of all versions compare those.
     #[doc(hidden)]
     pub const DATA_CAPABILITY: &'static str = "data";
+
+    /// The entry of `permissions` by which the owner of a device lets tasks install software.
+    #[doc(hidden)]
+    pub const SOFTWARE_PERMISSION: &'static str = "software";
+
+    /// The beginning of the entries of `permissions` that name installed software. No owner grants these: a device lists
+    /// one when it is ready.
+    #[doc(hidden)]
+    pub const SOFTWARE_PREFIX: &'static str = "software:";
+
+    /// The beginning of the tags that name the makers of a device's GPUs.
+    #[doc(hidden)]
+    pub const GPU_MAKER_TAG: &'static str = "gpu:";
 
     /// Whether a device that accepted no work for this reason before it went offline will accept none when it returns.
     /// True for its owner's orders; everything else was measured and may have changed.
@@ -235,8 +255,13 @@ impl DeviceRecord {
         let lists = [&c.tags, &c.task_types, &c.permissions, &c.enforces, &self.affinity];
         let sensors = c.sensors.as_ref();
         texts.into_iter().chain(c.blocked_why.values()).all(|text| text.len() <= TEXT_BYTES_MAX)
-            && c.lacks.len().max(c.blobs.len()) <= LIST_MAX
-            && c.lacks.keys().all(|text| text.len() <= TEXT_BYTES_MAX)
+            && [c.lacks.len(), c.blobs.len(), c.gpus.len(), c.notes.len()].iter().all(|len| *len <= LIST_MAX)
+            && c.lacks
+                .keys()
+                .chain(&c.gpus)
+                .chain(c.notes.keys())
+                .chain(c.notes.values())
+                .all(|text| text.len() <= TEXT_BYTES_MAX)
             && lists
                 .into_iter()
                 .chain(sensors)

@@ -2,6 +2,7 @@
 
 mod credit;
 mod decide;
+mod gpus;
 mod hand_back;
 mod held;
 mod kept_slot;
@@ -149,6 +150,8 @@ pub(crate) struct HeldLease {
     /// Whether it is a copy of another attempt.
     pub(crate) is_copy: bool,
     pub(crate) phase: LeasePhase,
+    /// The GPU of its attempt.
+    pub(crate) gpu: Option<usize>,
     /// The devices that were told the latest progress.
     pub(crate) live_told: Vec<DeviceId>,
     pub(crate) started_wall_ms: Option<u64>,

@@ -38,6 +38,8 @@ pub(crate) struct RecordStore {
     open: BTreeSet<TaskId>,
     /// Open tasks that require internet access.
     needs_internet: BTreeSet<TaskId>,
+    /// Open tasks that require installed software.
+    needs_software: BTreeSet<TaskId>,
     keys: BTreeMap<String, TaskId>,
     /// At most this many entries of `keys` belong to tasks that are gone.
     keys_stale: usize,
@@ -52,6 +54,7 @@ impl RecordStore {
             cold: ColdTable::new(me),
             open: BTreeSet::new(),
             needs_internet: BTreeSet::new(),
+            needs_software: BTreeSet::new(),
             keys: BTreeMap::new(),
             keys_stale: 0,
             batches: BatchIndex::default(),
@@ -96,6 +99,11 @@ impl RecordStore {
     /// Whether an open task requires internet access.
     pub(crate) fn needs_internet(&self) -> bool {
         !self.needs_internet.is_empty()
+    }
+
+    /// The open tasks that require installed software.
+    pub(crate) const fn needs_software(&self) -> &BTreeSet<TaskId> {
+        &self.needs_software
     }
 
     /// The tasks by batch.
@@ -174,7 +182,11 @@ impl RecordStore {
         if !is_open {
             self.open.remove(&task);
             self.needs_internet.remove(&task);
+            self.needs_software.remove(&task);
         } else {
+            if entry.spec().required_permissions.contains(crate::Capacity::SOFTWARE_PERMISSION) {
+                self.needs_software.insert(task);
+            }
             if entry.spec().requirements.requires_internet {
                 self.needs_internet.insert(task);
             }
@@ -239,6 +251,7 @@ impl RecordStore {
     pub(crate) fn drop(&mut self, task: TaskId) -> bool {
         self.open.remove(&task);
         self.needs_internet.remove(&task);
+        self.needs_software.remove(&task);
         let is_known = self.entries.remove(&task) || self.cold.remove(task).is_some();
         if is_known {
             self.batches.gone();

@@ -277,6 +277,19 @@ impl<'a> SchedulerView<'a> {
             || self.0.devices.others().any(|(device, record)| record.asks_internet && up(&device))
     }
 
+    /// The open tasks on this device that require installed software.
+    #[doc(hidden)]
+    pub fn tasks_with_software(&self) -> impl Iterator<Item = TaskId> + use<'a> {
+        self.0.store.needs_software().iter().copied()
+    }
+
+    /// The GPU of an attempt that runs here, as an index in the `gpus` of this device's capacity.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn gpu_of(&self, task: TaskId) -> Option<usize> {
+        self.0.holder.runs().get(task)?.gpu
+    }
+
     /// Whether the disk accepts writes.
     #[must_use]
     pub fn is_storage_healthy(&self) -> bool {

@@ -206,6 +206,7 @@ impl Scheduler {
             by: lease.by,
             is_copy: lease.copy_of.is_some(),
             phase: LeasePhase::Waiting,
+            gpu: None,
             live_told: Vec::new(),
             started_wall_ms: None,
             started: self.env.now(),
@@ -214,6 +215,8 @@ impl Scheduler {
         };
         let (others, slots) = (self.holder.runs.len() as u32, self.devices.own().capacity.max_concurrent_tasks);
         let alone = self.holder.exclusive || entry.spec().requirements.exclusive;
+        // A task may have to wait for a GPU, or behind one that does.
+        let alone = alone || !self.devices.own().capacity.gpus.is_empty();
         let waits = run.by == self.env.me() && (others >= slots || alone && others > 0);
         let (granter, priority) = (run.by, entry.spec().priority);
         self.holder.runs.insert(task, run);
@@ -236,6 +239,7 @@ impl Scheduler {
             if entry.spec().requirements.exclusive && self.holder.active > 0 {
                 return;
             }
+            let Ok(gpu) = self.holder.free_gpu(entry.spec(), &self.devices.own().capacity) else { return };
             let state = entry.record().resolve();
             let (Some(lease), Some(submitted)) = (state.lease_to(self.env.me()).copied(), state.submitted) else {
                 return;
@@ -265,6 +269,7 @@ impl Scheduler {
             self.holder.active += 1;
             if let Some(run) = self.holder.runs.get_mut(task) {
                 run.phase = LeasePhase::Running;
+                run.gpu = gpu;
                 run.started = self.env.now();
             }
             self.agenda.emit(Effect::Start(start));

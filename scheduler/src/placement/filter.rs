@@ -166,7 +166,13 @@ fn owner(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlF
         })?;
     }
     if !spec.required_permissions.is_subset(&has.permissions) {
-        sink.add(|| UnmetRequirement::Permissions { missing: missing(&spec.required_permissions, &has.permissions) })?;
+        sink.add(|| {
+            // A device installs software only for tasks that its owner allows.
+            let is_software = |name: &String| name.starts_with(Capacity::SOFTWARE_PREFIX);
+            let (software, granted): (Vec<_>, Vec<_>) =
+                missing(&spec.required_permissions, &has.permissions).into_iter().partition(is_software);
+            UnmetRequirement::Permissions { missing: if granted.is_empty() { software } else { granted } }
+        })?;
     }
     ControlFlow::Continue(())
 }

@@ -77,6 +77,9 @@ impl UnmetRequirement {
             Self::Permissions { .. } if self.needs_newer_version() => {
                 PlacementRemedy::Owner("a newer rc-node there".into())
             }
+            Self::Permissions { .. } if self.awaited_software().is_some() => {
+                PlacementRemedy::When("it has the software")
+            }
             Self::Permissions { missing } => PlacementRemedy::Owner(format!("--allow {} there", list(missing))),
             // Most Wi-Fi does not report its speed, but the owner may know it.
             Self::Bandwidth { needed_kbps, actual_kbps: None } => {

@@ -114,6 +114,14 @@ impl UnmetRequirement {
         matches!(self, Self::Permissions { missing } if missing.iter().any(|name| name == Capacity::DATA_CAPABILITY))
     }
 
+    /// The permission that stands for the task's software, if the device lacks only that: it may be installing it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaited_software(&self) -> Option<&str> {
+        let Self::Permissions { missing } = self else { return None };
+        missing.first().map(String::as_str).filter(|name| name.starts_with(Capacity::SOFTWARE_PREFIX))
+    }
+
     /// How far a device is from fitting, for finding the nearest one: first devices that the task does not exclude,
     /// then those that lack the least, then reachable ones. A device that only has to come back, to be resumed or to
     /// have less to do is nearer than one that lacks something.
@@ -143,7 +151,7 @@ impl UnmetRequirement {
             | Self::MaxMemoryUsage { .. }
             | Self::RequiresInternet { .. }
             | Self::Bandwidth { .. } => false,
-            _ => true,
+            _ => self.awaited_software().is_none(),
         }
     }
 
@@ -165,6 +173,7 @@ impl UnmetRequirement {
             {
                 Reason::Resources
             }
+            _ if self.awaited_software().is_some() => Reason::Resources,
             _ => Reason::NoEligibleDevice,
         }
     }
@@ -188,6 +197,9 @@ impl Display for UnmetRequirement {
                 write!(f, "task type {} {why}", needed.escape_debug())
             }
             Self::Permissions { .. } if self.needs_newer_version() => f.write_str("needs a newer rc-node"),
+            Self::Permissions { .. } if self.awaited_software().is_some() => {
+                f.write_str("has not installed the software")
+            }
             Self::Permissions { missing } => {
                 write!(f, "required_permissions {}: not granted by the device's owner", ListDisplay(missing))
             }

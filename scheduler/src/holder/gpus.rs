@@ -1,0 +1,24 @@
+//! Gives each attempt that requires a GPU one of its own (rule 26a).
+
+use super::LeaseHolder;
+use crate::device::Capacity;
+use crate::task::TaskSpec;
+
+/// All GPUs that would suit a task are in use.
+pub(super) struct GpusInUse;
+
+impl LeaseHolder {
+    /// The index in [`Capacity::gpus`] for a task that starts now; `None` if it needs none, or the device hands none out.
+    pub(super) fn free_gpu(&self, spec: &TaskSpec, has: &Capacity) -> Result<Option<usize>, GpusInUse> {
+        if !spec.requirements.requires_gpu {
+            return Ok(None);
+        }
+        let asked = spec.requirements.required_tags.iter().find_map(|tag| tag.strip_prefix(Capacity::GPU_MAKER_TAG));
+        let mut suitable =
+            (0..has.gpus.len()).filter(|gpu| asked.is_none_or(|maker| maker == has.gpus[*gpu])).peekable();
+        if suitable.peek().is_none() {
+            return Ok(None);
+        }
+        suitable.find(|gpu| self.runs.iter().all(|(_, run)| run.gpu != Some(*gpu))).map(Some).ok_or(GpusInUse)
+    }
+}
