@@ -23,9 +23,10 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn crates_depend_only_on_those_they_may() {
     let all = dependencies();
-    let only_used_by: [(&str, &[&str]); 7] = [
+    let only_used_by: [(&str, &[&str]); 8] = [
         ("cli", &[]),
         ("server", &[]),
+        ("map", &["cli"]),
         ("engine", &["server"]),
         ("runner", &["engine", "server"]),
         ("monty", &["runner"]),

@@ -308,7 +308,7 @@ fn of_file<'a>(file: &str, text: &'a str) -> Result<(BatchDescription, Vec<&'a R
 fn check_strings(args: &BatchSubmitArgs) -> Result<(), CliError> {
     for word in args.argv.iter().chain(&args.files.outs) {
         let why = match left_in(word) {
-            Some(left) if left.is_certain && args.files.is_given() => return Err(left.refusal()),
+            Some(left) if left.is_certain && args.files.is_given() => return Err(left.refusal().into()),
             Some(left) => left.notice(),
             None if !args.files.is_given() && is_in(&word.replace(PLACEHOLDER, "")) => {
                 format!("{word}: without --in or --out, only {{}} is replaced")

@@ -3,6 +3,7 @@
 use super::width::{prose_for_stderr, shown_lines};
 use crate::client::{ClientError, TransferError};
 use rc_node_base::text::strip_os_error_code;
+use rc_node_map::MapError;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use std::io::Write;
 
@@ -173,6 +174,15 @@ impl CliError {
 /// The system's message as a part of a sentence.
 fn system_reason(error: &std::io::Error) -> String {
     strip_os_error_code(error).to_lowercase()
+}
+
+impl From<MapError> for CliError {
+    fn from(error: MapError) -> Self {
+        match error {
+            MapError::Usage { what, why, hint } => Self::new(ExitKind::Usage, what, why, hint),
+            MapError::File { verb, name, source } => Self::file(verb, name, &source),
+        }
+    }
 }
 
 impl From<ApiProblem> for CliError {

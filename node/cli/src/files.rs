@@ -13,11 +13,12 @@ mod writer;
 pub(super) use arrival::{FetchedFile, OverwriteBasis};
 pub(super) use data::LocalData;
 pub(super) use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
-pub(super) use inputs::{LocalInputs, STDIN, as_data, path_and_name, without_data};
+pub(super) use inputs::{LocalInputs, STDIN, as_data, path_and_name};
+pub(super) use rc_node_map::{file_system::hash_of, layout::without_data};
 pub(super) use save::{FileSaver, backup_notice, why_none};
-pub(super) use sent::{COPIERS, NO_HASH, SentFile, list_files, stand_in};
+pub(super) use sent::{NO_HASH, SentFile, list_files, stand_in};
 pub(super) use trees::sent_in_trees;
-pub(super) use writer::{FileAttributes, TempDownload, WriteMethod, hash_of, is_stream, move_to_backup};
+pub(super) use writer::{FileAttributes, TempDownload, WriteMethod, is_stream, move_to_backup};
 
 use super::args::CommandFlags;
 use super::error::CliError;

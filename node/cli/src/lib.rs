@@ -20,7 +20,6 @@ mod notices;
 mod output;
 mod output_writer;
 mod progress;
-mod replacement;
 mod request;
 mod screen;
 mod session;
@@ -35,6 +34,7 @@ pub use launcher::EngineError;
 use clap::error::ErrorKind;
 use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
 use launcher::NodeLauncher;
+use rc_node_map::replacement;
 use std::io::Write;
 use std::process::ExitCode;
 

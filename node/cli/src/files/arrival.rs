@@ -2,7 +2,8 @@
 //! thrown away with `>`. Callers keep other content as a backup.
 
 use super::SentFile;
-use super::writer::{FileAttributes, TempDownload, WriteMethod, hash_of};
+use super::hash_of;
+use super::writer::{FileAttributes, TempDownload, WriteMethod};
 use crate::error::CliError;
 use crate::system;
 use rc_node_base::file_details::{BytePath, MODE_BITS};

@@ -47,12 +47,6 @@ pub(crate) fn path_and_name(base: &Path, text: &str, flag: &str) -> Result<(Path
     input_name(whole.as_os_str(), flag)
 }
 
-/// The files of the directory with this name, without the paths at which a command finds `data` instead.
-pub(crate) fn without_data(name: impl AsRef<Path>, data: impl Iterator<Item = impl AsRef<Path>>) -> TreeSelection {
-    let top = name.as_ref().strip_prefix(".").unwrap_or(name.as_ref());
-    TreeSelection::Sources(data.filter_map(|path| Some(path.as_ref().strip_prefix(top).ok()?.to_owned())).collect())
-}
-
 /// A stored file or directory as an entry of `data`.
 pub(crate) fn as_data(CommandFile { blob, bytes, directory, executable, path }: CommandFile) -> DataEntry {
     DataEntry { blob: Some(blob), bytes, directory, executable: executable.filter(|is_set| *is_set), path, url: None }

@@ -2,7 +2,7 @@
 
 use super::arrival::{FetchedFile, OverwriteBasis};
 use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested};
-use super::writer::hash_of;
+use super::hash_of;
 use super::{SentFile, input_name, sent_files, sent_in_trees};
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};

@@ -4,6 +4,7 @@ use super::is_below;
 use crate::system;
 use rc_node_base::file_details::{BytePath, FileDetails, InputDetails, MODE_BITS, to_nanoseconds};
 use rc_node_base::shell::{ShellLine, ShellWord, WordPiece, WordRole, line_of};
+use rc_node_map::template::COPIERS;
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
@@ -12,8 +13,6 @@ use std::path::{Component, Path, PathBuf};
 
 /// Placeholder for a blob's hash until the blob is uploaded.
 pub(crate) const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
-/// Programs that put files into a directory if their last argument is one, and otherwise create a file of that name.
-pub(crate) const COPIERS: [&str; 4] = ["cp", "mv", "ln", "install"];
 /// Longest path in `in`, in bytes.
 const PATH_BYTES_MAX: usize = 1_000;
 

@@ -1,7 +1,6 @@
 //! Looks up the files that went with a command inside its directories.
 
-use super::writer::hash_of;
-use super::{NO_HASH, SentFile};
+use super::{NO_HASH, SentFile, hash_of};
 use crate::session::NodePaths;
 use crate::stored::NodeBlobs;
 use crate::system;

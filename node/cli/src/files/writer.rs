@@ -81,16 +81,6 @@ pub(crate) fn is_stream(path: &Path) -> bool {
     is_descriptor || fs::metadata(path).is_ok_and(|about| !about.is_file() && !about.is_dir())
 }
 
-/// The hash that a file has as a blob.
-pub(crate) fn hash_of(path: &Path) -> io::Result<String> {
-    let mut hasher = blake3::Hasher::new();
-    let (mut file, mut part) = (File::open(path)?, vec![0; 256 * 1024]);
-    while let length @ 1.. = file.read(&mut part)? {
-        hasher.update(&part[..length]);
-    }
-    Ok(hasher.finalize().to_hex().to_string())
-}
-
 /// The name for a version of the file at `path`. It depends on the content, so that no version is kept twice.
 fn backup_path(path: &Path, hash: &str) -> io::Result<PathBuf> {
     let dir = path.with_file_name(BACKUP_DIR);

@@ -43,10 +43,8 @@ pub(super) struct InputCache {
     round: Cell<u64>,
 }
 
-impl PlacedInput {
-    fn open(&self, place: &NodePaths, options: SendOptions) -> Result<LocalSource, CliError> {
-        LocalSource::open(place, &self.source, options, self.selection.clone())
-    }
+fn open(input: &PlacedInput, place: &NodePaths, options: SendOptions) -> Result<LocalSource, CliError> {
+    LocalSource::open(place, &input.source, options, input.selection.clone())
 }
 
 impl InputCache {
@@ -61,7 +59,7 @@ impl InputCache {
 
     /// Stores the inputs of all commands. Any question about a directory comes first.
     pub(super) async fn prepare(&self, place: &NodePaths, inputs: &[&PlacedInput]) -> Result<(), CliError> {
-        let opened = inputs.iter().map(|input| input.open(place, self.options));
+        let opened = inputs.iter().map(|input| open(input, place, self.options));
         for (input, opened) in inputs.iter().zip(opened.collect::<Result<Vec<_>, _>>()?) {
             let stored = self.store(place, input, &opened, None).await?;
             self.known.lock().await.push_back(stored);
@@ -84,7 +82,7 @@ impl InputCache {
             Some(older) if !is_changing && older.round == self.round.get() && is_stored(place, &older).await? => older,
             older => {
                 let is_confirmed = self.options.is_confirmed || older.is_some();
-                let opened = input.open(place, SendOptions { is_confirmed, ..self.options })?;
+                let opened = open(input, place, SendOptions { is_confirmed, ..self.options })?;
                 self.store(place, input, &opened, older.as_deref()).await?
             }
         };

@@ -1,12 +1,6 @@
 //! `watch`: runs a command for each new file of a directory. A file is new until the journal has it, and its task has an
 //! idempotency key, so that neither a restart nor a crash makes a command run for it twice.
 
-mod budget;
-mod filter;
-mod inbox;
-mod notifier;
-mod tree;
-
 use super::job::JobOutcome;
 use super::journal::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
 use super::template::quoted;
@@ -23,15 +17,12 @@ use crate::replacement::FileNamePart;
 use crate::request;
 use crate::session::{NodePaths, NodeSession};
 use crate::system::file_id;
-use filter::NameFilter;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use inbox::WatchInbox;
-use notifier::ChangeNotifier;
+use rc_node_map::watch::{ChangeNotifier, NameFilter, WatchInbox, WatchedTree};
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::MissedTickBehavior;
-use tree::WatchedTree;
 
 /// Pause between two looks at the directory.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

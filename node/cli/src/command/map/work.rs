@@ -9,7 +9,7 @@ use super::uploads::UploadTracker;
 use crate::args::{CommandFlags, EachFileFlags, TaskFlags};
 use crate::command::exec::awaited_command;
 use crate::error::CliError;
-use crate::files::{CommandFiles, NO_HASH, SentFile, input_name, list_files, patterns};
+use crate::files::{CommandFiles, NO_HASH, SentFile, input_name, list_files, patterns, stand_in};
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::replacement::{is_in, left_in};
 use crate::request::{self, RequestBody};
@@ -106,7 +106,7 @@ impl FileCommand {
             return Err(CliError::usage("--idempotency-key is for a single task", hint));
         }
         if let Some(left) = files.outs.iter().find_map(|out| left_in(out).filter(|left| left.is_certain)) {
-            return Err(left.refusal());
+            return Err(left.refusal().into());
         }
         let unread = |error| CliError::file("read", "the current directory", &error);
         let here = std::env::current_dir().and_then(|here| here.canonicalize()).map_err(unread)?;
@@ -210,7 +210,9 @@ impl FileCommand {
         files: &JobFiles,
     ) -> Result<RequestBody, CliError> {
         let (sent, bytes) = (&files.sent[..], files.bytes);
-        let script = layout.script(&self.template, number, sent, &files.hidden);
+        let renamed = sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
+        let renamed = renamed.map(|(at, file)| (stand_in(at), &file.name));
+        let script = layout.script(&self.template, number, renamed, &files.hidden);
         let mut payload = match self.template.needs_bash() {
             true => CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script]),
             false => CommandPayload::of_line(script),

@@ -9,7 +9,7 @@ pub(super) type WatchId = i32;
 
 /// A source of notifications. The default one has none.
 #[derive(Debug, Default)]
-pub(super) struct ChangeNotifier {
+pub struct ChangeNotifier {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     inotify: Option<std::os::fd::OwnedFd>,
     dirs: HashMap<WatchId, PathBuf>,
@@ -27,12 +27,13 @@ mod inotify {
     const READ_MAX: usize = 16_385;
 
     impl ChangeNotifier {
-        pub(in crate::command::map::watch) fn new() -> Self {
+        /// Asks the kernel for notifications; there are none if it refuses.
+        pub fn new() -> Self {
             Self { inotify: inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok(), dirs: HashMap::new() }
         }
 
         /// Reports changes in the directory at `full` from now on, as changes in `dir`.
-        pub(in crate::command::map::watch) fn add(&mut self, full: &Path, dir: &Path) -> Option<WatchId> {
+        pub(in crate::watch) fn add(&mut self, full: &Path, dir: &Path) -> Option<WatchId> {
             let names = WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVE;
             let files = WatchFlags::MODIFY | WatchFlags::ATTRIB | WatchFlags::CLOSE_WRITE;
             let id = inotify::add_watch(self.inotify.as_ref()?, full, names | files | WatchFlags::ONLYDIR).ok()?;
@@ -41,7 +42,7 @@ mod inotify {
         }
 
         /// Stops watching the directories that are not `wanted`.
-        pub(in crate::command::map::watch) fn retain(&mut self, wanted: impl Fn(WatchId, &Path) -> bool) {
+        pub(in crate::watch) fn retain(&mut self, wanted: impl Fn(WatchId, &Path) -> bool) {
             let Some(inotify) = &self.inotify else { return };
             for (id, _) in self.dirs.extract_if(|id, dir| !wanted(*id, dir)) {
                 // The kernel ends the watch of a removed directory by itself.
@@ -50,7 +51,7 @@ mod inotify {
         }
 
         /// The paths that have changed since the last call; `None` if the kernel has lost count.
-        pub(in crate::command::map::watch) fn changed(&self) -> Option<BTreeSet<PathBuf>> {
+        pub(in crate::watch) fn changed(&self) -> Option<BTreeSet<PathBuf>> {
             let (mut paths, mut buffer) = (BTreeSet::new(), [MaybeUninit::uninit(); 4_096]);
             let Some(inotify) = &self.inotify else { return Some(paths) };
             let mut reader = Reader::new(inotify, &mut buffer);
@@ -72,7 +73,8 @@ mod inotify {
 
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 impl ChangeNotifier {
-    pub(super) fn new() -> Self {
+    /// This system has no notifications.
+    pub fn new() -> Self {
         Self::default()
     }
 

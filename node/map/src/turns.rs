@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 /// The commands under way.
 #[derive(Debug, Default)]
-pub(super) struct CommitOrder {
+pub struct CommitOrder {
     /// The files that each one names, by its number.
     named: RefCell<BTreeMap<u64, Vec<PathBuf>>>,
     /// Files that more than one command changes.
@@ -17,32 +17,32 @@ pub(super) struct CommitOrder {
 }
 
 /// A command's place in the order. Dropping it lets later ones go on.
-pub(super) struct CommitTurn<'a> {
+pub struct CommitTurn<'a> {
     turns: &'a CommitOrder,
     number: u64,
 }
 
 impl CommitOrder {
     /// Adds a command. Call it in the order of the numbers.
-    pub(super) fn enter(&self, number: u64, named: Vec<PathBuf>) -> CommitTurn<'_> {
+    pub fn enter(&self, number: u64, named: Vec<PathBuf>) -> CommitTurn<'_> {
         self.named.borrow_mut().insert(number, named);
         CommitTurn { turns: self, number }
     }
 
     /// Whether more than one command changes this file or directory.
-    pub(super) fn is_contended(&self, path: &Path) -> bool {
+    pub fn is_contended(&self, path: &Path) -> bool {
         self.contended.borrow().contains(path)
     }
 
     /// From now on, a command that names this file starts only after the earlier ones that do.
-    pub(super) fn contend(&self, path: &Path) {
+    pub fn contend(&self, path: &Path) {
         self.contended.borrow_mut().insert(path.to_owned());
     }
 }
 
 impl CommitTurn<'_> {
     /// Waits until no earlier command names a file that `matters`.
-    pub(super) async fn wait_for(&self, matters: impl Fn(&Path) -> bool) {
+    pub async fn wait_for(&self, matters: impl Fn(&Path) -> bool) {
         let must_wait =
             || self.turns.named.borrow().range(..self.number).flat_map(|(_, named)| named).any(|path| matters(path));
         while must_wait() {
@@ -51,7 +51,7 @@ impl CommitTurn<'_> {
     }
 
     /// Waits until the command for `file` may start.
-    pub(super) async fn wait_to_start(&self, file: &Path) {
+    pub async fn wait_to_start(&self, file: &Path) {
         let own = self.turns.named.borrow().get(&self.number).cloned().unwrap_or_default();
         let is_contended =
             |path: &Path| self.turns.contended.borrow().contains(path) && own.iter().any(|own| own == path);

@@ -1,12 +1,13 @@
 //! Turns a shell command with replacement strings into a script. A name never becomes part of the command's text: it is
 //! the value of a variable, so that the shell runs nothing that a name contains, whatever the quotes around it.
 
-use crate::error::CliError;
-use crate::files::COPIERS;
+use crate::error::MapError;
 use crate::replacement::{FileNamePart, UnknownString};
 use rc_node_base::shell::{ShellLine, ShellPlaceholder, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
 use std::collections::BTreeSet;
 
+/// Programs that put files into a directory if their last argument is one, and otherwise create a file of that name.
+pub const COPIERS: [&str; 4] = ["cp", "mv", "ln", "install"];
 /// Variables that a command has on every device, or that say nothing there.
 const DEVICE_VARIABLES: [&str; 8] = ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "IFS", "SHLVL", "_"];
 /// Programs for which it makes no difference what is in a directory that they name.
@@ -43,7 +44,8 @@ impl ReplacementUse {
 
 /// The things that a command can do with a file that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum FileAccess {
+pub enum FileAccess {
+    /// It may be read, changed or removed.
     Any,
     /// It stands after `>`.
     Truncates,
@@ -53,18 +55,20 @@ pub(super) enum FileAccess {
 
 /// A word of the command for one file, which may be a path.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct PathMention {
-    pub(super) path: Vec<u8>,
-    pub(super) access: FileAccess,
+pub struct PathMention {
+    /// The word, with the parts of the name filled in.
+    pub path: Vec<u8>,
+    /// How the command uses it.
+    pub access: FileAccess,
     /// It is the same for all files.
-    pub(super) is_common: bool,
+    pub is_common: bool,
     /// If it is a directory, the command may look at the files in it.
-    pub(super) may_list: bool,
+    pub may_list: bool,
 }
 
 /// A command for each of many files.
 #[derive(Debug)]
-pub(super) struct CommandTemplate {
+pub struct CommandTemplate {
     script: String,
     used: BTreeSet<ReplacementUse>,
     line: ShellLine<FileNamePart>,
@@ -74,16 +78,16 @@ pub(super) struct CommandTemplate {
 
 impl CommandTemplate {
     /// Reads a command. Without any replacement string, the file's name becomes its last word.
-    pub(super) fn read(command: &str) -> Result<Self, CliError> {
+    pub fn read(command: &str) -> Result<Self, MapError> {
         let command = command.trim_end();
         if command.is_empty() {
-            return Err(CliError::usage("the command is empty", "e.g. rc-node map 'wc -l {}' *.txt"));
+            return Err(MapError::usage("the command is empty", "e.g. rc-node map 'wc -l {}' *.txt"));
         }
         let template = Self::read_exactly(command)?;
         if template.used.is_empty() { Self::read_exactly(&format!("{command} {{}}")) } else { Ok(template) }
     }
 
-    fn read_exactly(command: &str) -> Result<Self, CliError> {
+    fn read_exactly(command: &str) -> Result<Self, MapError> {
         let mut unknown = Vec::new();
         let line = ShellLine::read(command, |at, quoting| {
             match UnknownString::at(command, at) {
@@ -112,7 +116,7 @@ impl CommandTemplate {
         });
         if nested {
             let hint = "leave out `sh -c`: the command runs in a shell already";
-            return Err(CliError::usage("with `sh -c`, parts of a file's name could run as commands", hint));
+            return Err(MapError::usage("with `sh -c`, parts of a file's name could run as commands", hint));
         }
         let (mut script, mut done) = (String::new(), 0);
         for found in &line.placeholders {
@@ -122,7 +126,7 @@ impl CommandTemplate {
             script.push_str(&match found.quoting {
                 ShellQuoting::Document => {
                     let hint = "write it with printf, and pass it on with a pipe";
-                    return Err(CliError::usage("a here-document cannot contain the name of a file", hint));
+                    return Err(MapError::usage("a here-document cannot contain the name of a file", hint));
                 }
                 ShellQuoting::Single => format!("'\"{value}\"'"),
                 // Arithmetic takes no quotes, and a number needs none.
@@ -140,7 +144,7 @@ impl CommandTemplate {
     }
 
     /// The script for one file.
-    pub(super) fn script(&self, name: &[u8], number: u64) -> String {
+    pub fn script(&self, name: &[u8], number: u64) -> String {
         let mut script = String::new();
         for used in &self.used {
             let mut value = used.part.of(name, number);
@@ -153,16 +157,17 @@ impl CommandTemplate {
     }
 
     /// Whether the command has this replacement string.
-    pub(super) fn uses(&self, part: FileNamePart) -> bool {
+    pub fn uses(&self, part: FileNamePart) -> bool {
         self.used.iter().any(|used| used.part == part)
     }
 
-    pub(super) const fn needs_bash(&self) -> bool {
+    /// Whether the command has syntax that `sh` lacks.
+    pub const fn needs_bash(&self) -> bool {
         self.line.needs_bash
     }
 
     /// Whether the command may look at files that it does not name: by patterns, or by names that it computes.
-    pub(super) fn has_unknown_paths(&self) -> bool {
+    pub fn has_unknown_paths(&self) -> bool {
         self.line.words.iter().any(|word| word.is_pattern || word.pieces.contains(&WordPiece::Computed))
     }
 
@@ -186,7 +191,7 @@ impl CommandTemplate {
 
     /// The words of the command for one file. An option's value counts as a word, and so does the directory before a
     /// part that only the shell knows.
-    pub(super) fn mentions(&self, name: &[u8], number: u64) -> Vec<PathMention> {
+    pub fn mentions(&self, name: &[u8], number: u64) -> Vec<PathMention> {
         let mut all = Vec::new();
         for (at, word) in self.line.words.iter().enumerate() {
             let known = word.pieces.iter().map_while(|piece| match piece {
@@ -232,7 +237,7 @@ impl CommandTemplate {
 
     /// Notices about parts of the command that mean something else on the devices than here. `sent` has the names of the
     /// variables that go along.
-    pub(super) fn differences(&self, sent: &[&str]) -> Vec<String> {
+    pub fn differences(&self, sent: &[&str]) -> Vec<String> {
         let mut all = self.left.clone();
         let sets = |name: &str| {
             let begins =
@@ -285,7 +290,7 @@ impl CommandTemplate {
 }
 
 /// A word for the shell with exactly these bytes. In text that is not UTF-8, newlines at the end are lost.
-pub(super) fn quoted(value: &[u8]) -> String {
+pub fn quoted(value: &[u8]) -> String {
     match std::str::from_utf8(value) {
         Ok(text) => format!("'{}'", text.replace('\'', "'\\''")),
         Err(_) => format!("\"$(printf '{}')\"", escaped(value)),
@@ -293,7 +298,7 @@ pub(super) fn quoted(value: &[u8]) -> String {
 }
 
 /// A line that gives a variable exactly these bytes. The script itself can only contain text.
-pub(super) fn assignment(variable: &str, value: &[u8]) -> String {
+pub fn assignment(variable: &str, value: &[u8]) -> String {
     match std::str::from_utf8(value) {
         Ok(_) => format!("{variable}={}\n", quoted(value)),
         // The shell removes newlines at the end of what a program prints.

@@ -7,8 +7,8 @@
 use super::budget::{CostMeter, IDLE_PAUSE, PollBudget};
 use super::filter::NameFilter;
 use super::notifier::{ChangeNotifier, WatchId};
-use crate::command::map::journal::ShortHash;
-use crate::system::{FileId, changed_at, file_id, open_current};
+use crate::file_system::{FileId, changed_at, file_id, open_current};
+use crate::journal::ShortHash;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -64,7 +64,7 @@ struct WatchedDirectory {
 
 /// The known state of a directory and its subdirectories. All paths start from it.
 #[derive(Debug)]
-pub(super) struct WatchedTree {
+pub struct WatchedTree {
     pub(super) root: PathBuf,
     filter: NameFilter,
     /// Files and directories that rc-node itself writes.
@@ -94,7 +94,7 @@ fn is_hidden(name: &OsStr) -> bool {
 
 impl WatchedTree {
     /// Reads the whole tree: all its files are changes.
-    pub(super) fn new(root: PathBuf, filter: NameFilter, own: Vec<FileId>, notifier: ChangeNotifier) -> Self {
+    pub fn new(root: PathBuf, filter: NameFilter, own: Vec<FileId>, notifier: ChangeNotifier) -> Self {
         let (dirs, stale) = ([Default::default()].into(), [PathBuf::new()].into());
         let (round, sweep, changes, outages, filtered, has_spare_watches) = Default::default();
         let mut tree = Self {
@@ -298,7 +298,7 @@ impl WatchedTree {
     }
 
     /// All files with their stamps, also those that the patterns of the filter leave out.
-    pub(super) fn unfiltered(&self) -> Vec<(PathBuf, ShortHash)> {
+    pub fn unfiltered(&self) -> Vec<(PathBuf, ShortHash)> {
         if let Some(filter) = self.filter.without_patterns() {
             return Self::new(self.root.clone(), filter, self.own.clone(), ChangeNotifier::default()).changes;
         }

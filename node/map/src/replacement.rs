@@ -1,10 +1,10 @@
 //! The replacement strings of GNU parallel: parts of a file's name that a command can use. Knows nothing of shells.
 
-use super::error::CliError;
+use super::error::MapError;
 
 /// A part of a file's name, or the file's number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum FileNamePart {
+pub enum FileNamePart {
     /// `{}`: the whole name.
     Whole,
     /// `{.}`: without the extension.
@@ -78,14 +78,14 @@ fn dir(name: &[u8]) -> &[u8] {
 impl FileNamePart {
     /// The replacement string that a text begins with, and its length. There is one input, so `{1.}` and `{-1.}` are
     /// `{.}`. `{1}` is none of them, because other programs use it, too.
-    pub(super) fn at(text: &str) -> Option<(Self, usize)> {
+    pub fn at(text: &str) -> Option<(Self, usize)> {
         let (position, inner, length) = braces_at(text)?;
         let part = ALL.iter().find(|(string, _)| string.get(1..string.len() - 1) == Some(inner))?.1;
         (position.is_empty() || position == "-1" || (position == "1" && part != Self::Whole)).then_some((part, length))
     }
 
     /// The part's value for the file with this name and number.
-    pub(super) fn of(self, name: &[u8], number: u64) -> Vec<u8> {
+    pub fn of(self, name: &[u8], number: u64) -> Vec<u8> {
         let base = |name: &[u8]| name[last_slash(name).map_or(0, |slash| slash + 1)..].to_vec();
         match self {
             Self::Whole => name.to_vec(),
@@ -99,12 +99,12 @@ impl FileNamePart {
 }
 
 /// Whether a text has a replacement string.
-pub(super) fn is_in(text: &str) -> bool {
+pub fn is_in(text: &str) -> bool {
     text.char_indices().any(|(at, _)| FileNamePart::at(&text[at..]).is_some())
 }
 
 /// A text with the parts of a name in place of its replacement strings.
-pub(super) fn replaced_bytes(text: &str, name: &[u8], number: u64) -> Vec<u8> {
+pub fn replaced_bytes(text: &str, name: &[u8], number: u64) -> Vec<u8> {
     let (mut whole, mut rest) = (Vec::new(), text);
     while let Some(c) = rest.chars().next() {
         let (value, length) = match FileNamePart::at(rest) {
@@ -118,21 +118,22 @@ pub(super) fn replaced_bytes(text: &str, name: &[u8], number: u64) -> Vec<u8> {
 }
 
 /// As [`replaced_bytes`]. A part of a text ends at an ASCII character, so it is text, too.
-pub(super) fn replaced(text: &str, name: &str, number: u64) -> String {
+pub fn replaced(text: &str, name: &str, number: u64) -> String {
     String::from_utf8_lossy(&replaced_bytes(text, name.as_bytes(), number)).into_owned()
 }
 
 /// A replacement string of GNU parallel that is not filled in here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct UnknownString<'a> {
-    pub(super) text: &'a str,
+pub struct UnknownString<'a> {
+    /// As it was typed.
+    pub text: &'a str,
     /// It can hardly be meant for another program, as `{3}` is in a regular expression.
-    pub(super) is_certain: bool,
+    pub is_certain: bool,
 }
 
 impl<'a> UnknownString<'a> {
     /// The one that begins at a byte of a text.
-    pub(super) fn at(text: &'a str, at: usize) -> Option<Self> {
+    pub fn at(text: &'a str, at: usize) -> Option<Self> {
         let (before, rest) = text.split_at(at);
         // A variable of the shell, or a repetition in a regular expression.
         if !rest.starts_with('{') || before.ends_with(['$', ']', ')']) || FileNamePart::at(rest).is_some() {
@@ -149,21 +150,23 @@ impl<'a> UnknownString<'a> {
         (is_certain || is_possible).then_some(Self { text: &rest[..length], is_certain })
     }
 
-    pub(super) fn refusal(self) -> CliError {
+    /// The error for a command that has it.
+    pub fn refusal(self) -> MapError {
         let hint = "use {}, {.}, {/}, {//}, {/.} and {#}, or variables of the shell: f={}; echo \"${f%%.*}\"";
-        CliError::usage(
+        MapError::usage(
             format!("{} is a replacement string of GNU parallel that rc-node does not have", self.text),
             hint,
         )
     }
 
-    pub(super) fn notice(self) -> String {
+    /// The notice for a command in which it stays.
+    pub fn notice(self) -> String {
         format!("{} stays as it is; GNU parallel would replace it", self.text)
     }
 }
 
 /// The first [`UnknownString`] in a text.
-pub(super) fn left_in(text: &str) -> Option<UnknownString<'_>> {
+pub fn left_in(text: &str) -> Option<UnknownString<'_>> {
     text.match_indices('{').find_map(|(at, _)| UnknownString::at(text, at))
 }
 

@@ -1,8 +1,8 @@
 //! Decides which files of the watched directory are new and complete, and in which order they are worked on.
 
 use super::tree::WatchedTree;
-use crate::command::map::journal::{JournalVerdict, MapJournal, ShortHash};
-use crate::system::open_current;
+use crate::file_system::open_current;
+use crate::journal::{JournalVerdict, MapJournal, ShortHash};
 use rc_node_base::text::strip_os_error_code;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -12,10 +12,11 @@ use tokio::time::Instant;
 
 /// The watched directory. The paths of files start from it.
 #[derive(Debug)]
-pub(super) struct WatchInbox {
-    /// As it was typed, and without links.
-    pub(super) typed: PathBuf,
-    pub(super) real: PathBuf,
+pub struct WatchInbox {
+    /// Its path as it was typed.
+    pub typed: PathBuf,
+    /// Its path without links.
+    pub real: PathBuf,
     tree: WatchedTree,
     /// `--existing`.
     takes_old: bool,
@@ -39,7 +40,8 @@ fn is_unchanged(path: &Path, stamp: ShortHash) -> io::Result<bool> {
 }
 
 impl WatchInbox {
-    pub(super) fn new((typed, real): (PathBuf, PathBuf), tree: WatchedTree, takes_old: bool, quiet: Duration) -> Self {
+    /// A file is complete when it has not changed for `quiet`. With `takes_old`, files from before the first start count.
+    pub fn new((typed, real): (PathBuf, PathBuf), tree: WatchedTree, takes_old: bool, quiet: Duration) -> Self {
         Self { typed, real, tree, takes_old, quiet, waiting: VecDeque::new(), under_way: HashMap::new() }
     }
 
@@ -72,7 +74,7 @@ impl WatchInbox {
     }
 
     /// Queues the files that are there at the start. Returns notices about those that are skipped.
-    pub(super) fn begin(&mut self, journal: &MapJournal) -> Vec<String> {
+    pub fn begin(&mut self, journal: &MapJournal) -> Vec<String> {
         let (mut counts, takes_old) = (BTreeMap::<String, usize>::new(), self.takes_old);
         self.queue(journal, |verdict| {
             let why = match verdict {
@@ -90,7 +92,7 @@ impl WatchInbox {
     }
 
     /// Looks for new files. Returns notices about directories that have gone or come back.
-    pub(super) fn look(&mut self, journal: &MapJournal) -> Vec<String> {
+    pub fn look(&mut self, journal: &MapJournal) -> Vec<String> {
         self.tree.look();
         // A link to the directory may lead elsewhere by now.
         if !self.tree.changes.is_empty()
@@ -110,12 +112,12 @@ impl WatchInbox {
     }
 
     /// Whether a file may be complete.
-    pub(super) fn has_due(&self) -> bool {
+    pub fn has_due(&self) -> bool {
         self.waiting.front().is_some_and(|(_, _, since)| since.elapsed() >= self.quiet)
     }
 
     /// The next new, complete file with its stamp. It is under way until [`Self::put_back`].
-    pub(super) fn take(&mut self, journal: &MapJournal) -> Option<(PathBuf, ShortHash)> {
+    pub fn take(&mut self, journal: &MapJournal) -> Option<(PathBuf, ShortHash)> {
         while self.has_due() {
             let (file, stamp, _) = self.waiting.pop_front()?;
             // With another stamp, it is further back in the queue.
@@ -145,7 +147,7 @@ impl WatchInbox {
     }
 
     /// The work on a file has ended. If it `is_still_new`, it is taken again as soon as it is there.
-    pub(super) fn put_back(&mut self, file: &Path, is_still_new: bool) {
+    pub fn put_back(&mut self, file: &Path, is_still_new: bool) {
         if self.under_way.remove(file) == Some(true) || is_still_new {
             self.begin_again(file);
         }
@@ -157,7 +159,7 @@ mod tests {
     use super::super::filter::NameFilter;
     use super::super::notifier::ChangeNotifier;
     use super::*;
-    use crate::command::map::journal::{FileState, JournalEntry};
+    use crate::journal::{FileState, JournalEntry};
     use std::fs;
 
     #[tokio::test(start_paused = true)]

@@ -9,25 +9,27 @@ use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
 /// Whether a file is a program.
-pub(crate) fn is_executable(file: &Metadata) -> bool {
+pub fn is_executable(file: &Metadata) -> bool {
     file.mode() & 0o100 != 0
 }
 
 /// The permissions of a file, on systems that have them.
-pub(crate) fn mode(file: &Metadata) -> Option<u32> {
+pub fn mode(file: &Metadata) -> Option<u32> {
     Some(file.mode() & 0o7777)
 }
 
-pub(crate) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+/// Sets the permissions of a file.
+pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     fs::set_permissions(path, fs::Permissions::from_mode(mode))
 }
 
-pub(crate) fn set_modified(path: &Path, time: SystemTime) -> io::Result<()> {
+/// Sets the date of a file.
+pub fn set_modified(path: &Path, time: SystemTime) -> io::Result<()> {
     File::open(path)?.set_modified(time)
 }
 
 /// The permissions of group and others that new files do not get.
-pub(crate) fn umask() -> u32 {
+pub fn umask() -> u32 {
     static UMASK: OnceLock<u32> = OnceLock::new();
     *UMASK.get_or_init(|| {
         // It can only be read by setting it. A file that another thread creates meanwhile is private.
@@ -38,26 +40,26 @@ pub(crate) fn umask() -> u32 {
 }
 
 /// Creates a file that only its owner can read.
-pub(crate) fn create_private(path: &Path) -> io::Result<File> {
+pub fn create_private(path: &Path) -> io::Result<File> {
     File::options().write(true).create_new(true).mode(0o600).open(path)
 }
 
 /// Gives a file the owner and the group of another one.
-pub(crate) fn give_owner(path: &Path, other: &Metadata) -> io::Result<()> {
+pub fn give_owner(path: &Path, other: &Metadata) -> io::Result<()> {
     std::os::unix::fs::chown(path, Some(other.uid()), Some(other.gid()))
 }
 
 /// Whether a file has further hard links.
-pub(crate) fn has_other_names(file: &Metadata) -> bool {
+pub fn has_other_names(file: &Metadata) -> bool {
     file.nlink() > 1
 }
 
 /// When a file was last written or moved to its place, whatever date it was given.
-pub(crate) fn changed_at(file: &Metadata) -> SystemTime {
+pub fn changed_at(file: &Metadata) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::new(file.ctime().unsigned_abs(), file.ctime_nsec().try_into().unwrap_or(0))
 }
 
 /// Tells a file from all others, on systems that can.
-pub(crate) fn file_id(file: &Metadata) -> Option<super::FileId> {
+pub fn file_id(file: &Metadata) -> Option<super::FileId> {
     Some((file.dev(), file.ino()))
 }

@@ -1,6 +1,6 @@
 //! The lines of a journal.
 
-use crate::system::path_bytes;
+use crate::file_system::path_bytes;
 use rc_node_base::file_details::BytePath;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::time::SystemTime;
 /// A short hash: of a path, of a content, or of a file's length and date, which is called its stamp.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct ShortHash([u8; 16]);
+pub struct ShortHash([u8; 16]);
 
 impl From<ShortHash> for String {
     fn from(digest: ShortHash) -> Self {
@@ -29,7 +29,8 @@ impl TryFrom<String> for ShortHash {
 }
 
 impl ShortHash {
-    pub(crate) fn of(bytes: &[u8]) -> Self {
+    /// The hash of any bytes.
+    pub fn of(bytes: &[u8]) -> Self {
         Self(blake3::hash(bytes).as_bytes().first_chunk().copied().unwrap_or_default())
     }
 
@@ -39,18 +40,19 @@ impl ShortHash {
     }
 
     /// The same for all ways to a file's directory.
-    pub(crate) fn of_path(path: &Path) -> Self {
+    pub fn of_path(path: &Path) -> Self {
         let real =
             path.parent().zip(path.file_name()).and_then(|(dir, name)| Some(dir.canonicalize().ok()?.join(name)));
         Self::of_real_path(real.as_deref().unwrap_or(path))
     }
 
     /// As [`Self::of_path`], if no link leads to the file's directory.
-    pub(crate) fn of_real_path(path: &Path) -> Self {
+    pub fn of_real_path(path: &Path) -> Self {
         Self::of(&path_bytes(path))
     }
 
-    pub(crate) fn of_blob(hash: &str) -> Self {
+    /// The content of the blob with this hash.
+    pub fn of_blob(hash: &str) -> Self {
         Self::of(hash.as_bytes())
     }
 
@@ -64,17 +66,18 @@ impl ShortHash {
         Self::of_state(name, about.len(), about.modified().ok())
     }
 
-    pub(crate) fn stamp(about: &Metadata) -> Self {
+    /// The stamp of a file.
+    pub fn stamp(about: &Metadata) -> Self {
         Self::old_key(OsStr::new(""), about)
     }
 
     /// The stamp that a file of this length and date will have.
-    pub(crate) fn future_stamp(bytes: u64, modified: SystemTime) -> Self {
+    pub fn future_stamp(bytes: u64, modified: SystemTime) -> Self {
         Self::of_state(OsStr::new(""), bytes, Some(modified))
     }
 
     /// The stamp of a regular file.
-    pub(crate) fn stamp_at(path: &Path) -> Option<Self> {
+    pub fn stamp_at(path: &Path) -> Option<Self> {
         path.metadata().ok().filter(Metadata::is_file).map(|about| Self::stamp(&about))
     }
 }
@@ -82,9 +85,11 @@ impl ShortHash {
 /// The outcomes for a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum FileState {
+pub enum FileState {
+    /// The command has succeeded, and its results are here.
     Done,
     #[default]
+    /// The command has failed, or a result is missing.
     Failed,
     /// `watch` found it at its first start.
     Found,
@@ -95,69 +100,73 @@ pub(crate) enum FileState {
 }
 
 /// A path in a journal: from the current directory, if it is below it.
-pub(crate) fn journal_path(here: &Path, path: &Path) -> BytePath {
+pub fn journal_path(here: &Path, path: &Path) -> BytePath {
     BytePath(path_bytes(path.strip_prefix(here).unwrap_or(path)))
 }
 
 /// A file as a command has read or left it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct FileVersion {
-    pub(crate) path: BytePath,
+pub struct FileVersion {
+    /// See [`journal_path`].
+    pub path: BytePath,
     pub(super) stamp: ShortHash,
     pub(super) content: ShortHash,
 }
 
 impl FileVersion {
-    pub(crate) fn new(here: &Path, path: &Path, stamp: ShortHash, blob: &str) -> Self {
+    /// The file at `path`, whose content is this blob.
+    pub fn new(here: &Path, path: &Path, stamp: ShortHash, blob: &str) -> Self {
         Self { path: journal_path(here, path), stamp, content: ShortHash::of_blob(blob) }
     }
 }
 
 /// The work of a command on one file. A later entry of the file replaces it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct JournalEntry {
+pub struct JournalEntry {
     /// The digest of its path.
-    pub(crate) file: ShortHash,
+    pub file: ShortHash,
     /// After the command; `None` if the file is gone.
-    pub(crate) stamp: Option<ShortHash>,
-    pub(crate) state: FileState,
+    pub stamp: Option<ShortHash>,
+    /// The outcome.
+    pub state: FileState,
     /// The command has changed or removed the file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_changed: bool,
+    pub is_changed: bool,
     /// Its content after that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) content: Option<ShortHash>,
+    pub content: Option<ShortHash>,
     /// The variables and the input of the command.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) settings: BTreeMap<String, ShortHash>,
+    pub settings: BTreeMap<String, ShortHash>,
     /// The other files that went along.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) read: Vec<FileVersion>,
+    pub read: Vec<FileVersion>,
     /// The results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) wrote: Vec<FileVersion>,
+    pub wrote: Vec<FileVersion>,
     /// Files that the command names, and that did not exist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) absent: Vec<BytePath>,
+    pub absent: Vec<BytePath>,
     /// Directories among the results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) made: Vec<BytePath>,
+    pub made: Vec<BytePath>,
     /// The files that were removed here because the command has removed them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) removed: Vec<BytePath>,
+    pub removed: Vec<BytePath>,
     /// The directories and the data that went along, which earlier lines describe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) inputs: Vec<String>,
+    pub inputs: Vec<String>,
     /// A result that the commands for other files add to as well.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) added_to: Option<BytePath>,
+    pub added_to: Option<BytePath>,
     /// The task, if it has output that has to be printed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) unprinted: Option<String>,
+    pub unprinted: Option<String>,
 }
 
 impl JournalEntry {
-    pub(crate) fn new(path: &Path, stamp: Option<ShortHash>, state: FileState) -> Self {
+    /// An entry without results.
+    pub fn new(path: &Path, stamp: Option<ShortHash>, state: FileState) -> Self {
         Self { file: ShortHash::of_path(path), stamp, state, ..Self::default() }
     }
 

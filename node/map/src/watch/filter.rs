@@ -1,14 +1,14 @@
 //! Chooses the files of a watched directory by their paths from that directory. Does not look at the disk.
 
-use crate::error::CliError;
-use crate::system::path_bytes;
+use crate::error::MapError;
+use crate::file_system::path_bytes;
 use fast_glob::glob_match;
 use rc_node_base::names::composed;
 use std::path::Path;
 
 /// `--recursive`, `--include` and `--exclude`.
 #[derive(Clone, Debug, Default)]
-pub(super) struct NameFilter {
+pub struct NameFilter {
     is_recursive: bool,
     /// Patterns for whole paths. Without any, all files are included.
     includes: Vec<String>,
@@ -16,8 +16,8 @@ pub(super) struct NameFilter {
 }
 
 /// Turns a pattern as typed into one for whole paths, by the rules of `.gitignore`.
-fn whole(flag: &str, typed: &str, is_recursive: bool) -> Result<String, CliError> {
-    let refuse = |why: &str, hint: &str| Err(CliError::usage(format!("{flag} '{typed}' {why}"), hint));
+fn whole(flag: &str, typed: &str, is_recursive: bool) -> Result<String, MapError> {
+    let refuse = |why: &str, hint: &str| Err(MapError::usage(format!("{flag} '{typed}' {why}"), hint));
     let name = typed.trim_end_matches('/');
     let path = name.strip_prefix("./").unwrap_or(name);
     if let Err(error) = fast_glob::validate(typed) {
@@ -44,7 +44,8 @@ fn path_matches(pattern: &str, path: &Path) -> bool {
 }
 
 impl NameFilter {
-    pub(super) fn new(is_recursive: bool, includes: &[String], excludes: &[String]) -> Result<Self, CliError> {
+    /// Checks the patterns.
+    pub fn new(is_recursive: bool, includes: &[String], excludes: &[String]) -> Result<Self, MapError> {
         let all = |flag, typed: &[String]| -> Result<_, _> {
             typed.iter().map(|typed| whole(flag, typed, is_recursive)).collect()
         };

@@ -4,14 +4,12 @@
 
 mod entry;
 
-pub(super) use entry::{FileState, FileVersion, JournalEntry, ShortHash, journal_path};
+pub use entry::{FileState, FileVersion, JournalEntry, ShortHash, journal_path};
 
-use crate::error::{CliError, ExitKind};
-use crate::files::hash_of;
-use crate::stored::SendOptions;
-use crate::system::file_name;
+use crate::error::MapError;
+use crate::file_system::{file_name, hash_of};
 use rc_node_base::file_details::BytePath;
-use rc_node_tree::InputVersion;
+use rc_node_tree::{InputVersion, WalkOptions};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, TryLockError};
@@ -26,19 +24,23 @@ const OLD_ANEW: &[u8] = b"-";
 
 /// The journal's verdict on a file that is as it was left.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum JournalVerdict {
+pub enum JournalVerdict {
     /// With a result that something else has changed since.
     Done {
+        /// That result.
         altered: Option<BytePath>,
     },
     /// It has only output, which was not printed.
     Unfinished,
+    /// The command has failed.
     Failed,
     /// `watch` found it at its first start.
     Found,
     /// It was done, but no longer counts. Doing it again adds to a result once more.
     Outdated {
+        /// The change, in words.
         why: String,
+        /// That result.
         added_to: Option<BytePath>,
     },
     /// It was changed in place before the last run began anew.
@@ -46,35 +48,40 @@ pub(super) enum JournalVerdict {
 }
 
 impl JournalVerdict {
-    pub(super) const DONE: Self = Self::Done { altered: None };
+    /// Done, with all results as they were left.
+    pub const DONE: Self = Self::Done { altered: None };
 }
 
 /// A file that the journal has.
 #[derive(Clone, Debug)]
-pub(super) struct KnownFile {
+pub struct KnownFile {
     stamp: Option<ShortHash>,
-    pub(super) verdict: JournalVerdict,
+    /// The verdict of its last entry.
+    pub verdict: JournalVerdict,
     /// The command has changed or removed it, so doing it again would give another result.
-    pub(super) is_changed: bool,
+    pub is_changed: bool,
     /// Its content after that.
     content: Option<ShortHash>,
     /// Its task, if the output of that was not printed.
-    pub(super) unprinted: Option<String>,
+    pub unprinted: Option<String>,
 }
 
 /// The last writer of a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct ResultOwner {
-    /// The file that it is a result of, and its number; 0 in an earlier run.
-    pub(super) file: ShortHash,
-    pub(super) number: u64,
-    pub(super) stamp: ShortHash,
-    pub(super) content: ShortHash,
+pub struct ResultOwner {
+    /// The file that it is a result of.
+    pub file: ShortHash,
+    /// The number of the command that wrote it; 0 in an earlier run.
+    pub number: u64,
+    /// Its stamp after that.
+    pub stamp: ShortHash,
+    /// Its content after that.
+    pub content: ShortHash,
 }
 
 /// The files that a command has worked on.
 #[derive(Debug)]
-pub(super) struct MapJournal {
+pub struct MapJournal {
     path: PathBuf,
     /// The directory that its paths start from.
     here: PathBuf,
@@ -98,8 +105,8 @@ fn is_in_subdirectory(file: &Path) -> bool {
 }
 
 impl MapJournal {
-    fn at(dir: &Path, words: &[Vec<u8>], here: &Path, settings: BTreeMap<String, ShortHash>) -> Result<Self, CliError> {
-        fs::create_dir_all(dir).map_err(|error| CliError::file("create", dir.display(), &error))?;
+    fn at(dir: &Path, words: &[Vec<u8>], here: &Path, settings: BTreeMap<String, ShortHash>) -> Result<Self, MapError> {
+        fs::create_dir_all(dir).map_err(|error| MapError::file("create", dir.display(), error))?;
         let mut hasher = blake3::Hasher::new();
         for word in words {
             hasher.update(&word.len().to_le_bytes()).update(word);
@@ -110,12 +117,12 @@ impl MapJournal {
     }
 
     /// Opens the journal of `map` with a command that `words` describe.
-    pub(super) fn of_map(
+    pub fn of_map(
         data_dir: &Path,
         words: &[Vec<u8>],
         here: &Path,
         settings: BTreeMap<String, ShortHash>,
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self, MapError> {
         let mut journal = Self::at(&data_dir.join("map"), words, here, settings)?;
         journal.load(true)?;
         for file in fs::read_dir(data_dir.join("map")).into_iter().flatten().flatten() {
@@ -130,14 +137,14 @@ impl MapJournal {
 
     /// Opens the journal of `watch` in a directory, given as typed and without links. At the first start, `found` lists
     /// the files there by their paths from it, with their stamps: they are not new.
-    pub(super) fn of_watch(
+    pub fn of_watch(
         data_dir: &Path,
         words: &[Vec<u8>],
         (typed, dir): (&Path, &Path),
         here: &Path,
         settings: BTreeMap<String, ShortHash>,
         found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self, MapError> {
         let own = [words, &[dir.as_os_str().as_encoded_bytes().to_vec()]].concat();
         let mut journal = Self::at(&data_dir.join("watch"), &own, here, settings)?;
         let is_first = !journal.path.exists();
@@ -165,8 +172,12 @@ impl MapJournal {
             fs::write(&draft, lines).and_then(|()| fs::rename(&draft, &journal.path)).map_err(journal.unwritten())?;
         }
         if let Err(TryLockError::WouldBlock) = journal.writer()?.try_lock() {
-            let why = "both would write the results of each file";
-            return Err(CliError::new(ExitKind::Usage, "this command watches this directory already", why, ""));
+            let what = "this command watches this directory already".to_owned();
+            return Err(MapError::Usage {
+                what,
+                why: "both would write the results of each file",
+                hint: String::new(),
+            });
         }
         if !is_first {
             journal.load(false)?;
@@ -176,11 +187,11 @@ impl MapJournal {
 
     /// At the first start with `--recursive`, notes that the files in the subdirectories of `dir` are not new. An entry
     /// for `dir` itself says that this has happened.
-    pub(super) fn note_subdirectories(
+    pub fn note_subdirectories(
         &mut self,
         dir: &Path,
         found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
-    ) -> Result<(), CliError> {
+    ) -> Result<(), MapError> {
         if self.known(ShortHash::of_real_path(dir), None).is_some() {
             return Ok(());
         }
@@ -190,23 +201,23 @@ impl MapJournal {
         self.add(JournalEntry::of_real_path(dir, None, FileState::Found), 0)
     }
 
-    fn unwritten(&self) -> impl Fn(io::Error) -> CliError + use<> {
+    fn unwritten(&self) -> impl Fn(io::Error) -> MapError + use<> {
         let path = self.path.clone();
-        move |error| CliError::file("write", path.display(), &error)
+        move |error| MapError::file("write", path.display(), error)
     }
 
     /// Calls `each` for each line.
-    fn read(path: &Path, mut each: impl FnMut(&[u8])) -> Result<(), CliError> {
+    fn read(path: &Path, mut each: impl FnMut(&[u8])) -> Result<(), MapError> {
         let read = match File::open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             file => file
                 .and_then(|file| BufReader::new(file).split(b'\n').try_for_each(|line| line.map(|line| each(&line)))),
         };
-        read.map_err(|error| CliError::file("read", path.display(), &error))
+        read.map_err(|error| MapError::file("read", path.display(), error))
     }
 
     /// Reads the journal. With `needs_results`, a file whose result is gone is not done.
-    fn load(&mut self, needs_results: bool) -> Result<(), CliError> {
+    fn load(&mut self, needs_results: bool) -> Result<(), MapError> {
         let path = self.path.clone();
         // A crash may have cut the last line.
         Self::read(&path, |line| match JournalEntry::of_line(line) {
@@ -227,9 +238,10 @@ impl MapJournal {
     /// Compares a directory or data with the line that describes it. Changes by the command itself do not count.
     fn judge_input(&mut self, line: &[u8]) {
         let Ok(version) = serde_json::from_slice::<InputVersion>(line) else { return };
+        let mut walk = WalkOptions::default();
+        (walk.is_confirmed, walk.home) = (true, std::env::home_dir());
         // A journal is in a subdirectory of the data directory.
-        let walk = SendOptions { is_confirmed: true, is_keyed: false }
-            .walk(self.path.ancestors().nth(2).unwrap_or(&self.path));
+        walk.data_dir = self.path.ancestors().nth(2).map(Path::to_owned);
         let is_ours = |path: &Path| self.removed.contains(path) || self.owner(ShortHash::of_path(path)).is_some();
         let id = version.input.clone();
         let why = version.change(walk, is_ours).map(|(path, how)| format!("{} {how}", journal_path(&self.here, &path)));
@@ -314,45 +326,45 @@ impl MapJournal {
     }
 
     /// The number of files that earlier runs have done.
-    pub(super) fn earlier(&self) -> usize {
+    pub fn earlier(&self) -> usize {
         self.files.values().filter(|known| matches!(known.verdict, JournalVerdict::Done { .. })).count()
             + self.old.len()
     }
 
     /// Whether it has no file at all.
-    pub(super) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.files.is_empty() && self.old.is_empty()
     }
 
     /// From the next entry on, earlier runs do not count. A run that ends before that leaves them as they are.
-    pub(super) fn begin_anew(&mut self) {
+    pub fn begin_anew(&mut self) {
         self.results.clear();
         self.inputs.clear();
         self.is_anew = true;
     }
 
     /// The file with this path, if it still has the stamp that it was left with; `None` is the stamp of a missing one.
-    pub(super) fn known(&self, path: ShortHash, stamp: Option<ShortHash>) -> Option<&KnownFile> {
+    pub fn known(&self, path: ShortHash, stamp: Option<ShortHash>) -> Option<&KnownFile> {
         self.files.get(&path).filter(|known| known.stamp == stamp)
     }
 
     /// The file at `path`, if the command has changed it in place and it still has that content, whatever its date.
-    pub(super) fn still_changed(&self, path: &Path) -> Option<&KnownFile> {
+    pub fn still_changed(&self, path: &Path) -> Option<&KnownFile> {
         let is_same = |content| hash_of(path).is_ok_and(|hash| ShortHash::of_blob(&hash) == content);
         self.files.get(&ShortHash::of_path(path)).filter(|known| known.content.is_some_and(is_same))
     }
 
     /// Whether an older version has done a file.
-    pub(super) fn was_done_by_older(&self, typed: &OsStr, about: &Metadata) -> bool {
+    pub fn was_done_by_older(&self, typed: &OsStr, about: &Metadata) -> bool {
         self.old.contains(&ShortHash::old_key(typed, about))
     }
 
     /// The last writer of the result with this path.
-    pub(super) fn owner(&self, path: ShortHash) -> Option<ResultOwner> {
+    pub fn owner(&self, path: ShortHash) -> Option<ResultOwner> {
         self.results.get(&path).copied()
     }
 
-    fn writer(&mut self) -> Result<&mut File, CliError> {
+    fn writer(&mut self) -> Result<&mut File, MapError> {
         let file = match self.writer.take() {
             Some(file) => file,
             None => {
@@ -367,20 +379,20 @@ impl MapJournal {
     }
 
     /// Notes an entry of the file with this number for this run only.
-    pub(super) fn remember(&mut self, entry: JournalEntry, number: u64) {
+    pub fn remember(&mut self, entry: JournalEntry, number: u64) {
         self.note_results(&entry, number);
         self.note_file(JournalEntry { unprinted: None, ..entry }, JournalVerdict::DONE);
     }
 
     /// Notes an entry of the file with this number.
-    pub(super) fn add(&mut self, entry: JournalEntry, number: u64) -> Result<(), CliError> {
+    pub fn add(&mut self, entry: JournalEntry, number: u64) -> Result<(), MapError> {
         self.append(&entry.line())?;
         self.remember(entry, number);
         Ok(())
     }
 
     /// Describes a directory or data that entries name, unless it has done so.
-    pub(super) fn add_input(&mut self, version: &InputVersion) -> Result<(), CliError> {
+    pub fn add_input(&mut self, version: &InputVersion) -> Result<(), MapError> {
         if self.inputs.contains_key(&version.input) {
             return Ok(());
         }
@@ -388,7 +400,7 @@ impl MapJournal {
         self.append(&[serde_json::to_vec(version).unwrap_or_default(), b"\n".to_vec()].concat())
     }
 
-    fn append(&mut self, line: &[u8]) -> Result<(), CliError> {
+    fn append(&mut self, line: &[u8]) -> Result<(), MapError> {
         let (mut lines, unwritten) = (Vec::new(), self.unwritten());
         if std::mem::take(&mut self.is_anew) {
             // `--resume` must never change a file twice, whatever has run in between.

@@ -2,21 +2,22 @@
 //! anew, or hide the results below a mount point.
 
 use super::layout::JobLayout;
-use crate::system::{FileId, file_id};
+use crate::file_system::{FileId, file_id};
 use std::path::{Path, PathBuf};
 
 /// The directories of a command as they were at its start; that of its file comes first.
 #[derive(Debug, Default)]
-pub(super) struct DirectoryMarks(Vec<(PathBuf, Option<FileId>)>);
+pub struct DirectoryMarks(Vec<(PathBuf, Option<FileId>)>);
 
 impl DirectoryMarks {
-    pub(super) fn new(layout: &JobLayout) -> Self {
+    /// Looks at the directories now.
+    pub fn new(layout: &JobLayout) -> Self {
         let dirs = layout.file().parent().into_iter().chain(layout.dirs.iter().map(PathBuf::as_path));
         Self(dirs.map(|dir| (dir.to_owned(), dir.metadata().ok().and_then(|about| file_id(&about)))).collect())
     }
 
     /// The directories that are missing, or have an empty one in their place. None, if that of the file is there.
-    pub(super) fn away(&self) -> Vec<&Path> {
+    pub fn away(&self) -> Vec<&Path> {
         let is_away = |(dir, id): &&(PathBuf, Option<FileId>)| {
             // A share gets another id each time that it is mounted.
             let is_same = dir.metadata().is_ok_and(|about| file_id(&about) == *id);

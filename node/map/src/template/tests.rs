@@ -69,7 +69,7 @@ fn a_command_that_would_run_a_name_is_refused() {
 fn a_string_of_gnu_parallel_is_filled_in_refused_or_named() {
     assert_eq!(printed("printf '%s|' {1} \"{1}\" {1.} '{1/}' {-1/.}", b"d/a.b"), b"d/a.b|d/a.b|d/a|a.b|a|");
     for command in ["echo {%}", "echo '{%}'", "cp {} {2}", "echo {= s/a/b/ =}", "echo {..}", "echo {%.gz}"] {
-        assert!(CommandTemplate::read(command).unwrap_err().what.contains("GNU parallel"), "{command}");
+        assert!(CommandTemplate::read(command).unwrap_err().to_string().contains("GNU parallel"), "{command}");
     }
     let differences = |command: &str| CommandTemplate::read(command).unwrap().differences(&["CARGO"]).join("\n");
     for (command, told) in [

@@ -31,7 +31,7 @@ impl Dir {
         )
     }
 
-    fn watch(&self, names: &[&str]) -> Result<MapJournal, CliError> {
+    fn watch(&self, names: &[&str]) -> Result<MapJournal, MapError> {
         let found = || names.iter().map(|name| (name.into(), ShortHash::stamp_at(&self.path(name)).unwrap())).collect();
         let dir = self.0.path();
         MapJournal::of_watch(dir, &[b"wc".to_vec()], (Path::new(""), dir), dir, BTreeMap::new(), found)
@@ -82,7 +82,7 @@ fn journals_of_older_versions_are_continued() {
     let is_new =
         |name: &str| watch.known(ShortHash::of_path(&dir.path(name)), ShortHash::stamp_at(&dir.path(name))).is_none();
     assert_eq!(["a", "b"].map(is_new), [false, true]);
-    assert!(dir.watch(&[]).unwrap_err().what.contains("already"));
+    assert!(dir.watch(&[]).unwrap_err().to_string().contains("already"));
 }
 
 #[test]

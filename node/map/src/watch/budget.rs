@@ -1,6 +1,5 @@
 //! Limits the share of time that polling takes, whatever the number of files and the speed of their disk.
 
-use crate::system::thread_cpu_time;
 use std::time::{Duration, Instant};
 
 /// Work that finds nothing new is followed by a pause this many times as long: it takes a third of a percent of a core.
@@ -9,6 +8,18 @@ pub(super) const IDLE_PAUSE: u32 = 300;
 const SLICE: Duration = Duration::from_micros(1_500);
 /// Waiting for a disk or a server counts, too, but so many times less than computing.
 const WAIT_DISCOUNT: u32 = 30;
+
+/// The CPU time that this thread has used.
+#[cfg(unix)]
+fn thread_cpu_time() -> Option<Duration> {
+    rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().ok()
+}
+
+/// The standard library does not tell.
+#[cfg(windows)]
+const fn thread_cpu_time() -> Option<Duration> {
+    None
+}
 
 /// Measures the cost of some work.
 pub(super) struct CostMeter(Instant, Option<Duration>);

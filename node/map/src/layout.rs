@@ -2,9 +2,8 @@
 //! same paths lead from one to the other there as here. Says where a result belongs here.
 
 use super::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
-use crate::files::{SentFile, stand_in, without_data};
+use crate::file_system::{self, file_name, path_bytes};
 use crate::replacement::replaced_bytes;
-use crate::system::{self, file_name, path_bytes};
 use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, glob_escaped, out_matches};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_tree::TreeSelection;
@@ -16,7 +15,7 @@ use std::path::{Component, Path, PathBuf};
 
 /// The directory in the command's work directory that has all of this. What programs leave in their home directory, the
 /// work directory itself, does not come back.
-pub(super) const ROOT: &str = "files";
+pub const ROOT: &str = "files";
 /// Longest pattern for results in a payload, in bytes.
 const PATTERN_BYTES_MAX: usize = 256;
 /// Directories that every device has for itself.
@@ -24,74 +23,91 @@ const SYSTEM_DIRS: [&str; 10] = ["/dev", "/proc", "/sys", "/etc", "/usr", "/bin"
 
 /// A file that the command names. It need not exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct NamedFile {
-    pub(super) path: PathBuf,
+pub struct NamedFile {
+    /// The path at which the command finds it.
+    pub path: PathBuf,
     /// The file that `--in` puts there.
-    pub(super) source: Option<PathBuf>,
-    pub(super) access: FileAccess,
+    pub source: Option<PathBuf>,
+    /// How the command uses it.
+    pub access: FileAccess,
     /// The command names it for every file.
-    pub(super) is_common: bool,
+    pub is_common: bool,
 }
 
 /// A directory of `--in`, or a file or directory of `--data`.
 #[derive(Clone, Debug)]
-pub(super) struct PlacedInput {
+pub struct PlacedInput {
     /// The path at which the command finds it.
-    pub(super) place: PathBuf,
-    pub(super) source: PathBuf,
+    pub place: PathBuf,
+    /// Its path here.
+    pub source: PathBuf,
     /// For `--in`, it lacks the paths at which all commands find data instead.
-    pub(super) selection: TreeSelection,
+    pub selection: TreeSelection,
 }
 
 impl PlacedInput {
     /// The command finds it by this path from `here`.
-    pub(super) fn in_place(here: &Path, path: &Path) -> io::Result<Self> {
+    pub fn in_place(here: &Path, path: &Path) -> io::Result<Self> {
         let source = if here.join(path).is_dir() { real(here, path) } else { real_file(here, path) }?;
         Ok(Self { place: source.clone(), source, selection: TreeSelection::Data })
     }
 
     /// The same as a directory of `--in`, without this data.
-    pub(super) fn without(self, data: &[Self]) -> Self {
+    pub fn without(self, data: &[Self]) -> Self {
         Self { selection: without_data(&self.place, data.iter().map(|data| &data.place)), ..self }
     }
 }
 
 /// The files and directories that belong to one file. All paths are those of this device.
 #[derive(Debug)]
-pub(super) struct JobLayout {
+pub struct JobLayout {
     /// The directory that [`ROOT`] stands for.
     base: PathBuf,
     /// The current directory.
     here: PathBuf,
     /// The file itself comes first.
-    pub(super) named: Vec<NamedFile>,
-    pub(super) trees: Vec<PlacedInput>,
-    pub(super) data: Vec<PlacedInput>,
+    pub named: Vec<NamedFile>,
+    /// The directories of `--in`.
+    pub trees: Vec<PlacedInput>,
+    /// The files and directories of `--data`.
+    pub data: Vec<PlacedInput>,
     /// The downloads of `--data`, with their paths from the current directory.
     urls: Vec<DataEntry>,
     /// Existing directories that the command names, those of named files, and the current one.
-    pub(super) dirs: BTreeSet<PathBuf>,
+    pub dirs: BTreeSet<PathBuf>,
     /// The directories whose files the command may look at.
     listed: Vec<PathBuf>,
     /// Paths in the command that lead to another place on the device than here.
-    pub(super) misleading: Vec<PathBuf>,
+    pub misleading: Vec<PathBuf>,
     /// The file's name for the command.
-    pub(super) word: Vec<u8>,
+    pub word: Vec<u8>,
     /// The patterns of `--out`, from `base`.
-    pub(super) outs: Vec<Vec<u8>>,
+    pub outs: Vec<Vec<u8>>,
 }
 
 /// The flags that name files, with their replacement strings.
 #[derive(Debug, Default)]
-pub(super) struct FileFlags {
+pub struct FileFlags {
     /// `--in` without replacement strings: the file, and its name for the command.
-    pub(super) common_ins: Vec<(PathBuf, String)>,
-    pub(super) common_trees: Vec<PlacedInput>,
-    pub(super) own_ins: Vec<String>,
-    pub(super) common_data: Vec<PlacedInput>,
-    pub(super) own_data: Vec<String>,
-    pub(super) urls: Vec<String>,
-    pub(super) outs: Vec<String>,
+    pub common_ins: Vec<(PathBuf, String)>,
+    /// The same for directories.
+    pub common_trees: Vec<PlacedInput>,
+    /// `--in` with replacement strings.
+    pub own_ins: Vec<String>,
+    /// `--data` without replacement strings.
+    pub common_data: Vec<PlacedInput>,
+    /// `--data` with replacement strings.
+    pub own_data: Vec<String>,
+    /// `--data` with a URL.
+    pub urls: Vec<String>,
+    /// The patterns of `--out`.
+    pub outs: Vec<String>,
+}
+
+/// The files of the directory with this name, without the paths at which a command finds `data` instead.
+pub fn without_data(name: impl AsRef<Path>, data: impl Iterator<Item = impl AsRef<Path>>) -> TreeSelection {
+    let top = name.as_ref().strip_prefix(".").unwrap_or(name.as_ref());
+    TreeSelection::Sources(data.filter_map(|path| Some(path.as_ref().strip_prefix(top).ok()?.to_owned())).collect())
 }
 
 /// The path between two absolute ones.
@@ -120,14 +136,14 @@ fn real(here: &Path, path: &Path) -> io::Result<PathBuf> {
 }
 
 /// The path of a file that the command would reach by `typed`; the file itself may be a link.
-pub(super) fn real_file(here: &Path, typed: &Path) -> io::Result<PathBuf> {
+pub fn real_file(here: &Path, typed: &Path) -> io::Result<PathBuf> {
     let name = typed.file_name().ok_or(io::ErrorKind::IsADirectory)?;
     Ok(real(here, typed.parent().unwrap_or(Path::new("")))?.join(name))
 }
 
 impl JobLayout {
     /// `here` is the current directory, without links; `typed` is the file as it was typed.
-    pub(super) fn new(
+    pub fn new(
         here: &Path,
         typed: &OsStr,
         number: u64,
@@ -239,24 +255,24 @@ impl JobLayout {
     }
 
     /// Whether the command finds `--data` at this path.
-    pub(super) fn is_data(&self, path: &Path) -> bool {
+    pub fn is_data(&self, path: &Path) -> bool {
         self.data.iter().any(|data| path.starts_with(&data.place))
             || self.urls.iter().any(|url| path == self.here.join(&url.path))
     }
 
     /// The downloads, for the payload.
-    pub(super) fn downloads(&self) -> Vec<DataEntry> {
+    pub fn downloads(&self) -> Vec<DataEntry> {
         let there = |url: &DataEntry| BytePath(self.there(&self.here.join(&url.path))).to_string();
         self.urls.iter().map(|url| DataEntry { path: there(url), ..url.clone() }).collect()
     }
 
     /// The file itself.
-    pub(super) fn file(&self) -> &Path {
+    pub fn file(&self) -> &Path {
         &self.named[0].path
     }
 
     /// A path for people.
-    pub(super) fn shown(&self, path: &Path) -> PathBuf {
+    pub fn shown(&self, path: &Path) -> PathBuf {
         if path == self.here { ".".into() } else { way(&self.here, path).components().collect() }
     }
 
@@ -265,41 +281,42 @@ impl JobLayout {
     }
 
     /// The path in the command's work directory.
-    pub(super) fn there(&self, path: &Path) -> Vec<u8> {
+    pub fn there(&self, path: &Path) -> Vec<u8> {
         if path == self.base { ROOT.into() } else { [ROOT.as_bytes(), b"/", &self.below_base(path)].concat() }
     }
 
     /// The path here of one in the command's work directory.
-    pub(super) fn back(&self, there: &Path) -> Option<PathBuf> {
+    pub fn back(&self, there: &Path) -> Option<PathBuf> {
         Some(self.base.join(there.strip_prefix(ROOT).ok()?))
     }
 
     /// Whether a directory goes along, without its files.
-    pub(super) fn has_directory(&self, dir: &Path) -> bool {
+    pub fn has_directory(&self, dir: &Path) -> bool {
         self.dirs.contains(dir)
     }
 
     /// The directories that go along, for the payload.
-    pub(super) fn directories(&self) -> Vec<FileDetails> {
+    pub fn directories(&self) -> Vec<FileDetails> {
         let details = |dir: &PathBuf| {
-            let mode = dir.metadata().ok().and_then(|about| system::mode(&about)).map(|mode| mode & MODE_BITS);
+            let mode = dir.metadata().ok().and_then(|about| file_system::mode(&about)).map(|mode| mode & MODE_BITS);
             FileDetails { path: Some(BytePath(self.there(dir))), mode, ..FileDetails::default() }
         };
         self.dirs.iter().map(details).collect()
     }
 
     /// The directories that have files here which the command could look for in vain.
-    pub(super) fn incomplete_directories(&self) -> impl Iterator<Item = &PathBuf> {
+    pub fn incomplete_directories(&self) -> impl Iterator<Item = &PathBuf> {
         let is_unnamed = |entry: DirEntry| self.named.iter().all(|named| named.path != entry.path());
         self.listed.iter().filter(move |dir| dir.read_dir().into_iter().flatten().flatten().any(is_unnamed))
     }
 
-    /// The script that runs the command in [`ROOT`], without the files at the `hidden` paths.
-    pub(super) fn script(
+    /// The script that runs the command in [`ROOT`], without the files at the `hidden` paths. `renamed` has the files
+    /// that go along under a stand-in, with their real names.
+    pub fn script<'a>(
         &self,
         template: &CommandTemplate,
         number: u64,
-        sent: &[SentFile],
+        renamed: impl Iterator<Item = (String, &'a BytePath)>,
         hidden: &[PathBuf],
     ) -> String {
         let mut script = String::new();
@@ -310,9 +327,9 @@ impl JobLayout {
         for dir in self.dirs.iter().filter(|dir| **dir != self.base) {
             script.push_str(&format!("[ -d {0} ] || mkdir -p -- {0} || exit 125\n", quoted(&self.below_base(dir))));
         }
-        for (at, file) in sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none()) {
-            script.push_str(&assignment("rc_file", &file.name.0));
-            script.push_str(&format!("[ ! -e {0} ] || mv {0} \"../$rc_file\" || exit 125\n", stand_in(at)));
+        for (stand_in, name) in renamed {
+            script.push_str(&assignment("rc_file", &name.0));
+            script.push_str(&format!("[ ! -e {stand_in} ] || mv {stand_in} \"../$rc_file\" || exit 125\n"));
         }
         if self.here != self.base {
             script.push_str(&format!("cd ./{} || exit 125\n", quoted(&self.below_base(&self.here))));
@@ -321,7 +338,7 @@ impl JobLayout {
     }
 
     /// The patterns by which the other device finds the results. Without `--out`, everything comes back.
-    pub(super) fn patterns(&self) -> Vec<String> {
+    pub fn patterns(&self) -> Vec<String> {
         let pattern = |out: &Vec<u8>| Some(format!("{ROOT}/{}", std::str::from_utf8(out).ok()?));
         let patterns = self.outs.iter().map(|out| pattern(out).filter(|pattern| pattern.len() <= PATTERN_BYTES_MAX));
         let patterns = patterns.collect::<Option<Vec<_>>>().filter(|patterns| !patterns.is_empty());
@@ -329,13 +346,13 @@ impl JobLayout {
     }
 
     /// Whether a pattern of [`Self::outs`] matches a path.
-    pub(super) fn matches(&self, out: &[u8], path: &Path) -> bool {
+    pub fn matches(&self, out: &[u8], path: &Path) -> bool {
         out_matches(out, &self.below_base(path))
     }
 
     /// Whether a result comes back. Without `--out`, not if a command would hardly have written it on purpose: hidden
     /// files, and those outside of the directories that it was given.
-    pub(super) fn is_wanted(&self, path: &Path) -> bool {
+    pub fn is_wanted(&self, path: &Path) -> bool {
         if !self.outs.is_empty() {
             return self.outs.iter().any(|out| self.matches(out, path));
         }

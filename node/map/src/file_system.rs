@@ -1,0 +1,68 @@
+//! The user's files, and the calls for them that differ between Unix and Windows.
+
+#[cfg(unix)]
+mod unix_files;
+#[cfg(windows)]
+mod windows_files;
+
+#[cfg(unix)]
+pub use unix_files::*;
+#[cfg(windows)]
+pub use windows_files::*;
+
+use std::ffi::OsString;
+use std::fs::{File, Metadata};
+use std::io::{self, Read};
+use std::path::Path;
+
+/// The numbers of a file system and of a file in it.
+pub type FileId = (u64, u64);
+
+/// Opens a file, and returns its metadata as the server of a share has it now. NFS and SMB ask the server when a file is
+/// opened; FUSE only does when told to.
+pub fn open_current(path: &Path) -> io::Result<(File, Metadata)> {
+    let file = File::open(path)?;
+    // Android before version 11 kills a program that calls `statx`.
+    #[cfg(target_os = "linux")]
+    if std::env::var_os("ANDROID_ROOT").is_none() {
+        use rustix::fs::{AtFlags, StatxFlags, statx};
+        // Only its effect on the kernel's cache matters, and old kernels lack the call.
+        let _ = statx(&file, "", AtFlags::EMPTY_PATH | AtFlags::STATX_FORCE_SYNC, StatxFlags::BASIC_STATS);
+    }
+    let about = file.metadata()?;
+    Ok((file, about))
+}
+
+/// A file's name from an archive.
+#[cfg(unix)]
+pub fn file_name(bytes: Vec<u8>) -> OsString {
+    std::os::unix::ffi::OsStringExt::from_vec(bytes)
+}
+
+/// A file's name from an archive. Names on Windows are text.
+#[cfg(windows)]
+pub fn file_name(bytes: Vec<u8>) -> OsString {
+    String::from_utf8_lossy(&bytes).into_owned().into()
+}
+
+/// A path as other devices write it.
+#[cfg(unix)]
+pub fn path_bytes(path: &Path) -> Vec<u8> {
+    path.as_os_str().as_encoded_bytes().to_vec()
+}
+
+/// A path as other devices write it: they separate its parts with slashes.
+#[cfg(windows)]
+pub fn path_bytes(path: &Path) -> Vec<u8> {
+    path.to_string_lossy().replace('\\', "/").into_bytes()
+}
+
+/// The hash that a file has as a blob.
+pub fn hash_of(path: &Path) -> io::Result<String> {
+    let mut hasher = blake3::Hasher::new();
+    let (mut file, mut part) = (File::open(path)?, vec![0; 256 * 1024]);
+    while let length @ 1.. = file.read(&mut part)? {
+        hasher.update(&part[..length]);
+    }
+    Ok(hasher.finalize().to_hex().to_string())
+}

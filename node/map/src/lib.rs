@@ -1,0 +1,16 @@
+//! The local side of running a command for many files: the script for each file, the places of its files on the other
+//! device, the journal of what is done, and the search for new files. Knows neither nodes nor terminals.
+
+#![forbid(unsafe_code)]
+
+mod error;
+pub mod file_system;
+pub mod journal;
+pub mod layout;
+pub mod presence;
+pub mod replacement;
+pub mod template;
+pub mod turns;
+pub mod watch;
+
+pub use error::MapError;
