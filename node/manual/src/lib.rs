@@ -58,6 +58,7 @@ pub static PAGES: &[ManualPage] = pages! {
     "tasks"
     "task-types"
     "files"
+    "software"
     "storage"
     "batches-and-flows"
     "schedules"

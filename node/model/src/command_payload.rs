@@ -49,6 +49,9 @@ pub struct CommandPayload<'a> {
     /// Longest run in seconds, in addition to the task's own timeout.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub timeout: LazyField<'a, f64>,
+    /// The software that the command needs: the entries of a [`SoftwareRequest`](crate::software_request::SoftwareRequest).
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub with: LazyField<'a, Vec<String>>,
 }
 
 /// A file in the `in` of a payload or in the `files` of a result, so that a result's files can be passed on.

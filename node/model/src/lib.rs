@@ -33,6 +33,7 @@ pub mod reports;
 pub mod request;
 pub mod routes;
 pub mod schedule;
+pub mod software_request;
 pub mod states;
 pub mod stats;
 pub mod task_data;

@@ -66,7 +66,7 @@ pub const BUILT_IN: &[TypeDescriptor] = &[
         own_limits: false,
         check: if_built!(unix, command::CHECK),
         texts: &["command", "cwd", "stdin"],
-        text_lists: &["argv", "env"],
+        text_lists: &["argv", "env", "with"],
         line: &["command", "argv"],
         needs: PayloadNeeds::Program,
         quantities: &[("timeout", Seconds), ("shell", Switch)],

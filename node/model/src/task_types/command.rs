@@ -14,11 +14,12 @@ use serde_json::Value;
 
 use super::data::{DataInput, data_inputs};
 use crate::payload_fields::{PayloadCheck, PayloadFields};
+use crate::software_request::SoftwareRequest;
 use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 
-const FIELDS: [&str; 11] =
-    ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "data", "out"];
+const FIELDS: [&str; 12] =
+    ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "data", "out", "with"];
 
 pub(super) const CHECK: PayloadCheck =
     PayloadCheck { fields: |_| &FIELDS, read: |payload| CheckedCommand::read(payload).map(drop) };
@@ -65,6 +66,8 @@ pub struct CheckedCommand {
     pub directories: Vec<(PathBuf, Option<u32>)>,
     /// The submitter's umask.
     pub umask: Option<u32>,
+    /// The packages that it needs; empty for most commands.
+    pub software: SoftwareRequest,
 }
 
 /// Data for the standard input.
@@ -161,6 +164,8 @@ impl CheckedCommand {
             input_archive: archive.transpose()?,
             directories,
             umask: details.umask,
+            software: SoftwareRequest::parse(fields.strings("with")?.unwrap_or_default())
+                .map_err(|error| TaskError::invalid(format!("`with`: {error}")))?,
             output_globs: output_globs(fields.strings("out")?.unwrap_or_default())?,
         })
     }
@@ -335,6 +340,7 @@ mod tests {
             input_archive: None,
             directories: Vec::new(),
             umask: None,
+            software: SoftwareRequest::default(),
             output_globs: vec!["*.png".into()],
         };
         assert_eq!(CheckedCommand::read(&full).unwrap(), expected);

@@ -1,0 +1,174 @@
+//! The software that a command names in `with`: packages of conda-forge, and wheels. Checks the entries and gives them one
+//! spelling. Does not know whether the packages exist.
+//!
+//! Entries become arguments of package tools, so none can name a host, a path, another channel or an option.
+
+mod conda;
+mod pip;
+#[cfg(test)]
+mod tests;
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use std::fmt;
+
+/// The start of an entry that names a wheel.
+const PIP: &str = "pip:";
+/// The start of an entry that limits the versions of a wheel, in case another one depends on it.
+const CONSTRAINT: &str = "pip-constraint:";
+
+/// Most entries of a request.
+const ENTRIES_MAX: usize = 1000;
+/// Longest entry, in bytes.
+const ENTRY_BYTES_MAX: usize = 1024;
+/// Most bytes of all entries: half of what a payload may have without becoming a blob.
+const BYTES_MAX: usize = rc_scheduler::PAYLOAD_BYTES_MAX / 2;
+
+/// A checked request for software. Order, repetition, spaces and the spelling of names make no difference.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "Vec<String>", into = "Vec<String>")]
+pub struct SoftwareRequest {
+    conda: Vec<String>,
+    pip: Vec<String>,
+    constraints: Vec<String>,
+}
+
+/// A request for software that is not valid. The message names the entry or the line, and the cause.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidSoftware(String);
+
+impl InvalidSoftware {
+    fn of_entry(entry: &str, why: &str) -> Self {
+        let shown: String = entry.chars().take(80).collect();
+        Self(format!("{shown:?}: {why}"))
+    }
+}
+
+impl SoftwareRequest {
+    /// Reads the entries of `with`.
+    ///
+    /// # Errors
+    /// An entry is not valid, or there are too many.
+    pub fn parse(entries: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Self, InvalidSoftware> {
+        let mut request = Self::default();
+        for entry in entries {
+            let entry = entry.as_ref().trim();
+            request.add(entry).map_err(|why| InvalidSoftware::of_entry(entry, &why))?;
+        }
+        for list in [&mut request.conda, &mut request.pip, &mut request.constraints] {
+            list.sort_unstable();
+            list.dedup();
+        }
+        if request.pip.is_empty() {
+            request.constraints.clear();
+        }
+        let entries = request.entries();
+        let (count, bytes) = (entries.len(), entries.iter().map(String::len).sum::<usize>());
+        if count > ENTRIES_MAX || bytes > BYTES_MAX {
+            let limit = format!("the limit is {ENTRIES_MAX} packages with {BYTES_MAX} bytes");
+            return Err(InvalidSoftware(format!("{count} packages are named with {bytes} bytes; {limit}")));
+        }
+        Ok(request)
+    }
+
+    /// Reads the field `with` of a command's payload. The request is empty if there is none.
+    ///
+    /// # Errors
+    /// As [`Self::parse`], or the field is not a list of strings.
+    pub fn of_payload(json: &[u8]) -> Result<Self, InvalidSoftware> {
+        #[derive(Deserialize)]
+        struct SoftwareField<'a> {
+            #[serde(borrow)]
+            with: Option<&'a RawValue>,
+        }
+        let with = match serde_json::from_slice(json) {
+            Ok(SoftwareField { with: Some(with) }) if json.trim_ascii_start().starts_with(b"{") => with,
+            Err(error) if error.to_string().starts_with("duplicate field") => {
+                return Err(InvalidSoftware("the field is given twice".to_owned()));
+            }
+            _ => return Ok(Self::default()),
+        };
+        let entries = serde_json::from_str::<Vec<String>>(with.get());
+        Self::parse(entries.map_err(|_| InvalidSoftware("it must be a list of strings".to_owned()))?)
+    }
+
+    fn add(&mut self, entry: &str) -> Result<(), String> {
+        if entry.len() > ENTRY_BYTES_MAX {
+            return Err(format!("it is longer than {ENTRY_BYTES_MAX} bytes"));
+        }
+        if entry.contains("{{") {
+            return Err("software must be known when the task is submitted, so it cannot be a placeholder".to_owned());
+        }
+        match (entry.strip_prefix(PIP), entry.strip_prefix(CONSTRAINT)) {
+            (Some(requirement), _) => self.pip.push(pip::normalised(requirement)?),
+            (_, Some(constraint)) => self.constraints.push(pip::constraint(constraint)?),
+            _ => self.conda.push(conda::normalised(entry)?),
+        }
+        Ok(())
+    }
+
+    /// Whether it names no package.
+    pub const fn is_empty(&self) -> bool {
+        self.conda.is_empty() && self.pip.is_empty()
+    }
+
+    /// The packages of conda-forge, such as `python=3.13`.
+    pub fn conda(&self) -> &[String] {
+        &self.conda
+    }
+
+    /// The wheels, as requirements of PEP 508 such as `pillow>=10`.
+    pub fn pip(&self) -> &[String] {
+        &self.pip
+    }
+
+    /// Limits on the versions of wheels, which install nothing by themselves.
+    pub fn constraints(&self) -> &[String] {
+        &self.constraints
+    }
+
+    /// The entries for `with`. Equal requests have equal entries.
+    pub fn entries(&self) -> Vec<String> {
+        let lists = [("", &self.conda), (PIP, &self.pip), (CONSTRAINT, &self.constraints)];
+        lists.into_iter().flat_map(|(start, list)| list.iter().map(move |entry| format!("{start}{entry}"))).collect()
+    }
+}
+
+impl fmt::Display for SoftwareRequest {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.entries().join(" "))
+    }
+}
+
+impl TryFrom<Vec<String>> for SoftwareRequest {
+    type Error = InvalidSoftware;
+
+    fn try_from(entries: Vec<String>) -> Result<Self, InvalidSoftware> {
+        Self::parse(entries)
+    }
+}
+
+impl From<SoftwareRequest> for Vec<String> {
+    fn from(request: SoftwareRequest) -> Self {
+        request.entries()
+    }
+}
+
+/// Splits a text after the name of a package.
+fn split_name(text: &str) -> (&str, &str) {
+    text.split_at(text.find(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c)).unwrap_or(text.len()))
+}
+
+/// Whether package tools would take a name for that of a file.
+fn is_file_name(name: &str) -> bool {
+    const ENDINGS: [&str; 13] =
+        ["bz2", "conda", "gz", "json", "lock", "tar", "tgz", "toml", "txt", "whl", "yaml", "yml", "zip"];
+    // These are packages.
+    !name.to_ascii_lowercase().starts_with("ruamel.")
+        && name.rsplit_once('.').is_some_and(|(_, ending)| ENDINGS.contains(&ending.to_ascii_lowercase().as_str()))
+}
+
+/// The reason for refusing a URL or a path.
+const NAMES_ONLY: &str =
+    "packages are named, not given by URL or path; a mirror is a setting of the device that downloads";
