@@ -4,8 +4,6 @@
 //! queues and the network are unknown to it. The executor enforces time limits, stops tasks and catches panics.
 
 mod registry;
-#[cfg(unix)]
-mod removal;
 mod setup;
 
 pub mod echo;
@@ -28,6 +26,8 @@ pub mod wasm;
 pub mod workers;
 
 use rc_node_model::handler::TaskHandler;
+#[cfg(unix)]
+use rc_node_sandbox::removal;
 pub(crate) use rc_scheduler::DeviceFault;
 pub use registry::{HandlerRegistry, RegistryError};
 pub use setup::{HandlerSetup, SetupError};

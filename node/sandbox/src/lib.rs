@@ -36,6 +36,8 @@ mod own_process;
 mod plain;
 #[cfg(unix)]
 mod process;
+#[cfg(unix)]
+pub mod removal;
 mod report;
 #[cfg(unix)]
 mod survivors;
@@ -127,14 +129,23 @@ const WORK: &str = "/task";
 /// hidden.
 pub const DATA_DIR: &str = "rc-node-data";
 
-/// The path under which a program with its own file system sees a path that it may read.
+/// The beginning of the name of the directory with installed software. A program with its own file system sees a granted
+/// subdirectory, whose name has 32 hex digits, in a top-level directory of this name: packages need a short, plain path.
+pub const SOFTWARE_DIR: &str = "rc-node-software";
+
+/// The path under which a program with its own file system sees a granted path.
 #[cfg(unix)]
 fn mounted_at(path: &std::path::Path) -> PathBuf {
     // A directory of the owner may have that name, too.
-    let is_hash = |name: &[u8]| name.len() == 64 && name.iter().all(u8::is_ascii_hexdigit);
+    let is_hex = |name: &[u8], digits: usize| name.len() == digits && name.iter().all(u8::is_ascii_hexdigit);
     match path.iter().rev().take(3).collect::<Vec<_>>()[..] {
-        [name, hash, dir] if dir == DATA_DIR && is_hash(hash.as_encoded_bytes()) => {
+        [name, hash, dir] if dir == DATA_DIR && is_hex(hash.as_encoded_bytes(), 64) => {
             PathBuf::from("/").join(DATA_DIR).join(name)
+        }
+        [name, dir, ..]
+            if dir.as_encoded_bytes().starts_with(SOFTWARE_DIR.as_bytes()) && is_hex(name.as_encoded_bytes(), 32) =>
+        {
+            PathBuf::from("/").join(SOFTWARE_DIR).join(name)
         }
         _ => path.to_owned(),
     }
@@ -288,10 +299,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_data_of_commands_is_seen_at_another_path() {
+    fn only_data_and_installed_software_are_seen_at_another_path() {
         let seen = |path: &str| mounted_at(path.as_ref());
         assert_eq!(seen(&format!("/base/rc-node-data/{}/12ab", "0f".repeat(32))), PathBuf::from("/rc-node-data/12ab"));
-        for path in ["/srv/rc-node-data", "/srv/rc-node-data/photos", "/srv/rc-node-data/venv/bin"] {
+        let software = format!("/rc-node-software/{}", "0f".repeat(16));
+        assert_eq!(seen(&format!("/my disk{software}")), PathBuf::from(software));
+        for path in
+            ["/srv/rc-node-software/bin", "/srv/rc-node-data", "/srv/rc-node-data/photos", "/srv/rc-node-data/venv/bin"]
+        {
             assert_eq!(seen(path), PathBuf::from(path));
         }
     }

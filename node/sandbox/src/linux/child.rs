@@ -10,10 +10,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::super::WORK;
 use super::super::limits::{RlimitResource, set};
 use super::super::sys::check;
 use super::super::user::{TaskUser, give_up_capabilities};
+use super::super::{WORK, mounted_at};
 use super::landlock::{LandlockSupport, confine, forbids_moves};
 use super::privilege::{die_with_parent, no_new_privileges};
 use super::seccomp::{SeccompProfile, install};
@@ -133,6 +133,7 @@ impl PreparedLaunch {
         if self.launch.namespaces {
             // Its file system contains nothing else.
             read.push("/".into());
+            write = write.iter().map(|path| mounted_at(path)).collect();
             write.push("/dev".into());
             write.push(WORK.into());
         } else {

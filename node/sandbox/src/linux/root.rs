@@ -51,9 +51,8 @@ fn assemble(start: &PreparedLaunch) -> io::Result<()> {
     };
     // System paths are mounted read-only anyway, even if write access was granted.
     let system = |path: &Path| view::SYSTEM.iter().any(|shown| path.starts_with(shown));
-    let read = launch.read.iter().map(path_of).map(|path| (path, mounted_at(path)));
-    let write = launch.write.iter().map(path_of).map(|path| (path, path.to_owned()));
-    let all = read.chain(write).filter(|(_, seen)| !system(seen));
+    let all = launch.read.iter().chain(&launch.write).map(path_of).map(|path| (path, mounted_at(path)));
+    let all = all.filter(|(_, seen)| !system(seen));
     let granted: Vec<_> = all.map(open).collect::<Result<_, _>>()?;
     mount(c"tmpfs", Path::new(STAGING), Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=4m"))?;
 
@@ -111,9 +110,9 @@ fn enter(start: &PreparedLaunch) -> io::Result<()> {
     rustix::process::chdir("/")?;
     set_attributes(Path::new("/"), ATTR_RDONLY | ATTR_NOSUID, 0, true)?;
     set_attributes(Path::new(WORK), ATTR_NODEV, ATTR_RDONLY, false)?;
-    for path in start.launch.write.iter().map(path_of) {
+    for path in start.launch.write.iter().map(path_of).map(mounted_at) {
         if !view::SYSTEM.iter().any(|shown| path.starts_with(shown)) {
-            set_attributes(path, 0, ATTR_RDONLY, true)?;
+            set_attributes(&path, 0, ATTR_RDONLY, true)?;
         }
     }
     // SAFETY: a text and its length.

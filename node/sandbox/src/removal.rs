@@ -22,7 +22,7 @@ const PASSES_MAX: usize = 8;
 ///
 /// # Errors
 /// Something could not be removed; part of the tree may be gone.
-pub(super) fn remove_tree(parent: BorrowedFd<'_>, name: &Path, unlock: bool) -> io::Result<()> {
+pub fn remove_tree(parent: BorrowedFd<'_>, name: &Path, unlock: bool) -> io::Result<()> {
     let name = CString::new(name.as_os_str().as_bytes())?;
     let mut number = [0; 8];
     getrandom::fill(&mut number).map_err(io::Error::other)?;
@@ -47,7 +47,10 @@ pub(super) fn remove_tree(parent: BorrowedFd<'_>, name: &Path, unlock: bool) -> 
 }
 
 /// Removes the directory at `path` as [`remove_tree`] does, with `unlock`.
-pub(super) fn remove_path(path: &Path) -> io::Result<()> {
+///
+/// # Errors
+/// As for [`remove_tree`].
+pub fn remove_path(path: &Path) -> io::Result<()> {
     let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(io::Error::from(io::ErrorKind::InvalidInput));
     };
