@@ -14,6 +14,7 @@ mod discovery;
 mod failover;
 mod failure;
 mod flow;
+mod hardware;
 mod host;
 mod hosts;
 mod lan;

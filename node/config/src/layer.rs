@@ -111,7 +111,8 @@ settings! {
         => |to, is_off| to.node.mdns = !is_off,
 
     /// Permissions for tasks, besides harmless computing, separated by commas: the task types command,
-    /// file_operation and http_request, and the permissions network_access, read_files and write_files
+    /// file_operation and http_request, the permissions network_access, read_files and write_files, and hardware:
+    /// gpu, camera and other sensors
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     allow: Vec<String> = "RC_NODE_ALLOW"
         => |to, texts| to.node.allow.append(&mut values::words("allow", texts)?),

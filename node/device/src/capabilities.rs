@@ -4,6 +4,7 @@
 //! is forbidden (many are on phones) or returns an impossible value leaves its field unknown, never wrong. Knows
 //! neither tasks nor the cluster nor the owner's policy.
 
+mod access;
 #[cfg(any(target_os = "linux", target_os = "android", test))]
 mod cgroup;
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
@@ -24,6 +25,7 @@ mod termux;
 #[cfg(any(windows, test))]
 mod windows;
 
+pub use access::{GpuFiles, HardwareFiles, SENSOR_KINDS, gpu_files, sensor_files};
 pub use sampler::DeviceSampler;
 
 use std::path::PathBuf;
@@ -98,13 +100,13 @@ pub struct BatteryState {
 struct SystemDirs {
     proc: PathBuf,
     sys: PathBuf,
-    #[cfg(any(target_os = "linux", target_os = "android", test))]
+    dev: PathBuf,
     etc: PathBuf,
     /// The directory of the system's helper programs; `None` to search the `PATH`.
     bin: Option<PathBuf>,
 }
 
-/// A directory that replaces the system's own `proc`, `sys`, `etc` and `bin`, to test how a device behaves when its
+/// A directory that replaces the system's own `proc`, `sys`, `dev`, `etc` and `bin`, to test how a device behaves when its
 /// battery runs low or its files are forbidden.
 const ROOT_VARIABLE: &str = "RC_NODE_SENSORS";
 
@@ -137,7 +139,7 @@ impl SystemDirs {
         Self {
             proc: root.join("proc"),
             sys: root.join("sys"),
-            #[cfg(any(target_os = "linux", target_os = "android", test))]
+            dev: root.join("dev"),
             etc: root.join("etc"),
             bin: Some(root.join("bin")),
         }

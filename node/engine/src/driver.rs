@@ -8,6 +8,7 @@
 
 mod alarm;
 mod answer;
+mod attempt_variables;
 mod attempts;
 mod blob_replicas;
 mod blob_staging;

@@ -10,6 +10,8 @@ pub mod checkup;
 #[cfg(unix)]
 mod command;
 mod error;
+#[cfg(unix)]
+mod hardware;
 mod hooks;
 pub mod invitations;
 mod local_device;

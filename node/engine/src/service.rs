@@ -11,6 +11,7 @@ mod devices;
 mod each_device;
 mod earlier_releases;
 mod flows;
+mod hardware;
 mod known_devices;
 mod listed_devices;
 mod members;

@@ -37,6 +37,18 @@ const fn names<const N: usize>(all: bool) -> [&'static str; N] {
     names
 }
 
+/// The word with which an owner lets commands use the device's GPUs.
+#[doc(hidden)]
+pub const GPU_PERMISSION: &str = "gpu";
+
+/// The variable of an attempt that requires a GPU: the number of the one that it has, or nothing if it has none.
+#[doc(hidden)]
+pub const GPU_VARIABLE: &str = "RC_GPU";
+
+/// The variable with the sensors that an attempt requires, separated by commas.
+#[doc(hidden)]
+pub const SENSORS_VARIABLE: &str = "RC_SENSORS";
+
 /// Longest time in a request, in seconds: one year.
 pub const SECONDS_MAX: f64 = 31_536_000.0;
 

@@ -116,7 +116,7 @@ pub use sys::own_usage;
 #[cfg(unix)]
 pub use tree::TreeUsage;
 #[cfg(unix)]
-pub use user::{TaskUser, task_user};
+pub use user::{TaskUser, may_use_device, task_user};
 #[cfg(unix)]
 pub use worker::{WorkerGrants, WorkerRestrictions};
 

@@ -4,6 +4,9 @@
 
 use std::io;
 use std::io::Read;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::OnceLock;
 
 use super::sys::check;
 
@@ -12,7 +15,7 @@ use super::sys::check;
 pub struct TaskUser {
     /// User id.
     pub uid: u32,
-    /// Group id. The user has no other groups.
+    /// Group id. Of other groups, the user has at most `render` and `video`.
     pub gid: u32,
 }
 
@@ -22,6 +25,10 @@ const OWN_NAME: &str = "rc-node-task";
 const NOBODY: TaskUser = TaskUser { uid: 65_534, gid: 65_534 };
 /// Stands for root without its rights, where there is no other user.
 const ONLY_ROOT: TaskUser = TaskUser { uid: 0, gid: 0 };
+/// The groups that may use GPUs and cameras.
+const HARDWARE_GROUPS: [&str; 2] = ["render", "video"];
+/// Those of them to which the owner has added [`OWN_NAME`]. They are looked up before any fork.
+static OWN_GROUPS: OnceLock<Vec<libc::gid_t>> = OnceLock::new();
 /// Most bytes that are read of the list of accounts.
 const PASSWD_BYTES_MAX: u64 = 4 << 20;
 
@@ -40,11 +47,14 @@ pub fn task_user() -> TaskUser {
     if !uid.is_root() {
         return TaskUser { uid: uid.as_raw(), gid: gid.as_raw() };
     }
-    let accounts = read_accounts();
+    let accounts = read_list("/etc/passwd");
     let named = |name: &str| accounts.lines().find_map(|line| account(line, name));
     let map = |name: &str| std::fs::read_to_string(name).unwrap_or_default();
     let (users, groups) = (map("/proc/self/uid_map"), map("/proc/self/gid_map"));
     let exists = |user: &TaskUser| is_mapped(&users, user.uid) && is_mapped(&groups, user.gid);
+    OWN_GROUPS.get_or_init(|| {
+        read_list("/etc/group").lines().filter_map(own_group).filter(|gid| is_mapped(&groups, *gid)).collect()
+    });
     [named(OWN_NAME), named("nobody"), Some(NOBODY)].into_iter().flatten().find(exists).unwrap_or(ONLY_ROOT)
 }
 
@@ -58,9 +68,9 @@ fn is_mapped(map: &str, id: u32) -> bool {
     map.trim().is_empty() || map.lines().any(has)
 }
 
-fn read_accounts() -> String {
+fn read_list(path: &str) -> String {
     let mut bytes = Vec::new();
-    if let Ok(file) = std::fs::File::open("/etc/passwd") {
+    if let Ok(file) = std::fs::File::open(path) {
         // A partly read list only means that fewer accounts are found.
         let _ = file.take(PASSWD_BYTES_MAX).read_to_end(&mut bytes);
     }
@@ -77,6 +87,35 @@ fn account(line: &str, name: &str) -> Option<TaskUser> {
     (uid != 0 && gid != 0).then_some(TaskUser { uid, gid })
 }
 
+/// Reads the id from a line of the list of groups, if it is one for hardware and has the tasks' account as a member.
+fn own_group(line: &str) -> Option<libc::gid_t> {
+    let [name, _, gid, members] = line.split(':').collect::<Vec<_>>()[..] else { return None };
+    let is_own = HARDWARE_GROUPS.contains(&name) && members.split(',').any(|member| member == OWN_NAME);
+    gid.parse().ok().filter(|gid| is_own && *gid != 0)
+}
+
+fn own_groups() -> &'static [libc::gid_t] {
+    OWN_GROUPS.get().map_or(&[], Vec::as_slice)
+}
+
+/// Whether programs may read and write a device node. `other` is their user, if that is not the node's.
+#[doc(hidden)]
+pub fn may_use_device(path: &Path, other: Option<TaskUser>) -> bool {
+    use rustix::fs::Access;
+    let Some(user) = other else { return rustix::fs::access(path, Access::READ_OK | Access::WRITE_OK).is_ok() };
+    path.metadata().is_ok_and(|node| {
+        let is_member = node.gid() == user.gid || own_groups().contains(&node.gid());
+        let bits = if node.uid() == user.uid {
+            0o600
+        } else if is_member {
+            0o060
+        } else {
+            0o006
+        };
+        node.mode() & bits == bits
+    })
+}
+
 /// Drops root permanently; does nothing for other users. Makes only system calls.
 ///
 /// # Errors
@@ -88,10 +127,10 @@ pub(super) fn drop_root(user: TaskUser) -> io::Result<()> {
     if user == ONLY_ROOT {
         return give_up_capabilities();
     }
-    // SAFETY: plain integers, and an empty list of groups. For root, each call changes the real, effective and saved
+    // SAFETY: plain integers, and a list with its length. For root, each call changes the real, effective and saved
     // id.
     unsafe {
-        check(libc::setgroups(0, std::ptr::null()))?;
+        check(libc::setgroups(own_groups().len() as _, own_groups().as_ptr()))?;
         check(libc::setgid(user.gid))?;
         check(libc::setuid(user.uid))?;
     }
@@ -125,6 +164,13 @@ fn give_up_capabilities() -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_groups_for_hardware_are_kept() {
+        let lines =
+            ["render:x:105:ann,rc-node-task", "video:x:44:ann", "sudo:x:27:rc-node-task", "video:x:0:rc-node-task"];
+        assert_eq!(lines.map(own_group), [Some(105), None, None, None]);
+    }
 
     #[test]
     fn only_mapped_users_exist() {

@@ -1,6 +1,6 @@
 //! Detects graphics CPUs and sensors, once at the start.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::{NO_GPU, SystemDirs, entries, read_text};
 
@@ -30,7 +30,7 @@ fn shows_devices(roots: &SystemDirs) -> bool {
 /// virtual machines do not count, because they cannot compute.
 pub(super) fn gpu(roots: &SystemDirs) -> Option<String> {
     let cards = entries(roots.sys.join("class/drm"));
-    let is_card = |path: &&std::path::PathBuf| {
+    let is_card = |path: &&PathBuf| {
         let number = path.file_name().and_then(|name| name.to_str()).and_then(|name| name.strip_prefix("card"));
         // `card0-HDMI-A-1` is a connector.
         number.is_some_and(|number| !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit()))
@@ -41,7 +41,7 @@ pub(super) fn gpu(roots: &SystemDirs) -> Option<String> {
     found.into_iter().next().or_else(|| shows_devices(roots).then(|| NO_GPU.to_owned()))
 }
 
-fn card_name(card: &Path) -> Option<String> {
+pub(super) fn card_name(card: &Path) -> Option<String> {
     let maker = match read_text(card.join("device/vendor")).as_deref() {
         Some("0x10de") => Some("nvidia"),
         Some("0x1002") => Some("amd"),
@@ -75,25 +75,25 @@ pub(super) fn maker(model: &str) -> &'static str {
 
 /// Kinds of sensors, ordered by name.
 pub(super) fn sensors(roots: &SystemDirs) -> Option<Vec<String>> {
-    let mut found: Vec<&str> = Vec::new();
-    for device in entries(roots.sys.join("bus/iio/devices")) {
-        for file in entries(&device) {
-            let name = file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-            found.extend(CHANNELS.iter().filter(|(channel, _)| name.starts_with(channel)).map(|(_, kind)| kind));
-        }
-    }
-    if !entries(roots.sys.join("class/gnss")).is_empty() {
-        found.push("gps");
-    }
-    let videos = entries(roots.sys.join("class/video4linux"));
-    // Boards also list their video codecs as video devices; those with the USB camera driver are cameras.
-    let is_camera =
-        |dir: &std::path::PathBuf| read_text(dir.join("device/uevent")).is_some_and(|t| t.contains("DRIVER=uvcvideo"));
-    if videos.iter().any(is_camera) {
-        found.push("camera");
-    }
-    let found = named(found);
+    let found = named(sensor_devices(roots).into_iter().map(|(kind, _)| kind).collect());
     (!found.is_empty() || shows_devices(roots)).then_some(found)
+}
+
+/// The entries of sensors in `/sys`, with their kinds.
+pub(super) fn sensor_devices(roots: &SystemDirs) -> Vec<(&'static str, PathBuf)> {
+    let mut found = Vec::new();
+    for device in entries(roots.sys.join("bus/iio/devices")) {
+        let files = entries(&device);
+        let names = || files.iter().filter_map(|file| file.file_name()?.to_str());
+        let kinds = CHANNELS.iter().filter(|(channel, _)| names().any(|name| name.starts_with(channel)));
+        found.extend(kinds.map(|(_, kind)| (*kind, device.clone())));
+    }
+    found.extend(entries(roots.sys.join("class/gnss")).into_iter().map(|device| ("gps", device)));
+    // Boards also list their video codecs as video devices; those with the USB camera driver are cameras.
+    let is_camera = |dir: &PathBuf| read_text(dir.join("device/uevent")).is_some_and(|t| t.contains("DRIVER=uvcvideo"));
+    let videos = entries(roots.sys.join("class/video4linux"));
+    found.extend(videos.into_iter().filter(is_camera).map(|device| ("camera", device)));
+    found
 }
 
 /// Parses the output of `termux-sensor -l`; `None` if it is anything else.

@@ -15,6 +15,8 @@ pub(crate) struct OwnerSettings {
     pub(crate) tags: BTreeSet<String>,
     /// Sensors in addition to the detected ones.
     pub(crate) sensors: BTreeSet<String>,
+    /// The makers of the GPUs that commands may use.
+    pub(crate) gpus: Vec<String>,
     /// The speed of the network link, if the owner states it: most radios do not report theirs.
     pub(crate) bandwidth_kbps: Option<u64>,
     pub(crate) max_concurrent_tasks: u32,
@@ -60,10 +62,12 @@ impl OwnerSettings {
     /// Combines the measurements with the owner's settings.
     pub(crate) fn capacity(&self, now: &DeviceCapabilities) -> Capacity {
         let ppm = |permille: u32| permille.saturating_mul(1000).min(1_000_000);
+        let seen = now.gpu.iter().filter(|gpu| *gpu != NO_GPU && self.gpus.is_empty());
+        let makers = seen.chain(&self.gpus).map(|maker| format!("{}{}", Capacity::GPU_MAKER_TAG, maker.to_lowercase()));
         Capacity {
             name: self.name.clone(),
             role: Some(self.role),
-            tags: self.tags.clone(),
+            tags: self.tags.iter().cloned().chain(makers).collect(),
             platform: now.platform.clone(),
             arch: now.arch.clone(),
             os_version: now.os_version.clone().unwrap_or_default(),
@@ -74,7 +78,8 @@ impl OwnerSettings {
             memory_available_bytes: now.memory_available_bytes,
             storage_total_bytes: now.storage_total_bytes,
             storage_available_bytes: now.storage_available_bytes,
-            gpu: now.gpu.as_ref().map(|gpu| gpu != NO_GPU),
+            gpu: if self.gpus.is_empty() { now.gpu.as_ref().map(|gpu| gpu != NO_GPU) } else { Some(true) },
+            gpus: self.gpus.clone(),
             sensors: self.sensors(now),
             battery_ppm: now.battery.and_then(|b| b.level_percent).map(|percent| ppm(u32::from(percent) * 10)),
             charging: now.battery.and_then(|b| b.charging),
@@ -162,6 +167,7 @@ mod tests {
             role: Role::Mobile,
             tags: BTreeSet::new(),
             sensors: sensors.iter().map(|name| (*name).to_owned()).collect(),
+            gpus: Vec::new(),
             bandwidth_kbps: None,
             max_concurrent_tasks: 1,
             task_types: BTreeSet::new(),

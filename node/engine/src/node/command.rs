@@ -7,7 +7,7 @@ use rc_node_config::NodeConfig;
 use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_limits::FILESYSTEM;
-use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, is_closed, sweep_work_root};
+use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, HardwareGrants, is_closed, sweep_work_root};
 use rc_node_runner::handlers::script::ScriptHandler;
 use rc_node_sandbox::{CgroupFactory, DATA_DIR, Sandbox, SandboxConfig, SandboxTier, own_executable};
 use serde_json::Value;
@@ -91,11 +91,22 @@ fn sweep_data(data_dir: &Path) {
 }
 
 /// Creates a task type for each program that the owner configured.
-pub(crate) fn scripts(config: &NodeConfig, shelter: &Arc<Sandbox>) -> Vec<Arc<dyn TaskHandler>> {
+pub(crate) fn scripts(
+    config: &NodeConfig,
+    shelter: &Arc<Sandbox>,
+    hardware: &Arc<HardwareGrants>,
+) -> Vec<Arc<dyn TaskHandler>> {
     let network = config.allow.contains(TaskPermission::NetworkAccess.as_str());
     let program = |(name, argv): (&String, &Vec<String>)| -> Arc<dyn TaskHandler> {
         let (name, argv, shelter) = (name.clone(), argv.clone(), Arc::clone(shelter));
-        Arc::new(OwnProgram { name, argv, network, software: config.software.clone(), shelter })
+        Arc::new(OwnProgram {
+            name,
+            argv,
+            network,
+            software: config.software.clone(),
+            shelter,
+            hardware: Arc::clone(hardware),
+        })
     };
     config.scripts.iter().map(program).collect()
 }
@@ -108,6 +119,7 @@ struct OwnProgram {
     network: bool,
     software: Vec<PathBuf>,
     shelter: Arc<Sandbox>,
+    hardware: Arc<HardwareGrants>,
 }
 
 impl OwnProgram {
@@ -119,7 +131,7 @@ impl OwnProgram {
         let argv: Vec<_> = self.argv.iter().map(|word| text(word).unwrap_or_else(|| word.clone())).collect();
         let grants = CommandGrants { network: self.network, read: true, write: false, paths: files.clone() };
         let command = CommandHandler::new(Arc::clone(&self.shelter), self.shelter.work_root().to_owned(), grants);
-        let command = command.with_software(&self.software);
+        let command = command.with_software(&self.software).with_hardware(Arc::clone(&self.hardware));
         // Without a file sandbox, a request for certain files would be refused.
         let held = command.enforces().contains(&FILESYSTEM);
         ScriptHandler::new(&self.name, &argv, if held { files } else { Vec::new() }, Arc::new(command))

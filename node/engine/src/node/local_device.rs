@@ -64,17 +64,22 @@ impl LocalDevice {
         let latest: LatestSample = Arc::new(RwLock::new(sampler.capabilities().clone()));
         let hosts: Arc<MemberAddresses> = Arc::default();
         #[cfg(unix)]
-        let scripts = shelter.as_ref().map_or_else(Vec::new, |shelter| command::scripts(config, shelter));
+        let hardware =
+            Arc::new(shelter.as_ref().map(|shelter| super::hardware::grants(config, shelter)).unwrap_or_default());
         #[cfg(unix)]
-        let command = shelter.map(|shelter| command::handler(config, shelter));
+        let gpus = hardware.gpus.iter().map(|gpu| gpu.maker.clone()).collect();
+        #[cfg(unix)]
+        let scripts = shelter.as_ref().map_or_else(Vec::new, |shelter| command::scripts(config, shelter, &hardware));
+        #[cfg(unix)]
+        let command = shelter.map(|shelter| command::handler(config, shelter).with_hardware(hardware));
         #[cfg(unix)]
         let enforces = command.iter().flat_map(|command| command.enforces()).map(str::to_owned).collect();
         #[cfg(not(unix))]
-        let (command, scripts, enforces) = (None, Vec::new(), BTreeSet::new());
+        let (command, scripts, enforces, gpus) = (None, Vec::new(), BTreeSet::new(), Vec::new());
         let name = DeviceName::new(config.name.clone(), &config.data_dir, config.name_from.take());
         let published = PublishedCapacity::default();
         let types = types::registry(config, name.clone(), (&latest, &published), &hosts, command, scripts)?;
-        let owner = owner(config, &types, enforces);
+        let owner = owner(config, &types, enforces, gpus);
         let download_permit = download_permit(&types, &sandbox, &alone);
         let mut controller = controller(config, &sampler)?;
         let first = first_capacity(&mut controller, &owner, &sampler);
@@ -113,12 +118,13 @@ fn download_permit(types: &OfferedTypes, sandbox: &SandboxReport, alone: &BTreeS
     types.url_opener.clone().filter(|_| is_permitted).map(|opener| DownloadPermit { opener, for_others })
 }
 
-fn owner(config: &NodeConfig, types: &OfferedTypes, enforces: BTreeSet<String>) -> OwnerSettings {
+fn owner(config: &NodeConfig, types: &OfferedTypes, enforces: BTreeSet<String>, gpus: Vec<String>) -> OwnerSettings {
     OwnerSettings {
         name: config.name.clone(),
         role: config.role,
         tags: config.tags.clone(),
         sensors: config.sensors.clone(),
+        gpus,
         bandwidth_kbps: config.bandwidth_mbps.map(|mbps| u64::from(mbps) * 1_000),
         max_concurrent_tasks: config.max_concurrent_tasks,
         task_types: types.registry.task_types().map(str::to_owned).collect(),

@@ -1,7 +1,7 @@
 //! Determines the task types that a node offers, from its handlers and the owner's settings, and the permissions that
 //! go with them.
 
-use super::allowed::PERMISSIONS;
+use super::allowed;
 use super::error::NodeError;
 use crate::driver::{LatestSample, MemberAddresses, PublishedCapacity};
 use rc_node_config::NodeConfig;
@@ -63,7 +63,7 @@ pub(crate) fn registry(
     handlers.extend(scripts);
     handlers.extend(config.handlers.iter().cloned());
     for word in &config.allow {
-        let permission = PERMISSIONS.iter().any(|permission| permission.as_str() == word);
+        let permission = allowed::permissions().any(|permission| permission == word);
         let offered = handlers.iter().any(|handler| handler.task_type() == word);
         if !permission && !offered && !built_in(word).is_some_and(|known| known.by_default) {
             return Err(NodeError::UnknownType { word: word.clone() });
@@ -71,7 +71,7 @@ pub(crate) fn registry(
     }
 
     let mut registry = HandlerRegistry::new();
-    let granted = PERMISSIONS.iter().map(|permission| permission.as_str()).filter(|word| config.allow.contains(*word));
+    let granted = allowed::permissions().filter(|word| config.allow.contains(*word));
     let mut permissions: BTreeSet<_> = granted.map(str::to_owned).collect();
     for handler in handlers {
         permissions.extend(handler.permissions().iter().map(|permission| permission.as_str().to_owned()));

@@ -29,7 +29,8 @@ pub(super) async fn convert<N: NodeApi>(
         request.into_task(&|text| names.find(text)).map_err(|error| at(error, index))
     };
     let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
-    let tasks = compute(bytes, || requests.into_iter().enumerate().map(convert).collect::<Result<Vec<_>, _>>())?;
+    let mut tasks = compute(bytes, || requests.into_iter().enumerate().map(convert).collect::<Result<Vec<_>, _>>())?;
+    super::hardware::require_access(service, &mut tasks).await;
     let mut after = BTreeMap::new();
     for (index, task) in tasks.iter().enumerate() {
         task.spec.after.iter().for_each(|earlier| _ = after.entry(*earlier).or_insert(index));

@@ -29,6 +29,7 @@ struct DeviceTable {
     given: Vec<(DeviceId, String)>,
     distinct: HashMap<DeviceId, String>,
     offered: HashSet<String>,
+    permissions: HashSet<String>,
 }
 
 impl DeviceNames for KnownDevices {
@@ -41,6 +42,11 @@ impl KnownDevices {
     /// Whether any device offers this task type.
     pub(crate) fn offers(&self, task_type: &str) -> bool {
         self.0.offered.contains(task_type)
+    }
+
+    /// Whether the owner of any device grants this permission.
+    pub(crate) fn grants(&self, permission: &str) -> bool {
+        self.0.permissions.contains(permission)
     }
 
     /// The task types that any device offers.
@@ -86,6 +92,7 @@ impl<N: NodeApi> ClusterService<N> {
             for peer in peers {
                 let Some(capacity) = peer.record.map(|record| record.capacity) else { continue };
                 known.offered.extend(capacity.task_types);
+                known.permissions.extend(capacity.permissions);
                 known.given.push((peer.id, capacity.name));
             }
             known.distinct = distinct(known.given.iter().map(|(id, name)| (*id, name.as_str())));

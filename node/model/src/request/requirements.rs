@@ -89,6 +89,7 @@ pub const REQUIREMENT_FIELDS: &[RequirementField] = {
         field("max_cpu_usage", Quantity(Percent), None),
         field("max_memory_usage", Quantity(Percent), None),
         field("requires_gpu", Quantity(Switch), Some("")),
+        field("gpu_maker", Text, None),
         field("requires_internet", Quantity(Switch), Some("")),
         field("gpu_required", Quantity(Switch), None),
         field("internet_required", Quantity(Switch), None),
@@ -154,6 +155,11 @@ pub struct RequirementsRequest {
     #[arg(long, visible_alias = "gpu")]
     #[arg(help_heading = HEADING, help = "Require a GPU")]
     requires_gpu: bool,
+    /// Requires a GPU of this maker. It is shown as the tag `gpu:MAKER`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[arg(long, value_name = "NAME")]
+    #[arg(help_heading = HEADING, help = "Require a GPU of this maker: nvidia, amd, intel, apple, or a driver such as v3d")]
+    gpu_maker: Option<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     #[arg(long, visible_alias = "internet")]
     #[arg(help_heading = HEADING, help = "Require Internet access")]
@@ -232,6 +238,10 @@ impl RequirementsRequest {
         }
         let platform = |name| platform("requirements.required_platform", name);
         let arch = |name| arch("requirements.required_arch", name);
+        let maker =
+            self.gpu_maker.map(|maker| text("requirements.gpu_maker", maker.trim().to_lowercase(), WORD_BYTES_MAX));
+        let maker = maker.transpose()?.map(|maker| format!("{}{maker}", rc_scheduler::Capacity::GPU_MAKER_TAG));
+        let requires_gpu = self.requires_gpu || self.gpu_required == Some(true) || maker.is_some();
         Ok(Requirements {
             min_cpu_cores_milli: scaled_u32("requirements.min_cpu_cores", self.min_cpu_cores, CORES_MAX, 1_000.0)?,
             min_memory_bytes: gb("requirements.min_memory_gb", self.min_memory_gb)?,
@@ -240,10 +250,10 @@ impl RequirementsRequest {
             required_platform: self.required_platform.map(platform).transpose()?,
             required_arch: self.required_arch.map(arch).transpose()?,
             required_role: self.required_role.map(role).transpose()?,
-            required_tags: words("requirements.required_tags", self.required_tags)?,
+            required_tags: words("requirements.required_tags", self.required_tags.into_iter().chain(maker).collect())?,
             max_cpu_usage_ppm: percent("requirements.max_cpu_usage", self.max_cpu_usage)?,
             max_memory_usage_ppm: percent("requirements.max_memory_usage", self.max_memory_usage)?,
-            requires_gpu: self.requires_gpu || self.gpu_required == Some(true),
+            requires_gpu,
             requires_internet: self.requires_internet || self.internet_required == Some(true),
             bandwidth_kbps: scaled("requirements.bandwidth_mbps", self.bandwidth_mbps, MBPS_MAX, 1_000.0)?,
             requires_sensors: words("requirements.requires_sensors", self.requires_sensors)?,
@@ -273,6 +283,7 @@ impl RequirementsRequest {
             max_memory_usage: requirements.max_memory_usage_ppm.map(percent),
             requires_gpu: requirements.requires_gpu,
             requires_internet: requirements.requires_internet,
+            gpu_maker: None,
             gpu_required: None,
             internet_required: None,
             bandwidth_mbps: requirements.bandwidth_kbps.map(|kbps| kbps as f64 / 1_000.0),

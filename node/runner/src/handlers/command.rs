@@ -15,6 +15,7 @@
 
 mod data;
 mod files;
+mod hardware;
 mod missing;
 mod output;
 mod output_spill;
@@ -40,6 +41,7 @@ use serde_json::Value;
 
 use data::{DataCache, TaskData};
 use files::WorkDirSnapshot;
+pub use hardware::HardwareGrants;
 use output::StdinFeed;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_base::units::show_duration;
@@ -81,6 +83,7 @@ pub struct CommandHandler {
     work_root: PathBuf,
     data: Arc<DataCache>,
     grants: CommandGrants,
+    hardware: Arc<HardwareGrants>,
     software: SoftwarePaths,
     path: OsString,
 }
@@ -92,7 +95,7 @@ impl CommandHandler {
         // Commands run as another user, who may not be able to enter all of root's `PATH`.
         let path = if shelter.other_user().is_some() { software::open_to_all(&path) } else { path };
         let data = DataCache::new(&work_root, &shelter);
-        Self { shelter, work_root, data, grants, software: SoftwarePaths::default(), path }
+        Self { shelter, work_root, data, grants, hardware: Arc::default(), software: SoftwarePaths::default(), path }
     }
 
     /// Keeps the read-only data of commands below this directory, in place of the work root.
@@ -256,7 +259,8 @@ impl CommandHandler {
             hold.groups = group.procs_fds().map_err(group_failed)?;
         }
         let grouped = group.as_ref().is_some_and(TaskCgroup::limits_memory);
-        let program = self.program(ctx, &payload, dir, grouped);
+        let mut program = self.program(ctx, &payload, dir, grouped);
+        self.grant_hardware(ctx, &mut hold, &mut program);
         let process = self.shelter.launch_with_umask(program, &hold, inputs.umask).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.kind() == ErrorKind::ArgumentListTooLong)
         {

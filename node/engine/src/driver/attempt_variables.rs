@@ -1,0 +1,52 @@
+//! The variables that tell an attempt about its device and its share of it.
+
+use rc_node_model::conventions::{GPU_VARIABLE, SENSORS_VARIABLE};
+use rc_scheduler::{Capacity, SchedulerView, StartAttempt, TaskSpec};
+
+/// The variables of an attempt that starts now. `cpu_percent` is the task's own limit.
+pub(super) fn variables(
+    start: &StartAttempt,
+    cpu_percent: Option<f64>,
+    has: &Capacity,
+    view: SchedulerView<'_>,
+) -> Vec<(String, String)> {
+    // The first task of a batch starts before the others have arrived.
+    let slots = has.max_concurrent_tasks;
+    let attempts = if start.spec.batch.is_some() { slots } else { view.running().take(slots as usize).count() as u32 };
+    let sensors: Vec<_> = start.spec.requirements.requires_sensors.iter().map(String::as_str).collect();
+    let gpu = view.gpu_of(start.task).map(|gpu| gpu.to_string()).unwrap_or_default();
+    let all = [
+        ("RC_DEVICE", Some(has.name.clone())),
+        ("RC_CORES", Some(cores(&start.spec, cpu_percent, has, attempts).to_string())),
+        (GPU_VARIABLE, start.spec.requirements.requires_gpu.then_some(gpu)),
+        (SENSORS_VARIABLE, (!sensors.is_empty()).then(|| sensors.join(",").replace('\0', ""))),
+    ];
+    all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
+/// The number of cores that one of so many attempts should use.
+fn cores(spec: &TaskSpec, cpu_percent: Option<f64>, has: &Capacity, attempts: u32) -> u32 {
+    let all = has.cpu_cores_milli.unwrap_or(0) / 1_000;
+    let share = if spec.requirements.exclusive { all } else { all / attempts.max(1) };
+    let asked = spec.requirements.min_cpu_cores_milli.unwrap_or(0).div_ceil(1_000);
+    let limit = cpu_percent.map_or(all, |percent| (percent / 100.0).ceil() as u32);
+    share.max(asked).min(limit.min(all)).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn attempts_share_the_cores_within_what_their_tasks_ask_for() {
+        let has = Capacity { cpu_cores_milli: Some(16_000), ..Capacity::default() };
+        let mut spec = TaskSpec::default();
+        assert_eq!([1, 3, 16, 20].map(|attempts| cores(&spec, None, &has, attempts)), [16, 5, 1, 1]);
+        assert_eq!([50.0, 250.0, 9_000.0].map(|percent| cores(&spec, Some(percent), &has, 1)), [1, 3, 16]);
+        assert_eq!(cores(&spec, None, &Capacity::default(), 1), 1);
+        spec.requirements.min_cpu_cores_milli = Some(4_000);
+        assert_eq!([2, 16].map(|attempts| cores(&spec, None, &has, attempts)), [8, 4]);
+        spec.requirements.exclusive = true;
+        assert_eq!(cores(&spec, None, &has, 16), 16);
+    }
+}

@@ -1,0 +1,28 @@
+//! Keeps commands that ask for a GPU or a sensor away from devices whose sandbox would hide it.
+
+use super::ClusterService;
+use crate::node::api::NodeApi;
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::conventions::GPU_PERMISSION;
+use rc_scheduler::{NewTask, TaskSpec};
+
+/// The permissions with which owners allow the hardware of a command.
+fn permissions(spec: &TaskSpec) -> impl Iterator<Item = &str> {
+    let needs = &spec.requirements;
+    let asked = needs.requires_sensors.iter().map(String::as_str).chain(needs.requires_gpu.then_some(GPU_PERMISSION));
+    // The id of a task with a key must not depend on the devices.
+    asked.filter(|_| spec.task_type == CommandPayload::TASK_TYPE && spec.idempotency_key.is_none())
+}
+
+/// Lets tasks require those permissions that any owner grants. Where none does, they run as on versions that had no
+/// such permissions: a device without a sandbox shows its hardware anyway.
+pub(super) async fn require_access<N: NodeApi>(service: &ClusterService<N>, tasks: &mut [NewTask]) {
+    if tasks.iter().all(|task| permissions(&task.spec).next().is_none()) {
+        return;
+    }
+    let devices = service.names_now().await;
+    for NewTask { spec, .. } in tasks {
+        let granted: Vec<_> = permissions(spec).filter(|name| devices.grants(name)).map(str::to_owned).collect();
+        spec.required_permissions.extend(granted);
+    }
+}
