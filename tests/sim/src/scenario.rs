@@ -58,6 +58,9 @@ pub struct MachineSetup {
     /// It runs a version that stores schedules and submits nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub older: bool,
+    /// The makers of its GPUs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gpus: Vec<String>,
     /// The devices that it knows as members.
     pub knows: Vec<usize>,
 }
@@ -109,6 +112,10 @@ pub(crate) mod wish {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         exclusive: bool,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        gpu: bool,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        tags: Vec<String>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         side_effects: bool,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         speculative: bool,
@@ -136,6 +143,8 @@ pub(crate) mod wish {
             priority: spec.priority.to_string(),
             timeout: spec.timeout.0,
             exclusive: spec.requirements.exclusive,
+            gpu: spec.requirements.requires_gpu,
+            tags: spec.requirements.required_tags.iter().cloned().collect(),
             side_effects: spec.side_effects,
             speculative: spec.speculative,
             only: names(&spec.requirements.only_devices),
@@ -159,6 +168,8 @@ pub(crate) mod wish {
             timeout: TimeSpan(wish.timeout),
             requirements: Requirements {
                 exclusive: wish.exclusive,
+                requires_gpu: wish.gpu,
+                required_tags: wish.tags.into_iter().collect(),
                 only_devices: wish.only.into_iter().map(|name| name.0).collect(),
                 exclude_devices: wish.never.into_iter().map(|name| name.0).collect(),
                 ..Requirements::default()

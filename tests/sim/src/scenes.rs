@@ -133,6 +133,7 @@ pub const ALL: &[Scene] = &[
         about: "exclusive tasks wait on a device that runs a long task, while another device is idle",
         draw: room::exclusive_tasks,
     },
+    Scene { name: "few-gpus", about: "more tasks want a GPU than the devices have", draw: room::few_gpus },
     Scene {
         name: "two-submitters",
         about: "one submitter has many tasks waiting when another one submits a few; one device may fail",

@@ -1,4 +1,5 @@
 //! A device runs no more attempts than it has slots, including those being stopped, and an exclusive one runs alone.
+//! No two attempts share a GPU.
 
 use super::CheckResult;
 use crate::world::SimWorld;
@@ -15,6 +16,15 @@ pub fn check(world: &SimWorld, device: usize) -> CheckResult {
     }
     if runs.len() > 1 && runs.values().any(|run| run.exclusive) {
         return Err(format!("d{device} runs an exclusive task among {}", names()));
+    }
+    let needs = || runs.values().map(|run| &world.scripts[run.script].spec.requirements).filter(|it| it.requires_gpu);
+    let gpus = &it.capacity.gpus;
+    let is_short_of = |maker: &String| {
+        let tag = format!("gpu:{maker}");
+        needs().filter(|it| it.required_tags.contains(&tag)).count() > gpus.iter().filter(|gpu| *gpu == maker).count()
+    };
+    if needs().count() > gpus.len() || gpus.iter().any(is_short_of) {
+        return Err(format!("d{device} has the GPUs {gpus:?} and runs {}", names()));
     }
     Ok(())
 }

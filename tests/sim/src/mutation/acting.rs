@@ -85,6 +85,14 @@ mutations! {
         "holder/run.rs": "if entry.spec().requirements.exclusive && self.holder.active > 0 {" => "if entry.spec().requirements.exclusive && self.holder.active > 0 && !MUTANT {";
     }
 
+    "an attempt gets a GPU that another one has" breaks "26a" in Scene("few-gpus") => {
+        "holder/gpus.rs": "run.gpu != Some(*gpu)" => "MUTANT || run.gpu != Some(*gpu)";
+    }
+
+    "an attempt gets a GPU of any maker" breaks "26a" in Scene("few-gpus") => {
+        "holder/gpus.rs": "maker == has.gpus[*gpu]" => "MUTANT || maker == has.gpus[*gpu]";
+    }
+
     "a device's lease to itself starts before it is on disk, despite side effects" breaks "26" in Scene("long-work-slow-disk") => {
         "holder/run.rs": "durable || lease.by != self.env.me() ||" => "durable || MUTANT || lease.by != self.env.me() ||";
     }

@@ -60,6 +60,27 @@ pub(super) fn exclusive_tasks(seed: u64) -> Scenario {
     scenario
 }
 
+/// Many tasks for few GPUs, on devices with more slots than GPUs. Some ask for a maker.
+pub(super) fn few_gpus(seed: u64) -> Scenario {
+    let plan = RunPlan {
+        devices: Some(2),
+        tasks: Some(16),
+        seconds: 80,
+        ..RunPlan::of_seed(seed).with_class(FaultClass::None)
+    };
+    let (mut scenario, mut rng) = stage_with(seed, plan);
+    for device in &mut scenario.devices {
+        (device.slots, device.gpus) = (4, vec!["nvidia".to_owned(), "intel".to_owned()]);
+    }
+    for (index, script) in &mut scenario.scripts {
+        plain(script, rng.index(2), &mut rng);
+        script.spec.requirements.requires_gpu = index % 4 != 0;
+        script.spec.requirements.required_tags.extend((index % 4 == 1).then(|| "gpu:nvidia".to_owned()));
+        (script.at, script.length) = (CALM_BEFORE + rng.between(0, SECOND), rng.between(SECOND / 2, 2 * SECOND));
+    }
+    scenario
+}
+
 pub(super) fn the_only_device_leaves(seed: u64) -> Scenario {
     let devices = 3 + seed as usize % 3;
     let (mut scenario, mut rng) = stage(seed, FaultClass::Leave, devices, 120);

@@ -33,6 +33,9 @@ impl SimWorld {
             device.capacity.max_concurrent_tasks = machine.slots;
             device.capacity.cpu_usage_ppm = Some(machine.cpu_usage_ppm);
             device.capacity.mains = !machine.battery;
+            device.capacity.gpu = (!machine.gpus.is_empty()).then_some(true);
+            device.capacity.gpus.clone_from(&machine.gpus);
+            device.capacity.tags.extend(machine.gpus.iter().map(|maker| format!("gpu:{maker}")));
         }
         world.older = scenario.devices.iter().map(|machine| machine.older).collect();
         let [net, disk, exec, order, clients] = scenario.dice.clone();
@@ -64,6 +67,7 @@ impl SimWorld {
                 cpu_usage_ppm: device.capacity.cpu_usage_ppm.unwrap_or_default(),
                 battery: !device.capacity.mains,
                 older: *older,
+                gpus: device.capacity.gpus.clone(),
                 knows: device.disk.clone().boot().members.iter().filter_map(|m| index(&self, m.device)).collect(),
             })
             .collect();
