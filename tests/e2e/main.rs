@@ -52,6 +52,7 @@ mod old_version;
 mod otlp;
 mod owner;
 mod placement;
+mod programs;
 mod queue;
 mod removal;
 mod rename;
