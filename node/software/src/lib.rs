@@ -1,0 +1,14 @@
+//! The software that tasks name. A [`SoftwareLock`] fixes the packages of a request for each [`SoftwarePlatform`], and
+//! a pack is a directory with all that an installation without network needs. Does not know tasks, nor how packs travel.
+
+#![forbid(unsafe_code)]
+
+mod error;
+mod lock;
+mod platform;
+mod progress;
+
+pub use error::SoftwareError;
+pub use lock::{LockSection, LockedPackage, PACK_MICROMAMBA, SoftwareLock};
+pub use platform::{MinorVersion, SoftwarePlatform};
+pub use progress::{ProgressSink, SoftwareProgress, SoftwareStep};

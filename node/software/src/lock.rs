@@ -1,0 +1,197 @@
+//! The packages of a request for each platform, and their places in a pack. A lock names files and their SHA-256 sums,
+//! never a host: each device that packs uses its owner's mirrors.
+
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use data_encoding::HEXLOWER;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::{SoftwareError, SoftwarePlatform};
+
+/// The path of the program micromamba in a pack that has conda packages.
+pub const PACK_MICROMAMBA: &str = "micromamba";
+
+const LOCK_BYTES_MAX: usize = 8 << 20;
+
+/// A request and its solution for each platform.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SoftwareLock {
+    /// 16 hex digits, from the request and the first sections. It stays when the lock gains a section.
+    pub id: String,
+    /// The requirements for conda packages.
+    pub conda: Vec<String>,
+    /// The requirements for wheels.
+    pub pip: Vec<String>,
+    /// Limits for the versions of wheels, which request no wheel themselves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub constraints: Vec<String>,
+    /// New sections are appended, so a device keeps the first one that serves it.
+    pub sections: Vec<LockSection>,
+}
+
+/// The solution for one platform, or the reason why there is none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LockSection {
+    /// The oldest system on which the packages run.
+    pub platform: SoftwarePlatform,
+    /// The reason why there is no solution.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unsolved: Option<String>,
+    /// Conda packages, in the order of installation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conda: Vec<LockedPackage>,
+    /// Wheels, with all of their dependencies that no conda package brings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub wheels: Vec<LockedPackage>,
+    /// The package of the program that installs the conda packages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub micromamba: Option<LockedPackage>,
+    /// The wheel of pip, which installs the other wheels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pip: Option<LockedPackage>,
+    /// The conda requirements that a device without packages must provide.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub provided: Vec<String>,
+}
+
+/// One conda package or wheel.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LockedPackage {
+    /// The name in its channel or index.
+    pub name: String,
+    /// The version, without the build.
+    pub version: String,
+    /// The file's name, without a directory.
+    pub file: String,
+    /// The directory in the channel, such as `noarch`. Empty for a wheel.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub subdir: String,
+    /// In lower-case hex.
+    pub sha256: String,
+    /// The file's size; 0 if the index does not tell it.
+    pub bytes: u64,
+}
+
+impl SoftwareLock {
+    /// A lock with these first sections.
+    pub fn new(conda: &[String], pip: &[String], constraints: &[String], sections: Vec<LockSection>) -> Self {
+        let (conda, pip, constraints) = (conda.to_vec(), pip.to_vec(), constraints.to_vec());
+        let mut lock = Self { id: String::new(), conda, pip, constraints, sections };
+        lock.id = short_digest(&lock);
+        lock
+    }
+
+    /// The lock as JSON.
+    pub fn encode(&self) -> Vec<u8> {
+        json(self)
+    }
+
+    /// Reads a lock from another device. Its names are then safe as paths and as arguments of the tools.
+    ///
+    /// # Errors
+    /// [`SoftwareError::Failed`] if the bytes are not such a lock.
+    pub fn decode(bytes: &[u8]) -> Result<Self, SoftwareError> {
+        let damaged = |why: String| SoftwareError::Failed(format!("the software's lock is damaged: {why}"));
+        if bytes.len() > LOCK_BYTES_MAX {
+            return Err(damaged("it is too large".to_owned()));
+        }
+        let lock: Self = serde_json::from_slice(bytes).map_err(|error| damaged(error.to_string()))?;
+        if !is_hex(&lock.id, 16) {
+            return Err(damaged("its id is not 16 hex digits".to_owned()));
+        }
+        lock.sections.iter().try_for_each(LockSection::check).map_err(damaged)?;
+        Ok(lock)
+    }
+
+    /// The section for a device, if the lock has one. A lack of solutions for an older system says nothing about a
+    /// newer one.
+    pub fn section(&self, device: &SoftwarePlatform) -> Option<&LockSection> {
+        let solved = |section: &&LockSection| section.unsolved.is_none() && section.platform.serves(device);
+        self.sections.iter().find(solved).or_else(|| self.sections.iter().find(|section| section.platform == *device))
+    }
+}
+
+impl LockSection {
+    /// A section without packages.
+    pub fn new(platform: SoftwarePlatform) -> Self {
+        let (conda, wheels, provided) = (Vec::new(), Vec::new(), Vec::new());
+        Self { platform, unsolved: None, conda, wheels, micromamba: None, pip: None, provided }
+    }
+
+    /// 16 hex digits that name the section and its pack.
+    pub fn digest(&self) -> String {
+        short_digest(self)
+    }
+
+    /// The size of the downloads.
+    pub fn bytes(&self) -> u64 {
+        self.packages().fold(0, |sum, package| sum.saturating_add(package.bytes))
+    }
+
+    /// The packages in a pack, with their paths there. [`PACK_MICROMAMBA`] is the only other file.
+    pub fn files(&self) -> impl Iterator<Item = (PathBuf, &LockedPackage)> {
+        let conda = self.conda.iter().map(|package| (Path::new("conda").join(&package.subdir), package));
+        let wheels = self.wheels.iter().map(|wheel| (PathBuf::from("wheels"), wheel));
+        let pip = self.pip.iter().map(|wheel| (PathBuf::from("pip"), wheel));
+        conda.chain(wheels).chain(pip).map(|(dir, package)| (dir.join(&package.file), package))
+    }
+
+    pub(crate) fn packages(&self) -> impl Iterator<Item = &LockedPackage> {
+        self.conda.iter().chain(&self.micromamba).chain(&self.wheels).chain(&self.pip)
+    }
+
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let is_conda = |package: &&LockedPackage| {
+            is_plain(&package.subdir) && [".conda", ".tar.bz2"].iter().any(|end| package.file.ends_with(end))
+        };
+        let is_wheel = |wheel: &&LockedPackage| wheel.subdir.is_empty() && wheel.file.strip_suffix(".whl").is_some();
+        let is_named = |package: &&LockedPackage| {
+            [&package.name, &package.version, &package.file].iter().all(|word| is_plain(word))
+                && is_hex(&package.sha256, 64)
+        };
+        let wrong = (self.packages().find(|package| !is_named(package)))
+            .or_else(|| self.conda.iter().chain(&self.micromamba).find(|package| !is_conda(package)))
+            .or_else(|| self.wheels.iter().chain(&self.pip).find(|wheel| !is_wheel(wheel)));
+        wrong.map_or(Ok(()), |package| Err(format!("{:?} has an invalid name or no SHA-256 sum", package.file)))
+    }
+}
+
+impl LockedPackage {
+    /// Whether the file at `path` has the package's SHA-256 sum. Blocks.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub fn verify(&self, path: &Path) -> io::Result<bool> {
+        let (mut file, mut hash, mut buffer) = (std::fs::File::open(path)?, Sha256::new(), vec![0; 1 << 16]);
+        loop {
+            match file.read(&mut buffer)? {
+                0 => return Ok(HEXLOWER.encode(&hash.finalize()) == self.sha256),
+                read => hash.update(&buffer[..read]),
+            }
+        }
+    }
+}
+
+/// Whether a word can be neither a path nor an option.
+fn is_plain(word: &str) -> bool {
+    (1..=255).contains(&word.len())
+        && !word.starts_with(['.', '-'])
+        && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-+!".contains(&byte))
+}
+
+fn is_hex(text: &str, digits: usize) -> bool {
+    text.len() == digits && HEXLOWER.decode(text.as_bytes()).is_ok()
+}
+
+fn json(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).expect("texts, numbers and lists always encode")
+}
+
+fn short_digest(value: &impl Serialize) -> String {
+    HEXLOWER.encode(&Sha256::digest(json(value))[..8])
+}
