@@ -1,5 +1,5 @@
-//! Files and input of a command, and the files it leaves. They travel as blobs; only short text input travels inside
-//! the task.
+//! Files and input of a command, and the files it leaves. Small ones travel inside the task and its result, all others
+//! as blobs.
 
 mod arrival;
 mod data;
@@ -27,10 +27,12 @@ use super::progress::ProgressReporter;
 use super::session::NodePaths;
 use super::stored::{LocalSource, SendOptions};
 use super::system;
-use crate::client::upload;
+use crate::client::{ApiClient, upload};
 use rc_node_base::file_details::out_pattern;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::DataEntry;
+use rc_node_model::inline_files::{InlineInputs, InlineRoom};
+use rc_node_model::routes::INLINE_ROOM;
 use rc_node_tree::TreeSelection;
 use sent::{named_directories, sent_files, unsent_files};
 use std::collections::BTreeSet;
@@ -67,6 +69,9 @@ pub(super) struct CommandFiles {
     outs: Vec<String>,
     env: Vec<String>,
     options: SendOptions,
+    inline: InlineInputs,
+    /// Whether small files come back inside the result.
+    has_inline_outputs: bool,
 }
 
 /// Whether a path stays inside the directory that it is joined to.
@@ -153,6 +158,12 @@ impl StdinSource {
     }
 }
 
+/// Asks the node how much of a command's files may travel inside its task. An older node lacks the route, and any
+/// other problem shows at the next request.
+pub(super) async fn inline_room(client: &mut ApiClient) -> InlineRoom {
+    client.call(INLINE_ROOM.call()).await.unwrap_or_default()
+}
+
 /// The patterns of `--out` as devices match them.
 pub(super) fn patterns(outs: &[String]) -> Vec<String> {
     outs.iter().map(|out| out_pattern(out)).collect()
@@ -194,6 +205,8 @@ impl CommandFiles {
             outs: patterns(&flags.outs),
             env: flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?,
             options: SendOptions { is_confirmed: flags.yes, is_keyed: false },
+            inline: InlineInputs::default(),
+            has_inline_outputs: false,
         })
     }
 
@@ -237,17 +250,36 @@ impl CommandFiles {
             .sum()
     }
 
-    /// Uploads files, directories and long input as blobs. Any question about a directory comes first.
+    /// Lets small files travel inside the task, and with `results` inside its result. Not with a key, whose task must be
+    /// the same in every version. Call it before [`Self::upload`].
+    pub(super) async fn allow_inline(&mut self, client: &mut ApiClient, results: bool) {
+        let has_use = !self.ins.is_empty() || matches!(self.stdin, Some(StdinSource::Long(..)));
+        if !self.options.is_keyed && (has_use || results && !self.outs.is_empty()) {
+            (self.inline, self.has_inline_outputs) = (InlineInputs::new(inline_room(client).await), results);
+            client.set_takes_inline(results);
+        }
+        if let Some(StdinSource::Text(text)) = &self.stdin {
+            self.inline.reserve(text.len() as u64);
+        }
+    }
+
+    /// Uploads the files, directories and input that do not fit into the task. Any question about a directory comes first.
     pub(super) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
         self.list(place)?;
         for LocalInput { source, sent, .. } in self.ins.iter_mut().filter(|local| local.sent.blob == NO_HASH) {
             if let Some(source) = source {
-                let entry = source.store(place, String::new()).await?;
+                let entry = source.send(place, &mut self.inline, String::new()).await?;
                 (sent.blob, sent.tree_bytes) = (entry.blob, sent.tree_bytes.and(entry.bytes));
             }
         }
         for data in &mut self.data {
             data.upload(place, self.options).await?;
+        }
+        if let Some(StdinSource::Long(whole, _)) = &self.stdin
+            && whole.len() as u64 <= TEXT_BYTES_MAX
+            && let Some(hash) = self.inline.add(whole)
+        {
+            self.stdin = Some(StdinSource::Blob(hash));
         }
         if let Some(StdinSource::Long(..)) = &self.stdin
             && let Some(StdinSource::Long(head, rest)) = self.stdin.take()
@@ -301,6 +333,7 @@ impl CommandFiles {
         }
         let sent: Vec<_> = self.ins.iter().map(|local| local.sent.clone()).collect();
         set_files(payload, &sent, &self.outs, is_keyed);
+        self.inline.apply(payload, self.has_inline_outputs);
         match &self.stdin {
             Some(StdinSource::Text(text)) => payload.stdin.set(text.clone()),
             Some(StdinSource::Blob(hash)) => payload.stdin_blob.set(hash.clone()),

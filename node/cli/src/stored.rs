@@ -8,6 +8,7 @@ use crate::notices::{NoticeKind, NoticeLog};
 use crate::system;
 use rc_node_model::api::{BlobList, BlobView};
 use rc_node_model::command_payload::CommandFile;
+use rc_node_model::inline_files::InlineInputs;
 use rc_node_model::routes::MISSING_BLOBS;
 use rc_node_tree::{
     BlobSink, BlobSource, LocalTree, TreeError, TreeFailure, TreeRoot, TreeSelection, UnpackOptions, UploadSource,
@@ -196,6 +197,23 @@ impl LocalSource {
     /// Whether it is a directory, and this path below it goes along.
     pub(crate) fn contains(&self, below: &Path) -> bool {
         matches!(self, Self::Directory(tree) if tree.contains(below))
+    }
+
+    /// Adds a small file to `inline` and stores anything else. Returns its entry in a payload under this name.
+    pub(crate) async fn send(
+        &self,
+        place: &NodePaths,
+        inline: &mut InlineInputs,
+        name: String,
+    ) -> Result<CommandFile, CliError> {
+        if let Self::File(path, file, about) = self
+            && let Some(blob) =
+                inline.read(file, about).map_err(|error| CliError::file("read", path.display(), &error))?
+        {
+            let (bytes, executable) = (Some(about.len()), Some(system::is_executable(about)));
+            return Ok(CommandFile { blob, bytes, directory: None, executable, path: name });
+        }
+        self.store(place, name).await
     }
 
     /// Stores it, and returns its entry in a payload under this name.

@@ -12,6 +12,7 @@ mod each_device;
 mod earlier_releases;
 mod flows;
 mod hardware;
+mod inline_room;
 mod known_devices;
 mod listed_devices;
 mod members;

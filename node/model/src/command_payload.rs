@@ -3,6 +3,7 @@
 //! The bytes are part of a task's id, so the fields stay in alphabetical order, and unset ones are left out.
 
 use super::data_entry::DataEntry;
+use super::inline_files::InlineFiles;
 use super::lazy_field::LazyField;
 use rc_node_base::file_details::{DETAILS_VARIABLE, InputDetails};
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,12 @@ pub struct CommandPayload<'a> {
     /// Files and directories to copy into the work directory.
     #[serde(rename = "in", skip_serializing_if = "LazyField::is_unset")]
     pub files: LazyField<'a, Vec<CommandFile>>,
+    /// The content of small files of `in`, and of `stdin_blob`, which then need no blobs.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub inline: LazyField<'a, InlineFiles>,
+    /// Whether small files of `out` come back inside the result.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub inline_out: LazyField<'a, bool>,
     /// Patterns of the files to store after the command has ended.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub out: LazyField<'a, Vec<String>>,

@@ -2,6 +2,7 @@
 //! need, and ignore fields that they do not know.
 
 use super::command_payload::CommandFile;
+use super::inline_files::InlineFiles;
 use rc_node_base::file_details::OutputDetails;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -48,6 +49,9 @@ pub struct ResultFiles {
     /// The first files; `None` if the device did not look for files.
     #[serde(rename = "files", skip_serializing_if = "Option::is_none")]
     pub listed: Option<Vec<CommandFile>>,
+    /// The content of small ones among them, which have no blobs.
+    #[serde(rename = "files_inline", skip_serializing_if = "InlineFiles::is_empty")]
+    pub inline: InlineFiles,
     /// Whether there are more. Older versions read this field, and do not know the following ones.
     #[serde(rename = "files_omitted", skip_serializing_if = "Option::is_none")]
     pub omitted: Option<bool>,
@@ -102,10 +106,15 @@ impl ResultFiles {
         self.listed.as_deref().unwrap_or_default()
     }
 
-    /// The blobs that hold the files.
+    /// The hashes of the files and of their archive.
     pub fn blobs(&self) -> impl Iterator<Item = &str> {
         let single = self.single().iter().map(|file| file.blob.as_str());
         single.chain(self.archive.iter().map(|archive| archive.blob.as_str()))
+    }
+
+    /// The same without those whose content is in the result.
+    pub fn stored_blobs(&self) -> impl Iterator<Item = &str> {
+        self.blobs().filter(|hash| !self.inline.contains(hash))
     }
 
     /// Whether files are missing without an archive that holds them, as older versions leave it.

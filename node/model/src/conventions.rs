@@ -7,6 +7,8 @@ use rc_node_base::file_details::{DETAILS_VARIABLE, InputDetails};
 use rc_node_base::text::mentions;
 use rc_scheduler::{BlobHash, Capacity, TaskSpec, TimeSpan};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
+use std::collections::BTreeMap;
 
 /// Built-in task types, whose names cannot be registered.
 pub const BUILT_IN_TYPES: [&str; BUILT_IN.len()] = names(true);
@@ -62,8 +64,8 @@ pub fn keeps_files(spec: &TaskSpec) -> bool {
     TaskMetadata::of(spec).keep_files.read().unwrap_or(true)
 }
 
-/// The blobs that a built-in task type reads for this payload, whether the task names them or not. An invalid payload has
-/// none.
+/// The blobs that a built-in task type reads for this payload, whether the task names them or not. Inline files are no
+/// blobs, and an invalid payload has none.
 #[must_use]
 pub fn blobs_read(task_type: &str, payload: &[u8]) -> Vec<BlobHash> {
     blobs_in(task_type, payload, || true)
@@ -84,7 +86,9 @@ fn blobs_in(task_type: &str, payload: &[u8], skips_placeholders: impl Fn() -> bo
         data: Vec<Self>,
         #[serde(alias = "stdin_blob", alias = "module")]
         blob: Option<BlobHash>,
+        directory: serde_json::Value,
         env: serde_json::Value,
+        inline: Option<BTreeMap<BlobHash, IgnoredAny>>,
     }
     let may_have = match task_type {
         "command" | "file_operation" => mentions(payload, b"blob\"") || mentions(payload, b"archive"),
@@ -106,14 +110,10 @@ fn blobs_in(task_type: &str, payload: &[u8], skips_placeholders: impl Fn() -> bo
     let payload: BlobPayload = may_have.then(read).flatten().unwrap_or_default();
     let details = payload.env[DETAILS_VARIABLE].as_str().and_then(|json| serde_json::from_str(json).ok());
     let archive = details.and_then(|details: InputDetails| details.archive?.parse().ok());
-    let mut hashes: Vec<_> = payload
-        .files
-        .iter()
-        .chain(&payload.data)
-        .filter_map(|file| file.blob)
-        .chain(payload.blob)
-        .chain(archive)
-        .collect();
+    let is_stored = |hash: &BlobHash| payload.inline.as_ref().is_none_or(|inline| !inline.contains_key(hash));
+    let files = payload.files.iter().filter_map(|file| file.blob.filter(|it| file.directory == true || is_stored(it)));
+    let data = payload.data.iter().filter_map(|entry| entry.blob);
+    let mut hashes: Vec<_> = files.chain(data).chain(payload.blob.filter(is_stored)).chain(archive).collect();
     hashes.sort_unstable();
     hashes.dedup();
     hashes
@@ -122,11 +122,11 @@ fn blobs_in(task_type: &str, payload: &[u8], skips_placeholders: impl Fn() -> bo
 /// The end of a placeholder for all files of a result.
 const LIST_END: &str = ".result.files}}";
 
-/// Whether a payload has directories, read-only data, or a list of results as an entry of `in`, so that its task requires
-/// [`Capacity::DATA_CAPABILITY`].
+/// Whether a payload has directories, read-only data, inline files, or a list of results as an entry of `in`, so that
+/// its task requires [`Capacity::DATA_CAPABILITY`].
 #[must_use]
 pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
-    let signs: [&[u8]; 3] = [b"\"directory\"", b"\"data\"", LIST_END.as_bytes()];
+    let signs: [&[u8]; 4] = [b"\"inline", b"\"directory\"", b"\"data\"", LIST_END.as_bytes()];
     if task_type != "command" || !signs.iter().any(|sign| mentions(payload, sign)) {
         return false;
     }
@@ -135,7 +135,8 @@ pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
     let has_field = |entry: &serde_json::Value| {
         entry.get("directory").is_some() || entry.as_str().is_some_and(|text| text.ends_with(LIST_END))
     };
-    payload.get("data").is_some() || payload["in"].as_array().is_some_and(|files| files.iter().any(has_field))
+    ["data", "inline", "inline_out"].iter().any(|field| payload.get(field).is_some())
+        || payload["in"].as_array().is_some_and(|files| files.iter().any(has_field))
 }
 
 /// The permissions that owners grant, without the capability that follows from a device's version.
@@ -176,6 +177,11 @@ mod tests {
             [a, b, c]
         );
         assert_eq!(read("command", json!({ "data": [{ "url": "u" }, { "blob": b }] })), [b]);
+        let inline = json!({ a.to_string(): "", b.to_string(): "" });
+        let files = json!([{ "blob": b }, { "blob": c }]);
+        assert_eq!(read("command", json!({ "in": files, "stdin_blob": a, "inline": inline })), [c]);
+        let (files, data) = (json!([{ "blob": a, "directory": true }]), json!([{ "blob": b }]));
+        assert_eq!(read("command", json!({ "in": files, "data": data, "inline": inline })), [a, b]);
         let passed = "{{tasks.a.result.files}}";
         assert_eq!(read("command", json!({ "in": passed, "data": [{ "blob": a }] })), [a]);
         assert_eq!(read("command", json!({ "in": [passed, { "blob": a }] })), [a]);

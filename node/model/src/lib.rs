@@ -16,6 +16,7 @@ pub mod flow;
 pub mod forecast;
 pub mod handler;
 pub mod headers;
+pub mod inline_files;
 pub mod interpolate;
 mod lazy_field;
 pub mod log_event;

@@ -1,13 +1,17 @@
 //! Results that are too long for a task's record and are stored as a blob. A single result is streamed into the answer;
-//! where an answer holds many results, each is loaded as a whole.
+//! where an answer holds many results, each is loaded as a whole. Also takes small files out of a result for
+//! clients that fetch all files as blobs.
 
+use crate::state::AppState;
 use axum::body::Body;
-use axum::http::header;
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream::{self, Stream, StreamExt};
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::ResultView;
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::inline_files::{InlineFiles, OUTPUTS_FIELD};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::removal::files_removed;
 use rc_node_model::reports::TaskReport;
@@ -21,6 +25,33 @@ const IN_BODY: [&str; 6] = ["result", "stdout", "stderr", "truncated", "cut", "r
 /// The blob that holds the body of a task's outcome, if there is one.
 fn body_of(report: &TaskReport) -> Option<BlobRef> {
     report.outcome.as_ref().and_then(|outcome| BodyBlobs::of(&outcome.body).body)
+}
+
+/// Whether the header `Prefer` (RFC 7240) has this word. Older versions ignore the header, but would refuse a field.
+pub(super) fn prefers(headers: &HeaderMap, word: &str) -> bool {
+    let values = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
+    values.flat_map(|value| value.split(',')).any(|given| given.trim().eq_ignore_ascii_case(word))
+}
+
+/// Whether the client reads small files from inside a result.
+pub(super) fn takes_inline(headers: &HeaderMap) -> bool {
+    prefers(headers, "inline")
+}
+
+/// The result object of a task. Unless the client takes inline files, they become blobs on this device.
+pub(super) async fn view<N: NodeApi>(app: &AppState<N>, report: &TaskReport, takes_inline: bool) -> ResultView {
+    let mut view = ResultView::new(report, &app.names().await);
+    let is_removed = report.are_files_removed();
+    if (is_removed || !takes_inline)
+        && view.task_type.as_deref() == Some(CommandPayload::TASK_TYPE)
+        && let (Some(result), Some(blobs)) = (&view.result, app.node().blobs())
+        && let Some((files, rest)) = InlineFiles::split(result.get().as_bytes(), OUTPUTS_FIELD)
+        // If the store is full, the answer is the only way to the files.
+        && (is_removed || files.store(blobs).await.is_ok())
+    {
+        view.result = Some(rest);
+    }
+    view
 }
 
 /// Fails if the body was among the task's files, and those were removed.

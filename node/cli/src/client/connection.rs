@@ -67,13 +67,14 @@ pub struct ApiClient {
     sender: Option<SendRequest<Full<Bytes>>>,
     trace: Option<TraceContext>,
     follows: bool,
+    takes_inline: bool,
 }
 
 impl ApiClient {
     /// Creates a client for the node that listens on `socket`; connects with the first request.
     #[must_use]
     pub fn new(socket: &Path) -> Self {
-        Self { socket: socket.to_owned(), sender: None, trace: None, follows: false }
+        Self { socket: socket.to_owned(), sender: None, trace: None, follows: false, takes_inline: false }
     }
 
     /// Sets the trace that all further requests belong to.
@@ -86,6 +87,12 @@ impl ApiClient {
         self.follows = follows;
     }
 
+    /// Asks with all further requests, also of [another](Self::another) client, for small files inside results.
+    #[doc(hidden)]
+    pub const fn set_takes_inline(&mut self, takes_inline: bool) {
+        self.takes_inline = takes_inline;
+    }
+
     /// The socket of the node.
     #[must_use]
     pub fn socket(&self) -> &Path {
@@ -95,7 +102,7 @@ impl ApiClient {
     /// Creates a second client for the same node.
     #[must_use]
     pub fn another(&self) -> Self {
-        Self::new(&self.socket)
+        Self { takes_inline: self.takes_inline, ..Self::new(&self.socket) }
     }
 
     /// Connects, unless there is a connection.
@@ -131,7 +138,7 @@ impl ApiClient {
         key: Option<&str>,
     ) -> Result<Response<Incoming>, ClientError> {
         let body = Bytes::from(body.unwrap_or_default());
-        let (trace, follows) = (self.trace, self.follows);
+        let (trace, preferences) = (self.trace, [("follow", self.follows), ("inline", self.takes_inline)]);
         let request = || {
             let mut request = Request::builder();
             if let Some(key) = key {
@@ -140,8 +147,8 @@ impl ApiClient {
             if let Some(trace) = trace {
                 request = request.header("traceparent", trace.to_string());
             }
-            if follows {
-                request = request.header("prefer", "follow");
+            for (word, _) in preferences.iter().filter(|(_, is_set)| *is_set) {
+                request = request.header("prefer", *word);
             }
             request
                 .method(&method)

@@ -58,6 +58,7 @@ pub(super) async fn exec(place: &NodePaths, args: ExecArgs) -> Result<u8, CliErr
     session.client.set_trace(request::trace_of(args.task.traceparent));
     session.client.set_follows(!args.detach);
     let done = async {
+        files.allow_inline(&mut session.client, is_attended(&args)).await;
         transfers::storing(&ProgressReporter::stderr().with_bars(true), files.bytes(), files.upload(place)).await?;
         let mut task = task(&args, &files)?;
         if args.all {
@@ -99,14 +100,17 @@ fn command(args: &ExecArgs) -> CommandPayload<'static> {
     CommandPayload { cwd: args.cwd.clone().into(), ..CommandPayload::of_argv(args.argv.clone()) }
 }
 
+/// Whether this process has the inputs and fetches the results, so that they need no second disk. With a key or
+/// `--later`, the user may ask for the results again.
+const fn is_attended(args: &ExecArgs) -> bool {
+    !args.detach && args.later.is_none() && args.task.idempotency_key.is_none()
+}
+
 fn task(args: &ExecArgs, files: &CommandFiles) -> Result<RawObject, CliError> {
     let mut payload = command(args);
     files.apply(&mut payload, args.task.idempotency_key.is_some())?;
     let mut task = awaited_command(&payload);
-    // This process has the inputs and fetches the results, so they need no second disk. With a key or `--later`, the
-    // user may ask for the results again.
-    let is_attended = !args.detach && args.later.is_none() && args.task.idempotency_key.is_none();
-    task.keep_files = (is_attended && !files.is_empty()).then_some(false);
+    task.keep_files = (is_attended(args) && !files.is_empty()).then_some(false);
     if args.all {
         // Each task is called by this and its device: `df-attic`.
         let program = args.argv.first().and_then(|word| word.rsplit('/').next());

@@ -28,6 +28,10 @@ pub(super) async fn submit(place: &NodePaths, args: SubmitArgs) -> Result<u8, Cl
         let body = if files.is_empty() {
             body
         } else {
+            // Many tasks share a blob, and a file of tasks may have a key.
+            if !body.many && !mentions(&body.bytes, b"\"idempotency_key\":") {
+                files.allow_inline(&mut session.client, false).await;
+            }
             transfers::storing(&reporter(&args), files.bytes(), files.upload(place)).await?;
             request::of_submit(&args, &input, &files)?
         };

@@ -104,8 +104,11 @@ impl OutputFiles {
                 FileDestination::Nowhere => continue,
                 FileDestination::Known(path) => (path, None),
                 FileDestination::At(path) => {
-                    let draft =
-                        TempDownload::fetch(&path, async |sink| download(&place.socket, blob, sink).await).await?;
+                    let fill = async |sink: &mut DownloadWriter| match self.inline.get(blob) {
+                        Some(content) => sink.write_all(&content).await.map_err(TransferError::Local),
+                        None => download(&place.socket, blob, sink).await,
+                    };
+                    let draft = TempDownload::fetch(&path, fill).await?;
                     (path, Some(draft))
                 }
             };

@@ -127,7 +127,7 @@ impl<'a> FileSaver<'a> {
         directories.iter().try_for_each(ArrivedDirectory::make)?;
         let is_written = self.state.borrow().missing.len() == missing_before;
         self.tell_differences(&left, view);
-        for blob in left.blobs().filter(|_| is_awaited && is_written).collect::<BTreeSet<_>>() {
+        for blob in left.stored_blobs().filter(|_| is_awaited && is_written).collect::<BTreeSet<_>>() {
             // If this fails, the blob stays as long as its task.
             let call = RELEASE_BLOB.of(blob);
             drop(client.request(call.method, &call.uri, None).await);

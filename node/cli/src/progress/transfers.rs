@@ -120,7 +120,7 @@ pub(crate) async fn saving<T>(
     files: &ResultFiles,
     work: impl Future<Output = T>,
 ) -> T {
-    let blobs = ArrivalQuery::of_blobs(files.blobs(), None);
+    let blobs = ArrivalQuery::of_blobs(files.stored_blobs(), None);
     let single = files.single().iter().filter_map(|file| file.bytes);
     let bytes = single.chain(files.archive.iter().map(|archive| archive.bytes)).fold(0, u64::saturating_add);
     let (before, mut arrived) = (bytes_moved(), 0);

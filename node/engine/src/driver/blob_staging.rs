@@ -8,6 +8,7 @@ use super::placeholders::{self, PayloadError};
 use super::task_blobs;
 use super::url_data::UrlTransfers;
 use crate::downloads::{DownloadProgress, DownloadService};
+use rc_node_base::text::mentions;
 use rc_node_base::units::show_size;
 use rc_node_base::{boxed, clock};
 use rc_node_model::conventions::blobs_read;
@@ -88,7 +89,8 @@ impl BlobStaging {
     /// Whether an attempt needs data that must be fetched or filled in first.
     pub(super) fn needs_fetch(&self, start: &StartAttempt) -> bool {
         let reads_blobs = !blobs_read(&start.spec.task_type, &start.payload).is_empty();
-        let may_have_urls = start.spec.required_permissions.contains(rc_scheduler::Capacity::DATA_CAPABILITY);
+        let may_have_urls = start.spec.required_permissions.contains(rc_scheduler::Capacity::DATA_CAPABILITY)
+            && mentions(&start.payload, b"\"data\"");
         reads_blobs || may_have_urls || start.spec.all_blobs().next().is_some() || !start.inputs.is_empty()
     }
 

@@ -156,6 +156,11 @@ impl NodeHandle {
         &self.services.blobs
     }
 
+    /// The directory of the log.
+    pub(crate) fn log_dir(&self) -> &std::path::Path {
+        &self.services.log_dir
+    }
+
     /// The last events, also for listeners that reconnect.
     #[must_use]
     pub const fn events(&self) -> &EventLog {

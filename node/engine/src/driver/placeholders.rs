@@ -3,11 +3,14 @@
 //! dependent task keeps it.
 
 use crate::downloads::DownloadError;
+use rc_node_base::text::mentions;
+use rc_node_model::inline_files::{InlineFiles, OUTPUTS_FIELD};
 use rc_node_model::interpolate::{InterpolationError, fill, used_names};
 use rc_node_model::number_literals::keep_spelling;
 use rc_node_runner::passed_files::with_passed_files;
 use rc_node_store::blobs::{BlobError, BlobService, BodyBlobs, FetchError};
 use rc_scheduler::StartAttempt;
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Why the payload of an attempt could not be prepared.
@@ -27,6 +30,12 @@ impl From<BlobError> for PayloadError {
     }
 }
 
+/// The files inside the result of a command. The dependent task takes them by their hashes, like all others.
+fn inline_outputs(body: &[u8]) -> Option<InlineFiles> {
+    let body: Value = mentions(body, OUTPUTS_FIELD.as_bytes()).then(|| serde_json::from_slice(body).ok())??;
+    serde_json::from_value(body.get("result")?.get(OUTPUTS_FIELD)?.clone()).ok()
+}
+
 /// Returns the payload with its placeholders filled, or unchanged if the task uses no results.
 pub(super) async fn filled(
     blobs: &BlobService,
@@ -42,6 +51,9 @@ pub(super) async fn filled(
             Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await?,
             None => body.to_vec(),
         };
+        if let Some(files) = inline_outputs(&body) {
+            files.store(blobs).await?;
+        }
         left.insert(name, String::from_utf8_lossy(&body).into_owned());
     }
     let text =

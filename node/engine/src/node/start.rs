@@ -175,6 +175,7 @@ async fn start_services(
         stores: StoreExchange::new(id, blobs.clone(), Arc::clone(&shared)),
         blobs,
         downloads,
+        log_dir: config.data_dir.join(identity::LOG_DIR).into(),
         live: LiveService::new(id, Arc::clone(&shared)),
         policy: device.policy.clone(),
         orders: OrderSender::new(Arc::clone(&shared)),

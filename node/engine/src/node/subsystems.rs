@@ -12,6 +12,7 @@ use rc_node_device::policy::{OrderSender, PolicyHandle};
 use rc_node_runner::live::LiveService;
 use rc_node_sandbox::SandboxReport;
 use rc_node_store::blobs::BlobService;
+use std::path::Path;
 use std::sync::Arc;
 
 /// The services; a clone does not keep the node running.
@@ -29,5 +30,6 @@ pub(crate) struct NodeServices {
     pub(crate) invitations: InvitationService,
     pub(crate) checkup: Checkup,
     pub(crate) name: DeviceName,
+    pub(crate) log_dir: Arc<Path>,
     pub(crate) sandbox: Arc<SandboxReport>,
 }

@@ -4,6 +4,7 @@ use crate::driver::task_blobs;
 use rc_node_model::catalog::entry_of;
 use rc_node_model::command_result::{ResultFiles, ResultOutput};
 use rc_node_model::conventions::blobs_read;
+use rc_node_model::inline_files::{INPUTS_FIELD, InlineFiles};
 use rc_node_store::blobs::BodyBlobs;
 use rc_scheduler::{BatchId, BlobHash, FactRecord, SchedulerView, TaskId, TaskSpec, wire};
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,11 @@ impl TaskFiles {
             blobs.values_mut().for_each(|name| *name = Some(format!("({entry})")));
         }
         let payload: Value = serde_json::from_slice(&submitted.payload).unwrap_or_default();
+        if spec.task_type == "command" {
+            // A device has them as blobs once it has shown the task.
+            let inline = InlineFiles::deserialize(&payload[INPUTS_FIELD]).unwrap_or_default();
+            blobs.extend(inline.hashes().map(|hash| (hash, None)));
+        }
         let inputs = ["in", "data"].into_iter().filter_map(|field| payload[field].as_array()).flatten();
         for (hash, name) in inputs.filter_map(input_name) {
             blobs.entry(hash).and_modify(|known| *known = Some(name));

@@ -24,7 +24,11 @@ impl ArrivalQuery {
     #[must_use]
     pub fn of_json(json: &[u8], device_id: Option<String>) -> Self {
         let texts = json.split(|byte| *byte == b'"').filter_map(|text| std::str::from_utf8(text).ok());
-        let hashes: BTreeSet<_> = texts.filter(|text| text.parse::<BlobHash>().is_ok()).collect();
+        let with_next = texts.clone().zip(texts.skip(1)).filter(|(text, _)| text.parse::<BlobHash>().is_ok());
+        // Only inline files have their hash as a key, and they are no blobs.
+        let (keys, values): (Vec<_>, Vec<_>) = with_next.partition(|(_, next)| next.starts_with(':'));
+        let mut hashes: BTreeSet<_> = values.into_iter().map(|(hash, _)| hash).collect();
+        keys.into_iter().for_each(|(hash, _)| _ = hashes.remove(hash));
         Self::of_blobs(hashes, device_id)
     }
 

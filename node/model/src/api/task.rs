@@ -2,6 +2,8 @@
 
 use super::command_line::command_line;
 use super::{DeviceNames, ErrorView, UsageView};
+use crate::command_payload::CommandPayload;
+use crate::inline_files::{INPUTS_FIELD, InlineFiles};
 use crate::log_event::AttemptProgress;
 use crate::reasons::CodedReason;
 use crate::reports::{AttemptReport, HistoryRow, TaskReport};
@@ -253,6 +255,16 @@ fn raw(bytes: &[u8]) -> Option<Box<RawValue>> {
     serde_json::from_slice(bytes).ok()
 }
 
+impl TaskReport {
+    /// The files inside the payload of a command, and the payload without them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn inline_inputs(&self) -> Option<(InlineFiles, Box<RawValue>)> {
+        self.spec.as_ref().filter(|spec| spec.task_type == CommandPayload::TASK_TYPE)?;
+        InlineFiles::split(&self.payload, INPUTS_FIELD)
+    }
+}
+
 impl TaskView {
     /// Converts a task for a list.
     #[must_use]
@@ -329,7 +341,7 @@ impl TaskDetail {
                 of: place.of,
             }),
             extra: spec.and_then(|spec| raw(&trace::split(&spec.extra).0)),
-            payload: raw(&report.payload),
+            payload: report.inline_inputs().map(|(_, rest)| rest).or_else(|| raw(&report.payload)),
         }
     }
 }

@@ -3,6 +3,7 @@
 use crate::api::{ArrivalQuery, ArrivalView, BlobList, BlobView, BlobsView};
 use crate::command_payload::CommandFile;
 use crate::endpoint::routes;
+use crate::inline_files::InlineRoom;
 use serde::{Deserialize, Serialize};
 
 routes! {
@@ -14,6 +15,8 @@ routes! {
     PUT_BLOB_BY_PUT: Bulk = PUT "/v1/blobs" (; Vec<u8>) -> BlobView;
     /// The blobs among up to 200 that this device lacks. It keeps the others as if they had just been stored.
     MISSING_BLOBS: Quick = POST "/v1/blobs/missing" (; BlobList) -> BlobList;
+    /// How much of a command's files should travel inside its task, in place of blobs.
+    INLINE_ROOM: Quick = GET "/v1/blobs/inline" () -> InlineRoom;
     /// Stores the directory in a tar archive, and returns its entry for the `in` or `data` of a command.
     PUT_DIRECTORY: Bulk = POST "/v1/directories" (DirectoryQuery; Vec<u8>) -> CommandFile;
     /// The bytes of a blob, from this device or another one.

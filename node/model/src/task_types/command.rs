@@ -2,6 +2,7 @@
 
 use rc_node_base::parse_error::{json_cause, reworded, without_place};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
@@ -13,13 +14,28 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::data::{DataInput, data_inputs};
+use crate::inline_files::decoded;
 use crate::payload_fields::{PayloadCheck, PayloadFields};
 use crate::software_request::SoftwareRequest;
 use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 
-const FIELDS: [&str; 12] =
-    ["command", "shell", "argv", "cwd", "env", "stdin", "stdin_blob", "timeout", "in", "data", "out", "with"];
+const FIELDS: [&str; 14] = [
+    "command",
+    "shell",
+    "argv",
+    "cwd",
+    "env",
+    "stdin",
+    "stdin_blob",
+    "timeout",
+    "in",
+    "data",
+    "out",
+    "inline",
+    "inline_out",
+    "with",
+];
 
 pub(super) const CHECK: PayloadCheck =
     PayloadCheck { fields: |_| &FIELDS, read: |payload| CheckedCommand::read(payload).map(drop) };
@@ -54,6 +70,10 @@ pub struct CheckedCommand {
     pub timeout: Option<Duration>,
     /// Files to copy into the work directory.
     pub input_files: Vec<InputFile>,
+    /// The content of those files, and of the standard input, that have no blobs.
+    pub inline: BTreeMap<BlobHash, Vec<u8>>,
+    /// Whether small files come back inside the result.
+    pub has_inline_outputs: bool,
     /// Read-only input to link into it.
     pub data: Vec<DataInput>,
     /// Directories to copy into it, the deepest first. Files and deeper directories win over their content.
@@ -160,6 +180,8 @@ impl CheckedCommand {
             timeout: fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?.map(Duration::from_secs_f64),
             data,
             input_files,
+            inline: inline(&fields)?,
+            has_inline_outputs: fields.boolean("inline_out")?.unwrap_or(false),
             input_trees,
             input_archive: archive.transpose()?,
             directories,
@@ -180,6 +202,16 @@ fn input(fields: &PayloadFields<'_>) -> Result<Option<CommandStdin>, TaskError> 
             Err(_) => Err(TaskError::invalid("`stdin_blob` must be the hash of a blob")),
         },
     }
+}
+
+fn inline(fields: &PayloadFields<'_>) -> Result<BTreeMap<BlobHash, Vec<u8>>, TaskError> {
+    let one = |(hash, base64): (&str, &str)| {
+        decoded(hash, base64).ok_or_else(|| {
+            let shown: String = hash.chars().take(64).collect();
+            TaskError::invalid(format!("`inline`: {shown:?} must be the BLAKE3 hash of its value, which is base64"))
+        })
+    };
+    fields.string_map("inline")?.into_iter().map(one).collect()
 }
 
 /// Reads `in`; `details` is in the same order. `passed` entries come from lists of results.
@@ -335,6 +367,8 @@ mod tests {
                 executable: true,
                 details: FileDetails::default(),
             }],
+            inline: BTreeMap::new(),
+            has_inline_outputs: false,
             data: Vec::new(),
             input_trees: Vec::new(),
             input_archive: None,
@@ -381,6 +415,7 @@ mod tests {
             ),
             (json!({"argv": ["ls"], "env": {"RCNODE_FILES": "{"}}), "`env.RCNODE_FILES` is not valid"),
             (json!({"argv": ["ls"], "env": {"RCNODE_FILES": r#"{"directories":[{"path":"../x"}]}"#}}), "outside"),
+            (json!({"argv": ["ls"], "inline": {"ab".repeat(32): "YWJj"}}), "must be the BLAKE3 hash of its value"),
             (json!({"argv": ["ls"], "out": [""]}), "must be a pattern"),
             (json!({"argv": ["ls"], "out": vec!["*"; 33]}), "more than 32 patterns"),
             (json!({"argv": vec!["x"; ENTRIES_MAX + 1]}), "`argv` has 100001 entries; the limit is 100000"),

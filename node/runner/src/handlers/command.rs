@@ -277,7 +277,10 @@ impl CommandHandler {
             memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
         };
         let stdin = match payload.stdin {
-            Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(hash).await?)),
+            Some(CommandStdin::Blob(hash)) => Some(match payload.inline.get(&hash) {
+                Some(content) => StdinFeed::Bytes(content.clone()),
+                None => StdinFeed::File(ctx.blob(hash).await?),
+            }),
             Some(CommandStdin::Text(text)) => Some(StdinFeed::Bytes(text.into_bytes())),
             None => None,
         };
@@ -309,7 +312,8 @@ impl CommandHandler {
         ended.whole.add_lengths(ctx, &mut result.output);
         if matches!(ended.why, CommandEndCause::Exited)
             && (!payload.output_globs.is_empty() || payload.umask.is_some())
-            && let Err(error) = outputs::store_outputs(ctx, inputs, payload.output_globs, &mut result.files).await
+            && let Err(error) =
+                outputs::store_outputs(ctx, inputs, payload.output_globs, payload.has_inline_outputs, &mut result).await
         {
             if error.class == ErrorClass::ResourceExhausted && !ctx.is_over_own_limit() {
                 // This device has no room for the files.

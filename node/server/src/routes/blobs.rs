@@ -13,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream::TryStreamExt;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{BlobList, BlobView, BlobsView, parse_json};
+use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{self, BLOBS_LISTED_MAX};
 use rc_node_store::blobs::BlobService;
@@ -26,6 +27,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::PUT_BLOB, put::<N>);
     table.add(routes::PUT_BLOB_BY_PUT, put::<N>);
     table.add(routes::MISSING_BLOBS, missing::<N>);
+    table.add(routes::INLINE_ROOM, inline_room::<N>);
     table.add(routes::GET_BLOB, get::<N>);
     table.add(routes::RELEASE_BLOB, release::<N>);
 }
@@ -64,6 +66,10 @@ async fn missing<N: NodeApi>(State(app): State<AppState<N>>, body: Body) -> Resu
     let (blobs, mut asked) = (of(&app)?, parse_json::<BlobList>(&read_short(body).await?)?);
     asked.blobs.retain(|hash| blobs.expect_task(hash).is_none());
     Ok(Json(asked))
+}
+
+async fn inline_room<N: NodeApi>(State(app): State<AppState<N>>) -> Json<InlineRoom> {
+    Json(app.inline_room().await)
 }
 
 pub(super) async fn list<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<BlobsView>, ApiProblem> {

@@ -11,7 +11,7 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_engine::service::SubmitOptions;
-use rc_node_model::api::{InvalidRequest, ResultView, TaskRequests, parse_tasks};
+use rc_node_model::api::{InvalidRequest, TaskRequests, parse_tasks};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, LegacyCancelled, LegacySubmitStatus, LegacySubmitted, LegacyTask};
 use rc_node_model::states::StateWord;
@@ -43,7 +43,7 @@ pub(super) async fn show<N: NodeApi>(
 ) -> Result<Json<LegacyTask>, ApiProblem> {
     let mut report = app.node().task(whole_id(&id)?).await?;
     large::whole(app.node(), &mut report).await?;
-    let view = ResultView::new(&report, &app.names().await);
+    let view = large::view(&app, &report, false).await;
     let error = view.error.map(|error| error.message);
     Ok(Json(LegacyTask { task_id: view.task_id, status: StateWord::Known(report.status), result: view.result, error }))
 }

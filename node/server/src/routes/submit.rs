@@ -2,9 +2,9 @@
 
 use super::tasks::{TRACERESPONSE, patience, result_within};
 use super::{BODY_PAUSE_MAX, within};
-use crate::body;
 use crate::route_table::RouteTable;
 use crate::state::AppState;
+use crate::{body, large};
 use axum::Json;
 use axum::extract::{Query, Request, State, rejection::QueryRejection};
 use axum::http::{HeaderMap, StatusCode, request::Parts};
@@ -38,11 +38,12 @@ pub(super) async fn tasks<N: NodeApi>(
     }
     if let Some(wait) = wait {
         let id = app.submit_for_id(requests, &options).await?;
+        let takes_inline = large::takes_inline(&headers);
         // Frees the buffer of the connection, which a long wait would otherwise keep in memory.
         drop(headers);
         // The task is accepted, whatever happens now, and only this answer can tell the client its id.
         let unreported = |problem| (StatusCode::ACCEPTED, Json(UnreportedTask::new(id, problem))).into_response();
-        return Ok(result_within(&app, id, wait).await.unwrap_or_else(unreported));
+        return Ok(result_within(&app, id, wait, takes_inline).await.unwrap_or_else(unreported));
     }
     let views = app.submit_tasks(requests, &options).await?;
     Ok(if many {
@@ -56,7 +57,7 @@ pub(super) async fn tasks<N: NodeApi>(
 
 /// The options that the headers of a request set.
 pub(super) fn options(headers: &HeaderMap, disks: Option<usize>) -> Result<SubmitOptions<'_>, ApiProblem> {
-    let (key, trace, follows) = (key(headers)?, context(headers), follows(headers));
+    let (key, trace, follows) = (key(headers)?, context(headers), large::prefers(headers, "follow"));
     Ok(SubmitOptions { key, disks, trace, follows, is_scheduled: false })
 }
 
@@ -65,12 +66,6 @@ pub(super) fn context(headers: &HeaderMap) -> Option<TraceContext> {
     let mut values = headers.get_all("traceparent").iter();
     let value = values.next()?.to_str().ok()?.trim().parse().ok()?;
     values.next().is_none().then_some(value)
-}
-
-/// Whether the client has sent `Prefer: follow` (RFC 7240). Older versions ignore the header, but would refuse a field.
-fn follows(headers: &HeaderMap) -> bool {
-    let values = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
-    values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case("follow"))
 }
 
 fn key(headers: &HeaderMap) -> Result<Option<&str>, ApiProblem> {

@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{
-    CancelledView, DeviceNames, ExplainView, HistoryView, InvalidRequest, ResultView, SECONDS_MAX, TaskDetail, TaskView,
+    CancelledView, DeviceNames, ExplainView, HistoryView, InvalidRequest, SECONDS_MAX, TaskDetail, TaskView,
 };
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::TaskReport;
@@ -66,6 +66,13 @@ pub(super) async fn show<N: NodeApi>(
     let report = app.node().task(id).await?;
     let runs = matches!(report.status, Status::Assigned | Status::Running);
     let live = if runs && query.live != Some(false) { app.node().live_state(id).await? } else { None };
+    if query.live != Some(false)
+        && !report.are_files_removed()
+        && let (Some((files, _)), Some(blobs)) = (report.inline_inputs(), app.node().blobs())
+    {
+        // The answer has only their hashes, which the user may pass on. A full store must not hide the task.
+        drop(files.store(blobs).await);
+    }
     Ok(([traceresponse(&report)], Json(TaskDetail::new(&report, &app.names().await).with_live(live))))
 }
 
@@ -74,10 +81,13 @@ pub(super) async fn result<N: NodeApi>(
     State(app): State<AppState<N>>,
     Path(id): Path<String>,
     query: Result<Query<ResultQuery>, QueryRejection>,
+    headers: HeaderMap,
 ) -> Result<Response, ApiProblem> {
-    let wait = patience(query?.0.wait.unwrap_or_default())?;
+    let (wait, takes_inline) = (patience(query?.0.wait.unwrap_or_default())?, large::takes_inline(&headers));
+    // Frees the buffer of the connection, which a long wait would otherwise keep in memory.
+    drop(headers);
     let id = app.resolve(&id).await?;
-    result_within(&app, id, wait).await
+    result_within(&app, id, wait, takes_inline).await
 }
 
 /// Converts the `wait` parameter, in seconds.
@@ -93,13 +103,14 @@ pub(super) async fn result_within<N: NodeApi>(
     app: &AppState<N>,
     id: TaskId,
     wait: Duration,
+    takes_inline: bool,
 ) -> Result<Response, ApiProblem> {
     let waited = if wait.is_zero() { None } else { tokio::time::timeout(wait, app.node().wait(id)).await.ok() };
     let report = match waited {
         Some(report) => report?,
         None => app.node().task(id).await?,
     };
-    let view = ResultView::new(&report, &app.names().await);
+    let view = large::view(app, &report, takes_inline).await;
     Ok(([traceresponse(&report)], large::result(app.node(), &report, view).await?).into_response())
 }
 

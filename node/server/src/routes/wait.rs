@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream;
 use rc_node_engine::node::api::NodeApi;
-use rc_node_model::api::{InvalidRequest, ResultView, parse_json};
+use rc_node_model::api::{InvalidRequest, parse_json};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, UnreportedTask, WaitRequest};
 use serde::Serialize;
@@ -40,9 +40,9 @@ pub(super) async fn wait<N: NodeApi>(
         ids.push(app.resolve(id).await?);
     }
     let ends = app.node().wait_many(ids).await?;
-    let lines = stream::unfold((app, ends), |(app, mut ends)| async move {
+    let takes_inline = large::takes_inline(&headers);
+    let lines = stream::unfold((app, ends), move |(app, mut ends)| async move {
         let mut next = ends.recv().await?;
-        let names = app.names().await;
         let mut chunk = Vec::new();
         loop {
             let (id, ended) = next;
@@ -54,7 +54,7 @@ pub(super) async fn wait<N: NodeApi>(
                         // The status is known; only the output is unavailable.
                         report.detail = Some(problem.detail.to_string());
                     }
-                    line(&mut chunk, &ResultView::new(&report, &names));
+                    line(&mut chunk, &large::view(&app, &report, takes_inline).await);
                 }
                 Err(problem) => line(&mut chunk, &UnreportedTask::new(id, problem)),
             }

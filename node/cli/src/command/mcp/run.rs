@@ -8,13 +8,14 @@ use crate::client::{ApiClient, upload};
 use crate::command::exec::awaited_command;
 use crate::command::result::command_output;
 use crate::error::{CliError, ExitKind};
-use crate::files::{as_data, without_data};
+use crate::files::{as_data, inline_room, without_data};
 use crate::stored::{LocalSource, SendOptions, walk};
 use crate::watch::{NO_FIT_AFTER, is_end};
 use rc_node_model::api::{CancelledView, ResultView};
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::command_result::{ResultArchive, ResultFiles};
 use rc_node_model::data_entry::DataEntry;
+use rc_node_model::inline_files::InlineInputs;
 use rc_node_model::reasons::optional_words;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::request::sandbox::SandboxRequest;
@@ -97,14 +98,16 @@ pub(super) async fn command(
         data.push(if DataEntry::is_url(word) {
             DataEntry::of_url(word)
         } else {
-            as_data(local(cluster, word, None).await?)
+            as_data(local(cluster, &mut InlineInputs::default(), word, None).await?)
         });
     }
-    let files = files(cluster, args.files, &args.local_files, &data).await?;
+    let mut inline = InlineInputs::new(inline_room(&mut client).await);
+    let files = files(cluster, &mut inline, args.files, &args.local_files, &data).await?;
     payload.files = Some(files).filter(|files| !files.is_empty()).into();
     payload.data = Some(data).filter(|data| !data.is_empty()).into();
     payload.out = Some(args.out).filter(|out| !out.is_empty()).into();
     payload.stdin = args.stdin.into();
+    inline.apply(&mut payload, false);
     let mut task = awaited_command(&payload);
     task.sandbox = args.network.then(|| SandboxRequest { allow_network: Some(true), ..SandboxRequest::default() });
     let task = with_requirements(&task, args.requirements, args.timeout_seconds);
@@ -172,6 +175,7 @@ fn with_requirements(task: &TaskRequest, mut given: RequirementsJson, timeout_se
 /// Stores the files for a command, and returns them as its payload names them.
 async fn files(
     cluster: &ToolContext,
+    inline: &mut InlineInputs,
     texts: BTreeMap<String, String>,
     paths: &[String],
     data: &[DataEntry],
@@ -180,19 +184,28 @@ async fn files(
     let mut files = Vec::new();
     for (name, text) in texts {
         let bytes = text.len() as u64;
-        let stored = upload(socket, Cursor::new(text.into_bytes()), Some(bytes)).await;
-        let stored = stored.map_err(|error| CliError::transfer(error, |error| CliError::file("read", &name, error)))?;
-        files.push(CommandFile { blob: stored.blob, bytes: None, directory: None, executable: None, path: name });
+        let blob = if let Some(hash) = inline.add(text.as_bytes()) {
+            hash
+        } else {
+            let stored = upload(socket, Cursor::new(text.into_bytes()), Some(bytes)).await;
+            stored.map_err(|error| CliError::transfer(error, |error| CliError::file("read", &name, error)))?.blob
+        };
+        files.push(CommandFile { blob, bytes: None, directory: None, executable: None, path: name });
     }
     for path in paths {
-        files.push(local(cluster, path, Some(data)).await?);
+        files.push(local(cluster, inline, path, Some(data)).await?);
     }
     Ok(files)
 }
 
 /// Stores a file or a directory of this device. Links in a directory stay links, so they bring nothing from outside.
 /// `data` is that of the command; `None` if this is data itself.
-async fn local(cluster: &ToolContext, path: &str, data: Option<&[DataEntry]>) -> Result<CommandFile, CliError> {
+async fn local(
+    cluster: &ToolContext,
+    inline: &mut InlineInputs,
+    path: &str,
+    data: Option<&[DataEntry]>,
+) -> Result<CommandFile, CliError> {
     let (whole, name) = cluster.folders.find(path)?;
     let mut options = SendOptions::default().walk(&cluster.place.data_dir);
     options.selection =
@@ -202,7 +215,7 @@ async fn local(cluster: &ToolContext, path: &str, data: Option<&[DataEntry]>) ->
         true => LocalSource::Directory(walk(&whole, &options)?),
         false => LocalSource::open_file(&whole)?,
     };
-    source.store(&cluster.place, name).await
+    source.send(&cluster.place, inline, name).await
 }
 
 /// Submits a task and waits for it. If the call is cancelled meanwhile, so is the task.

@@ -1,4 +1,4 @@
-//! Copies blobs into a command's work directory before it starts, and tells afterwards what it has done to them.
+//! Copies files into a command's work directory before it starts, and tells afterwards what it has done to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -62,7 +62,7 @@ pub(super) fn modified_ns_of(file: &Stat) -> i64 {
 /// A file as the command found it.
 #[derive(Debug)]
 pub(super) struct CopiedInput {
-    /// `None` for a file from an archive or a directory.
+    /// `None` for a file from the payload, an archive or a directory.
     pub(super) blob: Option<BlobRef>,
     mark: FileFingerprint,
     /// While the file is open, no new one gets its inode.
@@ -128,9 +128,15 @@ pub(super) async fn copy_inputs(
         inputs.link(path, &target).map_err(not_copied)?;
     }
     for file in &payload.input_files {
+        if let Some(content) = payload.inline.get(&file.blob) {
+            // Writing a few KiB takes less time than waking another thread.
+            inputs.make_room_for(ctx, content.len() as u64)?;
+            inputs.copy_in(&content[..], file).map_err(not_copied)?.blob = None;
+            continue;
+        }
         let (blob, file) = (ctx.blob(file.blob).await?, file.clone());
         inputs.make_room(ctx, &blob)?;
-        let copy = move || inputs.copy_in(&blob, &file).map(|()| inputs);
+        let copy = move || inputs.copy_in(File::open(blob)?, &file).map(drop).map(|()| inputs);
         inputs = tokio::task::spawn_blocking(copy).await.map_err(io::Error::other).flatten().map_err(not_copied)?;
     }
     if let Some(archive) = payload.input_archive {
@@ -243,9 +249,9 @@ impl WorkDirSnapshot {
         Ok(self.files.entry(path.to_owned()).or_insert(copied))
     }
 
-    pub(super) fn copy_in(&mut self, blob: &Path, input: &InputFile) -> io::Result<()> {
+    fn copy_in(&mut self, mut content: impl io::Read, input: &InputFile) -> io::Result<&mut CopiedInput> {
         let mut file = self.create(&input.path)?;
-        let bytes = io::copy(&mut File::open(blob)?, &mut file)?;
+        let bytes = io::copy(&mut content, &mut file)?;
         let usual = if input.executable { 0o777 } else { 0o666 } & !self.umask;
         let mode = input.details.mode.unwrap_or(usual) | if input.executable { 0o100 } else { 0 };
         let modified = input.details.modified_ns.map_or_else(|| SystemTime::now() - OLDER, from_nanoseconds);
@@ -258,7 +264,7 @@ impl WorkDirSnapshot {
             _open: open,
             in_tree: None,
         };
-        Ok(())
+        Ok(copied)
     }
 
     /// Notes all that was put into the work directory by other means than this type.
@@ -344,7 +350,7 @@ mod tests {
             let details = FileDetails { linked: true, ..FileDetails::default() };
             let file =
                 InputFile { path: format!("d/{what}").into(), blob: BlobHash([7; 32]), executable: false, details };
-            inputs.copy_in(&blob, &file).unwrap();
+            inputs.copy_in(File::open(&blob).unwrap(), &file).unwrap();
             let (copied, path) = (&inputs.files[&file.path], work.join(&file.path));
             assert_eq!(copied.blob, Some(BlobRef { hash: file.blob, bytes: 4 }), "{what}");
             assert!(copied.is_unchanged(&stat(&path)), "{what}");

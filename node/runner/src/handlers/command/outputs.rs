@@ -1,22 +1,39 @@
 //! Stores the files that a command leaves as blobs: up to [`SINGLE_FILES_MAX`] one by one, so that other tasks can use
-//! them, and all others together in an archive.
+//! them, and all others together in an archive. Small ones go inside the result instead, if the payload asks for that.
 
-use std::io;
-use std::path::Path;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
 
+use rc_scheduler::{BlobRef, PAYLOAD_BYTES_MAX};
 use rustix::fs::Stat;
+use serde_json::json;
 
 use super::files::{WorkDirSnapshot, mode_of, modified_ns_of};
 use super::search::{open, search};
 use rc_node_base::archive::{self, ArchiveEntry};
 use rc_node_base::file_details::{FileDetails, SINGLE_FILES_MAX};
 use rc_node_model::command_payload::CommandFile;
-use rc_node_model::command_result::{ResultArchive, ResultFiles};
+use rc_node_model::command_result::{CommandResult, ResultArchive};
 use rc_node_model::handler::TaskContext;
+use rc_node_model::inline_files::INLINE_BYTES_MAX;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 
 /// Size of the buffer between reading files and storing the archive.
 const PIPE_BYTES: usize = 256 * 1024;
+
+/// Most bytes that the entries of one file add to a result besides its path and content, and that an outcome has
+/// besides the result.
+const ENTRY_BYTES: usize = 320;
+const OUTCOME_BYTES: usize = 2048;
+
+/// The bytes of files that fit into the fact with this result, which is going to get `details` and these `files`.
+fn inline_room(result: &CommandResult, details: &serde_json::Value, files: &[PathBuf]) -> u64 {
+    // An outcome has the output twice as text, and once as base64 if it is not text.
+    let output = 4 * json!(result.output).to_string().len();
+    let entries: usize = files.iter().map(|path| json!(path.to_str()).to_string().len() + ENTRY_BYTES).sum();
+    let left = PAYLOAD_BYTES_MAX.saturating_sub(OUTCOME_BYTES + output + entries + details.to_string().len());
+    INLINE_BYTES_MAX.min(left as u64 / 4 * 3)
+}
 
 /// Stores the files that match `globs`, and adds them and their details to the result. Inputs that are unchanged are
 /// blobs already.
@@ -24,14 +41,15 @@ pub(super) async fn store_outputs(
     ctx: &TaskContext,
     inputs: WorkDirSnapshot,
     globs: Vec<String>,
-    result: &mut ResultFiles,
+    is_inline: bool,
+    whole_result: &mut CommandResult,
 ) -> Result<(), TaskError> {
     let is_asked = !globs.is_empty();
     let searched = tokio::task::spawn_blocking(move || search(&inputs, &globs).map(|found| (inputs, found)));
     let (inputs, (root, mut search)) =
         searched.await.map_err(io::Error::other).flatten().map_err(|error| unread(&error))?;
     if !is_asked {
-        result.details = Some(search.details);
+        whole_result.files.details = Some(search.details);
         return Ok(());
     }
     let (mut single, mut packed) = search.files.into_iter().partition::<Vec<_>, _>(|path| path.to_str().is_some());
@@ -40,14 +58,22 @@ pub(super) async fn store_outputs(
         let rest = single.split_off(single.len().min(SINGLE_FILES_MAX - 1));
         packed.splice(..0, rest);
     }
-    let mut files = Vec::new();
+    let mut room = is_inline.then(|| inline_room(whole_result, &json!((&search.details, &search.skipped)), &single));
+    let (result, mut files) = (&mut whole_result.files, Vec::new());
     for path in single {
         let (file, about) = open(&root, &inputs, &path).map_err(|error| unread(&error))?;
         whole(ctx, &path, &about).map_err(|error| unread(&error))?;
-        let blob = match inputs.files.get(&path).and_then(|copied| copied.blob.filter(|_| copied.is_unchanged(&about)))
-        {
-            Some(blob) => ctx.leave_blob(blob)?,
-            None => ctx.put_blob(tokio::fs::File::from_std(file)).await?,
+        let given = inputs.files.get(&path).and_then(|copied| copied.blob.filter(|_| copied.is_unchanged(&about)));
+        let bytes = u64::try_from(about.st_size).unwrap_or(u64::MAX);
+        let blob = if let Some(blob) = given {
+            ctx.leave_blob(blob)?
+        } else if let Some(left) = room.and_then(|room| room.checked_sub(bytes)) {
+            room = Some(left);
+            let mut content = Vec::with_capacity(usize::try_from(bytes).unwrap_or(0));
+            file.take(bytes).read_to_end(&mut content).map_err(|error| unread(&error))?;
+            BlobRef { hash: result.inline.add(&content), bytes: content.len() as u64 }
+        } else {
+            ctx.put_blob(tokio::fs::File::from_std(file)).await?
         };
         let (mode, modified_ns) = (mode_of(&about), Some(modified_ns_of(&about)));
         files.push(CommandFile {

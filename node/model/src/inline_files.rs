@@ -1,0 +1,211 @@
+//! Small files that travel inside the payload and the result of a command, in place of blobs.
+//!
+//! Entries of `in` and `files` name their content by its hash either way. A table beside them holds the content of some
+//! hashes, so a reader that takes the table out and stores it as blobs has the usual payload or result.
+
+use crate::command_payload::CommandPayload;
+use data_encoding::BASE64;
+use rc_node_base::text::mentions;
+use rc_node_store::blobs::{BlobError, BlobService};
+use rc_scheduler::BlobHash;
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+use std::collections::BTreeMap;
+use std::fs::{File, Metadata};
+use std::io::{self, Read};
+
+/// Most bytes of files in a payload, and in a result. As base64 they leave a third of a fact for everything else.
+pub const INLINE_BYTES_MAX: u64 = 32 * 1024;
+/// The table's field in a payload.
+pub const INPUTS_FIELD: &str = "inline";
+/// The table's field in a result.
+pub const OUTPUTS_FIELD: &str = "files_inline";
+
+/// The content of small files in base64, by hash.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct InlineFiles(BTreeMap<String, String>);
+
+/// The hash that this content has as a blob.
+fn hash_of(content: &[u8]) -> BlobHash {
+    BlobHash(*blake3::hash(content).as_bytes())
+}
+
+/// Decodes the content of a hash; `None` if it is not base64 or has another hash.
+pub(crate) fn decoded(hash: &str, base64: &str) -> Option<(BlobHash, Vec<u8>)> {
+    let (hash, content) = (hash.parse().ok()?, BASE64.decode(base64.as_bytes()).ok()?);
+    (hash_of(&content) == hash).then_some((hash, content))
+}
+
+impl InlineFiles {
+    /// Whether the table has no files.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether the table has an entry for this hash.
+    pub fn contains(&self, hash: &str) -> bool {
+        self.0.contains_key(hash)
+    }
+
+    /// Adds a file, and returns its hash.
+    pub fn add(&mut self, content: &[u8]) -> BlobHash {
+        let hash = hash_of(content);
+        self.0.insert(hash.to_string(), BASE64.encode(content));
+        hash
+    }
+
+    /// The content with this hash; `None` if the table lacks it or has something else in its place.
+    pub fn get(&self, hash: &str) -> Option<Vec<u8>> {
+        decoded(hash, self.0.get(hash)?).map(|(_, content)| content)
+    }
+
+    /// The hashes in the table.
+    pub fn hashes(&self) -> impl Iterator<Item = BlobHash> {
+        self.0.keys().filter_map(|hash| hash.parse().ok())
+    }
+
+    /// Splits a JSON object into the table in `field` and all other fields; `None` if it has no such table.
+    pub fn split(object: &[u8], field: &str) -> Option<(Self, Box<RawValue>)> {
+        if !mentions(object, field.as_bytes()) {
+            return None;
+        }
+        let mut fields: BTreeMap<String, &RawValue> = serde_json::from_slice(object).ok()?;
+        let table = serde_json::from_str(fields.remove(field)?.get()).ok()?;
+        Some((table, to_raw_value(&fields).ok()?))
+    }
+
+    /// Stores the files as blobs on this device, for a reader that fetches them by their hashes.
+    ///
+    /// # Errors
+    /// The store has no room, or its disk fails.
+    pub async fn store(&self, blobs: &BlobService) -> Result<(), BlobError> {
+        for (hash, content) in self.0.iter().filter_map(|(hash, base64)| decoded(hash, base64)) {
+            if blobs.here(&hash).is_none() {
+                blobs.put(&content[..], Some(content.len() as u64), u64::MAX).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The room for files inside a command's task.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct InlineRoom {
+    /// The bytes of files that a payload should carry at most. If it is 0, set neither `inline` nor `inline_out`.
+    pub bytes: u64,
+}
+
+impl InlineRoom {
+    /// All the room that a task has.
+    pub const WHOLE: Self = Self { bytes: INLINE_BYTES_MAX };
+}
+
+/// Collects the files that go inside the payload of one command. The default takes none.
+#[derive(Debug, Default)]
+pub struct InlineInputs {
+    files: InlineFiles,
+    /// The bytes that still fit; `None` if the task must not have anything inline.
+    left: Option<u64>,
+}
+
+impl InlineInputs {
+    /// Starts without files.
+    pub fn new(room: InlineRoom) -> Self {
+        Self { files: InlineFiles::default(), left: Some(room.bytes).filter(|bytes| *bytes > 0) }
+    }
+
+    /// Leaves room for other content of the payload.
+    pub fn reserve(&mut self, bytes: u64) {
+        self.left = self.left.map(|left| left.saturating_sub(bytes));
+    }
+
+    fn fits(&self, bytes: u64) -> bool {
+        self.left.is_some_and(|left| bytes <= left)
+    }
+
+    /// Takes this content and returns its hash; `None` if it does not fit, and has to be a blob.
+    pub fn add(&mut self, content: &[u8]) -> Option<String> {
+        self.fits(content.len() as u64).then(|| {
+            self.reserve(content.len() as u64);
+            self.files.add(content).to_string()
+        })
+    }
+
+    /// The same for a regular file, which was `about` when it was opened. A file that does not fit is not read. Bytes
+    /// that were appended since the opening are left out.
+    ///
+    /// # Errors
+    /// The file cannot be read, or has changed in another way: the old content would be mixed with the new one.
+    pub fn read(&mut self, file: &File, about: &Metadata) -> io::Result<Option<String>> {
+        if !self.fits(about.len()) {
+            return Ok(None);
+        }
+        let mut content = Vec::with_capacity(usize::try_from(about.len()).unwrap_or(0));
+        let (length, now) = (file.take(about.len()).read_to_end(&mut content)? as u64, file.metadata()?);
+        let is_rewritten = now.len() == about.len() && now.modified().ok() != about.modified().ok();
+        if length.min(now.len()) < about.len() || is_rewritten {
+            return Err(io::Error::other("it was changed while it was read; try again"));
+        }
+        Ok(self.add(&content))
+    }
+
+    /// Puts the files into a payload that has its `out`. With `results`, small files also come back inside the result:
+    /// for a client that waits for the result, and asks for it with `Prefer: inline`.
+    pub fn apply(&self, payload: &mut CommandPayload<'_>, results: bool) {
+        if !self.files.is_empty() {
+            payload.inline.set(self.files.clone());
+        }
+        if results && self.left.is_some() && !payload.out.is_unset() {
+            payload.inline_out.set(true);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write;
+
+    #[test]
+    fn files_go_inline_until_the_room_is_used() {
+        let mut inputs = InlineInputs::new(InlineRoom { bytes: 5 });
+        let taken = [&b"abc"[..], b"def", b"gh", b""].map(|content| inputs.add(content));
+        assert_eq!(taken.each_ref().map(Option::is_some), [true, false, true, true]);
+        assert_eq!(inputs.files.get(taken[2].as_ref().unwrap()).unwrap(), b"gh");
+        let mut payload = CommandPayload::default();
+        payload.out.set(Vec::new());
+        let mut none = InlineInputs::new(InlineRoom::default());
+        assert_eq!(none.add(b""), None);
+        none.apply(&mut payload, true);
+        assert_eq!(payload.encode().get(), r#"{"out":[]}"#);
+        inputs.apply(&mut payload, true);
+        let (table, rest) = InlineFiles::split(payload.encode().get().as_bytes(), INPUTS_FIELD).unwrap();
+        assert_eq!((table, rest.get()), (inputs.files, r#"{"inline_out":true,"out":[]}"#));
+    }
+
+    #[test]
+    fn content_with_another_hash_is_not_returned() {
+        let hash = hash_of(b"abc").to_string();
+        let table = |base64: &str| InlineFiles([(hash.clone(), base64.to_owned())].into()).get(&hash);
+        assert_eq!([table("YWJj"), table("YWJk"), table("!")], [Some(b"abc".to_vec()), None, None]);
+    }
+
+    #[test]
+    fn a_file_may_grow_while_it_is_read_and_change_in_no_other_way() {
+        let path = std::env::temp_dir().join(format!("rc-inline-{}", std::process::id()));
+        let read = |change: fn(&mut File) -> io::Result<()>| {
+            std::fs::write(&path, "abc").unwrap();
+            let file = File::open(&path).unwrap();
+            let about = file.metadata().unwrap();
+            change(&mut File::options().append(true).open(&path).unwrap()).unwrap();
+            InlineInputs::new(InlineRoom::WHOLE).read(&file, &about).ok()
+        };
+        assert_eq!(read(|file| file.write_all(b"d")), Some(Some(hash_of(b"abc").to_string())));
+        assert_eq!(read(|file| file.set_len(2)), None);
+        assert_eq!(read(|file| file.set_modified(std::time::UNIX_EPOCH)), None);
+        std::fs::remove_file(path).unwrap();
+    }
+}
