@@ -146,7 +146,7 @@ fn per_task(what: &str, spent: ResourceCost, tasks: usize) {
 }
 
 /// Submits a batch of `echo` tasks and waits for all results.
-async fn run_batch(client: &mut ApiClient, tasks: usize) -> BenchResult<Duration> {
+pub(crate) async fn run_batch(client: &mut ApiClient, tasks: usize) -> BenchResult<Duration> {
     let task = json!({"task_type": "echo", "payload": {"message": "hi"}});
     let begun = Instant::now();
     let mut ids: Vec<Value> = Vec::with_capacity(tasks);

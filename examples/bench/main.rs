@@ -6,6 +6,7 @@
 
 mod blobs;
 mod cluster;
+mod commands;
 mod cost;
 mod data;
 mod idle;
@@ -38,6 +39,7 @@ fn main() -> ExitCode {
     let mut args = std::env::args().skip(2);
     let ended = match what.as_str() {
         "cluster" => cluster::run(args),
+        "commands" => commands::run(args),
         "load" => load::run(args),
         "idle" => idle::run(args),
         "map" => map::run(args),
@@ -53,7 +55,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose cluster, load, idle, map, watch, state, sweep, blobs, data, swarm, workers or sandbox"
+            "unknown benchmark `{what}`; choose cluster, commands, load, idle, map, watch, state, sweep, blobs, data, swarm, workers or sandbox"
         )
         .into()),
     };

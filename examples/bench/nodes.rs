@@ -24,6 +24,8 @@ pub(crate) struct BenchCluster {
     pub(crate) flags: Vec<String>,
     /// The address of a network of their own, on which all nodes use multicast DNS; otherwise they stay on loopback.
     pub(crate) lan: Option<&'static str>,
+    /// Another `rc-node` than the one beside this program.
+    pub(crate) program: Option<PathBuf>,
 }
 
 impl Drop for BenchCluster {
@@ -42,7 +44,7 @@ impl BenchCluster {
     pub(crate) fn new(parent: &Path, name: &str) -> BenchResult<Self> {
         let dir = parent.join(format!("rc-{name}-{}", std::process::id()));
         fs::create_dir_all(&dir)?;
-        Ok(Self { dir, children: Vec::new(), flags: Vec::new(), lan: None })
+        Ok(Self { dir, children: Vec::new(), flags: Vec::new(), lan: None, program: None })
     }
 
     /// Starts the first node and returns the ticket for the others.
@@ -56,7 +58,7 @@ impl BenchCluster {
     /// Starts another node, which joins with the ticket.
     pub(crate) fn start_next(&mut self, ticket: &str) -> BenchResult<()> {
         let index = self.children.len();
-        let output = rc_node(&self.data_dir(index))?.args(["join", ticket]).output()?;
+        let output = self.command(index)?.args(["join", ticket]).output()?;
         if !output.status.success() {
             return Err(String::from_utf8_lossy(&output.stderr).into());
         }
@@ -66,13 +68,19 @@ impl BenchCluster {
     fn start(&mut self, index: usize) -> BenchResult<()> {
         let listen = format!("{}:0", self.lan.unwrap_or("127.0.0.1"));
         let log = File::create(self.log(index))?;
-        let mut command = rc_node(&self.data_dir(index))?;
+        let mut command = self.command(index)?;
         command.args(["run", "--name", &format!("bench-{index}"), "--listen", &listen, "--http", "off"]);
         command.args(&self.flags);
         command.args(self.lan.is_none().then_some("--no-mdns"));
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         self.children.push(command.spawn()?);
         Ok(())
+    }
+
+    /// The command line of a node.
+    pub(crate) fn command(&self, index: usize) -> BenchResult<Command> {
+        let data_dir = self.data_dir(index);
+        self.program.as_ref().map_or_else(|| rc_node(&data_dir), |program| Ok(command_of(program, &data_dir)))
     }
 
     /// Waits until a node sees all the others online.
@@ -123,11 +131,15 @@ pub(crate) fn rc_node(data_dir: &Path) -> BenchResult<Command> {
     if !binary.exists() {
         return Err(format!("{} does not exist; run cargo build --release first", binary.display()).into());
     }
-    let mut command = Command::new(binary);
+    Ok(command_of(&binary, data_dir))
+}
+
+fn command_of(program: &Path, data_dir: &Path) -> Command {
+    let mut command = Command::new(program);
     command.arg("--data-dir").arg(data_dir);
     // Low battery or high temperature must not stop the benchmark.
     command.env("RC_NODE_POLICY", "battery.min=off; charge_only=off; temp.max=off");
-    Ok(command)
+    command
 }
 
 /// Number of devices in an answer to `/v1/peers` that accept work.

@@ -1,10 +1,11 @@
-"""Measures dramatiq and Parsl, as far as they are installed, for `rc-bench cluster`.
+"""Measures dramatiq and Parsl, as far as they are installed, for `rc-bench cluster` and `commands`.
 
     pip install 'dramatiq[redis]' parsl        # dramatiq also needs the program redis-server
-    python peers.py BATCH SEQUENTIAL
+    python peers.py BATCH SEQUENTIAL [PROGRAM]
 
-Each gets three workers, a batch of tasks that return their argument, and then one task after the other. Prints a line
-of JSON for each: its name, the tasks a second of the batch, and the median of a single task in milliseconds.
+Each gets three workers, a batch of tasks, and then one task after the other. A task runs the program, if there is one,
+and returns its argument. Prints a line of JSON for each system: its name, the tasks a second of the batch, and the median
+of a single task in milliseconds.
 """
 
 import json
@@ -24,19 +25,26 @@ from typing import Any
 WORKERS = 3
 
 
-def echo(message: str) -> str:
-    return message
+def work(program: str) -> str:
+    if program:
+        # Parsl sends this function without its module.
+        import subprocess
+
+        subprocess.run([program], capture_output=True, check=True)
+    return program
 
 
 def measure(name: str, submit: Callable[[str], Any], result: Callable[[Any], str]) -> None:
+    batch, sequential = map(int, sys.argv[1:3])
+    program = "".join(sys.argv[3:])
+
     def seconds(count: int) -> float:
         start = time.perf_counter()
-        sent = [submit("hi") for _ in range(count)]
-        assert all(result(task) == "hi" for task in sent)
+        sent = [submit(program) for _ in range(count)]
+        assert all(result(task) == program for task in sent)
         return time.perf_counter() - start
 
-    batch, sequential = map(int, sys.argv[1:])
-    seconds(1000)
+    seconds(min(batch, 1000))
     print(json.dumps([name, batch / seconds(batch), statistics.median(seconds(1) for _ in range(sequential)) * 1000]))
 
 
@@ -50,7 +58,7 @@ def actor() -> Any:
     broker = RedisBroker(url=os.environ["RC_BENCH_REDIS"])
     broker.add_middleware(Results(backend=RedisBackend(client=broker.client)))
     dramatiq.set_broker(broker)
-    return dramatiq.actor(echo, store_results=True)
+    return dramatiq.actor(work, store_results=True)
 
 
 def with_dramatiq(home: str) -> None:
@@ -73,7 +81,7 @@ def with_parsl(home: str) -> None:
 
     workers = HighThroughputExecutor(address="127.0.0.1", max_workers_per_node=WORKERS, cores_per_worker=0.1)
     with load(Config([workers], run_dir=home, initialize_logging=False)):
-        measure("parsl", python_app(echo), lambda future: future.result())
+        measure("parsl", python_app(work), lambda future: future.result())
 
 
 if __name__ == "__main__":
