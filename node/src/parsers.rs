@@ -23,6 +23,8 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("membership_stream", rc_node_engine::node::membership::fuzz),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("tree_tar", rc_node_tree::fuzz_tar),
+    #[cfg(unix)]
+    ("activation", rc_node_software::fuzz_activation),
     ("log_frames", rc_node_store::storage::fuzz_decode),
     #[cfg(all(unix, any(feature = "python", feature = "wasm")))]
     ("worker_reply", rc_node_runner::handlers::workers::fuzz_frames),

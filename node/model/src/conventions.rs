@@ -51,6 +51,10 @@ pub const GPU_VARIABLE: &str = "RC_GPU";
 #[doc(hidden)]
 pub const SENSORS_VARIABLE: &str = "RC_SENSORS";
 
+/// The variable of an attempt with the id of the lock whose software its task requires.
+#[doc(hidden)]
+pub const SOFTWARE_VARIABLE: &str = "RC_SOFTWARE";
+
 /// Longest time in a request, in seconds: one year.
 pub const SECONDS_MAX: f64 = 31_536_000.0;
 

@@ -3,11 +3,17 @@
 
 #![forbid(unsafe_code)]
 
+#[cfg(unix)]
+mod environments;
 mod error;
 mod lock;
 mod platform;
 mod progress;
 
+#[cfg(unix)]
+pub use environments::{
+    EnvironmentGuard, EnvironmentSettings, Environments, InstallError, InstalledEnvironment, fuzz_activation,
+};
 pub use error::SoftwareError;
 pub use lock::{LockSection, LockedPackage, PACK_MICROMAMBA, SoftwareLock};
 pub use platform::{MinorVersion, SoftwarePlatform};

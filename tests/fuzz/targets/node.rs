@@ -140,6 +140,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
         all.iter().map(|text| text.as_bytes().to_vec()).collect()
     }
     match name {
+        "activation" => || vec![b"CONDA_PREFIX=/env\0PATH=/env/bin:/bin:/x\0A=/task/a\0".to_vec()],
         "link_frames" => || vec![b"\0\0\0\x03abc\0\0\0\0".to_vec(), vec![0, 0x40, 0, 0]],
         "membership" => || vec![vec![1; 65], vec![1; 33], [vec![1], vec![0; 64]].concat()],
         "certified_handshake" => || {

@@ -1,6 +1,6 @@
 //! The variables that tell an attempt about its device and its share of it.
 
-use rc_node_model::conventions::{GPU_VARIABLE, SENSORS_VARIABLE};
+use rc_node_model::conventions::{GPU_VARIABLE, SENSORS_VARIABLE, SOFTWARE_VARIABLE};
 use rc_scheduler::{Capacity, SchedulerView, StartAttempt, TaskSpec};
 
 /// The variables of an attempt that starts now. `cpu_percent` is the task's own limit.
@@ -15,11 +15,13 @@ pub(super) fn variables(
     let attempts = if start.spec.batch.is_some() { slots } else { view.running().take(slots as usize).count() as u32 };
     let sensors: Vec<_> = start.spec.requirements.requires_sensors.iter().map(String::as_str).collect();
     let gpu = view.gpu_of(start.task).map(|gpu| gpu.to_string()).unwrap_or_default();
+    let lock = start.spec.required_permissions.iter().find_map(|name| name.strip_prefix(Capacity::SOFTWARE_PREFIX));
     let all = [
         ("RC_DEVICE", Some(has.name.clone())),
         ("RC_CORES", Some(cores(&start.spec, cpu_percent, has, attempts).to_string())),
         (GPU_VARIABLE, start.spec.requirements.requires_gpu.then_some(gpu)),
         (SENSORS_VARIABLE, (!sensors.is_empty()).then(|| sensors.join(",").replace('\0', ""))),
+        (SOFTWARE_VARIABLE, lock.map(str::to_owned)),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }

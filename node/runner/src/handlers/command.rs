@@ -14,6 +14,7 @@
 //! becomes U+FFFD. Output that is too long for the result is stored [as a whole](whole).
 
 mod data;
+mod environment;
 mod files;
 mod hardware;
 mod missing;
@@ -53,6 +54,7 @@ use rc_node_model::task_types::command::{CheckedCommand, CommandStdin, InputFile
 use rc_node_sandbox::{
     AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier, TaskCgroup,
 };
+use rc_node_software::{EnvironmentGuard, Environments};
 use rc_scheduler::DeviceFault;
 use software::SoftwarePaths;
 pub use software::is_closed;
@@ -85,6 +87,7 @@ pub struct CommandHandler {
     grants: CommandGrants,
     hardware: Arc<HardwareGrants>,
     software: SoftwarePaths,
+    environments: Option<Arc<Environments>>,
     path: OsString,
 }
 
@@ -95,7 +98,8 @@ impl CommandHandler {
         // Commands run as another user, who may not be able to enter all of root's `PATH`.
         let path = if shelter.other_user().is_some() { software::open_to_all(&path) } else { path };
         let data = DataCache::new(&work_root, &shelter);
-        Self { shelter, work_root, data, grants, hardware: Arc::default(), software: SoftwarePaths::default(), path }
+        let (hardware, software) = (Arc::default(), SoftwarePaths::default());
+        Self { shelter, work_root, data, grants, hardware, software, environments: None, path }
     }
 
     /// Keeps the read-only data of commands below this directory, in place of the work root.
@@ -232,14 +236,15 @@ impl TaskHandler for CommandHandler {
         let user = self.shelter.other_user();
         // Until the program runs, only this device can be at fault.
         ctx.set_device_fault(Some(DeviceFault::Unable));
+        let environment = self.environment(&ctx, &payload)?;
         let data = self.data.acquire(&ctx, &payload.data).await?;
         let dir = WorkDir::create(&self.work_root, user).await?;
         let done = match files::copy_inputs(&ctx, dir.path(), &payload, data.links(&self.shelter), user, umask).await {
-            Ok(inputs) => self.run(&ctx, payload, inputs, &data).await,
+            Ok(inputs) => self.run(&ctx, payload, inputs, &data, &environment).await,
             Err(error) => Err(error),
         };
         dir.remove().await;
-        data.checked(done).await
+        data.checked(self.blame_environment(&ctx, &environment, done).await).await
     }
 }
 
@@ -250,16 +255,20 @@ impl CommandHandler {
         payload: CheckedCommand,
         inputs: WorkDirSnapshot,
         data: &TaskData,
+        environment: &EnvironmentGuard,
     ) -> Result<Value, TaskError> {
         let dir = &inputs.work;
         let mut hold = self.hold(ctx, dir)?;
-        hold.read.extend(data.granted());
+        hold.read.extend(data.granted().chain(environment.granted()));
         let group = self.group(ctx)?;
         if let Some(group) = &group {
             hold.groups = group.procs_fds().map_err(group_failed)?;
         }
         let grouped = group.as_ref().is_some_and(TaskCgroup::limits_memory);
         let mut program = self.program(ctx, &payload, dir, grouped);
+        // Before the payload's variables, which override all others.
+        let at = program.env.len() - payload.env.len();
+        program.env.splice(at..at, environment.variables(&self.path, &self.shelter.work_seen(dir)));
         self.grant_hardware(ctx, &mut hold, &mut program);
         let process = self.shelter.launch_with_umask(program, &hold, inputs.umask).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if source.kind() == ErrorKind::ArgumentListTooLong)

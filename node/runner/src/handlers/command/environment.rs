@@ -1,0 +1,62 @@
+//! Gives a command the installed software that its task requires, and never runs it without.
+
+use std::sync::Arc;
+
+use rc_node_model::conventions::SOFTWARE_VARIABLE;
+use rc_node_model::handler::TaskContext;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_types::command::CheckedCommand;
+use rc_node_software::{EnvironmentGuard, Environments};
+use rc_scheduler::DeviceFault;
+use serde_json::Value;
+
+use super::CommandHandler;
+
+impl CommandHandler {
+    /// Lets commands use installed software. Call it after [`with_software`](Self::with_software).
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_environments(mut self, environments: Arc<Environments>) -> Self {
+        environments.set_device_programs(self.path.clone(), self.software.present().collect());
+        self.environments = Some(environments);
+        self
+    }
+
+    /// The software of a command, which stays until the guard is dropped.
+    pub(super) fn environment(
+        &self,
+        ctx: &TaskContext,
+        payload: &CheckedCommand,
+    ) -> Result<EnvironmentGuard, TaskError> {
+        let unsupported = |why| TaskError::new(ErrorClass::UnsupportedOperation, why);
+        match (ctx.env().iter().find(|(name, _)| name == SOFTWARE_VARIABLE), &self.environments) {
+            (None, _) if payload.software.is_empty() => Ok(EnvironmentGuard::default()),
+            (None, _) => Err(unsupported("the software in `with` was not resolved when the task was submitted")),
+            (Some(_), None) => {
+                Err(unsupported("the device's owner does not let tasks install software (--allow software)"))
+            }
+            (Some((_, lock)), Some(environments)) => environments.acquire(lock).ok_or_else(|| software_lost(ctx)),
+        }
+    }
+
+    /// Passes on the end of a command, unless it has failed with damaged software.
+    pub(super) async fn blame_environment(
+        &self,
+        ctx: &TaskContext,
+        environment: &EnvironmentGuard,
+        done: Result<Value, TaskError>,
+    ) -> Result<Value, TaskError> {
+        match (done, &self.environments) {
+            (Err(error), Some(environments)) if !ctx.is_cancelled() && environments.is_damaged(environment).await => {
+                Err(TaskError { result: error.result, ..software_lost(ctx) })
+            }
+            (done, _) => done,
+        }
+    }
+}
+
+fn software_lost(ctx: &TaskContext) -> TaskError {
+    // `Unable` would fail the task if no other device is ready. This way, it waits for the next installation.
+    ctx.set_device_fault(Some(DeviceFault::Killed));
+    TaskError::new(ErrorClass::ResourceExhausted, "the task's software was removed or changed on the device")
+}

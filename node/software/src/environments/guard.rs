@@ -1,0 +1,87 @@
+//! Lends an environment to a command.
+
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use super::directory::StoredEnvironment;
+use super::{Environments, blocking};
+
+/// The time of use is saved at most this often, to spare the flash memory.
+const SAVE_INTERVAL: Duration = Duration::from_secs(3600);
+/// Failed commands have the files of their environment compared with its record at most this often.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The software of a running command. Its files stay until this is dropped.
+#[derive(Debug, Default)]
+pub struct EnvironmentGuard(Option<Arc<StoredEnvironment>>);
+
+impl EnvironmentGuard {
+    /// The directory that the sandbox must let the command read; none if the owner provides everything.
+    pub fn granted(&self) -> Option<PathBuf> {
+        self.0.as_ref().map(|stored| stored.dir.path().to_owned())
+    }
+
+    /// The variables for a command that has this `PATH` and `HOME` without software.
+    pub fn variables(&self, path: &OsStr, home: &Path) -> Vec<(OsString, OsString)> {
+        self.0.as_ref().map(|stored| stored.record.variables.for_command(path, home)).unwrap_or_default()
+    }
+}
+
+impl Environments {
+    /// Returns a lock's software for a command, or `None` if it is not ready or has vanished.
+    pub fn acquire(&self, lock: &str) -> Option<EnvironmentGuard> {
+        let mut table = self.table();
+        if table.provided.contains(lock) {
+            return Some(EnvironmentGuard(None));
+        }
+        let environment = table.of_lock(lock)?;
+        let (stored, now) = (Arc::clone(&environment.stored), SystemTime::now());
+        environment.last_used = now;
+        // A clock that was set back counts as a long time, too.
+        if !now.duration_since(environment.saved_use).is_ok_and(|age| age < SAVE_INTERVAL) {
+            environment.saved_use = now;
+            let dir = stored.dir.path().to_owned();
+            tokio::task::spawn_blocking(move || StoredEnvironment::save_use(&dir, now));
+        }
+        drop(table);
+        if !stored.exists() {
+            self.discard(&stored);
+            return None;
+        }
+        Some(EnvironmentGuard(Some(stored)))
+    }
+
+    /// Tells whether a command may have failed because somebody changed or removed its software, which is then no
+    /// longer ready.
+    pub async fn is_damaged(&self, guard: &EnvironmentGuard) -> bool {
+        let Some(stored) = &guard.0 else { return false };
+        let is_due = {
+            let mut table = self.table();
+            let ready = table.ready.get_mut(&stored.record.digest).filter(|ready| Arc::ptr_eq(&ready.stored, stored));
+            ready.is_none_or(|ready| {
+                let is_due = ready.compared.is_none_or(|at| at.elapsed() >= COMPARE_INTERVAL);
+                if is_due {
+                    ready.compared = Some(Instant::now());
+                }
+                is_due
+            })
+        };
+        let looked_at = Arc::clone(stored);
+        let look = move || Ok(if is_due { looked_at.is_intact() } else { looked_at.exists() });
+        let is_damaged = blocking(look).await.is_ok_and(|is_intact| !is_intact);
+        if is_damaged {
+            self.discard(stored);
+        }
+        is_damaged
+    }
+
+    fn discard(&self, stored: &Arc<StoredEnvironment>) {
+        let (mut table, digest) = (self.table(), &stored.record.digest);
+        if table.ready.get(digest).is_some_and(|ready| Arc::ptr_eq(&ready.stored, stored)) {
+            tracing::warn!(path = %stored.dir.path().display(), "installed software was changed or removed");
+            self.withdraw(&mut table, digest);
+        }
+    }
+}

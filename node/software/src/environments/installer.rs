@@ -1,0 +1,190 @@
+//! Turns a pack into a complete environment, or leaves nothing behind.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use super::activation::ActivationVariables;
+use super::directory::{EnvironmentRecord, OwnedDirectory, PREFIX, StoredEnvironment};
+use super::error::{InstallError, InstallStop};
+use super::plan::{DeviceNeed, InstallPlan};
+use super::steps::InstallSteps;
+use super::{Environments, blocking, files};
+use crate::{PACK_MICROMAMBA, ProgressSink, SoftwareLock, SoftwarePlatform, SoftwareProgress, SoftwareStep};
+
+/// The directories of an installation. Scripts can replace none of them: each is granted by itself.
+pub(super) struct InstallDirectories {
+    /// Becomes the environment.
+    pub(super) target: OwnedDirectory,
+    /// The pack, where the user of commands can read it.
+    pub(super) pack: OwnedDirectory,
+    /// The work directory of the tools.
+    pub(super) work: OwnedDirectory,
+}
+
+impl Environments {
+    /// Installs a lock's pack, unless its software is ready. Calls wait for each other. Dropping the future stops the
+    /// installation and removes its files.
+    ///
+    /// # Errors
+    /// The software is not ready, and nothing of it is left.
+    pub async fn install(
+        &self,
+        lock: &SoftwareLock,
+        device: &SoftwarePlatform,
+        pack: &Path,
+        progress: &ProgressSink<'_>,
+    ) -> Result<(), InstallError> {
+        if self.prepare(lock, device).await? {
+            return Ok(());
+        }
+        match self.own.need(lock, device).map_err(InstallError::Lacks)? {
+            DeviceNeed::Environment(plan) => self.install_plan(&lock.id, &plan, pack, progress).await,
+            _ => Err(InstallError::Failed(format!("the software has not been resolved for {}", device.name()))),
+        }
+    }
+
+    pub(super) async fn install_plan(
+        &self,
+        lock: &str,
+        plan: &InstallPlan,
+        pack: &Path,
+        progress: &ProgressSink<'_>,
+    ) -> Result<(), InstallError> {
+        let _turn = self.queue.lock().await;
+        // Each round raises a bound of the size, until the software fits or `make_disk_room` refuses it.
+        while !self.share(lock, &plan.digest) {
+            self.make_disk_room(plan).await?;
+            match self.try_install(plan, pack, progress).await {
+                Ok(stored) => {
+                    stored.link(lock);
+                    self.table().learned.remove(&plan.digest);
+                    self.add(stored, BTreeSet::from([lock.to_owned()]), SystemTime::now());
+                    break;
+                }
+                Err(InstallStop::Failed(why)) => {
+                    return Err(InstallError::Failed(format!("cannot install the software: {why}")));
+                }
+                Err(stop) => self.learn(plan, &stop),
+            }
+        }
+        Ok(())
+    }
+
+    async fn try_install(
+        &self,
+        plan: &InstallPlan,
+        pack: &Path,
+        progress: &ProgressSink<'_>,
+    ) -> Result<StoredEnvironment, InstallStop> {
+        let (root, user) = (self.root.path().to_owned(), self.sandbox.other_user());
+        let dirs = blocking(move || {
+            // Somebody may have deleted it, to free space.
+            super::location::make_own(&root, user.is_some())?;
+            let create = |owner| OwnedDirectory::create(&root, owner);
+            Ok(InstallDirectories { target: create(user)?, pack: create(None)?, work: create(user)? })
+        })
+        .await?;
+        let mut filled = self.fill(&dirs, plan, pack, progress).await;
+        // A tool that has run out of space says so in its own words, or not at all.
+        if matches!(filled, Err(InstallStop::DiskLow(_))) || self.disk_room().is_none() {
+            let all = [&dirs.target, &dirs.pack, &dirs.work].map(|dir| dir.path().to_owned());
+            filled =
+                Err(InstallStop::DiskLow(blocking(move || Ok(all.iter().map(|dir| files::measure(dir)).sum())).await?));
+        }
+        let InstallDirectories { target, pack, work } = dirs;
+        tokio::join!(pack.delete(), work.delete());
+        match filled {
+            Ok(variables) => self.complete(target, plan, variables).await,
+            Err(stop) => {
+                target.delete().await;
+                Err(stop)
+            }
+        }
+    }
+
+    /// Runs the tools and scripts, as long as there is room.
+    async fn fill(
+        &self,
+        dirs: &InstallDirectories,
+        plan: &InstallPlan,
+        pack: &Path,
+        progress: &ProgressSink<'_>,
+    ) -> Result<ActivationVariables, InstallStop> {
+        let section = &plan.section;
+        let mut names: Vec<_> = section.files().map(|(name, _)| name).collect();
+        names.extend((!section.conda.is_empty()).then(|| PathBuf::from(PACK_MICROMAMBA)));
+        let (from, to) = (pack.to_owned(), dirs.pack.path().to_owned());
+        let has_other_user = self.sandbox.other_user().is_some();
+        let steps = async {
+            blocking(move || names.iter().try_for_each(|name| stage(&from, &to, name, has_other_user))).await?;
+            InstallSteps::new(self, dirs, plan).run().await
+        };
+        let packages_total = (section.conda.len() + section.wheels.len()) as u64;
+        let (records, mut reported) = (dirs.target.path().join(PREFIX).join("conda-meta"), None);
+        let tick = || {
+            // The directory has a record for each linked package, and a history.
+            let listed = fs::read_dir(&records).map_or(0, |entries| entries.take(section.conda.len() + 1).count());
+            let packages_done = listed.saturating_sub(1) as u64;
+            if reported.replace(packages_done) != Some(packages_done) {
+                progress(SoftwareProgress {
+                    packages_done,
+                    packages_total,
+                    ..SoftwareProgress::new(SoftwareStep::Installing)
+                });
+            }
+        };
+        tokio::select! {
+            biased;
+            Err(stop) = self.watch_room(dirs.target.path(), section.bytes(), tick) => Err(stop),
+            done = steps => done,
+        }
+    }
+
+    /// Seals the files, makes room for them, and writes them to the disk before their record.
+    async fn complete(
+        &self,
+        dir: OwnedDirectory,
+        plan: &InstallPlan,
+        variables: ActivationVariables,
+    ) -> Result<StoredEnvironment, InstallStop> {
+        let (path, sandbox) = (dir.path().to_owned(), Arc::clone(&self.sandbox));
+        let files = blocking(move || files::seal(&path, &sandbox).and_then(|()| files::summarize(&path))).await?;
+        if let Err(stop) = self.make_limit_room(files.bytes).await {
+            dir.delete().await;
+            return Err(stop);
+        }
+        let record = EnvironmentRecord {
+            digest: plan.digest.clone(),
+            prefix: self.sandbox.read_seen(dir.path()).join(PREFIX),
+            provides: plan.uses_own_python().then(|| self.own.clone()),
+            files,
+            variables,
+        };
+        let stored = StoredEnvironment { dir, record };
+        let commit = move || files::sync(stored.dir.path(), &files).and_then(|()| stored.commit()).map(|()| stored);
+        Ok(blocking(commit).await?)
+    }
+}
+
+/// Puts a file of a pack where the tools can use it: as a link if its mode allows that, because the mode must not change.
+fn stage(pack: &Path, staged: &Path, name: &Path, has_other_user: bool) -> io::Result<()> {
+    let (from, to) = (pack.join(name), staged.join(name));
+    let about = from.symlink_metadata().ok().filter(fs::Metadata::is_file);
+    let about = about.ok_or_else(|| io::Error::other(format!("its pack lacks {}", name.display())))?;
+    fs::create_dir_all(to.parent().unwrap_or(staged))?;
+    for dir in to.ancestors().skip(1).take_while(|dir| *dir != staged) {
+        fs::set_permissions(dir, fs::Permissions::from_mode(0o755))?;
+    }
+    let mode = if name == Path::new(PACK_MICROMAMBA) { 0o555 } else { 0o444 };
+    let needed = mode & if has_other_user { 0o007 } else { 0o700 };
+    if about.permissions().mode() & needed == needed && fs::hard_link(&from, &to).is_ok() {
+        return Ok(());
+    }
+    fs::copy(&from, &to)?;
+    fs::set_permissions(&to, fs::Permissions::from_mode(mode))
+}

@@ -1,0 +1,158 @@
+//! Keeps the environments within the owner's limit and the free space. Unused ones go first, the longest unused first.
+
+use std::convert::Infallible;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
+use rc_node_base::units::{show_limit, show_size};
+
+use super::directory::StoredEnvironment;
+use super::error::{InstallError, InstallStop};
+use super::plan::InstallPlan;
+use super::{EnvironmentTable, Environments, ReadyEnvironment, blocking, files};
+
+/// The space that an installation usually takes at its peak, in sizes of its pack: conda packages unpack to four times
+/// their size, and micromamba copies them first.
+const PEAK_FACTOR: u64 = 6;
+/// The pause between two looks at the free space. Tools ignore some failed writes, so the disk must never get full.
+const WATCH_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Low estimates of the room that an environment needs, bytes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RoomNeeded {
+    /// Of the owner's limit, when it is installed.
+    pub(super) kept: u64,
+    /// Of the disk, during its installation.
+    pub(super) peak: u64,
+}
+
+impl EnvironmentTable {
+    /// The environments that neither a command uses nor a waiting task needs.
+    fn unused(&self) -> impl Iterator<Item = &ReadyEnvironment> {
+        self.ready
+            .values()
+            .filter(|ready| Arc::strong_count(&ready.stored) == 1 && ready.locks.is_disjoint(&self.needed))
+    }
+}
+
+fn bytes_of<'a>(environments: impl Iterator<Item = &'a ReadyEnvironment>) -> u64 {
+    environments.map(|environment| environment.stored.record.files.bytes).sum()
+}
+
+impl Environments {
+    pub(super) fn bytes(&self) -> u64 {
+        bytes_of(self.table().ready.values())
+    }
+
+    /// The free space beyond that which stays for the task log; `None` if even that is not free.
+    pub(super) fn disk_room(&self) -> Option<u64> {
+        file_system_space(self.root.path()).map_or(Some(u64::MAX), |(_, free)| free.checked_sub(BLOB_SPARE_BYTES))
+    }
+
+    /// Takes the least recently used of the unused environments out of use.
+    pub(super) fn evict(&self) -> Option<Arc<StoredEnvironment>> {
+        let mut table = self.table();
+        let digest = table.unused().min_by_key(|ready| ready.last_used)?.stored.record.digest.clone();
+        tracing::info!(digest, "removing unused software to make room");
+        self.withdraw(&mut table, &digest)
+    }
+
+    /// Removes unused environments while `is_short` holds, and returns whether it has ended.
+    async fn evict_while(&self, is_short: impl Fn() -> bool) -> bool {
+        while is_short() {
+            let Some(stored) = self.evict() else { return false };
+            stored.delete_if_unused().await;
+        }
+        true
+    }
+
+    fn room_needed(&self, plan: &InstallPlan) -> RoomNeeded {
+        let packages = plan.section.conda.iter().chain(&plan.section.wheels);
+        let kept = packages.fold(0, |sum: u64, package| sum.saturating_add(package.bytes));
+        let known = self.table().learned.get(&plan.digest).copied();
+        known.unwrap_or(RoomNeeded { kept, peak: plan.section.bytes() })
+    }
+
+    /// Raises the bounds of an environment's size, after a try that found too little room.
+    pub(super) fn learn(&self, plan: &InstallPlan, stop: &InstallStop) {
+        let known = self.room_needed(plan);
+        let raised = match *stop {
+            InstallStop::TooLarge(bytes) => RoomNeeded { kept: known.kept.max(bytes), ..known },
+            // The try did not get to its end, so the next one needs clearly more.
+            InstallStop::DiskLow(bytes) => {
+                RoomNeeded { peak: (known.peak.max(bytes).max(1 << 20) / 2).saturating_mul(3), ..known }
+            }
+            InstallStop::Failed(_) => known,
+        };
+        self.table().learned.insert(plan.digest.clone(), raised);
+    }
+
+    /// Refuses an environment that would not fit even without the unused ones.
+    pub(super) fn check_room(&self, plan: &InstallPlan) -> Result<RoomNeeded, InstallError> {
+        let (needed, unused) = (self.room_needed(plan), bytes_of(self.table().unused()));
+        let (used, limit) = (self.bytes().saturating_sub(unused), show_limit(self.bytes_max));
+        if needed.kept.saturating_add(used) > self.bytes_max {
+            let others = if needed.kept > self.bytes_max {
+                String::new()
+            } else {
+                format!(", of which the software of running and waiting tasks takes {}", show_size(used))
+            };
+            return Err(InstallError::NoRoom(format!(
+                "the software needs at least {}, but --software-max-bytes allows {limit}{others}",
+                show_size(needed.kept)
+            )));
+        }
+        let free = file_system_space(self.root.path()).map_or(u64::MAX, |(_, free)| free);
+        if needed.peak.saturating_add(BLOB_SPARE_BYTES) >= free.saturating_add(unused) {
+            return Err(InstallError::NoRoom(format!(
+                "the disk is too full to install the software: {} are free, and it needs about {} beside the {} \
+                 that the node leaves free",
+                show_size(free),
+                show_size(needed.peak),
+                show_size(BLOB_SPARE_BYTES)
+            )));
+        }
+        Ok(needed)
+    }
+
+    /// Frees the disk space that an installation will probably take, as far as possible.
+    pub(super) async fn make_disk_room(&self, plan: &InstallPlan) -> Result<(), InstallError> {
+        let wanted = self.check_room(plan)?.peak.max(plan.section.bytes().saturating_mul(PEAK_FACTOR));
+        self.evict_while(|| self.disk_room() < Some(wanted)).await;
+        Ok(())
+    }
+
+    /// Makes room within the limit for an environment of this size. Removes nothing if that would not be enough.
+    pub(super) async fn make_limit_room(&self, bytes: u64) -> Result<(), InstallStop> {
+        let unused = bytes_of(self.table().unused());
+        let fits = self.bytes().saturating_sub(unused).saturating_add(bytes) <= self.bytes_max
+            && self.evict_while(|| self.bytes().saturating_add(bytes) > self.bytes_max).await;
+        if fits { Ok(()) } else { Err(InstallStop::TooLarge(bytes)) }
+    }
+
+    /// Ends when the disk runs short, or the installation in `dir` grows far beyond the limit. Calls `tick` meanwhile.
+    pub(super) async fn watch_room(
+        &self,
+        dir: &Path,
+        pack_bytes: u64,
+        mut tick: impl FnMut(),
+    ) -> Result<Infallible, InstallStop> {
+        // The cache holds the pack, and files that the environment has only as changed copies.
+        let allowed = self.bytes_max.saturating_add(pack_bytes).saturating_mul(2);
+        // Measuring takes long, so it waits until the disk has lost enough space.
+        let mut measure_below = self.disk_room().unwrap_or(0).saturating_sub(allowed);
+        loop {
+            let room = self.disk_room().ok_or(InstallStop::DiskLow(0))?;
+            if room < measure_below {
+                let dir = dir.to_owned();
+                let bytes = blocking(move || Ok(files::measure(&dir))).await?;
+                let left = allowed.checked_sub(bytes).ok_or(InstallStop::TooLarge(self.bytes_max.saturating_add(1)))?;
+                measure_below = room.saturating_sub(left);
+            }
+            tick();
+            tokio::time::sleep(WATCH_INTERVAL).await;
+        }
+    }
+}

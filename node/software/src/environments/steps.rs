@@ -1,0 +1,305 @@
+//! Runs micromamba, pip and the scripts of packages, each in the sandbox and without network.
+
+use std::ffi::OsString;
+use std::fmt::Write;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rc_node_base::units::show_duration;
+use rc_node_sandbox::removal::remove_path;
+use rc_node_sandbox::{AccessPolicy, LaunchError, PIPE_GRACE, ProcessLimits, ProgramSpec, Sandbox, SandboxTier};
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+use super::activation::{self, ActivationVariables};
+use super::directory::PREFIX;
+use super::error::InstallStop;
+use super::installer::InstallDirectories;
+use super::plan::InstallPlan;
+use super::{Environments, blocking};
+use crate::{LockSection, LockedPackage, PACK_MICROMAMBA};
+
+/// The longest run of a tool or script. One that hangs would hold up all other installations.
+const STEP_TIME_MAX: Duration = Duration::from_secs(3600);
+const PROCESSES_MAX: u64 = 512;
+/// The end of each output stream that is kept, bytes.
+const OUTPUT_BYTES_MAX: usize = 256 << 10;
+/// The end of a failed program's output that its error quotes, bytes.
+const QUOTE_BYTES_MAX: usize = 600;
+/// The directory of micromamba's unpacked packages. It lies beside the prefix, because hard links cannot leave a mount.
+const CACHE: &str = "cache";
+/// Has micromamba leave the scripts of packages to us: it ignores their exit codes.
+const SKIP_SCRIPTS: &str = "--skip-run-link-scripts";
+/// The variable that identifies the processes of an installation.
+const MARK: &str = "RC_SOFTWARE_INSTALLATION";
+/// Runs its arguments with bash, for which conda packages write their scripts, or else with `sh`.
+const ANY_SHELL: &str = r#"command -v bash >/dev/null && exec bash "$@"; exec sh "$@""#;
+
+type VariableList = Vec<(OsString, OsString)>;
+
+/// The end of a program.
+struct StepOutput {
+    code: i32,
+    stdout: Vec<u8>,
+    stderr: Vec<u8>,
+}
+
+impl StepOutput {
+    /// Fails with the program's last words, unless it has succeeded.
+    fn checked(self, name: &str) -> Result<Self, InstallStop> {
+        if self.code == 0 {
+            return Ok(self);
+        }
+        let said = if self.stderr.trim_ascii().is_empty() { &self.stdout } else { &self.stderr };
+        let said = String::from_utf8_lossy(&said[said.len().saturating_sub(QUOTE_BYTES_MAX)..]);
+        let said = said.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
+        let said = said.collect::<Vec<_>>().join(" ");
+        let colon = if said.is_empty() { "" } else { ": " };
+        Err(InstallStop::Failed(format!("{name} exited with code {}{colon}{said}", self.code)))
+    }
+}
+
+/// The steps of one installation. Its paths are those that programs in the sandbox see.
+pub(super) struct InstallSteps<'a> {
+    sandbox: &'a Sandbox,
+    section: &'a LockSection,
+    dirs: &'a InstallDirectories,
+    policy: AccessPolicy,
+    prefix: PathBuf,
+    pack: PathBuf,
+    home: PathBuf,
+    path: OsString,
+}
+
+impl<'a> InstallSteps<'a> {
+    pub(super) fn new(environments: &'a Environments, dirs: &'a InstallDirectories, plan: &'a InstallPlan) -> Self {
+        let (sandbox, programs) = (&*environments.sandbox, environments.programs.get());
+        let mut read = vec![dirs.pack.path().to_owned()];
+        if plan.uses_own_python() {
+            read.extend(programs.iter().flat_map(|programs| &programs.read).filter(|path| path.exists()).cloned());
+        }
+        let (work, write) = (dirs.work.path().to_owned(), vec![dirs.target.path().to_owned()]);
+        let path = programs.map(|programs| programs.path.clone()).or_else(|| std::env::var_os("PATH"));
+        Self {
+            sandbox,
+            section: &plan.section,
+            dirs,
+            prefix: sandbox.read_seen(dirs.target.path()).join(PREFIX),
+            pack: sandbox.read_seen(dirs.pack.path()),
+            home: sandbox.work_seen(&work),
+            path: path.unwrap_or_default(),
+            policy: AccessPolicy {
+                work,
+                network: false,
+                read,
+                write,
+                processes_max: PROCESSES_MAX,
+                groups: Vec::new(),
+            },
+        }
+    }
+
+    /// Installs everything, and returns the variables for commands.
+    pub(super) async fn run(&self) -> Result<ActivationVariables, InstallStop> {
+        let has_conda = !self.section.conda.is_empty();
+        if has_conda {
+            self.link_conda_packages().await?;
+            self.run_link_scripts().await?;
+        } else {
+            let argv = ["python3", "-m", "venv", "--without-pip", "--system-site-packages"];
+            self.start(arguments(&argv, [&self.prefix]), Vec::new()).await?.checked("the device's python3")?;
+        }
+        self.install_wheels().await?;
+        self.compile().await?;
+        if has_conda { self.activate().await } else { Ok(ActivationVariables::of_virtual_environment(&self.prefix)) }
+    }
+
+    async fn link_conda_packages(&self) -> Result<(), InstallStop> {
+        let mut list = String::from("@EXPLICIT\n");
+        for (name, package) in self.section.files().take(self.section.conda.len()) {
+            // Writing to a string cannot fail.
+            let _ = writeln!(list, "file://{}#{}", self.pack.join(name).display(), package.sha256);
+        }
+        let file = self.dirs.pack.path().join("explicit.txt");
+        blocking(move || {
+            std::fs::write(&file, list)?;
+            std::fs::set_permissions(&file, std::os::unix::fs::PermissionsExt::from_mode(0o444))
+        })
+        .await?;
+        let mut argv = vec![self.pack.join(PACK_MICROMAMBA).into_os_string()];
+        let options = ["create", "--yes", "--quiet", "--no-rc", "--offline", "--no-pyc", "--root-prefix"];
+        argv.extend(arguments(&options, [self.prefix.with_file_name(CACHE)]));
+        argv.extend(arguments(&["--prefix"], [&self.prefix]));
+        argv.extend(arguments(&["--file"], [self.pack.join("explicit.txt")]));
+        let mut output = self.start([&argv[..], &[SKIP_SCRIPTS.into()]].concat(), Vec::new()).await?;
+        if output.code != 0 && String::from_utf8_lossy(&output.stderr).contains(SKIP_SCRIPTS) {
+            // An older micromamba lacks the option, so the scripts run twice.
+            output = self.start(argv, Vec::new()).await?;
+        }
+        output.checked("micromamba")?;
+        let cache = self.dirs.target.path().join(CACHE);
+        Ok(blocking(move || remove_path(&cache)).await?)
+    }
+
+    /// Runs the scripts of the conda packages as conda does: in the order of installation, in the activated environment.
+    async fn run_link_scripts(&self) -> Result<(), InstallStop> {
+        let (prefix, packages) = (self.dirs.target.path().join(PREFIX), self.section.conda.clone());
+        let scripts = blocking(move || Ok(link_scripts(&prefix, &packages))).await?;
+        if scripts.is_empty() {
+            return Ok(());
+        }
+        // Activation may need the work of these scripts. It counts when it runs after them.
+        let activated = self.activate().await.unwrap_or_else(|_| ActivationVariables::of_prefix(&self.prefix));
+        for script in scripts {
+            let mut variables = activated.for_command(&self.path, &self.home);
+            variables.push(("PREFIX".into(), self.prefix.clone().into()));
+            variables.extend(script.variables.map(|(name, value)| (name.into(), value.into())));
+            // Scripts leave their reasons in this file.
+            let line =
+                format!(r#"cd "$PREFIX/bin"; ({ANY_SHELL}) || {{ s=$?; cat ../.messages.txt >&2 2>&-; exit $s; }}"#);
+            let argv = arguments(&["sh", "-c", &line, "sh"], [self.prefix.join(&script.path)]);
+            self.start(argv, variables).await?.checked(&script.name)?;
+        }
+        Ok(())
+    }
+
+    async fn install_wheels(&self) -> Result<(), InstallStop> {
+        if self.section.wheels.is_empty() {
+            return Ok(());
+        }
+        let mut files = self.section.files().skip(self.section.conda.len());
+        let url = |(name, wheel): (PathBuf, &LockedPackage)| {
+            format!("file://{}#sha256={}", self.pack.join(name).display(), wheel.sha256)
+        };
+        let wheels: Vec<_> = files.by_ref().take(self.section.wheels.len()).map(url).collect();
+        let (pip, _) = files.next().ok_or_else(|| InstallStop::Failed("its lock lacks pip".to_owned()))?;
+        let mut argv = vec![self.python().into_os_string(), self.pack.join(pip).join("pip").into()];
+        let options = ["install", "--quiet", "--no-index", "--no-deps", "--no-compile", "--no-cache-dir"];
+        argv.extend(arguments(&options, wheels));
+        if self.section.conda.is_empty() {
+            // The device's own packages may change later.
+            argv.push("--ignore-installed".into());
+        }
+        let variables = [("PIP_CONFIG_FILE", "/dev/null"), ("PIP_DISABLE_PIP_VERSION_CHECK", "1")];
+        let variables = variables.map(|(name, value)| (name.into(), value.into()));
+        self.start(argv, variables.into()).await?.checked("pip").map(drop)
+    }
+
+    /// Compiles the Python files, which commands could not save in the read-only directory.
+    async fn compile(&self) -> Result<(), InstallStop> {
+        if self.dirs.target.path().join(PREFIX).join("bin/python").symlink_metadata().is_err() {
+            return Ok(());
+        }
+        let mut argv = vec![self.python().into_os_string()];
+        argv.extend(arguments(&["-m", "compileall", "-q"], [self.prefix.join("lib")]));
+        let output = self.start(argv, Vec::new()).await?;
+        // Code 1 names files that are not valid for this Python. Many packages have such examples and templates.
+        if output.code == 1 && !output.stdout.is_empty() { Ok(()) } else { output.checked("python").map(drop) }
+    }
+
+    async fn activate(&self) -> Result<ActivationVariables, InstallStop> {
+        let micromamba = self.pack.join(PACK_MICROMAMBA);
+        let argv =
+            arguments(&["sh", "-c", ANY_SHELL, "sh", "-c", activation::SCRIPT, "sh"], [&micromamba, &self.prefix]);
+        let output = self.start(argv, Vec::new()).await?.checked("the activation")?;
+        if !output.stderr.is_empty() {
+            tracing::warn!(said = %String::from_utf8_lossy(&output.stderr).trim(), "an activation script may have failed");
+        }
+        ActivationVariables::read(&output.stdout, &self.prefix, &self.path, &self.home).map_err(InstallStop::Failed)
+    }
+
+    fn python(&self) -> PathBuf {
+        self.prefix.join("bin/python")
+    }
+
+    /// Runs a program until it ends, and ends the processes that it leaves.
+    async fn start(&self, mut argv: Vec<OsString>, variables: VariableList) -> Result<StepOutput, InstallStop> {
+        let mark = self.dirs.work.path().file_name().unwrap_or_default();
+        let mut env: VariableList = vec![
+            (MARK.into(), mark.into()),
+            ("PATH".into(), self.path.clone()),
+            ("LANG".into(), activation::LANGUAGE.into()),
+            ("HOME".into(), self.home.clone().into()),
+            ("TMPDIR".into(), self.home.clone().into()),
+        ];
+        env.extend(variables);
+        let (program, limits) = (argv.remove(0), ProcessLimits::default());
+        let name = Path::new(&program).file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let program = ProgramSpec { program, args: argv, env, cwd: PathBuf::new(), stdin: false, limits };
+        let launched = self.sandbox.launch_with_umask(program, &self.policy, 0o022).await;
+        let mut process = launched.map_err(|error: LaunchError| InstallStop::Failed(error.to_string()))?;
+        let (pipes, mut stdout, mut stderr) = ((process.stdout.take(), process.stderr.take()), Vec::new(), Vec::new());
+        let ended = async {
+            let exit = tokio::time::timeout(STEP_TIME_MAX, process.wait()).await;
+            if exit.is_err() || self.sandbox.tier() == SandboxTier::Limits {
+                process.kill_tree(vec![format!("{MARK}={}", mark.display())]).await;
+            }
+            exit
+        };
+        let exit = {
+            let reading = async { tokio::join!(keep_end(pipes.0, &mut stdout), keep_end(pipes.1, &mut stderr)) };
+            tokio::pin!(ended, reading);
+            tokio::select! {
+                _ = &mut reading => ended.await,
+                exit = &mut ended => {
+                    // A process that has escaped may keep the pipes open.
+                    let _ = tokio::time::timeout(PIPE_GRACE, reading).await;
+                    exit
+                }
+            }
+        };
+        let late = |_| InstallStop::Failed(format!("{name} did not finish within {}", show_duration(STEP_TIME_MAX)));
+        Ok(StepOutput { code: exit.map_err(late)??.code(), stdout, stderr })
+    }
+}
+
+fn arguments(words: &[&str], more: impl IntoIterator<Item = impl Into<OsString>>) -> Vec<OsString> {
+    words.iter().map(OsString::from).chain(more.into_iter().map(Into::into)).collect()
+}
+
+/// Reads a pipe to its end, and keeps the last bytes.
+async fn keep_end(pipe: Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
+    let Some(mut pipe) = pipe else { return };
+    while pipe.read_buf(kept).await.is_ok_and(|read| read > 0) {
+        if kept.len() > 2 * OUTPUT_BYTES_MAX {
+            kept.drain(..kept.len() - OUTPUT_BYTES_MAX);
+        }
+    }
+}
+
+/// A script that a conda package runs at its installation.
+struct LinkScript {
+    /// For errors.
+    name: String,
+    /// Below the prefix.
+    path: String,
+    variables: [(&'static str, String); 3],
+}
+
+/// Finds the scripts of packages in their prefix. Blocks.
+fn link_scripts(prefix: &Path, packages: &[LockedPackage]) -> Vec<LinkScript> {
+    let is_file = |path: &Path| path.symlink_metadata().is_ok_and(|about| about.is_file());
+    let build_number = |package: &LockedPackage| {
+        let stem = package.file.trim_end_matches(".conda").trim_end_matches(".tar.bz2");
+        let path = Some(prefix.join(format!("conda-meta/{stem}.json"))).filter(|path| is_file(path))?;
+        let record = serde_json::from_reader(io::BufReader::new(std::fs::File::open(path).ok()?));
+        record.ok().map(|record: PackageRecord| record.build_number)
+    };
+    let script = |kind: &str, package: &LockedPackage| {
+        let path = Some(format!("bin/.{}-{kind}.sh", package.name)).filter(|path| is_file(&prefix.join(path)))?;
+        let variables = [
+            ("PKG_NAME", package.name.clone()),
+            ("PKG_VERSION", package.version.clone()),
+            ("PKG_BUILDNUM", build_number(package).unwrap_or(0).to_string()),
+        ];
+        Some(LinkScript { name: format!("the {kind} script of {}", package.name), path, variables })
+    };
+    let of_kind = |kind: &'static str| packages.iter().filter_map(move |package| script(kind, package));
+    of_kind("pre-link").chain(of_kind("post-link")).collect()
+}
+
+/// The part of micromamba's record of a package that its scripts get.
+#[derive(serde::Deserialize)]
+struct PackageRecord {
+    build_number: u64,
+}
