@@ -2,7 +2,8 @@
 
 pub use rc_node_config::{
     EnvError, FileError, HandlerLayer, HttpSetting, INTERNET_PROBE_DEFAULT, LogFormat, NodeConfig, NodeSettings,
-    PageReach, PolicySources, SettingsError, SettingsLayer, TaskHooks, read_env, read_file, unknown_variables,
+    PackageSettings, PageReach, PolicySources, SettingsError, SettingsLayer, TaskHooks, read_env, read_file,
+    unknown_variables,
 };
 
 // The names of earlier releases.

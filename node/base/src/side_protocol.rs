@@ -40,10 +40,12 @@ pub enum StreamKind {
     Downloads = 14,
     /// Asks how much of some blobs has arrived.
     Arrival = 15,
+    /// Asks for software to be resolved, packed or installed.
+    Software = 16,
 }
 
 impl StreamKind {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -55,6 +57,7 @@ impl StreamKind {
         Self::Stores,
         Self::Downloads,
         Self::Arrival,
+        Self::Software,
     ];
 
     /// The byte on the wire.
@@ -239,7 +242,7 @@ mod tests {
         assert_eq!(
             Vec::from_iter(known).join(", "),
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
-             13 Stores, 14 Downloads, 15 Arrival"
+             13 Stores, 14 Downloads, 15 Arrival, 16 Software"
         );
     }
 

@@ -200,6 +200,7 @@ impl From<ApiProblem> for CliError {
             Some(ErrorCode::Ambiguous) => ExitKind::Ambiguous,
             Some(ErrorCode::Stopping) => ExitKind::NoDaemon,
             Some(ErrorCode::Timeout) => ExitKind::WaitTimedOut,
+            None if &*problem.code == rc_node_model::problem::SOFTWARE_NOT_FOUND => ExitKind::NotFound,
             _ => ExitKind::Failed,
         };
         let mut why = problem.detail.into_string();

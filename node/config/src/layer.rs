@@ -111,8 +111,8 @@ settings! {
         => |to, is_off| to.node.mdns = !is_off,
 
     /// Permissions for tasks, besides harmless computing, separated by commas: the task types command,
-    /// file_operation and http_request, the permissions network_access, read_files and write_files, and hardware:
-    /// gpu, camera and other sensors
+    /// file_operation and http_request, the permissions software, network_access, read_files and write_files, and
+    /// hardware: gpu, camera and other sensors
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     allow: Vec<String> = "RC_NODE_ALLOW"
         => |to, texts| to.node.allow.append(&mut values::words("allow", texts)?),
@@ -126,6 +126,22 @@ settings! {
     #[arg(long, value_name = "PATH", value_delimiter = ',')]
     software: Vec<String> = "RC_NODE_SOFTWARE"
         => |to, texts| to.node.software = values::paths("software", texts)?,
+
+    /// Maximum disk space for the software that tasks name with --with, e.g. 20GiB
+    #[arg(long, value_name = "SIZE", shown_default = defaults::size(DEFAULTS.node.packages.bytes_max))]
+    software_max_bytes: String = "RC_NODE_SOFTWARE_MAX_BYTES"
+        => |to, text| to.node.packages.bytes_max = values::size("software-max-bytes", text, 0..=1 << 50)?,
+
+    /// The program that downloads software for the cluster [default: micromamba in PATH]
+    #[arg(long, value_name = "PATH")]
+    micromamba: String = "RC_NODE_MICROMAMBA"
+        => |to, text| to.node.packages.micromamba = values::paths("micromamba", std::slice::from_ref(text))?.pop(),
+
+    /// Software that is installed on this device and may stand in for a package of --with, e.g. ffmpeg or pip:numpy; may
+    /// be repeated, or separated by commas
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    provides: Vec<String> = "RC_NODE_PROVIDES"
+        => |to, texts| to.node.packages.provides = values::words("provides", texts)?,
 
     /// Local addresses that http_request tasks and downloads of --data may access besides the Internet, e.g. 192.168.1.0/24:8080
     #[arg(long, value_name = "ADDR[/BITS][:PORT]", value_delimiter = ',')]

@@ -24,7 +24,7 @@ pub use file::{FileError, read_file};
 pub use hooks::TaskHooks;
 pub use http::{HttpSetting, PageReach};
 pub use layer::{EnvError, SettingsLayer, read_env, unknown_variables};
-pub use node::{INTERNET_PROBE_DEFAULT, NodeConfig, PolicySources};
+pub use node::{INTERNET_PROBE_DEFAULT, NodeConfig, PackageSettings, PolicySources};
 pub use settings::NodeSettings;
 pub use sources::{LoadError, load_config};
 pub use telemetry::LogFormat;

@@ -59,6 +59,8 @@ pub struct NodeConfig {
     pub allowed_paths: Vec<PathBuf>,
     /// Files and directories that every program may read, e.g. software in a home directory.
     pub software: Vec<PathBuf>,
+    /// The software that tasks name in `with`, if `allow` has `software`.
+    pub packages: PackageSettings,
     /// Further entries for `allow` while this device is the only member: its user may run commands here, and no other
     /// device can submit any. Task types among them are withdrawn as soon as another member joins.
     pub allow_alone: BTreeSet<String>,
@@ -101,6 +103,24 @@ pub struct NodeConfig {
     pub worker_program: Option<PathBuf>,
 }
 
+/// The owner's settings for the software that tasks name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PackageSettings {
+    /// The program that downloads packages. Default: `micromamba` in `PATH`.
+    pub micromamba: Option<PathBuf>,
+    /// Most disk space for installed software, in bytes.
+    pub bytes_max: u64,
+    /// Programs and Python packages that the owner has installed, e.g. `ffmpeg` or `pip:numpy`.
+    pub provides: Vec<String>,
+}
+
+impl Default for PackageSettings {
+    fn default() -> Self {
+        Self { micromamba: None, bytes_max: 5 << 30, provides: Vec::new() }
+    }
+}
+
 /// The owner's limits by source. Limits set while the node runs rank between the two.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PolicySources {
@@ -128,6 +148,7 @@ impl NodeConfig {
             allow: offered(true).map(str::to_owned).collect(),
             allowed_paths: Vec::new(),
             software: Vec::new(),
+            packages: PackageSettings::default(),
             allow_alone: BTreeSet::new(),
             http_allow: Vec::new(),
             max_concurrent_tasks: tasks_default(ROLE_DEFAULT),

@@ -17,6 +17,7 @@ mod outcome;
 mod policy;
 mod schedule;
 mod series;
+mod software;
 mod states;
 mod stats;
 mod stores;
@@ -60,6 +61,10 @@ pub use outcome::{ErrorView, ResultView, UsageView};
 pub use policy::{LimitView, PauseRequest, PolicyView, ReadingsView, ReasonView, parse_limits, parse_pause};
 pub use schedule::{ScheduleRequest, ScheduleRunView, ScheduleView, ScheduledWork};
 pub use series::{DeviceSeriesView, MeasureView, SeriesView};
+pub use software::{
+    SoftwareActivityView, SoftwareDeviceView, SoftwareInstallView, SoftwareList, SoftwarePackageView,
+    SoftwarePlatformView, SoftwareResolveRequest, SoftwareUpdated, SoftwareView,
+};
 pub use stats::{PercentilesView, StatsRowView, StatsView};
 pub use stores::{HoldingView, RemoveRequest, RemovedView, StoreView, StoresView, UnreachedReason, UnreachedStore};
 pub use task::{

@@ -143,9 +143,11 @@ pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
         || payload["in"].as_array().is_some_and(|files| files.iter().any(has_field))
 }
 
-/// The permissions that owners grant, without the capability that follows from a device's version.
+/// The permissions that owners grant, without those that follow from a device's version and its installed software.
 pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<String> {
-    permissions.into_iter().filter(|name| *name != Capacity::DATA_CAPABILITY).cloned().collect()
+    let is_granted =
+        |name: &&String| *name != Capacity::DATA_CAPABILITY && !name.starts_with(Capacity::SOFTWARE_PREFIX);
+    permissions.into_iter().filter(is_granted).cloned().collect()
 }
 
 /// Whether the submitter of a task has announced that it follows the output.

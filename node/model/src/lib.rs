@@ -34,6 +34,7 @@ pub mod reports;
 pub mod request;
 pub mod routes;
 pub mod schedule;
+pub mod software_notes;
 pub mod software_request;
 pub mod states;
 pub mod stats;

@@ -111,6 +111,11 @@ codes! {
     Timeout "timeout" GATEWAY_TIMEOUT "the node did not answer in time",
 }
 
+/// The code for software that the cluster does not know. Programs match on [`ErrorCode`], so it gains no variants.
+pub const SOFTWARE_NOT_FOUND: &str = "software_not_found";
+/// The code for software whose versions no device can choose now.
+pub const SOFTWARE_UNAVAILABLE: &str = "software_unavailable";
+
 /// An error of the API, as it is sent and as the client reads it.
 #[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
 #[error("{title}: {detail}")]
@@ -151,6 +156,22 @@ impl ApiProblem {
             hint: None,
             matches: Vec::new(),
         }
+    }
+
+    /// The cluster has no software with this id or these words.
+    #[doc(hidden)]
+    pub fn software_not_found(detail: String) -> Self {
+        Self::new(ErrorCode::NotFound, detail).named(SOFTWARE_NOT_FOUND, "there is no such software")
+    }
+
+    /// No device can choose the versions of software now.
+    #[doc(hidden)]
+    pub fn software_unavailable(detail: String) -> Self {
+        Self::new(ErrorCode::Busy, detail).named(SOFTWARE_UNAVAILABLE, "the cluster cannot get the software")
+    }
+
+    fn named(self, code: &str, title: &str) -> Self {
+        Self { kind: format!("urn:rc-node:problem:{code}").into(), title: title.into(), code: code.into(), ..self }
     }
 
     /// Adds a suggestion.

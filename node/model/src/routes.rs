@@ -8,6 +8,7 @@ mod members;
 mod monitoring;
 mod page;
 mod schedules;
+mod software;
 mod stores;
 mod tasks;
 
@@ -19,6 +20,7 @@ pub use members::*;
 pub use monitoring::*;
 pub use page::*;
 pub use schedules::*;
+pub use software::*;
 pub use stores::*;
 pub use tasks::*;
 
@@ -34,6 +36,7 @@ pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
         monitoring::descriptions,
         page::descriptions,
         schedules::descriptions,
+        software::descriptions,
         stores::descriptions,
         tasks::descriptions,
     ];

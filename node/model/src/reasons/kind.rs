@@ -52,6 +52,9 @@ reasons! {
     WaitsForTasks "waits_for_tasks" { tasks: Vec<String> } => format!("waits for {}", tasks.join(", ")),
     WaitsForRequest "waits_for_request" => "waits for other tasks of this request",
     WaitsForData "waits_for_data" { message: String } => message,
+    PreparingSoftware "preparing_software" { device: String, step: String } => format!("{device} is {step}"),
+    SoftwareUnavailable "software_unavailable" { device: String, message: String } =>
+        format!("no device can get the software; {device}: {message}"),
     WaitsForRetry "waits_for_retry" => "waits before the next attempt",
     RetryIn "retry_in" { attempt: u32, error: Option<String>, seconds: u64 } =>
         format!("{}; the next one begins in {seconds} s", failed_attempt(*attempt, error.as_deref())),
@@ -84,6 +87,9 @@ reasons! {
     LacksPermissions "lacks_permissions" { permissions: Vec<String> } =>
         format!("its owner has not granted {}", list(permissions, escaped)),
     NeedsNewerVersion "needs_newer_version" => "needs a newer rc-node for directories and --data",
+    SoftwareNotInstalled "software_not_installed" => "has not installed the software",
+    InstallingSoftware "installing_software" { step: String } => format!("is {step}"),
+    LacksSoftware "lacks_software" { message: String } => message,
     LacksSandbox "lacks_sandbox" { limits: Vec<String> } =>
         format!("its sandbox cannot enforce {}", list(limits, sandbox_limit)),
     LacksTags "lacks_tags" { tags: Vec<String> } =>
@@ -115,6 +121,7 @@ reasons! {
     WhenSlotIsFree "when_slot_is_free" => "when a task there has ended",
     WhenPolicyAllows "when_policy_allows" => "when its owner's policy allows work",
     WhenDiskIsHealthy "when_disk_is_healthy" => "when its disk accepts new records",
+    WhenInstalled "when_installed" => "when it has installed the software",
     WhenLessBusy "when_less_busy" => "when its CPU is less busy",
 
     // Attempts, histories and events.

@@ -2,6 +2,7 @@
 
 use super::{AttemptEnd, CodedReason, ReasonKind};
 use crate::conventions::granted;
+use crate::software_notes::SoftwareNote;
 use rc_scheduler::{
     Blocked, Capacity, DeviceWait, ExplanationRow, FlagChange, PlacementRemedy, RequirementShortfall, UnmetRequirement,
     WhyNot, nearest_row,
@@ -67,7 +68,7 @@ impl CodedReason {
 }
 
 /// The event that ends an obstacle which passes by itself.
-const fn awaited(unmet: &UnmetRequirement) -> ReasonKind {
+fn awaited(unmet: &UnmetRequirement) -> ReasonKind {
     match unmet {
         UnmetRequirement::Unreachable => ReasonKind::WhenOnline,
         UnmetRequirement::QueueFull { .. } => ReasonKind::WhenQueueHasRoom,
@@ -75,6 +76,7 @@ const fn awaited(unmet: &UnmetRequirement) -> ReasonKind {
         UnmetRequirement::Blocked { by: Blocked::Policy, .. } => ReasonKind::WhenPolicyAllows,
         UnmetRequirement::Blocked { by: Blocked::Storage, .. } => ReasonKind::WhenDiskIsHealthy,
         UnmetRequirement::Blocked { by: Blocked::Busy, .. } => ReasonKind::WhenLessBusy,
+        _ if unmet.awaited_software().is_some() => ReasonKind::WhenInstalled,
         _ => ReasonKind::WhenStateChanges,
     }
 }
@@ -118,6 +120,9 @@ impl From<&UnmetRequirement> for CodedReason {
                 Some(WhyNot::NotHere) => ReasonKind::TypeNotPossible { task_type },
             },
             UnmetRequirement::Permissions { .. } if unmet.needs_newer_version() => ReasonKind::NeedsNewerVersion,
+            UnmetRequirement::Permissions { .. } if unmet.awaited_software().is_some() => {
+                SoftwareNote::reason(SoftwareNote::of(unmet))
+            }
             UnmetRequirement::Permissions { missing } => ReasonKind::LacksPermissions { permissions: missing },
             UnmetRequirement::Sandbox { missing, .. } => ReasonKind::LacksSandbox { limits: missing },
             UnmetRequirement::ExcludeDevices => ReasonKind::Excluded,
