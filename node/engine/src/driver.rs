@@ -55,6 +55,7 @@ mod system_tasks;
 pub(crate) mod task_blobs;
 mod task_data;
 mod task_index;
+mod task_news;
 mod telemetry;
 mod timed_scheduler;
 mod url_data;

@@ -47,6 +47,9 @@ const FOLLOWERS_MAX: usize = 64;
 const COPYING_MAX: usize = 256;
 /// Size of the buffer between the two ends of a stream within this process, in bytes.
 const NEAR_BYTES: usize = 64 * 1024;
+/// Longest output whose order is told, bytes, and most changes of the stream in it.
+const ORDERED_BYTES_MAX: usize = 32 * 1024;
+const TURNS_MAX: usize = 64;
 
 /// The parts of a task's record that decide who may send copies of its output and who gets them.
 #[async_trait]
@@ -148,6 +151,26 @@ impl LiveService {
         let copies = book.end(key, true);
         drop(book);
         self.copy(key, &copies);
+    }
+
+    /// The order in which an attempt on this device has written: the lengths of its output on stdout, then stderr, then
+    /// stdout, and so on. Empty if it has used only one of them, or if its output is long or changes sides often.
+    #[doc(hidden)]
+    pub fn order(&self, task: TaskId, epoch: Epoch) -> Vec<usize> {
+        let book = locked(&self.0.book);
+        let key = book.name((task, epoch));
+        let is_short = book.read(key, u64::MAX, 0).is_some_and(|all| (1..=ORDERED_BYTES_MAX as u64).contains(&all.end));
+        let mut lengths = vec![0];
+        for piece in
+            is_short.then(|| book.read(key, 0, ORDERED_BYTES_MAX)).flatten().into_iter().flat_map(|all| all.pieces)
+        {
+            match (lengths.len() % 2 == 1) == (piece.stream == OutputStream::Stdout) {
+                true => lengths.last_mut().into_iter().for_each(|last| *last += piece.bytes.len()),
+                false => lengths.push(piece.bytes.len()),
+            }
+        }
+        let turns = lengths.iter().filter(|length| **length > 0).count();
+        if (2..=TURNS_MAX).contains(&turns) { lengths } else { Vec::new() }
     }
 
     /// Finds out which devices get a copy of an attempt that has started writing.

@@ -86,7 +86,12 @@ pub(super) fn no_body(is_lost: bool) -> Bytes {
 
 /// Adds the blobs that the attempt produced to the beginning of a body.
 pub fn with_blobs(blobs: &BodyBlobs, body: &[u8]) -> Bytes {
-    let mut text = serde_json::to_vec(blobs).unwrap_or_default();
+    with_fields(blobs, body)
+}
+
+/// Adds the fields of an object to the beginning of a body.
+pub(super) fn with_fields(object: &impl Serialize, body: &[u8]) -> Bytes {
+    let mut text = serde_json::to_vec(object).unwrap_or_default();
     match (text.len(), body) {
         // Joins two JSON objects into one.
         (3.., [b'{', rest @ ..]) => {

@@ -3,6 +3,7 @@
 
 use super::handle::NodeHandle;
 use super::stored_output::StoredOutput;
+use super::task_news::news;
 use rc_node_base::boxed;
 use rc_node_base::network::PeerStream;
 use rc_node_model::handler::OutputStream;
@@ -11,6 +12,7 @@ use rc_node_model::reports::{AttemptReport, DriverError, TaskReport};
 use rc_node_model::states::OpenAttempt;
 use rc_node_runner::live::{LiveFrame, LiveRequest, OutputChunk};
 use rc_scheduler::{Epoch, SchedulerEvent, TaskId};
+use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::{broadcast, mpsc};
 use tokio::time::{Instant, timeout};
@@ -22,8 +24,6 @@ const EVENTS_MAX: usize = 64;
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 /// Stored output is reported in parts of this size.
 const PART_BYTES: usize = 64 * 1024;
-/// Pause between two checks of the task while no event about it arrives.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Time for the device that runs the attempt to send its last output after the others know that it has ended.
 const LAST_OUTPUT_TIME: Duration = Duration::from_millis(1500);
 
@@ -186,6 +186,9 @@ impl LogFollower {
     /// Reads from the devices that may have the attempt's output, first from the one that runs it. Returns whether
     /// everything was reported.
     async fn read_any(&mut self, report: &TaskReport, from: &AttemptReport, stay: bool) -> Result<bool, DriverError> {
+        if self.read_record(report, from).await? {
+            return Ok(true);
+        }
         let live = self.handle.live().clone();
         let mut devices = vec![from.device, live.me(), from.guardian];
         devices.extend(report.acceptor);
@@ -202,7 +205,17 @@ impl LogFollower {
             // A copy is only read once: asking the attempt's device again shows how it continues.
             let stay = stay && is_source;
             let request = LiveRequest::Follow { key: (self.task, from.epoch), from: self.reported.at, stay };
-            let Ok(Ok(stream)) = timeout(ANSWER_TIME_MAX, live.open(device, request)).await else { continue };
+            let mut opening = pin!(timeout(ANSWER_TIME_MAX, live.open(device, request)));
+            let opened = loop {
+                tokio::select! {
+                    opened = &mut opening => break opened,
+                    () = news(&mut self.news, self.task), if stay => {}
+                }
+                if self.read_record(&self.handle.task(self.task).await?, from).await? {
+                    return Ok(true);
+                }
+            };
+            let Ok(Ok(stream)) = opened else { continue };
             match self.read_from(stream, from, stay, may_skip).await? {
                 FollowOutcome::All => return Ok(true),
                 // Another device may have a newer copy.
@@ -211,6 +224,20 @@ impl LogFollower {
             }
         }
         Ok(false)
+    }
+
+    /// Reports the rest of the output from the record, if that has all of it. A short command ends sooner than a stream
+    /// to its device opens and answers.
+    async fn read_record(&mut self, report: &TaskReport, from: &AttemptReport) -> Result<bool, DriverError> {
+        let Some(pieces) = StoredOutput::journal(&self.handle, report, from.epoch).await else { return Ok(false) };
+        for piece in pieces {
+            let piece = piece.rest_from(self.reported.at);
+            if !piece.bytes.is_empty() {
+                self.output(from, piece).await?;
+            }
+        }
+        self.reported.all = true;
+        Ok(true)
     }
 
     /// Reads from one device; without `may_skip`, up to the first output that it lacks.
@@ -247,6 +274,9 @@ impl LogFollower {
                 () = news(&mut self.news, self.task), if until.is_none() => {
                     let report = self.handle.task(self.task).await?;
                     self.copy(&report, from).await?;
+                    if self.read_record(&report, from).await? {
+                        return Ok(FollowOutcome::All);
+                    }
                     if is_over(&report, from.epoch) {
                         until = Some(Instant::now() + LAST_OUTPUT_TIME);
                     }
@@ -364,35 +394,6 @@ impl LogFollower {
             done += part.len();
         }
         Ok(())
-    }
-}
-
-/// Waits for an event about the task, but not longer than [`LOOK_EVERY`].
-async fn news(news: &mut broadcast::Receiver<SchedulerEvent>, task: TaskId) {
-    let until = tokio::time::sleep(LOOK_EVERY);
-    tokio::pin!(until);
-    loop {
-        tokio::select! {
-            () = &mut until => return,
-            event = news.recv() => match event {
-                Ok(SchedulerEvent::PeerLost { .. }) | Err(broadcast::error::RecvError::Lagged(_)) => return,
-                Ok(event) if about(&event) == Some(task) => return,
-                Ok(_) => {}
-                Err(broadcast::error::RecvError::Closed) => return until.await,
-            }
-        }
-    }
-}
-
-const fn about(event: &SchedulerEvent) -> Option<TaskId> {
-    match event {
-        SchedulerEvent::Submitted { task }
-        | SchedulerEvent::Leased { task, .. }
-        | SchedulerEvent::Speculated { task, .. }
-        | SchedulerEvent::Started { task, .. }
-        | SchedulerEvent::Closed { task, .. }
-        | SchedulerEvent::Settled { task } => Some(*task),
-        _ => None,
     }
 }
 

@@ -15,6 +15,7 @@ use rc_scheduler::{
     AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, MonoTime, NewTask,
     PAYLOAD_BYTES_MAX, SchedulerInput, SchedulerView, StartAttempt, StopReason, TaskId,
 };
+use serde_json::json;
 use std::time::Duration;
 
 /// Time between asking an attempt to stop and killing it.
@@ -173,13 +174,18 @@ impl LocalAttempts {
             }
             ExecutorEvent::Finished { task, epoch, outcome } => {
                 let (task, epoch) = named(&task, epoch)?;
+                let has_both = !outcome.stdout.is_empty() && !outcome.stderr.is_empty();
+                let order = if has_both { self.live.order(task, epoch) } else { Vec::new() };
                 self.live.end(task, epoch);
                 let now = clock::now();
                 let began = self.started_at.get(&(task, epoch)).copied().unwrap_or(now.mono);
                 // The wall clock may have been corrected since the start.
                 let began = now.wall_ms.saturating_sub(now.mono.since(began).as_ms());
                 let made = outcome.blobs.clone();
-                let outcome = attempts::outcome(outcome, began, now.wall_ms, self.blobs().payload_bytes_max());
+                let mut outcome = attempts::outcome(outcome, began, now.wall_ms, self.blobs().payload_bytes_max());
+                if !order.is_empty() && outcome.body.len() < PAYLOAD_BYTES_MAX {
+                    outcome.body = attempts::with_fields(&json!({ "output_order": order }), &outcome.body);
+                }
                 self.ended(task, epoch, outcome, made, view)
             }
         }

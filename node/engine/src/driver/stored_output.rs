@@ -3,17 +3,21 @@
 
 use super::handle::NodeHandle;
 use data_encoding::BASE64;
+use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::command_result::ResultOutput;
 use rc_node_model::handler::{OutputStream, STREAM_BYTES_MAX};
 use rc_node_model::reports::TaskReport;
+use rc_node_runner::live::OutputChunk;
 use rc_node_store::blobs::BodyBlobs;
-use rc_scheduler::BlobRef;
+use rc_scheduler::{BlobRef, Epoch};
 use serde::Deserialize;
 
 /// The stored part of both streams.
 #[derive(Debug)]
 pub(crate) struct StoredOutput {
     pub(crate) streams: [StoredStream; 2],
+    /// The lengths that were written to stdout and stderr in turn; empty if that is unknown.
+    order: Vec<usize>,
 }
 
 /// The stored part of a stream.
@@ -60,6 +64,7 @@ impl StoredOutput {
             stderr_base64: Option<String>,
             truncated: bool,
             cut: Vec<String>,
+            output_order: Vec<usize>,
             result: serde_json::Value,
         }
         let named = report.outcome.as_ref().map(|outcome| BodyBlobs::of(&outcome.body)).unwrap_or_default();
@@ -90,6 +95,54 @@ impl StoredOutput {
             stream.whole =
                 hash.and_then(|hash| named.made.iter().chain(&named.awaited).find(|blob| blob.hash == hash).copied());
         }
-        Self { streams }
+        Self { streams, order: body.output_order }
+    }
+
+    /// All output of a command that has ended with this attempt, as its journal has it. `None` unless the record alone
+    /// tells that.
+    pub(crate) async fn journal(handle: &NodeHandle, report: &TaskReport, epoch: Epoch) -> Option<Vec<OutputChunk>> {
+        let is_command = report.spec.as_ref()?.task_type == CommandPayload::TASK_TYPE;
+        let is_in_record = BodyBlobs::of(&report.outcome.as_ref()?.body).body.is_none();
+        if !(is_command && is_in_record && report.status.is_terminal() && report.decided == Some(epoch)) {
+            return None;
+        }
+        Self::of(handle, report).await.pieces()
+    }
+
+    fn pieces(self) -> Option<Vec<OutputChunk>> {
+        let whole = self.streams.each_ref().map(|stored| stored.bytes.len());
+        let order = if whole.contains(&0) { whole.to_vec() } else { self.order };
+        let (mut pieces, mut done) = (Vec::new(), [0_usize; 2]);
+        for (turn, length) in order.into_iter().enumerate().filter(|(_, length)| *length > 0) {
+            let (stored, offset) = (&self.streams[turn % 2], done[turn % 2]);
+            let bytes = stored.bytes.get(offset..offset.checked_add(length)?)?.to_vec();
+            let at = (done[0] + done[1]) as u64;
+            pieces.push(OutputChunk { at, stream: stored.stream, offset: offset as u64, bytes });
+            done[turn % 2] += length;
+        }
+        (done == whole && self.streams.iter().all(|stored| stored.exact && !stored.is_cut)).then_some(pieces)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pieces(stdout: &str, stderr: &str, order: &[usize]) -> Option<String> {
+        let streams = [(OutputStream::Stdout, stdout), (OutputStream::Stderr, stderr)];
+        let streams = streams.map(|(stream, text)| StoredStream::new(stream, text.to_owned(), None));
+        let shown = |it: OutputChunk| format!("{}/{} {} ", it.at, it.offset, String::from_utf8(it.bytes).unwrap());
+        Some(StoredOutput { streams, order: order.to_vec() }.pieces()?.into_iter().map(shown).collect())
+    }
+
+    #[test]
+    fn output_is_taken_from_the_record_only_if_its_order_and_its_bytes_are_known() {
+        assert_eq!(pieces("", "", &[]).unwrap(), "");
+        assert_eq!(pieces("", "E", &[]).unwrap(), "0/0 E ");
+        assert_eq!(pieces("abc", "EF", &[0, 1, 2, 1, 1]).unwrap(), "0/0 E 1/0 ab 3/1 F 4/2 c ");
+        for order in [&[][..], &[3], &[3, 3], &[1, 2, usize::MAX]] {
+            assert_eq!(pieces("abc", "EF", order), None, "{order:?}");
+        }
+        assert_eq!(pieces("a\u{fffd}", "", &[]), None);
     }
 }

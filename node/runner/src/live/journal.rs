@@ -31,7 +31,8 @@ impl OutputChunk {
     }
 
     /// The part from a position on.
-    fn from(&self, place: u64) -> Self {
+    #[must_use]
+    pub fn rest_from(&self, place: u64) -> Self {
         let skip = place.saturating_sub(self.at);
         // Limited to its length; the caller has checked the position.
         let bytes = self.bytes[usize::try_from(skip).unwrap_or(usize::MAX).min(self.bytes.len())..].to_vec();
@@ -86,7 +87,7 @@ impl OutputBuffer {
         let absurd = piece.at.max(piece.offset) > 1 << 60 || piece.bytes.len() > PIECE_BYTES_MAX;
         if !absurd && piece.end() > self.end {
             let place = self.end;
-            self.append(if piece.at < place { piece.from(place) } else { piece });
+            self.append(if piece.at < place { piece.rest_from(place) } else { piece });
         }
     }
 
@@ -125,7 +126,7 @@ impl OutputBuffer {
                 break;
             }
             bytes += piece.bytes.len();
-            found.push(if piece.at < from { piece.from(from) } else { piece.clone() });
+            found.push(if piece.at < from { piece.rest_from(from) } else { piece.clone() });
         }
         found
     }
