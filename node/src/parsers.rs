@@ -118,7 +118,11 @@ fn task_request(bytes: &[u8]) {
 }
 
 fn outcome_body(bytes: &[u8]) {
+    use rc_node_model::inline_files::{InlineFiles, OUTPUTS_FIELD};
     let _ = rc_node_store::blobs::BodyBlobs::of(bytes);
+    if let Some((files, _)) = InlineFiles::split(bytes, OUTPUTS_FIELD) {
+        files.hashes().for_each(|hash| drop(files.get(&hash.to_string())));
+    }
     rc_node_model::task_limits::SandboxOptions::of(bytes).tighten(rc_node_model::task_limits::TaskLimits::default());
 }
 

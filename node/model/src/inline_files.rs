@@ -3,12 +3,14 @@
 //! Entries of `in` and `files` name their content by its hash either way. A table beside them holds the content of some
 //! hashes, so a reader that takes the table out and stores it as blobs has the usual payload or result.
 
+use crate::api::InvalidRequest;
 use crate::command_payload::CommandPayload;
 use data_encoding::BASE64;
 use rc_node_base::text::mentions;
 use rc_node_store::blobs::{BlobError, BlobService};
 use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
@@ -89,6 +91,39 @@ impl InlineFiles {
     }
 }
 
+/// Moves the `base64` of entries of a command's `in` into the table, and gives them their `blob`: few clients can
+/// compute the hash. `None` if no entry has one.
+///
+/// # Errors
+/// The content is not base64, or the entry has a hash already.
+pub(crate) fn with_table(task_type: &str, payload: &RawValue) -> Result<Option<Box<RawValue>>, InvalidRequest> {
+    let read = || {
+        let fields: BTreeMap<String, &RawValue> = serde_json::from_str(payload.get()).ok()?;
+        let entries: Vec<Value> = serde_json::from_str(fields.get("in")?.get()).ok()?;
+        let table = fields.get(INPUTS_FIELD).map_or(Ok(None), |table| serde_json::from_str(table.get())).ok()?;
+        entries.iter().any(|entry| entry.get("base64").is_some()).then_some((fields, entries, table))
+    };
+    let may_have = task_type == CommandPayload::TASK_TYPE && mentions(payload.get().as_bytes(), b"\"base64\"");
+    let Some((fields, mut entries, table)) = may_have.then(read).flatten() else { return Ok(None) };
+    let mut table: InlineFiles = Option::unwrap_or_default(table);
+    for entry in entries.iter_mut().filter_map(Value::as_object_mut) {
+        let Some(base64) = entry.remove("base64") else { continue };
+        let wrong = |why| InvalidRequest::new("payload", format!("`in`: {why}"));
+        let content = base64.as_str().and_then(|text| BASE64.decode(text.as_bytes()).ok());
+        let hash = table.add(&content.ok_or_else(|| wrong("`base64` must be base64, with padding and in one line"))?);
+        if entry.insert("blob".to_owned(), hash.to_string().into()).is_some() {
+            return Err(wrong("give `blob` or `base64`, not both"));
+        }
+    }
+    let written = || {
+        let (entries, table) = (to_raw_value(&entries)?, to_raw_value(&table)?);
+        let mut fields = fields.clone();
+        fields.extend([("in".to_owned(), &*entries), (INPUTS_FIELD.to_owned(), &*table)]);
+        to_raw_value(&fields)
+    };
+    Ok(written().ok())
+}
+
 /// The room for files inside a command's task.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -152,11 +187,13 @@ impl InlineInputs {
         Ok(self.add(&content))
     }
 
-    /// Puts the files into a payload that has its `out`. With `results`, small files also come back inside the result:
+    /// Adds the files to a payload that has its `out`. With `results`, small files also come back inside the result:
     /// for a client that waits for the result, and asks for it with `Prefer: inline`.
     pub fn apply(&self, payload: &mut CommandPayload<'_>, results: bool) {
         if !self.files.is_empty() {
-            payload.inline.set(self.files.clone());
+            let mut table = std::mem::take(&mut payload.inline).read().unwrap_or_default();
+            table.0.extend(self.files.0.clone());
+            payload.inline.set(table);
         }
         if results && self.left.is_some() && !payload.out.is_unset() {
             payload.inline_out.set(true);
@@ -184,6 +221,19 @@ mod tests {
         inputs.apply(&mut payload, true);
         let (table, rest) = InlineFiles::split(payload.encode().get().as_bytes(), INPUTS_FIELD).unwrap();
         assert_eq!((table, rest.get()), (inputs.files, r#"{"inline_out":true,"out":[]}"#));
+    }
+
+    #[test]
+    fn content_in_an_entry_moves_to_the_table() {
+        let moved = |json: &str| with_table("command", &RawValue::from_string(json.to_owned()).unwrap());
+        let (given, hash) = (r#"{"timeout":1.50,"in":["{{x}}",{"base64":"YWJj"}]}"#, hash_of(b"abc"));
+        let expected =
+            format!(r#"{{"in":["{{{{x}}}}",{{"blob":"{hash}"}}],"inline":{{"{hash}":"YWJj"}},"timeout":1.50}}"#);
+        assert_eq!(moved(given).unwrap().unwrap().get(), expected);
+        assert!(moved(r#"{"argv":["base64"],"in":[{"blob":"b"}]}"#).unwrap().is_none());
+        for (entry, why) in [(r#"{"base64":"YQ"}"#, "padding"), (r#"{"base64":"","blob":""}"#, "not both")] {
+            assert!(moved(&format!(r#"{{"in":[{entry}]}}"#)).unwrap_err().to_string().contains(why));
+        }
     }
 
     #[test]

@@ -238,6 +238,7 @@ impl TaskRequest {
         if let Some(payload) = completed(&self.task_type, &self.payload) {
             self.payload = payload;
         }
+        self.payload = crate::inline_files::with_table(&self.task_type, &self.payload)?.unwrap_or(self.payload);
         let spelled = keep_spelling(&self.task_type, self.payload.get());
         let payload = spelled.and_then(|text| RawValue::from_string(text).ok()).unwrap_or(self.payload);
         exact("payload", payload.get())?;

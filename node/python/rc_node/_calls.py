@@ -147,6 +147,15 @@ def result(task_id: str, wait: float = 0) -> ApiCall[TaskOutcome]:
     return ApiCall("GET", f"/v1/tasks/{part(task_id)}/result{query(wait=wait or None)}", TaskOutcome.read)
 
 
+def result_with_files(task_id: str) -> ApiCall[TaskOutcome]:
+    """Waits for a result, which has the content of small files."""
+    return replace(result(task_id, WAIT_SECONDS), headers={"Prefer": "inline"})
+
+
+def inline_room() -> ApiCall[int]:
+    return ApiCall("GET", "/v1/blobs/inline", lambda room: int(room["bytes"]))
+
+
 def cancel(task_id: str) -> ApiCall[str]:
     return ApiCall("DELETE", f"/v1/tasks/{part(task_id)}", lambda view: str(view["status"]))
 

@@ -6,6 +6,7 @@ from __future__ import annotations
 import os
 import tempfile
 import time
+from base64 import b64decode
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -14,7 +15,7 @@ from pathlib import Path
 from typing import Any, Callable, Union
 
 from . import _calls, _inputs
-from ._errors import Error, NoDevice
+from ._errors import Error, NoDevice, RequestRefused
 from ._files import FileSaver, SeenFile, SentFile, list_files
 from ._inputs import Steps, StoreOptions
 from ._results import CompletedCommand, Json, LogLine, TaskOutcome
@@ -43,7 +44,24 @@ class CommandInputs:
     options: StoreOptions
 
 
-def _send(payload: Json, inputs: CommandInputs, is_keyed: bool) -> Steps:
+def _inline_room() -> Steps:
+    """The bytes of files that may travel inside a task."""
+    # An older node lacks the route.
+    with suppress(RequestRefused):
+        return (yield step("_call", _calls.inline_room()))
+    return 0
+
+
+def _small(source: bytes | Path, room: int) -> bytes | None:
+    """The content, if it fits into the task."""
+    if isinstance(source, Path):
+        if not source.is_file() or source.stat().st_size > room:
+            return None
+        source = source.read_bytes()
+    return source if room > 0 and len(source) <= room else None
+
+
+def _send(payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: bool) -> Steps:
     """Stores the inputs and adds them to the payload. Returns the files here that the command gets a copy of."""
     input, options = inputs.input, replace(inputs.options, is_keyed=is_keyed)
     text = text_input(input) if isinstance(input, (str, bytes)) else None
@@ -53,7 +71,13 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool) -> Steps:
         payload["stdin_blob"] = yield step("put_blob", bytes_input(input))
     sent, directories, data = [], [], sources(inputs.data)
     trees: list[tuple[str, dict[str, SeenFile]]] = []
-    for name, source in sources(inputs.files):
+    files = sources(inputs.files)
+    # With a key, the task must be the same in every version.
+    room = (yield from _inline_room()) if not is_keyed and (files or payload.get("out")) else 0
+    if room and payload.get("out") and not keeps_files:
+        payload["inline_out"] = True
+    room -= len(payload.get("stdin", ""))
+    for name, source in files:
         if isinstance(source, str):
             raise ValueError(f"{source} is a URL; pass it in `data`")
         path = source if isinstance(source, Path) else None
@@ -64,7 +88,10 @@ def _send(payload: Json, inputs: CommandInputs, is_keyed: bool) -> Steps:
             trees.append((name, inside))
             continue
         about = path.stat() if path else None
-        sent.append(SentFile(name, (yield step("put_blob", source)), path, about))
+        content = _small(source, room)
+        room -= len(content or b"")
+        blob = (yield step("put_blob", source)) if content is None else ""
+        sent.append(SentFile(name, blob, path, about, content))
     list_files(payload, sent, is_keyed)
     if directories:
         payload["in"] = [*payload.get("in", []), *directories]
@@ -87,7 +114,8 @@ def _seen(trees: list[tuple[str, dict[str, SeenFile]]], sent: list[SentFile]) ->
     for file in sent:
         seen.pop(Path(file.name).as_posix(), None)
         if file.source and file.about:
-            seen[file.name] = SeenFile(file.source, file.about.st_size, file.about.st_mtime_ns, file.blob)
+            size, date = file.about.st_size, file.about.st_mtime_ns
+            seen[file.name] = SeenFile(file.source, size, date, file.blob, file.content)
     return seen
 
 
@@ -104,10 +132,11 @@ def call(task_type: str, payload: Any, fields: Mapping[str, Any]) -> Json:
     return _calls.task(task_type, payload, **(awaited(payload, fields) if is_over_at_once else fields))
 
 
-def release(result: TaskOutcome) -> Steps:
+def release(result: TaskOutcome, inline: Iterable[str] = ()) -> Steps:
     """Tells the node that the files of a result have arrived."""
     value = result.value if isinstance(result.value, dict) else {}
-    for blob in {file["blob"] for file in [*(value.get("files") or []), value.get("files_archive")] if file}:
+    blobs = {file["blob"] for file in [*(value.get("files") or []), value.get("files_archive")] if file}
+    for blob in blobs.difference(inline):
         # Otherwise it goes by itself, only later.
         with suppress(Error):
             yield step("_call", _calls.release(blob))
@@ -122,7 +151,8 @@ def run(
     fields: Json,
 ) -> Steps:
     """Runs a command and returns a ``CompletedCommand``. If it is interrupted, it cancels the command."""
-    seen = yield from _send(payload, inputs, bool(fields.get("idempotency_key")))
+    keeps_files = fields.get("keep_files", False) is not False
+    seen = yield from _send(payload, inputs, bool(fields.get("idempotency_key")), keeps_files)
     fields = awaited(payload, fields)
     accepted = yield step("_call", _calls.submit_to_follow(_calls.task("command", payload, **fields)))
     task_id = str(accepted["task_id"])
@@ -131,17 +161,19 @@ def run(
         if accepted.get("reason"):
             yield from check_device(task_id)
         yield step("_gather", task_id, gathered)
-        result = yield step("wait", task_id)
+        while not (result := (yield step("_call", _calls.result_with_files(task_id), _calls.WAIT_SECONDS))).ended:
+            pass
     except GeneratorExit:
         # Nobody takes further steps.
         raise
     except BaseException:
         yield step("_cancel_quietly", task_id)
         raise
+    inline = result.value.pop("files_inline", {}) if isinstance(result.value, dict) else {}
     completed = gathered.completed(result)
-    completed.files.extend((yield from _fetch(result, out_dir, seen, backup)))
+    completed.files.extend((yield from _fetch(result, inline, out_dir, seen, backup)))
     if fields.get("keep_files") is False:
-        yield from release(result)
+        yield from release(result, inline)
     return completed
 
 
@@ -157,13 +189,16 @@ def check_device(task_id: str) -> Steps:
             raise NoDevice(f"no device can run this now: {status.why_waiting}", task_id)
 
 
-def _fetch(result: TaskOutcome, directory: Path, seen: Mapping[str, SeenFile], backup: bool) -> Steps:
+def _fetch(result: TaskOutcome, inline: Json, directory: Path, seen: Mapping[str, SeenFile], backup: bool) -> Steps:
     """Writes the files that came back; returns the names of those that were in an archive."""
     value = result.value if isinstance(result.value, dict) else {}
     saver, names = FileSaver(value, directory, seen, backup), []
     for name, blob, details in saver.singles():
         with saver.file(name, details, blob) as file:
-            yield step("get_blob", blob, file)
+            if blob in inline:
+                file.write(b64decode(inline[blob]))
+            else:
+                yield step("get_blob", blob, file)
     if value.get("files_archive"):
         with tempfile.TemporaryFile() as packed:
             yield step("get_blob", value["files_archive"]["blob"], packed)

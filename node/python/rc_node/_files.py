@@ -11,6 +11,7 @@ import os
 import shutil
 import stat
 import uuid
+from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
@@ -32,10 +33,12 @@ class SentFile:
     """A file that went with a command."""
 
     name: str
+    #: Empty if the content travels inside the task.
     blob: str
     #: ``None`` for bytes.
     source: Path | None
     about: os.stat_result | None
+    content: bytes | None = None
 
 
 @dataclass(frozen=True)
@@ -47,6 +50,8 @@ class SeenFile:
     modified_ns: int
     #: Unknown for a file in a directory, which comes back only if the command has touched it.
     blob: str | None = None
+    #: The content of a file that has no blob.
+    content: bytes | None = None
 
 
 def umask() -> int:
@@ -64,7 +69,8 @@ def list_files(payload: Json, sent: Sequence[SentFile], is_keyed: bool) -> None:
     files: list[Json] = []
     for file in sent:
         can_run = file.source is not None and os.access(file.source, os.X_OK)
-        payload.setdefault("in", []).append({"path": file.name, "blob": file.blob, "executable": can_run})
+        content = {"blob": file.blob} if file.content is None else {"base64": b64encode(file.content).decode()}
+        payload.setdefault("in", []).append({"path": file.name, **content, "executable": can_run})
         files.append({})
         if file.about is not None and os.name == "posix" and not (is_keyed and file.about.st_mode & 0o077):
             files[-1]["mode"] = file.about.st_mode & 0o777
@@ -168,6 +174,8 @@ class FileSaver:
         follows = old is not None or name not in self._details.get("replaced", [])
         if old and sent and os.path.realpath(sent.source) == os.path.realpath(path):
             is_same = blob is not None and blob == sent.blob
+            if sent.content is not None and draft.stat().st_size == len(sent.content):
+                is_same = draft.read_bytes() == sent.content
             is_unchanged = name in self._details.get("unchanged", []) or (not self._details and is_same)
             # A link in a directory went along as a link.
             now = path.lstat() if sent.blob is None and sent.source.is_symlink() else old

@@ -132,6 +132,18 @@ class Directories(NodeCase):
 
 
 class Copies(NodeCase):
+    def test_small_files_need_no_blobs(self):
+        def blobs():
+            return {blob["blob"] for blob in self.client.get("/v1/blobs")["blobs"]}
+
+        before, files = blobs(), {"a": bytes(range(256)), "b": b""}
+        done = self.client.run("cat a b a > twice", files=files, out=["twice"], out_dir=self.directory)
+        self.assertEqual((self.directory / "twice").read_bytes(), files["a"] * 2)
+        self.assertEqual(blobs() - before, set())
+        self.assertNotIn("files_inline", done.result.value)
+        kept = self.client.run("wc a > kept", files=files, out=["kept"], out_dir=self.directory, keep_files=True)
+        self.assertEqual(blobs() - before, {kept.result.value["files"][0]["blob"]})
+
     def test_only_calls_for_later_copy_their_files(self):
         other = Node(self.home, name="two", ticket=self.client.get("/v1/invite")["ticket"])
         self.addCleanup(other.stop)

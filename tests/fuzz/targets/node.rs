@@ -312,6 +312,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
         "task_request" => || {
             texts(&[
                 r#"{"task_type":"echo","payload":{"a":1},"priority":"high","requirements":{"min_memory_gb":0.5,"timeout_seconds":3}}"#,
+                r#"{"task_type":"command","payload":{"argv":["ls"],"in":[{"path":"a","base64":"YWJj"}],"inline":{},"inline_out":true}}"#,
                 r#"[{"task_type":"command","sandbox":{"allow_network":false,"memory_limit":"2GB","cpu_limit":50},"labels":{"k":"v"}}]"#,
                 r#"{"task_type":"sleep","retry":{"max_retries":2,"backoff_strategy":"linear","base_delay":1.5,"retry_on":["task_error"]},
                   "required_permissions":["read_files"],"name":"n","idempotency_key":"k","metadata":{"a":[{}]}}"#,
@@ -321,6 +322,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
         "batch_part" => || vec![b"\x01\x13\x00\xec\xff\x81\x82\xa3\x61t\x64echo\x61p\x02\x61l\x01\x42{}".to_vec()],
         "outcome_body" => || {
             texts(&[
+                r#"{"files_inline":{"6437b3ac38465133ffb63b75273a8db548c558465d79db03fd359c6cd5bd9d85":"YWJj"},"a":1}"#,
                 r#"{"made":[],"disks":2,"result":1,"stdout":""}"#,
                 r#"{"sandbox":{"allow_network":true,"allowed_paths":["/a"],"max_file_size":7000,"max_execution_time":1.5}}"#,
             ])

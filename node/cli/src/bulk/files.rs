@@ -56,5 +56,6 @@ pub(super) fn apply(
     let escaped = String::from_utf8_lossy(&glob_escaped(value.as_bytes())).into_owned();
     let outs: Vec<_> = flags.outs.iter().map(|out| replaced(out, &escaped, number)).collect();
     set_files(payload, &ins, &patterns(&outs), files.options.is_keyed);
+    files.add_inline(payload, &ins);
     Ok(())
 }

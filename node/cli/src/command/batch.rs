@@ -7,7 +7,7 @@ use crate::args::{BackupFlag, BatchArgs, BatchSubmitArgs, BatchVerb, SubmissionF
 use crate::bulk::{self, BatchInput};
 use crate::client::post_pieces;
 use crate::error::{CliError, ExitKind};
-use crate::files::{FileSaver, LocalInputs};
+use crate::files::{FileSaver, LocalInputs, inline_room};
 use crate::interrupt::{InterruptListener, fetched};
 use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
 use crate::progress::ProgressReporter;
@@ -128,6 +128,9 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     let mut body = input.json(&mut files)?;
     let mut session = NodeSession::daemon(place).await?;
     if !files.is_empty() {
+        if key.is_none() {
+            files.read_small(inline_room(&mut session.client).await)?;
+        }
         files.upload(place).await?;
         body = input.json(&mut files)?;
     }

@@ -9,15 +9,18 @@ use crate::stored::{LocalSource, SendOptions};
 use crate::system::path_bytes;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use rc_node_base::file_details::{BytePath, FileDetails};
-use rc_node_model::command_payload::CommandFile;
+use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::data_entry::DataEntry;
+use rc_node_model::inline_files::{InlineInputs, InlineRoom};
 use rc_node_tree::TreeSelection;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Files that are stored at the same time.
 const UPLOADS: usize = 8;
+/// Most bytes of the files that travel inside their tasks, which are all in memory.
+const ALL_INLINE_BYTES_MAX: u64 = 32 << 20;
 /// Stands for the standard input of this program.
 pub(crate) const STDIN: &str = "-";
 
@@ -29,6 +32,10 @@ type InputSelection = (PathBuf, TreeSelection);
 pub(crate) struct LocalInputs {
     /// Each with its blob and its length once it is stored.
     stored: BTreeMap<InputSelection, Option<(String, Option<u64>)>>,
+    /// The paths that several commands name. A blob serves them all.
+    shared: BTreeSet<InputSelection>,
+    /// The files that travel inside their tasks, by hash.
+    inline: BTreeMap<String, InlineInputs>,
     pub(crate) options: SendOptions,
 }
 
@@ -54,7 +61,7 @@ pub(crate) fn as_data(CommandFile { blob, bytes, directory, executable, path }: 
 
 impl LocalInputs {
     pub(crate) const fn new(options: SendOptions) -> Self {
-        Self { stored: BTreeMap::new(), options }
+        Self { stored: BTreeMap::new(), shared: BTreeSet::new(), inline: BTreeMap::new(), options }
     }
 
     /// A file or directory that goes with a command under this name.
@@ -72,6 +79,9 @@ impl LocalInputs {
             }
             Err(error) => return Err(CliError::file("read", path.display(), &error)),
         };
+        if self.stored.get(&key).is_some_and(Option::is_none) {
+            self.shared.insert(key.clone());
+        }
         let (blob, bytes) = self.stored.entry(key).or_default().clone().unwrap_or((NO_HASH.to_owned(), Some(0)));
         Ok(SentFile { blob, tree_bytes: sent.tree_bytes.and(bytes), ..sent })
     }
@@ -95,14 +105,42 @@ impl LocalInputs {
         self.stored.is_empty()
     }
 
-    /// Stores all of them. Any question about a directory comes first.
+    /// Reads the small files that only one command copies, so that they need no blobs. Call it before [`Self::upload`].
+    pub(crate) fn read_small(&mut self, room: InlineRoom) -> Result<(), CliError> {
+        let mut all = 0;
+        for (key, stored) in self.stored.iter_mut().filter(|(key, _)| !self.shared.contains(key)) {
+            if room.bytes > 0
+                && all < ALL_INLINE_BYTES_MAX
+                && let (path, TreeSelection::Sources(_)) = key
+                && path != Path::new(STDIN)
+                && path.is_file()
+                && let LocalSource::File(_, file, about) = LocalSource::open_file(path)?
+            {
+                let mut inline = InlineInputs::new(room);
+                let read = inline.read(&file, &about).map_err(|error| CliError::file("read", path.display(), &error));
+                let Some(hash) = read? else { continue };
+                all += about.len();
+                *stored = Some((hash.clone(), Some(about.len())));
+                self.inline.insert(hash, inline);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds those of a command's files to its payload that have no blobs.
+    pub(crate) fn add_inline(&self, payload: &mut CommandPayload<'_>, files: &[SentFile]) {
+        files.iter().filter_map(|file| self.inline.get(&file.blob)).for_each(|inline| inline.apply(payload, false));
+    }
+
+    /// Stores all others. Any question about a directory comes first.
     pub(crate) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
         // Files are opened one by one, because a process may have only so many open.
         let walk = |(path, selection): &InputSelection| {
             path.is_dir().then(|| LocalSource::open(place, path, self.options, selection.clone())).transpose()
         };
         let walked: Vec<_> = self.stored.keys().map(walk).collect::<Result<_, _>>()?;
-        let store = self.stored.iter_mut().zip(walked).map(|(((path, _), stored), walked)| async move {
+        let store = self.stored.iter_mut().zip(walked).filter(|((_, stored), _)| stored.is_none());
+        let store = store.map(|(((path, _), stored), walked)| async move {
             *stored = Some(if path == Path::new(STDIN) {
                 let view = upload(&place.socket, tokio::io::stdin(), None).await;
                 let view =

@@ -23,6 +23,8 @@ pub(crate) struct TaskFiles {
     pub(super) ended_round: Option<u32>,
     /// Its inputs and results, whether its facts name them or not, each with its name if it has one.
     pub(super) blobs: BTreeMap<BlobHash, Option<String>>,
+    /// Those that are inside the record. A device that has shown the task has them as blobs, which no task claims.
+    pub(super) inline: Vec<BlobHash>,
 }
 
 impl TaskFiles {
@@ -37,11 +39,10 @@ impl TaskFiles {
             blobs.values_mut().for_each(|name| *name = Some(format!("({entry})")));
         }
         let payload: Value = serde_json::from_slice(&submitted.payload).unwrap_or_default();
-        if spec.task_type == "command" {
-            // A device has them as blobs once it has shown the task.
-            let inline = InlineFiles::deserialize(&payload[INPUTS_FIELD]).unwrap_or_default();
-            blobs.extend(inline.hashes().map(|hash| (hash, None)));
-        }
+        let table = Some(&payload[INPUTS_FIELD]).filter(|_| spec.task_type == "command");
+        let table = table.and_then(|table| InlineFiles::deserialize(table).ok()).unwrap_or_default();
+        let mut inline: Vec<_> = table.hashes().collect();
+        blobs.extend(inline.iter().map(|hash| (*hash, None)));
         let inputs = ["in", "data"].into_iter().filter_map(|field| payload[field].as_array()).flatten();
         for (hash, name) in inputs.filter_map(input_name) {
             blobs.entry(hash).and_modify(|known| *known = Some(name));
@@ -57,6 +58,7 @@ impl TaskFiles {
         if spec.task_type == "command" {
             let result = &serde_json::from_slice::<Value>(body).unwrap_or_default()["result"];
             let files = ResultFiles::deserialize(result).unwrap_or_default();
+            inline.extend(files.inline.hashes());
             let output = ResultOutput::deserialize(result).unwrap_or_default();
             let others = [
                 (files.archive.as_ref().map(|archive| &archive.blob), "(further files)"),
@@ -68,7 +70,7 @@ impl TaskFiles {
             results.for_each(|(hash, path)| name(hash, path));
         }
         let batch = spec.batch.map(|place| place.batch.whole());
-        Some(Self { task, batch, ended_round: state.is_reportable().then_some(state.round), blobs })
+        Some(Self { task, batch, ended_round: state.is_reportable().then_some(state.round), blobs, inline })
     }
 }
 

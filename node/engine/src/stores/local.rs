@@ -75,6 +75,7 @@ impl StoreExchange {
         }
         // Also if the disk is full: deleting the files makes room for the facts.
         let ended = files.iter().filter(|files| files.ended_round.is_some());
+        ended.clone().flat_map(|files| &files.inline).for_each(|hash| _ = self.blobs.release(hash));
         self.blobs.remove_now(ended.map(|files| files.task).collect()).await;
         Ok(is_saved == Some(true) || records.are_saved(tasks).await? == Some(true))
     }
