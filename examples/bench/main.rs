@@ -16,6 +16,7 @@ mod nodes;
 mod peers;
 #[expect(dead_code, reason = "the tests use more of it")]
 mod rig;
+mod round_trips;
 mod sandbox;
 mod shell;
 mod state;
@@ -48,6 +49,7 @@ fn main() -> ExitCode {
         "sweep" => sweep::run(args),
         "blobs" => blobs::run(args),
         "data" => data::run(args),
+        "round-trips" => round_trips::run(args),
         "swarm" => swarm::run(args),
         "workers" => workers::run(),
         "sandbox" => sandbox::run(args),
@@ -55,7 +57,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose cluster, commands, load, idle, map, watch, state, sweep, blobs, data, swarm, workers or sandbox"
+            "unknown benchmark `{what}`; choose cluster, commands, load, idle, map, watch, state, sweep, blobs, data, round-trips, swarm, workers or sandbox"
         )
         .into()),
     };

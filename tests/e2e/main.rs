@@ -60,6 +60,7 @@ mod retire_cluster;
 mod sandbox;
 mod schedule;
 mod service;
+mod small_files;
 #[path = "../rig/snapshot.rs"]
 mod snapshot;
 mod software;

@@ -148,6 +148,12 @@ fn files_travel_to_an_older_device_and_back() {
     let said = crate::device::finish(crate::map::shell(&trio.nodes[0], here.path(), script), b"");
     assert_eq!((said.code, &*said.out), (0, "0\n1\nx1\n2\n2\n"), "{said:?}");
     assert!(said.err.contains("barn runs an older version"), "{said:?}");
+    // Today's command line with the older node, which knows no files inside tasks.
+    let mut barn = Device::new("".as_ref(), "", &[]);
+    barn.dir.clone_from(&trio.nodes[1].dir);
+    let line = "rc-node exec --only-device attic --in all --out first -- sh -c 'head -n 1 all > first'; cat first";
+    let said = crate::directories::shell(&barn, here.path(), line);
+    assert_eq!((said.code, &*said.out), (0, "0\n"), "{said:?}");
 }
 
 #[test]

@@ -26,6 +26,7 @@ mod outage;
 mod pace;
 mod readme;
 mod relay;
+mod round_trips;
 mod silence;
 mod soak;
 mod split;

@@ -1,0 +1,80 @@
+//! Counts the round trips of `exec` on another device: the time that a delay of the first host's link adds to it,
+//! divided by the round-trip time. The tests set limits to these figures, and `rc-bench round-trips` prints them.
+
+use crate::lan::Lan;
+use crate::net::Link;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// Longer than a credit is valid, so that the next task has to ask for one.
+const IDLE_TIME: Duration = Duration::from_millis(2_050);
+
+/// A command for `exec`, with the line that checks what it has left.
+pub struct ExecJob {
+    line: String,
+    check: String,
+}
+
+impl ExecJob {
+    /// Writes to both streams, whose order must be kept.
+    pub fn without_files() -> Self {
+        let line = "-- sh -c 'echo a; sleep 0.01; echo b >&2' > said 2>&1".to_owned();
+        Self { line, check: r#"test "$(sort said | xargs)" = 'a b'"#.to_owned() }
+    }
+
+    /// Takes a new file of this length, and returns another one.
+    pub fn with_files(lan: &Lan, bytes: u64) -> Self {
+        let new = format!("head -c {bytes} /dev/urandom > in{bytes}");
+        lan.hosts[0].run(&new);
+        let line = format!("--in in{bytes}:in --out out -- sh -c 'tr a-z A-Z < in > out'");
+        Self { line, check: format!("tr a-z A-Z < in{bytes} | cmp - out && rm out && {new}") }
+    }
+
+    fn time(&self, lan: &Lan) -> Duration {
+        let begun = Instant::now();
+        lan.hosts[0].run(&format!("rc-node exec --only-device cellar {}", self.line));
+        let time = begun.elapsed();
+        lan.hosts[0].run(&self.check);
+        time
+    }
+}
+
+/// The round trips of a job.
+#[derive(Debug, Clone, Copy)]
+pub struct RoundTrips {
+    /// After a pause.
+    pub first: f64,
+    /// Right after another task on that device.
+    pub next: f64,
+}
+
+/// A cluster whose first host has a delayed link, and the times of some jobs without the delay.
+pub struct DelayedLan {
+    lan: Lan,
+    jobs: Vec<(ExecJob, Duration)>,
+    round_trip: Duration,
+}
+
+impl DelayedLan {
+    /// `None` if this machine cannot make a LAN.
+    pub fn new(delay_ms: u32, jobs: impl FnOnce(&Lan) -> Vec<ExecJob>) -> Option<Self> {
+        let mut lan = Lan::cluster(3, &["--allow", "command"])?;
+        let timed = |job: ExecJob| {
+            let least = (0..5).map(|_| job.time(&lan)).min().unwrap_or_default();
+            (job, least)
+        };
+        let jobs = jobs(&lan).into_iter().map(timed).collect();
+        lan.net.shape(0, Link { delay_ms, ..Link::default() });
+        let pings = lan.hosts[0].run_as_root(&format!("ping -n -q -c 4 -i 0.1 {}", lan.net.address(2)));
+        let least_ms = pings.rsplit_once("= ").and_then(|(_, times)| times.split('/').next()?.parse::<f64>().ok());
+        Some(Self { lan, jobs, round_trip: Duration::from_secs_f64(least_ms.expect("ping prints its times") / 1e3) })
+    }
+
+    /// Runs a job twice. Other work on the machine can only raise the figures.
+    pub fn measure(&self, job: usize) -> RoundTrips {
+        let (job, direct) = &self.jobs[job];
+        sleep(IDLE_TIME);
+        let count = || job.time(&self.lan).saturating_sub(*direct).div_duration_f64(self.round_trip);
+        RoundTrips { first: count(), next: count() }
+    }
+}
