@@ -9,6 +9,7 @@ mod error;
 mod lock;
 mod platform;
 mod progress;
+mod sources;
 
 #[cfg(unix)]
 pub use environments::{
@@ -18,3 +19,4 @@ pub use error::SoftwareError;
 pub use lock::{LockSection, LockedPackage, PACK_MICROMAMBA, SoftwareLock};
 pub use platform::{MinorVersion, SoftwarePlatform};
 pub use progress::{ProgressSink, SoftwareProgress, SoftwareStep};
+pub use sources::{PackageSources, fuzz_sources};

@@ -8,7 +8,7 @@ use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::{SoftwareError, SoftwarePlatform};
+use crate::{MinorVersion, SoftwareError, SoftwarePlatform};
 
 /// The path of the program micromamba in a pack that has conda packages.
 pub const PACK_MICROMAMBA: &str = "micromamba";
@@ -145,23 +145,33 @@ impl LockSection {
         self.conda.iter().chain(&self.micromamba).chain(&self.wheels).chain(&self.pip)
     }
 
+    /// The version of Python that the wheels are for.
+    pub(crate) fn python(&self) -> Option<MinorVersion> {
+        let own = self.conda.iter().find(|package| package.name == "python");
+        own.map_or(self.platform.python(), |python| MinorVersion::at_start_of(&python.version))
+    }
+
     pub(crate) fn check(&self) -> Result<(), String> {
-        let is_conda = |package: &&LockedPackage| {
-            is_plain(&package.subdir) && [".conda", ".tar.bz2"].iter().any(|end| package.file.ends_with(end))
-        };
-        let is_wheel = |wheel: &&LockedPackage| wheel.subdir.is_empty() && wheel.file.strip_suffix(".whl").is_some();
-        let is_named = |package: &&LockedPackage| {
-            [&package.name, &package.version, &package.file].iter().all(|word| is_plain(word))
-                && is_hex(&package.sha256, 64)
-        };
-        let wrong = (self.packages().find(|package| !is_named(package)))
-            .or_else(|| self.conda.iter().chain(&self.micromamba).find(|package| !is_conda(package)))
-            .or_else(|| self.wheels.iter().chain(&self.pip).find(|wheel| !is_wheel(wheel)));
-        wrong.map_or(Ok(()), |package| Err(format!("{:?} has an invalid name or no SHA-256 sum", package.file)))
+        self.conda.iter().chain(&self.micromamba).try_for_each(|package| package.check(false))?;
+        self.wheels.iter().chain(&self.pip).try_for_each(|wheel| wheel.check(true))
     }
 }
 
 impl LockedPackage {
+    pub(crate) fn is_wheel(&self) -> bool {
+        self.subdir.is_empty()
+    }
+
+    pub(crate) fn check(&self, is_wheel: bool) -> Result<(), String> {
+        let (is_placed, endings): (bool, &[&str]) =
+            if is_wheel { (self.is_wheel(), &[".whl"]) } else { (is_plain(&self.subdir), &[".conda", ".tar.bz2"]) };
+        let is_named = [&self.name, &self.version, &self.file].iter().all(|word| is_plain(word));
+        if !is_placed || !is_named || !endings.iter().any(|ending| self.file.ends_with(ending)) {
+            return Err(format!("{:?} is not a valid name of a package", self.file));
+        }
+        if is_hex(&self.sha256, 64) { Ok(()) } else { Err(format!("{} has no SHA-256 sum", self.file)) }
+    }
+
     /// Whether the file at `path` has the package's SHA-256 sum. Blocks.
     ///
     /// # Errors

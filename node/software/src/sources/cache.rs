@@ -1,0 +1,179 @@
+//! The cache directory. Nothing in it is trusted after a crash: packages are checked before each use, and the lists
+//! that the tools keep are deleted unless their last use ended in good order.
+//!
+//! | path | holds |
+//! |---|---|
+//! | `packages/SHA256` | downloaded files; the least recently used go first |
+//! | `tools` | an environment with uv and pip |
+//! | `LANE.lock` | the lock of a lane |
+//! | `LANE/work` | the files of the current call; if it exists at a start, a call was interrupted |
+//! | `LANE/lists` | the lists of packages that micromamba and uv have downloaded |
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use crate::SoftwareError;
+
+const PACKAGES_BYTES_MAX: u64 = 1 << 30;
+const LISTS_BYTES_MAX: u64 = 1 << 30;
+/// Unused packages are deleted after this time, and the tools are replaced.
+pub(super) const AGE_MAX: Duration = Duration::from_hours(30 * 24);
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The exclusive right to one kind of work in the cache. A holder of the lane for resolving may wait for the lane for
+/// downloading, never the reverse.
+pub(super) struct CacheLane {
+    pub cache_dir: PathBuf,
+    dir: PathBuf,
+    /// Each tool inherits it, so one that outlives a killed node keeps the lane until it ends.
+    pub lock: File,
+}
+
+impl CacheLane {
+    pub const RESOLVING: &str = "resolving";
+    pub const DOWNLOADING: &str = "downloading";
+
+    pub async fn enter(cache_dir: &Path, name: &str) -> Result<Self, SoftwareError> {
+        let dir = cache_dir.join(name);
+        let mut private = fs::DirBuilder::new();
+        // The files for the tools may hold the credentials of a mirror.
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut private, 0o700);
+        fs::create_dir_all(cache_dir).map_err(SoftwareError::at(cache_dir))?;
+        private.recursive(true).create(&dir).map_err(SoftwareError::at(&dir))?;
+        let path = dir.with_extension("lock");
+        let lock =
+            File::options().read(true).append(true).create(true).open(&path).map_err(SoftwareError::at(&path))?;
+        loop {
+            match lock.try_lock() {
+                Ok(()) => break,
+                Err(TryLockError::WouldBlock) => tokio::time::sleep(LOCK_POLL_INTERVAL).await,
+                Err(TryLockError::Error(error)) => return Err(SoftwareError::at(&path)(error)),
+            }
+        }
+        let lane = Self { cache_dir: cache_dir.to_owned(), dir, lock };
+        if lane.work().exists() {
+            remove(lane.lists()).await;
+            remove(lane.work()).await;
+        }
+        fs::create_dir(lane.work()).map_err(SoftwareError::at(cache_dir))?;
+        Ok(lane)
+    }
+
+    pub fn work(&self) -> PathBuf {
+        self.dir.join("work")
+    }
+
+    pub fn lists(&self) -> PathBuf {
+        self.dir.join("lists")
+    }
+
+    /// A new directory, which lasts until the call ends.
+    pub fn scratch(&self) -> Result<PathBuf, SoftwareError> {
+        Ok(tempfile::tempdir_in(self.work()).map_err(SoftwareError::at(&self.cache_dir))?.keep())
+    }
+
+    /// The place of a downloaded file. Only the lane for downloading uses it.
+    pub fn package(&self, sha256: &str) -> PathBuf {
+        self.cache_dir.join("packages").join(sha256)
+    }
+
+    /// Cleans up after a call that was not interrupted.
+    pub async fn finish<T>(self, result: Result<T, SoftwareError>) -> Result<T, SoftwareError> {
+        let is_suspect = matches!(result, Err(SoftwareError::DiskFull(_) | SoftwareError::Failed(_)));
+        let cleaned = blocking(move || {
+            let mut bytes = 0;
+            visit_files(&self.lists(), &|_| true, &mut |_, size| bytes += size);
+            if is_suspect || bytes > LISTS_BYTES_MAX {
+                drop(fs::remove_dir_all(self.lists()));
+            }
+            if self.dir.ends_with(Self::DOWNLOADING) {
+                trim(&self.cache_dir.join("packages"), PACKAGES_BYTES_MAX);
+            }
+            fs::remove_dir_all(self.work())
+        });
+        if let Err(error) = cleaned.await {
+            tracing::warn!(%error, "cannot clean the cache of packages");
+        }
+        result
+    }
+}
+
+/// Deletes the files that are too old, and the oldest beyond `bytes_max`.
+fn trim(dir: &Path, bytes_max: u64) {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let details = |entry: fs::DirEntry| {
+        let metadata = entry.metadata().ok()?;
+        Some((metadata.modified().ok()?.elapsed().unwrap_or_default(), metadata.len(), entry.path()))
+    };
+    let mut files: Vec<_> = entries.filter_map(details).collect();
+    files.sort();
+    let mut bytes = 0;
+    for (age, size, path) in files {
+        if age > AGE_MAX || bytes + size > bytes_max {
+            drop(fs::remove_file(path));
+        } else {
+            bytes += size;
+        }
+    }
+}
+
+pub(super) fn mark_used(path: &Path) -> io::Result<()> {
+    File::open(path)?.set_modified(SystemTime::now())
+}
+
+/// Calls `visit` with the path and size of each file below `dir`, in the directories whose names `enters` accepts.
+pub(super) fn visit_files(dir: &Path, enters: &dyn Fn(&str) -> bool, visit: &mut dyn FnMut(PathBuf, u64)) {
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+        match entry.metadata() {
+            Ok(found) if found.is_file() => visit(entry.path(), found.len()),
+            Ok(found) if found.is_dir() && enters(&entry.file_name().to_string_lossy()) => {
+                visit_files(&entry.path(), enters, visit);
+            }
+            _ => {}
+        }
+    }
+}
+
+pub(super) async fn link_or_copy(from: PathBuf, to: PathBuf) -> Result<(), SoftwareError> {
+    let target = to.clone();
+    let placed = blocking(move || {
+        to.parent().map_or(Ok(()), fs::create_dir_all)?;
+        // Copying onto a link to `from` would empty both.
+        drop(fs::remove_file(&to));
+        fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))
+    });
+    placed.await.map_err(SoftwareError::at(&target))
+}
+
+pub(super) async fn remove(dir: PathBuf) {
+    drop(blocking(move || fs::remove_dir_all(dir)).await);
+}
+
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_least_recently_used_packages_go_first() {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, days, size) in [("new", 1, 4), ("older", 2, 4), ("used", 3, 4), ("expired", 31, 0)] {
+            let file = File::create(dir.path().join(name)).unwrap();
+            file.set_len(size).unwrap();
+            file.set_modified(SystemTime::now() - Duration::from_hours(24 * days)).unwrap();
+        }
+        mark_used(&dir.path().join("used")).unwrap();
+        trim(dir.path(), 10);
+        let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        left.sort();
+        assert_eq!(left, ["new", "used"]);
+    }
+}

@@ -1,0 +1,191 @@
+//! The calls of micromamba.
+
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use super::failure;
+use super::settings::host_of;
+use super::tool::{ToolOutput, ToolSession, write};
+use crate::{LockedPackage, MinorVersion, SoftwareError, SoftwarePlatform};
+
+/// micromamba asks several times in a row, and waits this long each time where packets vanish.
+const CONNECT_TIMEOUT_SECONDS: u32 = 5;
+const ESCAPED_IN_URL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
+
+/// A package of a solution.
+#[derive(Clone, Deserialize)]
+pub(super) struct CondaRecord {
+    pub name: String,
+    pub version: String,
+    #[serde(rename = "fn")]
+    pub file: String,
+    subdir: String,
+    #[serde(default)]
+    sha256: String,
+    #[serde(default)]
+    size: u64,
+    #[serde(default)]
+    depends: Vec<String>,
+}
+
+impl CondaRecord {
+    pub fn locked(&self) -> LockedPackage {
+        let Self { name, version, file, subdir, sha256, size, .. } = self.clone();
+        LockedPackage { name, version, file, subdir, sha256, bytes: size }
+    }
+
+    pub fn needs_python(&self) -> bool {
+        self.depends.iter().any(|spec| name_of(spec) == "python")
+    }
+}
+
+/// The package or project that a requirement names.
+pub(super) fn name_of(spec: &str) -> &str {
+    spec.split(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c)).next().unwrap_or_default()
+}
+
+/// `micromamba create` with these settings and no others.
+fn create(session: &ToolSession<'_>, prefix: &Path, packages: &Path, own: &Value) -> Result<Command, SoftwareError> {
+    let mut settings = json!({
+        "add_pip_as_python_dependency": false,
+        "skip_run_link_scripts": true,
+        "compile_pyc": false,
+        "remote_max_retries": 0,
+        "remote_connect_timeout_secs": CONNECT_TIMEOUT_SECONDS,
+    });
+    for (key, value) in [&session.channel.network, own].into_iter().filter_map(Value::as_object).flatten() {
+        settings[key] = value.clone();
+    }
+    // JSON is YAML. Unlike an argument, the file hides the password of a mirror from other users.
+    let file = session.lane.work().join("settings.yaml");
+    write(&file, &settings.to_string())?;
+    let mut command = session.command(&session.micromamba);
+    command.args(["create", "--yes", "--json", "--rc-file"]).arg(file).arg("--prefix").arg(prefix);
+    command.env("MAMBA_ROOT_PREFIX", session.lane.work().join("root")).env("CONDA_PKGS_DIRS", packages);
+    command.env("XDG_CACHE_HOME", session.lane.lists());
+    Ok(command)
+}
+
+/// Calls `attempt` for one mirror after the other, until one is reached.
+async fn with_mirrors<T, F: Future<Output = Result<T, SoftwareError>>>(
+    session: &ToolSession<'_>,
+    attempt: impl Fn(String) -> F,
+) -> Result<T, SoftwareError> {
+    let mut result = Err(SoftwareError::Unreachable("conda-forge has no mirror".to_owned()));
+    for mirror in &session.channel.mirrors {
+        result = attempt(mirror.clone()).await;
+        if !matches!(result, Err(SoftwareError::Unreachable(_))) {
+            break;
+        }
+    }
+    result
+}
+
+/// The packages for `specs`, in the order of installation. `pins` restrict packages without requesting them. Without a
+/// platform, the packages are for this device.
+pub(super) async fn solve(
+    session: &ToolSession<'_>,
+    platform: Option<&SoftwarePlatform>,
+    specs: &[String],
+    pins: &[String],
+) -> Result<Vec<CondaRecord>, SoftwareError> {
+    with_mirrors(session, |mirror| async move {
+        let own = json!({ "channels": [&mirror], "pinned_packages": pins });
+        let mut command = create(session, &session.lane.work().join("unused"), &session.lane.lists(), &own)?;
+        if let Some(platform) = platform {
+            // The solution must not rely on this device's graphics card, processor or kernel.
+            let version = platform.version.unwrap_or(MinorVersion(0, 0)).to_string();
+            let system = if platform.system == "macos" { "CONDA_OVERRIDE_OSX" } else { "CONDA_OVERRIDE_GLIBC" };
+            command.env(system, version).env("CONDA_OVERRIDE_CUDA", "").env("CONDA_OVERRIDE_LINUX", "4.18");
+            command.env("CONDA_OVERRIDE_ARCHSPEC", &platform.arch);
+            command.args(["--platform", platform.conda_subdir().unwrap_or("noarch")]);
+        }
+        command.arg("--dry-run").args(specs);
+        let output = session.run(command).await?;
+        let said = all_messages(&output);
+        // micromamba goes on without the list for the platform, and would then miss its packages.
+        if output.succeeded && !failure::misses_list(&said) {
+            return read_solution(&output.stdout);
+        }
+        let unsolvable = platform.filter(|_| !failure::misses_list(&said));
+        let unsolvable = unsolvable.and_then(|platform| failure::of_conda_solver(&said, platform));
+        Err(unsolvable.map_or_else(|| failed(session, &said, &mirror), SoftwareError::Unsolvable))
+    })
+    .await
+}
+
+pub(super) fn read_solution(stdout: &str) -> Result<Vec<CondaRecord>, SoftwareError> {
+    let read =
+        || serde_json::from_value(serde_json::from_str::<Value>(stdout)?.pointer("/actions/LINK").cloned().into());
+    let unreadable = |why: String| SoftwareError::Failed(format!("cannot read the solution of micromamba: {why}"));
+    let records: Vec<CondaRecord> = read().map_err(|error: serde_json::Error| unreadable(error.to_string()))?;
+    records.iter().try_for_each(|record| record.locked().check(false)).map_err(unreadable)?;
+    Ok(records)
+}
+
+/// The messages in the JSON of micromamba. Older versions print them as errors instead.
+pub(super) fn messages(stdout: &str) -> String {
+    let answer: Value = serde_json::from_str(stdout).unwrap_or_default();
+    let entries = answer["log_history"].as_array().into_iter().flatten();
+    entries.filter_map(|entry| entry["message"].as_str()).collect::<Vec<_>>().join("\n")
+}
+
+fn all_messages(output: &ToolOutput) -> String {
+    format!("{}\n{}", messages(&output.stdout), output.stderr)
+}
+
+fn failed(session: &ToolSession<'_>, said: &str, mirror: &str) -> SoftwareError {
+    failure::of_tool("micromamba", said, &format!("conda-forge at {}", host_of(mirror)), &session.lane.cache_dir)
+}
+
+/// Runs `create` for a list of URLs, with the packages somewhere below `dir`.
+async fn create_from(
+    session: &ToolSession<'_>,
+    urls: impl Iterator<Item = String>,
+    dir: &Path,
+    prefix: Option<&Path>,
+    mirror: &str,
+) -> Result<(), SoftwareError> {
+    let (list, unused) = (dir.join("explicit.txt"), dir.join("unused"));
+    let mut text = "@EXPLICIT\n".to_owned();
+    for url in urls {
+        let _ = writeln!(text, "{url}");
+    }
+    write(&list, &text)?;
+    let mut command = create(session, prefix.unwrap_or(&unused), &dir.join("packages"), &json!({}))?;
+    command.arg("--file").arg(list).args(prefix.is_none().then_some("--download-only"));
+    let output = session.run(command).await?;
+    if output.succeeded { Ok(()) } else { Err(failed(session, &all_messages(&output), mirror)) }
+}
+
+/// Downloads packages to some place below `dir`. micromamba also unpacks them there, and runs nothing.
+pub(super) async fn download(
+    session: &ToolSession<'_>,
+    packages: &[&LockedPackage],
+    dir: &Path,
+) -> Result<(), SoftwareError> {
+    with_mirrors(session, |mirror| async move {
+        let urls: Vec<_> = packages.iter().map(|it| format!("{mirror}/{}/{}", it.subdir, it.file)).collect();
+        create_from(session, urls.into_iter(), dir, None, &mirror).await
+    })
+    .await
+}
+
+/// Installs downloaded packages at `prefix`, without their scripts.
+pub(super) async fn install(session: &ToolSession<'_>, files: &[PathBuf], prefix: &Path) -> Result<(), SoftwareError> {
+    let url = |file: &PathBuf| format!("file://{}", utf8_percent_encode(&file.to_string_lossy(), ESCAPED_IN_URL));
+    let urls: Vec<_> = files.iter().map(url).collect();
+    create_from(session, urls.into_iter(), &session.lane.scratch()?, Some(prefix), "this device").await
+}
+
+pub(super) async fn extract(session: &ToolSession<'_>, archive: &Path, dir: &Path) -> Result<(), SoftwareError> {
+    let mut command = session.command(&session.micromamba);
+    command.args(["package", "extract"]).arg(archive).arg(dir);
+    let output = session.run(command).await?;
+    if output.succeeded { Ok(()) } else { Err(failed(session, &output.stderr, "this device")) }
+}

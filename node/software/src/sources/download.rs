@@ -1,0 +1,193 @@
+//! Gets packages from the cache or through the tools, checks their sums, and reports the progress.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rc_node_base::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
+use rc_node_base::units::show_size;
+
+use super::cache::{self, blocking};
+use super::tool::ToolSession;
+use super::{conda, wheels};
+use crate::{LockedPackage, MinorVersion, SoftwareError, SoftwareProgress, SoftwareStep};
+
+/// The size of the packages for one run of a tool. It bounds the room that micromamba takes for unpacking, and the
+/// loss after an interruption.
+const BATCH_BYTES: u64 = 64 << 20;
+/// The room that a batch takes while it is unpacked, as a multiple of its size.
+const UNPACKED_FACTOR: u64 = 4;
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Puts each package at its path. `python` is the version that the wheels are for. The session must be in the lane for
+/// downloading.
+pub(super) async fn fetch(
+    session: &ToolSession<'_>,
+    files: &[(PathBuf, &LockedPackage)],
+    python: Option<MinorVersion>,
+    step: SoftwareStep,
+) -> Result<(), SoftwareError> {
+    let mut progress = SoftwareProgress::new(step);
+    let mut missing: Vec<&LockedPackage> = Vec::new();
+    for &(_, package) in files {
+        progress.packages_total += 1;
+        progress.bytes_total = progress.bytes_total.saturating_add(package.bytes);
+        let cached = session.lane.package(&package.sha256);
+        if is_intact(package, &cached).await || missing.contains(&package) {
+            drop(cache::mark_used(&cached));
+            count(&mut progress, package);
+        } else {
+            missing.push(package);
+        }
+    }
+    (session.progress)(progress);
+    check_room(&session.lane.cache_dir, progress.bytes_total - progress.bytes_done)?;
+    for batch in batches(missing) {
+        let (mut left, mut has_failed) = (batch, false);
+        while !left.is_empty() {
+            let (before, dir) = (left.len(), session.lane.scratch()?);
+            let result = download(session, &left, python, &dir, progress).await;
+            left = keep_intact(session, left, &dir, &mut progress).await?;
+            let damaged = left.first().filter(|_| result.is_ok()).map(|package| {
+                SoftwareError::Failed(format!(
+                    "the download of {} does not have the SHA-256 sum of the lock",
+                    package.file
+                ))
+            });
+            cache::remove(dir).await;
+            // A broken connection gets a second try, and more as long as packages arrive.
+            match damaged.map_or(result, Err) {
+                Err(SoftwareError::Unreachable(_)) if !has_failed || left.len() < before => has_failed = true,
+                other => other?,
+            }
+        }
+        (session.progress)(progress);
+    }
+    for (path, package) in files {
+        cache::link_or_copy(session.lane.package(&package.sha256), path.clone()).await?;
+    }
+    Ok(())
+}
+
+fn count(progress: &mut SoftwareProgress, package: &LockedPackage) {
+    progress.packages_done += 1;
+    progress.bytes_done = progress.bytes_done.saturating_add(package.bytes);
+}
+
+async fn is_intact(package: &LockedPackage, path: &Path) -> bool {
+    let (package, path) = (package.clone(), path.to_owned());
+    blocking(move || package.verify(&path)).await.unwrap_or(false)
+}
+
+fn check_room(dir: &Path, bytes: u64) -> Result<(), SoftwareError> {
+    let needed = bytes.saturating_add(bytes.min(BATCH_BYTES) * UNPACKED_FACTOR + COMMAND_SPARE_BYTES);
+    match file_system_space(dir) {
+        Some((_, free)) if bytes > 0 && free < needed => Err(SoftwareError::DiskFull(format!(
+            "no room for the packages: downloading them takes {}, and the disk of {} has {} free",
+            show_size(needed),
+            dir.display(),
+            show_size(free)
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Each batch has conda packages or wheels, not both.
+fn batches(packages: Vec<&LockedPackage>) -> Vec<Vec<&LockedPackage>> {
+    let (mut batches, mut bytes) = (Vec::<Vec<&LockedPackage>>::new(), 0_u64);
+    let (wheels, conda): (Vec<_>, Vec<_>) = packages.into_iter().partition(|package| package.is_wheel());
+    for package in conda.into_iter().chain(wheels) {
+        match batches.last_mut() {
+            Some(batch) if bytes < BATCH_BYTES && batch[0].is_wheel() == package.is_wheel() => batch.push(package),
+            _ => {
+                batches.push(vec![package]);
+                bytes = 0;
+            }
+        }
+        bytes = bytes.saturating_add(package.bytes);
+    }
+    batches
+}
+
+/// Runs the tool for a batch. The progress comes from the sizes of its files, which needs no parser of progress bars.
+async fn download(
+    session: &ToolSession<'_>,
+    batch: &[&LockedPackage],
+    python: Option<MinorVersion>,
+    dir: &Path,
+    before: SoftwareProgress,
+) -> Result<(), SoftwareError> {
+    let mut tool = Box::pin(async {
+        if batch[0].is_wheel() {
+            wheels::download(session, batch, python, dir).await
+        } else {
+            conda::download(session, batch, dir).await
+        }
+    });
+    let mut shown = before;
+    loop {
+        if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut tool).await {
+            return result;
+        }
+        let (mut now, found) = (before, arrived(batch, dir));
+        for package in batch {
+            let size = found.get(&package.file).map_or(0, |(size, _)| *size);
+            now.packages_done += u64::from(size > 0 && size == package.bytes);
+            now.bytes_done = now.bytes_done.saturating_add(size.min(package.bytes));
+        }
+        if now.bytes_done > shown.bytes_done {
+            shown = now;
+            (session.progress)(now);
+        }
+    }
+}
+
+/// The size and path of the packages' files below `dir`, by name. pip may have two copies, of which the larger counts.
+fn arrived(batch: &[&LockedPackage], dir: &Path) -> BTreeMap<String, (u64, PathBuf)> {
+    let is_unpacked =
+        |name: &str| batch.iter().any(|package| matches!(package.file.strip_prefix(name), Some(".conda" | ".tar.bz2")));
+    let mut found = BTreeMap::<String, (u64, PathBuf)>::new();
+    cache::visit_files(dir, &|name| !is_unpacked(name), &mut |path, size| {
+        let largest = found.entry(path.file_name().unwrap_or_default().to_string_lossy().into_owned()).or_default();
+        if size >= largest.0 {
+            *largest = (size, path);
+        }
+    });
+    found
+}
+
+/// Moves the complete downloads into the cache, and returns the other packages.
+async fn keep_intact<'a>(
+    session: &ToolSession<'_>,
+    batch: Vec<&'a LockedPackage>,
+    dir: &Path,
+    progress: &mut SoftwareProgress,
+) -> Result<Vec<&'a LockedPackage>, SoftwareError> {
+    let (found, mut left) = (arrived(&batch, dir), Vec::new());
+    for package in batch {
+        match found.get(&package.file) {
+            Some((_, path)) if is_intact(package, path).await => {
+                let cached = session.lane.package(&package.sha256);
+                cache::link_or_copy(path.clone(), cached.clone()).await?;
+                drop(cache::mark_used(&cached));
+                count(progress, package);
+            }
+            _ => left.push(package),
+        }
+    }
+    Ok(left)
+}
+
+/// Downloads conda packages for a session that resolves, and returns their paths.
+pub(super) async fn fetch_for_resolving(
+    session: &ToolSession<'_>,
+    packages: &[LockedPackage],
+    step: SoftwareStep,
+) -> Result<Vec<PathBuf>, SoftwareError> {
+    let dir = session.lane.scratch()?;
+    let files: Vec<_> = packages.iter().map(|it| (dir.join(&it.subdir).join(&it.file), it)).collect();
+    let downloading = session.downloading().await?;
+    let fetched = fetch(&downloading, &files, None, step).await;
+    downloading.lane.finish(fetched).await?;
+    Ok(files.into_iter().map(|(path, _)| path).collect())
+}

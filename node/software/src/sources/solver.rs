@@ -1,0 +1,208 @@
+//! Finds the section of one platform: conda packages, a version of Python, and wheels that fit both.
+
+use super::conda::{self, CondaRecord, name_of};
+use super::failure::WheelProblem;
+use super::tool::ToolSession;
+use super::wheels::{self, StandIn, WheelAnswer, WheelQuery};
+use crate::{LockSection, LockedPackage, MinorVersion, SoftwareError, SoftwareLock, SoftwarePlatform};
+
+const PYTHON_MINOR_MIN: u16 = 8;
+/// The number of older Pythons that are compared with the newest one that has wheels.
+const OLDER_PYTHONS: usize = 2;
+
+/// Refuses requirements that the tools would take for options, files or URLs. A lock may come from another device.
+pub(super) fn check_requirements(lock: &SoftwareLock) -> Result<(), SoftwareError> {
+    let is_wrong = |spec: &&String, signs: &str| {
+        !spec.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
+            || spec.contains(" -")
+            || !spec.chars().all(|c| c.is_ascii_alphanumeric() || " ._-+*!,=<>~".contains(c) || signs.contains(c))
+    };
+    let wrong = (lock.conda.iter().find(|spec| is_wrong(spec, "|")))
+        .or_else(|| lock.pip.iter().chain(&lock.constraints).find(|spec| is_wrong(spec, "[]();'\"")));
+    wrong.map_or(Ok(()), |spec| Err(SoftwareError::Unsolvable(format!("{spec:?} is not a package with a version"))))
+}
+
+pub(super) async fn section(
+    session: &ToolSession<'_>,
+    lock: &SoftwareLock,
+    platform: &SoftwarePlatform,
+) -> Result<LockSection, SoftwareError> {
+    let solved = || lock.sections.iter().filter(|section| section.unsolved.is_none());
+    let guide = solved().find(|section| section.platform.has_packages()).or_else(|| solved().next());
+    let empty = LockSection::new(platform.clone());
+    let solver = SectionSolver { session, lock, platform, guide: guide.unwrap_or(&empty) };
+    match solver.solve().await {
+        Err(SoftwareError::Unsolvable(why)) => Ok(LockSection { unsolved: Some(why), ..empty }),
+        other => other,
+    }
+}
+
+struct SectionSolver<'a, 'b> {
+    session: &'a ToolSession<'b>,
+    lock: &'a SoftwareLock,
+    platform: &'a SoftwarePlatform,
+    /// The section whose versions are kept where possible.
+    guide: &'a LockSection,
+}
+
+/// The Pythons that have wheels, the best first, or the reason why there is none.
+type PythonRanking = Result<Vec<(MinorVersion, Vec<LockedPackage>)>, WheelProblem>;
+
+impl SectionSolver<'_, '_> {
+    async fn solve(&self) -> Result<LockSection, SoftwareError> {
+        let mut section = LockSection::new(self.platform.clone());
+        let wants_wheels = !self.lock.pip.is_empty();
+        if self.platform.has_packages() {
+            let mut records = self.conda(&[]).await?;
+            if wants_wheels {
+                wheels::install_tools(self.session).await?;
+                (records, section.wheels) = self.with_wheels(records).await?;
+            }
+            section.conda = records.iter().map(CondaRecord::locked).collect();
+            let installer = conda::solve(self.session, Some(self.platform), &["micromamba".to_owned()], &[]).await?;
+            section.micromamba = installer.iter().find(|record| record.name == "micromamba").map(CondaRecord::locked);
+        } else {
+            section.provided.clone_from(&self.lock.conda);
+            if wants_wheels {
+                let python = self.platform.python().ok_or_else(|| {
+                    SoftwareError::Unsolvable(
+                        "wheels need python3, which the device lacks; install it there".to_owned(),
+                    )
+                })?;
+                wheels::install_tools(self.session).await?;
+                let answer = wheels::solve(self.session, self.query(python, &[], &[])).await?;
+                // A wheel would hide the project that the owner provides.
+                let is_provided = |wheel: &LockedPackage| self.lock.conda.iter().any(|it| name_of(it) == wheel.name);
+                section.wheels = answer?.into_iter().filter(|wheel| !is_provided(wheel)).collect();
+            }
+        }
+        if let Some(python) = section.python().filter(|_| !section.wheels.is_empty()) {
+            let pip = ["pip".to_owned()];
+            let preferred = self.guide.pip.as_slice();
+            let query = WheelQuery { requirements: &pip, constraints: &[], preferred, ..self.query(python, &[], &[]) };
+            section.pip = wheels::solve(self.session, query).await??.pop();
+        }
+        Ok(section)
+    }
+
+    /// Solves the conda requirements with some more. Keeps all of the guide's versions, or else those of the requested
+    /// packages, or else its Python, or else none.
+    async fn conda(&self, more: &[String]) -> Result<Vec<CondaRecord>, SoftwareError> {
+        let mut specs: Vec<String> = self.lock.conda.iter().chain(more).cloned().collect();
+        let is_requested = |specs: &[String], name: &str| specs.iter().any(|spec| name_of(spec) == name);
+        if !self.lock.pip.is_empty() && !is_requested(&specs, "python") {
+            specs.push("python".to_owned());
+        }
+        let pin = |package: &LockedPackage| format!("{} =={}", package.name, package.version);
+        let python = self.guide.python().filter(|_| !self.guide.conda.is_empty());
+        let python: Vec<_> = python.iter().map(|version| format!("python {version}.*")).collect();
+        let requested = self.guide.conda.iter().filter(|it| it.name != "python" && is_requested(&specs, &it.name));
+        let requested: Vec<_> = requested.map(pin).chain(python.clone()).collect();
+        let mut choices = vec![self.guide.conda.iter().map(pin).collect(), requested, python];
+        choices.dedup();
+        choices.retain(|pins| !pins.is_empty());
+        for pins in choices {
+            match conda::solve(self.session, Some(self.platform), &specs, &pins).await {
+                // With pins, micromamba may explain a conflict in other words, or not at all.
+                Err(SoftwareError::Unsolvable(_) | SoftwareError::Failed(_)) => {}
+                other => return other,
+            }
+        }
+        conda::solve(self.session, Some(self.platform), &specs, &[]).await
+    }
+
+    fn query<'a>(&'a self, python: MinorVersion, records: &[CondaRecord], stand_ins: &'a [StandIn]) -> WheelQuery<'a> {
+        let is_free_threaded = |it: &CondaRecord| it.name == "python" && it.file.ends_with("t.conda");
+        WheelQuery {
+            requirements: &self.lock.pip,
+            constraints: &self.lock.constraints,
+            platform: self.platform,
+            python,
+            pure_only: records.iter().any(is_free_threaded),
+            stand_ins,
+            preferred: &self.guide.wheels,
+        }
+    }
+
+    /// Adds wheels to conda's first solution, or to another one: with an older Python, or with the versions of its
+    /// Python projects that the wheels need.
+    async fn with_wheels(
+        &self,
+        first: Vec<CondaRecord>,
+    ) -> Result<(Vec<CondaRecord>, Vec<LockedPackage>), SoftwareError> {
+        let newest = first.iter().find(|record| record.name == "python");
+        let newest = newest.and_then(|python| MinorVersion::at_start_of(&python.version));
+        let newest = newest.ok_or_else(|| SoftwareError::Failed("micromamba chose no Python".to_owned()))?;
+        let brought = wheels::stand_ins(self.session, &first).await?;
+        let mut problem = None;
+        for keeps_versions in [true, false] {
+            if !keeps_versions && brought.is_empty() {
+                break;
+            }
+            let stand_ins = if keeps_versions { &brought[..] } else { &[] };
+            let ranking = self.rank_pythons(self.query(newest, &first, stand_ins)).await?;
+            for (python, wheels) in ranking.map_err(|why| problem.get_or_insert(why)).unwrap_or_default() {
+                if keeps_versions && python == newest {
+                    return Ok((first, wheels));
+                }
+                let changed = brought.iter().filter_map(|it| {
+                    let wheel = wheels.iter().find(|wheel| wheel.name == it.project && wheel.version != it.version)?;
+                    Some(format!("{}<={}", it.package, wheel.version))
+                });
+                let more: Vec<_> = changed.chain([format!("python={python}")]).collect();
+                let records = match self.conda(&more).await {
+                    Err(SoftwareError::Unsolvable(_)) => continue,
+                    other => other?,
+                };
+                let stand_ins = wheels::stand_ins(self.session, &records).await?;
+                if let Ok(wheels) = wheels::solve(self.session, self.query(python, &records, &stand_ins)).await? {
+                    return Ok((records, wheels));
+                }
+            }
+        }
+        match problem {
+            Some(problem) => Err(problem.into()),
+            // Wheels exist only for Pythons that the conda packages rule out.
+            None => Ok((first.clone(), wheels::solve(self.session, self.query(newest, &first, &brought)).await??)),
+        }
+    }
+
+    /// Asks uv for the Python of `query` and for older ones. A new Python often lacks the wheels of a project's current
+    /// release, and uv would then settle for a release that is years old.
+    async fn rank_pythons(&self, query: WheelQuery<'_>) -> Result<PythonRanking, SoftwareError> {
+        let MinorVersion(major, newest) = query.python;
+        let is_fixed = self.lock.conda.iter().any(|spec| {
+            let version = spec.strip_prefix("python=").map(|rest| rest.trim_start_matches('='));
+            version.and_then(MinorVersion::at_start_of).is_some() && !spec.contains('|')
+        });
+        let oldest = if is_fixed { newest } else { PYTHON_MINOR_MIN.min(newest) };
+        let (mut found, mut problem) = (Vec::new(), None::<WheelProblem>);
+        for python in (oldest..=newest).rev().map(|minor| MinorVersion(major, minor)) {
+            let answer: WheelAnswer = wheels::solve(self.session, WheelQuery { python, ..query }).await?;
+            match answer {
+                Ok(wheels) => found.push((python, wheels)),
+                Err(_) if !found.is_empty() => break,
+                Err(why @ WheelProblem::Unknown(_)) => return Ok(Err(why)),
+                // A conflict says more than the lack of a wheel for the newest Python.
+                Err(why @ WheelProblem::Conflict(_)) if matches!(problem, Some(WheelProblem::NoWheel(_))) => {
+                    problem = Some(why);
+                }
+                Err(why) => drop(problem.get_or_insert(why)),
+            }
+            if found.len() > OLDER_PYTHONS {
+                break;
+            }
+        }
+        let all: Vec<LockedPackage> = found.iter().flat_map(|(_, wheels)| wheels.clone()).collect();
+        let is_outdated = |wheel: &&LockedPackage| {
+            all.iter().any(|other| other.name == wheel.name && release(&other.version) > release(&wheel.version))
+        };
+        found.sort_by_cached_key(|(_, wheels)| wheels.iter().filter(is_outdated).count());
+        Ok(problem.filter(|_| found.is_empty()).map_or(Ok(found), Err))
+    }
+}
+
+/// The numbers at the start of a version.
+fn release(version: &str) -> Vec<u64> {
+    version.split('.').map_while(|part| part.parse().ok()).collect()
+}

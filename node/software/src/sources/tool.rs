@@ -1,0 +1,114 @@
+//! Starts the tools, apart from the owner's files and variables, and ends them with the call.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::process::Command;
+
+use super::cache::CacheLane;
+use super::settings::{ChannelSettings, IndexSettings, OwnerVariables};
+use crate::{ProgressSink, SoftwareError};
+
+/// The solution for a thousand packages takes about 2 MB.
+const OUTPUT_BYTES_MAX: u64 = 32 << 20;
+
+/// All that one call needs to run tools.
+pub(super) struct ToolSession<'a> {
+    pub micromamba: PathBuf,
+    pub lane: CacheLane,
+    pub channel: ChannelSettings,
+    pub index: IndexSettings,
+    pub progress: &'a ProgressSink<'a>,
+    variables: &'a OwnerVariables,
+}
+
+/// The end of a tool.
+pub(super) struct ToolOutput {
+    pub succeeded: bool,
+    pub stdout: String,
+    pub stderr: String,
+}
+
+impl<'a> ToolSession<'a> {
+    pub async fn open(
+        micromamba: PathBuf,
+        cache_dir: &Path,
+        lane: &str,
+        variables: &'a OwnerVariables,
+        progress: &'a ProgressSink<'a>,
+    ) -> Result<Self, SoftwareError> {
+        let lane = CacheLane::enter(cache_dir, lane).await?;
+        let (channel, index) = (ChannelSettings::read(&[], variables), IndexSettings::load(variables));
+        let mut session = Self { micromamba, lane, channel, index, progress, variables };
+        // micromamba lists its files, but prints their values with the passwords masked.
+        let mut list = session.command(&session.micromamba);
+        list.args(["config", "sources"]).envs(variables.locating_rc_files());
+        let listed = session.run(list).await?;
+        if !listed.succeeded {
+            let why = listed.stderr.trim().lines().last().unwrap_or("it printed no reason");
+            return Err(SoftwareError::Failed(format!(
+                "{} config sources failed: {why}",
+                session.micromamba.display()
+            )));
+        }
+        let paths = listed.stdout.lines().map(|line| variables.path(line.trim())).filter(|path| path.is_absolute());
+        let files: Vec<_> = paths.filter_map(|path| std::fs::read_to_string(path).ok()).collect();
+        session.channel = ChannelSettings::read(&files, variables);
+        Ok(session)
+    }
+
+    /// A session in the lane for downloading, for one that resolves.
+    pub async fn downloading(&self) -> Result<ToolSession<'a>, SoftwareError> {
+        let lane = CacheLane::enter(&self.lane.cache_dir, CacheLane::DOWNLOADING).await?;
+        let (channel, index) = (self.channel.clone(), self.index.clone());
+        Ok(Self { micromamba: self.micromamba.clone(), lane, channel, index, ..*self })
+    }
+
+    pub fn command(&self, program: &Path) -> Command {
+        let (mut command, work) = (Command::new(program), self.lane.work());
+        command.env_clear().envs(self.variables.passed()).env("NO_COLOR", "1").env("LC_ALL", "C.UTF-8");
+        command.env("HOME", &work).env("TMPDIR", &work).current_dir(&work);
+        command
+    }
+
+    pub async fn run(&self, mut command: Command) -> Result<ToolOutput, SoftwareError> {
+        let program = PathBuf::from(command.as_std().get_program());
+        let run = async {
+            command.stdin(self.lane.lock.try_clone()?).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+            #[cfg(unix)]
+            command.process_group(0);
+            let mut child = command.spawn()?;
+            let group = ProcessGroup(child.id());
+            let (stdout, stderr) = tokio::try_join!(read(child.stdout.take()), read(child.stderr.take()))?;
+            // The group's id is safe to use only until the child has been waited for.
+            std::mem::forget(group);
+            std::io::Result::Ok(ToolOutput { succeeded: child.wait().await?.success(), stdout, stderr })
+        };
+        run.await.map_err(SoftwareError::at(&program))
+    }
+}
+
+pub(super) fn write(path: &Path, text: &str) -> Result<(), SoftwareError> {
+    std::fs::write(path, text).map_err(SoftwareError::at(path))
+}
+
+async fn read(pipe: Option<impl AsyncRead + Unpin>) -> std::io::Result<String> {
+    let mut bytes = Vec::new();
+    if let Some(pipe) = pipe {
+        pipe.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes).await?;
+    }
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Kills a tool with its helpers when dropped.
+struct ProcessGroup(#[cfg_attr(not(unix), expect(dead_code, reason = "only Unix has groups"))] Option<u32>);
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        #[cfg(unix)]
+        if let Some(group) = self.0.and_then(|id| rustix::process::Pid::from_raw(id.try_into().ok()?)) {
+            let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The content of packs, the number of downloads, and bad luck.
+
+use std::fs;
+use std::process::Command;
+use std::sync::Mutex;
+
+use rc_node_software::{SoftwareProgress, SoftwareStep};
+
+use super::*;
+
+fn printed(line: &str, dir: &std::path::Path) -> String {
+    String::from_utf8(Command::new("sh").args(["-c", line]).current_dir(dir).output().unwrap().stdout).unwrap()
+}
+
+#[tokio::test]
+async fn a_pack_has_what_an_installation_needs_and_each_package_is_downloaded_once() {
+    let channel = TestChannel::start();
+    let device = PackingDevice::new(&channel);
+    let request = format!("hello scripted py-arrays python={} pip:binary pip:science", channel.python);
+    let lock = device.resolve(&request, &[X86, ARM]).await.unwrap();
+    let pack = device.pack(&lock, ARM).await.unwrap();
+    let files = printed("find * -type f | sed -E 's/-[0-9].*(_aarch64.whl)/\\1/; s/-[0-9].*//' | sort | xargs", &pack);
+    let conda = "conda/linux-aarch64";
+    assert_eq!(
+        files.trim(),
+        format!(
+            "{conda}/hello {conda}/py-arrays {conda}/python {conda}/scripted conda/noarch/libgreet micromamba pip/pip \
+             wheels/binary_aarch64.whl wheels/science"
+        )
+    );
+    let pack = device.pack(&lock, X86).await.unwrap();
+    if cfg!(target_arch = "x86_64") {
+        assert!(printed("./micromamba --version", &pack).starts_with("2."));
+    }
+    device.pack(&device.resolve("hello", &[X86]).await.unwrap(), X86).await.unwrap();
+    let downloads = ["libgreet", "science", "hello", "py-arrays", "binary", "micromamba", "uv", "arrays"];
+    assert_eq!(downloads.map(|name| channel.downloads(name)), [1, 1, 2, 2, 2, 2, 1, 0]);
+    assert!(!channel.escaped().exists());
+    assert_eq!(printed("ls -d cache/*/work", device.dir.path()), "");
+
+    let other = PackingDevice::new(&channel);
+    other.pack(&SoftwareLock::decode(&lock.encode()).unwrap(), ARM).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_file_with_another_sum_is_refused_or_downloaded_again() {
+    let channel = TestChannel::start();
+    let device = PackingDevice::new(&channel);
+    let lock = device.resolve(&format!("hello python={} pip:pure", channel.python), &[ARM]).await.unwrap();
+    for name in ["hello", "pure"] {
+        channel.control(&[&format!("damage /{name}-")]);
+        let refused = device.pack(&lock, ARM).await.unwrap_err().to_string();
+        assert!(refused.contains(name) && refused.contains("SHA-256"), "{refused}");
+    }
+    channel.control(&[]);
+    let hello = lock.sections[0].conda.iter().find(|package| package.name == "hello").unwrap();
+    fs::write(device.dir.path().join("cache/packages").join(&hello.sha256), "torn").unwrap();
+    fs::remove_file(device.dir.path().join("cache/tools/bin/python")).unwrap();
+    device.pack(&lock, ARM).await.expect_err("the tools are damaged");
+    device.pack(&lock, ARM).await.unwrap();
+    assert_eq!([channel.downloads("hello"), channel.downloads("libgreet")], [3, 1]);
+}
+
+#[tokio::test]
+async fn progress_is_reported_during_a_download_and_dropping_the_call_ends_it() {
+    let channel = TestChannel::start();
+    let device = PackingDevice::new(&channel);
+    let lock = device.resolve("large", &[ARM]).await.unwrap();
+    channel.control(&["stall large"]);
+    let (arm, dir) = (platform(ARM), device.dir.path().join("pack"));
+    let halfway = tokio::sync::Notify::new();
+    let watch = |progress: SoftwareProgress| {
+        if progress.bytes_done > 1 << 20 && progress.packages_done < progress.packages_total {
+            halfway.notify_one();
+        }
+    };
+    let meanwhile = async {
+        halfway.notified().await;
+        device.chosen("helo", X86).await
+    };
+    tokio::select! {
+        ended = device.sources.pack(&lock, &arm, &dir, &watch) => panic!("{ended:?}"),
+        answer = meanwhile => assert!(answer.contains("no package helo")),
+    }
+    // A tool that lived on would keep the cache locked, and this would wait for the stalled download.
+    device.pack(&device.resolve("hello", &[ARM]).await.unwrap(), ARM).await.unwrap();
+
+    channel.control(&[]);
+    let seen = Mutex::new(Vec::new());
+    device.sources.pack(&lock, &arm, &dir, &|progress| seen.lock().unwrap().push(progress)).await.unwrap();
+    let last = *seen.lock().unwrap().last().unwrap();
+    assert_eq!((last.step, last.packages_done, last.packages_total), (SoftwareStep::Downloading, 2, 2));
+    assert_eq!([last.bytes_done, last.bytes_total], [lock.sections[0].bytes(); 2]);
+}
+
+#[tokio::test]
+async fn the_lists_of_an_interrupted_call_are_not_used() {
+    let channel = TestChannel::start();
+    let device = PackingDevice::new(&channel);
+    device.resolve("hello", &[X86]).await.unwrap();
+    printed(
+        "mkdir work; find lists -type f -exec truncate -s 9 {} +; touch lists/old",
+        &device.dir.path().join("cache/resolving"),
+    );
+    assert_eq!(device.chosen("hello", X86).await, "libgreet=2.0 hello=2.0");
+    assert!(!device.dir.path().join("cache/resolving/lists/old").exists());
+}
+
+#[tokio::test]
+async fn a_full_disk_is_named_and_leaves_no_damage() {
+    let channel = TestChannel::start();
+    let device = PackingDevice::new(&channel);
+    let run = |line: &str| printed(line, device.dir.path());
+    if run("mkdir cache && mount -t tmpfs -o size=4k none cache && echo mounted").is_empty() {
+        return eprintln!("skipped: mounting a small disk needs root");
+    }
+    let mut results = Vec::new();
+    for size in ["4k", "8k", "16k", "32k", "1m", "300m"] {
+        run(&format!("mount -o remount,size={size} cache"));
+        results.push(async { device.pack(&device.resolve("large", &[ARM]).await?, ARM).await }.await);
+    }
+    run("umount -l cache");
+    assert!(results.pop().unwrap().is_ok());
+    assert!(results.iter().all(|result| matches!(result, Err(SoftwareError::DiskFull(_)))), "{results:#?}");
+}
