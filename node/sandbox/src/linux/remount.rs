@@ -18,7 +18,11 @@ pub(super) fn remount(path: &Path, on: libc::c_ulong, off: libc::c_ulong, below_
     let mounts = mounts(&fs::read("/proc/self/mountinfo")?);
     for (at, flags) in mounts.iter().filter(|(at, _)| *at == path || (below_too && at.starts_with(path))) {
         let flags = (flags | on) & !off;
-        mount(c"none", at, None, libc::MS_REMOUNT | libc::MS_BIND | flags, None)?;
+        match mount(c"none", at, None, libc::MS_REMOUNT | libc::MS_BIND | flags, None) {
+            // A later mount above it covers this one, so its path leads to no mount point.
+            Err(error) if at != path && error.raw_os_error() == Some(libc::EINVAL) => {}
+            done => done?,
+        }
     }
     Ok(())
 }
