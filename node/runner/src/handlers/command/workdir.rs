@@ -68,14 +68,16 @@ pub fn sweep_work_root(root: &Path) -> io::Result<()> {
 /// Creates a directory with an unused name. Names may collide with leftovers of an earlier process with the same id.
 fn make(root: &Path, user: Option<TaskUser>) -> io::Result<PathBuf> {
     static NEXT: AtomicU64 = AtomicU64::new(0);
-    let mut builder = std::fs::DirBuilder::new();
-    // The other user needs to pass through the root, but not to list it.
-    builder.mode(if user.is_some() { 0o711 } else { 0o700 });
-    builder.recursive(true).create(root)?;
-    builder.mode(0o700).recursive(false);
+    let mut has_root = false;
     loop {
         let path = root.join(format!("{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed)));
-        match builder.create(&path) {
+        match std::fs::DirBuilder::new().mode(0o700).create(&path) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound && !has_root => {
+                // The other user needs to pass through the root, but not to list it.
+                let mode = if user.is_some() { 0o711 } else { 0o700 };
+                std::fs::DirBuilder::new().mode(mode).recursive(true).create(root)?;
+                has_root = true;
+            }
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
             made => {
                 made?;
@@ -90,7 +92,7 @@ fn make(root: &Path, user: Option<TaskUser>) -> io::Result<PathBuf> {
 
 fn clear(path: &Path) {
     // Copes with directories that the program made read-only or nested very deeply.
-    if let Err(e) = remove_path(path) {
+    if let Err(e) = std::fs::remove_dir(path).or_else(|_| remove_path(path)) {
         tracing::warn!(error = %e, path = %path.display(), "cannot remove a work directory");
     }
 }
