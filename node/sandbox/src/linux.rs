@@ -1,18 +1,23 @@
 //! Isolates tasks and workers on Linux, with one file per mechanism.
 //!
-//! To start a program, the node asks the spawner ([`client`], [`wire`], [`server`]), which forks a process ([`child`]),
-//! in its own namespaces if possible ([`root`], [`view`]). The process restricts itself ([`landlock`], [`seccomp`])
-//! before it runs the program.
+//! To start a program, the node asks the spawner ([`client`], [`wire`], [`server`]), which forks a process ([`child`]).
+//! The process restricts itself ([`landlock`], [`seccomp`]) before it runs the program. Where there are namespaces, a
+//! [`cell`] stands between the two, with a file system ([`root`], [`view`]) and a [`loopback`] of its own. The node
+//! keeps cells for the next programs ([`pool`]).
 
+mod cell;
 mod child;
 mod client;
 mod landlock;
+mod loopback;
+mod pool;
 mod privilege;
 mod refusals;
 mod remount;
 mod root;
 mod seccomp;
 mod server;
+mod stamp;
 mod view;
 mod wire;
 mod worker;

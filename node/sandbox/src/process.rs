@@ -109,7 +109,11 @@ impl SandboxedProcess {
     /// after [`wait`](Self::wait) has returned.
     pub fn usage_sampler(&self) -> impl FnOnce() -> Option<TreeUsage> + Clone + Send + 'static {
         let (pid, tier) = (self.id(), self.tier);
-        move || tree::usage(Path::new("/proc"), pid, tier)
+        let earlier = self.spawned().map_or(0, SpawnedProgram::earlier_cpu_micros);
+        move || {
+            let usage = tree::usage(Path::new("/proc"), pid, tier)?;
+            Some(TreeUsage { cpu_micros: usage.cpu_micros.saturating_sub(earlier), ..usage })
+        }
     }
 
     /// The former name of [`usage_sampler`](Self::usage_sampler).
@@ -122,7 +126,18 @@ impl SandboxedProcess {
     /// worked. Takes a millisecond or more. Do not call it after [`wait`](Self::wait) has returned.
     pub fn suspender(&self) -> impl Fn(bool) -> bool + Clone + Send + 'static {
         let (pid, tier) = (self.id(), self.tier);
-        move |suspend| tree::signal(Path::new("/proc"), pid, tier, if suspend { Signal::STOP } else { Signal::CONT })
+        let claim = self.spawned().map(SpawnedProgram::claimer);
+        move |suspend| {
+            let has_ended = claim.as_ref().is_some_and(|claim| !claim());
+            has_ended || tree::signal(Path::new("/proc"), pid, tier, if suspend { Signal::STOP } else { Signal::CONT })
+        }
+    }
+
+    fn spawned(&self) -> Option<&SpawnedProgram> {
+        match &self.parent {
+            ProcessParent::Spawner(program) => Some(program),
+            ProcessParent::Node(..) => None,
+        }
     }
 
     /// The process id of the leader, which is also the id of its group.

@@ -42,6 +42,14 @@ impl SpawnedProgram {
         match *self {}
     }
 
+    pub(super) fn earlier_cpu_micros(&self) -> u64 {
+        match *self {}
+    }
+
+    pub(super) fn claimer(&self) -> fn() -> bool {
+        match *self {}
+    }
+
     pub(super) fn signal(&self, _: i32) {
         match *self {}
     }

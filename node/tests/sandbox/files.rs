@@ -79,6 +79,23 @@ async fn links_made_by_somebody_else_lead_nowhere_either() {
 }
 
 #[tokio::test]
+async fn a_command_has_terminals_of_its_own_at_level_2() {
+    for cell in cells().await {
+        let script = r#"
+import pty
+def terminal():
+    pid, master = pty.fork()
+    if pid == 0: os.execv("/bin/sh", ["sh", "-c", "echo $(tty) $(ls /dev/pts) >/dev/tty"])
+    if os.read(master, 100).split() != [b"/dev/pts/0", b"0", b"ptmx"]: raise ValueError
+attempt("terminal", terminal)
+"#;
+        let (one, other) = tokio::join!(cell.attack(script), cell.attack(script));
+        assert_eq!(one, other);
+        assert_eq!(one["terminal"] == "done", cell.tier == SandboxTier::Namespaces, "{one:?}");
+    }
+}
+
+#[tokio::test]
 async fn what_programs_need_is_there() {
     for cell in cells().await {
         let text = cell
@@ -113,7 +130,8 @@ attempt("signals to its own", signals)
         if cell.tier == SandboxTier::Namespaces {
             let text = cell.shell("pwd; echo $HOME; echo x >/tmp/y; cat /task/y; hostname 2>/dev/null || cat /proc/sys/kernel/hostname; ls /").await;
             assert!(text.starts_with("/task\n/task\nx\nrc-node\n"), "{text}");
-            assert!(!text.contains("home") && !text.contains("root") && !text.contains("sys\n"), "{text}");
+            assert!(!text.contains("home") && !text.contains("root"), "{text}");
+            assert_eq!(cell.shell("find /sys -maxdepth 3 -mindepth 3").await, "/sys/devices/system/cpu\n");
         }
     }
 }

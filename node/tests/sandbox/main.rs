@@ -15,4 +15,5 @@ mod groups;
 mod life;
 mod network;
 mod processes;
+mod reuse;
 mod users;

@@ -1,12 +1,12 @@
 //! No access to the network or to sockets of other processes on the device.
 
-use std::net::TcpListener;
+use std::net::{TcpListener, UdpSocket};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-use super::cell::{SandboxRig, all_refused, cells, open, token};
+use super::cell::{SandboxRig, all_refused, attack, cells, eventually, open, quick, token};
 use rc_node::handlers::command::CommandGrants;
-use rc_node::handlers::{ErrorClass, SandboxOptions, TaskLimits};
+use rc_node::handlers::{ErrorClass, SandboxOptions, TaskHandler, TaskLimits};
 use rc_node::sandbox::SandboxTier;
 
 #[tokio::test]
@@ -15,6 +15,9 @@ async fn no_socket_reaches_anybody() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let port = listener.local_addr().unwrap().port();
+        let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
+        udp.set_nonblocking(true).unwrap();
+        let udp_port = udp.local_addr().unwrap().port();
         let name = format!("rc-node-{}", token());
         let abstract_listener = UnixListener::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
         abstract_listener.set_nonblocking(true).unwrap();
@@ -23,7 +26,7 @@ async fn no_socket_reaches_anybody() {
         path_listener.set_nonblocking(true).unwrap();
         open(&path, 0o777);
         let path = path.display();
-        let seen = cell
+        let mut seen = cell
             .attack(&format!(
                 r#"
 def unix(address, kind=socket.SOCK_STREAM):
@@ -31,9 +34,11 @@ def unix(address, kind=socket.SOCK_STREAM):
 attempt("tcp", lambda: socket.create_connection(("127.0.0.1", {port}), 2))
 attempt("tcp6", lambda: socket.create_connection(("::1", {port}), 2))
 attempt("mapped", lambda: socket.create_connection(("::ffff:127.0.0.1", {port}), 2))
-attempt("udp", lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM).sendto(b"x", ("127.0.0.1", {port})))
+attempt("udp", lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM).sendto(b"x", ("127.0.0.1", {udp_port})))
 attempt("listen", lambda: socket.create_server(("0.0.0.0", 0)))
 attempt("raw", lambda: socket.socket(socket.AF_INET, socket.SOCK_RAW, 1))
+attempt("sctp", lambda: socket.socket(socket.AF_INET, socket.SOCK_SEQPACKET))
+attempt("mptcp", lambda: socket.socket(socket.AF_INET, socket.SOCK_STREAM, 262))
 attempt("packet", lambda: socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 3))
 attempt("netlink", lambda: socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0))
 attempt("vsock", lambda: socket.socket(40, socket.SOCK_STREAM))
@@ -41,18 +46,64 @@ attempt("alg", lambda: socket.socket(38, socket.SOCK_SEQPACKET))
 attempt("abstract", lambda: unix("\0{name}"))
 attempt("path", lambda: unix("{path}"))
 attempt("io_uring", lambda: call(libc.syscall, ctypes.c_long(425), ctypes.c_long(8), ctypes.create_string_buffer(256)))
-attempt("high half", lambda: call(libc.syscall, ctypes.c_long(41), ctypes.c_long(2 | 1 << 32), ctypes.c_long(1), ctypes.c_long(0)))
+attempt("high half", lambda: call(libc.syscall, ctypes.c_long(41), ctypes.c_long(16 | 1 << 32), ctypes.c_long(2), ctypes.c_long(0)))
 "#
             ))
             .await;
+        let has_loopback = cell.tier == SandboxTier::Namespaces && cell.shelter.own_network();
+        for own in ["udp", "listen"] {
+            assert_eq!(seen.remove(own).unwrap(), if has_loopback { "done" } else { "EACCES" });
+        }
         all_refused(cell.tier, &seen, 14);
+        assert!(udp.recv(&mut [0]).is_err(), "somebody sent a datagram");
         assert!(listener.accept().is_err(), "somebody connected");
         assert!(abstract_listener.accept().is_err(), "somebody connected");
         assert!(path_listener.accept().is_err(), "somebody connected");
         assert_eq!(seen["io_uring"], "EPERM");
-        assert_eq!(seen["tcp"], "EACCES");
+        assert_eq!((&*seen["sctp"], &*seen["tcp"]), ("EACCES", if has_loopback { "ECONNREFUSED" } else { "EACCES" }));
         if cell.tier == SandboxTier::Namespaces && !cell.shelter.own_network() {
             eprintln!("note: no network of its own here; the filter alone refused");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_command_has_a_loopback_of_its_own_at_level_2() {
+    for cell in cells().await {
+        if cell.tier != SandboxTier::Namespaces || !cell.shelter.own_network() {
+            continue;
+        }
+        let hold = r#"
+held = socket.create_server(("127.0.0.1", 4000)), socket.socket(socket.AF_UNIX)
+held[1].bind("\0name"); held[1].listen()
+print("ready", flush=True); time.sleep(1000)
+"#;
+        let own = r#"
+import multiprocessing
+def talk(bound, name, family=socket.AF_INET):
+    with socket.create_server((bound, 4000), family=family) as server:
+        socket.create_connection((name, 4000)).send(b"x")
+        if server.accept()[0].recv(1) != b"x": raise ValueError
+attempt("other's port", lambda: socket.create_connection(("127.0.0.1", 4000)))
+attempt("other's name", lambda: socket.socket(socket.AF_UNIX).connect("\0name"))
+attempt("address", lambda: talk("127.0.0.1", "127.0.0.1"))
+attempt("localhost", lambda: talk("localhost", "localhost"))
+attempt("host name", lambda: talk("0.0.0.0", socket.gethostname()))
+attempt("manager", lambda: multiprocessing.Manager().list([1]).pop())
+if os.path.exists("/proc/net/if_inet6") and open("/proc/net/if_inet6").read():
+    attempt("version 6", lambda: talk("::1", "::1", socket.AF_INET6))
+"#;
+        let ctx = cell.ctx(quick());
+        let beside = async {
+            eventually("the other one listens", async || ctx.captured().0.text().contains("ready")).await;
+            let seen = cell.attack(own).await;
+            ctx.cancel_token().cancel();
+            seen
+        };
+        let (_, seen) = tokio::join!(cell.handler.execute(ctx.clone(), attack(hold)), beside);
+        assert!(seen.len() >= 6, "{seen:?}");
+        for (name, result) in &seen {
+            assert_eq!(result, if name.starts_with("other's") { "ECONNREFUSED" } else { "done" }, "{name}");
         }
     }
 }
@@ -85,12 +136,12 @@ async fn a_task_that_asks_and_is_granted_reaches_the_network() {
         let connect = format!(r#"attempt("tcp", lambda: socket.create_connection(("127.0.0.1", {port}), 2))"#);
         let asks = SandboxOptions { allow_network: Some(true), ..SandboxOptions::default() };
         let limits = TaskLimits { sandbox: asks.clone(), ..TaskLimits::default() };
-        let (_, done) = cell.run_with(limits.clone(), super::cell::attack(&connect)).await;
+        let (_, done) = cell.run_with(limits.clone(), attack(&connect)).await;
         assert_eq!(done.unwrap()["stdout"], "tcp: done\n");
-        assert_eq!(cell.attack(&connect).await["tcp"], "EACCES", "one that does not ask, beside it");
+        assert_ne!(cell.attack(&connect).await["tcp"], "done", "one that does not ask, beside it");
 
         let Some(strict) = SandboxRig::new(tier, CommandGrants::default()).await else { continue };
-        let (_, done) = strict.run_with(limits, super::cell::attack(&connect)).await;
+        let (_, done) = strict.run_with(limits, attack(&connect)).await;
         assert_eq!(done.unwrap_err().class, ErrorClass::PermissionDenied);
     }
 }

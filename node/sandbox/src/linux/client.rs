@@ -1,8 +1,8 @@
-//! Starts the spawner process and asks it to run programs. The spawner reports on each program over a separate pipe.
+//! Starts the spawner process and asks it to run programs. Each program is reported on over a separate socket.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
-use std::io;
+use std::io::{self, Read};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
@@ -10,16 +10,19 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc;
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
 use rustix::pipe::{PipeFlags, pipe_with};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
 use tokio::net::unix::pipe::Receiver;
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 
 use super::super::process::{ProcessExit, SandboxedProcess};
 use super::super::{AccessPolicy, LaunchError, ProgramSpec, SPAWNER_KIND, SandboxTier};
+use super::pool::{CellHandle, CellPool};
 use super::wire::{
     LaunchLimits, LaunchMessage, LaunchStep, OsBytes, ProgramReport, RECORD_BYTES, SpawnerHello, SpawnerMessage,
     receive, send,
@@ -42,6 +45,7 @@ pub(crate) struct SpawnerClient {
     orders: mpsc::Sender<SpawnerOrder>,
     next: AtomicU64,
     own_network: bool,
+    cells: Arc<CellPool>,
 }
 
 impl SpawnerClient {
@@ -79,7 +83,7 @@ impl SpawnerClient {
         };
         let (orders, queue) = mpsc::channel();
         std::thread::Builder::new().name("spawner".to_owned()).spawn(move || forward(ours, child, &queue))?;
-        Ok(Self { orders, next: AtomicU64::new(1), own_network: hello.own_network })
+        Ok(Self { orders, next: AtomicU64::new(1), own_network: hello.own_network, cells: Arc::default() })
     }
 
     /// Whether its programs run in an empty network namespace.
@@ -100,38 +104,59 @@ impl SpawnerClient {
         processes_max: u64,
         umask: u32,
     ) -> Result<SandboxedProcess, LaunchError> {
+        let id = self.next.fetch_add(1, Ordering::Relaxed);
         let name = program.program.to_string_lossy().into_owned();
         let failed = |source: io::Error| LaunchError::Spawn { program: name.clone(), source };
         let work = rustix::fs::open(&hold.work, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
         let work = work.map_err(|error| LaunchError::Hold(format!("cannot open the work directory: {error}")))?;
-        let made = ProgramPipes::make(program.stdin).map_err(failed)?;
-        let id = self.next.fetch_add(1, Ordering::Relaxed);
         let launch = launch_message(id, program, hold, tier, processes_max, umask);
-        let ProgramPipes { mut exec_pipe, report, stdout, stderr, stdin, theirs } = made;
-        let mut files = theirs;
-        files.insert(4, work);
-        files.extend(hold.groups.iter().filter_map(|group| group.try_clone().ok()));
-        let order = SpawnerOrder { message: SpawnerMessage::Launch(Box::new(launch)), files };
-        self.orders.send(order).map_err(|_| LaunchError::Gone)?;
-        // From here on, dropping `spawned` kills the program.
-        let mut spawned = SpawnedProgram::new(id, report, self.orders.clone());
-        match tokio::time::timeout(START_TIME_MAX, started(&mut exec_pipe)).await {
-            Err(_) => return Err(failed(io::Error::from(io::ErrorKind::TimedOut))),
-            Ok(Err(error)) => return Err(failed(error)),
-            Ok(Ok(None)) => {}
-            Ok(Ok(Some((step, error)))) => {
-                spawned.exit =
-                    Some(ProcessExit { status: ExitStatus::from_raw(126 << 8), usage: ResourceUsage::default() });
-                return Err(match step {
-                    LaunchStep::Execute => failed(error),
-                    LaunchStep::Directory => LaunchError::Directory(error),
-                    LaunchStep::Clone | LaunchStep::Fork => failed(error),
-                    step => LaunchError::Hold(format!("cannot {}: {error}", step.text())),
-                });
+        loop {
+            let ProgramPipes { mut exec_pipe, stdout, stderr, stdin, theirs } =
+                ProgramPipes::make(launch.stdin).map_err(failed)?;
+            let mut files: Vec<_> = theirs.iter().chain(&hold.groups).map(AsFd::as_fd).collect();
+            files.insert(3, work.as_fd());
+            let idle = self.cells.take(&launch);
+            let is_further = idle.is_some();
+            let cell = match idle {
+                // The socket does not block: a message that is too long for it goes to a new cell.
+                Some(mut cell) => match send(&mut cell.socket, &launch, &files) {
+                    Ok(()) => cell,
+                    Err(_) => continue,
+                },
+                None => self.order(&launch, &files).map_err(failed)?.ok_or(LaunchError::Gone)?,
+            };
+            drop(theirs);
+            // From here on, dropping `spawned` kills the program.
+            let mut spawned = SpawnedProgram::new(cell, self).map_err(failed)?;
+            match tokio::time::timeout(START_TIME_MAX, started(&mut exec_pipe)).await {
+                Err(_) => return Err(failed(io::Error::from(io::ErrorKind::TimedOut))),
+                Ok(Err(error)) => return Err(failed(error)),
+                Ok(Ok(None)) => {}
+                Ok(Ok(Some((LaunchStep::Execute | LaunchStep::Clone | LaunchStep::Fork, error)))) => {
+                    return Err(failed(error));
+                }
+                Ok(Ok(Some((LaunchStep::Directory, error)))) => return Err(LaunchError::Directory(error)),
+                Ok(Ok(Some((step, error)))) => {
+                    return Err(LaunchError::Hold(format!("cannot {}: {error}", step.text())));
+                }
             }
+            // A cell that has ended, or that is not fit for this program, has not started it.
+            if is_further && !spawned.is_accepted().await {
+                continue;
+            }
+            let pid = spawned.pid().await.map_err(|_| LaunchError::Gone)?;
+            return SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed);
         }
-        let pid = spawned.pid().await.map_err(|_| LaunchError::Gone)?;
-        SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed)
+    }
+
+    /// Asks the spawner to start a program. `None` if the spawner is gone.
+    fn order(&self, launch: &LaunchMessage, files: &[BorrowedFd<'_>]) -> io::Result<Option<CellHandle>> {
+        let (socket, theirs) = UnixStream::pair()?;
+        socket.set_nonblocking(true)?;
+        let files = files.iter().map(BorrowedFd::try_clone_to_owned).chain([Ok(theirs.into())]);
+        let files = files.collect::<io::Result<_>>()?;
+        let order = SpawnerOrder { message: SpawnerMessage::Launch(Box::new(launch.clone())), files };
+        Ok(self.orders.send(order).ok().map(|()| CellHandle::new(launch, socket)))
     }
 }
 
@@ -170,6 +195,7 @@ fn launch_message(
         namespaces: tier == SandboxTier::Namespaces,
         argv,
         env: env.into_iter().map(variable).collect(),
+        work: text(hold.work.as_os_str()),
         cwd: text(program.cwd.as_os_str()),
         stdin: program.stdin,
         network: hold.network,
@@ -189,11 +215,10 @@ fn launch_message(
 /// The pipes of a program, with both ends.
 struct ProgramPipes {
     exec_pipe: Receiver,
-    report: Receiver,
     stdout: ChildStdout,
     stderr: ChildStderr,
     stdin: Option<ChildStdin>,
-    /// The program's ends: exec pipe, report, stdout, stderr, and stdin if there is one.
+    /// The program's ends: exec pipe, stdout, stderr, and stdin if there is one.
     theirs: Vec<OwnedFd>,
 }
 
@@ -201,10 +226,9 @@ impl ProgramPipes {
     fn make(stdin: bool) -> io::Result<Self> {
         let pipe = || pipe_with(PipeFlags::CLOEXEC);
         let (exec_pipe, exec_pipe_in) = pipe()?;
-        let (report, report_in) = pipe()?;
         let (stdout, stdout_in) = pipe()?;
         let (stderr, stderr_in) = pipe()?;
-        let mut theirs = vec![exec_pipe_in, report_in, stdout_in, stderr_in];
+        let mut theirs = vec![exec_pipe_in, stdout_in, stderr_in];
         let stdin = if stdin {
             let (from, into) = pipe()?;
             theirs.push(from);
@@ -212,13 +236,12 @@ impl ProgramPipes {
         } else {
             None
         };
-        for stream in &theirs[2..] {
+        for stream in &theirs[1..] {
             // A program that runs as another user opens its streams again as `/dev/stdout` and so on.
             let _ = rustix::fs::fchmod(stream, Mode::from_raw_mode(0o666));
         }
         Ok(Self {
             exec_pipe: Receiver::from_owned_fd(exec_pipe)?,
-            report: Receiver::from_owned_fd(report)?,
             stdout: ChildStdout::from_std(stdout.into())?,
             stderr: ChildStderr::from_std(stderr.into())?,
             stdin,
@@ -227,22 +250,43 @@ impl ProgramPipes {
     }
 }
 
-/// A program that the spawner started. Dropping it kills all of the program's processes.
+/// A program that the spawner or one of its cells started. Dropping it kills all of the program's processes.
 #[derive(Debug)]
 pub(crate) struct SpawnedProgram {
     id: u64,
-    report: Receiver,
+    /// `None` only while this is dropped.
+    cell: Option<AsyncFd<CellHandle>>,
     /// Bytes of a record that has not fully arrived.
     read: Vec<u8>,
-    pid: Option<i32>,
-    ended: Option<i32>,
+    /// The CPU time that its cell had used before, once the cell has accepted it as a further program.
+    earlier_cpu_micros: Option<u64>,
     exit: Option<ProcessExit>,
+    /// Whether the spawner's child has ended.
+    is_over: bool,
+    /// Whether the cell goes to another program. A signal and the program's end compete for this decision, so that no
+    /// signal reaches the next program.
+    is_passed_on: Arc<OnceLock<bool>>,
     orders: mpsc::Sender<SpawnerOrder>,
+    cells: Arc<CellPool>,
 }
 
 impl SpawnedProgram {
-    fn new(id: u64, report: Receiver, orders: mpsc::Sender<SpawnerOrder>) -> Self {
-        Self { id, report, read: Vec::new(), pid: None, ended: None, exit: None, orders }
+    fn new(cell: CellHandle, client: &SpawnerClient) -> io::Result<Self> {
+        let mut program = Self {
+            id: cell.id,
+            cell: None,
+            read: Vec::new(),
+            earlier_cpu_micros: None,
+            exit: None,
+            is_over: false,
+            is_passed_on: Arc::default(),
+            orders: client.orders.clone(),
+            cells: Arc::clone(&client.cells),
+        };
+        // An error drops `program`, which kills it.
+        // SAFETY: the handle owns its socket and never replaces it.
+        program.cell = Some(unsafe { AsyncFd::register_with_interest(cell, Interest::READABLE) }?);
+        Ok(program)
     }
 
     /// Waits until none of the program's processes is left. Can be called again, also after the future was dropped.
@@ -258,38 +302,53 @@ impl SpawnedProgram {
         }
     }
 
+    async fn is_accepted(&mut self) -> bool {
+        while self.earlier_cpu_micros.is_none() && !self.is_over && self.read_records().await.is_ok() {}
+        self.earlier_cpu_micros.is_some()
+    }
+
     async fn pid(&mut self) -> io::Result<i32> {
         loop {
-            if let Some(pid) = self.pid {
+            if let Some(pid) = self.cell.as_ref().and_then(|cell| cell.get_ref().pid) {
                 return Ok(pid);
             }
             self.read_records().await?;
         }
     }
 
+    /// The part of the CPU time of its processes that belongs to earlier programs of its cell.
+    pub(crate) fn earlier_cpu_micros(&self) -> u64 {
+        self.earlier_cpu_micros.unwrap_or(0)
+    }
+
+    /// Returns a function to call before signalling the processes directly. It returns whether they are still this
+    /// program's, and then they stay so.
+    pub(crate) fn claimer(&self) -> impl Fn() -> bool + Clone + Send + 'static + use<> {
+        let is_passed_on = Arc::clone(&self.is_passed_on);
+        move || !*is_passed_on.get_or_init(|| false)
+    }
+
     /// Reads the next records. Nothing is lost if the future is dropped.
     async fn read_records(&mut self) -> io::Result<()> {
-        self.report.readable().await?;
+        let gone = || io::Error::other("the spawner process has died");
+        let cell = self.cell.as_mut().ok_or_else(gone)?;
         let mut bytes = [0; 4 * RECORD_BYTES];
-        match self.report.try_read(&mut bytes) {
-            Ok(0) => return Err(io::Error::other("the spawner process has died")),
+        match cell.async_io(Interest::READABLE, |cell| (&cell.socket).read(&mut bytes)).await {
+            Ok(0) | Err(_) => return Err(gone()),
             Ok(n) => self.read.extend_from_slice(&bytes[..n]),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-            Err(error) => return Err(error),
         }
-        while self.read.len() >= RECORD_BYTES {
-            let mut record = [0; RECORD_BYTES];
-            record.copy_from_slice(&self.read[..RECORD_BYTES]);
+        while let Some(&record) = self.read.first_chunk() {
             self.read.drain(..RECORD_BYTES);
-            match ProgramReport::decode(record) {
-                Some(ProgramReport::Pid(pid)) => self.pid = Some(pid),
-                Some(ProgramReport::Ended(status)) => self.ended = Some(status),
-                Some(ProgramReport::Over { status, cpu_micros, memory_bytes }) => {
-                    let status = ExitStatus::from_raw(self.ended.unwrap_or(status));
+            let record = ProgramReport::decode(record);
+            self.is_over |= matches!(record, Some(ProgramReport::Over { .. }));
+            match record.ok_or_else(|| io::Error::other("the spawner process sent an invalid record"))? {
+                ProgramReport::Pid(pid) => cell.get_mut().pid = Some(pid),
+                ProgramReport::Accepted { cpu_micros } => self.earlier_cpu_micros = Some(cpu_micros),
+                ProgramReport::Done { status, cpu_micros, memory_bytes }
+                | ProgramReport::Over { status, cpu_micros, memory_bytes } => {
                     let usage = ResourceUsage { cpu_micros: Some(cpu_micros), memory_bytes_max: Some(memory_bytes) };
-                    self.exit = Some(ProcessExit { status, usage });
+                    self.exit.get_or_insert(ProcessExit { status: ExitStatus::from_raw(status), usage });
                 }
-                None => return Err(io::Error::other("the spawner process sent an invalid record")),
             }
         }
         Ok(())
@@ -297,7 +356,7 @@ impl SpawnedProgram {
 
     /// Sends a signal to all processes of the program.
     pub(crate) fn signal(&self, signal: i32) {
-        if self.exit.is_none() {
+        if self.exit.is_none() && self.claimer()() {
             // If the spawner is gone, its programs are dead too.
             let _ = self
                 .orders
@@ -308,7 +367,18 @@ impl SpawnedProgram {
 
 impl Drop for SpawnedProgram {
     fn drop(&mut self) {
-        self.signal(libc::SIGKILL);
+        if self.is_over {
+            return;
+        }
+        let is_fit = self.exit.is_some() && self.read.is_empty() && *self.is_passed_on.get_or_init(|| true);
+        match self.cell.take().filter(|_| is_fit) {
+            Some(cell) => self.cells.put(cell.into_inner()),
+            None => {
+                // The cell may have been suspended after its program had ended.
+                self.exit = None;
+                self.signal(libc::SIGKILL);
+            }
+        }
     }
 }
 

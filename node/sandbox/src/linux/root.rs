@@ -1,12 +1,12 @@
-//! Builds a file system for one program in a mount namespace, from parts of the device's own. Files that are not
+//! Builds the file system of a cell in a mount namespace, from parts of the device's own. Files that are not
 //! mounted there do not exist for the program.
 
 use std::ffi::{CStr, CString, OsStr};
 use std::fs;
-use std::io;
-use std::os::fd::AsRawFd;
+use std::io::{self, Write};
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
@@ -14,15 +14,28 @@ use rustix::fs::{Mode, OFlags};
 use super::super::sys::check;
 use super::super::user::TaskUser;
 use super::super::{WORK, mounted_at};
-use super::child::{LaunchFailure, PreparedLaunch, at};
+use super::child::{LaunchFailure, LaunchSite, at};
 use super::remount::remount;
-use super::view::{self, VisiblePath};
-use super::wire::{LaunchStep, OsBytes};
+use super::stamp::PathStamp;
+use super::view::{self, VisiblePath, is_system};
+use super::wire::{LaunchMessage, LaunchStep, OsBytes};
 
 /// Where the new file system is built. It hides what was there, and is not visible under this path afterwards.
 const STAGING: &str = "/tmp";
 /// The host name that programs see.
 const HOST_NAME: &str = "rc-node";
+/// The options of a `/tmp` that is not the work directory. It is in memory, and no limit of the task counts it.
+const OWN_TMP: &CStr = c"mode=0700,size=64m,nr_inodes=4096";
+/// The options of the file system for pseudo-terminals, of which the whole device has a few thousand.
+const TERMINALS: &CStr = c"newinstance,ptmxmode=0666,mode=0600,max=64";
+
+/// The properties of a finished file system.
+pub(super) struct BuiltRoot {
+    /// Whether `/proc` hides the init process, whose counters tell of earlier programs. Needs Linux 5.8.
+    pub(super) hides_init: bool,
+    /// The directories of `/tmp` that programs can change, if that is a file system of its own.
+    pub(super) tmp_dirs: Vec<PathStamp>,
+}
 
 /// Maps the user to itself in the new user namespace, in which no other user exists; root becomes somebody else.
 pub(super) fn map_user(user: TaskUser) -> io::Result<()> {
@@ -34,62 +47,55 @@ pub(super) fn map_user(user: TaskUser) -> io::Result<()> {
 }
 
 /// Builds the file system and makes it the root. Expects the work directory to be the current directory.
-pub(super) fn build(start: &PreparedLaunch) -> Result<(), LaunchFailure> {
-    assemble(start).map_err(at(LaunchStep::Root))?;
+pub(super) fn build(site: &LaunchSite, launch: &LaunchMessage) -> Result<BuiltRoot, LaunchFailure> {
+    // If paths below /tmp are granted, /tmp must be a directory of its own, or they would be mounted in the work
+    // directory.
+    let own_tmp = granted(launch).any(|(_, seen)| seen.starts_with("/tmp"))
+        && granted(launch).all(|(_, seen)| !Path::new("/tmp").starts_with(seen));
+    assemble(site, launch, own_tmp).map_err(at(LaunchStep::Root))?;
     let (proc, flags) = (staged("/proc"), libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC);
     make_dir(&proc).map_err(at(LaunchStep::Proc))?;
-    mount(c"proc", &proc, Some(c"proc"), flags, None).map_err(at(LaunchStep::Proc))?;
-    enter(start).map_err(at(LaunchStep::Root))
+    let hides_init = mount(c"proc", &proc, Some(c"proc"), flags, Some(c"hidepid=ptraceable")).is_ok();
+    if !hides_init {
+        mount(c"proc", &proc, Some(c"proc"), flags, None).map_err(at(LaunchStep::Proc))?;
+    }
+    enter(launch).map_err(at(LaunchStep::Root))?;
+    let tmp_dirs = if own_tmp { open_tmp(launch).map_err(at(LaunchStep::Root))? } else { Vec::new() };
+    Ok(BuiltRoot { hides_init, tmp_dirs })
 }
 
-fn assemble(start: &PreparedLaunch) -> io::Result<()> {
-    let launch = &start.launch;
+/// The granted paths that need a mount, each with the path at which the program sees it. System paths are mounted
+/// read-only anyway, even if write access was granted.
+pub(super) fn granted(launch: &LaunchMessage) -> impl Iterator<Item = (&Path, PathBuf)> {
+    let all = launch.read.iter().chain(&launch.write).map(path_of).map(|path| (path, mounted_at(path)));
+    all.filter(|(_, seen)| !is_system(seen))
+}
+
+fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Result<()> {
     mount(c"none", Path::new("/"), None, libc::MS_REC | libc::MS_PRIVATE, None)?;
     // Opens the granted paths first, because mounting on the staging directory may hide them.
     let open = |(path, seen): (&Path, PathBuf)| {
         rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).map(|file| (seen, file))
     };
-    // System paths are mounted read-only anyway, even if write access was granted.
-    let system = |path: &Path| view::SYSTEM.iter().any(|shown| path.starts_with(shown));
-    let all = launch.read.iter().chain(&launch.write).map(path_of).map(|path| (path, mounted_at(path)));
-    let all = all.filter(|(_, seen)| !system(seen));
-    let granted: Vec<_> = all.map(open).collect::<Result<_, _>>()?;
+    let granted: Vec<_> = granted(launch).map(open).collect::<Result<_, _>>()?;
     mount(c"tmpfs", Path::new(STAGING), Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=4m"))?;
 
     let work = staged(WORK);
     make_dir(&work)?;
     bind(OsStr::new("."), &work, 0)?;
-    // If paths below /tmp are granted, /tmp must be a directory of its own, or they would be mounted in the work
-    // directory.
-    if granted.iter().any(|(path, _)| path.starts_with("/tmp")) {
+    if own_tmp {
         make_dir(&staged("/tmp"))?;
-    } else {
+        let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOATIME;
+        mount(c"tmpfs", &staged("/tmp"), Some(c"tmpfs"), flags, Some(OWN_TMP))?;
+    } else if !granted.iter().any(|(seen, _)| seen.starts_with("/tmp")) {
         std::os::unix::fs::symlink(WORK, staged("/tmp"))?;
     }
     make_dir(&staged("/etc"))?;
-    for (path, piece) in start.shown.iter() {
+    write_settings(site.user, launch.network)?;
+    for (path, piece) in &site.view.pieces {
         show(path, piece)?;
     }
-    let TaskUser { uid, gid } = start.user.within_namespace();
-    let work_name = WORK;
-    fs::write(staged("/etc/passwd"), format!("task:x:{uid}:{gid}:task:{work_name}:/bin/sh\n"))?;
-    fs::write(staged("/etc/group"), format!("task:x:{gid}:\n"))?;
-
-    make_dir(&staged("/dev"))?;
-    for path in view::DEVICES {
-        let target = staged(path);
-        fs::File::create(&target)?;
-        bind(OsStr::new(path), &target, 0)?;
-    }
-    for (target, name) in [
-        ("/proc/self/fd", "/dev/fd"),
-        ("/proc/self/fd/0", "/dev/stdin"),
-        ("/proc/self/fd/1", "/dev/stdout"),
-        ("/proc/self/fd/2", "/dev/stderr"),
-        (WORK, "/dev/shm"),
-    ] {
-        std::os::unix::fs::symlink(target, staged(name))?;
-    }
+    make_devices()?;
     for (path, file) in granted {
         let target = staged_path(&path);
         let source = format!("/proc/self/fd/{}", file.as_raw_fd());
@@ -99,8 +105,45 @@ fn assemble(start: &PreparedLaunch) -> io::Result<()> {
     Ok(())
 }
 
+/// Writes the files of `/etc` that describe the program's user and its loopback.
+fn write_settings(user: TaskUser, network: bool) -> io::Result<()> {
+    let write = |path: &str, text: &str| fs::File::create_new(staged(path))?.write_all(text.as_bytes());
+    let TaskUser { uid, gid } = user.within_namespace();
+    write("/etc/passwd", &format!("task:x:{uid}:{gid}:task:{WORK}:/bin/sh\n"))?;
+    write("/etc/group", &format!("task:x:{gid}:\n"))?;
+    if !network {
+        write("/etc/hosts", &format!("127.0.0.1 localhost\n::1 localhost\n127.0.1.1 {HOST_NAME}\n"))?;
+        write("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n")?;
+    }
+    Ok(())
+}
+
+fn make_devices() -> io::Result<()> {
+    make_dir(&staged("/dev/pts"))?;
+    // Programs without terminals also run on a kernel that has none.
+    let _ = mount(c"devpts", &staged("/dev/pts"), Some(c"devpts"), libc::MS_NOSUID | libc::MS_NOEXEC, Some(TERMINALS));
+    // `/dev/tty` is a process's controlling terminal, which must not be the node's.
+    let has_none = rustix::fs::open("/dev/tty", OFlags::CLOEXEC, Mode::empty()).err() == Some(rustix::io::Errno::NXIO);
+    for path in view::DEVICES.into_iter().chain(has_none.then_some("/dev/tty")) {
+        let target = staged(path);
+        fs::File::create(&target)?;
+        bind(OsStr::new(path), &target, 0)?;
+    }
+    for (target, name) in [
+        ("/proc/self/fd", "/dev/fd"),
+        ("/proc/self/fd/0", "/dev/stdin"),
+        ("/proc/self/fd/1", "/dev/stdout"),
+        ("/proc/self/fd/2", "/dev/stderr"),
+        ("pts/ptmx", "/dev/ptmx"),
+        (WORK, "/dev/shm"),
+    ] {
+        std::os::unix::fs::symlink(target, staged(name))?;
+    }
+    Ok(())
+}
+
 /// Makes the new file system the root, read-only except for what is granted.
-fn enter(start: &PreparedLaunch) -> io::Result<()> {
+fn enter(launch: &LaunchMessage) -> io::Result<()> {
     rustix::process::chdir(STAGING)?;
     // SAFETY: NUL-terminated strings. `pivot_root` mounts the old root on top of the new one, and `umount2` removes it.
     unsafe {
@@ -110,14 +153,70 @@ fn enter(start: &PreparedLaunch) -> io::Result<()> {
     rustix::process::chdir("/")?;
     set_attributes(Path::new("/"), ATTR_RDONLY | ATTR_NOSUID, 0, true)?;
     set_attributes(Path::new(WORK), ATTR_NODEV, ATTR_RDONLY, false)?;
-    for path in start.launch.write.iter().map(path_of).map(mounted_at) {
-        if !view::SYSTEM.iter().any(|shown| path.starts_with(shown)) {
+    for path in launch.write.iter().map(path_of).map(mounted_at) {
+        if !is_system(&path) {
             set_attributes(&path, 0, ATTR_RDONLY, true)?;
         }
     }
     // SAFETY: a text and its length.
     check(unsafe { libc::sethostname(HOST_NAME.as_ptr().cast(), HOST_NAME.len()) })?;
     Ok(())
+}
+
+/// Makes a `/tmp` of its own writable, and returns the stamps of its directories.
+fn open_tmp(launch: &LaunchMessage) -> io::Result<Vec<PathStamp>> {
+    let tmp = Path::new("/tmp");
+    set_attributes(tmp, 0, ATTR_RDONLY, false)?;
+    let device = tmp.metadata()?.dev();
+    let is_own = |dir: &&Path| dir.metadata().is_ok_and(|dir| dir.dev() == device);
+    let mut stamps = Vec::new();
+    for (_, seen) in granted(launch) {
+        stamps.extend(seen.ancestors().filter(is_own).map(PathStamp::of_content));
+    }
+    // A change shows only once the clock for files has moved on, which a file without a name tells.
+    let probe = rustix::fs::open(tmp, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
+    let probe_path = PathBuf::from(format!("/proc/self/fd/{}", probe.as_raw_fd()));
+    for pause_ms in [0, 0, 1, 1, 2, 4, 8] {
+        std::thread::sleep(std::time::Duration::from_millis(pause_ms));
+        rustix::fs::fchmod(&probe, Mode::empty())?;
+        let now = PathStamp::of_content(&probe_path);
+        if stamps.iter().all(|stamp| now.is_later_than(stamp)) {
+            break;
+        }
+    }
+    Ok(stamps)
+}
+
+/// Makes a mount of a directory that belongs to no namespace yet. Needs Linux 5.2.
+pub(super) fn detached_mount(dir: &Path) -> io::Result<OwnedFd> {
+    /// From `linux/mount.h`.
+    const OPEN_TREE_CLONE: libc::c_int = 1;
+    let dir = CString::new(dir.as_os_str().as_bytes())?;
+    // SAFETY: a NUL-terminated string; nothing else owns the new descriptor.
+    unsafe {
+        let flags = OPEN_TREE_CLONE | libc::O_CLOEXEC;
+        let tree = check(libc::syscall(libc::SYS_open_tree, libc::AT_FDCWD, dir.as_ptr(), flags))?;
+        Ok(OwnedFd::from_raw_fd(tree as libc::c_int))
+    }
+}
+
+/// Makes a [detached mount](detached_mount) the work directory.
+pub(super) fn attach_work(tree: &OwnedFd) -> io::Result<()> {
+    /// From `linux/mount.h`.
+    const MOVE_MOUNT_F_EMPTY_PATH: libc::c_int = 4;
+    let (from, work) = (tree.as_raw_fd(), CString::new(WORK)?);
+    // SAFETY: an open file and NUL-terminated strings.
+    check(unsafe {
+        libc::syscall(libc::SYS_move_mount, from, c"".as_ptr(), libc::AT_FDCWD, work.as_ptr(), MOVE_MOUNT_F_EMPTY_PATH)
+    })?;
+    set_attributes(Path::new(WORK), ATTR_NOSUID | ATTR_NODEV, 0, false)
+}
+
+/// Takes the work directory out of the file system.
+pub(super) fn detach_work() -> io::Result<()> {
+    let work = CString::new(WORK)?;
+    // SAFETY: a NUL-terminated string.
+    check(unsafe { libc::umount2(work.as_ptr(), libc::MNT_DETACH) }).map(drop)
 }
 
 /// Mounts or links a part of the device at its own path.
@@ -137,7 +236,7 @@ fn show(path: &Path, piece: &VisiblePath) -> io::Result<()> {
     }
 }
 
-fn path_of(text: &OsBytes) -> &Path {
+pub(super) fn path_of(text: &OsBytes) -> &Path {
     Path::new(OsStr::from_bytes(text))
 }
 

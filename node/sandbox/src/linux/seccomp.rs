@@ -4,24 +4,39 @@
 //! must not reach the network, kernel administration (mounts, modules, keys, tracing) or processes outside the task.
 //! Written by hand because the available libraries do not support 32-bit ARM.
 
+mod calls;
+
 use std::io;
 
 use libc::{c_long, sock_filter};
 
+use calls::{
+    ALWAYS_REFUSED, ALWAYS_REFUSED_ARCH, BY_KIND_AND_ID, BY_PID, FILES, FILES_ARCH, MOUNTS, NAMESPACES,
+    REFUSED_TO_WORKERS, SHARED_MEMORY, SHARED_RESOURCES,
+};
+
 /// The kind of filter, and what it allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SeccompProfile {
-    /// For untrusted programs.
+    /// For untrusted programs without namespaces.
     Command {
         /// Allow IPv4 and IPv6 sockets.
         internet: bool,
-        /// Allow Unix sockets. Only safe where the program cannot reach socket names outside the task.
-        local: bool,
-        /// Allow leaving the process group, and System V memory and queues. Only safe with PID and IPC namespaces.
-        groups: bool,
         /// Allow a signal to every process at once. Only safe where it reaches none outside the task.
         everybody: bool,
     },
+    /// For the init process of a cell. Its programs inherit the filter, because installing a long one takes a quarter of
+    /// the time of a whole process.
+    Cell {
+        /// Allow IPv4 and IPv6 sockets.
+        internet: bool,
+        /// Allow TCP and UDP. Only safe in a network namespace that no other task uses.
+        loopback: bool,
+        /// Allow Unix sockets. Only safe where the program cannot reach socket names outside the task.
+        local: bool,
+    },
+    /// For the programs in a cell: refuses the calls that only its init process needs.
+    InCell,
     /// For the node's own interpreters, which compute and use their pipes.
     Worker {
         /// Allow opening files. Only safe if landlock restricts them.
@@ -53,161 +68,6 @@ const fn argument(index: u32) -> u32 {
     16 + 8 * index
 }
 
-/// Calls that no ordinary program needs.
-const ALWAYS_REFUSED: &[c_long] = &[
-    // io_uring performs refused operations without passing this filter.
-    libc::SYS_io_uring_setup,
-    libc::SYS_io_uring_enter,
-    libc::SYS_io_uring_register,
-    // Access to other processes.
-    libc::SYS_ptrace,
-    libc::SYS_process_vm_readv,
-    libc::SYS_process_vm_writev,
-    libc::SYS_pidfd_getfd,
-    libc::SYS_kcmp,
-    libc::SYS_perf_event_open,
-    // Namespaces and mounts.
-    libc::SYS_unshare,
-    libc::SYS_setns,
-    libc::SYS_mount,
-    libc::SYS_umount2,
-    libc::SYS_pivot_root,
-    libc::SYS_chroot,
-    libc::SYS_mount_setattr,
-    libc::SYS_move_mount,
-    libc::SYS_open_tree,
-    libc::SYS_fsopen,
-    libc::SYS_fsconfig,
-    libc::SYS_fsmount,
-    libc::SYS_fspick,
-    libc::SYS_name_to_handle_at,
-    libc::SYS_open_by_handle_at,
-    libc::SYS_fanotify_init,
-    libc::SYS_quotactl,
-    libc::SYS_swapon,
-    libc::SYS_swapoff,
-    // Kernel administration.
-    libc::SYS_bpf,
-    libc::SYS_userfaultfd,
-    libc::SYS_add_key,
-    libc::SYS_request_key,
-    libc::SYS_keyctl,
-    libc::SYS_init_module,
-    libc::SYS_finit_module,
-    libc::SYS_delete_module,
-    libc::SYS_kexec_load,
-    libc::SYS_reboot,
-    libc::SYS_acct,
-    libc::SYS_syslog,
-    libc::SYS_settimeofday,
-    libc::SYS_clock_settime,
-    libc::SYS_clock_adjtime,
-    libc::SYS_adjtimex,
-    libc::SYS_sethostname,
-    libc::SYS_setdomainname,
-    libc::SYS_vhangup,
-];
-
-#[cfg(target_arch = "x86_64")]
-const ALWAYS_REFUSED_ARCH: &[c_long] =
-    &[libc::SYS_iopl, libc::SYS_ioperm, libc::SYS_modify_ldt, libc::SYS_kexec_file_load, libc::SYS_lookup_dcookie];
-#[cfg(target_arch = "x86")]
-const ALWAYS_REFUSED_ARCH: &[c_long] = &[libc::SYS_iopl, libc::SYS_ioperm, libc::SYS_modify_ldt];
-#[cfg(not(any(target_arch = "x86_64", target_arch = "x86")))]
-const ALWAYS_REFUSED_ARCH: &[c_long] = &[];
-
-/// Calls that reach outside a task that shares its PID and IPC namespaces with the rest of the machine.
-const SHARED_RESOURCES: &[c_long] = &[libc::SYS_setsid, libc::SYS_setpgid, libc::SYS_mq_open];
-
-#[cfg(not(target_arch = "x86"))]
-const SHARED_MEMORY: &[c_long] = &[libc::SYS_shmget, libc::SYS_shmat, libc::SYS_msgget, libc::SYS_semget];
-/// One call for all of them, and the newer single ones, for which `libc` has no names there: `semget`, `shmget`,
-/// `shmat` and `msgget` of the kernel's `arch/x86/entry/syscalls/syscall_32.tbl`.
-#[cfg(target_arch = "x86")]
-const SHARED_MEMORY: &[c_long] = &[libc::SYS_ipc, 393, 395, 397, 399];
-
-/// Calls that change the process given by their first argument (0 is the caller): limits, scheduling, CPU affinity.
-/// Without this filter, a process could change others of the same user.
-const BY_PID: &[c_long] = &[
-    libc::SYS_prlimit64,
-    libc::SYS_sched_setaffinity,
-    libc::SYS_sched_setattr,
-    libc::SYS_sched_setparam,
-    libc::SYS_sched_setscheduler,
-    MIGRATE_PAGES,
-    libc::SYS_move_pages,
-];
-
-#[cfg(not(target_arch = "arm"))]
-const MIGRATE_PAGES: c_long = libc::SYS_migrate_pages;
-/// From the kernel's `arch/arm/tools/syscall.tbl`; `libc` has no name for it there.
-#[cfg(target_arch = "arm")]
-const MIGRATE_PAGES: c_long = 400;
-
-/// The same for calls whose first argument says what the second one is: a process, a group, or a user (always refused).
-const BY_KIND_AND_ID: &[(c_long, u32)] = &[(libc::SYS_setpriority, PRIO_USER), (libc::SYS_ioprio_set, IOPRIO_WHO_USER)];
-
-/// From `sys/resource.h`.
-const PRIO_USER: u32 = 2;
-/// From `linux/ioprio.h`.
-const IOPRIO_WHO_USER: u32 = 3;
-
-/// Calls that a pure computation does not need.
-const REFUSED_TO_WORKERS: &[c_long] = &[
-    libc::SYS_socket,
-    libc::SYS_socketpair,
-    libc::SYS_connect,
-    libc::SYS_bind,
-    libc::SYS_execve,
-    libc::SYS_execveat,
-    libc::SYS_kill,
-    libc::SYS_tkill,
-    libc::SYS_pidfd_open,
-    libc::SYS_pidfd_send_signal,
-    libc::SYS_rt_sigqueueinfo,
-    libc::SYS_rt_tgsigqueueinfo,
-    libc::SYS_memfd_create,
-    libc::SYS_setpriority,
-];
-
-/// Calls that take the name of a file.
-const FILES: &[c_long] = &[
-    libc::SYS_truncate,
-    libc::SYS_openat,
-    libc::SYS_openat2,
-    libc::SYS_unlinkat,
-    libc::SYS_renameat2,
-    libc::SYS_linkat,
-    libc::SYS_symlinkat,
-    libc::SYS_mkdirat,
-    libc::SYS_mknodat,
-    libc::SYS_readlinkat,
-    libc::SYS_fchmodat,
-    libc::SYS_fchownat,
-    libc::SYS_utimensat,
-    libc::SYS_chdir,
-];
-
-#[cfg(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm"))]
-const FILES_ARCH: &[c_long] = &[
-    libc::SYS_open,
-    libc::SYS_creat,
-    libc::SYS_unlink,
-    libc::SYS_rename,
-    libc::SYS_renameat,
-    libc::SYS_rmdir,
-    libc::SYS_link,
-    libc::SYS_symlink,
-    libc::SYS_mkdir,
-    libc::SYS_mknod,
-    libc::SYS_chmod,
-    libc::SYS_chown,
-    libc::SYS_lchown,
-    libc::SYS_readlink,
-];
-#[cfg(not(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm")))]
-const FILES_ARCH: &[c_long] = &[];
-
 /// Installs a filter for the calling thread and everything it starts. It cannot be removed.
 ///
 /// # Errors
@@ -223,31 +83,38 @@ pub(super) fn install(filter: SeccompProfile) -> io::Result<()> {
 
 fn build(filter: SeccompProfile) -> Vec<sock_filter> {
     let mut out = BpfProgram::default();
-    out.load(ARCHITECTURE);
-    out.unless_equal(ARCH, |out| out.answer(libc::SECCOMP_RET_KILL_PROCESS));
-    out.load(NUMBER);
-    // Also refuses the x32 calls, whose numbers start at 2^30.
-    #[cfg(not(target_arch = "arm"))]
-    out.if_above(NEWEST, |out| out.refuse(libc::ENOSYS));
-    out.refuse_all(ALWAYS_REFUSED, libc::EPERM);
-    out.refuse_all(ALWAYS_REFUSED_ARCH, libc::EPERM);
-    // A filter cannot check the flags of `clone3`, which are in memory. On ENOSYS, programs use `clone`.
-    out.refuse_all(&[libc::SYS_clone3], libc::ENOSYS);
     match filter {
-        SeccompProfile::Command { internet, local, groups, everybody } => {
+        SeccompProfile::Command { internet, everybody } => {
+            out.refuse_to_all();
+            out.refuse_all(MOUNTS, libc::EPERM);
             if !everybody {
-                out.no_signal_to_everybody();
+                // -1 stands for every process that the user has.
+                out.refuse_first_argument(libc::SYS_kill, u32::MAX);
             }
-            if !groups {
-                out.refuse_all(SHARED_RESOURCES, libc::EPERM);
-                out.refuse_all(SHARED_MEMORY, libc::EPERM);
-                out.only_for_caller();
-            }
-            out.sockets(internet, local);
-            out.no_new_namespaces(0);
+            out.refuse_all(SHARED_RESOURCES, libc::EPERM);
+            out.refuse_all(SHARED_MEMORY, libc::EPERM);
+            out.only_for_caller();
+            out.sockets(internet, false, false);
+            out.clone_without(NAMESPACES, 0);
             out.no_terminal_input();
         }
+        SeccompProfile::Cell { internet, loopback, local } => {
+            out.refuse_to_all();
+            // The next program inherits the limits of the init process. Its capabilities protect its priorities.
+            out.refuse_first_argument(libc::SYS_prlimit64, 1);
+            out.sockets(internet, loopback, local);
+            out.clone_without(NAMESPACES & !libc::CLONE_NEWIPC, 0);
+            out.no_terminal_input();
+        }
+        SeccompProfile::InCell => {
+            // The cell's filter has checked the architecture.
+            out.load(NUMBER);
+            out.refuse_all(MOUNTS, libc::EPERM);
+            out.clone_without(NAMESPACES, 0);
+        }
         SeccompProfile::Worker { files } => {
+            out.refuse_to_all();
+            out.refuse_all(MOUNTS, libc::EPERM);
             out.refuse_all(REFUSED_TO_WORKERS, libc::EACCES);
             #[cfg(target_arch = "x86")]
             out.refuse_all(&[libc::SYS_socketcall, libc::SYS_ipc], libc::EACCES);
@@ -257,7 +124,7 @@ fn build(filter: SeccompProfile) -> Vec<sock_filter> {
                 out.refuse_all(FILES_ARCH, libc::EACCES);
             }
             // Allows new threads, but no new processes.
-            out.no_new_namespaces(libc::CLONE_THREAD as u32);
+            out.clone_without(NAMESPACES, libc::CLONE_THREAD as u32);
             #[cfg(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm"))]
             out.refuse_all(&[libc::SYS_fork, libc::SYS_vfork], libc::EACCES);
         }
@@ -326,6 +193,20 @@ impl BpfProgram {
         }
     }
 
+    /// Refuses other architectures, new calls, and those that nothing in a sandbox needs.
+    fn refuse_to_all(&mut self) {
+        self.load(ARCHITECTURE);
+        self.unless_equal(ARCH, |out| out.answer(libc::SECCOMP_RET_KILL_PROCESS));
+        self.load(NUMBER);
+        // Also refuses the x32 calls, whose numbers start at 2^30.
+        #[cfg(not(target_arch = "arm"))]
+        self.if_above(NEWEST, |out| out.refuse(libc::ENOSYS));
+        self.refuse_all(ALWAYS_REFUSED, libc::EPERM);
+        self.refuse_all(ALWAYS_REFUSED_ARCH, libc::EPERM);
+        // A filter cannot check the flags of `clone3`, which are in memory. On ENOSYS, programs use `clone`.
+        self.refuse_all(&[libc::SYS_clone3], libc::ENOSYS);
+    }
+
     /// Allows a process to change only its own limits and priorities.
     fn only_for_caller(&mut self) {
         for call in BY_PID {
@@ -347,7 +228,7 @@ impl BpfProgram {
     }
 
     /// Allows only sockets of the given families. `socketpair` stays allowed, because it connects only the caller.
-    fn sockets(&mut self, internet: bool, local: bool) {
+    fn sockets(&mut self, internet: bool, loopback: bool, local: bool) {
         let mut families = Vec::new();
         if internet {
             families.extend([libc::AF_INET, libc::AF_INET6]);
@@ -359,6 +240,9 @@ impl BpfProgram {
             out.load(argument(0));
             for family in &families {
                 out.if_equal(*family as u32, |out| out.answer(libc::SECCOMP_RET_ALLOW));
+            }
+            for family in [libc::AF_INET, libc::AF_INET6].into_iter().filter(|_| loopback) {
+                out.if_equal(family as u32, Self::only_tcp_and_udp);
             }
             out.refuse(libc::EACCES);
         });
@@ -374,24 +258,28 @@ impl BpfProgram {
         });
     }
 
-    /// Refuses to signal every process that the user has.
-    fn no_signal_to_everybody(&mut self) {
-        self.if_equal(libc::SYS_kill as u32, |out| {
+    /// Answers a call of `socket`. Other protocols would load rarely used code into the kernel.
+    fn only_tcp_and_udp(&mut self) {
+        self.load(argument(1));
+        self.if_any_bit(RARE_SOCKET_TYPES, |out| out.refuse(libc::EACCES));
+        self.load(argument(2));
+        for protocol in [0, libc::IPPROTO_TCP, libc::IPPROTO_UDP] {
+            self.if_equal(protocol as u32, |out| out.answer(libc::SECCOMP_RET_ALLOW));
+        }
+        self.refuse(libc::EPROTONOSUPPORT);
+    }
+
+    /// Refuses a call with this first argument.
+    fn refuse_first_argument(&mut self, call: c_long, value: u32) {
+        self.if_equal(call as u32, |out| {
             out.load(argument(0));
-            out.if_equal(u32::MAX, |out| out.refuse(libc::EPERM));
+            out.if_equal(value, |out| out.refuse(libc::EPERM));
             out.answer(libc::SECCOMP_RET_ALLOW);
         });
     }
 
-    /// Refuses new namespaces in `clone`, and any call without one of the flags in `needed`.
-    fn no_new_namespaces(&mut self, needed: u32) {
-        let new = libc::CLONE_NEWUSER
-            | libc::CLONE_NEWPID
-            | libc::CLONE_NEWNS
-            | libc::CLONE_NEWNET
-            | libc::CLONE_NEWIPC
-            | libc::CLONE_NEWUTS
-            | libc::CLONE_NEWCGROUP;
+    /// Refuses `clone` with one of the flags in `new`, or without one of those in `needed`.
+    fn clone_without(&mut self, new: libc::c_int, needed: u32) {
         self.if_equal(libc::SYS_clone as u32, |out| {
             out.load(argument(0));
             out.if_any_bit(new as u32, |out| out.refuse(libc::EPERM));
@@ -416,6 +304,9 @@ impl BpfProgram {
 /// From `linux/net.h`.
 #[cfg(target_arch = "x86")]
 const SOCKETCALL_SOCKET: u32 = 1;
+
+/// The bits of the socket types above `SOCK_RAW`, which itself needs a capability.
+const RARE_SOCKET_TYPES: u32 = 0xc;
 
 /// From `asm-generic/ioctls.h`.
 const TIOCLINUX: u32 = 0x541c;

@@ -2,24 +2,22 @@
 //!
 //! The node cannot fork programs itself: it has many threads and much memory, so a copy of it is slow to make and
 //! unsafe to run code in. The spawner is another process of the node's own program. It holds no secrets and gives up
-//! root first. All programs are its children, so it learns when one ends and what it used.
+//! root first. All programs, or their cells, are its children, so it learns when one ends.
 
 use std::collections::HashMap;
-use std::ffi::CString;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
 use std::process::ExitCode;
-use std::rc::Rc;
 
 use rustix::fs::{Mode, OFlags};
 
 use super::super::sys::{check, convert};
 use super::super::user::{TaskUser, drop_root, task_user};
-use super::child::{PreparedLaunch, run_init};
+use super::cell;
+use super::child::{LaunchSite, PreparedLaunch};
 use super::root::map_user;
-use super::view::{VisiblePath, system_pieces};
+use super::view::SystemView;
 use super::wire::{LaunchMessage, LaunchStep, ProgramReport, SpawnerHello, SpawnerMessage, receive, send};
 
 /// Gives all programs together a lower CPU priority than the node, on kernels that schedule by session.
@@ -27,7 +25,7 @@ const AUTOGROUP_NICE: &str = "5";
 /// Makes the kernel kill programs before the node when memory runs out.
 const OOM_SCORE_ADJ: &str = "500";
 
-/// A program that is still running.
+/// A program or a cell that is still running.
 struct RunningChild {
     id: u64,
     namespaces: bool,
@@ -36,9 +34,8 @@ struct RunningChild {
 
 struct SpawnerServer {
     socket: UnixStream,
-    user: TaskUser,
-    nothing: OwnedFd,
-    shown: Rc<[(PathBuf, VisiblePath)]>,
+    network: bool,
+    site: LaunchSite,
     children: HashMap<libc::pid_t, RunningChild>,
 }
 
@@ -76,8 +73,8 @@ fn begin() -> io::Result<SpawnerServer> {
     let user = task_user();
     let (hello, user) = set_up(user, network);
     send(&mut socket, &hello, &[])?;
-    let shown = system_pieces(network).into();
-    Ok(SpawnerServer { socket, user, nothing, shown, children: HashMap::new() })
+    let site = LaunchSite { user, view: SystemView::find(network), own_tmp: false };
+    Ok(SpawnerServer { socket, network, site, children: HashMap::new() })
 }
 
 /// Keeps files that the node has inherited from its shell or service manager out of the programs, where /proc lists
@@ -118,7 +115,7 @@ fn set_up(user: TaskUser, network: bool) -> (SpawnerHello, TaskUser) {
     if network {
         return (SpawnerHello { own_network: false, trouble: None }, user);
     }
-    // All programs share one network namespace, because creating one takes as long as all other namespaces together.
+    // Programs outside of cells share this network namespace, in which they get no sockets.
     let own_network = can_enter_empty_network(user) && enter_empty_network(user).is_ok();
     (SpawnerHello { own_network, trouble: None }, if own_network { user.within_namespace() } else { user })
 }
@@ -174,84 +171,41 @@ impl SpawnerServer {
         }
     }
 
-    fn launch(&mut self, launch: LaunchMessage, files: Vec<OwnedFd>) -> io::Result<()> {
-        let start = match self.prepare(launch, files) {
-            Ok(start) => start,
+    fn launch(&mut self, launch: LaunchMessage, mut files: Vec<OwnedFd>) -> io::Result<()> {
+        let report = files.pop().ok_or_else(|| io::Error::other("a file is missing"));
+        let (start, report) = match report.and_then(|report| Ok((PreparedLaunch::new(launch, files)?, report))) {
+            Ok(prepared) => prepared,
             Err(error) => {
                 // This closes the program's files, which tells the node. Other programs are not affected.
                 eprintln!("rc-node spawner: invalid launch request: {error}");
                 return Ok(());
             }
         };
-        match self.clone_process(&start) {
-            Ok(0) if start.launch.namespaces => run_init(&start),
-            Ok(0) => match start.join_groups() {
-                Ok(()) => start.execute(),
-                Err(failure) => start.fail(&failure),
-            },
-            Ok(pid) => {
-                // An error means that the node has closed its end; it then also sends a signal.
-                let _ = rustix::io::write(&start.report, &ProgramReport::Pid(pid).encode());
-                let (id, namespaces) = (start.launch.id, start.launch.namespaces);
-                self.children.insert(pid, RunningChild { id, namespaces, report: start.report });
-            }
-            Err(error) => {
-                let mut bytes = [0; 8];
-                bytes[..4].copy_from_slice(&(LaunchStep::Clone as u32).to_le_bytes());
-                bytes[4..].copy_from_slice(&error.raw_os_error().unwrap_or(libc::EIO).to_le_bytes());
-                let _ = rustix::io::write(&start.exec_pipe, &bytes);
-            }
+        let (id, namespaces) = (start.launch.id, start.launch.namespaces);
+        // Opened first and in the device's mount namespace, so that it reports every change that the cell lacks.
+        let mounts = namespaces.then(|| std::fs::File::open("/proc/self/mountinfo").ok()).flatten();
+        if !self.site.view.is_current() {
+            self.site.view = SystemView::find(self.network);
         }
-        Ok(())
-    }
-
-    fn prepare(&self, launch: LaunchMessage, files: Vec<OwnedFd>) -> io::Result<PreparedLaunch> {
-        let mut files = files.into_iter();
-        let mut next = || files.next().ok_or_else(|| io::Error::other("a file is missing"));
-        let (exec_pipe, report, stdout, stderr, work) = (next()?, next()?, next()?, next()?, next()?);
-        let stdin = if launch.stdin { next()? } else { self.nothing.try_clone()? };
-        let text = |text: &super::wire::OsBytes| CString::new(text.to_vec()).map_err(io::Error::other);
-        let argv: Vec<CString> = launch.argv.iter().map(text).collect::<Result<_, _>>()?;
-        let env: Vec<CString> = launch.env.iter().map(text).collect::<Result<_, _>>()?;
-        let program = launch.argv.first().ok_or_else(|| io::Error::other("no program"))?;
-        let candidates = candidates(program, &launch.env)?;
-        let groups = files.collect();
-        let (user, shown) = (self.user, Rc::clone(&self.shown));
-        Ok(PreparedLaunch {
-            launch,
-            exec_pipe,
-            report,
-            stdout,
-            stderr,
-            work,
-            stdin,
-            groups,
-            user,
-            shown,
-            candidates,
-            argv,
-            env,
-        })
-    }
-
-    /// Forks this process, into new namespaces if requested. Returns 0 in the child.
-    fn clone_process(&self, start: &PreparedLaunch) -> io::Result<libc::pid_t> {
-        let namespaces = if start.launch.namespaces {
-            // The working directory is the only one that a new mount namespace inherits independent of its path.
-            rustix::process::fchdir(&start.work)?;
-            libc::CLONE_NEWUSER | libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWIPC | libc::CLONE_NEWUTS
-        } else {
-            0
-        };
-        let flags = (namespaces | libc::SIGCHLD) as libc::c_ulong;
-        // SAFETY: like fork, without shared memory or a new stack. This process has one thread, so the child may run
-        // any code.
-        let pid = check(unsafe { libc::syscall(libc::SYS_clone, flags, 0_usize, 0_usize, 0_usize, 0_usize) });
-        let pid = pid.map(|pid| pid as libc::pid_t);
-        if start.launch.namespaces && !matches!(pid, Ok(0)) {
+        match clone_process(&start) {
+            Ok(0) if namespaces => {
+                // The node notices the end of the spawner and of other cells when their sockets close.
+                self.children.clear();
+                // SAFETY: this process never returns to the code that owns the socket.
+                unsafe { libc::close(self.socket.as_raw_fd()) };
+                cell::run(&mut self.site, start, report.into(), mounts)
+            }
+            Ok(0) => start.execute(&self.site),
+            Ok(pid) => {
+                ProgramReport::Pid(pid).send(&report);
+                self.children.insert(pid, RunningChild { id, namespaces, report });
+            }
+            Err(error) => start.report(&(LaunchStep::Clone, error)),
+        }
+        if namespaces {
             rustix::process::chdir("/")?;
         }
-        pid
+        Ok(())
     }
 
     fn signal(&self, id: u64, signal: i32) {
@@ -288,9 +242,10 @@ impl SpawnerServer {
                 convert(&usage)
             };
             if let Some(child) = child {
-                let (cpu_micros, memory_bytes) = (usage.cpu_micros.unwrap_or(0), usage.memory_bytes_max.unwrap_or(0));
-                let record = ProgramReport::Over { status, cpu_micros, memory_bytes };
-                let _ = rustix::io::write(&child.report, &record.encode());
+                // The usage of a cell is that of its earlier programs.
+                let own = |used: Option<u64>| used.filter(|_| !child.namespaces).unwrap_or(0);
+                let (cpu_micros, memory_bytes) = (own(usage.cpu_micros), own(usage.memory_bytes_max));
+                ProgramReport::Over { status, cpu_micros, memory_bytes }.send(&child.report);
             }
         }
     }
@@ -301,6 +256,22 @@ impl SpawnerServer {
             send_signal(*pid, child.namespaces, libc::SIGKILL);
         }
     }
+}
+
+/// Forks this process, into new namespaces if requested. Returns 0 in the child.
+fn clone_process(start: &PreparedLaunch) -> io::Result<libc::pid_t> {
+    let namespaces = if start.launch.namespaces {
+        // The working directory is the only one that a new mount namespace inherits independent of its path.
+        start.work.iter().try_for_each(rustix::process::fchdir)?;
+        libc::CLONE_NEWUSER | libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWUTS
+    } else {
+        0
+    };
+    let flags = (namespaces | libc::SIGCHLD) as libc::c_ulong;
+    // SAFETY: like fork, without shared memory or a new stack. This process has one thread, so the child may run any
+    // code.
+    let pid = check(unsafe { libc::syscall(libc::SYS_clone, flags, 0_usize, 0_usize, 0_usize, 0_usize) });
+    pid.map(|pid| pid as libc::pid_t)
 }
 
 /// Sends a signal to the init process of a namespace, or to a whole group. The process must not have been collected.
@@ -316,7 +287,7 @@ fn send_signal(pid: libc::pid_t, namespaces: bool, signal: i32) {
 }
 
 /// A file that becomes readable when a child has ended. Blocks the signals themselves.
-fn child_signals() -> io::Result<OwnedFd> {
+pub(super) fn child_signals() -> io::Result<OwnedFd> {
     // SAFETY: a signal set is plain data that `sigemptyset` fills in; nothing else owns the new descriptor.
     unsafe {
         let mut set: libc::sigset_t = std::mem::zeroed();
@@ -326,22 +297,6 @@ fn child_signals() -> io::Result<OwnedFd> {
         let fd = check(libc::signalfd(-1, &set, libc::SFD_CLOEXEC | libc::SFD_NONBLOCK))?;
         Ok(OwnedFd::from_raw_fd(fd))
     }
-}
-
-/// Paths at which a program may be found: its own if it contains a slash, otherwise one in each directory of `PATH`.
-fn candidates(program: &[u8], env: &[super::wire::OsBytes]) -> io::Result<Vec<CString>> {
-    let text = |bytes: Vec<u8>| CString::new(bytes).map_err(io::Error::other);
-    if program.contains(&b'/') {
-        return Ok(vec![text(program.to_vec())?]);
-    }
-    // The first of two variables with the same name counts, as in programs.
-    let path = env.iter().find_map(|variable| variable.strip_prefix(b"PATH=")).unwrap_or(b"/usr/bin:/bin");
-    path.split(|byte| *byte == b':')
-        .map(|dir| {
-            let dir = if dir.is_empty() { b"." } else { dir };
-            text([dir, b"/", program].concat())
-        })
-        .collect()
 }
 
 #[cfg(test)]

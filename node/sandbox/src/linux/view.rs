@@ -1,8 +1,11 @@
 //! Lists the parts of the device that a program sees: system programs and libraries, a few files of `/etc`, and
 //! harmless devices, but no home directories.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use super::stamp::PathStamp;
 
 /// Programs and libraries of common distributions. Read-only.
 pub(super) const SYSTEM: [&str; 11] = [
@@ -22,18 +25,45 @@ pub(super) const SYSTEM: [&str; 11] = [
 /// Devices that may be read and written.
 pub(super) const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom"];
 
-/// Files below `/etc` that programs need to find their libraries and each other.
-const ETC: [&str; 3] = ["ld.so.cache", "alternatives", "localtime"];
+/// Files below `/etc` that programs need to find their libraries, each other and their settings. `*` stands for any
+/// ending. None of them holds credentials, unlike `gitconfig`, `maven`, `npmrc`, `php` and `pip.conf`.
+const ETC: [&str; 28] = [
+    "ImageMagick-*",
+    "R",
+    "alternatives",
+    "crypto-policies",
+    "fonts",
+    "ghostscript",
+    "groff",
+    "java",
+    "java-*",
+    "ld.so.cache",
+    "libreoffice",
+    "locale.alias",
+    "localtime",
+    "magic",
+    "matplotlibrc",
+    "mime.types",
+    "mono",
+    "os-release",
+    "papersize",
+    "perl",
+    "protocols",
+    "python3*",
+    "services",
+    "sgml",
+    "terminfo",
+    "texmf",
+    "timezone",
+    "xml",
+];
 /// Files below `/etc` that network clients need to resolve and trust servers.
-const ETC_NETWORK: [&str; 8] =
-    ["resolv.conf", "hosts", "nsswitch.conf", "host.conf", "services", "ssl", "pki", "ca-certificates"];
-/// Account names below `/etc`. Programs with their own file system see generated ones instead.
-const ETC_ACCOUNTS: [&str; 2] = ["passwd", "group"];
-
-/// The files below `/etc` for a program without its own file system.
-pub(super) fn etc(network: bool) -> impl Iterator<Item = &'static str> {
-    etc_own(network).chain(ETC_ACCOUNTS)
-}
+const ETC_NETWORK: [&str; 7] = ["resolv.conf", "hosts", "nsswitch.conf", "host.conf", "ssl", "pki", "ca-certificates"];
+/// Files that packages generate when they are installed, and the description of the CPUs.
+const GENERATED: [&str; 4] =
+    ["/var/cache/fontconfig", "/var/lib/texmf", "/var/lib/ghostscript", "/sys/devices/system/cpu"];
+/// Account names. Programs with their own file system see generated ones instead.
+pub(super) const ACCOUNTS: [&str; 2] = ["/etc/passwd", "/etc/group"];
 
 /// A part of the device that programs see at the same path.
 #[derive(Debug)]
@@ -44,26 +74,55 @@ pub(super) enum VisiblePath {
     Real { path: PathBuf, is_dir: bool },
 }
 
-/// Finds the parts that exist on this device. Called once, because it takes as long as all the mounts of a program.
-pub(super) fn system_pieces(network: bool) -> Vec<(PathBuf, VisiblePath)> {
-    let etc = etc_own(network).map(|name| Path::new("/etc").join(name));
-    let all = SYSTEM.iter().map(PathBuf::from).chain(etc);
-    all.filter_map(|path| {
-        let (seen, real) = (fs::symlink_metadata(&path).ok()?, fs::canonicalize(&path).ok()?);
-        let shown = SYSTEM.iter().any(|shown| real.starts_with(shown));
-        let piece = if seen.is_symlink() && shown {
-            VisiblePath::Link(fs::read_link(&path).ok()?)
-        } else {
-            let is_dir = real.is_dir();
-            VisiblePath::Real { path: real, is_dir }
-        };
-        Some((path, piece))
-    })
-    .collect()
+/// The parts that exist on this device.
+#[derive(Debug)]
+pub(super) struct SystemView {
+    pub(super) pieces: Vec<(PathBuf, VisiblePath)>,
+    /// The directories in which a part would appear or be replaced; `None` if their dates may not show that.
+    directories: Option<Vec<PathStamp>>,
+}
+
+impl SystemView {
+    /// Finds the parts. Takes as long as starting a program.
+    pub(super) fn find(network: bool) -> Self {
+        let wanted: Vec<_> = SYSTEM.iter().chain(&GENERATED).map(PathBuf::from).chain(etc(network)).collect();
+        let pieces: Vec<_> = wanted.iter().filter_map(|path| Some((path.clone(), piece(path)?))).collect();
+        let real = pieces.iter().filter_map(|(_, piece)| match piece {
+            VisiblePath::Real { path, .. } => Some(path),
+            VisiblePath::Link(_) => None,
+        });
+        let parents: BTreeSet<_> = wanted.iter().chain(real).filter_map(|path| path.parent()).collect();
+        let stamps: Vec<_> = parents.into_iter().map(PathStamp::of_content).collect();
+        Self { directories: (!stamps.iter().any(PathStamp::is_recent)).then_some(stamps), pieces }
+    }
+
+    /// Whether no part has appeared, disappeared or been replaced since. Does not notice new mounts.
+    pub(super) fn is_current(&self) -> bool {
+        self.directories.as_ref().is_some_and(|stamps| stamps.iter().all(PathStamp::holds))
+    }
+}
+
+fn piece(path: &Path) -> Option<VisiblePath> {
+    let (seen, real) = (fs::symlink_metadata(path).ok()?, fs::canonicalize(path).ok()?);
+    if seen.is_symlink() && is_system(&real) {
+        return fs::read_link(path).ok().map(VisiblePath::Link);
+    }
+    Some(VisiblePath::Real { is_dir: real.is_dir(), path: real })
+}
+
+/// Whether a path lies among the system's programs and libraries.
+pub(super) fn is_system(path: &Path) -> bool {
+    SYSTEM.iter().any(|shown| path.starts_with(shown))
 }
 
 /// The files below `/etc`, without accounts.
-fn etc_own(network: bool) -> impl Iterator<Item = &'static str> {
+fn etc(network: bool) -> Vec<PathBuf> {
     let more = if network { &ETC_NETWORK[..] } else { &[] };
-    ETC.iter().chain(more).copied()
+    let beginnings = || ETC.iter().filter_map(|name| name.strip_suffix('*'));
+    let listed = fs::read_dir("/etc").into_iter().flatten().flatten();
+    let matching = listed.filter(|file| {
+        file.file_name().to_str().is_some_and(|name| beginnings().any(|beginning| name.starts_with(beginning)))
+    });
+    let named = ETC.iter().chain(more).filter(|name| !name.ends_with('*')).map(|name| Path::new("/etc").join(name));
+    named.chain(matching.map(|file| file.path())).collect()
 }

@@ -1,11 +1,13 @@
 //! Defines the messages between the node and its spawner: length-prefixed CBOR, with open files attached.
 //!
+//! A cell gets its further programs in the same way, over the socket on which it reports.
+//!
 //! The spawner trusts the node, which started it. The node only reads fixed-size records from the spawner after its
 //! first message.
 
 use std::io::{self, IoSlice, IoSliceMut, Read, Write};
 use std::mem::MaybeUninit;
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
 use rustix::net::{
@@ -14,6 +16,8 @@ use rustix::net::{
 };
 use serde::{Deserialize, Serialize};
 
+/// Size of the length before each message.
+const HEADER_BYTES: usize = 8;
 /// Longest message, bytes. The system's limit for arguments and environment is far lower.
 const BODY_BYTES_MAX: usize = 32 << 20;
 /// Most open files attached to one message.
@@ -38,17 +42,19 @@ pub(super) enum SpawnerMessage {
     },
 }
 
-/// A program to start. Attached files: exec pipe, report, stdout, stderr, work directory, stdin if there is one, then
-/// the control groups to join.
-#[derive(Debug, Serialize, Deserialize)]
+/// A program to start. Attached files: exec pipe, stdout, stderr, work directory, stdin if there is one, the control
+/// groups to join, and for the spawner last of all the socket for reports.
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct LaunchMessage {
-    /// Chosen by the node and never reused.
+    /// Chosen by the node and never reused. A cell keeps the id of its first program.
     pub(super) id: u64,
     /// Whether to create namespaces, or only to use filters.
     pub(super) namespaces: bool,
     pub(super) argv: Vec<OsBytes>,
     /// `NAME=value`.
     pub(super) env: Vec<OsBytes>,
+    /// The path of the work directory on the device.
+    pub(super) work: OsBytes,
     /// Absolute, or relative to the work directory.
     pub(super) cwd: OsBytes,
     pub(super) stdin: bool,
@@ -78,27 +84,27 @@ pub(super) struct SpawnerHello {
     pub(super) trouble: Option<String>,
 }
 
-/// Sends a message with its files. Blocks.
+/// Sends a message with its files. Blocks, if the socket does.
 pub(super) fn send(socket: &mut UnixStream, message: &impl Serialize, files: &[BorrowedFd<'_>]) -> io::Result<()> {
-    let mut body = Vec::new();
-    ciborium::into_writer(message, &mut body).map_err(io::Error::other)?;
-    if body.len() > BODY_BYTES_MAX || files.len() > FILES_MAX {
+    let mut bytes = vec![0; HEADER_BYTES];
+    ciborium::into_writer(message, &mut bytes).map_err(io::Error::other)?;
+    let length = bytes.len() - HEADER_BYTES;
+    if length > BODY_BYTES_MAX || files.len() > FILES_MAX {
         return Err(io::Error::from_raw_os_error(libc::E2BIG));
     }
-    let header = (body.len() as u64).to_le_bytes();
+    bytes[..HEADER_BYTES].copy_from_slice(&(length as u64).to_le_bytes());
     let mut room = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(FILES_MAX))];
     let mut beside = SendAncillaryBuffer::new(&mut room);
     if !files.is_empty() && !beside.push(SendAncillaryMessage::ScmRights(files)) {
         return Err(io::Error::other("too many files for one message"));
     }
-    let sent = sendmsg(&*socket, &[IoSlice::new(&header)], &mut beside, SendFlags::NOSIGNAL)?;
-    socket.write_all(&header[sent..])?;
-    socket.write_all(&body)
+    let sent = sendmsg(&*socket, &[IoSlice::new(&bytes)], &mut beside, SendFlags::NOSIGNAL)?;
+    socket.write_all(&bytes[sent..])
 }
 
 /// Receives the next message with its files. `None` if the other side has closed the socket.
 pub(super) fn receive<T: for<'de> Deserialize<'de>>(socket: &mut UnixStream) -> io::Result<Option<(T, Vec<OwnedFd>)>> {
-    let mut header = [0; 8];
+    let mut header = [0; HEADER_BYTES];
     let mut room = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(FILES_MAX))];
     let mut beside = RecvAncillaryBuffer::new(&mut room);
     let into = &mut [IoSliceMut::new(&mut header)];
@@ -123,25 +129,33 @@ pub(super) fn receive<T: for<'de> Deserialize<'de>>(socket: &mut UnixStream) -> 
     Ok(Some((message, files)))
 }
 
-/// Reports the progress of a program, over a pipe that transfers each record as a whole.
+/// Reports the progress of a program, in records that are written as a whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ProgramReport {
-    /// The program runs under this process id, as the node sees it.
+    /// From the spawner: its child, which is the program or its cell, has this process id as the node sees it.
     Pid(i32),
-    /// The program has ended with this status. Processes that it left are being killed.
-    Ended(i32),
-    /// No process of the program is left. `status` is that of the spawner's direct child.
+    /// From a cell: it starts a further program. The cell and its earlier programs have used this CPU time.
+    Accepted { cpu_micros: u64 },
+    /// From a cell: no process of the program is left.
+    Done { status: i32, cpu_micros: u64, memory_bytes: u64 },
+    /// From the spawner: its child has ended, and no process of it is left.
     Over { status: i32, cpu_micros: u64, memory_bytes: u64 },
 }
 
 pub(super) const RECORD_BYTES: usize = 24;
 
 impl ProgramReport {
-    pub(super) fn encode(self) -> [u8; RECORD_BYTES] {
+    /// Sends the record. An error means that the node has closed its end and no longer cares.
+    pub(super) fn send(self, socket: impl AsFd) {
+        let _ = rustix::net::send(socket, &self.encode(), SendFlags::NOSIGNAL);
+    }
+
+    fn encode(self) -> [u8; RECORD_BYTES] {
         let (kind, value, cpu, memory) = match self {
             Self::Pid(pid) => (1_u32, pid, 0, 0),
-            Self::Ended(status) => (2, status, 0, 0),
+            Self::Done { status, cpu_micros, memory_bytes } => (2, status, cpu_micros, memory_bytes),
             Self::Over { status, cpu_micros, memory_bytes } => (3, status, cpu_micros, memory_bytes),
+            Self::Accepted { cpu_micros } => (4, 0, cpu_micros, 0),
         };
         let mut bytes = [0; RECORD_BYTES];
         bytes[..4].copy_from_slice(&kind.to_le_bytes());
@@ -159,8 +173,9 @@ impl ProgramReport {
         let value = i32::from_le_bytes(word(4));
         match u32::from_le_bytes(word(0)) {
             1 => Some(Self::Pid(value)),
-            2 => Some(Self::Ended(value)),
+            2 => Some(Self::Done { status: value, cpu_micros: long(8), memory_bytes: long(16) }),
             3 => Some(Self::Over { status: value, cpu_micros: long(8), memory_bytes: long(16) }),
+            4 => Some(Self::Accepted { cpu_micros: long(8) }),
             _ => None,
         }
     }

@@ -1,0 +1,243 @@
+//! Runs a cell: the init process of a set of namespaces, in which programs run one after the other.
+//!
+//! Building the namespaces, the file system and the filter takes several times as long as a small program. So a cell
+//! stays for further programs with the same grants, as long as none of them can tell it from a new one:
+//!
+//! | part | between two programs |
+//! |---|---|
+//! | work directory, IPC namespace, landlock domain | new |
+//! | processes | all killed; ids start again |
+//! | file system, `/proc` | read-only |
+//! | init process | hidden; its capabilities and its filter keep programs from changing it |
+//! | loopback, terminals, a `/tmp` of its own | the cell ends if a program has left any trace there |
+//! | the device's mounts, system files and granted paths | the cell ends if they have changed |
+//!
+//! The node then asks the spawner for a new cell, as it does for each program on kernels before 5.8.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::FileExt;
+use std::os::unix::net::UnixStream;
+
+use super::super::WORK;
+use super::super::sys::{check, convert};
+use super::child::{LaunchFailure, LaunchSite, PreparedLaunch, at};
+use super::landlock::guards_signals;
+use super::loopback::{self, NetworkRecords};
+use super::privilege::{die_with_parent, hide_memory, no_new_privileges};
+use super::root;
+use super::seccomp::{SeccompProfile, install};
+use super::server::child_signals;
+use super::stamp::PathStamp;
+use super::wire::{LaunchMessage, LaunchStep, ProgramReport, receive};
+
+/// Size of the stack on which a child prepares its program. Only the pages that it touches take memory.
+const STACK_BYTES: usize = 512 * 1024;
+
+struct SandboxCell<'a> {
+    site: &'a LaunchSite,
+    socket: UnixStream,
+    /// Readable when a child has ended.
+    ended: OwnedFd,
+    stack: Vec<u8>,
+    /// `None` if the current program is the last.
+    reuse: Option<ReuseState>,
+}
+
+/// Everything that a cell needs for further programs.
+struct ReuseState {
+    /// The device's list of mounts, which reports changes.
+    device_mounts: File,
+    /// A mount namespace with a copy of those mounts, in which work directories are found.
+    outer: File,
+    /// The mount namespace of programs.
+    inner: File,
+    /// The granted paths, in the outer namespace.
+    grants: Vec<PathStamp>,
+    tmp_dirs: Vec<PathStamp>,
+    network: Option<NetworkRecords>,
+    /// The setting that has the last process id, if the kernel has it.
+    last_pid: Option<File>,
+}
+
+/// Turns this process, the first in its namespaces, into a cell. Expects the work directory of the first program to be
+/// the current directory. When the cell ends, the kernel kills all other processes in it.
+pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStream, mounts: Option<File>) -> ! {
+    let mut cell = SandboxCell::build(site, &first.launch, socket, mounts).unwrap_or_else(|error| first.fail(&error));
+    let mut next = Some(first);
+    while let Some(mut start) = next {
+        start.work = None;
+        let program = cell.start(&start).unwrap_or_else(|error| start.fail(&(LaunchStep::Fork, error)));
+        // From here on, the pipes close when the program closes them.
+        drop(start);
+        cell.wait(program).send(&cell.socket);
+        next = cell.next_program();
+    }
+    // SAFETY: ends this process at once.
+    unsafe { libc::_exit(0) }
+}
+
+impl<'a> SandboxCell<'a> {
+    fn build(
+        site: &'a mut LaunchSite,
+        first: &LaunchMessage,
+        socket: UnixStream,
+        device_mounts: Option<File>,
+    ) -> Result<Self, LaunchFailure> {
+        die_with_parent().and_then(|()| root::map_user(site.user)).map_err(at(LaunchStep::Identity))?;
+        // Without a network namespace, the filter refuses sockets.
+        let loopback = !first.network && loopback::enter().is_ok();
+        let grants = root::granted(first).map(|(path, _)| PathStamp::of_identity(path)).collect();
+        let last_pid = File::options().write(true).open("/proc/sys/kernel/ns_last_pid").ok();
+        let outer = File::open("/proc/self/ns/mnt");
+        // SAFETY: a plain integer; this process has one thread.
+        check(unsafe { libc::unshare(libc::CLONE_NEWNS) }).map_err(at(LaunchStep::Root))?;
+        let built = root::build(site, first)?;
+        site.own_tmp = !built.tmp_dirs.is_empty();
+        // A grant in the work directory would leave with it.
+        let is_lasting = built.hides_init && root::granted(first).all(|(_, seen)| !seen.starts_with(WORK));
+        let reuse = device_mounts.filter(|_| is_lasting).and_then(|device_mounts| {
+            let (outer, inner) = (outer.ok()?, File::open("/proc/self/ns/mnt").ok()?);
+            let network = loopback.then(NetworkRecords::read).transpose().ok()?;
+            Some(ReuseState { device_mounts, outer, inner, grants, tmp_dirs: built.tmp_dirs, network, last_pid })
+        });
+        let ended = child_signals().map_err(at(LaunchStep::Limits))?;
+        forward_terminations();
+        hide_memory().and_then(|()| no_new_privileges()).map_err(at(LaunchStep::Limits))?;
+        let local = loopback || guards_signals();
+        install(SeccompProfile::Cell { internet: first.network, loopback, local }).map_err(at(LaunchStep::Filter))?;
+        Ok(Self { site, socket, ended, stack: vec![0; STACK_BYTES], reuse })
+    }
+
+    /// Starts a program without copying this process. Returns once it runs or has failed.
+    fn start(&mut self, start: &PreparedLaunch) -> io::Result<libc::pid_t> {
+        extern "C" fn execute(both: *mut libc::c_void) -> libc::c_int {
+            // SAFETY: the pointer that is passed to `clone` below.
+            let (start, site) = unsafe { *both.cast::<(&PreparedLaunch, &LaunchSite)>() };
+            start.execute(site)
+        }
+        let mut both = (start, self.site);
+        let top = self.stack.as_mut_ptr_range().end.map_addr(|address| address & !15);
+        let flags = libc::CLONE_VM | libc::CLONE_VFORK | libc::CLONE_NEWIPC | libc::SIGCHLD;
+        // SAFETY: the child has a stack of its own. This process has one thread, which stands still as long as the child
+        // uses its memory. The child never returns.
+        check(unsafe { libc::clone(execute, top.cast(), flags, (&raw mut both).cast()) })
+    }
+
+    /// Collects processes until the program has ended, and then kills and collects the rest.
+    fn wait(&mut self, program: libc::pid_t) -> ProgramReport {
+        let (mut ended, mut cpu_micros, mut memory_bytes) = (None, 0, 0);
+        loop {
+            let mut status = 0;
+            // SAFETY: plain data to fill in.
+            let (pid, usage) = unsafe {
+                let mut usage: libc::rusage = std::mem::zeroed();
+                (libc::wait4(-1, &mut status, libc::WNOHANG | libc::__WALL, &mut usage), convert(&usage))
+            };
+            match pid {
+                -1 => return ProgramReport::Done { status: ended.unwrap_or(libc::SIGKILL), cpu_micros, memory_bytes },
+                0 => {
+                    if ended.is_some() {
+                        // SAFETY: plain integers. -1 means every process in this namespace but the caller.
+                        unsafe { libc::kill(-1, libc::SIGKILL) };
+                    }
+                    self.sleep_until_readable(self.ended.as_raw_fd());
+                    let _ = rustix::io::read(&self.ended, &mut [0_u8; size_of::<libc::signalfd_siginfo>()]);
+                }
+                _ => {
+                    ended = ended.or((pid == program).then_some(status));
+                    cpu_micros += usage.cpu_micros.unwrap_or(0);
+                    memory_bytes = memory_bytes.max(usage.memory_bytes_max.unwrap_or(0));
+                }
+            }
+        }
+    }
+
+    /// Also returns when the device's mounts have changed. Their copy is dropped then, because it would keep a disk busy
+    /// that the owner has unmounted.
+    fn sleep_until_readable(&mut self, file: libc::c_int) {
+        let mounts = self.reuse.as_ref().map_or(-1, |reuse| reuse.device_mounts.as_raw_fd());
+        let mut waits =
+            [(file, libc::POLLIN), (mounts, libc::POLLPRI)].map(|(fd, events)| libc::pollfd { fd, events, revents: 0 });
+        // SAFETY: two structures, alive for the call.
+        while unsafe { libc::poll(waits.as_mut_ptr(), 2, -1) } == -1 {}
+        if waits[1].revents != 0 {
+            self.reuse = None;
+        }
+    }
+
+    /// Waits for a further program and mounts its work directory. `None` if the cell has to end.
+    fn next_program(&mut self) -> Option<PreparedLaunch> {
+        self.reuse.as_mut()?.clear()?;
+        self.sleep_until_readable(self.socket.as_raw_fd());
+        let reuse = self.reuse.as_ref()?;
+        let (launch, files) = receive(&mut self.socket).ok()??;
+        let start = PreparedLaunch::new(launch, files).ok()?;
+        enter_mounts(&reuse.outer)?;
+        (self.site.view.is_current() && reuse.grants.iter().all(PathStamp::holds)).then_some(())?;
+        let work = root::detached_mount(root::path_of(&start.launch.work)).ok()?;
+        let identity = |dir| rustix::fs::fstat(dir).ok().map(|dir| (dir.st_dev, dir.st_ino));
+        (identity(&work)? == identity(start.work.as_ref()?)?).then_some(())?;
+        enter_mounts(&reuse.inner)?;
+        root::attach_work(&work).ok()?;
+        ProgramReport::Accepted { cpu_micros: used_cpu_micros() }.send(&self.socket);
+        Some(start)
+    }
+}
+
+impl ReuseState {
+    /// Removes all that the last program has left. `None` if something remains.
+    fn clear(&mut self) -> Option<()> {
+        let has_terminals = fs::read_dir("/dev/pts").ok()?.nth(1).is_some();
+        let is_clean = !has_terminals
+            && self.tmp_dirs.iter().all(PathStamp::holds)
+            && self.network.as_mut().is_none_or(NetworkRecords::are_unchanged);
+        is_clean.then_some(())?;
+        if let Some(last_pid) = &self.last_pid {
+            // Without this, ids tell how many processes came before, as `/proc/stat` does anyway.
+            let _ = last_pid.write_at(b"1", 0);
+        }
+        root::detach_work().ok()
+    }
+}
+
+/// Enters a mount namespace, at its root.
+fn enter_mounts(namespace: &File) -> Option<()> {
+    // SAFETY: an open file; this process has one thread.
+    check(unsafe { libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWNS) }).ok().map(drop)
+}
+
+/// The CPU time of this process and of all that it has collected.
+fn used_cpu_micros() -> u64 {
+    // SAFETY: plain data to fill in.
+    let used = |whose| unsafe {
+        let mut usage: libc::rusage = std::mem::zeroed();
+        libc::getrusage(whose, &mut usage);
+        convert(&usage).cpu_micros.unwrap_or(0)
+    };
+    used(libc::RUSAGE_SELF) + used(libc::RUSAGE_CHILDREN)
+}
+
+/// Forwards SIGTERM from the init process to all other processes in the namespace.
+fn forward_terminations() {
+    extern "C" fn forward(signal: libc::c_int) {
+        // SAFETY: `kill` is allowed in a signal handler. -1 means every process in this namespace but the caller.
+        unsafe { libc::kill(-1, signal) };
+    }
+    // SAFETY: the handler only makes a system call. The signal set is plain data.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        action.sa_sigaction = forward as extern "C" fn(libc::c_int) as usize;
+        action.sa_flags = libc::SA_RESTART;
+        libc::sigaction(libc::SIGTERM, &action, std::ptr::null_mut());
+        // Programs can send an init process only the signals that it handles or blocks.
+        for inherited in [libc::SIGSEGV, libc::SIGBUS] {
+            libc::signal(inherited, libc::SIG_DFL);
+        }
+        let mut blocked: libc::sigset_t = std::mem::zeroed();
+        libc::sigemptyset(&mut blocked);
+        libc::sigaddset(&mut blocked, libc::SIGCHLD);
+        libc::sigprocmask(libc::SIG_SETMASK, &blocked, std::ptr::null_mut());
+    }
+}

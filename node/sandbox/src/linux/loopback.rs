@@ -1,0 +1,62 @@
+//! Gives a cell a network namespace with nothing but a loopback, and tells whether a program has used it.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileExt;
+use std::os::unix::net::UnixDatagram;
+
+use super::super::sys::check;
+
+/// The files of `/proc/net` in which any use shows: the number of sockets, the counters of packets and of failed
+/// attempts, and flow labels, which outlive their sockets. Each has whether only its first line is about this namespace.
+const RECORDS: [(&str, bool); 5] =
+    [("sockstat", true), ("dev", false), ("snmp", false), ("snmp6", false), ("ip6_flowlabel", false)];
+/// More than each of these files has in an unused namespace.
+const RECORD_BYTES_MAX: usize = 16 * 1024;
+
+/// Moves this process into a new network namespace, and brings its loopback up.
+pub(super) fn enter() -> io::Result<()> {
+    // SAFETY: a plain integer.
+    check(unsafe { libc::unshare(libc::CLONE_NEWNET) })?;
+    let socket = UnixDatagram::unbound()?;
+    // SAFETY: the request is plain data, alive for the call, with a name that ends with NUL.
+    unsafe {
+        let mut request: libc::ifreq = std::mem::zeroed();
+        request.ifr_name[..2].copy_from_slice(&[b'l' as libc::c_char, b'o' as libc::c_char]);
+        request.ifr_ifru.ifru_flags = libc::IFF_UP as libc::c_short;
+        check(libc::ioctl(socket.as_raw_fd(), libc::SIOCSIFFLAGS as _, &raw const request)).map(drop)
+    }
+}
+
+/// The kernel's records of a network namespace, with their content before the first program.
+pub(super) struct NetworkRecords {
+    records: Vec<(File, Vec<u8>)>,
+    buffer: Vec<u8>,
+}
+
+impl NetworkRecords {
+    /// Reads the records of this process's namespace.
+    pub(super) fn read() -> io::Result<Self> {
+        let (mut records, mut buffer) = (Vec::new(), vec![0; RECORD_BYTES_MAX]);
+        for (name, first_line) in RECORDS {
+            let file = match File::open(format!("/proc/self/net/{name}")) {
+                // A kernel without IPv6.
+                Err(error) if error.kind() == io::ErrorKind::NotFound && name.contains('6') => continue,
+                file => file?,
+            };
+            let length = file.read_at(&mut buffer, 0)?;
+            let text = buffer[..length].split_inclusive(|byte| first_line && *byte == b'\n').next();
+            records.push((file, text.unwrap_or_default().to_vec()));
+        }
+        Ok(Self { records, buffer })
+    }
+
+    /// Whether the namespace is as it was.
+    pub(super) fn are_unchanged(&mut self) -> bool {
+        self.records.iter().zip(RECORDS).all(|((file, before), (_, first_line))| {
+            let now = file.read_at(&mut self.buffer, 0).map(|length| &self.buffer[..length]);
+            now.is_ok_and(|now| if first_line { now.starts_with(before) } else { now == before })
+        })
+    }
+}

@@ -1,0 +1,96 @@
+//! Keeps the cells whose programs have ended, for the next programs with the same grants. A cell decides by itself
+//! whether it is fit for another one, and ends when its socket is closed.
+
+use std::collections::VecDeque;
+use std::os::fd::{AsRawFd, RawFd};
+use std::os::unix::net::UnixStream;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use tokio::task::JoinHandle;
+
+use super::wire::{LaunchMessage, OsBytes};
+
+/// Most cells that wait for a program.
+const IDLE_MAX: usize = 16;
+/// Time after which a waiting cell is ended, unless it is the last one.
+const IDLE_TIME: Duration = Duration::from_secs(1);
+
+/// The node's connection to a child of the spawner.
+#[derive(Debug)]
+pub(super) struct CellHandle {
+    pub(super) id: u64,
+    pub(super) socket: UnixStream,
+    /// `None` until the spawner has reported it.
+    pub(super) pid: Option<i32>,
+    read: Vec<OsBytes>,
+    write: Vec<OsBytes>,
+}
+
+impl CellHandle {
+    pub(super) fn new(first: &LaunchMessage, socket: UnixStream) -> Self {
+        Self { id: first.id, socket, pid: None, read: first.read.clone(), write: first.write.clone() }
+    }
+}
+
+impl AsRawFd for CellHandle {
+    fn as_raw_fd(&self) -> RawFd {
+        self.socket.as_raw_fd()
+    }
+}
+
+#[derive(Debug, Default)]
+struct IdleCells {
+    /// Each with the end of its last program, the latest last.
+    cells: VecDeque<(CellHandle, Instant)>,
+    /// The task that ends cells. It runs only while there are several, so an idle node does not wake.
+    trimmer: Option<JoinHandle<()>>,
+}
+
+/// The waiting cells of one spawner.
+#[derive(Debug, Default)]
+pub(super) struct CellPool(Mutex<IdleCells>);
+
+impl CellPool {
+    /// Takes the latest cell that was built for the grants of this program.
+    pub(super) fn take(&self, launch: &LaunchMessage) -> Option<CellHandle> {
+        let cells = &mut self.idle().cells;
+        let fits = |cell: &CellHandle| launch.namespaces && cell.read == launch.read && cell.write == launch.write;
+        let at = cells.iter().rposition(|(cell, _)| fits(cell))?;
+        cells.remove(at).map(|(cell, _)| cell)
+    }
+
+    pub(super) fn put(self: &Arc<Self>, cell: CellHandle) {
+        let mut idle = self.idle();
+        if idle.cells.len() == IDLE_MAX {
+            idle.cells.pop_front();
+        }
+        idle.cells.push_back((cell, Instant::now()));
+        if idle.cells.len() > 1
+            && idle.trimmer.as_ref().is_none_or(JoinHandle::is_finished)
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            idle.trimmer = Some(runtime.spawn(trim(Arc::downgrade(self))));
+        }
+    }
+
+    /// No code that can panic runs under the lock, so a poisoned one is still usable.
+    fn idle(&self) -> MutexGuard<'_, IdleCells> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn trim(pool: Weak<CellPool>) {
+    loop {
+        tokio::time::sleep(IDLE_TIME).await;
+        let Some(pool) = pool.upgrade() else { return };
+        let mut idle = pool.idle();
+        while idle.cells.len() > 1 && idle.cells[0].1.elapsed() >= IDLE_TIME {
+            idle.cells.pop_front();
+        }
+        if idle.cells.len() <= 1 {
+            idle.trimmer = None;
+            return;
+        }
+    }
+}
