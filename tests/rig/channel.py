@@ -46,7 +46,7 @@ def conda(name, version, members, depends=(), subdirs=LINUX, build="0"):
     members = {path: data.encode() if isinstance(data, str) else data for path, data in members.items()}
     paths = []
     for path, data in members.items():
-        paths.append({"_path": path, "path_type": "softlink"})
+        paths.append({"_path": path, "path_type": "softlink", "size_in_bytes": 0})
         if not data.startswith(b"->"):
             paths[-1].update(path_type="hardlink", sha256=hashlib.sha256(data).hexdigest(), size_in_bytes=len(data))
         if PREFIX.encode() in data:
