@@ -122,6 +122,21 @@ fn a_retry_has_its_files_after_a_restart_and_a_long_log_takes_no_more() {
 }
 
 #[test]
+fn the_device_knows_an_inline_file_after_the_command() {
+    let [data, home] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
+    let mut node = device(&data, "attic", &COMMANDS);
+    node.start();
+    // As in a shell, `sed -i` replaces a link, and leaves its target alone.
+    let line = "echo old > target; ln -s target link; echo same > a; ls -i a > inode
+        rc-node exec --in link --in a --out '*' -- sed -i s/old/new/ link
+        ls -i a | cmp - inode; cat target link";
+    assert_eq!(run(&node, home.path(), line), "old\nnew\n");
+    let said =
+        shell(&node, home.path(), "echo 'no-such-program | cat' > s; rc-node exec --in s -- sh s; rc-node show last");
+    assert!(said.out.contains("cannot find `no-such-program`"), "{said:?}");
+}
+
+#[test]
 fn output_from_the_record_keeps_its_order() {
     let (mut trio, home) = (Trio::start(&COMMANDS), tempfile::tempdir().expect("a temporary directory"));
     let line =

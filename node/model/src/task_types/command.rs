@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rc_scheduler::BlobHash;
@@ -55,6 +56,9 @@ const PATTERN_BYTES_MAX: usize = 256;
 /// One year, as for `sleep`.
 const TIMEOUT_SECONDS_MAX: f64 = 31_536_000.0;
 
+/// The files in a payload, by hash.
+type InlineContent = BTreeMap<BlobHash, Arc<[u8]>>;
+
 /// A checked payload.
 #[derive(Debug, PartialEq)]
 pub struct CheckedCommand {
@@ -70,8 +74,6 @@ pub struct CheckedCommand {
     pub timeout: Option<Duration>,
     /// Files to copy into the work directory.
     pub input_files: Vec<InputFile>,
-    /// The content of those files, and of the standard input, that have no blobs.
-    pub inline: BTreeMap<BlobHash, Vec<u8>>,
     /// Whether small files come back inside the result.
     pub has_inline_outputs: bool,
     /// Read-only input to link into it.
@@ -94,7 +96,7 @@ pub struct CheckedCommand {
 #[derive(Debug, Clone, PartialEq)]
 pub enum CommandStdin {
     /// Given in the payload.
-    Text(String),
+    Bytes(Vec<u8>),
     /// Stored as a blob.
     Blob(BlobHash),
 }
@@ -104,8 +106,10 @@ pub enum CommandStdin {
 pub struct InputFile {
     /// Relative to the work directory.
     pub path: PathBuf,
-    /// The content.
+    /// The hash of its content.
     pub blob: BlobHash,
+    /// The content, if it is in the payload and no blob.
+    pub inline: Option<Arc<[u8]>>,
     /// Whether the file may be run.
     pub executable: bool,
     /// Its mode and date.
@@ -156,7 +160,8 @@ impl CheckedCommand {
             .map_err(|error| wrong(&reworded(without_place(&error.to_string()), "an object")))?
             .unwrap_or_default();
         let outside = || wrong("it has a path that leads outside of the work directory");
-        let (input_files, input_trees) = inputs(fields.value("in"), details.files, details.passed)?;
+        let inline = inline(&fields)?;
+        let (input_files, input_trees) = inputs(fields.value("in"), &inline, details.files, details.passed)?;
         let directories = details.directories.into_iter().map(|dir| Some((path_below(&dir.path?.0)?, dir.mode)));
         let mut directories = directories.collect::<Option<Vec<_>>>().ok_or_else(outside)?;
         let data = data_inputs(fields.value("data"), &input_files, &input_trees)?;
@@ -176,11 +181,10 @@ impl CheckedCommand {
             argv: argv.iter().map(|arg| shell_path(arg)).collect(),
             cwd: fields.string("cwd")?.map(directory).transpose()?,
             env: env.into_iter().map(|(k, v)| (k.to_owned(), v.into_owned())).collect(),
-            stdin: input(&fields)?,
+            stdin: input(&fields, &inline)?,
             timeout: fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?.map(Duration::from_secs_f64),
             data,
             input_files,
-            inline: inline(&fields)?,
             has_inline_outputs: fields.boolean("inline_out")?.unwrap_or(false),
             input_trees,
             input_archive: archive.transpose()?,
@@ -193,20 +197,22 @@ impl CheckedCommand {
     }
 }
 
-fn input(fields: &PayloadFields<'_>) -> Result<Option<CommandStdin>, TaskError> {
+fn input(fields: &PayloadFields<'_>, inline: &InlineContent) -> Result<Option<CommandStdin>, TaskError> {
     match (fields.string("stdin")?, fields.string("stdin_blob")?) {
         (Some(_), Some(_)) => Err(TaskError::invalid("give `stdin` or `stdin_blob`, not both")),
-        (text, None) => Ok(text.map(|text| CommandStdin::Text(text.to_owned()))),
+        (text, None) => Ok(text.map(|text| CommandStdin::Bytes(text.into()))),
         (None, Some(hash)) => match hash.parse() {
-            Ok(hash) => Ok(Some(CommandStdin::Blob(hash))),
+            Ok(hash) => {
+                Ok(Some(inline.get(&hash).map_or(CommandStdin::Blob(hash), |it| CommandStdin::Bytes(it.to_vec()))))
+            }
             Err(_) => Err(TaskError::invalid("`stdin_blob` must be the hash of a blob")),
         },
     }
 }
 
-fn inline(fields: &PayloadFields<'_>) -> Result<BTreeMap<BlobHash, Vec<u8>>, TaskError> {
+fn inline(fields: &PayloadFields<'_>) -> Result<InlineContent, TaskError> {
     let one = |(hash, base64): (&str, &str)| {
-        decoded(hash, base64).ok_or_else(|| {
+        decoded(hash, base64).map(|(hash, content)| (hash, content.into())).ok_or_else(|| {
             let shown: String = hash.chars().take(64).collect();
             TaskError::invalid(format!("`inline`: {shown:?} must be the BLAKE3 hash of its value, which is base64"))
         })
@@ -217,6 +223,7 @@ fn inline(fields: &PayloadFields<'_>) -> Result<BTreeMap<BlobHash, Vec<u8>>, Tas
 /// Reads `in`; `details` is in the same order. `passed` entries come from lists of results.
 fn inputs(
     list: Option<&Value>,
+    inline: &InlineContent,
     details: Vec<FileDetails>,
     passed: usize,
 ) -> Result<(Vec<InputFile>, Vec<InputTree>), TaskError> {
@@ -268,7 +275,7 @@ fn inputs(
             TaskError::invalid(format!("`env.{DETAILS_VARIABLE}` is not valid: {why}"))
         };
         let path = details.path.as_ref().map_or(Some(path), |path| path_below(&path.0)).ok_or_else(outside)?;
-        files.push(InputFile { path, blob, executable, details });
+        files.push(InputFile { path, blob, inline: inline.get(&blob).cloned(), executable, details });
     }
     trees.sort_by_key(|tree| std::cmp::Reverse(tree.path.components().count()));
     Ok((files, trees))
@@ -359,15 +366,15 @@ mod tests {
             argv: ["cat", "-", "1.5", "true"].map(String::from).to_vec(),
             cwd: Some("sub".into()),
             env: vec![("A".into(), "b".into()), ("N".into(), "7".into())],
-            stdin: Some(CommandStdin::Text("text".into())),
+            stdin: Some(CommandStdin::Bytes("text".into())),
             timeout: Some(Duration::from_millis(1500)),
             input_files: vec![InputFile {
                 path: "d/x".into(),
                 blob: BlobHash([0xab; 32]),
+                inline: None,
                 executable: true,
                 details: FileDetails::default(),
             }],
-            inline: BTreeMap::new(),
             has_inline_outputs: false,
             data: Vec::new(),
             input_trees: Vec::new(),

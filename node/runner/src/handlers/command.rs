@@ -286,11 +286,8 @@ impl CommandHandler {
             memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),
         };
         let stdin = match payload.stdin {
-            Some(CommandStdin::Blob(hash)) => Some(match payload.inline.get(&hash) {
-                Some(content) => StdinFeed::Bytes(content.clone()),
-                None => StdinFeed::File(ctx.blob(hash).await?),
-            }),
-            Some(CommandStdin::Text(text)) => Some(StdinFeed::Bytes(text.into_bytes())),
+            Some(CommandStdin::Blob(hash)) => Some(StdinFeed::File(ctx.blob(hash).await?)),
+            Some(CommandStdin::Bytes(bytes)) => Some(StdinFeed::Bytes(bytes)),
             None => None,
         };
         let (memory_max, memory_kills) = (bounds.memory_bytes, bounds.memory_kills.clone());

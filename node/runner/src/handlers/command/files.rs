@@ -64,6 +64,8 @@ pub(super) fn modified_ns_of(file: &Stat) -> i64 {
 pub(super) struct CopiedInput {
     /// `None` for a file from the payload, an archive or a directory.
     pub(super) blob: Option<BlobRef>,
+    /// Whether it came inside the payload.
+    pub(super) is_inline: bool,
     mark: FileFingerprint,
     /// While the file is open, no new one gets its inode.
     _open: Option<File>,
@@ -128,15 +130,15 @@ pub(super) async fn copy_inputs(
         inputs.link(path, &target).map_err(not_copied)?;
     }
     for file in &payload.input_files {
-        if let Some(content) = payload.inline.get(&file.blob) {
+        if let Some(content) = &file.inline {
             // Writing a few KiB takes less time than waking another thread.
             inputs.make_room_for(ctx, content.len() as u64)?;
-            inputs.copy_in(&content[..], file).map_err(not_copied)?.blob = None;
+            inputs.copy_in(&content[..], file).map_err(not_copied)?;
             continue;
         }
         let (blob, file) = (ctx.blob(file.blob).await?, file.clone());
         inputs.make_room(ctx, &blob)?;
-        let copy = move || inputs.copy_in(File::open(blob)?, &file).map(drop).map(|()| inputs);
+        let copy = move || inputs.copy_in(File::open(blob)?, &file).map(|()| inputs);
         inputs = tokio::task::spawn_blocking(copy).await.map_err(io::Error::other).flatten().map_err(not_copied)?;
     }
     if let Some(archive) = payload.input_archive {
@@ -242,6 +244,7 @@ impl WorkDirSnapshot {
         self.hand_over(&self.work.join(path), mode & MODE_BITS | 0o400)?;
         let copied = CopiedInput {
             blob: None,
+            is_inline: false,
             mark: FileFingerprint::of(&rustix::fs::fstat(file)?),
             _open: None,
             in_tree: None,
@@ -249,7 +252,7 @@ impl WorkDirSnapshot {
         Ok(self.files.entry(path.to_owned()).or_insert(copied))
     }
 
-    fn copy_in(&mut self, mut content: impl io::Read, input: &InputFile) -> io::Result<&mut CopiedInput> {
+    fn copy_in(&mut self, mut content: impl io::Read, input: &InputFile) -> io::Result<()> {
         let mut file = self.create(&input.path)?;
         let bytes = io::copy(&mut content, &mut file)?;
         let usual = if input.executable { 0o777 } else { 0o666 } & !self.umask;
@@ -259,12 +262,13 @@ impl WorkDirSnapshot {
         let open = input.details.linked.then(|| File::open(self.work.join(&input.path))).transpose()?;
         let copied = self.finish(&input.path, &file, mode, modified)?;
         *copied = CopiedInput {
-            blob: Some(BlobRef { hash: input.blob, bytes }),
+            blob: input.inline.is_none().then_some(BlobRef { hash: input.blob, bytes }),
+            is_inline: input.inline.is_some(),
             mark: copied.mark,
             _open: open,
             in_tree: None,
         };
-        Ok(copied)
+        Ok(())
     }
 
     /// Notes all that was put into the work directory by other means than this type.
@@ -282,6 +286,7 @@ impl WorkDirSnapshot {
                 } else if !self.data_links.contains(&path) {
                     self.files.entry(path).or_insert(CopiedInput {
                         blob: None,
+                        is_inline: false,
                         mark,
                         _open: None,
                         in_tree: Some(kind),
@@ -348,8 +353,13 @@ mod tests {
         let mut inputs = WorkDirSnapshot::new(&work, None, 0o022).unwrap();
         for (what, replaces, change) in changes {
             let details = FileDetails { linked: true, ..FileDetails::default() };
-            let file =
-                InputFile { path: format!("d/{what}").into(), blob: BlobHash([7; 32]), executable: false, details };
+            let file = InputFile {
+                path: format!("d/{what}").into(),
+                blob: BlobHash([7; 32]),
+                inline: None,
+                executable: false,
+                details,
+            };
             inputs.copy_in(File::open(&blob).unwrap(), &file).unwrap();
             let (copied, path) = (&inputs.files[&file.path], work.join(&file.path));
             assert_eq!(copied.blob, Some(BlobRef { hash: file.blob, bytes: 4 }), "{what}");

@@ -44,6 +44,11 @@ pub(super) async fn reporting_scripts(ctx: &TaskContext, files: &[InputFile], st
     let names: Vec<_> = reports.filter_map(|line| Path::new(line.split(':').next()?).file_name()).collect();
     let mut scripts = String::new();
     for file in files.iter().filter(|file| file.path.file_name().is_some_and(|name| names.contains(&name))) {
+        if let Some(content) = &file.inline {
+            scripts.push('\n');
+            scripts.push_str(&String::from_utf8_lossy(content));
+            continue;
+        }
         let Ok(blob) = ctx.blob(file.blob).await else { continue };
         if tokio::fs::metadata(&blob).await.is_ok_and(|about| about.len() <= SCRIPT_BYTES_MAX) {
             scripts.push('\n');

@@ -184,7 +184,7 @@ impl OutputSearch<'_> {
             return self.skip(&path, &format!("cannot be read: {error}"));
         }
         // The files of an archive are too many to be listed.
-        match copied.filter(|copied| copied.blob.is_some() || copied.in_tree.is_some()) {
+        match copied.filter(|copied| copied.blob.is_some() || copied.is_inline || copied.in_tree.is_some()) {
             Some(_) if is_unchanged => self.found.details.unchanged.push(bytes_of(&path)),
             Some(copied) if copied.is_replaced(about) => self.found.details.replaced.push(bytes_of(&path)),
             _ => {}
