@@ -20,6 +20,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("blob_arrival", blob_arrival),
     ("download_stream", download_stream),
     ("store_request", store_request),
+    ("software_call", software_call),
     ("membership_stream", rc_node_engine::node::membership::fuzz),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("tree_tar", rc_node_tree::fuzz_tar),
@@ -86,6 +87,11 @@ fn blob_arrival(bytes: &[u8]) {
 
 fn download_stream(bytes: &[u8]) {
     let done = rc_node_engine::downloads::fuzz_decode(&mut &bytes[..]).now_or_never();
+    assert!(done.is_some(), "it waited for more input");
+}
+
+fn software_call(bytes: &[u8]) {
+    let done = rc_node_engine::software::fuzz_decode(&mut &bytes[..]).now_or_never();
     assert!(done.is_some(), "it waited for more input");
 }
 

@@ -10,6 +10,8 @@ mod batches;
 mod blobs;
 mod cancel;
 mod certified;
+#[path = "../rig/channel.rs"]
+mod channel;
 mod damage;
 mod data;
 mod departures;
@@ -60,6 +62,7 @@ mod retire_cluster;
 mod sandbox;
 mod schedule;
 mod service;
+mod shared_software;
 mod small_files;
 #[path = "../rig/snapshot.rs"]
 mod snapshot;

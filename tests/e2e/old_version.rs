@@ -380,3 +380,9 @@ fn a_blob_reaches_old_and_new_devices_from_either() {
         });
     }
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn an_old_coordinator_sends_a_task_only_to_a_device_with_its_software() {
+    crate::shared_software::beside_release(&release().0);
+}

@@ -6,6 +6,8 @@ mod acceptor;
 #[path = "../rig/api.rs"]
 mod api;
 mod cancel;
+#[path = "../rig/channel.rs"]
+mod channel;
 mod clock;
 mod copies;
 #[path = "../rig/device.rs"]
@@ -29,6 +31,7 @@ mod relay;
 mod round_trips;
 mod silence;
 mod soak;
+mod software;
 mod split;
 mod transfer;
 mod user_files;

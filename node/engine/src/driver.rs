@@ -47,6 +47,7 @@ mod requests;
 mod run;
 mod schedules;
 mod shutdown;
+mod software;
 mod state;
 mod status;
 pub(crate) mod stored_output;

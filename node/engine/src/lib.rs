@@ -12,6 +12,7 @@ pub mod events;
 pub mod metrics;
 pub mod node;
 pub mod service;
+pub mod software;
 pub mod stats;
 pub mod stores;
 pub mod telemetry;

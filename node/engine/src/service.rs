@@ -21,6 +21,7 @@ mod removal;
 mod resolve;
 mod schedules;
 mod simulate;
+mod software;
 mod stores;
 mod submit;
 mod task_list;
@@ -72,10 +73,11 @@ impl<N: NodeApi> ClusterService<N> {
     }
 }
 
-/// Starts running schedules and large batches, until the result is dropped. The runners do not keep the node alive.
+/// Starts running schedules, large batches and the work on software, until the result is dropped. The runners do not keep the node alive.
 pub(crate) fn spawn_runners(handle: &NodeHandle) -> JoinSet<()> {
     let (service, mut runners) = (ClusterService::new(handle.detached()), JoinSet::new());
     runners.spawn(service.clone().run_schedules());
     runners.spawn(service.run_large_batches());
+    runners.spawn(crate::software::run(handle.detached()));
     runners
 }

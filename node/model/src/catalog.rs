@@ -13,8 +13,8 @@ use crate::request::number::InvalidRequest;
 use crate::request::registered::RegisteredModule;
 use rc_node_base::suggest::nearest;
 use rc_scheduler::{BlobRef, Status, TaskId, TaskSpec};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;
 
@@ -42,6 +42,7 @@ const HIDDEN_TASK_TYPES: &[&str] = &[
     TemplateKind::TASK_TYPE,
     ScheduleKind::TASK_TYPE,
     ScheduleLogKind::TASK_TYPE,
+    LockKind::TASK_TYPE,
     LARGE_BATCH_KEPT_AS,
     BATCH_PART_KEPT_AS,
 ];
@@ -63,6 +64,10 @@ pub fn entry_of(spec: &TaskSpec) -> Option<(String, String)> {
         MODULE_KEPT_AS => (ModuleKind::NOUN, "task unregister"),
         TEMPLATE_KEPT_AS => (TemplateKind::NOUN, "template rm"),
         SCHEDULE_KEPT_AS => (ScheduleKind::NOUN, "schedule rm"),
+        LockKind::TASK_TYPE => {
+            let LockRecord { id, .. } = TaskMetadata::of(spec).metadata.read_as()?;
+            return Some((format!("{} {id}", LockKind::NOUN), format!("rc-node software rm {id}")));
+        }
         _ => return None,
     };
     let name: String = TaskMetadata::of(spec).name.read()?;
@@ -139,6 +144,32 @@ impl CatalogKind for ScheduleLogKind {
     const LIST_COMMAND: &'static str = "rc-node schedule ls";
     type Metadata = StoredScheduleLog;
     type Payload = ();
+}
+
+/// The versions that were chosen for software. The name stands for the request, and the only blob has the packages.
+pub struct LockKind;
+
+impl CatalogKind for LockKind {
+    const TASK_TYPE: &'static str = "software_lock";
+    const NOUN: &'static str = "software";
+    const LIST_COMMAND: &'static str = "rc-node software ls";
+    type Metadata = LockRecord;
+    type Payload = ();
+}
+
+/// The metadata by which devices decide which lock of a request counts.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LockRecord {
+    /// The id that tasks require.
+    pub id: String,
+    /// The number of locks that the request had before.
+    pub generation: u32,
+    /// When the versions were chosen, in milliseconds since 1970.
+    pub resolved_ms: u64,
+    /// The number of platforms in the blob.
+    pub platforms: usize,
+    /// Only earlier tasks use it.
+    pub is_removed: bool,
 }
 
 /// A stored entry, without its payload.

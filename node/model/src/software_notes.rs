@@ -2,7 +2,7 @@
 //! and the notes in which a device says how far it is with them.
 
 use crate::reasons::ReasonKind;
-use rc_scheduler::{Capacity, TEXT_BYTES_MAX, TaskSpec, UnmetRequirement};
+use rc_scheduler::{Blocked, Capacity, ExplanationRow, TEXT_BYTES_MAX, TaskSpec, UnmetRequirement};
 
 /// The permission that stands for the versions with this id, and the name of a device's note about them.
 #[must_use]
@@ -14,6 +14,30 @@ pub fn software_permission(id: &str) -> String {
 #[must_use]
 pub fn software_of(spec: &TaskSpec) -> Option<&str> {
     spec.required_permissions.iter().find_map(|name| name.strip_prefix(Capacity::SOFTWARE_PREFIX))
+}
+
+/// The reason why a task waits, if some devices lack only its software: one that is getting it, or else why none can.
+#[must_use]
+pub fn software_wait(rows: &[ExplanationRow]) -> Option<ReasonKind> {
+    let is_busy = |unmet: &&UnmetRequirement| matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. });
+    let waiting = rows.iter().filter_map(|row| {
+        let mut unmet = row.unmet.iter().filter(|unmet| !is_busy(unmet));
+        let only = unmet.next().filter(|first| first.awaited_software().is_some() && unmet.next().is_none())?;
+        Some((if row.name.is_empty() { row.device.to_string() } else { row.name.clone() }, SoftwareNote::of(only)))
+    });
+    let (device, note) = waiting.min_by_key(|(_, note)| match note {
+        Some(SoftwareNote::Preparing(_)) => 0,
+        None => 1,
+        Some(SoftwareNote::Failed(_)) => 2,
+        Some(SoftwareNote::Lacks(_)) => 3,
+    })?;
+    Some(match note {
+        Some(SoftwareNote::Preparing(step)) => ReasonKind::PreparingSoftware { device, step },
+        None => ReasonKind::PreparingSoftware { device, step: "able to install the software".to_owned() },
+        Some(SoftwareNote::Failed(message) | SoftwareNote::Lacks(message)) => {
+            ReasonKind::SoftwareUnavailable { device, message }
+        }
+    })
 }
 
 /// The state of software that a device does not have.
@@ -46,7 +70,9 @@ impl SoftwareNote {
         format!("{}…{}", &text[..head], &text[tail..])
     }
 
-    fn decode(text: &str) -> Option<Self> {
+    /// Reads a note of any device.
+    #[must_use]
+    pub fn decode(text: &str) -> Option<Self> {
         let (kind, rest) = text.split_once(' ')?;
         let rest = rest.replace(char::is_control, " ");
         match kind {

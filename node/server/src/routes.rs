@@ -21,6 +21,7 @@ mod policy;
 mod schedules;
 mod series;
 mod simulate;
+mod software;
 mod stats;
 mod stores;
 mod submit;
@@ -73,6 +74,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         schedules::register,
         series::register,
         simulate::register,
+        software::register,
         stats::register,
         stores::register,
         submit::register,

@@ -7,6 +7,7 @@ mod facts;
 mod finding;
 mod here;
 mod network;
+mod software;
 mod stores;
 #[cfg(test)]
 mod tests;
@@ -23,7 +24,7 @@ use finding::DoctorFinding;
 use rc_node_config::SettingsLayer;
 use rc_node_device::identity;
 use rc_node_model::api::{ClusterView, PeerView};
-use rc_node_model::routes::{CHECKUP, CLUSTER, PEERS, STORES, StoresQuery};
+use rc_node_model::routes::{CHECKUP, CLUSTER, PEERS, SOFTWARE, STORES, StoresQuery};
 use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -70,7 +71,14 @@ fn findings(facts: &DoctorInputs) -> Vec<DoctorFinding> {
     match devices::membership(facts) {
         // Everything else follows from that.
         Some(out) => vec![out],
-        None => [network::check(facts), stores::check(facts), work::check(facts), devices::check(facts)].concat(),
+        None => [
+            network::check(facts),
+            stores::check(facts),
+            work::check(facts),
+            software::check(facts),
+            devices::check(facts),
+        ]
+        .concat(),
     }
 }
 
@@ -83,7 +91,8 @@ async fn ask(place: &NodePaths) -> Result<DoctorInputs, CliError> {
     let (checkup, stores) = (checkup?, stores.unwrap_or_default());
     let status = session.client.call(CLUSTER.call()).await?;
     let peers = session.client.call(PEERS.call()).await?;
-    Ok(DoctorInputs { status, peers, checkup, stores, firewall: FirewallKind::find() })
+    let software = session.client.call(SOFTWARE.call()).await.unwrap_or_default();
+    Ok(DoctorInputs { status, peers, checkup, stores, software, firewall: FirewallKind::find() })
 }
 
 fn stopped(place: &NodePaths) -> DoctorFinding {

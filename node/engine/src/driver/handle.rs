@@ -12,6 +12,7 @@ use crate::node::checkup::Checkup;
 use crate::node::invitations::InvitationService;
 use crate::node::membership::MembershipRegistrar;
 use crate::node::subsystems::NodeServices;
+use crate::software::SoftwareService;
 use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
 use rc_node_device::name::DeviceName;
@@ -106,6 +107,11 @@ impl NodeHandle {
     /// Sends requests to the blob stores of the cluster.
     pub(crate) const fn stores(&self) -> &StoreExchange {
         &self.services.stores
+    }
+
+    /// The work on the software that tasks name.
+    pub(crate) fn software(&self) -> &SoftwareService {
+        &self.services.software
     }
 
     /// The owner's policy of this device.

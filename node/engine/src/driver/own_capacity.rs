@@ -2,6 +2,7 @@
 
 use super::capacity::PublishedCapacity;
 use super::watch::{SAMPLE_EVERY, SAMPLE_LATEST, SampleSignal};
+use crate::software::SoftwareOffer;
 use rc_node_base::clock;
 use rc_scheduler::{Blocked, Capacity, MonoTime, SchedulerInput, WhyNot};
 use std::collections::BTreeSet;
@@ -17,6 +18,7 @@ pub(crate) struct OwnCapacity {
     alone: BTreeSet<String>,
     /// Types from `alone` that have been withdrawn.
     withdrawn: BTreeSet<String>,
+    software: SoftwareOffer,
     signal: Arc<SampleSignal>,
     sampled_at: MonoTime,
 }
@@ -24,12 +26,14 @@ pub(crate) struct OwnCapacity {
 impl OwnCapacity {
     /// Starts with the first measurement. `alone` has the task types that are withdrawn when another member joins.
     pub(crate) fn new(
-        current: Capacity,
+        mut current: Capacity,
         published: PublishedCapacity,
         alone: BTreeSet<String>,
+        software: SoftwareOffer,
         signal: Arc<SampleSignal>,
     ) -> Self {
-        Self { current, published, alone, withdrawn: BTreeSet::new(), signal, sampled_at: clock::now().mono }
+        software.apply(&mut current);
+        Self { current, published, alone, withdrawn: BTreeSet::new(), software, signal, sampled_at: clock::now().mono }
     }
 
     pub(super) const fn current(&self) -> &Capacity {
@@ -46,8 +50,15 @@ impl OwnCapacity {
         if !is_storage_healthy {
             capacity.blocked.insert(Blocked::Storage);
         }
+        self.software.apply(&mut capacity);
         self.published.set(&capacity);
         self.current = capacity;
+    }
+
+    /// Replaces the words about software for the next capacity; `false` if they are the same.
+    #[cfg(unix)]
+    pub(super) fn offer_software(&mut self, offer: SoftwareOffer) -> bool {
+        std::mem::replace(&mut self.software, offer) != self.software
     }
 
     /// Accepts no more work, because the node stops.
@@ -71,7 +82,13 @@ impl OwnCapacity {
     /// Removes the withdrawn task types from a new capacity.
     pub(super) fn remove_withdrawn(&self, capacity: &mut Capacity) {
         capacity.task_types.retain(|name| !self.withdrawn.contains(name));
-        capacity.lacks.extend(self.withdrawn.iter().map(|name| (name.clone(), WhyNot::NotAllowed)));
+        for name in &self.withdrawn {
+            if name == Capacity::SOFTWARE_PERMISSION {
+                capacity.permissions.remove(name);
+            } else {
+                capacity.lacks.insert(name.clone(), WhyNot::NotAllowed);
+            }
+        }
     }
 
     /// Whether a node that is awake anyway should measure the device.

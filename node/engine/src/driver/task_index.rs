@@ -6,7 +6,10 @@ use super::overdue::StartDeadlines;
 use super::schedules::{LocalSchedules, ScheduleWatch};
 use super::system_tasks::{SystemTaskCounts, SystemTasks, is_users, newest_of_user, task_of};
 use crate::aliases::AliasFinder;
-use rc_scheduler::{Fact, SchedulerEvent, SchedulerView, TaskId};
+use crate::software::SoftwareSignals;
+use rc_node_base::text::mentions;
+use rc_scheduler::{Capacity, Fact, SchedulerEvent, SchedulerView, TaskId};
+use std::sync::Arc;
 
 /// The indexes over the tasks on this device.
 pub(crate) struct TaskIndex {
@@ -14,17 +17,19 @@ pub(crate) struct TaskIndex {
     overdue: StartDeadlines,
     system_tasks: SystemTasks,
     schedule_watch: ScheduleWatch,
+    software: Arc<SoftwareSignals>,
     last_accepted: Option<TaskId>,
 }
 
 impl TaskIndex {
     /// Looks through the tasks that the last run of the node left.
-    pub(crate) fn new(view: SchedulerView<'_>, aliases: AliasFinder) -> Self {
+    pub(crate) fn new(view: SchedulerView<'_>, aliases: AliasFinder, software: Arc<SoftwareSignals>) -> Self {
         Self {
             aliases,
             overdue: StartDeadlines::of(view),
             system_tasks: SystemTasks::of(view),
             schedule_watch: ScheduleWatch::default(),
+            software,
             last_accepted: newest_of_user(view),
         }
     }
@@ -33,6 +38,18 @@ impl TaskIndex {
     pub(super) fn note(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
         self.aliases.index().note(task, fact);
         self.overdue.note(task, fact, view);
+        let may_need_software = match fact {
+            Fact::Submitted(submitted) => mentions(&submitted.spec, Capacity::SOFTWARE_PREFIX.as_bytes()),
+            fact => matches!(fact, Fact::Reopened(_)),
+        };
+        if may_need_software {
+            self.software.task_arrived();
+        }
+    }
+
+    /// A device has connected, and may know other tasks.
+    pub(super) fn peer_up(&self) {
+        self.software.cluster_changed();
     }
 
     /// The record of a task was removed from this device.

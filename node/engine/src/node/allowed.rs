@@ -15,7 +15,11 @@ const PERMISSIONS: [TaskPermission; 4] = [
 
 /// The words that are no task types.
 pub(crate) fn permissions() -> impl Iterator<Item = &'static str> {
-    PERMISSIONS.into_iter().map(TaskPermission::as_str).chain([GPU_PERMISSION]).chain(SENSOR_KINDS)
+    PERMISSIONS
+        .into_iter()
+        .map(TaskPermission::as_str)
+        .chain([rc_scheduler::Capacity::SOFTWARE_PERMISSION, GPU_PERMISSION])
+        .chain(SENSOR_KINDS)
 }
 
 /// A suggestion for a word after `--allow` that is neither a task type nor a permission.

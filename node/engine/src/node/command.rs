@@ -10,6 +10,8 @@ use rc_node_model::task_limits::FILESYSTEM;
 use rc_node_runner::handlers::command::{CommandGrants, CommandHandler, HardwareGrants, is_closed, sweep_work_root};
 use rc_node_runner::handlers::script::ScriptHandler;
 use rc_node_sandbox::{CgroupFactory, DATA_DIR, Sandbox, SandboxConfig, SandboxTier, own_executable};
+use rc_node_software::{EnvironmentSettings, Environments};
+use rc_scheduler::Capacity;
 use serde_json::Value;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -52,8 +54,25 @@ pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Arc<Sandbox>>,
     Ok(Some(Arc::new(shelter)))
 }
 
+/// Opens the installed software, if commands may have any. A node that cannot still does its other work.
+pub(crate) async fn environments(config: &mut NodeConfig, shelter: Option<Arc<Sandbox>>) -> Option<Arc<Environments>> {
+    let is_allowed = ["command", Capacity::SOFTWARE_PERMISSION].iter().all(|word| config.allow.contains(*word));
+    let (bytes_max, provides) = (config.packages.bytes_max, config.packages.provides.clone());
+    let settings = EnvironmentSettings { data_dir: config.data_dir.clone(), bytes_max, provides };
+    let opened = Environments::open(settings, shelter.filter(|_| is_allowed)?).await;
+    if let Err(error) = &opened {
+        tracing::warn!(%error, "cannot make a directory for software, so this device installs none until its next start");
+        config.allow.remove(Capacity::SOFTWARE_PERMISSION);
+    }
+    opened.ok()
+}
+
 /// Creates the handler of `command`.
-pub(crate) fn handler(config: &NodeConfig, shelter: Arc<Sandbox>) -> CommandHandler {
+pub(crate) fn handler(
+    config: &NodeConfig,
+    shelter: Arc<Sandbox>,
+    environments: Option<Arc<Environments>>,
+) -> CommandHandler {
     let granted = |permission: TaskPermission| config.allow.contains(permission.as_str());
     let write = granted(TaskPermission::WriteFiles);
     let grants = CommandGrants {
@@ -65,7 +84,8 @@ pub(crate) fn handler(config: &NodeConfig, shelter: Arc<Sandbox>) -> CommandHand
     };
     let work_root = shelter.work_root().to_owned();
     let data_base = data_base(&config.data_dir, &work_root);
-    CommandHandler::new(shelter, work_root, grants).with_software(&config.software).with_data_in(&data_base)
+    let handler = CommandHandler::new(shelter, work_root, grants).with_software(&config.software);
+    environments.into_iter().fold(handler.with_data_in(&data_base), CommandHandler::with_environments)
 }
 
 /// The directory for the `data` of commands: the work root, unless that is root's and on another file system than the

@@ -9,6 +9,7 @@ use crate::driver::{
     CapacityUpdate, InternetProbe, LatestSample, MemberAddresses, OwnCapacity, OwnerSettings, PublishedCapacity,
     SampleSignal, SamplingTask, first_capacity, watch_capacity,
 };
+use crate::software::{LocalEnvironments, SoftwareOffer};
 use rc_node_base::{boxed, clock};
 use rc_node_config::NodeConfig;
 use rc_node_device::capabilities::DeviceSampler;
@@ -31,6 +32,8 @@ pub(crate) struct LocalDevice {
     pub(crate) hosts: Arc<MemberAddresses>,
     pub(crate) policy: PolicyHandle,
     pub(crate) download_permit: Option<DownloadPermit>,
+    /// `None` unless it runs commands with software.
+    pub(crate) environments: Option<LocalEnvironments>,
     pub(crate) monitor: DeviceMonitor,
 }
 
@@ -71,11 +74,14 @@ impl LocalDevice {
         #[cfg(unix)]
         let scripts = shelter.as_ref().map_or_else(Vec::new, |shelter| command::scripts(config, shelter, &hardware));
         #[cfg(unix)]
-        let command = shelter.map(|shelter| command::handler(config, shelter).with_hardware(hardware));
+        let environments = command::environments(config, shelter.clone()).await;
+        #[cfg(unix)]
+        let command =
+            shelter.map(|shelter| command::handler(config, shelter, environments.clone()).with_hardware(hardware));
         #[cfg(unix)]
         let enforces = command.iter().flat_map(|command| command.enforces()).map(str::to_owned).collect();
         #[cfg(not(unix))]
-        let (command, scripts, enforces, gpus) = (None, Vec::new(), BTreeSet::new(), Vec::new());
+        let (command, environments, scripts, enforces, gpus) = (None, None, Vec::new(), BTreeSet::new(), Vec::new());
         let name = DeviceName::new(config.name.clone(), &config.data_dir, config.name_from.take());
         let published = PublishedCapacity::default();
         let types = types::registry(config, name.clone(), (&latest, &published), &hosts, command, scripts)?;
@@ -92,7 +98,16 @@ impl LocalDevice {
         let watch =
             SamplingTask { sampler, controller, owner, names: name.changes(), latest, signal, internet, asks, out };
         let monitor = DeviceMonitor { watch, updates, first, published, alone };
-        Ok(Self { name, registry: types.registry, sandbox: Arc::new(sandbox), hosts, policy, download_permit, monitor })
+        Ok(Self {
+            name,
+            registry: types.registry,
+            sandbox: Arc::new(sandbox),
+            hosts,
+            policy,
+            download_permit,
+            environments,
+            monitor,
+        })
     }
 
     /// The operating system, as the device reports it.
@@ -103,10 +118,14 @@ impl LocalDevice {
 
 impl DeviceMonitor {
     /// Starts the task. Returns the driver's side of it, and the changes that it reports.
-    pub(crate) fn start(self, blobs: BlobService) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
+    pub(crate) fn start(
+        self,
+        blobs: BlobService,
+        software: SoftwareOffer,
+    ) -> (OwnCapacity, mpsc::Receiver<CapacityUpdate>) {
         let signal = Arc::clone(&self.watch.signal);
         boxed::spawn(watch_capacity(self.watch, self.first.clone(), blobs));
-        (OwnCapacity::new(self.first, self.published, self.alone, signal), self.updates)
+        (OwnCapacity::new(self.first, self.published, self.alone, software, signal), self.updates)
     }
 }
 

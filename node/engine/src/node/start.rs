@@ -16,6 +16,7 @@ use crate::driver::{
     BlobStaging, BootSummary, DiskWriter, Driver, DriverLoop, DriverTelemetry, EventSources, LocalAttempts, NodeHandle,
     OwnMembership, PeerDirectory, PeerLinks, PendingRequests, ShutdownState, TaskIndex, TimedScheduler, read_needs,
 };
+use crate::software::SoftwareService;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
@@ -95,8 +96,12 @@ pub(crate) async fn assemble(config: &mut NodeConfig) -> Result<AssembledNode, N
     let unsent = take(&mut stored.alerts);
     let spans = config.otlp.take().map(|to| SpanExporter::start(to, id, device.name.clone()));
     let telemetry = DriverTelemetry::new(stored.core.view(), spans, poster.is_some().then(|| outbox.clone()));
+    let incoming = network.client.take_incoming();
     let (driver, sources) = build_driver(config, stored, device, network, &services, telemetry)?;
-    let (driver, handle) = DriverLoop::new(driver, sources, services);
+    let (driver, handle) = DriverLoop::new(driver, sources, services.clone());
+    if let Some(incoming) = incoming {
+        boxed::spawn(streams::serve(incoming, services, handle.detached()));
+    }
     match poster {
         Some(poster) => send_alerts(poster, unsent, (&outbox, queued), id, &handle),
         None => drop_alerts(unsent, handle.clone()),
@@ -155,7 +160,7 @@ async fn listen(
     }
 }
 
-/// Starts the services, and lets other devices use them.
+/// Starts the services.
 async fn start_services(
     config: &NodeConfig,
     device: &LocalDevice,
@@ -171,7 +176,10 @@ async fn start_services(
         ((id, Arc::clone(&shared)), (blobs.clone(), config.data_dir.join(identity::BLOBS_DIR).join("downloads")));
     let (policy, permit) = (device.policy.clone(), device.download_permit.clone());
     let downloads = tokio::task::spawn_blocking(move || DownloadService::open(peers, store, policy, permit)).await?;
-    let services = NodeServices {
+    let software = SoftwareService::open(config, (id, Arc::clone(&shared)), &blobs, device.environments.clone());
+    let software = software.await?;
+    Ok(NodeServices {
+        software,
         stores: StoreExchange::new(id, blobs.clone(), Arc::clone(&shared)),
         blobs,
         downloads,
@@ -191,11 +199,7 @@ async fn start_services(
         checkup: Checkup::new(client.clone(), listening),
         name: device.name.clone(),
         sandbox: Arc::clone(&device.sandbox),
-    };
-    if let Some(incoming) = client.take_incoming() {
-        boxed::spawn(streams::serve(incoming, services.clone()));
-    }
-    Ok(services)
+    })
 }
 
 async fn blobs(
@@ -230,7 +234,7 @@ fn build_driver(
     // An error means that the driver has ended and needs no more events.
     let tell = move |event| drop(disk_tell.send(event));
     let writer = StorageWriter::start(stored.storage, DISK_QUEUE_MAX, tell).map_err(NodeError::Thread)?;
-    let (capacity, capacity_events) = device.monitor.start(services.blobs.clone());
+    let (capacity, capacity_events) = device.monitor.start(services.blobs.clone(), services.software.offer());
     let sources = EventSources {
         disk: disk_events,
         executor: executor_events,
@@ -248,7 +252,7 @@ fn build_driver(
         membership: OwnMembership::new(services.registrar.clone(), network.statements),
         telemetry,
         requests: PendingRequests::default(),
-        tasks: TaskIndex::new(stored.core.view(), services.aliases.clone()),
+        tasks: TaskIndex::new(stored.core.view(), services.aliases.clone(), Arc::clone(services.software.signals())),
         boot: BootSummary::new(stored.core.view(), stored.disk_found, stored.ran_least),
         shutdown: ShutdownState::default(),
         core: TimedScheduler::new(stored.core),

@@ -2,6 +2,7 @@
 
 use super::membership;
 use super::subsystems::NodeServices;
+use crate::driver::NodeHandle;
 use rc_node_base::network::device_id;
 use rc_node_base::side_protocol::{StreamKind, within};
 use rc_node_base::{boxed, clock};
@@ -17,13 +18,13 @@ use tokio_util::compat::FuturesAsyncReadCompatExt;
 const FIRST_BYTE_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Passes each stream to its service, until the network ends.
-pub(crate) async fn serve(mut incoming: IncomingStreams, services: NodeServices) {
+pub(crate) async fn serve(mut incoming: IncomingStreams, services: NodeServices, node: NodeHandle) {
     while let Some((peer, stream)) = incoming.next().await {
-        boxed::spawn(hand_over(peer, stream, services.clone()));
+        boxed::spawn(hand_over(peer, stream, services.clone(), node.clone()));
     }
 }
 
-async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices) {
+async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices, node: NodeHandle) {
     let mut stream = stream.compat();
     let first = match within(FIRST_BYTE_TIME_MAX, stream.read_u8()).await {
         Ok(first) => first,
@@ -44,7 +45,7 @@ async fn hand_over(peer: PeerId, stream: Stream, services: NodeServices) {
         Some(StreamKind::Membership) => membership::serve(services.registrar, peer, stream).await,
         Some(StreamKind::Checkup) => services.checkup.serve(peer, Box::new(stream)).await,
         Some(StreamKind::Arrival) => services.blobs.serve_arrival(device, Box::new(stream)).await,
-        Some(StreamKind::Software) => {}
+        Some(StreamKind::Software) => crate::software::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Clock) => clock::serve(Box::new(stream)).await,
         // The blob store reads the byte as the version of its protocol, and refuses unknown ones.
         Some(StreamKind::Blobs) | None => {

@@ -5,6 +5,7 @@ use super::invitations::InvitationService;
 use super::membership::MembershipRegistrar;
 use crate::aliases::AliasFinder;
 use crate::downloads::DownloadService;
+use crate::software::SoftwareService;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
 use rc_node_device::name::DeviceName;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 pub(crate) struct NodeServices {
     pub(crate) blobs: BlobService,
     pub(crate) downloads: DownloadService,
+    pub(crate) software: Arc<SoftwareService>,
     pub(crate) stores: StoreExchange,
     pub(crate) live: LiveService,
     pub(crate) policy: PolicyHandle,

@@ -4,6 +4,7 @@ use super::ClusterService;
 use super::concurrently::each;
 use super::known_devices::KnownDevices;
 use super::registered;
+use super::software::{ChosenLocks, require_software};
 use crate::node::api::NodeApi;
 use rc_node_base::blocking::compute;
 use rc_node_model::api::{InvalidRequest, TaskRequest};
@@ -12,10 +13,21 @@ use rc_node_model::reports::DriverError;
 use rc_scheduler::NewTask;
 use std::collections::BTreeMap;
 
-/// Converts requests for the scheduler, resolving names of devices and modules. `at` adds the task's place to an error.
+/// Converts requests for the scheduler, resolving names of devices, modules and software. `at` adds the task's place to
+/// an error.
 pub(super) async fn convert<N: NodeApi>(
     service: &ClusterService<N>,
+    requests: Vec<TaskRequest>,
+    at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
+) -> Result<Vec<NewTask>, ApiProblem> {
+    convert_part(service, requests, &mut ChosenLocks::default(), at).await
+}
+
+/// The same for a part of a batch, whose tasks get the `locks` that earlier parts got.
+pub(super) async fn convert_part<N: NodeApi>(
+    service: &ClusterService<N>,
     mut requests: Vec<TaskRequest>,
+    locks: &mut ChosenLocks,
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
 ) -> Result<Vec<NewTask>, ApiProblem> {
     if let Some(index) = requests.iter().position(|request| request.each_device.is_some()) {
@@ -44,6 +56,6 @@ pub(super) async fn convert<N: NodeApi>(
         Some((earlier, index, _)) => {
             Err(at(InvalidRequest::new("after", format!("there is no task {earlier}")), index).into())
         }
-        None => Ok(tasks),
+        None => require_software(service, &mut tasks, locks, at).await.map(|()| tasks),
     }
 }

@@ -8,6 +8,7 @@ use rc_node_model::api::{DeviceShareView, InvalidRequest, OFFLINE, TaskLinks, Ta
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::request::each_device::EachDevice;
+use rc_node_model::software_notes::SoftwareNote;
 use rc_scheduler::{Blocked, DeviceId, ExplanationRow, UnmetRequirement};
 
 /// The requests of a batch, with one for each device.
@@ -40,6 +41,12 @@ fn part(unmet: &[UnmetRequirement]) -> DeviceParticipation {
     let mut part = DeviceParticipation::Now;
     for unmet in unmet {
         let next = match unmet {
+            // It installs the software, or tries again.
+            _ if unmet.awaited_software().is_some()
+                && !matches!(SoftwareNote::of(unmet), Some(SoftwareNote::Lacks(_))) =>
+            {
+                continue;
+            }
             UnmetRequirement::TaskType { .. }
             | UnmetRequirement::Permissions { .. }
             | UnmetRequirement::Sandbox { .. } => DeviceParticipation::Refuses(unmet.clone()),

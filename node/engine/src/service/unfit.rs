@@ -4,7 +4,8 @@
 use crate::node::api::NodeApi;
 use crate::service::ClusterService;
 use rc_node_model::api::UnfitView;
-use rc_node_model::reasons::CodedReason;
+use rc_node_model::reasons::{CodedReason, ReasonKind};
+use rc_node_model::software_notes::software_wait;
 use rc_scheduler::{NewTask, Status, TaskId, TaskSpec, nearest};
 
 /// Maximum number of different requirements that are checked.
@@ -59,7 +60,8 @@ pub(super) async fn unfit<N: NodeApi>(
         // The tasks are accepted, whatever this check returns.
         let Some(task) = tasks.get(kind.first) else { continue };
         let Ok(found) = service.node().explain(*task).await else { continue };
-        let waits = matches!(found.status, Status::Pending | Status::Queued);
+        let is_prepared = matches!(software_wait(&found.rows), Some(ReasonKind::PreparingSoftware { .. }));
+        let waits = matches!(found.status, Status::Pending | Status::Queued) && !is_prepared;
         if let Some((_, why)) = nearest(&found.rows).filter(|_| waits) {
             let cause = CodedReason::closest_device(&found.rows);
             unfit.push(UnfitView { task_id: task.to_string(), tasks: kind.tasks, why, cause });

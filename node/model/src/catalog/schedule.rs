@@ -35,7 +35,7 @@ pub struct ScheduleSpec {
 }
 
 impl ScheduleSpec {
-    /// The field `zone` of a schedule; `has_data` if its work has directories, `data` or a table of files.
+    /// The field `zone` of a schedule; `has_data` if its work has directories, `data`, `with` or a table of files.
     pub fn stored_zone(name: String, has_data: bool) -> String {
         if has_data { name + WITH_DATA } else { name }
     }

@@ -80,6 +80,8 @@ pub fn forecast(
             payload_blob: None,
             ..spec
         };
+        // Any device that allows software would install it.
+        spec.required_permissions.retain(|name| !name.starts_with(rc_scheduler::Capacity::SOFTWARE_PREFIX));
         // Recorded running times are looked up by this name.
         if let Some(name) = name_of(report) {
             spec.extra = TaskMetadata { name: Some(name).into(), ..TaskMetadata::default() }.encode();

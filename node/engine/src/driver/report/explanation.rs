@@ -4,6 +4,7 @@
 
 use super::status_now::StatusNow;
 use super::{attempts, error, status_now};
+use crate::driver::software::with_notes;
 use rc_node_model::explanation::{DecidedPlacement, TaskExplanation};
 use rc_node_model::reasons::ReasonKind;
 use rc_scheduler::{
@@ -24,7 +25,8 @@ pub(crate) fn explain(
     live: Option<LiveState>,
 ) -> Option<TaskExplanation> {
     let spec = view.spec(task).cloned().or_else(|| super::spec_of(record))?;
-    let explained = view.explain(task, &spec, record);
+    let mut explained = view.explain(task, &spec, record);
+    explained.rows = with_notes(view, explained.rows);
     let state = record.resolve();
     let not_before = not_before(task, &state, &spec);
     // Without a clock it is unknown whether the pause is over, so the time of its end is reported instead.
@@ -57,7 +59,8 @@ pub(crate) fn explain(
 /// Explains a planned task; `ended` has the results of the tasks it depends on.
 pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEnds) -> TaskExplanation {
     let spec = &task.spec;
-    let explained = view.plan(spec);
+    let mut explained = view.plan(spec);
+    explained.rows = with_notes(view, explained.rows);
     let missing = spec.after.iter().filter(|task| ended.get(*task) != Some(&Some(Status::Completed)));
     let missing = TaskSpec { after: missing.copied().collect(), ..TaskSpec::default() };
     let lost = missing.after.iter().find_map(|task| Some((task, ended.get(task)?)));

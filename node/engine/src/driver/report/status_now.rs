@@ -1,7 +1,9 @@
 //! Determines a task's status from its facts and live information, and why the task does not continue. Every command
 //! that shows a task uses this.
 
+use crate::driver::software::with_notes;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
+use rc_node_model::software_notes::software_wait;
 use rc_scheduler::{
     Blocked, ClockTimes, DeviceFault, DeviceId, DeviceWait, ExplanationRow, Fact, FactRecord, LiveState, Liveness,
     Reason, ResolvedState, SchedulerView, Status, TaskId, TaskSpec, UnmetRequirement, dependency_groups, nearest,
@@ -47,7 +49,7 @@ pub(super) fn of(
 ) -> StatusNow {
     let state = record.resolve();
     let pause = || backoff(id, &state, spec, now);
-    by_facts(view, record, live, spec, pause, |spec| view.rows(id, spec, record))
+    by_facts(view, record, live, spec, pause, |spec| with_notes(view, view.rows(id, spec, record)))
 }
 
 /// Whether this device has declared another one dead.
@@ -132,6 +134,13 @@ pub(super) fn waits(status: Status, rows: &[ExplanationRow]) -> StatusNow {
         let (detail, cause) = (Some(why_it_waits(fit, free).to_owned()), Some(DeviceWait::of(fit, free).into()));
         return StatusNow { status: word(Status::Queued), reason: Some(Reason::Resources), detail, cause };
     }
+    match software_wait(rows) {
+        Some(cause @ ReasonKind::PreparingSoftware { .. }) => {
+            return StatusNow::waits(word(Status::Queued), Reason::Resources, cause);
+        }
+        Some(cause) => return StatusNow::waits(word(Status::Pending), Reason::NoEligibleDevice, cause),
+        None => {}
+    }
     match nearest(rows) {
         Some((reason, detail)) => {
             let cause = CodedReason::closest_device(rows);
@@ -156,6 +165,9 @@ fn went_offline(device: DeviceId, rows: &[ExplanationRow]) -> StatusNow {
     let name = name.map_or_else(|| device.to_string(), |row| row.name.clone());
     if rows.iter().any(|row| row.device != device && may_wait_there(row)) {
         return StatusNow::waits(Status::Queued, Reason::Resources, ReasonKind::Reassigning { device: name });
+    }
+    if software_wait(rows).is_some() {
+        return waits(Status::Pending, rows);
     }
     StatusNow::waits(Status::Pending, Reason::NoEligibleDevice, ReasonKind::Stranded { device: name })
 }

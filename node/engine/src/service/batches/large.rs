@@ -12,7 +12,8 @@ use super::submission::{PlaceError, answer, is_barrier, place_in, refusal};
 use crate::driver::{AcceptedTasks, stage};
 use crate::node::api::NodeApi;
 use crate::service::ClusterService;
-use crate::service::convert::convert;
+use crate::service::convert::convert_part;
+use crate::service::software::ChosenLocks;
 use crate::service::submit::SubmitOptions;
 use crate::service::unfit::RequirementGroups;
 use rc_node_base::blocking::compute;
@@ -50,6 +51,7 @@ pub(super) struct LargeBatchWriter<'a, N> {
     due_now: usize,
     pins: Vec<PinGuard>,
     kinds: RequirementGroups,
+    locks: ChosenLocks,
 }
 
 impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
@@ -65,7 +67,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
             .ok_or_else(|| InvalidRequest::new("tasks", "has too many for a node without blobs"))?;
         // The ids of the first tasks depend on that of the batch, so it cannot depend on all tasks.
         let batch = new_batch_id(options.key.map(|key| (key, &[][..])), clock::now().wall_ms).with_part(0);
-        let (next, ids, first_ids, sizes, system_tasks, pins, kinds) = Default::default();
+        let (next, ids, first_ids, sizes, system_tasks, pins, kinds, locks) = Default::default();
         Ok(Self {
             service,
             blobs,
@@ -81,6 +83,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
             due_now: 1,
             pins,
             kinds,
+            locks,
         })
     }
 
@@ -92,7 +95,9 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
     pub(super) async fn add(&mut self, requests: Vec<TaskRequest>) -> Result<(), ApiProblem> {
         let (before, of) = (self.ids.len() + self.next.0.len(), self.of);
         let of = |error, index| of(error, before + index);
-        for (index, mut task) in convert(self.service, requests, &of).await?.into_iter().enumerate() {
+        for (index, mut task) in
+            convert_part(self.service, requests, &mut self.locks, &of).await?.into_iter().enumerate()
+        {
             if self.options.key.is_none() && task.spec.idempotency_key.replace(self.key(before + index)).is_some() {
                 let why = "cannot be set for a task of a batch this large; give the batch a key";
                 return Err(of(InvalidRequest::new("idempotency_key", why), index).into());

@@ -79,7 +79,7 @@ pub(super) struct CheckedWork {
     pub(super) blobs: Vec<BlobRef>,
     /// A short text for people.
     pub(super) what: String,
-    /// Versions without directories and `data` cannot read it.
+    /// Versions without directories, `data` and `with` cannot read it.
     pub(super) has_data: bool,
 }
 
@@ -118,8 +118,9 @@ pub(super) async fn check<N: NodeApi>(
     };
     let has_files =
         |flow: &RawValue| serde_json::from_str(flow.get()).is_ok_and(|flow: Value| !flow[FILES_FIELD].is_null());
+    let is_recent = |name: &String| name == Capacity::DATA_CAPABILITY || name == Capacity::SOFTWARE_PERMISSION;
     let has_data = work.flow.as_deref().is_some_and(has_files)
-        || tasks.iter().any(|task| task.spec.required_permissions.iter().any(|name| name == Capacity::DATA_CAPABILITY));
+        || tasks.iter().any(|task| task.spec.required_permissions.iter().any(is_recent));
     Ok(CheckedWork { blobs: blobs.into_iter().collect(), what, has_data })
 }
 

@@ -1,0 +1,35 @@
+//! Whether this device can get the software that tasks name. Says nothing in a cluster that allows none.
+
+use super::facts::DoctorInputs;
+use super::finding::DoctorFinding;
+
+const CHECK: &str = "software";
+
+pub(super) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
+    let (all, mut found) = (&facts.software.devices, Vec::new());
+    let Some(me) = facts.me().filter(|_| !all.is_empty()) else { return found };
+    let Some(own) = all.iter().find(|device| device.device_id == me.id) else {
+        let cause = "this device installs no software, so tasks with --with use other devices";
+        let advice = "to let it, start its node with `rc-node --allow command,software`";
+        let runs_commands = me.task_types.iter().any(|offered| offered == "command");
+        return Vec::from_iter(runs_commands.then(|| DoctorFinding::note(CHECK, cause, advice)));
+    };
+    if let Some(why) = own.cannot_download.as_ref().filter(|_| all.iter().all(|it| it.cannot_download.is_some())) {
+        let cause = "no device that is online can download software; one with Internet access needs micromamba";
+        found.push(DoctorFinding::note(CHECK, cause, format!("on this device, {why}")));
+    }
+    if !own.has_packages {
+        let cause = format!("no conda packages exist for this device ({}), so it gets only wheels", own.platform);
+        found.push(DoctorFinding::note(CHECK, cause, "install programs yourself, and name them with --provides"));
+    }
+    for activity in facts.software.activities.iter().filter(|activity| activity.device == own.device) {
+        let name = if activity.with.is_empty() { "software".to_owned() } else { activity.with.join(" ") };
+        found.push(if activity.failed {
+            let cause = format!("this device could not install {name}: {}", activity.text);
+            DoctorFinding::note(CHECK, cause, "it tries again for the next task that no other device can run")
+        } else {
+            DoctorFinding::note(CHECK, format!("this device is getting {name}: {}", activity.text), "")
+        });
+    }
+    found
+}

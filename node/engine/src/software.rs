@@ -1,0 +1,187 @@
+//! Brings the software that tasks name in `with` to the devices that run them. Does not know how packages are resolved,
+//! packed or installed, which the crate `software` does.
+//!
+//! 1. A submit finds the *lock* of its request in the catalog ([`locks`]), or has a *source* make one: a device that
+//!    has micromamba and reaches the packages ([`sources`]). The task then requires the permission `software:ID`.
+//! 2. While tasks wait for it, the device that accepted them asks others to install ([`planner`]).
+//! 3. Such a device gets the *pack* for its platform from a device that has it, or from a source ([`packs`]). It
+//!    installs the pack, and lists the permission (`installer`).
+//!
+//! None of these steps is a task, which would wait behind those that fill a device's slots. Each can be repeated by any
+//! device, so the only lasting state is the catalog and the files.
+
+#[cfg(unix)]
+mod installer;
+mod jobs;
+pub(crate) mod locks;
+mod packs;
+pub(crate) mod peers;
+pub(crate) mod planner;
+mod serve;
+pub(crate) mod sources;
+pub(crate) mod wire;
+
+pub(crate) use serve::serve;
+pub use wire::fuzz_decode;
+
+use jobs::SoftwareJobs;
+use locks::LockCache;
+use packs::PackShelf;
+use rc_node_base::network::PeerNetwork;
+use rc_node_config::NodeConfig;
+use rc_node_software::{PackageSources, SoftwarePlatform};
+use rc_node_store::blobs::BlobService;
+use rc_scheduler::{Capacity, DeviceId};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+/// The name of the note with the platform of a device that installs software.
+pub(crate) const PLATFORM_NOTE: &str = "software";
+/// The directories in the data directory for the list of packs, and for the files of micromamba and uv.
+const PACKS_DIR: &str = "software-packs";
+const CACHE_DIR: &str = "software-cache";
+
+/// The installed software of a device that runs commands.
+#[cfg(unix)]
+pub(crate) type LocalEnvironments = Arc<rc_node_software::Environments>;
+/// This system runs no commands.
+#[cfg(not(unix))]
+pub(crate) type LocalEnvironments = std::convert::Infallible;
+
+/// The state of a node's work on software.
+pub(crate) struct SoftwareService {
+    me: DeviceId,
+    network: Arc<dyn PeerNetwork>,
+    signals: Arc<SoftwareSignals>,
+    cache: LockCache,
+    jobs: SoftwareJobs,
+    /// `None` unless the owner allows software.
+    local: Option<LocalSoftware>,
+}
+
+/// The parts that need the owner's permission.
+struct LocalSoftware {
+    sources: PackageSources,
+    /// Whether the last try reached the package sources.
+    has_reached: Mutex<Option<bool>>,
+    extending: tokio::sync::Mutex<()>,
+    shelf: PackShelf,
+    platform: SoftwarePlatform,
+    provides: Vec<String>,
+    #[cfg(unix)]
+    installer: Option<installer::SoftwareInstaller>,
+}
+
+/// The news that the driver has for the service.
+#[derive(Debug, Default)]
+pub(crate) struct SoftwareSignals {
+    /// A task may wait for software, or a device may be able to help now.
+    wake: Notify,
+    /// The last time at which the catalog may have changed.
+    changed_at: Mutex<Option<Instant>>,
+}
+
+/// The part of a device's record that is about software.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct SoftwareOffer {
+    pub(crate) permissions: Vec<String>,
+    pub(crate) notes: BTreeMap<String, String>,
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl std::fmt::Debug for SoftwareService {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SoftwareService")
+    }
+}
+
+impl SoftwareService {
+    /// Reads the list of packs, if the owner allows software.
+    pub(crate) async fn open(
+        config: &NodeConfig,
+        (me, network): (DeviceId, Arc<dyn PeerNetwork>),
+        blobs: &BlobService,
+        environments: Option<LocalEnvironments>,
+    ) -> Result<Arc<Self>, tokio::task::JoinError> {
+        let (settings, data_dir, blobs) = (config.packages.clone(), config.data_dir.clone(), blobs.clone());
+        #[cfg(not(unix))]
+        let None = environments;
+        let open = move || LocalSoftware {
+            sources: PackageSources::new(data_dir.join(CACHE_DIR), settings.micromamba),
+            has_reached: Mutex::default(),
+            extending: tokio::sync::Mutex::default(),
+            shelf: PackShelf::open(data_dir.join(PACKS_DIR), blobs, settings.bytes_max),
+            platform: SoftwarePlatform::detect(),
+            provides: settings.provides,
+            #[cfg(unix)]
+            installer: environments.map(installer::SoftwareInstaller::new),
+        };
+        let is_allowed = config.allow.contains(Capacity::SOFTWARE_PERMISSION);
+        let local = if is_allowed { Some(tokio::task::spawn_blocking(open).await?) } else { None };
+        let (signals, cache, jobs) = Default::default();
+        Ok(Arc::new(Self { me, network, signals, cache, jobs, local }))
+    }
+
+    pub(crate) const fn me(&self) -> DeviceId {
+        self.me
+    }
+
+    pub(crate) const fn signals(&self) -> &Arc<SoftwareSignals> {
+        &self.signals
+    }
+
+    /// The software that this device has, and its notes about other software.
+    pub(crate) fn offer(&self) -> SoftwareOffer {
+        #[cfg(unix)]
+        if let Some(LocalSoftware { installer: Some(installer), platform, .. }) = &self.local {
+            return installer.offer(platform);
+        }
+        SoftwareOffer::default()
+    }
+}
+
+/// Has software installed for waiting tasks, and keeps this device's record current. Dropping it ends all jobs.
+pub(crate) async fn run(node: crate::driver::NodeHandle) {
+    let _jobs = node.software().jobs.stop_on_drop();
+    #[cfg(unix)]
+    tokio::select! {
+        () = planner::run(&node) => {}
+        () = installer::publish_changes(&node) => {}
+    }
+    #[cfg(not(unix))]
+    planner::run(&node).await;
+}
+
+impl SoftwareSignals {
+    /// A task that names software was submitted or retried.
+    pub(crate) fn task_arrived(&self) {
+        self.wake.notify_one();
+    }
+
+    /// A device has connected, or has changed the catalog.
+    pub(crate) fn cluster_changed(&self) {
+        *locked(&self.changed_at) = Some(Instant::now());
+        self.wake.notify_one();
+    }
+
+    fn changed_at(&self) -> Option<Instant> {
+        *locked(&self.changed_at)
+    }
+}
+
+impl SoftwareOffer {
+    /// Replaces the words about software in a record. A device that has withdrawn the permission offers nothing.
+    pub(crate) fn apply(&self, capacity: &mut Capacity) {
+        capacity.permissions.retain(|name| !name.starts_with(Capacity::SOFTWARE_PREFIX));
+        capacity.notes.retain(|name, _| name != PLATFORM_NOTE && !name.starts_with(Capacity::SOFTWARE_PREFIX));
+        if capacity.permissions.contains(Capacity::SOFTWARE_PERMISSION) {
+            capacity.permissions.extend(self.permissions.iter().cloned());
+            capacity.notes.extend(self.notes.clone());
+        }
+    }
+}

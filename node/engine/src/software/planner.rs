@@ -1,0 +1,227 @@
+//! Asks devices to install the software for which tasks wait: one device for each task, the best first. Does nothing
+//! while this device has no open task with software.
+
+use super::locks::LockCatalog;
+use super::peers;
+use super::wire::{CallOutcome, SoftwareAnswer, SoftwareCall};
+use crate::driver::NodeHandle;
+use futures_util::future::join_all;
+use rc_node_model::software_notes::SoftwareNote;
+use rc_scheduler::{BlobHash, DeviceId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The pause between two looks doubles while nothing is to be done.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+/// The least pause, in which further submits share one look; with many tasks, a multiple of the time that a look takes.
+const REST_MIN: Duration = Duration::from_millis(50);
+const REST_FACTOR: u32 = 20;
+/// Tasks wait this long for devices that have the software, before more install it.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Time for the record of a device to show that it was asked.
+const ANSWER_TIME: Duration = Duration::from_secs(3);
+/// The pause before devices that have failed are asked again; it doubles.
+const RETRY_MIN: Duration = Duration::from_secs(3);
+const RETRY_MAX: Duration = Duration::from_secs(900);
+
+/// Waiting tasks with the same software and the same requirements.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SoftwareDemand {
+    pub(crate) id: String,
+    /// The tasks that could start; 0 if all wait for other tasks.
+    pub(crate) tasks: usize,
+    /// A number that grows when a user submits or retries one of them.
+    pub(crate) newest: u64,
+    /// The devices that could run them with the software, the best first.
+    pub(crate) devices: Vec<FittingDevice>,
+}
+
+/// A device that could run the tasks of a demand.
+#[derive(Clone, Debug)]
+pub(crate) struct FittingDevice {
+    pub(crate) id: DeviceId,
+    pub(crate) free_slots: usize,
+    pub(crate) is_ready: bool,
+    pub(crate) note: Option<SoftwareNote>,
+}
+
+/// The memory about a lock for which tasks wait.
+struct WantedLock {
+    since: Instant,
+    newest: u64,
+    asked: BTreeMap<DeviceId, Instant>,
+    retried_at: Instant,
+    retry_pause: Duration,
+}
+
+/// The devices to ask, each with whether it should try again after a lasting failure.
+type InstallOrders = Vec<(DeviceId, bool)>;
+
+impl WantedLock {
+    const fn new(now: Instant) -> Self {
+        Self { since: now, newest: 0, asked: BTreeMap::new(), retried_at: now, retry_pause: RETRY_MIN }
+    }
+
+    /// `changed_at` is the last time that a device connected, which may have the pack.
+    fn choose(&mut self, demands: &[&SoftwareDemand], now: Instant, changed_at: Option<Instant>) -> InstallOrders {
+        let newest = demands.iter().map(|demand| demand.newest).fold(self.newest, u64::max);
+        let is_new = std::mem::replace(&mut self.newest, newest) < newest;
+        if changed_at.is_some_and(|at| at > self.retried_at) {
+            self.retry_pause = RETRY_MIN;
+        }
+        let (is_retry_due, mut orders) = (now >= self.retried_at + self.retry_pause, Vec::new());
+        self.asked.retain(|_, at| now < *at + ANSWER_TIME);
+        for demand in demands {
+            let (mut covered, mut has_ready) = (0, false);
+            let (mut fresh, mut failed) = (Vec::new(), Vec::new());
+            for device in &demand.devices {
+                match &device.note {
+                    _ if device.is_ready => (covered, has_ready) = (covered + device.free_slots, true),
+                    Some(note) if note.has_given_up() => failed.push(device.id),
+                    None if !self.asked.contains_key(&device.id) => fresh.push(device),
+                    _ => covered += 1,
+                }
+            }
+            if has_ready && now < self.since + PATIENCE {
+                continue;
+            }
+            // Installing takes a while, so one device prepares for tasks that still wait for others.
+            let wanted = demand.tasks.max(usize::from(!has_ready)).saturating_sub(covered);
+            fresh.retain(|device| device.free_slots > 0 || !has_ready);
+            fresh.truncate(wanted);
+            let again = is_new && !has_ready && covered + fresh.len() == 0;
+            if fresh.len() < wanted && (again || is_retry_due) {
+                orders.extend(failed.into_iter().map(|device| (device, again)));
+            }
+            for device in fresh {
+                self.asked.insert(device.id, now);
+                orders.push((device.id, false));
+            }
+        }
+        if is_retry_due {
+            (self.retried_at, self.retry_pause) = (now, (2 * self.retry_pause).min(RETRY_MAX));
+        }
+        orders
+    }
+}
+
+/// Runs until the node stops.
+pub(super) async fn run(node: &NodeHandle) {
+    let (software, mut wanted, mut pause) = (node.software(), BTreeMap::<String, WantedLock>::new(), PAUSE_MIN);
+    loop {
+        let Ok(looked) = node.software_demands().await else { return };
+        let Some((demands, look_time)) = looked else {
+            wanted.clear();
+            software.signals.wake.notified().await;
+            pause = PAUSE_MIN;
+            continue;
+        };
+        let (now, mut by_lock) = (Instant::now(), BTreeMap::<&str, Vec<&SoftwareDemand>>::new());
+        for demand in &demands {
+            by_lock.entry(&demand.id).or_default().push(demand);
+        }
+        wanted.retain(|id, _| by_lock.contains_key(id.as_str()));
+        for (id, demands) in by_lock {
+            let lock = wanted.entry(id.to_owned()).or_insert_with(|| WantedLock::new(now));
+            let orders = lock.choose(&demands, now, software.signals.changed_at());
+            if !orders.is_empty() {
+                pause = PAUSE_MIN;
+                let key = format!("order {id} {orders:?}");
+                software.jobs.start(key, |_| order(node.clone(), id.to_owned(), orders));
+            }
+        }
+        sleep(REST_MIN.max(look_time * REST_FACTOR)).await;
+        let is_woken = timeout(pause, software.signals.wake.notified()).await.is_ok();
+        pause = if is_woken { PAUSE_MIN } else { (2 * pause).min(PAUSE_MAX) };
+    }
+}
+
+async fn order(node: NodeHandle, id: String, orders: InstallOrders) -> CallOutcome {
+    let lock = match LockCatalog::list(&node).await?.by_id(&id) {
+        Some(stored) => Some(stored.blob),
+        None => beside_a_pack(&node, &id).await,
+    };
+    let mut sent = Vec::new();
+    for (device, again) in orders {
+        let (node, call) = (&node, SoftwareCall::Install { id: id.clone(), lock, again });
+        sent.push(async move { peers::ask(node, device, &call).await });
+    }
+    // The records of the devices tell the outcomes.
+    join_all(sent).await;
+    Ok(SoftwareAnswer::Done)
+}
+
+/// The blob of a lock whose entry is gone, or on devices that are offline.
+async fn beside_a_pack(node: &NodeHandle, id: &str) -> Option<BlobHash> {
+    let members = peers::members(node).await.ok()?;
+    let devices = peers::survey(node, &members).await;
+    let is_trusted = peers::trust(node);
+    let trusted = devices.into_iter().filter(|(peer, _)| is_trusted(peer.id));
+    let mut packs = trusted.filter_map(|(_, status)| status).flat_map(|status| status.packs);
+    packs.find_map(|(_, lock)| (lock.id == id).then_some(lock.blob))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A device for each letter: `-` lacks the software, `i` installs it, `f` has failed, `r` is ready with one free
+    /// slot, `b` is ready and busy, and `x` is busy without the software.
+    fn demand(tasks: usize, newest: u64, devices: &str) -> SoftwareDemand {
+        let device = |(number, state): (u8, char)| FittingDevice {
+            id: DeviceId([number; 16]),
+            free_slots: usize::from(!"bx".contains(state)),
+            is_ready: "rb".contains(state),
+            note: match state {
+                'i' => Some(SoftwareNote::Preparing(String::new())),
+                'f' => Some(SoftwareNote::Failed(String::new())),
+                _ => None,
+            },
+        };
+        SoftwareDemand { id: String::new(), tasks, newest, devices: (0..).zip(devices.chars()).map(device).collect() }
+    }
+
+    /// The numbers of the devices that are asked, with `!` for "again".
+    fn asked(lock: &mut WantedLock, demand: &SoftwareDemand, ms: u64) -> String {
+        let orders = lock.choose(&[demand], lock.since + Duration::from_millis(ms), None);
+        orders.iter().map(|(device, again)| format!("{}{}", device.0[0], if *again { "!" } else { "" })).collect()
+    }
+
+    #[test]
+    fn one_device_installs_for_each_waiting_task() {
+        for (tasks, devices, ms, expected) in [
+            (1, "---", 0, "0"),
+            (2, "---", 0, "01"),
+            (9, "-i-", 0, "02"),
+            (1, "-i-", 0, ""),
+            (0, "---", 0, "0"),
+            (0, "-b-", 2_000, ""),
+            (1, "f--", 0, "1"),
+            (1, "-r-", 2_000, ""),
+            (1, "-b-", 500, ""),
+            (1, "xb-", 2_000, "2"),
+            (1, "x", 0, "0"),
+            (1, "ff", 0, "0!1!"),
+        ] {
+            let found = asked(&mut WantedLock::new(Instant::now()), &demand(tasks, 1, devices), ms);
+            assert_eq!(found, expected, "{tasks} tasks, {devices}, after {ms} ms");
+        }
+    }
+
+    #[test]
+    fn a_device_that_was_asked_counts_until_its_record_could_show_it() {
+        let (mut lock, demand) = (WantedLock::new(Instant::now()), demand(1, 1, "--"));
+        assert_eq!([0, 1_000, 3_000].map(|ms| asked(&mut lock, &demand, ms)), ["0", "", "0"]);
+    }
+
+    #[test]
+    fn failed_devices_are_asked_ever_more_rarely_and_again_for_a_new_task() {
+        let mut lock = WantedLock::new(Instant::now());
+        assert_eq!(asked(&mut lock, &demand(1, 1, "-"), 0), "0");
+        let retries = (1..100).filter(|seconds| asked(&mut lock, &demand(1, 1, "f"), seconds * 1_000) == "0");
+        assert_eq!(Vec::from_iter(retries), [3, 9, 21, 45, 93]);
+        assert_eq!(asked(&mut lock, &demand(2, 2, "f"), 100_000), "0!");
+    }
+}

@@ -1,0 +1,240 @@
+//! Answers the calls of other devices, and of this one. A source resolves and packs here.
+
+use super::jobs::JobProgress;
+use super::locks::{self, LockCatalog, RequestedLock, StoredLock};
+use super::wire::{self, CallOutcome, DeviceSoftware, LockRef, SoftwareAnswer, SoftwareCall, SoftwareFailure};
+use super::{LocalSoftware, locked, peers};
+use crate::driver::NodeHandle;
+use futures_util::future::BoxFuture;
+use rc_node_base::clock;
+use rc_node_base::network::PeerStream;
+use rc_node_model::catalog::LockRecord;
+use rc_node_model::software_request::SoftwareRequest;
+use rc_node_software::{SoftwareError, SoftwareLock, SoftwarePlatform};
+use rc_scheduler::DeviceId;
+use std::collections::BTreeSet;
+
+/// Most platforms of a lock.
+const PLATFORMS_MAX: usize = 32;
+
+/// Answers one call of another member, whose kind was already read.
+pub(crate) async fn serve(node: NodeHandle, peer: DeviceId, stream: Box<dyn PeerStream>) {
+    if let Err(error) = wire::answer(stream, |call| answer(node, peer, call)).await {
+        tracing::debug!(%peer, %error, "could not answer another device about software");
+    }
+}
+
+/// The future is boxed, because an answer may lead to further calls.
+pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> BoxFuture<'static, CallOutcome> {
+    Box::pin(async move {
+        let (software, is_trusted) = (node.software(), peers::trust(&node)(from));
+        match call {
+            SoftwareCall::Status => Ok(SoftwareAnswer::Status(Box::new(status(&node)?))),
+            SoftwareCall::Extend { id, platform } => {
+                let job = |progress| extend(node.clone(), id.clone(), platform.clone(), progress);
+                let end = software.jobs.start(format!("{id} {platform}"), job);
+                end.wait().await
+            }
+            SoftwareCall::Pack { lock, platform } => {
+                // A guest gets the packs of the catalog's locks, and not of its own.
+                let lock = if is_trusted { lock } else { stored(&node, &lock.id).await?.reference() };
+                pack(&node, lock, platform).await
+            }
+            SoftwareCall::Resolve { with, replaces } if peers::may_submit(&node, from) => {
+                may_download(&node, from == software.me).await?;
+                let name = locks::name_of(&with);
+                let end = software.jobs.start(name, |progress| resolve(node.clone(), with, replaces, progress));
+                end.wait().await
+            }
+            SoftwareCall::Resolve { .. } => Err(wrong_role()),
+            _ if !is_trusted => Err(wrong_role()),
+            #[cfg(unix)]
+            SoftwareCall::Install { id, lock, again } => super::installer::begin(&node, id, lock, again).await,
+            #[cfg(not(unix))]
+            SoftwareCall::Install { .. } => Err(SoftwareFailure::of_device("it runs no commands")),
+            SoftwareCall::Changed { removed } => {
+                software.signals.cluster_changed();
+                if let Some(local) = software.local.as_ref().filter(|_| !removed.is_empty()) {
+                    local.shelf.remove(&removed).await;
+                    #[cfg(unix)]
+                    super::installer::remove(&node, &removed).await;
+                }
+                Ok(SoftwareAnswer::Done)
+            }
+        }
+    })
+}
+
+fn wrong_role() -> SoftwareFailure {
+    SoftwareFailure::of_device("the role of the device that asks does not allow this")
+}
+
+fn not_allowed() -> SoftwareFailure {
+    SoftwareFailure::of_device("its owner does not allow software")
+}
+
+fn local(node: &NodeHandle) -> Result<&LocalSoftware, SoftwareFailure> {
+    node.software().local.as_ref().ok_or_else(not_allowed)
+}
+
+fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
+    let (local, jobs) = (local(node)?, &node.software().jobs);
+    let status = DeviceSoftware {
+        platform: Some(local.platform.clone()),
+        cannot_download: local.sources.micromamba().err().map(|error| error.to_string()),
+        has_reached: *locked(&local.has_reached),
+        provides: local.provides.clone(),
+        installed: Vec::new(),
+        packs: local.shelf.list(),
+        jobs: jobs.keys(),
+        activities: jobs.activities(),
+    };
+    #[cfg(unix)]
+    if let Some(installer) = &local.installer {
+        return Ok(installer.described(status));
+    }
+    Ok(status)
+}
+
+/// A device downloads while its owner lets it work, and at any time for its own user.
+async fn may_download(node: &NodeHandle, is_for_own_user: bool) -> Result<(), SoftwareFailure> {
+    let own = peers::own(node).await?;
+    if !own.allows {
+        return Err(not_allowed());
+    }
+    match own.blocked.filter(|_| !is_for_own_user) {
+        Some(why) if local(node)?.sources.micromamba().is_ok() => Err(SoftwareFailure::of_device(why)),
+        _ => Ok(()),
+    }
+}
+
+async fn may_download_for(node: &NodeHandle, id: &str) -> Result<(), SoftwareFailure> {
+    may_download(node, node.software_in_use().await?.get(id) == Some(&true)).await
+}
+
+/// Notes whether the package sources have answered.
+fn noted<T>(local: &LocalSoftware, outcome: Result<T, SoftwareError>) -> Result<T, SoftwareError> {
+    match &outcome {
+        Ok(_) | Err(SoftwareError::Unsolvable(_)) => *locked(&local.has_reached) = Some(true),
+        Err(SoftwareError::Unreachable(_)) => *locked(&local.has_reached) = Some(false),
+        Err(_) => {}
+    }
+    outcome
+}
+
+async fn stored(node: &NodeHandle, id: &str) -> Result<StoredLock, SoftwareFailure> {
+    let unknown = || SoftwareFailure::of_device("no device that is online has the software's list of versions");
+    LockCatalog::list(node).await?.by_id(id).cloned().ok_or_else(unknown)
+}
+
+async fn resolve(
+    node: NodeHandle,
+    with: SoftwareRequest,
+    replaces: Option<String>,
+    progress: JobProgress,
+) -> CallOutcome {
+    let name = locks::name_of(&with);
+    let other = |catalog: &LockCatalog| {
+        catalog.current(&name).map(StoredLock::reference).filter(|current| Some(&current.id) != replaces.as_ref())
+    };
+    if let Some(current) = other(&LockCatalog::list(&node).await?) {
+        return Ok(SoftwareAnswer::Lock(current));
+    }
+    progress.name(with.entries(), None);
+    let lock = solve(&node, &with, &progress).await?;
+    let catalog = LockCatalog::list(&node).await?;
+    let same = catalog.current(&name).filter(|current| current.record.id == lock.id).map(StoredLock::reference);
+    if let Some(current) = other(&catalog).or(same) {
+        return Ok(SoftwareAnswer::Lock(current));
+    }
+    let (earlier, id) = (catalog.of_request(&name), lock.id.clone());
+    // An id that comes back keeps the platforms that were added to it.
+    let (platforms, blob) = match earlier.iter().find(|known| known.record.id == id) {
+        Some(known) => (known.record.platforms, known.blob),
+        None => (lock.sections.len(), RequestedLock { with, lock }.put(node.blobs()).await?),
+    };
+    let generation = earlier.first().map_or(0, |newest| newest.record.generation.saturating_add(1));
+    let resolved_ms = clock::now().wall_ms;
+    let record = LockRecord { id: id.clone(), generation, resolved_ms, platforms, is_removed: false };
+    locks::add(&node, &name, &[(record, blob)]).await?;
+    peers::announce(&node, Vec::new()).await?;
+    tracing::info!(software = id, "chose the versions of software");
+    Ok(SoftwareAnswer::Lock(LockRef { id, blob }))
+}
+
+/// Chooses versions for the platforms of all members. Software that an owner provides needs none.
+async fn solve(
+    node: &NodeHandle,
+    with: &SoftwareRequest,
+    progress: &JobProgress,
+) -> Result<SoftwareLock, SoftwareFailure> {
+    let (local, members) = (local(node)?, peers::members(node).await?);
+    let platforms: BTreeSet<_> = members.iter().filter_map(|peer| peer.platform.clone()).collect();
+    let platforms: Vec<_> = platforms.into_iter().take(PLATFORMS_MAX).collect();
+    if platforms.is_empty() {
+        let why = "no device runs commands with software; start the node of one with `--allow command,software`";
+        return Err(SoftwareFailure::of_device(why));
+    }
+    let report = |step| progress.report(step);
+    let solved = local.sources.resolve(with.conda(), with.pip(), with.constraints(), &platforms, &report).await;
+    let error = match noted(local, solved) {
+        Ok(lock) => return Ok(lock),
+        Err(error) => error,
+    };
+    let provides = |status: &DeviceSoftware| with.entries().iter().all(|entry| status.provides.contains(entry));
+    let is_provided =
+        peers::survey(node, &members).await.iter().any(|(_, status)| status.as_ref().is_some_and(provides));
+    // Another source may do better than one that reaches nothing.
+    if is_provided && matches!(error, SoftwareError::Unsolvable(_) | SoftwareError::NoMicromamba(_)) {
+        // Other devices add their platforms when they need them.
+        return Ok(SoftwareLock::new(with.conda(), with.pip(), with.constraints(), Vec::new()));
+    }
+    Err(error.into())
+}
+
+async fn extend(node: NodeHandle, id: String, platform: SoftwarePlatform, progress: JobProgress) -> CallOutcome {
+    let local = local(&node)?;
+    // Two extensions at once would each lack the platform of the other.
+    let _turn = local.extending.lock().await;
+    let known = stored(&node, &id).await?;
+    let RequestedLock { with, lock } = RequestedLock::load(node.blobs(), &known.reference()).await?;
+    if lock.section(&platform).is_some() {
+        return Ok(SoftwareAnswer::Lock(known.reference()));
+    } else if lock.sections.len() >= PLATFORMS_MAX {
+        return Err(SoftwareFailure::of_device("the software has too many platforms; run `rc-node software update`"));
+    }
+    may_download_for(&node, &id).await?;
+    progress.name(with.entries(), Some(&id));
+    let report = |step| progress.report(step);
+    let lock = noted(local, local.sources.extend(&lock, &[platform], &report).await)?;
+    let record = LockRecord { platforms: lock.sections.len(), ..known.record };
+    let blob = RequestedLock { with, lock }.put(node.blobs()).await?;
+    locks::add(&node, &known.name, &[(record, blob)]).await?;
+    Ok(SoftwareAnswer::Lock(LockRef { id, blob }))
+}
+
+async fn pack(node: &NodeHandle, from: LockRef, platform: SoftwarePlatform) -> CallOutcome {
+    let (shelf, pin) = (&local(node)?.shelf, node.blobs().pin([from.blob]));
+    let RequestedLock { with, lock } = RequestedLock::load(node.blobs(), &from).await?;
+    let no_section = || SoftwareFailure::of_device(format!("no versions were chosen for {platform}"));
+    let digest = lock.section(&platform).ok_or_else(no_section)?.digest();
+    if let Some(root) = shelf.root_of(&digest) {
+        return Ok(SoftwareAnswer::Pack(root));
+    }
+    may_download_for(node, &from.id).await?;
+    let own = node.clone();
+    let end = node.software().jobs.start(digest.clone(), |progress| async move {
+        let (local, _pin) = (local(&own)?, pin);
+        if let Some(root) = local.shelf.root_of(&digest) {
+            return Ok(SoftwareAnswer::Pack(root));
+        }
+        local.sources.micromamba()?;
+        progress.name(with.entries(), Some(&from.id));
+        let (dir, report) = (local.shelf.scratch().await?, |step| progress.report(step));
+        noted(local, local.sources.pack(&lock, &platform, &dir.pack(), &report).await)?;
+        let root = local.shelf.store(&dir, from, digest).await?;
+        tracing::info!(software = lock.id, %platform, "downloaded software for the cluster");
+        Ok(SoftwareAnswer::Pack(root))
+    });
+    end.wait().await
+}

@@ -1,0 +1,95 @@
+//! Finds a device that resolves or packs software. All devices try the others in the same order, so that simultaneous
+//! requests meet at one of them, which does the work once.
+
+use super::peers::{self, SoftwarePeer};
+use super::wire::{CallOutcome, DeviceSoftware, FailureKind, SoftwareCall, SoftwareFailure};
+use crate::driver::NodeHandle;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Time for a device that was lost to come back, if no other one can do the work.
+const RETURN_TIME_MAX: Duration = Duration::from_secs(20);
+const RETURN_PAUSE: Duration = Duration::from_millis(500);
+/// Most devices that a message names.
+const NAMED_MAX: usize = 3;
+
+/// Asks one device after the other. `key` names the work, and `asking` hears of each device that has yet to do it.
+pub(crate) async fn ask_sources(
+    node: &NodeHandle,
+    key: &str,
+    call: &SoftwareCall,
+    asking: &(dyn Fn(&str) + Sync),
+) -> CallOutcome {
+    let (mut failures, mut lost_at) = (BTreeMap::new(), None);
+    let is_lost = |(_, failure): &(String, SoftwareFailure)| failure.kind == FailureKind::Lost;
+    loop {
+        let members = peers::members(node).await?;
+        let mut devices = peers::survey(node, &members).await;
+        let is_trusted = peers::trust(node);
+        devices.retain(|(peer, _)| is_trusted(peer.id) && failures.get(&peer.id).is_none_or(is_lost));
+        devices.sort_by_cached_key(|(peer, status)| {
+            (Reverse(status.as_ref().map(|status| promise(status, key))), place(peer, key))
+        });
+        for (peer, status) in devices {
+            let outcome = match status {
+                Some(status) => {
+                    if !has_pack(&status, key) && status.cannot_download.is_none() {
+                        asking(&peer.name);
+                    }
+                    peers::ask(node, peer.id, call).await
+                }
+                None => Err(SoftwareFailure::new(FailureKind::Lost, "it does not answer")),
+            };
+            match outcome {
+                Err(failure) if failure.kind != FailureKind::Mistake => {
+                    failures.insert(peer.id, (peer.name, failure));
+                }
+                outcome => return outcome,
+            }
+        }
+        if !failures.values().any(is_lost) || lost_at.get_or_insert_with(Instant::now).elapsed() > RETURN_TIME_MAX {
+            return Err(nobody(failures.into_values().collect(), &members));
+        }
+        sleep(RETURN_PAUSE).await;
+    }
+}
+
+fn has_pack(status: &DeviceSoftware, key: &str) -> bool {
+    status.packs.iter().any(|(digest, _)| digest == key)
+}
+
+/// The more a device promises, the earlier it is asked: one without Internet may take long to find that out.
+fn promise(status: &DeviceSoftware, key: &str) -> [bool; 5] {
+    let (is_working, reached) = (status.jobs.iter().any(|job| job == key), status.has_reached);
+    [has_pack(status, key), status.cannot_download.is_none(), reached != Some(false), is_working, reached == Some(true)]
+}
+
+fn place(peer: &SoftwarePeer, key: &str) -> [u8; 32] {
+    *blake3::Hasher::new().update(key.as_bytes()).update(&peer.id.0).finalize().as_bytes()
+}
+
+/// Says why no device has done the work, and what would help.
+fn nobody(mut failures: Vec<(String, SoftwareFailure)>, members: &[SoftwarePeer]) -> SoftwareFailure {
+    failures.sort_by(|(one, a), (other, b)| (a.kind, one).cmp(&(b.kind, other)));
+    let mut message = match failures.first() {
+        None => "no device that is online downloads software for the cluster; start the node of one with \
+                 `rc-node --allow command,software`"
+            .to_owned(),
+        Some((name, failure)) if failure.kind == FailureKind::NoMicromamba => {
+            format!("no device that is online and allows software has micromamba; {name}: {}", failure.message)
+        }
+        Some(_) => {
+            let tried = failures.iter().filter(|(_, failure)| failure.kind != FailureKind::NoMicromamba);
+            let tried = tried.take(NAMED_MAX).map(|(name, failure)| format!("{name}: {}", failure.message));
+            format!("no device can download the packages; {}", Vec::from_iter(tried).join("; "))
+        }
+    };
+    let offline = members.iter().filter(|peer| peer.allows && !peer.is_online).take(NAMED_MAX);
+    let offline = Vec::from_iter(offline.map(|peer| peer.name.as_str()));
+    if !offline.is_empty() {
+        message = format!("{message}; offline: {}", offline.join(", "));
+    }
+    SoftwareFailure::of_device(message)
+}

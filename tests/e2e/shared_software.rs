@@ -1,0 +1,332 @@
+//! The way of `--with` through a cluster: one lock for a request, one download for a platform, and the devices that
+//! install. The test channel is the only source.
+
+use crate::channel::TestChannel;
+use crate::device::Device;
+use crate::trio::{PATIENCE, Trio, address, device};
+use crate::wait::until;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+pub const WITHOUT_MICROMAMBA: [&str; 4] = ["--allow", "command,software", "--micromamba", "/nowhere/micromamba"];
+
+/// Starts a device's programs with these variables.
+fn set_variables(node: &mut Device, variables: &[(String, String)]) {
+    let words: Vec<_> = variables.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let prefix: Vec<_> = ["env"].into_iter().chain(words.iter().map(String::as_str)).collect();
+    let flags = std::mem::take(&mut node.flags);
+    *node = Device::new(node.dir.parent().expect("a directory"), &node.name, &prefix);
+    node.flags = flags;
+}
+
+/// Makes `attic` a device that downloads and runs no commands, and lets the others run commands without micromamba.
+pub fn assign_part(node: &mut Device, channel: &TestChannel) {
+    if node.name == "attic" {
+        set_variables(node, &channel.variables());
+        node.flags.extend(["--allow", "software"].map(String::from));
+    } else {
+        node.flags.extend(WITHOUT_MICROMAMBA.map(String::from));
+    }
+}
+
+fn cluster(channel: &TestChannel) -> Trio {
+    Trio::start_with(&[], |node| assign_part(node, channel))
+}
+
+/// Starts a further device, which must see `count` devices.
+fn join(mut late: Device, member: &Device, count: usize) -> Device {
+    late.join(&member.ticket());
+    late.flags.extend(["--peer".to_owned(), address(member)]);
+    late.start();
+    for node in [&late, member] {
+        until("it has joined", PATIENCE, || {
+            Some(node.sees()).filter(|seen| seen.len() == count).ok_or_else(String::new)
+        });
+    }
+    late
+}
+
+fn call(node: &Device, method: &str, path: &str, body: &Value) -> Value {
+    let body = if body.is_null() { String::new() } else { body.to_string() };
+    node.api().call(method, path, &body, PATIENCE).expect("an answer").json()
+}
+
+/// A request for a task that runs a line with software.
+pub fn task(with: &[&str], line: &str) -> Value {
+    json!({"task_type": "command", "payload": {"command": line, "with": with}})
+}
+
+pub fn submit(node: &Device, request: &Value) -> String {
+    let accepted = call(node, "POST", "/v1/tasks", request);
+    accepted["task_id"].as_str().unwrap_or_else(|| panic!("{accepted:#}")).to_owned()
+}
+
+/// The output of a task, once it has ended.
+pub fn output(node: &Device, id: &str) -> String {
+    let ended = node.result(id, PATIENCE);
+    ended["result"]["stdout"].as_str().unwrap_or_else(|| panic!("{ended:#}")).trim().to_owned()
+}
+
+fn run(node: &Device, request: &Value) -> String {
+    output(node, &submit(node, request))
+}
+
+fn on(device: &str, mut request: Value) -> Value {
+    request["requirements"] = json!({"only_devices": [device]});
+    request
+}
+
+fn listed(node: &Device) -> Value {
+    node.get("/v1/software").expect("a list")
+}
+
+fn installed(software: &Value) -> Vec<&str> {
+    software["installed"].as_array().into_iter().flatten().filter_map(|it| it["device"].as_str()).collect()
+}
+
+/// Waits until a task waits with this code, and returns the words.
+fn waits_with(node: &Device, id: &str, code: &str) -> String {
+    let look = || {
+        let shown = node.show(id)?;
+        let text = shown["cause"]["text"].as_str().filter(|_| shown["cause"]["code"] == code);
+        text.map(str::to_owned).ok_or_else(|| format!("{shown:#}"))
+    };
+    until(code, PATIENCE, look).0
+}
+
+#[test]
+fn software_is_downloaded_once_and_then_comes_from_other_devices() {
+    let mut channel = TestChannel::start();
+    let mut trio = cluster(&channel);
+    let barn = &trio.nodes[1];
+    let mistyped = barn.say(&["exec", "--with", "helo", "--", "hello"]);
+    assert!(mistyped.code == 2 && mistyped.err.contains("helo"), "{mistyped:?}");
+
+    // The user sees the download while it stalls.
+    channel.control(&["stall hello-2.0"]);
+    let first = submit(barn, &task(&["hello", "large"], "hello"));
+    until("the download shows", PATIENCE, || {
+        let (list, cause) = (listed(barn), waits_with(barn, &first, "preparing_software"));
+        let downloads = |it: &Value| it["device"] == "attic" && it["bytes_total"].as_u64() > Some(4 << 20);
+        let shows = list["activities"].as_array().into_iter().flatten().any(downloads);
+        (shows && cause.ends_with("is waiting for attic to download the software"))
+            .then_some(())
+            .ok_or(format!("{cause} {list:#}"))
+    });
+    channel.control(&[]);
+    assert_eq!(output(barn, &first), "hello 2.0");
+    assert_eq!(installed(&listed(barn)["software"][0]).len(), 1, "one task needs one device");
+    assert_eq!(barn.json(&["show", "last"])["task_id"], first.as_str());
+    for (verb, word) in [("ps", "software_lock"), ("peers", "software:"), ("stats", "software")] {
+        assert!(!trio.nodes[0].json(&[verb]).to_string().contains(word), "{verb}");
+    }
+
+    let requests = channel.requests().len();
+    let all = trio.nodes[2].say(&["exec", "--all", "--with", "large", "--with", "hello", "--", "hello"]);
+    assert_eq!(all.out.matches("hello 2.0").count(), 2, "{all:?}");
+    let list = listed(&trio.nodes[0]);
+    let [software] = &list["software"].as_array().expect("a list")[..] else { panic!("{list:#}") };
+    assert_eq!((installed(software), &software["with"]), (vec!["barn", "cellar"], &json!(["hello", "large"])));
+    let packages = software["platforms"][0]["packages"].as_array().expect("packages");
+    assert!(packages.contains(&json!({"name": "libgreet", "version": "2.0", "pip": false})), "{software:#}");
+    assert_eq!((channel.requests().len(), channel.downloads("hello"), channel.downloads("large")), (requests, 1, 1));
+
+    // One device with the pack is left, after a restart and after its store was pruned.
+    channel.stop();
+    trio.nodes.iter_mut().for_each(Device::kill);
+    trio.nodes[1].start();
+    assert_eq!(trio.nodes[1].say(&["blob", "prune"]).code, 0);
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let den = join(device(&dir, "den", &WITHOUT_MICROMAMBA), &trio.nodes[1], 2);
+    assert_eq!(run(&den, &on("den", task(&["hello", "large"], "hello"))), "hello 2.0");
+}
+
+#[test]
+fn accepted_tasks_keep_their_versions_through_update_and_removal() {
+    let channel = TestChannel::start();
+    channel.control(&["hide -2.0-"]);
+    let trio = cluster(&channel);
+    let [attic, barn, cellar] = &trio.nodes[..] else { unreachable!() };
+    let hello = on("barn", task(&["hello"], "hello"));
+    let mut keyed = hello.clone();
+    keyed["idempotency_key"] = "once".into();
+    let batch = |node: &Device| {
+        let (body, key) = (json!({"tasks": [hello, hello]}).to_string(), "Idempotency-Key: pair\r\n");
+        node.api().call_with("POST", "/v1/batches", key, &body, PATIENCE).expect("an answer").json()["task_ids"].clone()
+    };
+    let (once, pair) = (submit(cellar, &keyed), batch(cellar));
+    assert_eq!(output(cellar, &once), "hello 1.0");
+    let mut failing = on("barn", task(&["hello"], "hello; exit 1"));
+    failing["requirements"]["max_retries"] = 0.into();
+    let failed = submit(cellar, &failing);
+    assert_eq!(output(cellar, &failed), "hello 1.0");
+    let schedule = json!({"name": "yearly", "when": "@yearly", "task": hello});
+    assert_eq!(call(cellar, "POST", "/v1/schedules", &schedule)["name"], "yearly");
+    let scheduled = || {
+        let started = call(cellar, "POST", "/v1/schedules/yearly/run", &Value::Null);
+        output(cellar, started["task_id"].as_str().expect("a task"))
+    };
+
+    channel.control(&[]);
+    assert_eq!([run(attic, &hello), scheduled()], ["hello 1.0"; 2], "a new release changes nothing");
+    let updated = call(barn, "POST", "/v1/software/hello/update", &Value::Null);
+    assert_eq!((&updated["before"]["current"], &updated["now"]["current"]), (&json!(false), &json!(true)));
+    assert_eq!([run(cellar, &hello), scheduled()], ["hello 2.0"; 2]);
+    let again = call(barn, "POST", "/v1/software/hello/update", &Value::Null);
+    assert_eq!([&again["before"]["id"], &again["now"]["id"]], [&updated["now"]["id"]; 2]);
+    assert!(pair.is_array() && (submit(attic, &keyed), batch(attic)) == (once.clone(), pair.clone()), "{pair}");
+
+    assert_eq!(call(attic, "DELETE", "/v1/software/hello", &Value::Null)["id"], updated["now"]["id"]);
+    assert_eq!(listed(barn)["software"], json!([]));
+    assert_eq!(call(attic, "DELETE", "/v1/software/hello", &Value::Null)["code"], "software_not_found");
+    assert_eq!(submit(barn, &keyed), once);
+    let installs = || barn.log().matches("installed software").count();
+    assert_eq!(installs(), 2);
+    assert_eq!(cellar.say(&["retry", &failed]).code, 0);
+    until("the lost pack is made again", PATIENCE, || (installs() == 3).then_some(()).ok_or_else(|| barn.log()));
+    assert_eq!(output(cellar, &failed), "hello 1.0");
+}
+
+#[test]
+fn flows_plans_and_all_parts_of_a_large_batch_name_the_lock() {
+    let channel = TestChannel::start();
+    let trio = cluster(&channel);
+    let attic = &trio.nodes[0];
+    let plan = call(attic, "POST", "/v1/plan", &task(&["hello"], "hello"));
+    assert_eq!(plan["task"]["cause"]["code"], "preparing_software", "{plan:#}");
+    let mut second = task(&["hello"], "hello");
+    second["after"] = json!(["first"]);
+    let flow = call(attic, "POST", "/v1/flows", &json!({"tasks": {"first": {"task_type": "echo"}, "second": second}}));
+    assert_eq!(output(attic, flow["task_ids"][1].as_str().unwrap_or_else(|| panic!("{flow:#}"))), "hello 2.0");
+    assert!(flow["unfit"].as_array().is_none_or(Vec::is_empty), "{flow:#}");
+
+    // The mistake stands in the second part.
+    let mut lines = vec!["{}".to_owned()];
+    lines.extend(std::iter::repeat_n(r#"{"task_type":"echo"}"#.to_owned(), 10_000));
+    lines.push(task(&["helo"], "hello").to_string());
+    let kind = "Content-Type: application/jsonl\r\n";
+    let refused = attic.api().call_with("POST", "/v1/batches", kind, &lines.join("\n"), PATIENCE).expect("an answer");
+    let detail = refused.json()["detail"].to_string();
+    assert!(detail.contains("tasks[10000]") && detail.contains("helo"), "{detail}");
+}
+
+#[test]
+fn the_user_is_told_what_the_cluster_lacks() {
+    let mut channel = TestChannel::start();
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &[]);
+    set_variables(&mut node, &channel.variables());
+    let own_flags = node.flags.len();
+    let restart = |node: &mut Device, flags: &[&str]| {
+        if node.is_alive() {
+            node.kill();
+        }
+        node.flags.splice(own_flags.., flags.iter().map(ToString::to_string));
+        node.start();
+    };
+    let fails_with = |node: &Device, with: &str, words: &str| {
+        let said = node.say(&["exec", "--with", with, "--", "true"]);
+        assert!(![0, 2].contains(&said.code) && said.err.contains(words), "{said:?}");
+    };
+    restart(&mut node, &["--allow", "command"]);
+    fails_with(&node, "hello", "--allow command,software");
+    restart(&mut node, &WITHOUT_MICROMAMBA);
+    fails_with(&node, "hello", "has micromamba; attic: micromamba is not at /nowhere/micromamba; install it");
+    assert!(node.say(&["doctor"]).out.contains("no device that is online can download software"));
+    assert_eq!(channel.requests(), [""; 0]);
+
+    restart(&mut node, &["--allow", "command,software"]);
+    fails_with(&node, "badscript", "no luck");
+    assert_eq!(node.log().matches("cannot install software").count(), 1, "it does not loop");
+    assert!(node.say(&["doctor"]).out.contains("could not install badscript"));
+    channel.stop();
+    fails_with(&node, "pip:pure", "no device can download the packages; attic: ");
+}
+
+#[test]
+fn a_phone_that_joins_later_gets_wheels_and_says_what_it_lacks() {
+    let channel = TestChannel::start();
+    let trio = cluster(&channel);
+    let attic = &trio.nodes[0];
+    channel.control(&["hide pure-2.0"]);
+    for with in ["pip:pure", "hello", "whereami"] {
+        assert_eq!(call(attic, "POST", "/v1/software", &json!({"with": [with]}))["current"], true);
+    }
+    channel.control(&[]);
+
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut pixel = device(&dir, "pixel", &[&WITHOUT_MICROMAMBA[..], &["--provides", "whereami"]].concat());
+    let platform = format!("android-aarch64 python={}", channel.python);
+    set_variables(&mut pixel, &[("RC_NODE_SOFTWARE_PLATFORM".to_owned(), platform)]);
+    let pixel = join(pixel, attic, 4);
+    let lacking = submit(attic, &on("pixel", task(&["hello"], "hello")));
+    assert_eq!(run(attic, &on("pixel", task(&["whereami"], "echo provided"))), "provided");
+    assert_eq!(run(attic, &on("pixel", task(&["pip:pure"], "pure"))), "pure 1.0");
+    let why = waits_with(attic, &lacking, "software_unavailable");
+    assert!(why.contains("pixel: no hello for android") && why.contains("provides"), "{why}");
+    let explained = trio.nodes[1].say(&["explain", &lacking]).out;
+    assert!(explained.lines().any(|line| line.starts_with("pixel") && line.contains("no hello")), "{explained}");
+    assert!(pixel.say(&["doctor"]).out.contains("no conda packages exist for this device"));
+}
+
+#[test]
+fn a_device_that_only_runs_tasks_gets_software_and_supplies_none() {
+    let (channel, own_channel) = (TestChannel::start(), TestChannel::start());
+    let mut trio = Trio::start_with(&[], |node| {
+        if node.name == "cellar" {
+            set_variables(node, &own_channel.variables());
+            node.flags.extend(["--allow", "command,software"].map(String::from));
+        } else {
+            assign_part(node, &channel);
+        }
+    });
+    for args in [&["peers", "certify"][..], &["peers", "role", "cellar", "worker-only"]] {
+        let said = trio.nodes[0].say(args);
+        assert_eq!(said.code, 0, "{said:?}");
+        trio.complete();
+    }
+    for node in &trio.nodes {
+        let role = || Some(crate::certified::membership(node, "cellar")).filter(|role| role == "worker-only");
+        until("all know its role", PATIENCE, || role().ok_or_else(String::new));
+    }
+    assert_eq!(run(&trio.nodes[1], &on("cellar", task(&["hello"], "hello"))), "hello 2.0");
+    assert_eq!(call(&trio.nodes[2], "POST", "/v1/software", &json!({"with": ["large"]}))["code"], "may_not_submit");
+    trio.nodes[0].kill();
+    let online =
+        || Some(trio.nodes[1].sees()).filter(|seen| *seen == BTreeSet::from(["barn", "cellar"].map(String::from)));
+    until("attic is gone", PATIENCE, || online().ok_or_else(String::new));
+    let refused = call(&trio.nodes[1], "POST", "/v1/software", &json!({"with": ["large"]}));
+    assert!(refused["detail"].to_string().contains("offline: attic"), "{refused:#}");
+    assert_eq!(own_channel.requests(), [""; 0]);
+}
+
+/// `old` is the program of a release. Its device stores the task, and coordinates it when the acceptor dies.
+pub fn beside_release(old: &std::path::Path) {
+    let channel = TestChannel::start();
+    let mut trio = Trio::start_with(&[], |node| match node.name.as_str() {
+        "barn" => {
+            node.program = old.to_owned();
+            node.flags.extend(["--allow", "command"].map(String::from));
+        }
+        _ => assign_part(node, &channel),
+    });
+    assert_eq!(run(&trio.nodes[0], &task(&["hello"], "hello")), "hello 2.0");
+    assert_eq!(trio.nodes[2].say(&["policy", "pause"]).code, 0);
+    let waiting = submit(&trio.nodes[0], &task(&["hello"], "hello"));
+    until("the old device has it", PATIENCE, || trio.nodes[1].show(&waiting));
+    trio.nodes[0].kill();
+    trio.nodes[2].kill();
+    // Once it has run a later task alone, it has had its chance with this one.
+    let later = trio.nodes[1].submit(&["command", "-p", "command=echo alone"]);
+    assert_eq!(output(&trio.nodes[1], &later), "alone");
+    until("it waits", PATIENCE, || {
+        trio.nodes[1]
+            .show(&waiting)
+            .and_then(|it| Some(()).filter(|()| it["status"] == "pending").ok_or(it.to_string()))
+    });
+    trio.nodes[2].start();
+    assert_eq!(trio.nodes[2].say(&["policy", "resume"]).code, 0);
+    assert_eq!(output(&trio.nodes[1], &waiting), "hello 2.0");
+    let shown = trio.nodes[1].show(&waiting).expect("a task");
+    assert_eq!((&shown["device"], shown["attempts"].as_array().map(Vec::len)), (&json!("cellar"), Some(1)));
+}
