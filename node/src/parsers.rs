@@ -43,6 +43,8 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("flow_file", flow_file),
     ("holes", placeholders),
     ("shell_line", shell_line),
+    ("requirements_file", rc_node_model::software_request::fuzz_requirements),
+    ("script_header", rc_node_model::software_request::fuzz_script),
 ];
 
 /// Size limit for blobs in this target.

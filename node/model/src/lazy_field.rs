@@ -39,7 +39,7 @@ impl<'a, T> LazyField<'a, T> {
     }
 
     /// Whether the field is left out.
-    pub(crate) const fn is_unset(&self) -> bool {
+    pub const fn is_unset(&self) -> bool {
         matches!(self, Self::Unset)
     }
 }

@@ -3,10 +3,19 @@
 //!
 //! Entries become arguments of package tools, so none can name a host, a path, another channel or an option.
 
+mod advice;
 mod conda;
+#[cfg(test)]
+mod file_tests;
+mod files;
+mod metadata;
 mod pip;
+mod requirements;
 #[cfg(test)]
 mod tests;
+
+pub use advice::{MissingModule, VIRTUAL_ENVIRONMENT_ADVICE};
+pub use files::{ListedSoftware, fuzz_requirements, fuzz_script};
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

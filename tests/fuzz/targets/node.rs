@@ -150,6 +150,15 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             let judged = part(&[1], &told);
             vec![[part(&[5; 32], &told), judged.clone()].concat(), judged, part(&[0], &told)]
         },
+        "requirements_file" => || {
+            let pinned =
+                "A_b[x,y] (>=1.0rc1,!=2.*) ; (os.name == 'nt' or '3' in python_version) \\\n --hash=sha256:ab # c";
+            texts(&[pinned, "a==${V}\r\n-c 'b c.txt'\n", "ffmpeg\npython>=3.9,<4|=2=b\npip:a~=1.2\npip-constraint:b<2"])
+        },
+        "script_header" => || {
+            let script = "# /// script\n# requires-python = '>=3.9'\n#\n# dependencies = ['a[b]>1']\n# ///\n";
+            texts(&[script, "[project]\ndependencies = ['a']\ndynamic = []\n[tool.uv]\nexclude-newer = 1\n"])
+        },
         "invitation" => || vec![[vec![3], vec![1; 65]].concat(), vec![1; 97]],
         "statements" => || vec![told_statements()],
         "typed_words" => || texts(&["canal ozone lizard", "CANA ozon\tliza\n", PHRASE]),

@@ -72,3 +72,27 @@ fn a_payload_is_read_for_its_software_alone() {
         assert!(read(bad).is_err(), "{bad}");
     }
 }
+
+#[test]
+fn missing_programs_and_modules_lead_to_their_packages() {
+    let software = SoftwareRequest::parse(["ffmpeg=7", "pip:pyyaml"]).unwrap();
+    for (program, entry) in [("convert", "imagemagick"), ("jq", "jq"), ("python3.13", "python=3.13")] {
+        assert_eq!(software.entry_for_program(program).as_deref(), Some(entry));
+    }
+    for program in ["ffprobe", "run.sh", "./tool", "a b", "a=1", "-x", ""] {
+        assert_eq!(software.entry_for_program(program), None, "{program}");
+    }
+    let message = |line| MissingModule::reported(line).map(|module| module.message(&software));
+    for (line, end) in [
+        ("ModuleNotFoundError: No module named 'PIL'", "try --with pip:pillow)"),
+        ("E   ModuleNotFoundError: No module named 'typing_extensions'", "try --with pip:typing-extensions)"),
+        ("/usr/bin/python3: No module named pytest", "try --with pip:pytest)"),
+        ("ModuleNotFoundError: No module named 'yaml'", "--with pip:NAME)"),
+        ("ModuleNotFoundError: No module named 'numpy.old'", "--with pip:NAME)"),
+    ] {
+        let message = message(line).unwrap();
+        assert!(message.ends_with(end), "{message}");
+        assert_eq!(MissingModule::of_message(&message), MissingModule::reported(line));
+    }
+    assert_eq!(message("warning: No module named 'a'"), None);
+}
