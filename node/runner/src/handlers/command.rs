@@ -48,9 +48,10 @@ use rc_node_base::text::strip_os_error_code;
 use rc_node_base::units::show_duration;
 use rc_node_model::command_result::CommandResult;
 use rc_node_model::handler::{TaskContext, TaskHandler, TaskPermission};
+use rc_node_model::software_request::SoftwareRequest;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
-use rc_node_model::task_types::command::{CheckedCommand, CommandStdin, InputFile};
+use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_sandbox::{
     AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier, TaskCgroup,
 };
@@ -275,7 +276,7 @@ impl CommandHandler {
         {
             ctx.set_device_fault(None);
         }
-        let process = process.map_err(not_started)?;
+        let process = process.map_err(|error| not_started(error, &payload.software))?;
         ctx.set_device_fault(None);
         drop(hold);
         let bounds = UsageLimits {
@@ -336,10 +337,12 @@ impl CommandHandler {
                     }
                     TaskError::task(format!("the command was killed by signal {signal}"))
                 }
-                None => match exit_error(ctx, &payload.argv, &payload.input_files, code, &stderr.text()).await {
-                    Some(error) => error,
-                    None => return Ok(result.to_value()),
-                },
+                None => {
+                    match missing::exit_error(ctx, &payload.argv, &payload.input_files, &payload.software, code).await {
+                        Some(error) => error,
+                        None => return Ok(result.to_value()),
+                    }
+                }
             },
             CommandEndCause::Stopped => TaskError::stopped(),
             CommandEndCause::OverLimit(what) => {
@@ -367,37 +370,12 @@ impl CommandHandler {
     }
 }
 
-/// The error of a command that has exited with this code, if any. Notes whether the device is at fault.
-async fn exit_error(
-    ctx: &TaskContext,
-    argv: &[String],
-    files: &[InputFile],
-    code: i32,
-    stderr: &str,
-) -> Option<TaskError> {
-    let mut message = format!("the command exited with code {code}");
-    match missing::lacked(argv, &missing::reporting_scripts(ctx, files, stderr).await, code, stderr) {
-        None if code == 0 => return None,
-        // A shell reports in this way that a program below it was killed, as systems do to free memory.
-        _ if code == 128 + libc::SIGKILL => ctx.set_device_fault(Some(DeviceFault::Killed)),
-        None => {}
-        Some(program) => {
-            ctx.set_device_fault(Some(DeviceFault::Unable));
-            if let Some(program) = program {
-                let program: String = program.chars().take(64).collect();
-                message = format!("the shell cannot find `{program}` ({})", software::hint(&program));
-            }
-        }
-    }
-    Some(TaskError::task(message))
-}
-
 fn group_failed(error: std::io::Error) -> TaskError {
     TaskError::new(ErrorClass::ResourceExhausted, format!("cannot create a control group for the command: {error}"))
 }
 
 /// A missing program will be missing next time too; a device that lacks room for one more process may have it later.
-fn not_started(error: LaunchError) -> TaskError {
+fn not_started(error: LaunchError, software: &SoftwareRequest) -> TaskError {
     let (program, source) = match &error {
         LaunchError::Spawn { program, source } => (program, source),
         LaunchError::Directory(why) => {
@@ -411,7 +389,7 @@ fn not_started(error: LaunchError) -> TaskError {
     let failed = |code: i32| {
         let mut why = format!("cannot start `{program}`: {}", strip_os_error_code(source));
         if code == 127 {
-            why.push_str(&format!(" ({})", software::hint(program)));
+            why.push_str(&format!(" ({})", missing::hint(program, software)));
         }
         // A shell reports this on stderr, and `exec` prints only the output.
         let result = CommandResult::new(code, String::new(), format!("rc-node: {why}\n"));

@@ -105,6 +105,10 @@ impl TaskHandler for ScriptHandler {
         if let Err(mut error) = done {
             // The output is no result of this type, but its last line may explain the error.
             error.result = None;
+            if let Some((cause, _)) = error.message.split_once(" (").filter(|(_, advice)| advice.contains("--with")) {
+                // A task of this type cannot name software.
+                error.message = if stderr.bytes.is_empty() { format!("{cause} ({UNSEEN})") } else { cause.to_owned() };
+            }
             if error.class == ErrorClass::TaskError
                 && let Some(words) = last_words(&stderr.bytes)
             {

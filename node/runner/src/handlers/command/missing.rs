@@ -1,9 +1,12 @@
-//! Recognises that a command failed because this device lacks a program or a library that it starts. Another device may
-//! have it.
+//! Recognises that a command failed because this device lacks a program, a library or a Python module, and says how to
+//! get it. Another device may have it.
 
 use rc_node_base::shell::{ShellLine, ShellWord, WordRole, line_of};
 use rc_node_model::handler::TaskContext;
+use rc_node_model::software_request::{MissingModule, SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
+use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::InputFile;
+use rc_scheduler::DeviceFault;
 use std::path::Path;
 
 /// The exit code of shells, `env`, `xargs` and the dynamic linker for a program that is not there.
@@ -13,6 +16,71 @@ const NOT_FOUND_WORDS: [&str; 3] = ["not found", "No such file or directory", "e
 
 /// Longest script that is read, in bytes.
 const SCRIPT_BYTES_MAX: u64 = 256 * 1024;
+
+/// The advice about a program that the device may have in a place that commands do not see.
+const UNSEEN: &str = "if a device has it outside of /usr and /opt, its owner has to list the directory: --software DIR";
+/// The same for one in the work directory: most likely it is there, but not the program that would interpret it.
+const MISSING_HERE: &str = "the file is missing, or the program that its first line names; in a script that was saved on \
+                            Windows, that line ends with a CR: convert it with `dos2unix`";
+
+/// The advice about a program that a command with this software cannot find.
+pub(super) fn hint(program: &str, software: &SoftwareRequest) -> String {
+    let (dir, name) = program.rsplit_once('/').unwrap_or(("", program));
+    let entry = software.entry_for_program(name).filter(|_| ["", "/bin", "/usr/bin"].contains(&dir));
+    match entry {
+        _ if dir.ends_with("env/bin") => VIRTUAL_ENVIRONMENT_ADVICE.to_owned(),
+        _ if program.starts_with('.') => MISSING_HERE.to_owned(),
+        Some(entry) if name == program => format!("try --with {entry}; {UNSEEN}"),
+        Some(entry) => format!("try --with {entry}, and call it without its directory"),
+        None => format!("name its package with --with, or send it with --in; {UNSEEN}"),
+    }
+}
+
+/// The error of a command that has exited with this code, if any. Notes whether the device is at fault.
+pub(super) async fn exit_error(
+    ctx: &TaskContext,
+    argv: &[String],
+    files: &[InputFile],
+    software: &SoftwareRequest,
+    code: i32,
+) -> Option<TaskError> {
+    let (stdout, stderr) = ctx.captured();
+    let stderr = stderr.text();
+    let mut message = format!("the command exited with code {code}");
+    match lacked(argv, &reporting_scripts(ctx, files, &stderr).await, code, &stderr) {
+        None if code == 0 => return None,
+        // A shell reports in this way that a program below it was killed, as systems do to free memory.
+        _ if code == 128 + libc::SIGKILL => ctx.set_device_fault(Some(DeviceFault::Killed)),
+        None => {
+            let stdout = stdout.text();
+            let fatal = stderr.trim_end().lines().next_back().and_then(MissingModule::reported);
+            // With software, all devices have the same modules.
+            if fatal.is_some() && software.is_empty() {
+                ctx.set_device_fault(Some(DeviceFault::Unable));
+            }
+            // Pytest prints the errors of tests after an `E`.
+            let mut of_tests = stdout.lines().chain(stderr.lines()).filter(|line| line.starts_with("E "));
+            if let Some(module) = fatal.or_else(|| of_tests.find_map(MissingModule::reported)) {
+                message = module.message(software);
+            }
+        }
+        Some(program) => {
+            ctx.set_device_fault(Some(DeviceFault::Unable));
+            if let Some(program) = program.or_else(|| stderr.lines().find_map(reported_by_env)) {
+                let program: String = program.chars().take(64).collect();
+                message = format!("the shell cannot find `{program}` ({})", hint(&program, software));
+            }
+        }
+    }
+    Some(TaskError::task(message))
+}
+
+/// The program that `env` has not found, most often for the first line of a script.
+fn reported_by_env(line: &str) -> Option<&str> {
+    let (env, program) = line.strip_suffix(": No such file or directory")?.split_once(": ")?;
+    let program = program.trim_matches(['\'', '‘', '’']);
+    (env.rsplit('/').next() == Some("env") && !program.contains(['\\', '\r'])).then_some(program)
+}
 
 /// The program that a line of a shell's error output names as missing.
 fn reported(line: &str) -> Option<&str> {
@@ -39,7 +107,7 @@ fn relies_on(line: &str, program: &str) -> bool {
 }
 
 /// The text of the files of `in` whose names a shell has put before its report of a missing program.
-pub(super) async fn reporting_scripts(ctx: &TaskContext, files: &[InputFile], stderr: &str) -> String {
+async fn reporting_scripts(ctx: &TaskContext, files: &[InputFile], stderr: &str) -> String {
     let reports = stderr.lines().filter(|line| reported(line).is_some());
     let names: Vec<_> = reports.filter_map(|line| Path::new(line.split(':').next()?).file_name()).collect();
     let mut scripts = String::new();
@@ -60,7 +128,7 @@ pub(super) async fn reporting_scripts(ctx: &TaskContext, files: &[InputFile], st
 
 /// `Some` if the command lacked something here, with the name of the program if a shell has reported it. `scripts` are
 /// the [`reporting_scripts`].
-pub(super) fn lacked<'a>(argv: &[String], scripts: &str, code: i32, stderr: &'a str) -> Option<Option<&'a str>> {
+fn lacked<'a>(argv: &[String], scripts: &str, code: i32, stderr: &'a str) -> Option<Option<&'a str>> {
     let mut programs = stderr.lines().filter_map(reported);
     if code == 0 {
         // A pipeline and a list end with the code of their last command, whatever became of the others.

@@ -11,18 +11,6 @@ use std::path::{Path, PathBuf};
 /// comes first because it fits the device: Termux keeps its programs elsewhere.
 pub(super) const PATH_DEFAULT: &str = "/usr/local/bin:/usr/bin:/bin";
 
-/// The advice about a program that is missing.
-const MISSING: &str = "install it on a device of the cluster; if it is outside of /usr and /opt, the owner of the device \
-                       also has to list its directory: --software DIR";
-/// The same for one in the work directory: most likely it is there, but not the program that would interpret it.
-const MISSING_HERE: &str = "the file is missing, or the program that its first line names; in a script that was saved on \
-                            Windows, that line ends with a CR: convert it with `dos2unix`";
-
-/// The advice about a program that cannot be found.
-pub(super) fn hint(program: &str) -> &'static str {
-    if program.starts_with('.') { MISSING_HERE } else { MISSING }
-}
-
 /// Gives a line with `&>` to bash, if `path` has it. Some systems' `sh` would start the command before it in the
 /// background and end at once, with success.
 pub(super) fn choose_shell(argv: &mut [String], path: &OsStr) {
