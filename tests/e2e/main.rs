@@ -80,5 +80,6 @@ mod urgent;
 #[path = "../rig/wait.rs"]
 mod wait;
 mod watch;
+mod with;
 
 use device::CliOutput;

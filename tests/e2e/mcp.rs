@@ -146,3 +146,12 @@ fn a_read_only_server_runs_nothing() {
     }
     assert_eq!(node.get("/v1/tasks").expect("a list"), json!([]));
 }
+
+#[test]
+fn an_assistant_names_the_software_of_a_command() {
+    let channel = crate::channel::TestChannel::start();
+    let desk = crate::with::SoftwareDesk::new(Some(&channel));
+    let mut server = Server::start(&desk.node, &[]);
+    let (text, failed) = server.call("run_command", &json!({ "command": "hello", "with": ["hello=1"] }));
+    assert!(!failed && text.contains("hello 1.0"), "{text}");
+}

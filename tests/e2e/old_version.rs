@@ -386,3 +386,18 @@ fn a_blob_reaches_old_and_new_devices_from_either() {
 fn an_old_coordinator_sends_a_task_only_to_a_device_with_its_software() {
     crate::shared_software::beside_release(&release().0);
 }
+
+#[test]
+#[ignore = "needs the program of a release, which `.ci/run all` builds"]
+fn a_node_that_is_too_old_for_software_says_so() {
+    let mut desk = crate::with::SoftwareDesk::new(None);
+    let today = std::mem::replace(&mut desk.node.program, release().0);
+    desk.node.flags.iter_mut().filter(|flag| flag.contains("software")).for_each(|flag| *flag = "command".to_owned());
+    desk.node.start();
+    desk.node.program = today;
+    for line in
+        ["exec --with a -- true", "batch submit --array 1-2 --with a -- true", "map --with a 'cat {}' a", "software ls"]
+    {
+        desk.fails(line, 2, "too old");
+    }
+}

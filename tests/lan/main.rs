@@ -26,6 +26,7 @@ mod net;
 mod outage;
 #[path = "../rig/pace.rs"]
 mod pace;
+mod public_sources;
 mod readme;
 mod relay;
 mod round_trips;

@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::num::ParseIntError;
 
 /// Commands as other tools name them, and where they are found here. A command of two words belongs to a group.
-const ELSEWHERE: [(&str, &str); 42] = [
+const ELSEWHERE: [(&str, &str); 46] = [
     ("list", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("ls", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("jobs", "`rc-node ps` lists tasks"),
@@ -43,6 +43,10 @@ const ELSEWHERE: [(&str, &str); 42] = [
     ("version", "`rc-node --version`"),
     ("update", "`rc-node help upgrading` says how to update a device"),
     ("upgrade", "`rc-node help upgrading` says how to update a device"),
+    ("install", "a command names its software: `rc-node exec --with PACKAGE -- CMD`"),
+    ("software install", "a command names its software: `rc-node exec --all --with PACKAGE -- true`"),
+    ("software list", "`rc-node software ls`"),
+    ("software show", "`rc-node software ls ID`"),
     ("blob rm", "a blob that no task uses is deleted by itself: `rc-node help files`"),
     ("flow cancel", "a flow is also a batch: `rc-node batch cancel ID`"),
     ("flow retry-failed", "a flow is also a batch: `rc-node batch retry-failed ID`"),

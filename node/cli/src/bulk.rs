@@ -104,8 +104,8 @@ impl<'a> BatchInput<'a> {
             }
             (None, false) if args.files.is_given() => {
                 return Err(CliError::usage(
-                    "--in, --data, --out, --stdin and --env need --each-line or --array",
-                    "for tasks from a file, write `in`, `data`, `out`, `stdin` and `env` into each payload",
+                    "--in, --data, --out, --stdin, --env and --with need --each-line or --array",
+                    "for tasks from a file, write `in`, `data`, `out`, `stdin`, `env` and `with` into each payload",
                 ));
             }
             (None, false) => {

@@ -40,6 +40,7 @@ mod sched;
 mod schedule;
 mod service;
 mod show;
+mod software;
 mod stats;
 mod status;
 mod store_input;
@@ -232,6 +233,8 @@ If several devices are equally good, `submit` may choose another one of them.")]
     /// Print this device's metrics in the Prometheus format (also served at `/metrics`)
     #[command(after_help = "Example:\n  rc-node metrics | grep rcnode_tasks")]
     Metrics,
+    /// List, update and remove the software that commands name with --with
+    Software(software::SoftwareArgs),
     /// Store, fetch, list and prune large files
     Blob(BlobArgs),
     /// Let an AI assistant use the cluster: a Model Context Protocol server on standard input and output
@@ -272,7 +275,8 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
             "put options after the command; `rc-node COMMAND --help` lists them",
         ));
     }
-    let place = NodePaths::of(&global, launcher);
+    let needs_software = verb.as_mut().map_or(Ok(false), software::expand_flags)?;
+    let place = NodePaths::of(&global, launcher).map(|place| place.with_software(needs_software));
     let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
     if let (Ok(place), false) = (&place, lists.is_empty()) {
         block(name_lists::rejoin(place, lists).map(|()| Ok(0)))?;
@@ -318,6 +322,7 @@ pub(super) fn dispatch(cli: CliArgs, launcher: &'static dyn NodeLauncher) -> Res
         Some(CliVerb::Metrics) => block(metrics::metrics(&place?)),
         #[cfg(feature = "mcp")]
         Some(CliVerb::Mcp(args)) => block(mcp::mcp(&place?, args)),
+        Some(CliVerb::Software(args)) => block(software::software(&place?, args)),
         Some(CliVerb::Blob(args)) => block(blob::blob(&place?, args)),
         Some(CliVerb::Embedded) => block(embedded::embedded(&place?)),
         Some(CliVerb::SocketPath) => embedded::socket_path(&place?),

@@ -187,6 +187,9 @@ impl From<MapError> for CliError {
 
 impl From<ApiProblem> for CliError {
     fn from(problem: ApiProblem) -> Self {
+        if let Some(error) = crate::software::too_old(&problem) {
+            return error;
+        }
         let exit = match ErrorCode::from_word(&problem.code) {
             Some(ErrorCode::InvalidRequest | ErrorCode::TooLarge | ErrorCode::Policy) => ExitKind::Usage,
             Some(

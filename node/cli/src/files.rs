@@ -45,6 +45,9 @@ use tokio::io::AsyncReadExt;
 /// Longest input in bytes that travels as text inside the task.
 const TEXT_BYTES_MAX: u64 = 32 * 1024;
 
+/// Before a longer upload, the software is resolved: a mistake in it must show at once.
+const SLOW_UPLOAD_BYTES: u64 = 64 << 20;
+
 /// A file or a directory for the command.
 struct LocalInput {
     path: PathBuf,
@@ -68,6 +71,8 @@ pub(super) struct CommandFiles {
     stdin: Option<StdinSource>,
     outs: Vec<String>,
     env: Vec<String>,
+    /// The entries of `--with`.
+    pub(super) with: Vec<String>,
     options: SendOptions,
     inline: InlineInputs,
     /// Whether small files come back inside the result.
@@ -204,6 +209,7 @@ impl CommandFiles {
             stdin: input.map(StdinSource::open).transpose()?,
             outs: patterns(&flags.outs),
             env: flags.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?,
+            with: flags.with.clone(),
             options: SendOptions { is_confirmed: flags.yes, is_keyed: false },
             inline: InlineInputs::default(),
             has_inline_outputs: false,
@@ -216,13 +222,14 @@ impl CommandFiles {
         self
     }
 
-    /// Whether the flags ask for no files, input or variables.
+    /// Whether the flags ask for no files, input, variables or software.
     pub(super) fn is_empty(&self) -> bool {
         self.ins.is_empty()
             && self.data.is_empty()
             && self.stdin.is_none()
             && self.outs.is_empty()
             && self.env.is_empty()
+            && self.with.is_empty()
     }
 
     /// Lists the directories, for which it may ask the user; nothing is read or sent yet.
@@ -266,6 +273,9 @@ impl CommandFiles {
     /// Uploads the files, directories and input that do not fit into the task. Any question about a directory comes first.
     pub(super) async fn upload(&mut self, place: &NodePaths) -> Result<(), CliError> {
         self.list(place)?;
+        if self.bytes() > SLOW_UPLOAD_BYTES {
+            crate::software::resolve(&ApiClient::new(&place.socket), &self.with).await?;
+        }
         for LocalInput { source, sent, .. } in self.ins.iter_mut().filter(|local| local.sent.blob == NO_HASH) {
             if let Some(source) = source {
                 let entry = source.send(place, &mut self.inline, String::new()).await?;
@@ -326,6 +336,12 @@ impl CommandFiles {
     pub(super) fn apply(&self, payload: &mut CommandPayload<'_>, is_keyed: bool) -> Result<(), CliError> {
         if !self.env.is_empty() {
             payload.set_env(texts("--env", &self.env)?);
+        }
+        // A field that is no list stays, so that the check names it.
+        if !self.with.is_empty()
+            && let Some(given) = payload.with.clone().read().or(payload.with.is_unset().then(Vec::new))
+        {
+            payload.with.set([given, self.with.clone()].concat());
         }
         if !self.data.is_empty() {
             let given = payload.data.clone().read().unwrap_or_default();

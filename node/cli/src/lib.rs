@@ -23,6 +23,7 @@ mod progress;
 mod request;
 mod screen;
 mod session;
+mod software;
 mod stored;
 mod system;
 mod watch;

@@ -3,6 +3,8 @@
 mod bar;
 pub(super) mod transfers;
 
+pub(super) use bar::TransferBar;
+
 use super::width::{clip, prose_for_stderr, shown_lines, width};
 use std::cell::Cell;
 use std::io::{IsTerminal, Write};

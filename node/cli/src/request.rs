@@ -245,7 +245,7 @@ pub(super) fn of_submit(args: &SubmitArgs, input: &SubmitInput, files: &CommandF
         if !files.is_empty() {
             if task.0.get("task_type").is_none_or(|word| word.get() != "\"command\"") {
                 return Err(CliError::usage(
-                    "--in, --data, --out, --stdin and --env only work with tasks of type `command`",
+                    "--in, --data, --out, --stdin, --env and --with only work with tasks of type `command`",
                     "",
                 ));
             }

@@ -8,6 +8,7 @@ use super::system;
 use crate::client::{ApiClient, ClientError};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_config::{DaemonConfig, HttpSetting, LoadError, SettingsLayer, load_config, paths};
+use rc_scheduler::Capacity;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,6 +28,8 @@ pub(super) struct NodePaths {
     config: Option<PathBuf>,
     /// Whether `--data-dir` named the directory, so that the next command needs it, too.
     by_flag: bool,
+    /// Whether a temporary node that runs commands may install software. Preparing for that takes it some milliseconds.
+    needs_software: bool,
     /// Starts the node of this directory in this process.
     pub(super) launcher: &'static dyn NodeLauncher,
 }
@@ -53,7 +56,12 @@ impl NodePaths {
             CliError::new(ExitKind::Failed, "cannot place the node's socket", strip_os_error_code(&error), hint)
         })?;
         let config = global.config.clone().or_else(|| given("RC_NODE_CONFIG"));
-        Ok(Self { data_dir, socket, config, by_flag: global.data_dir.is_some(), launcher })
+        Ok(Self { data_dir, socket, config, by_flag: global.data_dir.is_some(), needs_software: false, launcher })
+    }
+
+    /// The same for a verb whose commands may name software.
+    pub(super) fn with_software(self, needs_software: bool) -> Self {
+        Self { needs_software, ..self }
     }
 
     /// The command that starts the node of this directory.
@@ -174,6 +182,7 @@ fn embedded_settings(place: &NodePaths, needs_command: bool, policy_on: bool) ->
     // The user may run commands on their own device. Other members may not, so the permission ends when one appears.
     if needs_command {
         settings.node.allow_alone.insert("command".to_owned());
+        settings.node.allow_alone.extend(place.needs_software.then(|| Capacity::SOFTWARE_PERMISSION.to_owned()));
     }
     Ok(settings)
 }

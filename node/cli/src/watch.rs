@@ -4,6 +4,7 @@ use super::error::{CliError, ExitKind};
 use super::interrupt::InterruptListener;
 use super::progress::{ProgressReporter, transfers};
 use crate::client::ApiClient;
+use crate::software::SoftwareProgress;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{ResultView, TaskDetail};
 use rc_node_model::problem::ApiProblem;
@@ -177,7 +178,7 @@ pub(super) async fn one(
     let mut no_fit_since = None;
     let mut state = WatchedState { words: "its state is unknown".to_owned(), ..WatchedState::default() };
     let mut no_fit = None;
-    let mut waiting = WaitReasonReporter::default();
+    let (mut waiting, mut software) = (WaitReasonReporter::default(), SoftwareProgress::default());
     // One look at least: on a busy machine the time may be over before the first one.
     let mut looked = false;
     loop {
@@ -205,6 +206,10 @@ pub(super) async fn one(
         let holder = task.device_id.clone().filter(|_| !waits_for_device(task.status()));
         let blobs = task.payload.as_ref().filter(|_| holder.is_some());
         fetching.replace(blobs.map(|payload| transfers::blobs_of(&bars, payload.get().as_bytes(), holder)));
+        if software.of_task(&mut poll, &task).await {
+            (no_fit, no_fit_since) = (None, None);
+            continue;
+        }
         waiting.note(&task, &state, progress);
         let (now, ticking) = state.countdown(start.elapsed());
         progress.tell(&format!("{} {now}", task.task_id), &ticking);

@@ -144,6 +144,7 @@ class AsyncClient:
         self,
         argv: Argv,
         *,
+        software: Iterable[str] = (),
         input: Input = None,
         files: Files = (),
         data: Files = (),
@@ -158,7 +159,7 @@ class AsyncClient:
         **fields: Any,
     ) -> CompletedCommand:
         """Runs a command on the best device, see ``Client.run``. Cancelling the call cancels the command."""
-        payload, fields = _command.payload(argv, env, cwd, out), _command.fields(fields, timeout)
+        payload, fields = _command.payload(argv, env, cwd, out, software), _command.fields(fields, timeout)
         inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes))
         return cast(
             CompletedCommand,

@@ -143,6 +143,7 @@ class Client:
         self,
         argv: Argv,
         *,
+        software: Iterable[str] = (),
         input: Input = None,
         files: Files = (),
         data: Files = (),
@@ -158,6 +159,8 @@ class Client:
     ) -> CompletedCommand:
         """Runs a command on the best device, as ``subprocess.run`` does here; a text is a line for the shell.
 
+        ``software`` names what the cluster installs for it, as ``--with`` does: ``["ffmpeg", "pip:pillow>=10"]``.
+
         ``input`` is text, bytes or the path of a file. ``files`` go with the command: paths of files and directories,
         or a mapping from names to paths or bytes. ``data`` takes the same, and URLs; it is read-only and stays on the
         device for later commands. ``yes`` confirms that a home directory, or a very large one, is meant.
@@ -166,7 +169,7 @@ class Client:
         has not seen is kept in ``.rc-node-backup``. ``on_log`` gets the output as it comes. If the wait is interrupted,
         the command is cancelled.
         """
-        payload, fields = _command.payload(argv, env, cwd, out), _command.fields(fields, timeout)
+        payload, fields = _command.payload(argv, env, cwd, out, software), _command.fields(fields, timeout)
         inputs = _command.CommandInputs(input, files, data, _inputs.StoreOptions(self._wire.address.data, yes))
         return cast(CompletedCommand, self._take(_command.run(payload, inputs, Path(out_dir), backup, on_log, fields)))
 

@@ -24,7 +24,7 @@ pub(crate) struct EachFileFlags {
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  rc-node map 'convert {} -resize 800x small-{/}' photos/*.jpg
+  rc-node map --with ffmpeg 'ffmpeg -i {} {.}.mp4' *.avi
   rc-node map --resume 'convert {} -resize 800x small-{/}' photos/*.jpg
   find . -name '*.wav' -print0 | rc-node map -0 'flac {}'
 In the command, {} stands for a file, {.} for the same without its extension, {/} for its name, {//} \
@@ -34,7 +34,7 @@ comes back to the place where it would be if the command had run here. With --ou
 also from a command that failed.
 Exits with the number of files that failed, 101 if more than 100 did, 125 if rc-node failed.")]
 pub(crate) struct MapArgs {
-    /// Skip the files that earlier runs of this command in this directory have done, unless they, --in or --env have changed or a result is gone
+    /// Skip the files that earlier runs of this command in this directory have done, unless they, --in, --env or --with have changed or a result is gone
     #[arg(long)]
     pub(crate) resume: bool,
     /// Work on at most N files at once [default: two for each task slot of the devices]
@@ -71,7 +71,7 @@ pub(crate) struct WatchArgs {
     /// The directory
     #[arg(value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// Also process the files that were there when `watch` started for the first time, and those that were done with another --in or --env
+    /// Also process the files that were there when `watch` started for the first time, and those that were done with another --in, --env or --with
     #[arg(long)]
     pub(crate) existing: bool,
     /// Watch its subdirectories, too

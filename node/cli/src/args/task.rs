@@ -20,9 +20,12 @@ fn percent(text: &str) -> Result<f64, units::UnitError> {
     units::parse_percent(text)
 }
 
-/// Flags for the files, input and environment of a command.
+/// Flags for the software, files, input and environment of a command.
 #[derive(Args, Debug, Default, Clone)]
 pub(crate) struct CommandFlags {
+    /// Install this for the command: a conda-forge package such as ffmpeg or python=3.13, pip: and a wheel such as pip:pillow, or @ and a requirements file; may be repeated
+    #[arg(long, value_name = "PACKAGE|pip:PACKAGE|@FILE", help_heading = "Software")]
+    pub(crate) with: Vec<String>,
     /// Copy this file or directory into the command's directory before it starts, optionally as NAME; . is the current directory's content. Leaves out what .gitignore and .rcignore name; may be repeated
     #[arg(long = "in", value_name = "PATH[:NAME]", help_heading = "Files of a command")]
     pub(crate) ins: Vec<OsString>,
@@ -55,7 +58,7 @@ impl CommandFlags {
     /// Whether any of them is given.
     pub(crate) const fn is_given(&self) -> bool {
         let has_files = !(self.ins.is_empty() && self.outs.is_empty() && self.data.is_empty());
-        has_files || self.stdin.is_some() || !self.env.is_empty()
+        has_files || self.stdin.is_some() || !self.env.is_empty() || !self.with.is_empty()
     }
 }
 

@@ -200,7 +200,8 @@ pub(crate) struct SubmitArgs {
 Examples:
   rc-node exec -- uname -a
   rc-node exec --required-arch aarch64 --timeout 90s -- sh -c 'nproc; uptime'
-  rc-node exec --in a.mkv --out '*.png' -- ffmpeg -i a.mkv -frames 1 still.png
+  rc-node exec --with ffmpeg --in a.mkv --out '*.png' -- ffmpeg -i a.mkv -frames 1 still.png
+  rc-node exec --script thumb.py -- --size 200
   sort names.txt | rc-node exec -i -- uniq -c
   rc-node exec --all --required-tags nas -- df -h /usr
   rc-node attach $(rc-node exec --detach -- make)
@@ -232,12 +233,15 @@ pub(crate) struct ExecArgs {
     /// Known from similar tools; refused, because a task has no terminal.
     #[arg(short = 't', hide = true)]
     pub(crate) terminal: bool,
+    /// Send and run this Python script, with the Python and the dependencies that its PEP 723 header names; CMD are its arguments
+    #[arg(long, value_name = "FILE", conflicts_with = "cwd", help_heading = "Software")]
+    pub(crate) script: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) files: CommandFlags,
     #[command(flatten)]
     pub(crate) backup: BackupFlag,
     /// The command and its arguments; options of rc-node stand before it
-    #[arg(value_name = "CMD", required = true, trailing_var_arg = true)]
+    #[arg(value_name = "CMD", required_unless_present = "script", trailing_var_arg = true)]
     pub(crate) argv: Vec<String>,
 }
 

@@ -13,6 +13,7 @@ use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
 use crate::progress::ProgressReporter;
 use crate::request;
 use crate::session::{NodePaths, NodeSession};
+use crate::software;
 use crate::stored::SendOptions;
 use crate::watch::NoFitReason;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
@@ -139,6 +140,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         Some(body) => send_batch(&mut session, call.body(body), key, args.task.traceparent).await,
         None => {
             check_key(key)?;
+            software::resolve(&session.client, &args.files.with).await?;
             let answer = post_pieces(&place.socket, &call.uri, JSON_LINES, key, input.lines(&mut files)).await?;
             answer.and_then(|answer| answer.json()).map_err(CliError::from)
         }
@@ -177,7 +179,9 @@ pub(super) async fn send_batch(
         warn_of_old_timeout(session, body).await;
     }
     session.client.set_trace(request::trace_of(trace));
-    Ok(session.client.request_once(call.method, &call.uri, call.body, key).await?.json()?)
+    let observer = software::observer(&session.client, call.body.as_deref().unwrap_or_default());
+    let answer = async { Ok(session.client.request_once(call.method, &call.uri, call.body, key).await?.json()?) };
+    software::resolving(observer, answer).await
 }
 
 /// The key travels in an HTTP header.

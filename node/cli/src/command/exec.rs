@@ -90,7 +90,7 @@ pub(super) async fn exec(place: &NodePaths, args: ExecArgs) -> Result<u8, CliErr
 /// Invalid arguments keep their own exit code; everything else is rc-node's failure, not the command's.
 pub(super) fn ours(error: CliError) -> CliError {
     match error.exit {
-        ExitKind::Usage => error,
+        ExitKind::Usage | ExitKind::Interrupted => error,
         _ => error.with_exit(ExitKind::ExecOurs),
     }
 }
@@ -214,7 +214,8 @@ pub(super) async fn see_through(
             let finished = finish(&session.client, &view, &seen).await;
             if let Some(args) = args.filter(|_| view.status() != Some(Status::Completed)) {
                 let code = finished.as_ref().ok().copied();
-                if let Some(hint) = hints::shell(&args.argv, code).or_else(|| hints::missing_file(args, code)) {
+                let hint = hints::shell(&args.argv, code).or_else(|| hints::missing_file(args, code));
+                for hint in hint.into_iter().chain(crate::software::hint(&view, args)) {
                     progress.notice(&hint);
                 }
             }

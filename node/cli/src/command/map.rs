@@ -154,6 +154,7 @@ impl MapRun {
         let mut room =
             InFlightLimits { jobs: jobs.unwrap_or(JOBS_MIN), bytes: 0, bytes_max: room_for_files(session).await? };
         let mut running = FuturesUnordered::new();
+        let mut software = Box::pin(work.preparing(std::future::pending::<()>()));
         let mut clients: Vec<ApiClient> = Vec::new();
         let (mut next, mut has_more, mut number) = (None::<(OsString, u64)>, true, 0);
         let mut stuck = MapStallDetector { since: Instant::now(), said: false };
@@ -176,6 +177,7 @@ impl MapRun {
             tokio::select! {
                 biased;
                 () = interrupt.hit() => return Ok(false),
+                () = &mut software => {}
                 Some((number, name, bytes, finished, client)) = running.next(), if !running.is_empty() => {
                     room.bytes -= bytes;
                     clients.push(client);

@@ -8,6 +8,7 @@ use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat, result_card};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession, next};
+use crate::software::error_words;
 use crate::watch::is_end;
 use data_encoding::BASE64;
 use rc_node_model::api::ResultView;
@@ -263,7 +264,8 @@ fn not_ended(view: &ResultView) -> CliError {
 
 /// The error for a task that ended without a result.
 pub(super) fn failure(view: &ResultView) -> CliError {
-    let why = view.error.as_ref().map_or_else(String::new, |error| format!("{}: {}", error.class, error.message));
+    let why = view.error.as_ref().map(|error| format!("{}: {}", error.class, error_words(&error.message)));
+    let why = why.unwrap_or_default();
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
     let what = match view.status() {
         Some(Status::Timeout) => format!("task {} timed out{on}", view.task_id),

@@ -161,6 +161,7 @@ async fn work(
     let submit = as_submit(args);
     let input = SubmitInput::read(place, &submit).await?;
     request::of_submit(&submit, &input, &files)?;
+    crate::software::resolve(&session.client, &files.with).await?;
     files.upload(place).await?;
     let body = request::of_submit(&submit, &input, &files)?;
     if body.many {

@@ -10,6 +10,7 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
 use crate::request::{self, RequestBody};
 use crate::session::{NodePaths, NodeSession, next};
+use crate::software;
 use crate::watch::{self, NO_FIT_AFTER, NoFitReason, WaitLimits, WaitOutcome};
 use rc_node_base::text::mentions;
 use rc_node_model::api::AcceptedView;
@@ -93,9 +94,10 @@ pub(super) async fn send(
         warn_of_old_timeout(session, &body.bytes).await;
     }
     let (blobs, other) = (transfers::blobs_of(progress, &body.bytes, None), session.client.another());
+    let observer = software::observer(&session.client, &body.bytes);
     let call = SUBMIT.call().query(&SubmitQuery { disks: ack.map(usize::from), wait: None }).body(body.bytes);
-    let answer =
-        transfers::copying(progress, other, blobs, session.client.request(call.method, &call.uri, call.body)).await?;
+    let answer = async { Ok(session.client.request(call.method, &call.uri, call.body).await?) };
+    let answer = software::resolving(observer, transfers::copying(progress, other, blobs, answer)).await?;
     Ok(if body.many { answer.json()? } else { vec![answer.json()?] })
 }
 

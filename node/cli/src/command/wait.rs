@@ -62,6 +62,7 @@ pub(super) async fn many<W: std::io::Write>(
     let mut views = Vec::new();
     let mut broken = None;
     let (mut good, mut bad, mut is_partial) = (0usize, 0usize, false);
+    let observer = session.client.another();
     let ended = watch::many(&mut session.client, ids, timeout, interrupt, progress, |outcome| match outcome {
         Ok(view) => {
             is_partial |= view.truncated || view.stdout_base64.is_some() || view.stderr_base64.is_some();
@@ -83,8 +84,8 @@ pub(super) async fn many<W: std::io::Write>(
             error.what = format!("task {}: {}", unreported.task_id, error.what);
             error.print();
         }
-    })
-    .await?;
+    });
+    let ended = crate::software::preparing(Some(observer), || ids.to_vec(), ended).await?;
     if let Some(error) = broken {
         return Err(error);
     }

@@ -40,6 +40,16 @@ impl TransferBar {
         self.progress.draw_bar(|room| line(what, done, bytes, rate.filter(|rate| rate.is_finite()), room));
     }
 
+    /// Shows a step that may not count its bytes; `bytes` is 0 then.
+    pub(crate) fn show_step(&mut self, what: &str, done: u64, bytes: u64) {
+        if bytes > 0 {
+            return self.show(what, done, bytes);
+        }
+        self.samples = [(Instant::now(), 0)].into();
+        self.what.clear();
+        self.progress.draw_bar(|room| clip(&what.replace(char::is_control, ""), room));
+    }
+
     /// Gives the line back.
     pub(crate) fn hide(&mut self) {
         if !std::mem::take(&mut self.samples).is_empty() {

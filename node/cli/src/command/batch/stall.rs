@@ -1,26 +1,43 @@
-//! Tells a user who waits for a batch that no device can run its remaining tasks.
+//! Tells a user who waits for a batch that its remaining tasks wait for software, or that no device can run them.
 
 use super::look;
 use crate::args::TaskSelection;
 use crate::progress::ProgressReporter;
 use crate::session::NodeSession;
+use crate::software::SoftwareProgress;
 use crate::watch::NO_FIT_AFTER;
 use rc_node_model::api::{BatchView, WAITING};
 use rc_node_model::reasons::optional_words;
 use rc_node_model::routes::{NOT_LIVE, TASK};
 use rc_scheduler::Reason;
+use std::time::Duration;
 use tokio::time::Instant;
+
+/// How long no task has run when the node is asked about software.
+const SOFTWARE_AFTER: Duration = Duration::from_millis(500);
 
 /// Notices when no device can run the remaining tasks, because the wait would then be silent and without an end.
 #[derive(Default)]
 pub(super) struct BatchStallDetector {
     since: Option<Instant>,
     said: bool,
+    software: SoftwareProgress,
+    /// The open tasks that may wait for software; `None` until they are listed.
+    preparing: Option<Vec<String>>,
 }
 
 impl BatchStallDetector {
     /// Tasks that are examined; if the others could run, some of them would.
     const EXAMINED: u32 = 20;
+
+    /// Shows the software that open tasks wait for, if any.
+    async fn waits_for_software(&mut self, session: &mut NodeSession, view: &BatchView) -> bool {
+        if self.preparing.is_none() {
+            let open = look(session, &view.batch_id, TaskSelection::Open, Self::EXAMINED).await;
+            self.preparing = Some(open.into_iter().flat_map(|open| open.tasks).map(|task| task.task_id).collect());
+        }
+        self.software.of_tasks(&mut session.client, self.preparing.get_or_insert_default()).await
+    }
 
     /// Prints a notice, once, if all open tasks have waited for a suitable device for a while.
     pub(super) async fn check(&mut self, session: &mut NodeSession, view: &BatchView, progress: &mut ProgressReporter) {
@@ -31,6 +48,11 @@ impl BatchStallDetector {
             return;
         }
         let since = *self.since.get_or_insert_with(Instant::now);
+        if since.elapsed() >= SOFTWARE_AFTER && self.waits_for_software(session, view).await {
+            // The time without a device counts from the end of that.
+            self.since = Instant::now().checked_sub(SOFTWARE_AFTER);
+            return;
+        }
         if self.said || since.elapsed() < NO_FIT_AFTER {
             return;
         }

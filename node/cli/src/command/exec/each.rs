@@ -11,6 +11,7 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::request::RawObject;
 use crate::session::{NodePaths, NodeSession};
+use crate::software;
 use crate::watch::{NO_FIT_AFTER, end_of};
 use futures_util::future::join_all;
 use rc_node_base::names::padded;
@@ -150,6 +151,7 @@ pub(super) async fn run(
     let unsent = |error: serde_json::Error| CliError::usage(error.to_string(), "");
     let body = serde_json::to_vec(&BatchTaskList { tasks: [task] }).map_err(unsent)?;
     let key = args.task.idempotency_key.as_deref();
+    let observer = software::observer(&session.client, &body);
     let accepted = send_batch(session, SUBMIT_BATCH.call().body(body), key, args.task.traceparent).await?;
     if args.detach {
         FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", accepted.batch_id))?;
@@ -166,8 +168,9 @@ pub(super) async fn run(
             (*share, follow(&mut client, task, &mut out).await)
         }
     });
+    let tasks = || now.iter().filter_map(|share| share.task_id.clone()).collect();
     let ends = tokio::select! {
-        ends = join_all(each) => ends,
+        ends = software::preparing(observer, tasks, join_all(each)) => ends,
         () = interrupt.hit() => {
             ProgressReporter::stderr().notice("rc-node: cancelling the command on all devices");
             session.client.call(CANCEL_BATCH.of(&accepted.batch_id)).await?;
@@ -232,7 +235,7 @@ impl EachDeviceSummary {
         match &view.error {
             None if view.status() == Some(Status::Completed) => self.done += 1,
             Some(error) if error.class() == Some(ErrorClass::DependencyFailed) => self.untried.push(device.to_owned()),
-            Some(error) => self.failed.push(format!("{device} ({})", error.message)),
+            Some(error) => self.failed.push(format!("{device} ({})", software::error_words(&error.message))),
             None => self.failed.push(format!("{device} ({})", view.status)),
         }
     }

@@ -1,6 +1,7 @@
 //! Hints for a command that failed because it does not run where it was typed: no shell, and none of the user's files.
 
 use crate::args::ExecArgs;
+use rc_node_model::software_request::VIRTUAL_ENVIRONMENT_ADVICE;
 use rc_scheduler::shell_word;
 use std::path::{Component, Path};
 
@@ -19,6 +20,13 @@ pub(super) fn shell(argv: &[String], code: Option<u8>) -> Option<String> {
 pub(super) fn missing_file(args: &ExecArgs, code: Option<u8>) -> Option<String> {
     if args.cwd.is_some() {
         return None;
+    }
+    let is_in_environment = |word: &String| {
+        let top = Path::new(word).parent().filter(|dir| dir.ends_with("bin")).and_then(Path::parent);
+        top.is_some_and(|top| ["pyvenv.cfg", "conda-meta"].iter().any(|mark| top.join(mark).exists()))
+    };
+    if args.argv.first().is_some_and(is_in_environment) {
+        return Some(format!("rc-node: {VIRTUAL_ENVIRONMENT_ADVICE}"));
     }
     let name = |text: &str| text.rsplit(['/', ':']).next().unwrap_or_default().to_owned();
     let comes_along =
@@ -63,6 +71,7 @@ mod tests {
                 cwd: None,
                 input: false,
                 terminal: false,
+                script: None,
                 all: false,
                 later: None,
                 rolling: None,

@@ -418,6 +418,7 @@ impl MapJob<'_> {
 /// Why a task did not complete.
 fn why(view: &ResultView) -> String {
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
-    let why = view.error.as_ref().map_or_else(|| view.status.clone(), |error| error.message.clone());
+    let why =
+        view.error.as_ref().map_or_else(|| view.status.clone(), |error| crate::software::error_words(&error.message));
     format!("{why}{on}")
 }

@@ -62,7 +62,7 @@ pub(in crate::command) async fn watch(place: &NodePaths, args: WatchArgs) -> Res
     }
     let inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
     let work = MapContext::new(place, command, inputs, journal);
-    run(&work, &mut session, inbox, args.jobs.map(usize::from)).await.map_err(ours)
+    work.preparing(run(&work, &mut session, inbox, args.jobs.map(usize::from))).await.map_err(ours)
 }
 
 /// Runs the command for each new file until a signal arrives.

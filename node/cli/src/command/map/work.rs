@@ -7,6 +7,7 @@ use super::template::CommandTemplate;
 use super::turns::CommitOrder;
 use super::uploads::UploadTracker;
 use crate::args::{CommandFlags, EachFileFlags, TaskFlags};
+use crate::client::ApiClient;
 use crate::command::exec::awaited_command;
 use crate::error::CliError;
 use crate::files::{CommandFiles, NO_HASH, SentFile, input_name, list_files, patterns, stand_in};
@@ -38,6 +39,8 @@ pub(super) struct FileCommand {
     pub(super) task_flags: TaskFlags,
     /// Standard input and variables.
     pub(super) input: CommandFiles,
+    /// The id of the versions of its software; empty without any, and before [`Self::upload`].
+    versions: String,
     options: SendOptions,
     pub(super) deletes: bool,
     pub(super) backs_up: bool,
@@ -79,6 +82,12 @@ impl MapContext {
     pub(super) fn new(place: &NodePaths, command: FileCommand, inputs: InputCache, journal: MapJournal) -> Self {
         let (turns, uploads, tasks, waits) = Default::default();
         Self { place: place.clone(), command, journal: RefCell::new(journal), turns, uploads, inputs, tasks, waits }
+    }
+
+    /// Does `work`, and meanwhile shows the software that the first task waits for.
+    pub(super) async fn preparing<T>(&self, work: impl Future<Output = T>) -> T {
+        let client = (!self.command.versions.is_empty()).then(|| ApiClient::new(&self.place.socket));
+        crate::software::preparing(client, || self.tasks.borrow().values().take(1).cloned().collect(), work).await
     }
 }
 
@@ -147,7 +156,8 @@ impl FileCommand {
         }
         file_flags.common_trees =
             file_flags.common_trees.drain(..).map(|tree| tree.without(&file_flags.common_data)).collect();
-        let rest = CommandFlags { ins, stdin: files.stdin, env: files.env, ..CommandFlags::default() };
+        let rest =
+            CommandFlags { ins, stdin: files.stdin, env: files.env, with: files.with, ..CommandFlags::default() };
         let mut input = CommandFiles::open(&rest, false)?;
         file_flags.common_ins = input.take_ins();
         let options = SendOptions { is_confirmed: files.yes, is_keyed: false };
@@ -158,6 +168,7 @@ impl FileCommand {
             file_flags,
             task_flags: task,
             input,
+            versions: String::new(),
             options,
             deletes,
             backs_up,
@@ -170,6 +181,8 @@ impl FileCommand {
 
     /// Stores what all commands get. Any question about a directory comes first.
     pub(super) async fn upload(&mut self, place: &NodePaths) -> Result<InputCache, CliError> {
+        let software = crate::software::resolve(&ApiClient::new(&place.socket), &self.input.with).await?;
+        self.versions = software.map(|software| software.id).unwrap_or_default();
         let (inputs, flags) = (InputCache::new(self.options), &self.file_flags);
         inputs.prepare(place, &flags.common_trees.iter().chain(&flags.common_data).collect::<Vec<_>>()).await?;
         self.input.upload(place).await.map(|()| inputs)
@@ -190,9 +203,10 @@ impl FileCommand {
         self.request(&layout, 1, "file", &JobFiles { sent, data: layout.downloads(), ..JobFiles::default() }).map(drop)
     }
 
-    /// The variables and the input, for the journal. Call it once the input is uploaded.
+    /// The variables, the input and the software, for the journal. Call it once the input is uploaded.
     pub(super) fn settings(&self) -> BTreeMap<String, ShortHash> {
-        self.input.settings().map(|(name, value)| (name, ShortHash::of(value.as_bytes()))).collect()
+        let software = ("the software".to_owned(), self.versions.as_str());
+        self.input.settings().chain([software]).map(|(name, value)| (name, ShortHash::of(value.as_bytes()))).collect()
     }
 
     /// Whether running the command once more changes nothing but its files.

@@ -42,6 +42,9 @@ type RequirementsJson = Map<String, Value>;
 #[serde(deny_unknown_fields)]
 pub(super) struct CommandArgs {
     command: String,
+    /// Packages, as in the payload.
+    #[serde(default)]
+    with: Vec<String>,
     #[serde(default)]
     stdin: Option<String>,
     /// Text files for the command's directory, by name.
@@ -106,6 +109,7 @@ pub(super) async fn command(
     payload.files = Some(files).filter(|files| !files.is_empty()).into();
     payload.data = Some(data).filter(|data| !data.is_empty()).into();
     payload.out = Some(args.out).filter(|out| !out.is_empty()).into();
+    payload.with = Some(args.with).filter(|with| !with.is_empty()).into();
     payload.stdin = args.stdin.into();
     inline.apply(&mut payload, false);
     let mut task = awaited_command(&payload);
@@ -226,7 +230,13 @@ async fn submit(
     patience: Duration,
     call: &CancellationToken,
 ) -> Result<ToolReply, CliError> {
-    let id = client.call(SUBMIT.call().body(task.to_string().into_bytes())).await?.task_id;
+    // Resolving software may take minutes. Other requests are answered at once, and then their task is cancelled.
+    let has_software = task["payload"].get("with").is_some();
+    let id = tokio::select! {
+        biased;
+        accepted = client.call(SUBMIT.call().body(task.to_string().into_bytes())) => accepted?.task_id,
+        () = call.cancelled(), if has_software => return Err(given_up()),
+    };
     let mut other = client.another();
     cluster.awaits(&id, true);
     let ended = cluster.ended();

@@ -92,6 +92,10 @@ fn running() -> [Tool; 3] {
              in `files`.",
             &json!({
                 "command": text("A line for /bin/sh"),
+                "with": texts(
+                    "Software to install for the command: conda-forge packages such as ffmpeg or python=3.13, and \
+                     wheels such as pip:pillow>=10. Where a message suggests --with X, add X here"
+                ),
                 "stdin": text("The command's standard input"),
                 "files": {
                     "type": "object",
@@ -116,7 +120,7 @@ fn running() -> [Tool; 3] {
             "Run Python",
             "Evaluates Python on any device, also where Python is not installed: an expression, or statements of \
              which the last is an expression. It is a subset without files, network and packages; for all of Python, \
-             use run_command with python3.",
+             use run_command, and name packages in its `with`.",
             &json!({
                 "code": text("The code"),
                 "requirements": requirements(),

@@ -69,6 +69,7 @@ function command(types, peers) {
     spellcheck: "false",
     placeholder: "convert *.jpg -resize 800x small.png",
   })
+  const software = el("input", { spellcheck: "false", placeholder: "imagemagick python=3.13 pip:pillow" })
   const picked = el("input", { type: "file", multiple: true })
   const out = el("input", { placeholder: "*.png results/" })
   const [more, rest] = common(peers)
@@ -107,10 +108,16 @@ function command(types, peers) {
       const { blob } = await (await ask("POST", "/v1/blobs", file)).json()
       given.push({ path: file.name, blob })
     }
-    const wanted = out.value.trim().split(/\s+/).filter(Boolean)
+    const [wanted, packages] = [out, software].map((input) => input.value.trim().split(/\s+/).filter(Boolean))
+    if (packages.length) notice(t("choosing the versions of {0}", packages.join(" ")))
     await send({
       task_type: "command",
-      payload: { command: line.value, ...(given.length && { in: given }), ...(wanted.length && { out: wanted }) },
+      payload: {
+        command: line.value,
+        ...(given.length && { in: given }),
+        ...(wanted.length && { out: wanted }),
+        ...(packages.length && { with: packages }),
+      },
       ...rest(),
     })
   }
@@ -121,6 +128,7 @@ function command(types, peers) {
     !types.includes("command") &&
       el("p", { class: "why" }, t("No device runs commands now. Owners allow them with --allow command.")),
     field(t("Command line"), line),
+    field(t("Software to install"), software),
     field(t("Files to send along; drop them here"), picked),
     names,
     field(t("Files to bring back"), out),

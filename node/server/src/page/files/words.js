@@ -146,6 +146,8 @@ const ZH = {
   "`rc-node schedule add` makes one.": "用 `rc-node schedule add` 创建。",
   "All {0} devices": "全部 {0} 台设备",
   "At most, in seconds": "时间上限（秒）",
+  "Software to install": "要安装的软件",
+  "choosing the versions of {0}": "正在确定 {0} 的版本",
   "Files to send along; drop them here": "随任务发送的文件（可拖放到此处）",
   Manual: "手册",
   More: "更多",

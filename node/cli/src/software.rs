@@ -1,0 +1,99 @@
+//! The flags `--with` and `--script`: reads the files that they name, and has the node choose the versions.
+
+mod missing;
+mod progress;
+
+pub(super) use missing::{error_words, hint};
+pub(super) use progress::{SoftwareProgress, preparing, resolving};
+
+use crate::args::{CommandFlags, ExecArgs};
+use crate::client::ApiClient;
+use crate::error::{CliError, ExitKind};
+use crate::files::{input_name, is_below};
+use crate::progress::ProgressReporter;
+use rc_node_base::text::mentions;
+use rc_node_model::api::{SoftwareResolveRequest, SoftwareView};
+use rc_node_model::problem::{ApiProblem, ErrorCode};
+use rc_node_model::routes::{RESOLVE_SOFTWARE, SOFTWARE};
+use rc_node_model::software_request::{InvalidSoftware, ListedSoftware, SoftwareRequest};
+use std::path::{Component, Path, PathBuf};
+
+fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
+    CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), "see `rc-node help software`")
+}
+
+fn entries(listed: ListedSoftware) -> Vec<String> {
+    listed.notices.iter().for_each(|notice| ProgressReporter::stderr().notice(&format!("rc-node: {notice}")));
+    listed.entries
+}
+
+/// The entries that the values of `--with` stand for, in their normal form.
+pub(super) fn expanded(values: &[String]) -> Result<Vec<String>, CliError> {
+    let invalid = |error| invalid("--with", &error);
+    let mut all = Vec::new();
+    for value in values {
+        match value.strip_prefix('@') {
+            Some(file) => all.extend(entries(ListedSoftware::of_file(&in_home(file)).map_err(invalid)?)),
+            None => all.push(value.clone()),
+        }
+    }
+    Ok(SoftwareRequest::parse(all).map_err(invalid)?.entries())
+}
+
+/// Expands `~/`, which shells leave as it is after `@`.
+fn in_home(file: &str) -> PathBuf {
+    file.strip_prefix("~/").and_then(|rest| Some(std::env::home_dir()?.join(rest))).unwrap_or_else(|| file.into())
+}
+
+/// Replaces `--script` with the command, the file and the software that it stands for.
+pub(super) fn expand_script(args: &mut ExecArgs) -> Result<(), CliError> {
+    let Some(path) = args.script.take() else { return Ok(()) };
+    if path.as_os_str() == "-" || path.metadata().is_ok_and(|about| !about.is_file()) {
+        return Err(CliError::usage(
+            format!("--script {}: this is not a file", path.display()),
+            "name a Python script",
+        ));
+    }
+    let listed = ListedSoftware::of_script(&path).map_err(|error| invalid("--script", &error))?;
+    let CommandFlags { with, ins, .. } = &mut args.files;
+    with.extend(entries(listed));
+    // In its place, it finds the modules beside it that `--in` sends.
+    let below: PathBuf = path.components().filter(|part| *part != Component::CurDir).collect();
+    let name = if is_below(&below) { below.as_os_str() } else { path.file_name().unwrap_or_default() };
+    let name = String::from_utf8_lossy(&crate::system::path_bytes(Path::new(name))).into_owned();
+    if !ins.iter().any(|given| input_name(given, "--in").is_ok_and(|(_, there)| there == name)) {
+        let mut flag = path.clone().into_os_string();
+        if path.file_name() != Some(name.as_ref()) {
+            flag.push(format!(":{name}"));
+        }
+        ins.push(flag);
+    }
+    let word = if name.starts_with('-') { format!("./{name}") } else { name };
+    args.argv.splice(..0, ["python3".to_owned(), word]);
+    Ok(())
+}
+
+/// Has the node choose the versions now, so that a mistake shows before the first task. `None` without software.
+pub(super) async fn resolve(client: &ApiClient, with: &[String]) -> Result<Option<SoftwareView>, CliError> {
+    if with.is_empty() {
+        return Ok(None);
+    }
+    let body = serde_json::to_vec(&SoftwareResolveRequest { with: with.to_vec() }).expect("it has only strings");
+    let answer = async { Ok(client.another().call(RESOLVE_SOFTWARE.call().body(body)).await?) };
+    // Catching signals here would keep them from ending the uploads that follow.
+    progress::resolving_until(client.another(), answer, std::future::pending()).await.map(Some)
+}
+
+/// A client for the progress of the software that a request names; `None` if it names none.
+pub(super) fn observer(client: &ApiClient, request: &[u8]) -> Option<ApiClient> {
+    mentions(request, b"\"with\"").then(|| client.another())
+}
+
+/// The error for the answer of a node whose version knows no software.
+pub(super) fn too_old(problem: &ApiProblem) -> Option<CliError> {
+    let has_no_route = ErrorCode::from_word(&problem.code) == Some(ErrorCode::NoRoute) && problem.detail.contains(SOFTWARE.path());
+    (has_no_route || problem.detail.contains("unknown payload field `with`")).then(|| {
+        let what = "the node that runs on this device is too old to install software";
+        CliError::usage(what, "restart it with this version of rc-node, and with --allow command,software")
+    })
+}

@@ -1,0 +1,67 @@
+//! Completes the advice for a program or a Python module that no device has: only this device knows the user's own files.
+
+use crate::args::ExecArgs;
+use crate::files::input_name;
+use rc_node_model::api::ResultView;
+use rc_node_model::software_request::MissingModule;
+use rc_scheduler::shell_word;
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+
+/// Most directory entries that the search for a module looks at.
+const ENTRIES_MAX: usize = 5_000;
+
+/// The message of a command's error. For a module of the user, it says which file to send.
+pub(crate) fn error_words(message: &str) -> String {
+    with_own_module(message, Vec::new())
+}
+
+/// The advice for a command of `exec` that has lacked something. Its output has only the words of the shell or of Python.
+pub(crate) fn hint(view: &ResultView, args: &ExecArgs) -> Option<String> {
+    let message = &view.error.as_ref()?.message;
+    let sent = args.files.ins.iter().filter_map(|flag| Some(input_name(flag, "--in").ok()?.0.parent()?.to_owned()));
+    (MissingModule::of_message(message).is_some() || message.starts_with("the shell cannot find"))
+        .then(|| format!("rc-node: {}", with_own_module(message, sent.collect())))
+}
+
+fn with_own_module(message: &str, dirs: Vec<PathBuf>) -> String {
+    let Some(module) = MissingModule::of_message(message) else { return message.to_owned() };
+    let Some(path) = find(module.name(), dirs) else { return message.to_owned() };
+    let path = path.strip_prefix(".").unwrap_or(&path).to_string_lossy().into_owned();
+    module.message_with(&format!("it is your {}; send it with --in, to where Python looks for it", shell_word(&path)))
+}
+
+/// The file or directory of a module in one of `dirs`, or below the current directory, the nearest first.
+fn find(module: &str, dirs: Vec<PathBuf>) -> Option<PathBuf> {
+    let top = module.split('.').next().filter(|top| !top.is_empty() && !top.contains(['/', '\\']))?;
+    let has_sources = |dir: &Path| {
+        dir.read_dir().into_iter().flatten().flatten().any(|entry| entry.path().extension() == Some("py".as_ref()))
+    };
+    let inside = |dir: &Path| {
+        let (file, package) = (dir.join(format!("{top}.py")), dir.join(top));
+        file.is_file().then_some(file).or_else(|| has_sources(&package).then_some(package))
+    };
+    if let Some(found) = dirs.iter().find_map(|dir| inside(dir)) {
+        return Some(found);
+    }
+    let (mut open, mut seen) = (VecDeque::from([PathBuf::from(".")]), 0);
+    while let Some(dir) = open.pop_front() {
+        // Environments have the modules of others, and those in a package have its name before their own.
+        let is_foreign = ["pyvenv.cfg", "conda-meta", "__init__.py"].iter().any(|mark| dir.join(mark).exists());
+        if is_foreign && seen > 0 {
+            continue;
+        }
+        if let Some(found) = inside(&dir) {
+            return Some(found);
+        }
+        for entry in dir.read_dir().into_iter().flatten().flatten().take(ENTRIES_MAX - seen) {
+            seen += 1;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let is_own = !name.starts_with('.') && !name.ends_with("-packages") && name != "node_modules";
+            if is_own && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                open.push_back(entry.path());
+            }
+        }
+    }
+    None
+}
