@@ -18,7 +18,7 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Instant, SystemTime};
 
@@ -178,6 +178,11 @@ impl Environments {
     /// these programs. Only the first call counts.
     pub fn set_device_programs(&self, path: OsString, read: Vec<PathBuf>) {
         self.programs.get_or_init(|| DevicePrograms { path, read });
+    }
+
+    /// The directory that holds the environments.
+    pub fn directory(&self) -> &Path {
+        self.root.path()
     }
 
     /// The ids of the locks whose commands can start.

@@ -16,4 +16,5 @@ mod life;
 mod network;
 mod processes;
 mod reuse;
+mod software;
 mod users;
