@@ -56,9 +56,10 @@ impl Environments {
         progress: &ProgressSink<'_>,
     ) -> Result<(), InstallError> {
         let _turn = self.queue.lock().await;
-        // Each round raises a bound of the size, until the software fits or `make_disk_room` refuses it.
+        let mut ran_short = false;
+        // Each round learns more about the size, until the software fits or `make_disk_room` refuses it.
         while !self.share(lock, &plan.digest) {
-            self.make_disk_room(plan).await?;
+            self.make_disk_room(plan, ran_short).await?;
             match self.try_install(plan, pack, progress).await {
                 Ok(stored) => {
                     stored.link(lock);
@@ -69,7 +70,10 @@ impl Environments {
                 Err(InstallStop::Failed(why)) => {
                     return Err(InstallError::Failed(format!("cannot install the software: {why}")));
                 }
-                Err(stop) => self.learn(plan, &stop),
+                Err(stop) => {
+                    ran_short = matches!(stop, InstallStop::DiskLow(_));
+                    self.learn(plan, &stop);
+                }
             }
         }
         Ok(())

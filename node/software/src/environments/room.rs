@@ -48,7 +48,11 @@ impl Environments {
 
     /// The free space beyond that which stays for the task log; `None` if even that is not free.
     pub(super) fn disk_room(&self) -> Option<u64> {
-        file_system_space(self.root.path()).map_or(Some(u64::MAX), |(_, free)| free.checked_sub(BLOB_SPARE_BYTES))
+        self.free_bytes().checked_sub(BLOB_SPARE_BYTES)
+    }
+
+    fn free_bytes(&self) -> u64 {
+        file_system_space(self.root.path()).map_or(u64::MAX, |(_, free)| free)
     }
 
     /// Takes the least recently used of the unused environments out of use.
@@ -80,10 +84,8 @@ impl Environments {
         let known = self.room_needed(plan);
         let raised = match *stop {
             InstallStop::TooLarge(bytes) => RoomNeeded { kept: known.kept.max(bytes), ..known },
-            // The try did not get to its end, so the next one needs clearly more.
-            InstallStop::DiskLow(bytes) => {
-                RoomNeeded { peak: (known.peak.max(bytes).max(1 << 20) / 2).saturating_mul(3), ..known }
-            }
+            // The try did not get to its end, so the next one needs a little more at least.
+            InstallStop::DiskLow(bytes) => RoomNeeded { peak: known.peak.max(bytes + bytes / 16), ..known },
             InstallStop::Failed(_) => known,
         };
         self.table().learned.insert(plan.digest.clone(), raised);
@@ -104,22 +106,30 @@ impl Environments {
                 show_size(needed.kept)
             )));
         }
-        let free = file_system_space(self.root.path()).map_or(u64::MAX, |(_, free)| free);
-        if needed.peak.saturating_add(BLOB_SPARE_BYTES) >= free.saturating_add(unused) {
-            return Err(InstallError::NoRoom(format!(
-                "the disk is too full to install the software: {} are free, and it needs about {} beside the {} \
-                 that the node leaves free",
-                show_size(free),
-                show_size(needed.peak),
-                show_size(BLOB_SPARE_BYTES)
-            )));
+        if needed.peak.saturating_add(BLOB_SPARE_BYTES) > self.free_bytes().saturating_add(unused) {
+            return Err(self.disk_too_full(needed));
         }
         Ok(needed)
     }
 
-    /// Frees the disk space that an installation will probably take, as far as possible.
-    pub(super) async fn make_disk_room(&self, plan: &InstallPlan) -> Result<(), InstallError> {
-        let wanted = self.check_room(plan)?.peak.max(plan.section.bytes().saturating_mul(PEAK_FACTOR));
+    fn disk_too_full(&self, needed: RoomNeeded) -> InstallError {
+        InstallError::NoRoom(format!(
+            "the disk is too full to install the software: {} are free, and it needs at least {} beside the {} that \
+             the node leaves free",
+            show_size(self.free_bytes()),
+            show_size(needed.peak),
+            show_size(BLOB_SPARE_BYTES)
+        ))
+    }
+
+    /// Frees the disk space that an installation will probably take, as far as possible. After a try that ran short of
+    /// space, another one makes sense only if an environment goes.
+    pub(super) async fn make_disk_room(&self, plan: &InstallPlan, ran_short: bool) -> Result<(), InstallError> {
+        let needed = self.check_room(plan)?;
+        if ran_short {
+            self.evict().ok_or_else(|| self.disk_too_full(needed))?.delete_if_unused().await;
+        }
+        let wanted = needed.peak.max(plan.section.bytes().saturating_mul(PEAK_FACTOR));
         self.evict_while(|| self.disk_room() < Some(wanted)).await;
         Ok(())
     }
