@@ -12,6 +12,7 @@ mod guard;
 mod installer;
 mod location;
 mod plan;
+mod python_version;
 mod room;
 mod steps;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::python_version::admits;
 use crate::{LockSection, SoftwareLock, SoftwarePlatform};
 
 const PYTHON: &str = "python";
@@ -53,7 +54,7 @@ impl OwnSoftware {
 
     /// Whether the device meets a requirement by itself. Nobody knows the versions of the owner's packages.
     fn has(&self, requirement: &str, device: &SoftwarePlatform) -> bool {
-        (requirement == PYTHON && device.python().is_some())
+        (name_of(requirement) == PYTHON && device.python().is_some_and(|own| admits(&requirement[PYTHON.len()..], own)))
             || (name_of(requirement) == requirement && self.0.contains(requirement))
     }
 
@@ -75,7 +76,13 @@ impl OwnSoftware {
         }
         let Some(section) = lock.section(device) else { return Ok(DeviceNeed::Section) };
         if let Some(missing) = section.provided.iter().find(|requirement| !has(requirement)) {
-            return Err(with_remedy(&format!("no {missing} for {}", device.name()), &[missing], device));
+            let reason = format!("no {missing:.100} for {}", device.name());
+            return Err(match device.python().filter(|_| name_of(missing) == PYTHON) {
+                Some(own) => {
+                    format!("{reason}, which has only its own Python {own}; ask for `python` or `python={own}`")
+                }
+                None => with_remedy(&reason, &[missing], device),
+            });
         }
         match &section.unsolved {
             Some(why) => {
@@ -146,6 +153,8 @@ mod tests {
     #[test]
     fn a_device_takes_part_where_it_can_and_otherwise_says_what_it_lacks() {
         let no_ffmpeg = "no ffmpeg for android-aarch64; install it in Termux and add ffmpeg to `provides`";
+        let no_python =
+            "no python=3.13 for android-aarch64, which has only its own Python 3.12; ask for `python` or `python=3.12`";
         let no_version = "no ffmpeg=7 for android-aarch64; install it in Termux and add ffmpeg to `provides`, then ask \
                           for it without a version";
         for (device, provides, request, expected) in [
@@ -155,7 +164,9 @@ mod tests {
             (LAPTOP, "ffmpeg", "ffmpeg sox", "pack"),
             (LAPTOP, "", "python", "pack"),
             (PHONE, "", "python", "own Python"),
-            (PHONE, "", "pip:six", "pack"),
+            (PHONE, "", "python>=3.10,<3.13", "own Python"),
+            (PHONE, "", "python=3.12 pip:six", "pack"),
+            (PHONE, "python", "python=3.13", no_python),
             (PHONE, "ffmpeg", "ffmpeg", "Nothing"),
             (PHONE, "ffmpeg", "ffmpeg pip:six", "pack"),
             (PHONE, "pip:Scikit_Learn", "pip:scikit-learn", "own Python"),
