@@ -24,6 +24,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("membership_stream", rc_node_engine::node::membership::fuzz),
     ("tree_blob", rc_node_tree::fuzz_decode),
     ("tree_tar", rc_node_tree::fuzz_tar),
+    ("software_sources", rc_node_software::fuzz_sources),
     #[cfg(unix)]
     ("activation", rc_node_software::fuzz_activation),
     ("log_frames", rc_node_store::storage::fuzz_decode),

@@ -190,6 +190,6 @@ pub fn fuzz_sources(bytes: &[u8]) {
     assert_eq!(platform.to_string().parse().as_ref(), Ok(&platform));
     settings::fuzz(&text);
     drop((conda::read_solution(&text), conda::messages(&text), wheels::read_solution(&text, false)));
-    drop((failure::of_conda_solver(&text, &platform), failure::of_uv(&text, "here")));
+    drop((failure::of_conda_solver(&text, &platform), failure::of_uv(&text)));
     drop(failure::of_tool("uv", &text, "here", Path::new("")));
 }

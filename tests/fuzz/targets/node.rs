@@ -308,6 +308,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                 r#"{"in": "{{tasks.a.result.files}}"}---{"result": {"files": [{"blob": "1"}], "files_archive": {}}}"#,
             ])
         },
+        "software_sources" => || include_str!("software_sources.txt").split("\n---\n").map(Vec::from).collect(),
         "shell_line" => || texts(&["A=1 x \"$(y '{}' `z`)\" ${v%.*} $((1<<2)) {a,b} ~/* 2>&1 >>{} <<E &\n{}\nE\n"]),
         "http_answer" => || {
             texts(&[

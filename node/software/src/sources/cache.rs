@@ -14,6 +14,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use rc_node_base::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
+
 use crate::SoftwareError;
 
 const PACKAGES_BYTES_MAX: u64 = 1 << 30;
@@ -82,6 +84,12 @@ impl CacheLane {
 
     /// Cleans up after a call that was not interrupted.
     pub async fn finish<T>(self, result: Result<T, SoftwareError>) -> Result<T, SoftwareError> {
+        // The tools have many words for a full disk, and some that hide it.
+        let is_full = || file_system_space(&self.dir).is_some_and(|(_, free)| free < COMMAND_SPARE_BYTES);
+        let result = match result {
+            Err(SoftwareError::Failed(_)) if is_full() => Err(SoftwareError::disk_full(&self.cache_dir)),
+            other => other,
+        };
         let is_suspect = matches!(result, Err(SoftwareError::DiskFull(_) | SoftwareError::Failed(_)));
         let cleaned = blocking(move || {
             let mut bytes = 0;

@@ -1,5 +1,6 @@
 //! The calls of micromamba.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
@@ -15,6 +16,7 @@ use crate::{LockedPackage, MinorVersion, SoftwareError, SoftwarePlatform};
 
 /// micromamba asks several times in a row, and waits this long each time where packets vanish.
 const CONNECT_TIMEOUT_SECONDS: u32 = 5;
+const LIST_TTL_SECONDS: u32 = 3600;
 const ESCAPED_IN_URL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 /// A package of a solution.
@@ -95,7 +97,13 @@ pub(super) async fn solve(
     pins: &[String],
 ) -> Result<Vec<CondaRecord>, SoftwareError> {
     with_mirrors(session, |mirror| async move {
-        let own = json!({ "channels": [&mirror], "pinned_packages": pins });
+        // Each call asks once whether the lists have changed, so an update sees the newest versions.
+        let subdir = platform.and_then(SoftwarePlatform::conda_subdir);
+        let refreshed = session.lane.work().join(format!("refreshed-{}", subdir.unwrap_or("own")));
+        let ttl = if refreshed.exists() { LIST_TTL_SECONDS } else { 0 };
+        let own = json!({
+            "channels": [&mirror], "pinned_packages": pins, "local_repodata_ttl": ttl, "repodata_shards_ttl": ttl,
+        });
         let mut command = create(session, &session.lane.work().join("unused"), &session.lane.lists(), &own)?;
         if let Some(platform) = platform {
             // The solution must not rely on this device's graphics card, processor or kernel.
@@ -103,20 +111,38 @@ pub(super) async fn solve(
             let system = if platform.system == "macos" { "CONDA_OVERRIDE_OSX" } else { "CONDA_OVERRIDE_GLIBC" };
             command.env(system, version).env("CONDA_OVERRIDE_CUDA", "").env("CONDA_OVERRIDE_LINUX", "4.18");
             command.env("CONDA_OVERRIDE_ARCHSPEC", &platform.arch);
-            command.args(["--platform", platform.conda_subdir().unwrap_or("noarch")]);
+            command.args(["--platform", subdir.unwrap_or("noarch")]);
         }
         command.arg("--dry-run").args(specs);
         let output = session.run(command).await?;
         let said = all_messages(&output);
-        // micromamba goes on without the list for the platform, and would then miss its packages.
-        if output.succeeded && !failure::misses_list(&said) {
-            return read_solution(&output.stdout);
+        if failure::misses_list(&said, output.succeeded) {
+            return Err(failed(session, &said, &mirror));
         }
-        let unsolvable = platform.filter(|_| !failure::misses_list(&said));
-        let unsolvable = unsolvable.and_then(|platform| failure::of_conda_solver(&said, platform));
+        write(&refreshed, "")?;
+        if output.succeeded {
+            return Ok(only_needed(read_solution(&output.stdout)?, specs));
+        }
+        let unsolvable = platform.and_then(|platform| failure::of_conda_solver(&said, platform));
         Err(unsolvable.map_or_else(|| failed(session, &said, &mirror), SoftwareError::Unsolvable))
     })
     .await
+}
+
+/// micromamba adds pip to a request for Python, whatever its settings say. An environment is read-only, and pip's
+/// dependencies would restrict the wheels.
+fn only_needed(mut records: Vec<CondaRecord>, specs: &[String]) -> Vec<CondaRecord> {
+    let mut open: Vec<&String> = specs.iter().collect();
+    let mut needed = BTreeSet::new();
+    while let Some(spec) = open.pop() {
+        let name = name_of(spec).to_lowercase();
+        let record = records.iter().find(|record| record.name == name);
+        if needed.insert(name) {
+            open.extend(record.into_iter().flat_map(|record| &record.depends));
+        }
+    }
+    records.retain(|record| needed.contains(&record.name));
+    records
 }
 
 pub(super) fn read_solution(stdout: &str) -> Result<Vec<CondaRecord>, SoftwareError> {
@@ -187,5 +213,21 @@ pub(super) async fn extract(session: &ToolSession<'_>, archive: &Path, dir: &Pat
     let mut command = session.command(&session.micromamba);
     command.args(["package", "extract"]).arg(archive).arg(dir);
     let output = session.run(command).await?;
-    if output.succeeded { Ok(()) } else { Err(failed(session, &output.stderr, "this device")) }
+    if !output.succeeded {
+        return Err(failed(session, &output.stderr, "this device"));
+    }
+    // micromamba does not report every write that fails.
+    let list = std::fs::read(dir.join("info/paths.json")).unwrap_or_default();
+    let list: Value = serde_json::from_slice(&list).unwrap_or_default();
+    let is_whole = |entry: &Value| {
+        let found = dir.join(entry["_path"].as_str().unwrap_or_default()).symlink_metadata();
+        found.is_ok_and(|found| {
+            !found.is_file() || entry["size_in_bytes"].as_u64().is_none_or(|size| size == found.len())
+        })
+    };
+    if list["paths"].as_array().is_some_and(|entries| entries.iter().all(is_whole)) {
+        return Ok(());
+    }
+    let name = archive.file_name().unwrap_or_default().display();
+    Err(SoftwareError::Failed(format!("cannot unpack {name}: files are missing or incomplete")))
 }

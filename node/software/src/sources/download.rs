@@ -41,8 +41,8 @@ pub(super) async fn fetch(
         }
     }
     (session.progress)(progress);
-    check_room(&session.lane.cache_dir, progress.bytes_total - progress.bytes_done)?;
     for batch in batches(missing) {
+        check_room(&session.lane.cache_dir, progress.bytes_total - progress.bytes_done)?;
         let (mut left, mut has_failed) = (batch, false);
         while !left.is_empty() {
             let (before, dir) = (left.len(), session.lane.scratch()?);
@@ -58,7 +58,8 @@ pub(super) async fn fetch(
             // A broken connection gets a second try, and more as long as packages arrive.
             match damaged.map_or(result, Err) {
                 Err(SoftwareError::Unreachable(_)) if !has_failed || left.len() < before => has_failed = true,
-                other => other?,
+                Err(error) if !left.is_empty() => return Err(error),
+                _ => {}
             }
         }
         (session.progress)(progress);

@@ -7,6 +7,8 @@ use crate::{SoftwareError, SoftwarePlatform};
 
 const DETAIL_CHARS_MAX: usize = 200;
 
+/// The only trace in micromamba's output of a server that fails for one platform.
+const RETRY: &str = "Retrying in";
 const FULL_DISK: [&str; 5] =
     ["No space left", "quota exceeded", "Failure writing output", "Failed writing received data", "Write failed"];
 /// The most telling of these comes first.
@@ -38,9 +40,10 @@ fn shortened(text: &str) -> String {
     }
 }
 
-/// Whether micromamba could not load a list of packages.
-pub(super) fn misses_list(said: &str) -> bool {
-    said.contains("not loaded!") || said.contains("Unable to retrieve repodata")
+/// Whether micromamba may lack a list of packages. It then goes on, and reports that a package does not exist.
+pub(super) fn misses_list(said: &str, has_solution: bool) -> bool {
+    ["not loaded!", "Unable to retrieve repodata"].iter().chain(&FULL_DISK).any(|words| said.contains(words))
+        || (!has_solution && said.contains(RETRY))
 }
 
 pub(super) fn is_wrong_sum(said: &str) -> bool {
@@ -52,9 +55,9 @@ pub(super) fn of_tool(tool: &str, said: &str, source: &str, cache_dir: &Path) ->
     let line_with = |words: &[&str]| words.iter().find_map(|word| said.lines().find(|line| line.contains(word)));
     // A URL may hold a token.
     let detail = |line: &str| {
-        let words = line.split_whitespace().map(|word| match word.contains("://") {
-            true => word.trim_end_matches(['/', ']', ')', '`']).rsplit('/').next().unwrap_or_default(),
-            false => word,
+        let words = line.split_whitespace().map(|word| {
+            let last = word.trim_end_matches(['/', ']', ')', '`']).rsplit('/').next();
+            last.filter(|_| word.contains("://")).unwrap_or(word)
         });
         let words: Vec<_> = words.filter(|word| !["cause:", "error:", "ERROR:", "WARNING:"].contains(word)).collect();
         shortened(&words.join(" "))
@@ -69,6 +72,10 @@ pub(super) fn of_tool(tool: &str, said: &str, source: &str, cache_dir: &Path) ->
         line_with(&UNREACHABLE).or_else(|| line_with(&["No matching distribution", "not loaded!"]))
     {
         SoftwareError::Unreachable(format!("cannot get packages from {source}: {}", detail(line)))
+    } else if said.contains(RETRY) {
+        SoftwareError::Unreachable(format!("cannot get packages from {source}: the server fails"))
+    } else if said.contains("Error when extracting") {
+        SoftwareError::Failed("cannot unpack a package: its download is damaged, or the disk is full".to_owned())
     } else {
         let last = said.lines().rfind(|line| !line.trim().is_empty());
         let line = line_with(&["error", "Error", "ERROR"]).or(last).unwrap_or("it printed no reason");
@@ -116,17 +123,9 @@ pub(super) fn of_conda_solver(said: &str, platform: &SoftwarePlatform) -> Option
 pub(super) enum WheelProblem {
     /// The project does not exist for any Python.
     Unknown(String),
+    /// [`of_uv`] gives the name of the project, which its caller makes into a sentence.
     NoWheel(String),
     Conflict(String),
-}
-
-impl WheelProblem {
-    pub fn no_wheel(project: &str, place: &str) -> Self {
-        Self::NoWheel(format!(
-            "pip:{project} has no wheel for {place}, and source packages are not built; conda-forge may have it: --with \
-             {project}"
-        ))
-    }
 }
 
 impl From<WheelProblem> for SoftwareError {
@@ -136,8 +135,8 @@ impl From<WheelProblem> for SoftwareError {
     }
 }
 
-/// Explains why uv found no solution for `place`. `None` if it failed for another reason.
-pub(super) fn of_uv(said: &str, place: &str) -> Option<WheelProblem> {
+/// Explains why uv found no solution. `None` if it failed for another reason.
+pub(super) fn of_uv(said: &str) -> Option<WheelProblem> {
     let text = said.split_whitespace().collect::<Vec<_>>().join(" ");
     if let Some((_, rest)) = text.split_once("Couldn't parse requirement") {
         let why = rest.split_once("cause: ").map_or(rest, |(_, why)| why);
@@ -157,7 +156,7 @@ pub(super) fn of_uv(said: &str, place: &str) -> Option<WheelProblem> {
     let hints = ["Wheels are required for `", "found wheels for `", "Wheels are available for `"];
     let lacking = hints.into_iter().find_map(word_after).or_else(|| word_before(" has no wheels"));
     if let Some(project) = lacking {
-        return Some(WheelProblem::no_wheel(name_of(&project), place));
+        return Some(WheelProblem::NoWheel(name_of(&project).to_owned()));
     }
     let first = proof.split(", we can conclude").next().unwrap_or(proof);
     let mut required: Vec<_> = Vec::new();

@@ -170,10 +170,35 @@ pub(super) async fn solve(session: &ToolSession<'_>, query: WheelQuery<'_>) -> R
         uv.env("MACOSX_DEPLOYMENT_TARGET", version.to_string());
     }
     write(&session.lane.work().join("refreshed"), "")?;
-    let place = format!("Python {} on {}", query.python, query.platform.name());
-    match run(session, uv).await {
-        Ok(stdout) => Ok(read_solution(&stdout, pure_only)?.map_err(|name| WheelProblem::no_wheel(&name, &place))),
-        Err(said) => failure::of_uv(&said, &place).map(Err).ok_or_else(|| failed(session, "uv", &said)),
+    let problem = match run(session, uv).await {
+        Ok(stdout) => match read_solution(&stdout, pure_only)? {
+            Ok(wheels) => return Ok(Ok(wheels)),
+            Err(project) => WheelProblem::NoWheel(project),
+        },
+        Err(said) => failure::of_uv(&said).ok_or_else(|| failed(session, "uv", &said))?,
+    };
+    Ok(Err(explained(problem, &query)))
+}
+
+/// Adds what uv cannot know: the place, and the origin of the stand-ins.
+fn explained(problem: WheelProblem, query: &WheelQuery<'_>) -> WheelProblem {
+    match problem {
+        WheelProblem::NoWheel(project) => {
+            let lack = format!("pip:{project} has no wheel for Python {} on {}", query.python, query.platform.name());
+            WheelProblem::NoWheel(if query.platform.has_packages() {
+                format!("{lack}, and source packages are not built; conda-forge may have it: --with {project}")
+            } else {
+                lack
+            })
+        }
+        WheelProblem::Conflict(why) => {
+            let is_cause = |it: &&StandIn| why.split("only ").skip(1).any(|rest| conda::name_of(rest) == it.project);
+            WheelProblem::Conflict(match query.stand_ins.iter().find(is_cause) {
+                Some(it) => format!("{why}; {} {} comes from the conda package {}", it.project, it.version, it.package),
+                None => why,
+            })
+        }
+        unknown @ WheelProblem::Unknown(_) => unknown,
     }
 }
 

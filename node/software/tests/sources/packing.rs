@@ -123,3 +123,32 @@ async fn a_full_disk_is_named_and_leaves_no_damage() {
     assert!(results.pop().unwrap().is_ok());
     assert!(results.iter().all(|result| matches!(result, Err(SoftwareError::DiskFull(_)))), "{results:#?}");
 }
+
+/// The test runs itself in other processes, and kills each after some more requests.
+#[tokio::test]
+async fn a_killed_call_leaves_no_damage() {
+    const CACHE: &str = "RC_TEST_KILLED_CACHE";
+    let work = async |device: PackingDevice| {
+        let lock = device.resolve("large python=3 pip:pure", &[ARM]).await.unwrap();
+        device.pack(&lock, ARM).await.unwrap();
+    };
+    if let Some(cache) = std::env::var_os(CACHE).map(PathBuf::from) {
+        let dir = tempfile::tempdir_in(cache.parent().unwrap()).unwrap();
+        return work(PackingDevice { dir, sources: PackageSources::new(cache, None) }).await;
+    }
+    let channel = TestChannel::start();
+    let device = PackingDevice::new(&channel);
+    for file in ["repodata.json", "/uv-", "/simple/pure", "/large-", "/pure-2.0-py3-none-any.whl "] {
+        let before = channel.requests().len();
+        let mut call = Command::new(std::env::current_exe().unwrap());
+        call.arg("a_killed_call").env_clear().envs(channel.variables()).env(CACHE, device.dir.path().join("cache"));
+        let mut call = call.stdout(std::process::Stdio::null()).spawn().unwrap();
+        while !channel.requests()[before..].iter().any(|line| line.contains(file)) {
+            assert_eq!(call.try_wait().unwrap(), None, "the call ended before it asked for {file}");
+            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        }
+        call.kill().unwrap();
+        call.wait().unwrap();
+    }
+    work(device).await;
+}

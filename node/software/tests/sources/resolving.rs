@@ -55,7 +55,11 @@ async fn a_project_comes_from_conda_or_as_a_wheel_and_never_from_both() {
         ("py-arrays pip:science", X86, "python=NEXT.0 py-arrays=2.0 pip:science=1.0"),
         ("python=REAL py-arrays pip:oldscience", X86, "python=REAL.0 py-arrays=1.0 pip:oldscience=1.0"),
         ("python=REAL py-arrays pip:arrays[more]", X86, "python=REAL.0 py-arrays=2.0 pip:extra=1.0"),
-        ("python=REAL py-arrays=2 pip:oldscience", X86, "?"),
+        (
+            "python=REAL py-arrays=2 pip:oldscience",
+            X86,
+            "pip:oldscience cannot be satisfied: only arrays>=2 is available and all versions of oldscience depend on arrays<2; arrays 2.0 comes from the conda package py-arrays",
+        ),
     ];
     check(&TestChannel::start(), &rows).await;
 }
@@ -70,7 +74,7 @@ async fn a_mistake_in_the_wheels_is_named() {
         ("pip:puer", X86, "the wheel index has no project puer"),
         ("pip:needssource", X86, &no_wheel("sourceonly", "NEXT on linux-x86_64")),
         ("python>=NEXT pip:binary", X86, &no_wheel("binary", "NEXT on linux-x86_64")),
-        ("pip:binary", "android-aarch64 python=REAL", &no_wheel("binary", "REAL on android-aarch64")),
+        ("pip:binary", "android-aarch64 python=REAL", "pip:binary has no wheel for Python REAL on android-aarch64"),
         (
             "python=REAL pip:app pip:pure<2",
             X86,
@@ -133,8 +137,7 @@ async fn a_source_that_fails_is_not_the_fault_of_the_request() {
     results.push(device.resolve("hello", &[X86]).await);
     results.push(device.resolve("pip:pure", &["android-aarch64 python=3.12"]).await);
     let is_unreachable = |result: &Result<SoftwareLock, SoftwareError>| matches!(result, Err(SoftwareError::Unreachable(why)) if why.contains(&channel.url[7..]));
-    println!("{results:#?}");
-    assert!(results.iter().all(is_unreachable));
+    assert!(results.iter().all(is_unreachable), "{results:?}");
 }
 
 #[test]
