@@ -1,10 +1,10 @@
-//! At level 2, programs follow each other in one set of namespaces, a cell. None of them can tell it from a new one.
+//! At level 2, programs follow each other in one set of namespaces, a cell. None finds anything of an earlier one.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::cell::{SandboxRig, attack, current_uid, eventually, open, token};
+use super::cell::{SandboxRig, attack, cells, current_uid, eventually, open, token};
 use rc_node::handlers::command::CommandGrants;
 use rc_node::sandbox::{AccessPolicy, LaunchError, ProcessLimits, ProgramSpec, SandboxTier, SandboxedProcess};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -118,6 +118,16 @@ async fn the_next_program_in_a_cell_finds_nothing_of_the_last() {
         first == second
     })
     .await;
+}
+
+#[tokio::test]
+async fn an_empty_standard_input_is_not_shared() {
+    for cell in cells().await {
+        for _ in 0..2 {
+            let seen = cell.attack("print(f'blocks: {os.get_blocking(0)}'); os.set_blocking(0, False)").await;
+            assert_eq!(seen["blocks"], "True");
+        }
+    }
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Runs a cell: the init process of a set of namespaces, in which programs run one after the other.
 //!
 //! Building the namespaces, the file system and the filter takes several times as long as a small program. So a cell
-//! stays for further programs with the same grants, as long as none of them can tell it from a new one:
+//! stays for further programs with the same grants, as long as none of them finds anything of an earlier one:
 //!
 //! | part | between two programs |
 //! |---|---|

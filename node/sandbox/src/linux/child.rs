@@ -9,6 +9,8 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
+use rustix::fs::{Mode, OFlags};
+
 use super::super::limits::{RlimitResource, set};
 use super::super::sys::check;
 use super::super::user::{TaskUser, give_up_capabilities};
@@ -57,7 +59,6 @@ pub(super) struct PreparedLaunch {
     stderr: OwnedFd,
     /// A cell closes it before the program starts, because it leads to the device's own file system.
     pub(super) work: Option<OwnedFd>,
-    /// Without one, the program keeps the spawner's, which is `/dev/null`.
     stdin: Option<OwnedFd>,
     groups: Vec<OwnedFd>,
     /// Paths to try for the program, in this order.
@@ -112,7 +113,16 @@ impl PreparedLaunch {
         // SAFETY: plain integers; this process does not lead a group yet.
         check(unsafe { libc::setpgid(0, 0) }).map_err(at(LaunchStep::Limits))?;
         self.enter_directory().map_err(at(LaunchStep::Directory))?;
-        for (from, to) in self.stdin.iter().zip([0]).chain([(&self.stdout, 1), (&self.stderr, 2)]) {
+        let nothing;
+        let stdin = if let Some(stdin) = &self.stdin {
+            stdin
+        } else {
+            // Opened for each program, because an open file has flags and locks that others would see.
+            let opened = rustix::fs::open(c"/dev/null", OFlags::RDWR | OFlags::CLOEXEC, Mode::empty());
+            nothing = opened.map_err(|error| (LaunchStep::Limits, error.into()))?;
+            &nothing
+        };
+        for (from, to) in [(stdin, 0), (&self.stdout, 1), (&self.stderr, 2)] {
             // SAFETY: both are numbers of open files; the copy stays open across the exec.
             check(unsafe { libc::dup2(from.as_raw_fd(), to) }).map_err(at(LaunchStep::Limits))?;
         }

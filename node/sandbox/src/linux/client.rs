@@ -195,7 +195,7 @@ fn launch_message(
         namespaces: tier == SandboxTier::Namespaces,
         argv,
         env: env.into_iter().map(variable).collect(),
-        work: text(hold.work.as_os_str()),
+        work: text(std::path::absolute(&hold.work).unwrap_or_default().as_os_str()),
         cwd: text(program.cwd.as_os_str()),
         stdin: program.stdin,
         network: hold.network,
